@@ -42,7 +42,7 @@ ClusterView::Node node_of(const Member& member) {
           member.epoch, Liveness::alive, alone ? member.id : member.admitted};
 }
 
-// Who comes or goes, as the node may see it; null if nobody does.
+// The member that comes or goes, as the node may see it; null if none does.
 const Member* moving_member_in(const ClusterView::Source& source) {
   const Member* const self = source.members.find(source.self);
   const Member* admitted = nullptr;
@@ -189,13 +189,26 @@ void ClusterView::take_liveness(const std::function<Liveness(const NodeId&)>& li
     node.liveness = liveness(node.id);
   }
   healthy_ = static_cast<size_t>(std::ranges::count_if(members_, &Node::healthy));
+  const auto unwell = [this](std::span<const Place> list) {
+    return static_cast<size_t>(
+        std::ranges::count_if(list, [this](Place of) { return !members_[of].healthy(); }));
+  };
   for (unsigned slot = 0; slot < object::kSlots; ++slot) {
     const auto list = preference_list(static_cast<uint16_t>(slot));
+    // With fewer nodes than copies the other list may be shorter, or longer.
+    const size_t missing = std::max(unwell(list), unwell(other_list(static_cast<uint16_t>(slot))));
+    healthy_replicas_[slot] = static_cast<uint8_t>(list.size() - std::min(missing, list.size()));
     const auto best =
         std::ranges::min_element(list, {}, [this](Place of) { return members_[of].liveness; });
     coordinators_[slot] = best == list.end() ? kNobody : *best;
   }
   choose_stand_ins();
+}
+
+bool ClusterView::self_coordinates(const object::SlotSet& slots) const {
+  bool all = true;
+  slots.for_each([&](uint16_t slot) { all = all && self_coordinates(slot); });
+  return all;
 }
 
 void ClusterView::choose_stand_ins() {

@@ -23,26 +23,27 @@ constexpr size_t kRelaysMax = 1024;
 // A timer that is so late says that this loop stood still and has answers to read.
 constexpr uint64_t kLatenessUs = 100'000;
 constexpr uint64_t kMomentUs = 2'000'000;  // of suspicion, after which a member seems gone
-constexpr unsigned kDoubtedAsked = 4;      // times, before who is doubted is suspected
+constexpr unsigned kDoubtedAsked = 4;      // times, before a doubted member is suspected
 // Lists that still differ this long after the last change here will not become equal by themselves.
 constexpr uint64_t kDigestPatienceUs = 3'000'000;
 
 class GossipOfMembers final : public Gossip {
  public:
   GossipOfMembers(Parts parts, const GossipSettings& settings, MemberList members,
-                  const NodeId& self, uint64_t incarnation)
+                  const NodeId& self, uint64_t incarnation, Liveness own)
       : parts_(parts),
         settings_(settings),
         list_(std::move(members)),
         self_(self),
-        incarnation_(incarnation) {
+        incarnation_(incarnation_for(own, incarnation)),
+        own_(own) {
     for (const auto& [id, member] : list_.members()) take_up(member);
   }
 
   void start() override;
   void receive(const NodeId& from, std::string_view bytes) override;
   void doubt(const NodeId& member) override;
-  void set_impaired(bool on) override;
+  void set_own_liveness(Liveness own) override;
   void exchange_with(const NodeId& peer) override { send_list(peer, Kind::exchange); }
   void announce(const Member& record) override;
   void announce(const Setting& record) override;
@@ -108,7 +109,7 @@ class GossipOfMembers final : public Gossip {
   void hear(const NodeId& from, const GossipMessage& message);
   void hear(const LivenessRumor& rumor);
   void refute(uint64_t incarnation);
-  // Who hears that it is thought gone says that it is not, and what it thinks of this node.
+  // A node that hears that it is thought gone says that it is not, and what it thinks of this node.
   void tell_what_is_thought(const NodeId& unwell) {
     send(unwell, {Kind::probe, ++sequence_, unwell, 0, {}});
   }
@@ -124,7 +125,7 @@ class GossipOfMembers final : public Gossip {
   SuspicionTimes suspicion_times() const;
   void watch(const NodeId& member, const LivenessTable::Belief& belief);
   void give_up(const NodeId& member);
-  // Who is only slow is suspected for a moment, and says by itself that it is not gone.
+  // A node that is only slow is suspected for a moment, and says by itself that it is not gone.
   bool seems_gone(const NodeId& member) const {
     const auto at = suspicions_.find(member);
     if (at == suspicions_.end()) return liveness(member) == Liveness::dead;
@@ -136,7 +137,7 @@ class GossipOfMembers final : public Gossip {
   MemberList list_;
   const NodeId self_;
   uint64_t incarnation_;
-  Liveness own_ = Liveness::alive;
+  Liveness own_;
   LivenessTable beliefs_;
   RumorQueue rumors_;
   Statistics statistics_;
@@ -181,7 +182,8 @@ void GossipOfMembers::announce(const Member& record) {
   note_news(record);
 }
 
-// While only some know who leads a slot, commands wait. The rounds are for messages that are lost.
+// While only some know a slot's coordinator, commands wait. The rounds are for messages that are
+// lost.
 void GossipOfMembers::tell_all(const News& news) {
   for (const NodeId& peer : others_) {
     if (liveness(peer) != Liveness::dead) send_only(peer, {Kind::news, 0, {}, 0, news});
@@ -299,7 +301,7 @@ void GossipOfMembers::conclude_probe(bool stalled) {
   const Probe failed = std::exchange(probe_, {});
   ++statistics_.probes_failed;
   if (stalled) return change_health(1);
-  // Who should have answered that the target does not, and was not heard either, speaks against us.
+  // If the nodes asked to probe the target are silent as well, the fault may be this node's.
   const bool asked = settings_.indirect_probes > 0 && others_.size() > 1;
   change_health(asked ? static_cast<int>(failed.nacks_due) : 1);
   hear(LivenessRumor{failed.target, Liveness::suspected, beliefs_.belief(failed.target).incarnation,
@@ -316,7 +318,7 @@ void GossipOfMembers::doubt(const NodeId& member) {
   ask_doubted(member);
 }
 
-// Several times: who is just starting again hears only the last.
+// Several times: a node that is just starting again hears only the last.
 void GossipOfMembers::ask_doubted(const NodeId& member) {
   Doubt& doubt = doubts_[member];
   const uint64_t now = now_us();
@@ -436,7 +438,7 @@ std::vector<NodeId> GossipOfMembers::pick(size_t count, const NodeId& except,
                                           Liveness worst) const {
   std::vector<NodeId> picked;
   if (others_.empty()) return picked;
-  // Going on from a random place prefers nobody for long: the order is shuffled every round.
+  // Going on from a random place prefers no member for long: the order is shuffled every round.
   const size_t first = parts_.random.below(others_.size());
   for (size_t i = 0; i < others_.size() && picked.size() < count; ++i) {
     const NodeId& id = others_[(first + i) % others_.size()];
@@ -531,10 +533,10 @@ void GossipOfMembers::hear(const LivenessRumor& rumor) {
 }
 
 void GossipOfMembers::refute(uint64_t incarnation) {
-  incarnation_ = incarnation + 1;
+  incarnation_ = incarnation_for(own_, incarnation + 1);
   change_health(1);
   say_how_it_is();
-  // Who was cut off holds others for gone. They hear it, and answer that they are not.
+  // A node that was cut off holds others for gone. They hear it, and answer that they are not.
   for (const NodeId& id : others_) {
     if (liveness(id) > Liveness::impaired) tell_what_is_thought(id);
   }
@@ -545,10 +547,9 @@ void GossipOfMembers::say_how_it_is() {
   keep_rounds();
 }
 
-void GossipOfMembers::set_impaired(bool on) {
-  const Liveness now = on ? Liveness::impaired : Liveness::alive;
-  if (std::exchange(own_, now) == now) return;
-  ++incarnation_;
+void GossipOfMembers::set_own_liveness(Liveness own) {
+  if (std::exchange(own_, own) == own) return;
+  incarnation_ = incarnation_for(own, incarnation_ + 1);
   tell_all({{{self_, own_, incarnation_, self_}}, {}, {}});
   say_how_it_is();
   parts_.observer.liveness_changed(self_, own_);
@@ -588,8 +589,10 @@ void GossipOfMembers::give_up(const NodeId& member) {
 }  // namespace
 
 std::unique_ptr<Gossip> Gossip::make(Parts parts, const GossipSettings& settings,
-                                     MemberList members, const NodeId& self, uint64_t incarnation) {
-  return std::make_unique<GossipOfMembers>(parts, settings, std::move(members), self, incarnation);
+                                     MemberList members, const NodeId& self, uint64_t incarnation,
+                                     Liveness own) {
+  return std::make_unique<GossipOfMembers>(parts, settings, std::move(members), self, incarnation,
+                                           own);
 }
 
 }  // namespace quorate::cluster

@@ -1,5 +1,8 @@
 #include "cluster/gossip_message.h"
 
+#include <algorithm>
+#include <iterator>
+
 #include "quorate/cluster/node_id.h"
 #include "quorate/object/codec.h"
 
@@ -12,17 +15,30 @@ using object::ByteWriter;
 constexpr uint8_t kFormat = 1;
 constexpr size_t kRumorBytesMin = 2 + 2 * sizeof(object::NodeId);
 constexpr size_t kNewsRecordBytesMin = 20;
+// By their numbers in messages.
+constexpr Liveness kSaid[] = {Liveness::alive, Liveness::impaired, Liveness::suspected,
+                              Liveness::dead};
+// Bits of an incarnation that no node of 0.1.0 has both.
+constexpr uint64_t kReturning = (uint64_t{1} << 31) | 1;
+
+uint8_t number_of(Liveness liveness) {
+  const Liveness said = liveness == Liveness::returning ? Liveness::impaired : liveness;
+  return static_cast<uint8_t>(std::ranges::find(kSaid, said) - kSaid);
+}
 
 LivenessRumor read_rumor(ByteReader& in) {
   LivenessRumor rumor;
   rumor.about = read_node_id(in);
   const uint8_t liveness = in.byte();
-  if (liveness > static_cast<uint8_t>(Liveness::dead)) {
+  if (liveness >= std::size(kSaid)) {
     in.reject();
   } else {
-    rumor.liveness = static_cast<Liveness>(liveness);
+    rumor.liveness = kSaid[liveness];
   }
   rumor.incarnation = in.varint();
+  if (rumor.liveness == Liveness::impaired && (rumor.incarnation & kReturning) == kReturning) {
+    rumor.liveness = Liveness::returning;
+  }
   // So that it can be refuted.
   if (rumor.incarnation == UINT64_MAX) in.reject();
   rumor.from = read_node_id(in);
@@ -36,6 +52,11 @@ void read_all(ByteReader& in, size_t bytes_min, std::vector<Record>& into, Read&
 
 }  // namespace
 
+uint64_t incarnation_for(Liveness own, uint64_t least) {
+  if (own == Liveness::returning) return least | kReturning;
+  return (least & kReturning) == kReturning ? least + 1 : least;
+}
+
 std::string encode_gossip(const GossipMessage& message) {
   std::string bytes;
   ByteWriter out(bytes);
@@ -48,7 +69,7 @@ std::string encode_gossip(const GossipMessage& message) {
   out.varint(news.liveness.size());
   for (const LivenessRumor& rumor : news.liveness) {
     write_node_id(out, rumor.about);
-    out.byte(static_cast<uint8_t>(rumor.liveness));
+    out.byte(number_of(rumor.liveness));
     out.varint(rumor.incarnation);
     write_node_id(out, rumor.from);
   }

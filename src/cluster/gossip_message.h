@@ -20,7 +20,7 @@ struct LivenessRumor {
   object::NodeId about{};
   Liveness liveness = Liveness::alive;
   uint64_t incarnation = 0;
-  object::NodeId from{};  // who suspects it or found it dead; the member itself if alive
+  object::NodeId from{};  // the accuser; the member itself if alive
 
   friend bool operator==(const LivenessRumor&, const LivenessRumor&) = default;
 };
@@ -45,12 +45,16 @@ struct GossipMessage {
   };
   Kind kind = Kind::news;
   uint64_t sequence = 0;    // probe, probe_request, ack, nack
-  object::NodeId target{};  // probe: who is meant; probe_request: whom to probe
+  object::NodeId target{};  // probe, probe_request: the member to answer
   uint64_t digest = 0;      // of the sender's list
   News news;                // exchange: the whole list and what is known of each member
 
   friend bool operator==(const GossipMessage&, const GossipMessage&) = default;
 };
+
+// The incarnation, `least` or more, with which a node says `own` of itself. `returning` travels as
+// `impaired` with an incarnation that marks it: so older nodes understand it, and pass it on.
+uint64_t incarnation_for(Liveness own, uint64_t least);
 
 std::string encode_gossip(const GossipMessage& message);
 std::optional<GossipMessage> decode_gossip(std::string_view bytes);

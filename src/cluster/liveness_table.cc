@@ -6,7 +6,7 @@
 namespace quorate::cluster {
 
 std::string_view liveness_text(Liveness liveness) {
-  constexpr std::string_view kTexts[] = {"alive", "impaired", "suspected", "dead"};
+  constexpr std::string_view kTexts[] = {"alive", "returning", "impaired", "suspected", "dead"};
   return kTexts[static_cast<size_t>(liveness)];
 }
 

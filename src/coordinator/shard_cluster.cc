@@ -26,15 +26,15 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
     : coordinator_(parts.coordinator),
       shards_(settings.shards),
       on_silent_(std::move(settings.on_silent)),
-      on_impaired_(std::move(settings.on_impaired)),
+      on_liveness_(std::move(settings.on_liveness)),
       calls_(cluster::PeerCalls::Parts{parts.loop, parts.connector, parts.random, *this},
              with_lane(settings.links, cluster::PeerLane::data, settings.shard, settings.shards)),
       bulk_(cluster::PeerCalls::Parts{parts.loop, parts.connector, parts.random, bulk_directory_},
             with_lane(settings.links, cluster::PeerLane::bulk, settings.shard, settings.shards)),
-      promises_(
-          SlotPromises::Parts{parts.loop, parts.random, [this](const NodeId& node) { tell(node); },
-                              [this] { return at_rest(turn_of_loss_, SettledSlots::kPatienceUs); },
-                              settings.shard, settings.shards}),
+      promises_(SlotPromises::Parts{
+          parts.loop, parts.random, [this](const NodeId& node) { tell(node); },
+          [this] { return replicator_.has_delivered(turn_of_loss_, SettledSlots::kPatienceUs); },
+          settings.shard, settings.shards}),
       replicator_(Replicator::Parts{parts.loop, calls_, parts.coordinator, parts.actors,
                                     parts.directory, this},
                   settings.replicator),
@@ -55,8 +55,10 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
             ask_for_leases(replica, question, std::move(done));
           },
           settings.shard, settings.shards),
+      admission_({parts.coordinator, replicator_, reads_, promises_, settled_, leases_, catch_up_,
+                  puller_}),
       transfer_(SlotTransfer::Parts{parts.loop, calls_, puller_,
-                                    [this] { return at_rest(turn_of_ring_); },
+                                    [this] { return replicator_.has_delivered(turn_of_ring_); },
                                     std::move(settings.on_transferred)},
                 settings.shard, settings.shards),
       removals_(
@@ -65,8 +67,7 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
           [this](uint16_t slot) { renew(slot); }) {
   serve_promises();
   coordinator_.set_barrier(&replicator_);
-  replicator_.on_room([this] { admit_waiters(); });
-  // Until the first view says who coordinates what.
+  // Until the first view names the coordinators.
   coordinator_.store().restrict_removals([](uint16_t, Removal) { return false; });
 }
 
@@ -142,7 +143,6 @@ ShardCluster::~ShardCluster() {
 void ShardCluster::set_view(std::shared_ptr<const ClusterView> view) {
   const std::shared_ptr<const ClusterView> before = std::exchange(view_, std::move(view));
   alone_ = view_->alone();
-  count_healthy_replicas();
   const uint64_t last_turn = replicator_.turn_of_last_change();
   if (before == nullptr || before->ring_digest() != view_->ring_digest()) turn_of_ring_ = last_turn;
   if (before != nullptr && loses_slots(*before)) turn_of_loss_ = last_turn;
@@ -164,14 +164,15 @@ void ShardCluster::set_view(std::shared_ptr<const ClusterView> view) {
   offer_hints(before.get());
   transfer_.set_view(view_);
   removals_.set_view(view_);
-  admit_waiters();
+  admission_.set_view(view_);
+  tell_liveness();
 }
 
-// Who has been away may have missed that a key was to live longer: it must not remove it for all.
+// A node that was down may not know a key's new expiry: it must not remove the key for all.
 bool ShardCluster::may_remove(uint16_t slot, Removal why) {
   if (!view_->self_coordinates(slot)) return false;
   if (why == Removal::evicted) return true;
-  look_for_pause();
+  admission_.look_for_pause();
   return settled_.settled(slot);
 }
 
@@ -182,43 +183,6 @@ bool ShardCluster::loses_slots(const ClusterView& before) const {
     if (before.self_coordinates(slot) && !view_->self_coordinates(slot)) return true;
   }
   return false;
-}
-
-// Whether all that was changed up to the turn has its copies, and no healthy replica still lacks
-// it. A replica that has acknowledged nothing for longer than the patience is not waited for.
-bool ShardCluster::at_rest(uint64_t turn, uint64_t patience_us) const {
-  if (turn == 0) return true;
-  if (replicator_.window().first_open() <= turn) return false;
-  return std::ranges::all_of(view_->members(), [&](const ClusterView::Node& node) {
-    return !node.healthy() || !replicator_.waits_for(node.id, turn) ||
-           replicator_.facts_of(node.id).lag_us > patience_us;
-  });
-}
-
-// Whether what was made here and given up has come to all replicas that are well.
-bool ShardCluster::is_shared() const {
-  const uint64_t turn = replicator_.window().last_given_up();
-  if (turn == shared_up_to_) [[likely]]
-    return true;
-  const auto lacks = [this](const auto& node) {
-    return node.healthy() && replicator_.behind(node.id);
-  };
-  if (!at_rest(turn) || std::ranges::any_of(view_->members(), lacks)) return false;
-  shared_up_to_ = turn;
-  return true;
-}
-
-// Whether what only this node's disk kept when its life began has come to all that are well.
-bool ShardCluster::is_known_to_others() const {
-  if (known_to_others_) [[likely]]
-    return true;
-  bool all_well = true;
-  for (const ClusterView::Node& node : view_->members()) {
-    if (node.healthy() && !replicator_.has_met(node.id)) return false;
-    all_well = all_well && node.healthy();
-  }
-  known_to_others_ = all_well;  // else somebody is still to hear of it
-  return true;
 }
 
 void ShardCluster::follow_health(const ClusterView& before) {
@@ -241,22 +205,12 @@ void ShardCluster::follow_health(const ClusterView& before) {
   }
 }
 
-cluster::Quorum ShardCluster::quorum(QuorumChoice own) const {
-  cluster::Quorum quorum = view_->quorum();
-  if (own.empty()) [[likely]]
-    return quorum;
-  if (own.read != 0) quorum.read = std::min<unsigned>(own.read, quorum.replicas);
-  if (own.write != 0) quorum.write = std::min<unsigned>(own.write, quorum.replicas);
-  return quorum;
-}
-
 std::optional<NodeId> ShardCluster::route(uint16_t slot, Access access, QuorumChoice own) const {
   if (alone_) return {};
   // With R = 1 only the coordinator knows what is still on its way to W replicas.
-  const cluster::Quorum wanted = quorum(own);
+  const cluster::Quorum wanted = own.in(view_->quorum());
   const bool anywhere = wanted.read > 1 || wanted.read + wanted.write <= wanted.replicas;
-  const bool well = view_->self() != ClusterView::kNobody && view_->member(view_->self()).healthy();
-  if (access == Access::read && anywhere && well) {
+  if (access == Access::read && anywhere && view_->self_is_alive()) {
     const auto list = view_->preference_list(slot);
     if (std::ranges::find(list, view_->self()) != list.end()) return {};
   }
@@ -265,89 +219,19 @@ std::optional<NodeId> ShardCluster::route(uint16_t slot, Access access, QuorumCh
   return view_->member(place).id;
 }
 
-runtime::Status ShardCluster::may_read(uint16_t slot) const {
-  const auto list = view_->preference_list(slot);
-  if (!leaving_ && std::ranges::find(list, view_->self()) != list.end()) return {};
-  return runtime::fail("TRYAGAIN this node holds no copy of the key any more");
-}
-
-runtime::Status ShardCluster::may_change(uint16_t slot, QuorumChoice own) const {
-  if (leaving_ || !view_->self_coordinates(slot)) {
-    return runtime::fail("TRYAGAIN this node does not coordinate the slot of the key any more");
-  }
-  return enough_replicas(slot, quorum(own).write, "the key");
-}
-
-unsigned ShardCluster::healthy_of(std::span<const ClusterView::Place> list) const {
-  return static_cast<unsigned>(std::ranges::count_if(
-      list, [&](ClusterView::Place place) { return view_->member(place).healthy(); }));
-}
-
-void ShardCluster::count_healthy_replicas() {
-  for (unsigned number = 0; number < object::kSlots; ++number) {
-    const auto slot = static_cast<uint16_t>(number);
-    unsigned healthy = healthy_of(view_->preference_list(slot));
-    const auto other = view_->other_list(slot);
-    // With fewer nodes than copies the other list may be shorter, or longer.
-    const auto same =
-        static_cast<unsigned>(view_->preference_list(slot).size()) + healthy_of(other);
-    if (!other.empty()) healthy = std::min(healthy, same - static_cast<unsigned>(other.size()));
-    healthy_replicas_[slot] = static_cast<uint8_t>(healthy);
-  }
-}
-
-runtime::Status ShardCluster::enough_replicas(uint16_t slot, unsigned write,
-                                              std::string_view what) const {
-  const unsigned healthy = healthy_replicas(slot);
-  if (healthy >= write) return {};
-  return runtime::fail("NOQUORUM " + std::to_string(healthy) + " of " +
-                       std::to_string(view_->preference_list(slot).size()) + " replicas of " +
-                       std::string(what) + " can be reached, " + std::to_string(write) +
-                       " are needed to write it");
-}
-
-bool ShardCluster::coordinates(const object::SlotSet& slots) const {
-  if (view_ == nullptr) return false;
-  for (unsigned slot = 0; slot < object::kSlots; ++slot) {
-    const auto number = static_cast<uint16_t>(slot);
-    if (slots.contains(number) && !view_->self_coordinates(number)) return false;
-  }
-  return true;
-}
-
-runtime::Status ShardCluster::enough_replicas(const object::SlotSet& slots) const {
-  for (unsigned slot = 0; slot < object::kSlots; ++slot) {
-    const auto number = static_cast<uint16_t>(slot);
-    if (!slots.contains(number)) continue;
-    auto enough = enough_replicas(number, view_->quorum().write, "slot " + std::to_string(slot));
-    if (!enough) return enough;
-  }
-  return {};
-}
-
-runtime::Status ShardCluster::may_change(const object::SlotSet& slots) const {
-  if (leaving_ || !coordinates(slots)) {
-    return runtime::fail("TRYAGAIN this node does not coordinate all of the slots any more");
-  }
-  const auto& shape = coordinator_.store().shape();
-  for (unsigned slot = 0; slot < object::kSlots; ++slot) {
-    const auto number = static_cast<uint16_t>(slot);
-    if (!slots.contains(number) || !shape.owns(number)) continue;
-    if (!alone_ && (promises_.leased(number) || !settled_.promised(number))) {
-      return runtime::fail("TRYAGAIN another node may still answer for some of the slots");
-    }
-    if (coordinator_.store().is_lost(number)) {
-      return runtime::fail("TRYAGAIN a slot with a damaged row is being brought from other nodes");
-    }
-  }
-  return enough_replicas(slots);
+// Returning ends once: a member that appears later does not make this node give up its slots.
+void ShardCluster::tell_liveness() {
+  using cluster::Liveness;
+  const bool returning =
+      liveness_ == Liveness::returning && (view_ == nullptr || catch_up_.behind());
+  Liveness now = returning ? Liveness::returning : Liveness::alive;
+  if (!coordinator_.store().write_refusal().empty()) now = Liveness::impaired;
+  if (std::exchange(liveness_, now) != now && on_liveness_) on_liveness_(now);
 }
 
 void ShardCluster::end_turn() {
-  look_for_pause();
-  last_turn_us_ = coordinator_.loop().clock().monotonic_us();
-  const bool impaired = !coordinator_.store().write_refusal().empty();
-  if (std::exchange(impaired_, impaired) != impaired && on_impaired_) on_impaired_(impaired);
+  admission_.end_turn();
+  tell_liveness();
   if (alone_) return;
   reads_.end_turn();
   puller_.end_turn();
@@ -366,16 +250,9 @@ std::vector<NodeId> ShardCluster::well_among(std::span<const ClusterView::Place>
   return well;
 }
 
-// After a long absence it takes a while to bring up all slots: first those that commands wait for.
-void ShardCluster::hurry(uint16_t slot) {
-  if (settled_.settled(slot)) return;
-  settled_.hurry(slot);
-  puller_.hurry(slot);
-}
-
 // From all that promised: a copy counts there because nothing was missed since.
 void ShardCluster::settle(uint16_t slot, repair::SlotPuller::Done done) {
-  // Who is joining knows less than this node.
+  // A joining node knows less than this one.
   std::vector<NodeId> others =
       well_among(view_->handing_over() ? view_->replicas(slot) : view_->preference_list(slot));
   if (others.size() + 1 < view_->quorum().read) {

@@ -19,34 +19,7 @@ std::optional<NodeId> ShardCluster::route(const object::Key& key, Access access,
   return view_->member(stand_ins[0]).id;
 }
 
-// The first of the stand-ins leads them without promises: what others do meanwhile becomes
-// siblings.
-runtime::Status ShardCluster::may_lead_stand_ins(const object::Key& key, unsigned copies) const {
-  const auto stand_ins = view_->stand_ins(key);
-  if (leaving_ || stand_ins.empty() || stand_ins[0] != view_->self()) {
-    return runtime::fail("TRYAGAIN this node does not stand in for the key any more");
-  }
-  if (stand_ins.size() >= copies) return {};
-  return runtime::fail("NOQUORUM " + std::to_string(stand_ins.size()) + " nodes can be reached, " +
-                       std::to_string(copies) + " are needed");
-}
-
-void ShardCluster::admit_with_stand_ins(const object::Key& key, Access access, QuorumChoice own,
-                                        ShardCoordinator::Run run) {
-  const unsigned copies = access == Access::change ? quorum(own).write : 1;
-  if (auto status = may_lead_stand_ins(key, copies); !status) return run(std::move(status));
-  coordinator_.when_ready(
-      key, [this, key, copies, own, run = std::move(run)](runtime::Status status) mutable {
-        if (!status) return run(std::move(status));
-        const auto well = static_cast<unsigned>(view_->stand_ins(key).size());
-        reads_.check(key, std::min(quorum(own).read, std::max(well, 1U)),
-                     [this, key, copies, run = std::move(run)](runtime::Status agreed) mutable {
-                       run(agreed ? may_lead_stand_ins(key, copies) : std::move(agreed));
-                     });
-      });
-}
-
-// What this node took in for those who are well again.
+// What this node took in for replicas that are well again.
 void ShardCluster::offer_hints(const ClusterView* before) {
   std::vector<NodeId> back;
   for (const ClusterView::Node& node : view_->members()) {

@@ -2,6 +2,7 @@
 #include <gtest/gtest.h>
 #include <random>
 #include <string>
+#include <utility>
 
 #include "cluster/gossip_message.h"
 #include "cluster/liveness_table.h"
@@ -39,6 +40,25 @@ TEST(GossipMessage, EveryKindComesBack) {
     const auto decoded = decode_gossip(encode_gossip(message));
     ASSERT_TRUE(decoded.has_value());
     EXPECT_EQ(*decoded, message);
+  }
+}
+
+// Nodes of 0.1.0 know no `returning`, and pass on what they have understood.
+TEST(GossipMessage, SaysReturningAsImpairedWithAnIncarnationThatMarksIt) {
+  const auto bytes_of = [](Liveness liveness, uint64_t incarnation) {
+    GossipMessage message = full_message();
+    message.news.liveness = {rumor(liveness, incarnation)};
+    return encode_gossip(message);
+  };
+  uint64_t last = uint64_t{7} << 32;
+  for (const Liveness own : {Liveness::impaired, Liveness::returning, Liveness::returning,
+                             Liveness::impaired, Liveness::impaired, Liveness::alive}) {
+    const uint64_t next = incarnation_for(own, last + 1);
+    EXPECT_GT(next, std::exchange(last, next));
+    const Liveness understood = own == Liveness::returning ? Liveness::impaired : own;
+    EXPECT_EQ(bytes_of(own, next), bytes_of(understood, next));
+    const auto decoded = decode_gossip(bytes_of(understood, next));
+    EXPECT_EQ(decoded.value_or(full_message()).news.liveness[0], rumor(own, next));
   }
 }
 

@@ -352,6 +352,32 @@ TEST_P(ClusterControlTest, OthersLeadTheSlotsOfANodeThatStepsDown) {
   }
 }
 
+TEST_P(ClusterControlTest, ANodeThatStartsAgainCountsAtOnceAndLeadsWhenItHasCaughtUp) {
+  join(3);
+  const auto slots_of_two = [this](unsigned node) {
+    const cluster::ClusterView& view = cluster_.view(node);
+    unsigned slots = 0;
+    for (uint16_t slot = 0; slot < object::kSlots; ++slot) {
+      slots += view.coordinator(slot) == view.find(control_id(2)) ? 1 : 0;
+    }
+    return slots;
+  };
+  const unsigned before = slots_of_two(1);
+  cluster_.stop(2);
+  cluster_.world.run_for(30 * kSecond);
+  cluster_.catch_up_at_once = false;
+  cluster_.start(2);
+  cluster_.world.run_for(3 * kSecond);
+  for (const unsigned node : {1U, 2U, 3U}) {
+    EXPECT_EQ(cluster_.seen(node, 2), Liveness::returning) << node;
+    EXPECT_EQ(cluster_.view(node).healthy_replicas(0), 3U) << node;
+    EXPECT_EQ(slots_of_two(node), 0U) << node;
+  }
+  cluster_.catch_up(2);
+  cluster_.world.run_for(kSecond / 20);
+  for (const unsigned node : {1U, 2U, 3U}) EXPECT_EQ(slots_of_two(node), before) << node;
+}
+
 TEST_P(ClusterControlTest, AnotherClustersNodeIsRefusedWithTheReason) {
   cluster_.node(2).settings.cluster_name = "other";
   cluster_.node(3).settings.secret = "wrong";

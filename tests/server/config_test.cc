@@ -11,7 +11,7 @@
 
 #include "quorate/redis/acl/acl_text.h"
 
-#include "server/config/admission.h"
+#include "server/config/access.h"
 #include "server/config/config_directives.h"
 #include "server/config/config_syntax.h"
 #include "server/node/settings_of.h"

@@ -121,7 +121,13 @@ class ControlCluster {
     });
     of.loop->set_turn_end([&control] { control.end_turn(); });
     of.loop->post([&control] { control.start(); });
+    if (catch_up_at_once) catch_up(number);
     watch(number, of.settings.life);
+  }
+  // As the only shard of the node says.
+  void catch_up(unsigned number) {
+    ClusterControl& control = *node(number).control;
+    node(number).loop->post([&control] { control.set_liveness(0, cluster::Liveness::alive); });
   }
   // As by SIGKILL.
   void stop(unsigned number) {
@@ -165,6 +171,7 @@ class ControlCluster {
   }
   std::string log() { return log_.str(); }
 
+  bool catch_up_at_once = true;  // after a start
   // Whether shards of nodes that join are done with a stage as soon as all go along.
   bool transfers = true;
 

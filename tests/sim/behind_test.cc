@@ -64,6 +64,46 @@ TEST(Behind, CopiesMadeOnALoneNodeAreReadThroughThoseThatHaveJustJoinedIt) {
   }
 }
 
+// Pages come slowly, so that it takes seconds to catch up.
+TEST(Behind, ANodeThatComesBackLeadsNothingUntilItHasCaughtUp) {
+  SimCluster cluster(36, 3);
+  cluster.options().source.page_keys = 1;
+  ASSERT_NO_FATAL_FAILURE(cluster.start());
+  cluster.world().run_for(5 * kSecond);
+  ASSERT_EQ(cluster.run(0, {"SET", "removed", "v"}), redis::kOk);
+  std::string tag;
+  for (int i = 0; cluster.coordinator_of(0, tag = "{" + key_of(i) + "}") != 2;) ++i;
+  cluster.crash(2);
+  cluster.world().run_for(kSecond);
+  for (int i = 0; i < kKeys; ++i) {
+    ASSERT_EQ(cluster.run(0, {"SET", tag + key_of(i), "v"}), redis::kOk);
+  }
+  ASSERT_EQ(cluster.run(0, {"DEL", "removed"}), redis::integer(1));
+  for (const unsigned node : {0U, 1U}) {  // so that they have nothing queued for it
+    cluster.crash(node);
+    ASSERT_NO_FATAL_FAILURE(cluster.start(node));
+    cluster.world().run_for(5 * kSecond);
+  }
+  cluster.set_delay(2, {20'000, 30'000});
+  ASSERT_NO_FATAL_FAILURE(cluster.start(2));
+  cluster.world().run_for(kSecond);
+  const auto& returned = *cluster.node(2).shards()[0].cluster;
+  ASSERT_TRUE(returned.catch_up().behind());
+  for (const unsigned node : {0U, 1U, 2U}) {
+    EXPECT_NE(cluster.coordinator_of(node, tag), 2U) << node;
+    EXPECT_EQ(cluster.run(node, {"DBSIZE"}), redis::integer(kKeys)) << node;
+    EXPECT_EQ(cluster.run(node, {"GET", "removed"}), redis::kNull) << node;
+  }
+  EXPECT_EQ(cluster.run(0, {"DYN.QUORUM", "W", "3"}), redis::kOk);
+  EXPECT_EQ(cluster.run(0, {"SET", "its copy counts", "v"}), redis::kOk);
+  ASSERT_TRUE(returned.catch_up().behind());
+  cluster.world().run_for(30 * kSecond);
+  for (const unsigned node : {0U, 1U, 2U}) {
+    EXPECT_EQ(cluster.coordinator_of(node, tag), 2U) << node;
+    EXPECT_EQ(cluster.run(node, {"DBSIZE"}), redis::integer(kKeys + 1)) << node;
+  }
+}
+
 TEST(Behind, WhatAReplicaLostWithItsPowerIsReadThroughIt) {
   SimCluster cluster(35, 3);
   cluster.options().policy = storage::SyncPolicy::no;

@@ -21,12 +21,14 @@ SimCluster::SimCluster(uint64_t seed, unsigned nodes, cluster::Quorum quorum,
       network_(world_, links),
       quorum_(quorum),
       parted_(nodes + spare, std::vector<bool>(nodes + spare)),
+      returning_(nodes + spare),
       views_(nodes + spare),
       wires_(nodes + spare),
       founders_(nodes) {
   for (unsigned i = 0; i < nodes + spare; ++i) {
     nodes_.push_back(std::make_unique<SimNode>(world_, seed * 100 + i, kFirstNode + i));
     nodes_.back()->plug_into(network_);
+    nodes_.back()->on_caught_up([this, i] { caught_up(i); });
   }
 }
 
@@ -43,6 +45,7 @@ void SimCluster::start(unsigned i) {
   wires_[i] = connect(i);
   const auto& identity = nodes_[i]->identity();
   const cluster::Member* const known = members_.find(identity.node);
+  returning_[i] = known != nullptr && ids_.size() > 1;
   cluster::Member member;
   if (known != nullptr) member = *known;
   member.id = identity.node;
@@ -67,6 +70,16 @@ void SimCluster::start(unsigned i) {
   if (!formed_) return;
   publish(i);  // its own comes first
   publish_later();
+}
+
+// The node tells all at once.
+void SimCluster::caught_up(unsigned i) {
+  if (!returning_[i]) return;
+  returning_[i] = false;
+  for (unsigned other = 0; other < ids_.size(); ++other) {
+    const uint64_t delay_us = other == i ? 0 : world_.draw({0, kFollowUs});
+    world_.schedule(kOracle, delay_us, [this, other] { publish(other); });
+  }
 }
 
 void SimCluster::change(unsigned i, const std::function<void(cluster::Member&)>& how) {
@@ -165,7 +178,8 @@ void SimCluster::publish(unsigned i) {
   if (!nodes_[i]->running() || stands_still(i)) return;
   const auto liveness = [this, i](const object::NodeId& id) {
     const auto at = static_cast<unsigned>(std::ranges::find(ids_, id) - ids_.begin());
-    return reaches(i, at) ? cluster::Liveness::alive : cluster::Liveness::dead;
+    if (!reaches(i, at)) return cluster::Liveness::dead;
+    return returning_[at] ? cluster::Liveness::returning : cluster::Liveness::alive;
   };
   views_[i] = cluster::ClusterView::make({members_, ids_[i], liveness}, views_[i].get());
   nodes_[i]->set_view(views_[i]);

@@ -27,6 +27,7 @@
 #include "quorate/cluster/ring.h"
 #include "quorate/cluster/shared_texts.h"
 #include "quorate/object/key.h"
+#include "quorate/object/slot_set.h"
 
 namespace quorate::cluster {
 
@@ -61,7 +62,8 @@ class ClusterView {
     object::NodeId conductor{};  // of its coming or going: itself, or another if it is dead
     uint16_t tls_port = 0;       // 0: none but perhaps that of `address`
 
-    bool healthy() const { return liveness == Liveness::alive; }
+    // Whether its copies count.
+    bool healthy() const { return liveness <= Liveness::returning; }
     bool answers() const { return liveness <= Liveness::impaired; }
     // Whether others take it out of the cluster, as it was dead.
     bool removed() const { return status > MemberStatus::normal && conductor != id; }
@@ -91,6 +93,9 @@ class ClusterView {
   // kNobody if this node was removed from the cluster.
   Place self() const { return self_; }
   const object::NodeId& self_id() const { return self_id_; }
+  bool self_is_alive() const {
+    return self_ != kNobody && member(self_).liveness == Liveness::alive;
+  }
   bool alone() const { return members_.size() == 1 && self_ == 0; }
   // This node was told to join others and has not done so: it serves no data.
   bool yet_to_join() const { return yet_to_join_; }
@@ -134,10 +139,13 @@ class ClusterView {
     return other_ == nullptr ? preference_list(slot) : other_->replicas(slot);
   }
   bool holds(uint16_t slot, Place place) const;
-  // The first healthy member of the preference list; if none is, the first of the best liveness.
-  // kNobody if no member owns slots.
+  // While a member comes or goes: on the ring that has fewer.
+  unsigned healthy_replicas(uint16_t slot) const { return healthy_replicas_[slot]; }
+  // The first member of the preference list among those of the best liveness; kNobody if no member
+  // owns slots.
   Place coordinator(uint16_t slot) const { return coordinators_[slot]; }
   bool self_coordinates(uint16_t slot) const { return coordinators_[slot] == self_; }
+  bool self_coordinates(const object::SlotSet& slots) const;
   // The members that take part in changing and reading a sloppy key while fewer replicas of its
   // slot are well than R or W asks for: the first N members that are, its replicas before others.
   // The first one coordinates. Empty in all other cases, and while the ring changes.
@@ -190,6 +198,7 @@ class ClusterView {
   DatabaseMap databases_;
   std::optional<FollowedMaster> followed_;
   std::array<Place, object::kSlots> coordinators_{};
+  std::array<uint8_t, object::kSlots> healthy_replicas_{};
   std::vector<Place> stand_ins_;  // N of each slot, kNobody behind the last; empty: none has any
 };
 

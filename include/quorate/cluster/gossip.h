@@ -25,7 +25,8 @@ namespace quorate::cluster {
 // In the order in which one overrides the other.
 enum class Liveness : uint8_t {
   alive,
-  impaired,  // it says itself that it stores nothing now, or stops
+  returning,  // it says itself that it stores, but has not caught up since its start
+  impaired,   // it says itself that it stores nothing now, or stops
   suspected,
   dead,
 };
@@ -81,10 +82,10 @@ class Gossip {
   };
 
   // `members` includes this node. `incarnation` is above all it ever had (the start counter in the
-  // upper half will do). REQUIRES: the parts outlive it.
+  // upper half will do). `own` is no worse than impaired. REQUIRES: the parts outlive it.
   static std::unique_ptr<Gossip> make(Parts parts, const GossipSettings& settings,
                                       MemberList members, const object::NodeId& self,
-                                      uint64_t incarnation);
+                                      uint64_t incarnation, Liveness own = Liveness::alive);
   virtual ~Gossip() = default;
 
   // Begins to probe; asks some members for what happened meanwhile.
@@ -94,8 +95,8 @@ class Gossip {
   // wait for it. It is probed at once, directly and by others, and suspected if that is in vain.
   // Called as often as the reason is there.
   virtual void doubt(const object::NodeId& member) = 0;
-  // Tells the others at once that this node can store nothing at present, or can again.
-  virtual void set_impaired(bool on) = 0;
+  // Tells the others at once. REQUIRES: no worse than impaired.
+  virtual void set_own_liveness(Liveness own) = 0;
   // Exchanges lists with a node, member or not: how two clusters become one.
   virtual void exchange_with(const object::NodeId& peer) = 0;
   // Spreads a record that this node has changed, with a higher version.

@@ -55,8 +55,8 @@ struct Member {
   std::string zone, host;
   std::vector<TokenIndex> tokens;
   // The member that comes or goes with which this one sends writes to both owners of slots; zero:
-  // nobody. One at a time, and no other before that one has become normal or has left
-  // (ClusterView). Of that one itself: who conducts it.
+  // none. One at a time, and no other before that one has become normal or has left
+  // (ClusterView). Of that one itself: the node that conducts it.
   object::NodeId admitted{};
   // Of one that leaves to join again with another weight or zone, until it has.
   bool returns = false;

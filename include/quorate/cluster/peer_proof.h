@@ -3,8 +3,9 @@
 //
 // With a cluster-secret that is it. Without one members know the cluster key, whatever has become
 // of passwords since they joined, and a node that joins knows the password of clients: else
-// whoever reaches the port of nodes could read all keys without it. Releases before this one prove
-// nothing but a cluster-secret. Those of them that are members may stay until all members can.
+// any program that reaches the port of nodes could read all keys without it. Releases before this
+// one prove nothing but a cluster-secret. Those of them that are members may stay until all members
+// can.
 //
 // Thread: values, no shared state.
 #pragma once

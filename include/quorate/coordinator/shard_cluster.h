@@ -3,22 +3,21 @@
 //
 // It joins the view, the calls to other nodes, the replication of changes and the quorum reads of a
 // shard. While the node is alone, nothing of it costs anything: alone() is one load. Ask
-// route() where a request runs, then, there, admit() when.
+// route() where a request runs, then, there, admission() when.
 //
 // Thread: the shard's. Shards of two nodes talk to each other one to one: nodes with different
 // numbers of shards do not (their handshake is refused).
 #pragma once
 
-#include <array>
 #include <boost/unordered/unordered_flat_set.hpp>
 #include <cstdint>
-#include <deque>
 #include <memory>
 #include <optional>
 #include <string>
 
 #include "quorate/cluster/cluster_view.h"
 #include "quorate/cluster/peer_calls.h"
+#include "quorate/coordinator/admission.h"
 #include "quorate/coordinator/gates/shard_coordinator.h"
 #include "quorate/coordinator/leadership/quorum_choice.h"
 #include "quorate/coordinator/leadership/settled_slots.h"
@@ -61,8 +60,8 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
     // The node's connection has ended, or it leaves questions waiting and says nothing else. Called
     // again while it is so.
     std::function<void(const object::NodeId& node)> on_silent = {};
-    // The store has begun to refuse writes, or takes them again.
-    std::function<void(bool on)> on_impaired = {};
+    // The shard has caught up after its start (alive), or cannot store (impaired), or can again.
+    std::function<void(cluster::Liveness)> on_liveness = {};
   };
 
   // REQUIRES: the parts outlive it.
@@ -74,7 +73,7 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   // The node will stop: it takes nothing on any more. What is under way goes on. `heard` is called
   // when nothing more comes from other nodes (PeerCalls::take_leave).
   void leave(std::function<void()> heard) {
-    leaving_ = true;
+    admission_.close();
     leases_.give_up();
     calls_.take_leave(std::move(heard));
   }
@@ -89,9 +88,6 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   const std::shared_ptr<const cluster::ClusterView>& view() const { return view_; }
   bool alone() const { return alone_; }
 
-  // What a request that asks for `own` needs: the cluster's quorum where it asks for nothing, and
-  // no more than there are replicas.
-  cluster::Quorum quorum(QuorumChoice own) const;
   // Nothing if a request for the slot runs on this node.
   std::optional<object::NodeId> route(uint16_t slot, Access access, QuorumChoice own = {}) const;
   // The same for a request about one key, which may have stand-ins (ClusterView::stand_ins).
@@ -106,53 +102,6 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
     const cluster::ClusterView::Place place = view_->find(node);
     return place != cluster::ClusterView::kNobody && view_->member(place).answers();
   }
-  // Whether this node coordinates all of the slots.
-  bool coordinates(const object::SlotSet& slots) const;
-  // Whether all of the slots may be changed here and now. The error is the text of a reply.
-  runtime::Status may_change(const object::SlotSet& slots) const;
-  // Whether enough replicas of each of the slots can be reached to change it, wherever that is.
-  runtime::Status enough_replicas(const object::SlotSet& slots) const;
-  // Calls `run` when a command may use the key: resident, and as a read quorum has it. An error is
-  // the whole text of the reply; then nothing may be done. REQUIRES: the key is of this shard;
-  // `key.name` stays until then.
-  void admit(const object::Key& key, Access access, QuorumChoice own, ShardCoordinator::Run run);
-  // The same for several keys at once, which are to be changed if they are more than one: then the
-  // command runs on promises alone, and is refused with -TRYAGAIN while there are none.
-  void admit(std::span<const object::Key> keys, Access access, QuorumChoice own,
-             ShardCoordinator::Run run);
-  // Whether a change to the key is admitted without a read now. What such a command answers can be
-  // believed if it changes something, because that waits for replicas that keep their promises. One
-  // that changed nothing must run again after admit_by_read(), unless this node answers_for() it.
-  bool relies_on_promises(const object::Key& key) const {
-    return settled_.settled(key.slot) && view_->stand_ins(key).empty();
-  }
-  void admit_by_read(std::span<const object::Key> keys, QuorumChoice own,
-                     ShardCoordinator::Run run);
-  // Whether this node has all of the key that was acknowledged before look_at_clock() was called
-  // last, and nothing that may not be found later.
-  bool answers_for(const object::Key& key) const {
-    return view_->self_coordinates(key.slot) && is_at_rest(key.slot) && knows(key);
-  }
-  // Whether admit() of a change would call `run` at once, without an error: then it need not be
-  // asked. The change relies on promises.
-  bool admits_now(const object::Key& key, QuorumChoice own);
-  // To be called when requests have come, before answers_for() or reads_here() is
-  // asked about them.
-  void look_at_clock() { now_us_ = 0; }
-  // Whether the keys can be read here and now: this shard has all that was acknowledged of them,
-  // and nothing else.
-  bool reads_here(std::span<const object::Key> keys) const;
-  // Whether something that a command reads of the key may not have its copies yet, and nobody was
-  // asked for it.
-  bool may_show_too_much(const object::Key& key) const {
-    return is_collection(key) && replicator_.is_under_way(key.slot) &&
-           !replicator_.has_too_few_copies(key.slot);
-  }
-  // For an operation that is about to hold the keys' slots: calls `run` when this node has shown
-  // that it coordinates them and knows all that was acknowledged. An error as of admit().
-  void admit_to_hold(std::span<const object::Key> keys, ShardCoordinator::Run run);
-  // Whether commands may run on slots that are held, in this turn: it relies on promises.
-  bool leads(std::span<const uint16_t> slots);
   // Called before a slot may come to have another coordinator.
   void before_promises(std::function<void()> called) { before_promises_ = std::move(called); }
   // Keys that this node took in while members were away, by their places.
@@ -165,8 +114,8 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   // write that W of N had is here. Says nothing of what they accept afterwards. REQUIRES: a view
   // has come, in which this node holds the slot.
   void settle(uint16_t slot, repair::SlotPuller::Done done);
-  void hurry(uint16_t slot);
 
+  Admission& admission() { return admission_; }
   cluster::PeerCalls& calls() { return calls_; }
   const repair::SlotSource& source() const { return source_; }
   repair::SlotPuller& puller() { return puller_; }
@@ -243,77 +192,32 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
     promises_.applied(change, from.node, from.repairs);
   }
 
-  // Changes that were to be admitted while a replica did not keep up, in the order of asking.
-  struct RoomWaiter {
-    object::Key key;
-    QuorumChoice own;
-    ShardCoordinator::Run run;
-  };
-
-  void look_for_pause();
   using Removal = storage::ShardStore::Removal;
   bool may_remove(uint16_t slot, Removal why);
-  runtime::Status may_lead_stand_ins(const object::Key& key, unsigned copies) const;
-  void admit_with_stand_ins(const object::Key& key, Access access, QuorumChoice own,
-                            ShardCoordinator::Run run);
   void offer_hints(const cluster::ClusterView* before);
-  void admit_together(std::span<const object::Key> keys, size_t admitted, QuorumChoice own,
-                      ShardCoordinator::Run run);
-  ShardCoordinator::Run keep_in_memory(std::span<const object::Key> keys,
-                                       ShardCoordinator::Run run);
-  void compare_each(std::span<const object::Key> keys, unsigned read, ShardCoordinator::Run run);
-  bool may_know(const object::Key& key) const;
-  bool knows(const object::Key& key) const;
-  bool is_at_rest(uint16_t slot) const;
-  bool is_collection(const object::Key& key) const;
-  void compare(const object::Key& key, unsigned read, ShardCoordinator::Run run);
-  void compare_unleased(const object::Key& key, unsigned read, ShardCoordinator::Run run);
-  void admit_read(const object::Key& key, QuorumChoice own, ShardCoordinator::Run run);
   void serve_promises();
-  bool must_wait_for_room(uint16_t slot) const;
-  void admit_waiters();
-  void watch_waiters();
-  void admit_with_room(const object::Key& key, Access access, QuorumChoice own,
-                       ShardCoordinator::Run run);
+  void tell_liveness();
   // Other nodes.
   std::vector<object::NodeId> well_among(
       std::span<const cluster::ClusterView::Place> holders) const;
   // Drops a slot with damaged rows and brings it from another replica.
   void renew(uint16_t slot);
   bool loses_slots(const cluster::ClusterView& before) const;
-  bool at_rest(uint64_t turn, uint64_t patience_us = UINT64_MAX) const;
-  bool is_shared() const;
-  bool is_known_to_others() const;
   void tell(const object::NodeId& node);
   void ask_for_leases(const object::NodeId& replica, const SlotPromises::LeaseQuestion& question,
                       SlotLeases::Refused done);
   SettledSlots::Parts settling(runtime::Loop& loop);
-  void admit_ready(const object::Key& key, Access access, QuorumChoice own,
-                   ShardCoordinator::Run run);
-  void admit_by_promise(const object::Key& key, unsigned read, QuorumChoice own,
-                        ShardCoordinator::Run run);
-  unsigned quorum_before_change(uint16_t slot, QuorumChoice own) const;
   // Of those whose health has changed since the view before this one.
   void follow_health(const cluster::ClusterView& before);
-  runtime::Status may_read(uint16_t slot) const;
-  runtime::Status may_change(uint16_t slot, QuorumChoice own) const;
-  unsigned healthy_of(std::span<const cluster::ClusterView::Place> list) const;
-  unsigned healthy_replicas(uint16_t slot) const { return healthy_replicas_[slot]; }
-  void count_healthy_replicas();
-  // `what`: the nodes that lack them.
-  runtime::Status enough_replicas(uint16_t slot, unsigned write, std::string_view what) const;
 
   ShardCoordinator& coordinator_;
   const unsigned shards_;
   std::shared_ptr<const cluster::ClusterView> view_;
   const std::function<void(const object::NodeId& node)> on_silent_;
   std::function<void()> before_promises_;
-  const std::function<void(bool on)> on_impaired_;
-  bool impaired_ = false;
-  bool leaving_ = false;
+  const std::function<void(cluster::Liveness)> on_liveness_;
+  cluster::Liveness liveness_ = cluster::Liveness::returning;
   bool alone_ = true;
-  // By slot, as the view has them; while a member comes, on the ring that has fewer.
-  std::array<uint8_t, object::kSlots> healthy_replicas_{};
   // The last one changed in under another ring, and before other nodes coordinated slots of this.
   uint64_t turn_of_ring_ = 0, turn_of_loss_ = 0;
   BulkDirectory bulk_directory_{*this};
@@ -331,17 +235,11 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   const bool settles_;
   SettledSlots settled_;
   SlotLeases leases_;
-  mutable uint64_t now_us_ = 0;           // 0: to be read
-  mutable bool known_to_others_ = false;  // to all members
-  mutable uint64_t shared_up_to_ = 0;     // turn; is_shared() was true
-  uint64_t last_turn_us_ = 0;
+  Admission admission_;
   SlotTransfer transfer_;
   SlotSweep removals_;
   boost::unordered_flat_set<uint16_t> renewing_;  // slots, while they are brought
   size_t renewals_ = 0;
-  std::deque<RoomWaiter> room_waiters_;
-  bool admitting_waiters_ = false;
-  std::unique_ptr<runtime::Timer> room_timer_;  // while there are waiters
 };
 
 }  // namespace quorate::coordinator

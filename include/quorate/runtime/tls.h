@@ -32,8 +32,8 @@ struct TlsSettings {
   std::string cert_file, key_file, key_pass, dh_params_file;
   std::string ca_file, ca_dir;
   TlsPeers peers = TlsPeers::yes;
-  // As a client of others alone: it may do without a certificate, and trusts those whom the system
-  // trusts unless authorities are named.
+  // As a client of others alone: it may do without a certificate, and trusts the system's
+  // authorities unless others are named.
   bool is_client = false;
   std::string protocols;              // as "TLSv1.2 TLSv1.3"; empty: both
   std::string ciphers, ciphersuites;  // for TLS 1.2 and 1.3; empty: OpenSSL's
@@ -75,7 +75,7 @@ class TlsFiles {
 // for what stands before that.
 std::string common_name(const x509_st* certificate);
 
-// The first byte of who speaks TLS; nobody else's here.
+// The first byte of a TLS handshake. No other protocol here begins with it.
 inline constexpr char kTlsBegin = 22;
 
 enum class TlsSide : uint8_t { accepts, connects };

@@ -124,8 +124,8 @@ class ShardStore {
   Entry* find(const object::Key& key) const { return table_.find(key); }
   // After find() gave null: whether a row on disk may hold the key, so that load() must come first.
   bool is_cold(const object::Key& key) const { return table_.counts(key.db, key.slot).cold != 0; }
-  // Whether a command on the key must wait for load(): it may be on disk, or is on its way; who
-  // came before and waits for it goes first.
+  // Whether a command on the key must wait for load(): it may be on disk, or is on its way; an
+  // earlier command that waits for it goes first.
   bool needs_load(const object::Key& key) const;
   // Calls `done` once the key is resident or known to be absent. Loads of a turn leave as one
   // batch, loads of one key share a read. A failed or damaged read leaves the key cold and is
@@ -214,8 +214,8 @@ class ShardStore {
 
   // ---- operations over several shards
   // All changes from here on, until end_part(), are part of the operation: after a crash they are
-  // there only if some shard of the process had journaled end_operation(). REQUIRES: nobody else
-  // changes the same keys until that was called here.
+  // there only if some shard of the process had journaled end_operation(). REQUIRES: no other
+  // command changes the same keys until that was called here.
   void begin_part(uint64_t operation) { part_ = {operation}; }
   // Returns whether anything was changed.
   bool end_part();
@@ -581,7 +581,7 @@ class ShardStore {
   boost::unordered_flat_map<uint16_t, unsigned> pins_, kept_;
   StoreStatistics statistics_;
   std::function<void(uint16_t, runtime::Task)> take_turn_;
-  std::function<void(const object::Key&, Loss)> hear_loss_;  // null: nobody wants to know
+  std::function<void(const object::Key&, Loss)> hear_loss_;  // may be null
   HearWrite hear_write_;
   bool journal_failed_ = false;  // a sync has failed: only a checkpoint makes what it holds durable
   std::function<void()> on_synced_;

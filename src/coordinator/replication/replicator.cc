@@ -75,11 +75,11 @@ void Replicator::set_map(std::shared_ptr<const ReplicaMap> map) {
   for (size_t i = 0; i < map_->peers.size(); ++i) {
     const PeerIndex peer = peer_index(map_->peers[i]);
     window_.set_down(peer, map_->down[i]);
-    // Who is back is asked at once, however long it was away.
+    // A replica that is back is asked at once, however long it was away.
     const bool back = std::exchange(peers_[peer]->down, map_->down[i]) && !map_->down[i];
-    if (peers_[peer]->round == 0 || (back && peers_[peer]->behind)) begin_round(peer);
+    if (!peers_[peer]->is_replica() || (back && peers_[peer]->behind)) begin_round(peer);
   }
-  // What waits for who has left goes. If that node comes back, it catches up.
+  // What waits for a node that has left goes. If that node comes back, it catches up.
   for (size_t i = 0; i < peers_.size(); ++i) {
     Peer& peer = *peers_[i];
     if (std::ranges::find(map_->peers, peer.id) != map_->peers.end()) continue;
@@ -139,7 +139,7 @@ void Replicator::end_turn(uint64_t position) {
   }
   turn_groups_.clear();
   const uint64_t now = parts_.loop.clock().monotonic_us();
-  // Who waits for a turn waits for those before it, too.
+  // A reply that waits for a turn waits for those before it, too.
   turn_deadline_us_ = std::max(turn_deadline_us_, now + write_timeout_us());
   const uint64_t turn = window_.open(position, groups, turn_deadline_us_);
   opened_us_.push_back(now);
@@ -302,9 +302,39 @@ unsigned Replicator::copies(uint16_t slot, uint64_t turn) const {
   return fewest;
 }
 
-bool Replicator::waits_for(const NodeId& node, uint64_t turn) const {
-  const auto at = std::ranges::find_if(peers_, [&](const auto& peer) { return peer->id == node; });
-  return at != peers_.end() && !(*at)->sent.empty() && (*at)->sent.front().turn <= turn;
+bool Replicator::has_delivered(uint64_t turn, uint64_t patience_us) const {
+  if (turn == 0) return true;
+  if (window_.first_open() <= turn) return false;
+  const uint64_t now = parts_.loop.clock().monotonic_us();
+  return std::ranges::all_of(peers_, [&](const auto& peer) {
+    return peer->down || peer->sent.empty() || peer->sent.front().turn > turn ||
+           now - peer->sent.front().since_us > patience_us;
+  });
+}
+
+bool Replicator::has_delivered_given_up() const {
+  const uint64_t turn = window_.last_given_up();
+  if (turn == given_up_delivered_) [[likely]]
+    return true;
+  const auto lacks = [](const auto& peer) {
+    return peer->is_replica() && !peer->down && peer->behind;
+  };
+  if (!has_delivered(turn) || std::ranges::any_of(peers_, lacks)) return false;
+  given_up_delivered_ = turn;
+  return true;
+}
+
+bool Replicator::has_delivered_earlier_lives() const {
+  if (earlier_lives_delivered_) [[likely]]
+    return true;
+  bool to_all = true;
+  for (const auto& peer : peers_) {
+    if (!peer->is_replica()) continue;
+    if (!peer->down && !peer->has(0)) return false;
+    to_all = to_all && !peer->down;
+  }
+  earlier_lives_delivered_ = to_all;
+  return true;
 }
 
 // A connection is made only when something is sent.
@@ -326,7 +356,7 @@ void Replicator::ask_again(PeerIndex index) {
   }
 }
 
-// ---- who falls behind, and comes back
+// ---- replicas that fall behind, and come back
 
 void Replicator::fall_behind(PeerIndex index, const char* why) {
   Peer& peer = *peers_[index];
@@ -353,7 +383,7 @@ void Replicator::begin_round(PeerIndex index) {
 }
 
 void Replicator::catch_up_later(PeerIndex index) {
-  // Who cannot catch up is not to be kept busy trying.
+  // A replica that cannot catch up is not to be kept busy trying.
   const unsigned doublings = std::min(peers_[index]->questions++ / kQuestionsPerPace, kPacesMax);
   const uint64_t delay_us = settings_.catch_up_us << doublings;
   peers_[index]->catch_up = parts_.loop.start_timer(delay_us, 0, [this, index] {
@@ -391,11 +421,6 @@ void Replicator::told(PeerIndex index, uint64_t round, cluster::PeerCalls::Answe
   if (heard_) heard_(0, UINT64_MAX);
   if (!std::exchange(peer.behind, false)) return;
   spdlog::info("Node {} has caught up", object::node_id_text(peer.id).substr(0, 12));
-}
-
-bool Replicator::has_met(const NodeId& node) const {
-  return std::ranges::all_of(peers_,
-                             [&](const auto& peer) { return peer->id != node || peer->has(0); });
 }
 
 bool Replicator::behind(const NodeId& node) const {

@@ -107,7 +107,7 @@ void reply_shared(CommandContext& context, Make make) {
 }
 
 std::string info_text(const ClusterView& view, const ClusterTraffic& traffic) {
-  // By liveness of who coordinates them.
+  // By liveness of their coordinators.
   std::array<unsigned, static_cast<size_t>(cluster::Liveness::dead) + 1> slots{};
   std::set<ClusterView::Place> coordinators;
   for (unsigned slot = 0; slot < object::kSlots; ++slot) {
@@ -121,7 +121,8 @@ std::string info_text(const ClusterView& view, const ClusterTraffic& traffic) {
   const bool own = view.self() != ClusterView::kNobody;
   const unsigned needed = std::max(view.quorum().read, view.quorum().write);
   const auto of = [&slots](cluster::Liveness state) { return slots[static_cast<size_t>(state)]; };
-  const unsigned ok = of(cluster::Liveness::alive) + of(cluster::Liveness::impaired);
+  const unsigned ok = of(cluster::Liveness::alive) + of(cluster::Liveness::returning) +
+                      of(cluster::Liveness::impaired);
   const unsigned suspected = of(cluster::Liveness::suspected), dead = of(cluster::Liveness::dead);
   return fmt::format(
       "cluster_state:{}\r\ncluster_slots_assigned:{}\r\ncluster_slots_ok:{}\r\n"
@@ -134,7 +135,7 @@ std::string info_text(const ClusterView& view, const ClusterTraffic& traffic) {
       traffic.messages_sent, traffic.messages_received);
 }
 
-// Collects `wanted` answers of whoever owns the slot.
+// Collects `wanted` answers of the shard that owns the slot.
 template <class Result>
 void on_slots_shard(CommandContext& context, uint16_t slot,
                     std::function<void(ShardEngine&, ShardEngine::Continuation<Result>)> work,

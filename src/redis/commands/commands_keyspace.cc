@@ -44,8 +44,8 @@ struct Scope {
   const object::SlotSet* slots = nullptr;  // null: all
 };
 
-// The keys of a shard that match, encoded as replies, so that nobody has to do that for all in one
-// turn.
+// The keys of a shard that match, encoded as replies, so that no shard has to do that for all in
+// one turn.
 struct Matches {
   static constexpr size_t kChunkBytes = 64 * 1024;
   uint64_t count = 0;
@@ -197,7 +197,7 @@ std::string flush_refusal(ShardEngine& engine, const object::SlotSet* slots) {
   const std::string& refusal = engine.store().write_refusal();
   if (!refusal.empty()) return misconf_text(refusal);
   if (slots == nullptr) return {};
-  const runtime::Status may = engine.shard_cluster()->may_change(*slots);
+  const runtime::Status may = engine.shard_cluster()->admission().may_change(*slots);
   return may ? std::string() : may.error().message;
 }
 

@@ -150,11 +150,11 @@ void BatchRun::run(size_t i, const runtime::Status& status) {
 // ---- in a cluster
 
 void BatchRun::start_in_cluster() {
-  engine_.shard_cluster()->look_at_clock();
+  engine_.shard_cluster()->admission().requests_came();
   decided_ = std::min(engine_.store().journal().written_position(),
                       engine_.shard_cluster()->replicator().decided());
   next_of_key_.assign(size(), kNone);
-  if (size() == 1) return admit_chain(0);
+  if (size() == 1) return start_chain(0);
   std::vector<uint32_t> firsts;
   firsts.reserve(size());
   boost::unordered_flat_map<const object::Key*, uint32_t, ByKey, ByKey> lasts;
@@ -167,7 +167,7 @@ void BatchRun::start_in_cluster() {
       next_of_key_[std::exchange(at->second, i)] = i;
     }
   }
-  for (const uint32_t first : firsts) admit_chain(first);
+  for (const uint32_t first : firsts) start_chain(first);
 }
 
 bool BatchRun::in_chain(size_t i, size_t first) const {
@@ -191,23 +191,11 @@ Finish BatchRun::defer(size_t i) {
   };
 }
 
-// Unless slots were dropped in the meantime: what was compared may be gone.
-template <BatchRun::Admitted How>
-auto BatchRun::run_admitted(size_t first) {
-  return [self = shared_from_this(), first = static_cast<uint32_t>(first),
-          dropped = static_cast<uint32_t>(engine_.store().dropped_slots())](const auto& status) {
-    const auto now = static_cast<uint32_t>(self->engine_.store().dropped_slots());
-    if (status && now != dropped) return self->admit_chain(first);
-    self->run_chain(first, status, How);
-  };
-}
-
-void BatchRun::admit_chain(size_t first) {
-  coordinator::Access access = coordinator::Access::read;
+void BatchRun::start_chain(size_t first) {
+  bool changes = false;
   for (size_t i = first; in_chain(i, first); i = next_of_key_[i]) {
-    if (access_of(request(i)) == coordinator::Access::change) access = access_of(request(i));
+    changes = changes || access_of(request(i)) == coordinator::Access::change;
   }
-  const bool changes = access == coordinator::Access::change;
   for (size_t i = first; changes && in_chain(i, first); i = next_of_key_[i]) {
     extents_[i].of_change = true;
   }
@@ -218,20 +206,36 @@ void BatchRun::admit_chain(size_t first) {
   };
   // It looks for them by itself.
   if (is_script(first) && !std::ranges::all_of(keys, is_here)) {
-    return run_chain(first, {}, Admitted::by_read);
+    return run_chain(first, {}, Need::read_and_change);
   }
-  if (changes && keys.size() == 1 && cluster.admits_now(keys[0], request(first).quorums)) [[likely]]
-    return run_chain(first, {}, Admitted::as_it_may);
-  cluster.admit(keys, access, request(first).quorums, run_admitted<Admitted::as_it_may>(first));
+  // Only the coordinator sees several keys at one moment.
+  const Need need = changes || keys.size() > 1 ? Need::change : Need::read;
+  if (keys.size() == 1 && cluster.admission().pass(keys[0], need, request(first).quorums)) {
+    return run_chain(first, {}, need);
+  }
+  await_admission(first, need);
 }
 
-void BatchRun::run_chain(size_t first, const runtime::Status& status, Admitted how) {
+void BatchRun::await_admission(size_t first, Need need) {
+  // Small enough to need no allocation.
+  auto run = [self = shared_from_this(), first = static_cast<uint32_t>(first), need,
+              dropped =
+                  static_cast<uint16_t>(engine_.store().dropped_slots())](const auto& status) {
+    const auto now = static_cast<uint16_t>(self->engine_.store().dropped_slots());
+    if (status && now != dropped) return self->start_chain(first);  // what was read may be gone
+    self->run_chain(first, status, need);
+  };
+  engine_.shard_cluster()->admission().admit(request(first).keys, need, request(first).quorums,
+                                             std::move(run));
+}
+
+void BatchRun::run_chain(size_t first, const runtime::Status& status, Need admitted) {
+  using Certainty = coordinator::Admission::Certainty;
   coordinator::ShardCluster& cluster = *engine_.shard_cluster();
+  const coordinator::Admission& admission = cluster.admission();
   const std::span<const object::Key> keys = request(first).keys;
-  // One that reads a single key has asked others for it.
-  const bool unasked = extents_[first].of_change || keys.size() > 1;
   const bool open = std::ranges::any_of(
-      keys, [&](const object::Key& key) { return cluster.may_show_too_much(key); });
+      keys, [&](const object::Key& key) { return admission.shows_uncopied(key); });
   const uint64_t changes = cluster.replicator().changes_made();
   const size_t written = replies_.size();
   for (size_t i = first; in_chain(i, first); i = next_of_key_[i]) {
@@ -243,15 +247,14 @@ void BatchRun::run_chain(size_t first, const runtime::Status& status, Admitted h
   }
   if (std::exchange(deferred_, kNone) != kNone) return;
   const bool only_read = cluster.replicator().changes_made() == changes;
-  const auto relies = [&](const object::Key& key) {
-    return cluster.relies_on_promises(key) && !cluster.answers_for(key);
+  const auto is_unproved = [&](const object::Key& key) {
+    return admission.has_everything(key, Certainty::to_change) &&
+           !admission.has_everything(key, Certainty::to_read);
   };
-  if (only_read && unasked && status && how == Admitted::as_it_may &&
-      std::ranges::any_of(keys, relies)) {
+  if (only_read && status && admitted == Need::change && std::ranges::any_of(keys, is_unproved)) {
     replies_.truncate(written);
     count_reply_bytes();
-    return cluster.admit_by_read(keys, request(first).quorums,
-                                 run_admitted<Admitted::by_read>(first));
+    return await_admission(first, Need::read_and_change);
   }
   for (size_t i = first; open && only_read && in_chain(i, first); i = next_of_key_[i]) {
     extents_[i].saw_open = true;
@@ -266,7 +269,7 @@ void BatchRun::end_chain(size_t first) {
     one_ended();
     i = next;
   } while (in_chain(i, first));
-  if (i != kNone) admit_chain(i);
+  if (i != kNone) start_chain(i);
 }
 
 bool BatchRun::has_own_quorum(size_t i) const {
@@ -275,7 +278,7 @@ bool BatchRun::has_own_quorum(size_t i) const {
 
 void BatchRun::run_with_own_quorum(size_t i) {
   coordinator::ShardCluster& cluster = *engine_.shard_cluster();
-  const unsigned write = cluster.quorum(request(i).quorums).write;
+  const unsigned write = request(i).quorums.in(cluster.view()->quorum()).write;
   const uint64_t before = engine_.store().journal().end_position();
   cluster.replicator().lower_write_quorum(write);
   run(i, {});
@@ -287,7 +290,7 @@ void BatchRun::run_with_own_quorum(size_t i) {
       needs_.push_back({key.slot, write - 1});
       changed_by_.push_back(static_cast<uint32_t>(i));
     }
-    extents_[i].needs_less = write < cluster.quorum({}).write;
+    extents_[i].needs_less = write < cluster.view()->quorum().write;
   }
 }
 
@@ -295,7 +298,7 @@ void BatchRun::run_with_own_quorum(size_t i) {
 
 void BatchRun::one_ended() {
   if (--missing_ != 0) return;
-  // Kept alive until then: whoever waits does not own it, or nothing would end if this never does.
+  // Kept alive until then: the receiver does not own it, or nothing would end if this never does.
   auto ended = [self = shared_from_this(), ended = std::exchange(ended_, nullptr)]() mutable {
     ended();
   };

@@ -1,13 +1,13 @@
 // BatchRun: requests, copied, that run on the shard of their keys, each as soon as its key can be
 // had. In a cluster one over several keys may run, too, alone.
 //
-// Whoever collects them calls add(); from start() on it belongs to the shard's thread until `ended`
+// Their collector calls add(); from start() on it belongs to the shard's thread until `ended`
 // is called there, once, when all have run and what they changed may be answered for; then to
-// whoever reads the replies. Requests for one key run in the order in which they were added; in a
-// cluster, where a key must be admitted first (ShardCluster::admit), those that follow each other
-// with the same quorums share that: they are a chain. A chain that was admitted without a read and
-// then changed nothing runs again after one. A script is a chain of its own, because it may have to
-// wait for keys of other nodes.
+// the reader of the replies. Requests for one key run in the order in which they were added; in a
+// cluster, where a key must be admitted first (coordinator::Admission), those that follow each
+// other with the same quorums share that: they are a chain. A chain that was admitted without a
+// read and then changed nothing runs again after one. A script is a chain of its own, because it
+// may have to wait for keys of other nodes.
 //
 // Replies wait for W copies: the cluster's, which is one position of the journal for all of them
 // (ShardCoordinator::answerable), and the request's own, which CopyWaits counts; for that alone if
@@ -20,7 +20,7 @@
 #include <string_view>
 #include <vector>
 
-#include "quorate/coordinator/leadership/quorum_choice.h"
+#include "quorate/coordinator/admission.h"
 #include "quorate/coordinator/replication/copy_waits.h"
 #include "quorate/redis/engine/command_context.h"
 #include "quorate/redis/engine/request.h"
@@ -77,7 +77,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
 
  private:
   static constexpr uint32_t kNone = UINT32_MAX;
-  enum class Admitted : uint8_t { as_it_may, by_read };
+  using Need = coordinator::Admission::Need;
   struct Reply {
     size_t begin = 0, end = 0;  // in replies_
     bool of_change = false;     // of a chain that changes its key
@@ -94,10 +94,9 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   void run(size_t i, const runtime::Status& status);
   void start_in_cluster();
   bool in_chain(size_t i, size_t first) const;
-  void admit_chain(size_t first);
-  template <Admitted How>
-  auto run_admitted(size_t first);
-  void run_chain(size_t first, const runtime::Status& status, Admitted how);
+  void start_chain(size_t first);
+  void await_admission(size_t first, Need need);
+  void run_chain(size_t first, const runtime::Status& status, Need admitted);
   void end_chain(size_t first);
   bool is_script(size_t i) const;
   Finish defer(size_t i);

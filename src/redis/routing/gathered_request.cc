@@ -54,11 +54,12 @@ uint64_t GatheredRequest::part_us() const {
   return changes() ? kChangeUs : kPartUs;
 }
 
-// Whom to ask for what is left, now. An error says that nobody can answer for some slot.
+// The nodes to ask for what is left, now. An error says that none can answer for some slot.
 runtime::Status GatheredRequest::share_out(std::vector<std::pair<MemberPlace, Part>>& parts) {
   const ClusterView& view = *engine_.shard_cluster()->view();
   if (changes()) {
-    if (auto enough = engine_.shard_cluster()->enough_replicas(left_); !enough) return enough;
+    if (auto enough = engine_.shard_cluster()->admission().enough_replicas(left_); !enough)
+      return enough;
   }
   std::vector<size_t> part_of(view.members().size(), SIZE_MAX);
   for (unsigned number = 0; number < object::kSlots; ++number) {

@@ -19,7 +19,7 @@
 namespace quorate::redis {
 namespace {
 
-// The gate of those who take turns. No key is of this slot.
+// The gate of scripts that take turns. No key is of this slot.
 constexpr uint16_t kTurnGate = object::kSlots;
 constexpr uint64_t kWaitInTurnUs = 2'000'000;
 constexpr uint64_t kSilenceLookUs = 500'000;
@@ -144,6 +144,9 @@ class HeldParts::Step : public std::enable_shared_from_this<Step> {
   }
 
  private:
+  using Need = coordinator::Admission::Need;
+
+  coordinator::Admission& admission() { return engine_.shard_cluster()->admission(); }
   bool has(uint8_t flag) const { return (flags_ & flag) != 0; }
   bool is_here(const object::Key& key) const { return engine_.store().shape().owns(key.slot); }
   coordinator::SlotGates& gates() { return engine_.coordinator().gates(); }
@@ -151,23 +154,26 @@ class HeldParts::Step : public std::enable_shared_from_this<Step> {
   void arrive(bool takes_turn) {
     auto arrived = [self = shared_from_this(), takes_turn] {
       self->part_->arrived = true;
-      takes_turn ? self->take_turn() : self->admit();
+      takes_turn ? self->take_turn() : self->await_admission();
     };
     part_->arrived ? arrived() : gates().arrive(std::move(arrived));
   }
   void take_turn() {
     gates().acquire(kTurnGate, {}, [self = shared_from_this()] {
       self->part_->in_turn = true;
-      self->admit();
+      self->await_admission();
     });
   }
   // While others still come and go: what is on its way to a key may need its gate.
-  void admit() {
+  void await_admission() {
     if (is_over()) return;
-    engine_.shard_cluster()->admit_to_hold(fresh_, [self = shared_from_this()](const auto& status) {
-      if (!status) self->refuse(status.error().message);
-      self->next_slot();
-    });
+    if (fresh_.empty()) return load();
+    admission().requests_came();
+    admission().admit(fresh_, Need::read_and_change, {},
+                      [self = shared_from_this()](const auto& status) {
+                        if (!status) self->refuse(status.error().message);
+                        self->next_slot();
+                      });
   }
   void next_slot() {
     if (is_over()) return;
@@ -208,7 +214,7 @@ class HeldParts::Step : public std::enable_shared_from_this<Step> {
     loaded({});
   }
 
-  // Whether nobody waits for it any more, or its part has ended.
+  // Whether it was answered, or its part has ended.
   bool is_over() {
     if (part_->ended) refuse(kHeldNoLonger);
     if (done_) return false;
@@ -222,7 +228,7 @@ class HeldParts::Step : public std::enable_shared_from_this<Step> {
     coordinator::ShardCluster& cluster = *engine_.shard_cluster();
     // Whether what was only read was still so. Of changes their copies tell.
     const bool must_lead = !keys_.empty() || (has(kEnds) && !part_->changed);
-    if (must_lead && !cluster.leads(part_->slots)) {
+    if (must_lead && !admission().rely_on(part_->slots)) {
       if (has(kEnds)) parts_.end(operation_);
       return refuse(kNotCertain);
     }
@@ -258,15 +264,15 @@ class HeldParts::Step : public std::enable_shared_from_this<Step> {
       const bool known = held && std::ranges::all_of(self->making_->keys(), [&](const auto& key) {
                            return self->part_->holds(key);
                          });
-      if (known && self->engine_.shard_cluster()->leads(self->making_->slots())) {
+      if (known && self->admission().rely_on(self->making_->slots())) {
         return self->made();
       }
       if (held) self->parts_.end(self->operation_);
-      self->engine_.shard_cluster()->admit(self->making_->keys(), coordinator::Access::change, {},
-                                           [self](const runtime::Status& admitted) {
-                                             if (admitted) return self->made();
-                                             self->refuse(admitted.error().message);
-                                           });
+      self->admission().admit(self->making_->keys(), Need::change, {},
+                              [self](const runtime::Status& admitted) {
+                                if (admitted) return self->made();
+                                self->refuse(admitted.error().message);
+                              });
     });
   }
   void made() {
@@ -313,7 +319,7 @@ class HeldParts::Step : public std::enable_shared_from_this<Step> {
 
 HeldParts::~HeldParts() = default;
 
-// ---- who conducts
+// ---- at the conductor
 
 uint64_t HeldParts::next_operation(ShardEngine& home) {
   const uint64_t life = std::hash<std::string_view>()(home.control().facts().run_id);
@@ -366,7 +372,7 @@ void HeldParts::ask(ShardEngine& home, const Destination& to, std::string step, 
   &there == &home ? ask() : there.loop().post(std::move(ask));
 }
 
-// ---- who is asked
+// ---- at a coordinator
 
 void HeldParts::serve(cluster::PeerCalls& calls) {
   calls.serve(kService, [this](const object::NodeId& from, std::string_view step,

@@ -78,7 +78,7 @@ void OperationRecords::record(uint64_t operation, const OperationChanges& change
     const bool known = std::ranges::find(first, member.id) != first.end();
     if (!known && member.healthy() && member.id != view.self_id()) first.push_back(member.id);
   }
-  const size_t others = engine_.shard_cluster()->quorum({}).write - 1;
+  const size_t others = engine_.shard_cluster()->view()->quorum().write - 1;
   std::make_shared<Recording>(engine_, std::move(question), std::move(first), std::move(recorded))
       ->start(others);
 }
@@ -161,7 +161,7 @@ void OperationRecords::look() {
   look_later();
 }
 
-// Until then who comes to coordinate a slot finds the changes here.
+// Until then a slot's next coordinator finds the changes here.
 void OperationRecords::delivered(uint64_t operation, bool uncertain) {
   const auto at = records_.find(operation);
   if (at == records_.end()) return;

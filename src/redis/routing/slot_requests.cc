@@ -108,7 +108,7 @@ void serve_slot_questions(ShardEngine& engine, cluster::PeerCalls& calls) {
                                       cluster::PeerCalls::Reply reply) {
     const auto question = decode_slot_question(body, engine);
     if (question == nullptr) return;
-    if (!engine.clustered() || !engine.shard_cluster()->coordinates(question->slots)) {
+    if (!engine.clustered() || !engine.shard_cluster()->view()->self_coordinates(question->slots)) {
       return reply(kNotCoordinator);
     }
     ++engine.statistics().peer_commands;

@@ -29,7 +29,7 @@ constexpr std::string_view kUnreachable =
 Destination RoutedBatch::destination_of(ShardEngine& engine, const Request& request,
                                         coordinator::Access access) {
   const object::Key& key = request.keys[0];
-  // A collection is read where it changes (ShardCluster::compare); a command that takes any type
+  // A collection is read where it changes (coordinator::Admission); a command that takes any type
   // may meet one.
   const CommandSpec& spec = *request.spec;
   if (spec.group != "string" && spec.group != "dynamo") access = coordinator::Access::change;
@@ -43,7 +43,7 @@ void RoutedBatch::send() {
   send_to_shard();
 }
 
-// Who runs it on another shard keeps nothing of it: it ends, and with it perhaps the session, at
+// Another shard that runs it keeps nothing of it: it ends, and with it perhaps the session, at
 // home.
 void RoutedBatch::send_to_shard() {
   runtime::Loop& there = run_->engine().loop();
@@ -92,7 +92,7 @@ void RoutedBatch::ask(std::shared_ptr<RoutedBatch> batch) {
                           : cluster::PeerCalls::Answer(std::unexpected(kept.error())));
     });
   };
-  // A write that comes to nobody is better known not to be done.
+  // A write that is not sent is certainly not done.
   if (!only_reads && !cluster.seems_there(node)) {
     return done(std::unexpected(cluster::CallFailure::not_sent));
   }

@@ -150,7 +150,7 @@ void ScriptRun::write_reply() {
     return reply.error("ERR Error running script " + script_->name + ", " +
                        std::string(lua_text(lua, -1)));
   }
-  // Without what the script may have put behind the table: nobody would catch its errors here.
+  // Without what the script may have put behind the table: nothing would catch its errors here.
   const int table = lua_gettop(lua);
   for (const char* const field : {"err", "source", "line"}) {
     lua_pushstring(lua, field);
@@ -427,18 +427,19 @@ bool ScriptRun::is_at_hand(const object::Key& key) const {
   const coordinator::SlotGates& gates = engine_.coordinator().gates();
   if (!engine_.store().shape().owns(key.slot)) return false;
   if (cluster_hold_ != nullptr) {
-    return cluster_hold_->is_here(key) && engine_.shard_cluster()->leads({&key.slot, 1});
+    return cluster_hold_->is_here(key) &&
+           engine_.shard_cluster()->admission().rely_on({&key.slot, 1});
   }
   if (gates.kept(key)) return false;
   if (engine_.clustered()) {
     coordinator::ShardCluster& cluster = *engine_.shard_cluster();
     return (is_declared(key) && cluster.view()->self_coordinates(key.slot)) ||
-           cluster.admits_now(key, {});
+           cluster.admission().pass(key, coordinator::Admission::Need::change, {});
   }
   return is_held_ || hold_ != nullptr || !may_wait_ || !gates.closed(key);
 }
 
-// Nobody knows yet whether it needs its turn: it has to find out before it changes anything.
+// It is not known yet whether it needs its turn: it has to find out before it changes anything.
 bool ScriptRun::is_careful(const CommandSpec& spec) const {
   return engine_.clustered() && cluster_hold_ == nullptr && request_.db == 0 && !changed_ &&
          script_->reach == Script::Reach::unknown && spec.may_write();

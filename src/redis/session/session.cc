@@ -78,7 +78,7 @@ void Session::start() {
   stream_->start(*this);
 }
 
-// Who is no user is logged, and stays what others are who have not said who they are.
+// A name that is no user's is logged, and the client stays as one that has not authenticated.
 void Session::log_in_by_certificate() {
   const std::string name = stream_->peer_name();
   if (name.empty()) return;
@@ -198,7 +198,7 @@ size_t Session::parse_requests(std::string_view input, RequestBatch& batch) {
 
 size_t Session::run_requests(const RequestBatch& batch, size_t first, size_t end, size_t parsed) {
   size_t done = first == end ? parsed : 0;
-  if (engine_.clustered()) engine_.shard_cluster()->look_at_clock();
+  if (engine_.clustered()) engine_.shard_cluster()->admission().requests_came();
   processing_ = true;
   for (size_t i = first; i < end; ++i) {
     const RequestBatch::Item& item = batch.item(i);

@@ -120,7 +120,12 @@ bool Session::reads_here(const Request& request) const {
   const bool free = flights_.empty() || std::ranges::none_of(request.keys, [this](const auto& key) {
                       return flights_.contains(key_number(key));
                     });
-  return free && engine_.shard_cluster()->reads_here(request.keys);
+  const coordinator::Admission& admission = engine_.shard_cluster()->admission();
+  const auto is_here = [&](const object::Key& key) {
+    return admission.has_everything(key, coordinator::Admission::Certainty::to_answer);
+  };
+  return free && engine_.coordinator().ready(request.keys) &&
+         std::ranges::all_of(request.keys, is_here);
 }
 
 Session::Next Session::run_in_cluster(const Request& request) {
@@ -142,7 +147,7 @@ Session::Next Session::run_in_cluster(const Request& request) {
   return send_home(own);
 }
 
-// What a node of Redis Cluster answers if it is not the one to ask; who is, is by this node's view
+// What a node of Redis Cluster answers if it is not the one to ask; the node that it names seems
 // well. Keys of several slots have no such node: they are served.
 std::optional<std::string> Session::moved_elsewhere(const Request& request) {
   if (std::exchange(client_.asking, false)) return {};

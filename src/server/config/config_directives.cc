@@ -8,7 +8,7 @@
 
 #include "quorate/redis/acl/acl_text.h"
 
-#include "server/config/admission.h"
+#include "server/config/access.h"
 #include "server/config/config_types.h"
 
 namespace quorate::server {

@@ -32,7 +32,7 @@ constexpr uint8_t kRefusal = 3;      // your list is not merged; the body says w
 constexpr uint8_t kJoinFirst = 4;    // the body names nodes that are to meet again as joining ones
 constexpr size_t kRefusalBytesMax = 512;
 
-constexpr uint64_t kConnectAgainUs = 1'000'000;  // at most, to who cannot be reached
+constexpr uint64_t kConnectAgainUs = 1'000'000;  // at most, to an unreachable node
 constexpr uint64_t kFarewellUs = 2'000'000;      // for the news to spread that this node leaves
 // Of the setting that a node announces because it holds data: above all that empty ones agree upon.
 constexpr uint64_t kFixedKeyVersion = 1 << 20;
@@ -67,12 +67,11 @@ class ClusterControlImpl final : public ClusterControl,
   void end_turn() override;
   void transferred(unsigned shard, uint64_t ring_digest) override;
   void doubt(const NodeId& node) override { gossip_->doubt(node); }
-  void set_impaired(unsigned shard, bool on) override {
-    if (on) impaired_.insert(shard);
-    if (!on) impaired_.erase(shard);
-    gossip_->set_impaired(!impaired_.empty());
+  void set_liveness(unsigned shard, Liveness own) override {
+    own_[shard] = own;
+    gossip_->set_own_liveness(std::ranges::max(own_));
   }
-  void step_down() override { set_impaired(settings_.shards, true); }  // as no shard undoes
+  void step_down() override { set_liveness(settings_.shards, Liveness::impaired); }
   const MemberList& members() const override { return gossip_->members(); }
   const std::shared_ptr<const cluster::ClusterView>& view() const override { return view_; }
   void note_proofs() override {
@@ -169,7 +168,7 @@ class ClusterControlImpl final : public ClusterControl,
   LogLimiter refusals_{parts_.loop};
   ProvingNodes proving_;
   std::set<NodeId> met_;  // to be listened to although they are no members yet
-  std::pair<NodeId, cluster::NodeAddress> refused_;  // the last one, who is yet to be told
+  std::pair<NodeId, cluster::NodeAddress> refused_;  // the last one, yet to be told
   NodeId to_reach_{};                                // … or to show that it can be reached
   std::unique_ptr<cluster::Gossip> gossip_;
   uint64_t restarts_ = 0;       // of gossip
@@ -182,7 +181,8 @@ class ClusterControlImpl final : public ClusterControl,
   std::vector<runtime::Task> when_published_;  // the list as it is now
   std::shared_ptr<const cluster::ClusterView> view_;
   uint64_t transferred_ring_ = 0;
-  std::set<unsigned> impaired_, transferred_;  // shards; the latter are done under it
+  std::set<unsigned> transferred_;  // shards that are done under it
+  std::vector<Liveness> own_;       // by shard; the last one is of step_down()
 };
 
 // ---- beginning
@@ -202,6 +202,8 @@ runtime::Status ClusterControlImpl::open() {
   expelled_ = removed && !settings_.seeds.empty();
   MemberList list = list_at_start(settings_, std::move(*loaded));
   if (auto saved = expelled_ ? runtime::Status() : file_.save_now(list); !saved) return saved;
+  own_.assign(settings_.shards, list.size() > 1 ? Liveness::returning : Liveness::alive);
+  own_.push_back(Liveness::alive);
   make_gossip(std::move(list));
   view_ = cluster::ClusterView::make({members(), settings_.node, liveness()}, nullptr);
   return {};
@@ -211,8 +213,9 @@ void ClusterControlImpl::make_gossip(MemberList list) {
   const uint64_t incarnation = settings_.life << kLifeBits | restarts_++ << kRestartBits;
   was_alone_ = list.size() == 1;
   gossip_.reset();
-  gossip_ = cluster::Gossip::make({parts_.loop, parts_.random, *this, *this}, settings_.gossip,
-                                  std::move(list), settings_.node, incarnation);
+  gossip_ =
+      cluster::Gossip::make({parts_.loop, parts_.random, *this, *this}, settings_.gossip,
+                            std::move(list), settings_.node, incarnation, std::ranges::max(own_));
 }
 
 void ClusterControlImpl::start() {
@@ -233,7 +236,7 @@ void ClusterControlImpl::start() {
 
 // ---- the cluster key
 
-// Whoever meets this node must learn the key that it cannot change.
+// A node that meets this one must learn the key that it cannot change.
 void ClusterControlImpl::fix_key() {
   if (agreed_for_good() || !holds_data()) return;
   cluster::Setting fixed = cluster_key_setting(key_, settings_.node);
@@ -241,7 +244,7 @@ void ClusterControlImpl::fix_key() {
   gossip_->announce(fixed);
 }
 
-// Among members who all hold nothing the one with the lowest id says which key it shall be.
+// Among members that all hold nothing the one with the lowest id says which key it shall be.
 void ClusterControlImpl::agree_on_key() {
   if (members().size() > 1) fix_key();
   const cluster::Setting* const setting = members().setting(kClusterKeySetting);
@@ -270,7 +273,7 @@ void ClusterControlImpl::introduce(const NodeId& node) {
 // Where there would be more members than copies, some must join in stages.
 bool ClusterControlImpl::admits(const NodeId& stranger, std::span<const Member> theirs) {
   const auto record = std::ranges::find(theirs, stranger, &Member::id);
-  if (record == theirs.end()) return false;  // who does not list itself is no node of ours
+  if (record == theirs.end()) return false;  // each of our nodes lists itself
   // One that cannot be reached would leave a node that was alone without a quorum.
   if (members().size() == 1 && holds_data() && !links_.up(stranger)) {
     refused_ = {to_reach_ = stranger, record->address};
@@ -278,7 +281,7 @@ bool ClusterControlImpl::admits(const NodeId& stranger, std::span<const Member> 
     return false;
   }
   const auto [news, news_to_them, here] = compare_holders(members(), theirs);
-  // If nobody here holds slots, this node has been told to join, and hears of the cluster now.
+  // If no member here holds slots, this node has been told to join, and hears of the cluster now.
   if (here == 0 || news.empty() || here + news.size() <= quorum_of(members()).replicas) return true;
   const bool they_can = news_to_them.empty() || news == std::vector{stranger};
   const bool we_can = news_to_them == std::vector{settings_.node};
@@ -520,7 +523,7 @@ void ClusterControlImpl::change_settings(const redis::SettingsChange& change,
     MemberList changed = members();
     std::vector<cluster::Setting> settings = change(changed);
     for (const auto& setting : settings) changed.merge(setting);
-    // Who asks may keep all clients waiting, which must not last as long as the disk is full.
+    // The caller may keep all clients waiting, which must not last as long as the disk is full.
     file_.save(std::move(changed), [this, settings = std::move(settings),
                                     done = std::move(done)](runtime::Status saved) mutable {
       if (!saved) return done(std::move(saved));
@@ -564,7 +567,7 @@ void ClusterControlImpl::end_turn() {
     yet_to_join_ = false;
     list_changed_ = true;
   }
-  // Who was removed publishes what it is on its own, in a moment.
+  // A removed node publishes what it is on its own, in a moment.
   const bool removed = !belongs(settings_.node);
   // That it was removed its next life must know.
   const bool keeps = started_ && (removed || members().size() > 1 || !expelled_);

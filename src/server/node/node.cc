@@ -7,7 +7,7 @@
 #include "quorate/redis/engine/shard_engine.h"
 #include "quorate/server/process/log.h"
 
-#include "server/config/admission.h"
+#include "server/config/access.h"
 #include "server/node/node_impl.h"
 #include "server/node/settings_of.h"
 

@@ -7,7 +7,7 @@
 #include "quorate/redis/engine/shard_engine.h"
 #include "quorate/storage/spread_databases.h"
 
-#include "server/config/admission.h"
+#include "server/config/access.h"
 #include "server/config/config_values.h"
 #include "server/node/node_impl.h"
 #include "server/node/settings_of.h"
@@ -172,8 +172,8 @@ runtime::Status NodeImpl::open_shards() {
   shared.doubted = [this](const object::NodeId& node) {
     loop_->post([this, node] { cluster_->doubt(node); });
   };
-  shared.impaired = [this](unsigned shard, bool on) {
-    loop_->post([this, shard, on] { cluster_->set_impaired(shard, on); });
+  shared.liveness = [this](unsigned shard, cluster::Liveness own) {
+    loop_->post([this, shard, own] { cluster_->set_liveness(shard, own); });
   };
   shared.tell_link = [this](bool linked) { loop_->post([this, linked] { tell_link(linked); }); };
   const object::ActorId actor = *identity_.actors.find(identity_.actor());

@@ -44,8 +44,8 @@ class ShardThread {
     std::function<void(const object::NodeId& node)> doubted = {};
     // On the first shard's thread: whether the stream of a master comes.
     std::function<void(bool linked)> tell_link = {};
-    // On the shard's thread: it can store nothing, or can again.
-    std::function<void(unsigned shard, bool on)> impaired = {};
+    // On the shard's thread: it has caught up, can store nothing, or can again.
+    std::function<void(unsigned shard, cluster::Liveness own)> liveness = {};
   };
 
   static runtime::Result<std::unique_ptr<ShardThread>> make(

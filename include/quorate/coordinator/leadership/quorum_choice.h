@@ -3,7 +3,10 @@
 // values.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
+
+#include "quorate/cluster/cluster_view.h"
 
 namespace quorate::coordinator {
 
@@ -16,6 +19,12 @@ struct QuorumChoice {
   // What `closer` says, and for the rest this.
   QuorumChoice with(QuorumChoice closer) const {
     return {closer.read != 0 ? closer.read : read, closer.write != 0 ? closer.write : write};
+  }
+  // The cluster's quorum with these choices, which are no more than its replicas.
+  cluster::Quorum in(cluster::Quorum quorum) const {
+    if (read != 0) quorum.read = std::min<unsigned>(read, quorum.replicas);
+    if (write != 0) quorum.write = std::min<unsigned>(write, quorum.replicas);
+    return quorum;
   }
   friend bool operator==(QuorumChoice, QuorumChoice) = default;
 };

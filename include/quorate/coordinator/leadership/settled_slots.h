@@ -83,6 +83,8 @@ class SettledSlots {
   const object::SlotSet& all() const { return settled_; }
   // By every other replica that is healthy.
   bool promised(uint16_t slot) const { return promised_[slot]; }
+  // Changes whenever the slot is unsettled.
+  uint32_t generation(uint16_t slot) const { return generation_[slot]; }
   // Whether it is settled or may soon be.
   bool may_settle(uint16_t slot) const { return settled_.contains(slot) || is_fresh(slot); }
   // Whether the slot may come to be promised soon.

@@ -32,7 +32,7 @@ class AnswerTimes {
     recent.times = {};
     choose();
   }
-  // Those for whom `stays(id)` is false are no measure any more.
+  // Replicas for which `stays(id)` is false are no measure any more.
   template <typename Stays>
   void keep(Stays&& stays) {
     std::erase_if(replicas_, [&](const auto& of) { return !stays(of.first); });

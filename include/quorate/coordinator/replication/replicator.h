@@ -166,8 +166,6 @@ class Replicator final : public storage::ChangeObserver,
     const ReplicationWindow::Peer peer = peer_index(node);
     if (!std::exchange(peers_[peer]->offered, true)) begin_round(peer);
   }
-  // Whether the node has caught up with what this one had when its life began, if they share slots.
-  bool has_met(const object::NodeId& node) const;
   // Whether the node missed changes that will not be sent again, and has not caught up since.
   bool behind(const object::NodeId& node) const;
 
@@ -183,9 +181,12 @@ class Replicator final : public storage::ChangeObserver,
   // How many other replicas of the slot have, durably, all that was changed here up to the turn,
   // also those that kept no promise; while a member comes, of the list that has fewer.
   unsigned copies(uint16_t slot, uint64_t turn) const;
-  // Whether something that was changed here up to the turn still waits to be acknowledged by the
-  // node.
-  bool waits_for(const object::NodeId& node, uint64_t turn) const;
+  // Whether all that was changed here up to the turn has its copies, and is at every healthy
+  // replica. One that has acknowledged nothing for longer than the patience is not waited for.
+  bool has_delivered(uint64_t turn, uint64_t patience_us = UINT64_MAX) const;
+  // The same of changes that were given up, and of what only this node's disk had at its start.
+  bool has_delivered_given_up() const;
+  bool has_delivered_earlier_lives() const;
   // Of the slots, one for each set of other replicas.
   std::vector<uint16_t> one_of_each_group(const object::SlotSet& slots) const;
   // Is told of turns [first, end) that a replica has now, too.
@@ -227,6 +228,8 @@ class Replicator final : public storage::ChangeObserver,
     uint64_t missed_from = 0, missed_to = 0;  // none if the second is less
     std::unique_ptr<runtime::Timer> retry, catch_up;
 
+    // Whether it shares slots with this node now.
+    bool is_replica() const { return round != 0; }
     bool has(uint64_t turn) const {
       const bool waits = !sent.empty() && sent.front().turn <= turn;
       return !waits && (turn < missed_from || turn > missed_to);
@@ -275,6 +278,8 @@ class Replicator final : public storage::ChangeObserver,
   std::vector<uint16_t> turn_groups_;                     // changed in this turn
   std::vector<uint8_t> in_turn_;                          // by group: copies needed, own too
   std::vector<ReplicationWindow::Group> quorums_before_;  // … under maps before
+  mutable uint64_t given_up_delivered_ = 0;               // the last such turn
+  mutable bool earlier_lives_delivered_ = false;          // to all replicas
   unsigned needed_max_ = kWriteQuorumOfCluster - 1;
   Heard heard_;
   std::function<void()> room_told_;

@@ -1,5 +1,5 @@
-// TriedChanges: what an operation over several nodes has changed on this shard so far, which nobody
-// else sees before it is decided (docs/cluster.md, "Whole operations").
+// TriedChanges: what an operation over several nodes has changed on this shard so far, which no
+// other client sees before it is decided (docs/cluster.md, "Whole operations").
 //
 //   begin()   the keys are as the operation has left them
 //   …         its commands run

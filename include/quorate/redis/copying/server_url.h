@@ -1,5 +1,5 @@
-// Where another server is, and who to be there: redis://[[user]:password@]host[:port][/db], or
-// rediss:// for TLS. Thread: values.
+// Where another server is, and the user to log in as: redis://[[user]:password@]host[:port][/db],
+// or rediss:// for TLS. Thread: values.
 #pragma once
 
 #include <cstdint>

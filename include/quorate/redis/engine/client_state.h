@@ -51,7 +51,7 @@ struct ClientState {
   int protocol = 2;
   bool authenticated = true;
   std::shared_ptr<const AclUser> user;  // null: the process itself, which may do everything
-  // AclUser::number() of a user who may not do everything, or of a client who has yet to
+  // AclUser::number() of a user that may not do everything, or of a client that has yet to
   // authenticate; else 0, and no permission needs to be looked at.
   uint64_t restricted_as = 0;
   bool no_evict = false;

@@ -1,4 +1,4 @@
-// OutgoingFacts: the stream of changes that this node sends, and who reads it. Thread: values.
+// OutgoingFacts: the stream of changes that this node sends, and its readers. Thread: values.
 #pragma once
 
 #include <cstdint>
@@ -19,7 +19,7 @@ struct OutgoingFacts {
   };
 
   std::string replication_id = {};        // empty: another shard knows
-  bool running = false;                   // somebody has asked for the stream
+  bool running = false;                   // a replica has asked for the stream
   uint64_t first_offset = 0, offset = 0;  // what is kept of it
   uint64_t copies = 0;                    // readers that got all keys
   uint64_t resumptions = 0, refused_resumptions = 0;

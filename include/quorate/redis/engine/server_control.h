@@ -70,7 +70,7 @@ struct LoadingFacts {
   uint64_t rdb_keys = 0;  // that came from an RDB file; also afterwards
 };
 
-// Who reads an RDB file: a server that replicates this node gets what every Redis since 5.0 can
+// The reader of an RDB file: a server that replicates this node gets what every Redis since 5.0 can
 // read, and the rest as commands (redis/outgoing).
 enum class DumpFor : uint8_t { tool, replica };
 

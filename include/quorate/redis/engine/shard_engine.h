@@ -202,7 +202,7 @@ class ShardEngine {
   const EngineSettings& settings() const { return settings_; }
   EngineStatistics& statistics() { return statistics_; }
   CommandTimes& times() { return *times_; }
-  // Bytes of replies to requests of other nodes that are not on their way yet; whoever has some
+  // Bytes of replies to requests of other nodes that are not on their way yet; a BatchRun with some
   // may outlive the engine.
   const std::shared_ptr<size_t>& peer_reply_bytes() const { return peer_reply_bytes_; }
   // Null if the client has left, or is another shard's.

@@ -254,7 +254,7 @@ class ConfigStore final : public redis::Settings {
   [[nodiscard]] runtime::Status rewrite() override;
   [[nodiscard]] runtime::Result<std::string> read_users() const override;
   [[nodiscard]] runtime::Status write_users(const std::string& lines) override;
-  // The users, who are settings of the cluster, as they are now.
+  // The users, which are settings of the cluster, as they are now.
   void note_users(const cluster::SharedTexts& users);
 
  private:

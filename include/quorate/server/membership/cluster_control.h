@@ -113,9 +113,10 @@ class ClusterControl : public redis::ClusterAdmin {
   virtual void transferred(unsigned shard, uint64_t ring_digest) = 0;
   // A shard finds that the node does not answer.
   virtual void doubt(const object::NodeId& node) = 0;
-  // A shard of this node can store nothing, or can again: others lead its slots meanwhile.
-  virtual void set_impaired(unsigned shard, bool on) = 0;
-  // So do others from now on, as this node has stopped.
+  // The node is as its worst shard, and others lead its slots while that is not alive. Shards of a
+  // node that starts with other members are `returning` until they say otherwise.
+  virtual void set_liveness(unsigned shard, cluster::Liveness own) = 0;
+  // Others lead its slots from now on, as this node has stopped.
   virtual void step_down() = 0;
 
   virtual const cluster::MemberList& members() const = 0;

@@ -1,5 +1,6 @@
-// Whom a node lets in: not more than maxclients, and under protected mode, without a password or a
-// secret, only who is on this machine. Source: Redis 7.2, acceptCommonHandler. Thread: any.
+// Which connections a node takes: not more than maxclients, and under protected mode, without a
+// password or a secret, only those of this machine. Source: Redis 7.2, acceptCommonHandler. Thread:
+// any.
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,4 @@
-#include "server/config/admission.h"
+#include "server/config/access.h"
 
 #include <algorithm>
 #include <string>

@@ -1,0 +1,385 @@
+#include "quorate/coordinator/admission.h"
+
+#include <algorithm>
+#include <boost/container/small_vector.hpp>
+#include <fmt/format.h>
+#include <utility>
+
+#include "quorate/runtime/mutants.h"
+
+namespace quorate::coordinator {
+namespace {
+
+constexpr uint64_t kRoomLookUs = 500'000;
+// Without a turn. Shards have one every 100 ms at least, and no node takes over sooner.
+constexpr uint64_t kPauseUs = cluster::PeerCalls::kSilenceUs;
+
+bool is_blind() { return runtime::mutant(runtime::Mutant::blind_coordinator); }
+
+}  // namespace
+
+struct Admission::Progress {
+  object::Key key;
+  uint32_t generation = 0;  // of its slot, at the last look
+  bool loaded = false;      // if it is not in memory then, it does not exist
+  bool read = false;        // this node has what a read quorum has
+  bool lease_awaited = false;
+  bool asks_all = true;  // that have promised its slot
+};
+
+struct Admission::Ticket {
+  boost::container::small_vector<Progress, 1> keys;
+  Need need = Need::read;
+  QuorumChoice own;
+  ShardCoordinator::Run run;
+  runtime::Status status;
+  size_t waits = 0;
+
+  bool changes() const { return need != Need::read; }
+};
+
+Admission::Admission(Parts parts) : parts_(parts) {
+  parts_.replicator.on_room([this] { let_waiters_in(); });
+}
+
+void Admission::set_view(std::shared_ptr<const cluster::ClusterView> view) {
+  view_ = std::move(view);
+  let_waiters_in();
+}
+
+// If this process was stopped, or got no processor, others may have coordinated its slots since the
+// last turn. Nothing in its view says so, and old requests in its sockets come first.
+void Admission::look_for_pause() {
+  const uint64_t now = parts_.coordinator.loop().clock().monotonic_us();
+  if (now < last_turn_us_ + kPauseUs) [[likely]]
+    return;
+  last_turn_us_ = now;
+  parts_.settled.doubt_all();
+}
+
+void Admission::end_turn() {
+  look_for_pause();
+  last_turn_us_ = parts_.coordinator.loop().clock().monotonic_us();
+}
+
+// ---- what this node has
+
+bool Admission::has_everything(const object::Key& key, Certainty wanted) const {
+  const uint16_t slot = key.slot;
+  if (!view_->self_coordinates(slot) || !parts_.settled.settled(slot)) return false;
+  if (wanted == Certainty::to_change) return view_->stand_ins(key).empty();
+  if (now_us_ == 0) now_us_ = parts_.coordinator.loop().clock().latest_us();
+  if (!parts_.leases.hold(slot, now_us_) || !lease_counts(key)) return false;
+  const Replicator& replicator = parts_.replicator;
+  const bool copied = !replicator.is_under_way(slot) && parts_.reads.two_are_enough(slot) &&
+                      replicator.has_delivered_earlier_lives();
+  // A collection that keeps changing may be the same on no two replicas.
+  return copied || (wanted == Certainty::to_read && is_collection(key) &&
+                    !replicator.has_too_few_copies(slot));
+}
+
+// A lease only says that no other node changes the slot.
+bool Admission::lease_counts(const object::Key& key) const {
+  return !closed_ && !parts_.catch_up.behind() && parts_.replicator.has_delivered_given_up() &&
+         !view_->conflict_policies().sloppy(key.name);
+}
+
+bool Admission::shows_uncopied(const object::Key& key) const {
+  return parts_.replicator.is_under_way(key.slot) && is_collection(key) &&
+         !parts_.replicator.has_too_few_copies(key.slot);
+}
+
+bool Admission::is_collection(const object::Key& key) const {
+  const storage::Entry* const entry = parts_.coordinator.store().find(key);
+  return entry != nullptr && entry->form() == storage::Form::collection;
+}
+
+bool Admission::has_expired(const object::Key& key) const {
+  const storage::ShardStore& store = parts_.coordinator.store();
+  const storage::Entry* const entry = store.find(key);
+  return storage::is_visible(entry) && entry->expiry_ms() != 0 && !entry->live_at(store.due_ms());
+}
+
+// ---- the short ways
+
+bool Admission::pass(const object::Key& key, Need need, QuorumChoice own) {
+  if (closed_ || view_->alone() || !parts_.coordinator.ready({&key, 1})) return false;
+  if (need != Need::change) {
+    return need == Need::read && own.empty() && has_everything(key, Certainty::to_read);
+  }
+  look_for_pause();
+  const bool passes = !is_blind() && has_everything(key, Certainty::to_change) &&
+                      view_->healthy_replicas(key.slot) >= own.in(view_->quorum()).write &&
+                      room_waiters_.empty() && parts_.replicator.has_room(key.slot);
+  if (passes) parts_.replicator.rely(key.slot);
+  return passes;
+}
+
+bool Admission::rely_on(std::span<const uint16_t> slots) {
+  if (view_->alone()) return true;
+  look_for_pause();
+  const bool all = parts_.coordinator.store().write_refusal().empty() &&
+                   std::ranges::all_of(slots, [&](uint16_t slot) {
+                     return view_->self_coordinates(slot) && parts_.settled.settled(slot) &&
+                            view_->healthy_replicas(slot) >= view_->quorum().write;
+                   });
+  for (const uint16_t slot : slots) all ? parts_.replicator.rely(slot) : hurry(slot);
+  return all;
+}
+
+// To bring up all slots may take a while: those that commands wait for go first.
+void Admission::hurry(uint16_t slot) {
+  if (parts_.settled.settled(slot)) return;
+  parts_.settled.hurry(slot);
+  parts_.puller.hurry(slot);
+}
+
+// ---- the way of a ticket
+
+void Admission::admit(std::span<const object::Key> keys, Need need, QuorumChoice own,
+                      ShardCoordinator::Run run) {
+  const auto ticket = std::make_shared<Ticket>();
+  for (const object::Key& key : keys) {
+    ticket->keys.push_back({key});
+    // One key must not leave memory while another one is waited for.
+    if (keys.size() > 1) parts_.coordinator.store().keep(key.slot);
+  }
+  ticket->need = need;
+  ticket->own = own;
+  ticket->run = std::move(run);
+  if (!ticket->changes() || (room_waiters_.empty() && has_room(*ticket))) return look(ticket);
+  room_waiters_.push_back(ticket);
+  watch_waiters();
+}
+
+// All keys wait at the same time.
+void Admission::look(const TicketRef& ticket) {
+  for (bool waited = true; waited && ticket->status;) {
+    look_for_pause();
+    waited = false;
+    ticket->waits = 1;
+    for (Progress& at : ticket->keys) {
+      if (ticket->status && look_at_key(ticket, at)) waited = true;
+    }
+    if (--ticket->waits != 0) return;
+  }
+  finish(*ticket);
+}
+
+void Admission::resume(const TicketRef& ticket) {
+  if (--ticket->waits == 0) look(ticket);
+}
+
+void Admission::finish(Ticket& ticket) {
+  const bool relies = ticket.status && ticket.changes() && !is_blind();
+  for (const Progress& at : ticket.keys) {
+    if (relies && !has_stand_ins(ticket, at.key)) parts_.replicator.rely(at.key.slot);
+  }
+  std::exchange(ticket.run, nullptr)(std::move(ticket.status));
+  if (ticket.keys.size() == 1) return;
+  for (const Progress& at : ticket.keys) parts_.coordinator.store().let_go(at.key.slot);
+}
+
+bool Admission::look_at_key(const TicketRef& ticket, Progress& at) {
+  const object::Key& key = at.key;
+  ticket->status = refusal(*ticket, key);
+  if (!ticket->status) return false;
+  if (at.loaded ? parts_.coordinator.gates().taken(key) : !parts_.coordinator.ready({&key, 1})) {
+    return await_load(ticket, at);
+  }
+  at.loaded = true;
+  if (view_->alone()) return false;
+  // Stand-ins promise nothing: what other nodes write meanwhile becomes siblings.
+  if (!ticket->changes() || has_stand_ins(*ticket, key)) return await_read(ticket, at);
+  const bool settled = parts_.settled.settled(key.slot) || is_blind();
+  if (!settled && !parts_.settled.promised(key.slot)) return await_promise(ticket, at);
+  const uint32_t before = std::exchange(at.generation, parts_.settled.generation(key.slot));
+  if (settled) return ticket->need == Need::read_and_change && await_read(ticket, at);
+  // Another node may have changed the key between two promises.
+  if (at.generation != before) at.read = false;
+  hurry(key.slot);
+  return await_read(ticket, at);
+}
+
+bool Admission::await_load(const TicketRef& ticket, Progress& at) {
+  ++ticket->waits;
+  parts_.coordinator.when_ready(at.key, [this, ticket, &at](runtime::Status loaded) {
+    at.loaded = true;
+    if (!loaded) ticket->status = std::move(loaded);
+    resume(ticket);
+  });
+  return true;
+}
+
+bool Admission::await_promise(const TicketRef& ticket, Progress& at) {
+  if (!parts_.settled.worth_waiting(at.key.slot)) {
+    ticket->status =
+        runtime::fail("TRYAGAIN a replica of the key has not promised it to this node");
+    return false;
+  }
+  ++ticket->waits;
+  at.loaded = false;
+  parts_.settled.when_promised(at.key.slot, [this, ticket] { resume(ticket); });
+  return true;
+}
+
+bool Admission::await_read(const TicketRef& ticket, Progress& at) {
+  const object::Key& key = at.key;
+  const bool may_use_lease = ticket->own.empty() || is_collection(key);
+  at.read = at.read || (may_use_lease && has_everything(key, Certainty::to_read));
+  if (at.read) return false;
+  const bool stands_in = has_stand_ins(*ticket, key);
+  if (!view_->self_coordinates(key.slot) && !stands_in && has_expired(key)) {
+    ticket->status =
+        runtime::fail("TRYAGAIN the clock of the key's coordinator says whether it expired");
+    return false;
+  }
+  const unsigned read = read_quorum(*ticket, at);
+  return (read > 1 && await_lease(ticket, at)) || await_quorum(ticket, at, read);
+}
+
+// Only for a collection, which replicas may never agree on while it changes.
+bool Admission::await_lease(const TicketRef& ticket, Progress& at) {
+  const uint16_t slot = at.key.slot;
+  const bool may_come = !at.lease_awaited && parts_.settled.may_settle(slot) &&
+                        is_collection(at.key) && lease_counts(at.key) &&
+                        !parts_.replicator.has_too_few_copies(slot) &&
+                        view_->healthy_replicas(slot) > parts_.leases.needed();
+  if (!may_come) return false;
+  ++ticket->waits;
+  at.lease_awaited = true;
+  at.loaded = false;
+  parts_.leases.when_held(slot, [this, ticket](bool) { resume(ticket); });
+  return true;
+}
+
+bool Admission::await_quorum(const TicketRef& ticket, Progress& at, unsigned read) {
+  ++ticket->waits;
+  parts_.reads.check(at.key, read, [this, ticket, &at, read](runtime::Status agreed) {
+    at.loaded = at.read = agreed.has_value();
+    if (agreed) return resume(ticket);
+    const SettledSlots& settled = parts_.settled;
+    const uint16_t slot = at.key.slot;
+    const bool lease_may_come = std::exchange(at.lease_awaited, false) && !settled.settled(slot) &&
+                                settled.may_settle(slot);
+    const bool promised_anew = ticket->changes() && !has_stand_ins(*ticket, at.key) &&
+                               at.generation != settled.generation(slot);
+    at.asks_all = false;  // a replica that has promised may be gone again
+    const bool fewer_suffice = read_quorum(*ticket, at) < read;
+    if (!lease_may_come && !promised_anew && !fewer_suffice) ticket->status = std::move(agreed);
+    at.asks_all = promised_anew;
+    resume(ticket);
+  });
+  return true;
+}
+
+unsigned Admission::read_quorum(const Ticket& ticket, const Progress& at) const {
+  const cluster::Quorum wanted = ticket.own.in(view_->quorum());
+  if (has_stand_ins(ticket, at.key)) {
+    return std::min(wanted.read, static_cast<unsigned>(view_->stand_ins(at.key).size()));
+  }
+  if (!ticket.changes() || parts_.settled.settled(at.key.slot)) return wanted.read;
+  // A client that lowers only W wants to write where other replicas cannot be reached.
+  const unsigned healthy = view_->healthy_replicas(at.key.slot);
+  const bool gives_way = ticket.own.read == 0 && wanted.write < view_->quorum().write;
+  const unsigned enough =
+      gives_way ? std::min(wanted.read, std::max(wanted.write, healthy)) : wanted.read;
+  // The last coordinator may be the only replica with its last changes.
+  return at.asks_all ? std::max(healthy, enough) : enough;
+}
+
+// ---- refusals
+
+// Commands on several keys do not use them.
+bool Admission::has_stand_ins(const Ticket& ticket, const object::Key& key) const {
+  return ticket.keys.size() == 1 && !view_->stand_ins(key).empty();
+}
+
+runtime::Status Admission::refusal(const Ticket& ticket, const object::Key& key) const {
+  if (view_->alone()) return {};
+  const unsigned write = ticket.own.in(view_->quorum()).write;
+  if (has_stand_ins(ticket, key)) {
+    const auto stand_ins = view_->stand_ins(key);
+    if (closed_ || stand_ins[0] != view_->self()) {
+      return runtime::fail("TRYAGAIN this node does not stand in for the key any more");
+    }
+    if (!ticket.changes() || stand_ins.size() >= write) return {};
+    return runtime::fail(
+        fmt::format("NOQUORUM {} nodes can be reached, {} are needed", stand_ins.size(), write));
+  }
+  if (!ticket.changes()) {
+    const auto list = view_->preference_list(key.slot);
+    if (!closed_ && std::ranges::find(list, view_->self()) != list.end()) return {};
+    return runtime::fail("TRYAGAIN this node holds no copy of the key any more");
+  }
+  if (closed_ || !view_->self_coordinates(key.slot)) {
+    return runtime::fail("TRYAGAIN this node does not coordinate the slot of the key any more");
+  }
+  return enough_replicas(key.slot, write, "the key");
+}
+
+runtime::Status Admission::enough_replicas(uint16_t slot, unsigned write,
+                                           std::string_view of) const {
+  const unsigned healthy = view_->healthy_replicas(slot);
+  if (healthy >= write) return {};
+  return runtime::fail(
+      fmt::format("NOQUORUM {} of {} replicas of {} can be reached, {} are needed to write it",
+                  healthy, view_->preference_list(slot).size(), of, write));
+}
+
+runtime::Status Admission::enough_replicas(const object::SlotSet& slots) const {
+  runtime::Status status;
+  slots.for_each([&](uint16_t slot) {
+    const unsigned write = view_->quorum().write;
+    if (!status || view_->healthy_replicas(slot) >= write) return;
+    status = enough_replicas(slot, write, fmt::format("slot {}", slot));
+  });
+  return status;
+}
+
+runtime::Status Admission::may_change(const object::SlotSet& slots) const {
+  if (closed_ || !view_->self_coordinates(slots)) {
+    return runtime::fail("TRYAGAIN this node does not coordinate all of the slots any more");
+  }
+  const storage::ShardStore& store = parts_.coordinator.store();
+  runtime::Status status;
+  slots.for_each([&](uint16_t slot) {
+    if (!status || !store.shape().owns(slot)) return;
+    if (!view_->alone() && (parts_.promises.leased(slot) || !parts_.settled.promised(slot))) {
+      status = runtime::fail("TRYAGAIN another node may still answer for some of the slots");
+    } else if (store.is_lost(slot)) {
+      status =
+          runtime::fail("TRYAGAIN a slot with a damaged row is being brought from other nodes");
+    }
+  });
+  return status ? enough_replicas(slots) : status;
+}
+
+// ---- room
+
+bool Admission::has_room(const Ticket& ticket) const {
+  return std::ranges::all_of(
+      ticket.keys, [this](const Progress& at) { return parts_.replicator.has_room(at.key.slot); });
+}
+
+// What one waiter changes counts at once against the room of the next.
+void Admission::let_waiters_in() {
+  while (!room_waiters_.empty() && has_room(*room_waiters_.front())) {
+    const TicketRef ticket = std::move(room_waiters_.front());
+    room_waiters_.pop_front();
+    look(ticket);
+  }
+  watch_waiters();
+}
+
+// A replica that acknowledges nothing any more stops counting after a while.
+void Admission::watch_waiters() {
+  if (room_waiters_.empty()) return room_timer_.reset();
+  if (room_timer_ != nullptr) return;
+  room_timer_ = parts_.coordinator.loop().start_timer(kRoomLookUs, 0, [this] {
+    const auto timer = std::move(room_timer_);
+    let_waiters_in();
+  });
+}
+
+}  // namespace quorate::coordinator

@@ -224,6 +224,7 @@ void ClusterView::choose_stand_ins() {
     const auto first = stand_ins_.begin() + static_cast<ptrdiff_t>(slot * copies);
     const auto well = [&](Place of) { return members_[of].healthy(); };
     const auto replicas = std::ranges::copy_if(list, first, well).out;
+    std::ranges::stable_sort(first, replicas, {}, [&](Place of) { return members_[of].liveness; });
     const bool enough = replicas - first >= std::max(quorum_.read, quorum_.write);
     // Beginning elsewhere for each slot, so that all have a part of the work.
     auto next = replicas;

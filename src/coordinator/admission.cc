@@ -42,11 +42,6 @@ Admission::Admission(Parts parts) : parts_(parts) {
   parts_.replicator.on_room([this] { let_waiters_in(); });
 }
 
-void Admission::set_view(std::shared_ptr<const cluster::ClusterView> view) {
-  view_ = std::move(view);
-  let_waiters_in();
-}
-
 // If this process was stopped, or got no processor, others may have coordinated its slots since the
 // last turn. Nothing in its view says so, and old requests in its sockets come first.
 void Admission::look_for_pause() {
@@ -66,8 +61,10 @@ void Admission::end_turn() {
 
 bool Admission::has_everything(const object::Key& key, Certainty wanted) const {
   const uint16_t slot = key.slot;
-  if (!view_->self_coordinates(slot) || !parts_.settled.settled(slot)) return false;
-  if (wanted == Certainty::to_change) return view_->stand_ins(key).empty();
+  if (!view_->self_coordinates(slot)) return false;
+  if (wanted == Certainty::to_change) {
+    return parts_.settled.settled(slot) && view_->stand_ins(key).empty();
+  }
   if (now_us_ == 0) now_us_ = parts_.coordinator.loop().clock().latest_us();
   if (!parts_.leases.hold(slot, now_us_) || !lease_counts(key)) return false;
   const Replicator& replicator = parts_.replicator;
@@ -196,7 +193,10 @@ bool Admission::look_at_key(const TicketRef& ticket, Progress& at) {
   const uint32_t before = std::exchange(at.generation, parts_.settled.generation(key.slot));
   if (settled) return ticket->need == Need::read_and_change && await_read(ticket, at);
   // Another node may have changed the key between two promises.
-  if (at.generation != before) at.read = false;
+  if (at.generation != before) {
+    at.read = false;
+    at.asks_all = true;
+  }
   hurry(key.slot);
   return await_read(ticket, at);
 }
@@ -267,7 +267,6 @@ bool Admission::await_quorum(const TicketRef& ticket, Progress& at, unsigned rea
     at.asks_all = false;  // a replica that has promised may be gone again
     const bool fewer_suffice = read_quorum(*ticket, at) < read;
     if (!lease_may_come && !promised_anew && !fewer_suffice) ticket->status = std::move(agreed);
-    at.asks_all = promised_anew;
     resume(ticket);
   });
   return true;

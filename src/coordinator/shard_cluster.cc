@@ -143,6 +143,7 @@ ShardCluster::~ShardCluster() {
 void ShardCluster::set_view(std::shared_ptr<const ClusterView> view) {
   const std::shared_ptr<const ClusterView> before = std::exchange(view_, std::move(view));
   alone_ = view_->alone();
+  admission_.set_view(view_);
   const uint64_t last_turn = replicator_.turn_of_last_change();
   if (before == nullptr || before->ring_digest() != view_->ring_digest()) turn_of_ring_ = last_turn;
   if (before != nullptr && loses_slots(*before)) turn_of_loss_ = last_turn;
@@ -164,7 +165,7 @@ void ShardCluster::set_view(std::shared_ptr<const ClusterView> view) {
   offer_hints(before.get());
   transfer_.set_view(view_);
   removals_.set_view(view_);
-  admission_.set_view(view_);
+  admission_.let_waiters_in();
   tell_liveness();
 }
 
@@ -222,9 +223,8 @@ std::optional<NodeId> ShardCluster::route(uint16_t slot, Access access, QuorumCh
 // Returning ends once: a member that appears later does not make this node give up its slots.
 void ShardCluster::tell_liveness() {
   using cluster::Liveness;
-  const bool returning =
-      liveness_ == Liveness::returning && (view_ == nullptr || catch_up_.behind());
-  Liveness now = returning ? Liveness::returning : Liveness::alive;
+  caught_up_ = caught_up_ || (view_ != nullptr && !catch_up_.behind());
+  Liveness now = caught_up_ ? Liveness::alive : Liveness::returning;
   if (!coordinator_.store().write_refusal().empty()) now = Liveness::impaired;
   if (std::exchange(liveness_, now) != now && on_liveness_) on_liveness_(now);
 }

@@ -17,6 +17,7 @@
 #include <memory>
 #include <span>
 #include <string_view>
+#include <utility>
 
 #include "quorate/cluster/cluster_view.h"
 #include "quorate/coordinator/gates/shard_coordinator.h"
@@ -61,8 +62,11 @@ class Admission {
   // REQUIRES: the parts outlive it.
   explicit Admission(Parts parts);
 
-  // After the parts have it. REQUIRES: called before all that follows.
-  void set_view(std::shared_ptr<const cluster::ClusterView> view);
+  // Before the parts have it, because they may end waits; then let_waiters_in(). REQUIRES: called
+  // before all that follows.
+  void set_view(std::shared_ptr<const cluster::ClusterView> view) { view_ = std::move(view); }
+  // Changes that wait for room go on, as far as there is some.
+  void let_waiters_in();
   // The node will stop: everything is refused from now on.
   void close() { closed_ = true; }
   // To be called when requests have come: a lease counts if it held at some time after that.
@@ -113,7 +117,6 @@ class Admission {
   bool is_collection(const object::Key& key) const;
   bool has_expired(const object::Key& key) const;
   bool has_room(const Ticket& ticket) const;
-  void let_waiters_in();
   void watch_waiters();
   void hurry(uint16_t slot);
 

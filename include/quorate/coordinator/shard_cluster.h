@@ -217,6 +217,7 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   std::function<void()> before_promises_;
   const std::function<void(cluster::Liveness)> on_liveness_;
   cluster::Liveness liveness_ = cluster::Liveness::returning;
+  bool caught_up_ = false;  // once, since its start
   bool alone_ = true;
   // The last one changed in under another ring, and before other nodes coordinated slots of this.
   uint64_t turn_of_ring_ = 0, turn_of_loss_ = 0;

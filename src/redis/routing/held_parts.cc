@@ -164,16 +164,21 @@ class HeldParts::Step : public std::enable_shared_from_this<Step> {
       self->await_admission();
     });
   }
-  // While others still come and go: what is on its way to a key may need its gate.
+  // While others still come and go: what is on its way to a key may need its gate. Each key by
+  // itself, because a moment in which all are free may never come.
   void await_admission() {
     if (is_over()) return;
-    if (fresh_.empty()) return load();
+    waiting_keys_ = 1;
+    const auto admitted = [self = shared_from_this()](const runtime::Status& status) {
+      if (!status) self->refuse(status.error().message);
+      if (--self->waiting_keys_ == 0) self->next_slot();
+    };
     admission().requests_came();
-    admission().admit(fresh_, Need::read_and_change, {},
-                      [self = shared_from_this()](const auto& status) {
-                        if (!status) self->refuse(status.error().message);
-                        self->next_slot();
-                      });
+    for (const object::Key& key : fresh_) {
+      ++waiting_keys_;
+      admission().admit({&key, 1}, Need::read_and_change, {}, admitted);
+    }
+    admitted({});
   }
   void next_slot() {
     if (is_over()) return;
@@ -199,16 +204,16 @@ class HeldParts::Step : public std::enable_shared_from_this<Step> {
     part_->slots.push_back(slot);
   }
   void load() {
-    loading_ = 1;
+    waiting_keys_ = 1;
     const auto loaded = [self = shared_from_this()](const runtime::Status& status) {
       if (!status) self->refuse("ERR " + status.error().message);
-      if (--self->loading_ != 0 || self->is_over()) return;
+      if (--self->waiting_keys_ != 0 || self->is_over()) return;
       self->part_->acquires = false;
       self->run();
     };
     for (const object::Key& key : keys_) {
       if (!engine_.store().needs_load(key)) continue;
-      ++loading_;
+      ++waiting_keys_;
       engine_.store().load(key, loaded);
     }
     loaded({});
@@ -313,7 +318,7 @@ class HeldParts::Step : public std::enable_shared_from_this<Step> {
   std::unique_ptr<GuestKeys> guests_;
   std::shared_ptr<ChangeMaking> making_;
   std::shared_ptr<Part> part_;
-  size_t loading_ = 0;
+  size_t waiting_keys_ = 0;
   bool waits_ = false;  // for slots
 };
 

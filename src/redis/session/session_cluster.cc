@@ -15,6 +15,7 @@
 #include "quorate/redis/session/session.h"
 
 #include "redis/engine/arguments.h"
+#include "redis/routing/moved_reply.h"
 #include "redis/routing/operation.h"
 #include "redis/routing/split_request.h"
 #include "redis/session/routed_batch.h"
@@ -130,7 +131,9 @@ bool Session::reads_here(const Request& request) const {
 
 Session::Next Session::run_in_cluster(const Request& request) {
   if (engine_.settings().redirects && !client_.is_insider) [[unlikely]] {
-    if (const auto moved = moved_elsewhere(request)) {
+    const bool asking = std::exchange(client_.asking, false);
+    if (const auto moved = moved_reply(*engine_.shard_cluster(), client_, request);
+        moved && !asking) {
       ReplyWriter(reply_place(), client_.protocol).error(*moved);
       return Next::go_on;
     }
@@ -145,23 +148,6 @@ Session::Next Session::run_in_cluster(const Request& request) {
   Request own = request;
   own.quorums = request.quorums.with(request.spec->quorums(request.args));
   return send_home(own);
-}
-
-// What a node of Redis Cluster answers if it is not the one to ask; the node that it names seems
-// well. Keys of several slots have no such node: they are served.
-std::optional<std::string> Session::moved_elsewhere(const Request& request) {
-  if (std::exchange(client_.asking, false)) return {};
-  const uint16_t slot = request.keys[0].slot;
-  const auto elsewhere = [slot](const object::Key& key) { return key.slot != slot; };
-  if (std::ranges::any_of(request.keys, elsewhere)) return {};
-  const coordinator::ShardCluster& cluster = *engine_.shard_cluster();
-  const auto access = client_.reads_replicas ? access_of(request) : coordinator::Access::change;
-  const auto to = cluster.route(request.keys[0], access, request.quorums);
-  if (!to) return {};
-  const auto& node = cluster.view()->member(cluster.view()->find(*to));
-  if (!node.healthy()) return {};
-  return "MOVED " + std::to_string(slot) + " " + node.address.ip + ":" +
-         std::to_string(node.port_for(client_.encrypted));
 }
 
 Session::Next Session::send_home(const Request& request) {

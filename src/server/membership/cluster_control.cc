@@ -6,6 +6,7 @@
 #include <spdlog/spdlog.h>
 #include <utility>
 
+#include "server/membership/gossip_lane.h"
 #include "server/membership/joining.h"
 #include "server/membership/link_facts.h"
 #include "server/membership/meetings.h"
@@ -24,13 +25,6 @@ using cluster::MemberList;
 using cluster::MemberStatus;
 using cluster::PeerHello;
 using object::NodeId;
-
-// Types of messages of the gossip lane.
-constexpr uint8_t kGossipMessage = 1;
-constexpr uint8_t kMeetMessage = 2;  // no body: from now on listen to me
-constexpr uint8_t kRefusal = 3;      // your list is not merged; the body says why
-constexpr uint8_t kJoinFirst = 4;    // the body names nodes that are to meet again as joining ones
-constexpr size_t kRefusalBytesMax = 512;
 
 constexpr uint64_t kConnectAgainUs = 1'000'000;  // at most, to an unreachable node
 constexpr uint64_t kFarewellUs = 2'000'000;      // for the news to spread that this node leaves
@@ -71,7 +65,7 @@ class ClusterControlImpl final : public ClusterControl,
     own_[shard] = own;
     gossip_->set_own_liveness(std::ranges::max(own_));
   }
-  void step_down() override { set_liveness(settings_.shards, Liveness::impaired); }
+  void step_down() override { set_liveness(0, Liveness::impaired); }
   const MemberList& members() const override { return gossip_->members(); }
   const std::shared_ptr<const cluster::ClusterView>& view() const override { return view_; }
   void note_proofs() override {
@@ -182,7 +176,7 @@ class ClusterControlImpl final : public ClusterControl,
   std::shared_ptr<const cluster::ClusterView> view_;
   uint64_t transferred_ring_ = 0;
   std::set<unsigned> transferred_;  // shards that are done under it
-  std::vector<Liveness> own_;       // by shard; the last one is of step_down()
+  std::vector<Liveness> own_;       // by shard
 };
 
 // ---- beginning
@@ -203,7 +197,6 @@ runtime::Status ClusterControlImpl::open() {
   MemberList list = list_at_start(settings_, std::move(*loaded));
   if (auto saved = expelled_ ? runtime::Status() : file_.save_now(list); !saved) return saved;
   own_.assign(settings_.shards, list.size() > 1 ? Liveness::returning : Liveness::alive);
-  own_.push_back(Liveness::alive);
   make_gossip(std::move(list));
   view_ = cluster::ClusterView::make({members(), settings_.node, liveness()}, nullptr);
   return {};

@@ -146,7 +146,6 @@ class Session : public runtime::StreamHandler, public std::enable_shared_from_th
   bool may_run_here(const CommandSpec& spec, const object::Key& key) const;
   bool reads_here(const Request& request) const;
   Next run_in_cluster(const Request& request);
-  std::optional<std::string> moved_elsewhere(const Request& request);
   Next send_home(const Request& request);
   void ask_together(const Request& request, std::shared_ptr<ReplySink> sink);
   Next watch_in_cluster(const Request& request);

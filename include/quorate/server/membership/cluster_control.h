@@ -116,7 +116,7 @@ class ClusterControl : public redis::ClusterAdmin {
   // The node is as its worst shard, and others lead its slots while that is not alive. Shards of a
   // node that starts with other members are `returning` until they say otherwise.
   virtual void set_liveness(unsigned shard, cluster::Liveness own) = 0;
-  // Others lead its slots from now on, as this node has stopped.
+  // Others lead its slots from now on. REQUIRES: the shards have stopped.
   virtual void step_down() = 0;
 
   virtual const cluster::MemberList& members() const = 0;

@@ -17,6 +17,7 @@ find_path(QUORATE_LUA_HEADERS lua.hpp PATH_SUFFIXES lua5.1 REQUIRED)
 find_library(QUORATE_CJSON NAMES liblua5.1-cjson.a REQUIRED)
 find_library(QUORATE_BITOP NAMES liblua5.1-bitop.a REQUIRED)
 find_library(QUORATE_LUA NAMES liblua5.1.a REQUIRED)
+find_file(QUORATE_CHART_JS chart.min.js PATHS /usr/share/javascript/chart.js REQUIRED)
 
 find_program(QUORATE_CCACHE ccache)
 if(QUORATE_CCACHE AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
@@ -98,4 +99,28 @@ function(quorate_room name)
     add_library(quorate_${name} INTERFACE)
     target_link_libraries(quorate_${name} INTERFACE quorate_flags ${ROOM_LINKS})
   endif()
+endfunction()
+
+# quorate_embed(<library> <function> <files>…): a library with `std::string_view <function>(std::string_view name)`, which
+# returns the bytes of the file of that name, or none.
+function(quorate_embed library function)
+  set(text "")
+  foreach(path ${ARGN})
+    get_filename_component(name ${path} NAME)
+    file(READ ${path} bytes HEX)
+    string(LENGTH "${bytes}" digits)
+    string(REGEX REPLACE "(..)" "\\\\x\\1" bytes "${bytes}")
+    string(APPEND text "  if (name == \"${name}\") return {\"${bytes}\", ${digits} / 2};\n")
+  endforeach()
+  string(REGEX MATCH "^(.*)::(.*)$" function ${function})
+  file(GENERATE OUTPUT ${library}.cc CONTENT "#include <string_view>
+namespace ${CMAKE_MATCH_1} {
+std::string_view ${CMAKE_MATCH_2}(std::string_view name) {
+${text}  return {};
+}
+}
+")
+  set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${ARGN})
+  add_library(${library} STATIC ${CMAKE_CURRENT_BINARY_DIR}/${library}.cc)
+  set_target_properties(${library} PROPERTIES EXPORT_COMPILE_COMMANDS OFF)
 endfunction()

@@ -2,9 +2,10 @@
 
 include(GNUInstallDirs)
 
-# The data has a directory of its own there.
+# The data has a directory of its own there, and metrics are on.
 file(READ ${CMAKE_SOURCE_DIR}/conf/quorate.conf QUORATE_CONF)
 string(REPLACE "\ndir ./\n" "\ndir /var/lib/quorate\n" QUORATE_CONF "${QUORATE_CONF}")
+string(REPLACE "\nhttp-port 0\n" "\nhttp-port 9121\n" QUORATE_CONF "${QUORATE_CONF}")
 file(GENERATE OUTPUT ${CMAKE_BINARY_DIR}/installed/quorate.conf CONTENT "${QUORATE_CONF}")
 configure_file(${CMAKE_SOURCE_DIR}/conf/quorate-server.service.in installed/quorate-server.service @ONLY)
 
@@ -13,6 +14,7 @@ install(FILES ${CMAKE_BINARY_DIR}/installed/quorate.conf DESTINATION ${CMAKE_INS
 install(FILES ${CMAKE_BINARY_DIR}/installed/quorate-server.service DESTINATION lib/systemd/system)
 install(FILES ${CMAKE_SOURCE_DIR}/docs/quorate-server.1 DESTINATION ${CMAKE_INSTALL_MANDIR}/man1)
 install(FILES README.md ARCHITECTURE.md LICENSE DESTINATION ${CMAKE_INSTALL_DOCDIR})
+install(DIRECTORY conf/monitoring DESTINATION ${CMAKE_INSTALL_DATADIR}/quorate)
 install(DIRECTORY docs DESTINATION ${CMAKE_INSTALL_DOCDIR} PATTERN "*.1" EXCLUDE)
 
 set(CPACK_GENERATOR DEB)

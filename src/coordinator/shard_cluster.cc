@@ -316,6 +316,9 @@ ClusterFacts ShardCluster::facts() const {
   facts.changes_sent = replicator_.statistics().changes_sent;
   facts.changes_applied = replicator_.statistics().changes_applied;
   facts.compared = comparison_.total();
+  facts.moving = transfer_.pulling();
+  facts.catching_up = catch_up_.progress();
+  facts.repair = comparison_.progress();
   facts.settled_slots = settled_.count();
   facts.slots_to_take = transfer_.progress().slots;
   facts.slots_taken = transfer_.progress().pulled;

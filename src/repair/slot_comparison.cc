@@ -28,6 +28,7 @@ enum class Message : uint8_t { sum = 1, pull = 2 };
 struct SlotComparison::Run {
   std::deque<uint16_t> left;
   unsigned under_way = 0;
+  bool is_long = false;
   Report report;
   Done done;
 };
@@ -109,6 +110,8 @@ void SlotComparison::compare(std::deque<uint16_t> slots, Done done) {
   const auto run = std::make_shared<Run>();
   run->left = std::move(slots);
   run->done = std::move(done);
+  run->is_long = run->left.size() > 1;
+  if (run->is_long) progress_.expect(run->left.size());
   go_on(run);
 }
 
@@ -116,6 +119,7 @@ void SlotComparison::go_on(const std::shared_ptr<Run>& run) {
   while (run->under_way < kAtATime && !run->left.empty()) {
     const uint16_t number = run->left.front();
     run->left.pop_front();
+    if (run->is_long) progress_.advance(1);
     const bool here = view_ != nullptr && view_->self_coordinates(number);
     if (!here || view_->preference_list(number).size() < 2) continue;
     ++run->under_way;

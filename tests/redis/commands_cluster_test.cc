@@ -418,5 +418,10 @@ TEST_P(ClusterCommands, TheStateOfAKeyIsTold) {
             "*1\r\n*4\r\n" + bulk("node") + bulk(own_) + bulk("hints") + "*0\r\n");
 }
 
+TEST_P(ClusterCommands, DynProgressOfANodeWithoutLongWork) {
+  EXPECT_EQ(run({"DYN.PROGRESS"}), "*1\r\n*6\r\n" + bulk("node") + bulk(own_) + bulk("readiness") +
+                                       bulk("ready") + bulk("work") + "*0\r\n");
+}
+
 }  // namespace
 }  // namespace quorate::redis

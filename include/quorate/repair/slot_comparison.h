@@ -16,6 +16,7 @@
 
 #include "quorate/cluster/cluster_view.h"
 #include "quorate/repair/slot_puller.h"
+#include "quorate/runtime/progress.h"
 
 namespace quorate::repair {
 
@@ -43,6 +44,8 @@ class SlotComparison {
   void compare(std::deque<uint16_t> slots, Done done);
   // Since the start.
   const Report& total() const { return total_; }
+  // Of comparisons of several slots, which an operator has asked for.
+  runtime::ProgressFacts progress() const { return progress_.facts(); }
 
  private:
   // What a slot shows.
@@ -71,6 +74,7 @@ class SlotComparison {
   SlotPuller& puller_;
   std::shared_ptr<const cluster::ClusterView> view_;
   Report total_;
+  runtime::Progress progress_{parts_.loop.clock(), "Comparing slots", "slots"};
   unsigned next_slot_;
   std::vector<SlotRef> later_;
   // Of those, if there are any; of the next slot in the background, unless one is compared.

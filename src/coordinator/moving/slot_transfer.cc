@@ -36,6 +36,7 @@ void SlotTransfer::set_view(std::shared_ptr<const ClusterView> view) {
   if (same_ring && conducted == conducts_) return look_again();
   ++attempt_;
   progress_ = {.failed = progress_.failed};
+  pulling_.end();
   retry_.reset();
   has_own_ = view_->mover() == view_->self() || !view_->handing_over();
   if (conducts() && has_own_) return begin();
@@ -48,7 +49,7 @@ bool SlotTransfer::conducts() const {
          view_->member(view_->mover()).conductor == view_->self_id();
 }
 
-// ---- who goes along
+// ---- members that go along
 
 void SlotTransfer::begin() {
   progress_.stage = Stage::confirming;
@@ -59,8 +60,8 @@ void SlotTransfer::begin() {
   confirm();
 }
 
-// Who is dead and is being removed need not go along: it is refused (ShardCluster::judge) until it
-// has come back and knows of this.
+// A dead member that is being removed need not go along: it is refused (ShardCluster::judge) until
+// it has come back and knows of this.
 void SlotTransfer::note_unconfirmed() {
   unconfirmed_.clear();
   for (const ClusterView::Node& node : view_->members()) {
@@ -114,6 +115,7 @@ void SlotTransfer::pull_slots() {
     if (lacks(slot)) waiting_.push_back(slot);
   }
   progress_.slots = waiting_.size();
+  if (!waiting_.empty()) pulling_.expect(waiting_.size());
   start_slots();
 }
 
@@ -130,7 +132,7 @@ bool SlotTransfer::lacks(uint16_t slot) const {
          std::ranges::find(before, view_->self()) == before.end();
 }
 
-// Who can store nothing can send. Different slots begin with different ones, so that all do.
+// An impaired node can still send. Different slots begin with different ones, so that all do.
 std::vector<NodeId> SlotTransfer::sources_of(uint16_t slot) const {
   std::vector<NodeId> sources;
   for (const ClusterView::Place place : holders(slot)) {
@@ -168,6 +170,7 @@ void SlotTransfer::pulled(uint16_t slot, const runtime::Status& status) {
   --under_way_;
   if (status) {
     ++progress_.pulled;
+    pulling_.advance(1);
   } else {
     if (progress_.failed++ == 0) {
       spdlog::warn("Slot {} cannot be taken over yet: {}", slot, status.error().message);

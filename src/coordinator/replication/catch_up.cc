@@ -14,7 +14,7 @@ using object::NodeId;
 
 enum class Question : uint8_t { probe = 0, catch_up = 1 };
 
-// Who is about to get its slots (slot_transfer.h) need not get them twice.
+// A node that is about to get its slots (slot_transfer.h) need not get them twice.
 bool joins(const ClusterView& view) {
   return view.self() != ClusterView::kNobody &&
          view.member(view.self()).status == cluster::MemberStatus::joining;
@@ -108,7 +108,7 @@ CatchUp::Answer CatchUp::work_on(const NodeId& from, uint64_t number) {
     if (round->missing != 0) return Answer::working;
     if (round->failed == 0) return Answer::done;
   }
-  // Pulls of an earlier round that still go on count for nobody.
+  // Pulls of an earlier round that still go on count for no round.
   round = std::make_shared<Round>(Round{from, number});
   start(round);
   return Answer::working;
@@ -127,6 +127,7 @@ void CatchUp::start(const RoundRef& round) {
     }
   }
   round->slots = round->missing = slots.size();
+  if (!slots.empty()) progress_.expect(slots.size());
   for (const uint16_t slot : slots) {
     puller_.pull(slot, round->from,
                  [this, round](const runtime::Status& status) { pulled(round, status); });
@@ -138,6 +139,7 @@ void CatchUp::pulled(const RoundRef& round, const runtime::Status& status) {
   if (!status && round->failed++ == 0) {
     spdlog::warn("A slot cannot be brought up to node {}: {}", name, status.error().message);
   }
+  progress_.advance(1);
   if (--round->missing != 0) return;
   look_whether_behind();
   const auto level = round->failed == 0 ? spdlog::level::debug : spdlog::level::warn;

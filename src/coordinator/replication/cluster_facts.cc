@@ -18,6 +18,9 @@ void ClusterFacts::add(const ClusterFacts& other) {
   slots_to_take += other.slots_to_take;
   slots_taken += other.slots_taken;
   compared.add(other.compared);
+  moving.add(other.moving);
+  catching_up.add(other.catching_up);
+  repair.add(other.repair);
   changes_sent += other.changes_sent;
   changes_applied += other.changes_applied;
   for (const Peer& peer : other.peers) {

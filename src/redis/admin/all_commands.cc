@@ -10,6 +10,7 @@ void register_command_commands(CommandTable& table);
 void register_config_commands(CommandTable& table);
 void register_connection_commands(CommandTable& table);
 void register_dyn_commands(CommandTable& table);
+void register_largest_commands(CommandTable& table);
 void register_latency_commands(CommandTable& table);
 void register_log_commands(CommandTable& table);
 void register_memory_commands(CommandTable& table);
@@ -57,6 +58,7 @@ void register_all_commands(CommandTable& table) {
   register_config_commands(table);
   register_connection_commands(table);
   register_dyn_commands(table);
+  register_largest_commands(table);
   register_latency_commands(table);
   register_log_commands(table);
   register_memory_commands(table);

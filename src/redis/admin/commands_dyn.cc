@@ -12,6 +12,7 @@
 #include "quorate/redis/table/command_table.h"
 #include "quorate/storage/stored_object.h"
 
+#include "redis/admin/info.h"
 #include "redis/commands/dyn_options.h"
 #include "redis/routing/node_requests.h"
 #include "redis/table/spec_parts.h"
@@ -48,7 +49,8 @@ bool same_list(const ClusterView& view, uint16_t a, uint16_t b) {
 std::string describe(ShardEngine& engine, const object::Key& key, unsigned protocol,
                      const runtime::Status& read) {
   const ClusterView& view = engine.cluster().view();
-  const ClusterView::Node& self = view.member(view.self());
+  const bool belongs = view.self() != ClusterView::kNobody;
+  const auto address = belongs ? view.member(view.self()).address : cluster::NodeAddress();
   const storage::Entry* const entry = engine.store().find(key);
   const bool removed = entry != nullptr && entry->form() == storage::Form::tombstone;
   std::string_view state = entry == nullptr ? "absent" : removed ? "removed" : "value";
@@ -58,8 +60,8 @@ std::string describe(ShardEngine& engine, const object::Key& key, unsigned proto
   OutputBuffer out;
   ReplyWriter reply(out, protocol);
   reply.map(entry == nullptr ? 4 : 8);
-  write_text(reply, "node", object::node_id_text(self.id));
-  write_text(reply, "address", fmt::format("{}:{}", self.address.ip, self.address.port));
+  write_text(reply, "node", object::node_id_text(view.self_id()));
+  write_text(reply, "address", fmt::format("{}:{}", address.ip, address.port));
   write_text(reply, "role", role);
   write_text(reply, "state", state);
   if (entry != nullptr) {
@@ -154,6 +156,33 @@ void dyn_hints_command(CommandContext& context) {
         accounts->own = hints_of(engine, all, protocol);
         accounts->one_came();
       });
+}
+
+void dyn_progress_command(CommandContext& context) {
+  const auto tell = [accounts = Accounts::begin(context),
+                     protocol = context.request().protocol](const NodeFacts& facts) {
+    const std::vector<LongWork> all = long_work(facts);
+    OutputBuffer out;
+    ReplyWriter reply(out, protocol);
+    reply.map(3);
+    write_text(reply, "node", object::node_id_text(facts.view.self_id()));
+    write_text(reply, "readiness", facts.readiness);
+    reply.bulk("work");
+    reply.array(all.size());
+    for (const auto& [name, unit, progress] : all) {
+      const auto left = progress.seconds_left();
+      reply.map(5);
+      write_text(reply, "name", name);
+      write_number(reply, "done", progress.done);
+      write_number(reply, "all", progress.all);
+      write_text(reply, "unit", unit);
+      reply.bulk("seconds-left");
+      left ? reply.integer(static_cast<int64_t>(*left)) : reply.null();
+    }
+    accounts->own = out.view();
+    accounts->one_came();
+  };
+  gather_node_facts(context.engine, KeysOf::node, tell);
 }
 
 void dyn_repair_command(CommandContext& context) {
@@ -335,6 +364,10 @@ constexpr CommandSpec kDynCommands[] = {
                 "key:string", "0.1.0", "O(1)",
                 "Names the members that hold a key, in order of preference.",
                 {.tips = kNondeterministicTips}),
+    CommandSpec("dyn.progress", 1, kAdmin | kLoading | kStale | kNoScript | command_flag::kNoMulti,
+                {}, &dyn_progress_command, "", "0.2.0", "O(N) where N is the number of members",
+                "Tells whether each member is ready, and how far its long work is.",
+                {.tips = kNondeterministicTips, .everywhere = true}),
     CommandSpec("dyn.repair", -1, kAdmin | kNoScript | command_flag::kNoMulti, {},
                 &dyn_repair_command, "slot:integer?", "0.1.0", "O(N) where N is the number of keys",
                 "Compares what replicas hold, and makes those that differ equal.",

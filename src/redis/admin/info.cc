@@ -9,6 +9,7 @@
 #include "quorate/redis/session/session.h"
 #include "quorate/redis/table/command_table.h"
 
+#include "redis/admin/readiness.h"
 #include "redis/listeners/subscriptions.h"
 #include "redis/listeners/tracking.h"
 #include "redis/outgoing/outgoing_stream.h"
@@ -81,8 +82,9 @@ void count_client_buffers(const ShardEngine& engine, ShardFacts& facts) {
     facts.input_bytes_max = std::max<uint64_t>(facts.input_bytes_max, session->input_bytes());
     facts.output_bytes_max = std::max<uint64_t>(facts.output_bytes_max, session->output_bytes());
     facts.client_bytes += session->memory_bytes();
-    facts.blocked_clients += session->waits() || engine.is_held(*session) ? 1 : 0;
+    facts.blocked_clients += session->waits() ? 1 : 0;
   }
+  facts.blocked_clients += engine.held_clients();
 }
 
 }  // namespace
@@ -207,8 +209,11 @@ void reply_key_counts(CommandContext& context) {
 }
 
 // Replaces what this node has by what the cluster has, as far as it can be reached.
-void with_keys_of_cluster(ShardEngine& engine, const Request& request, ShardFacts shards,
+void with_keys_of_cluster(ShardEngine& engine, ShardFacts shards,
                           std::move_only_function<void(ShardFacts)> done) {
+  Request request;  // its one argument is static
+  request.spec = engine.commands().find("info");
+  request.args = {&request.spec->name, 1};
   GatheredRequest::start(
       engine, request, GatheredRequest::Missing::leave_out,
       [shards = std::move(shards), done = std::move(done)](const runtime::Status&,
@@ -227,35 +232,14 @@ void info_command(CommandContext& context) {
   const Args args = context.args.subspan(1);
   const bool is_sentinel =
       context.client != nullptr && context.engine.is_sentinel_for(*context.client);
-  Request part;  // what other nodes are asked; its one argument is static
-  part.spec = &context.spec;
-  part.args = {&context.spec.name, 1};
-  context.engine.on_every_shard<ShardFacts>(
-      shard_facts,
-      [&engine = context.engine, part, is_sentinel,
-       names = std::vector<std::string>(args.begin(), args.end()),
-       finish = std::make_shared<Finish>(context.defer())](std::vector<ShardFacts> shards) {
-        for (size_t i = 1; i < shards.size(); ++i) shards[0].add(shards[i]);
-        const auto reply = [&engine, names, finish, is_sentinel](ShardFacts all) {
-          const ServerControl& control = engine.control();
-          const NodeFacts facts{control.facts(),
-                                control.memory(),
-                                control.cpu(),
-                                control.connections(),
-                                control.loading(),
-                                control.dump(),
-                                std::move(all),
-                                engine.commands(),
-                                engine.settings(),
-                                engine.cluster().view().followed(),
-                                engine.loop().clock().wall_ms(),
-                                engine.is_cluster(),
-                                engine.loading(),
-                                is_sentinel};
-          (*finish)([&](ReplyWriter& to) { to.verbatim("txt", info_text(facts, names)); });
-        };
-        if (!engine.clustered() || !asks_for_keyspace(names)) return reply(std::move(shards[0]));
-        with_keys_of_cluster(engine, part, std::move(shards[0]), reply);
+  std::vector<std::string> names(args.begin(), args.end());
+  const KeysOf keys = asks_for_keyspace(names) ? KeysOf::cluster : KeysOf::node;
+  gather_node_facts(
+      context.engine, keys,
+      [is_sentinel, names = std::move(names),
+       finish = std::make_shared<Finish>(context.defer())](NodeFacts facts) {
+        facts.for_sentinels = is_sentinel;
+        (*finish)([&](ReplyWriter& to) { to.verbatim("txt", info_text(facts, names)); });
       });
 }
 
@@ -278,6 +262,39 @@ constexpr CommandSpec kInfoCommands[] = {
 };
 
 }  // namespace
+
+void gather_node_facts(ShardEngine& engine, KeysOf keys, std::function<void(NodeFacts)> done) {
+  auto finish = [&engine, done = std::move(done)](ShardFacts all) {
+    const ServerControl& control = engine.control();
+    done({control.facts(), control.memory(), control.cpu(), control.connections(),
+          control.loading(), control.dump(), std::move(all), engine.commands(), engine.settings(),
+          engine.cluster().view(), readiness_of(engine), engine.loop().clock().wall_ms(),
+          engine.is_cluster(), engine.loading()});
+  };
+  engine.on_every_shard<ShardFacts>(
+      shard_facts, [&engine, keys, finish = std::move(finish)](std::vector<ShardFacts> shards) {
+        for (size_t i = 1; i < shards.size(); ++i) shards[0].add(shards[i]);
+        if (!engine.clustered() || keys == KeysOf::node) return finish(std::move(shards[0]));
+        with_keys_of_cluster(engine, std::move(shards[0]), finish);
+      });
+}
+
+std::vector<LongWork> long_work(const NodeFacts& facts) {
+  const LoadingFacts& loading = facts.keys_loading;
+  const coordinator::ClusterFacts& cluster = facts.shards.cluster;
+  std::vector<LongWork> all{
+      {"loading",
+       "bytes",
+       {loading.began_ms != 0, loading.loaded_bytes, loading.all_bytes,
+        facts.now_ms - std::min(facts.now_ms, loading.began_ms)}},
+      {"following", "bytes", facts.shards.following.receiving},
+      {"moving", "slots", cluster.moving},
+      {"catching_up", "slots", cluster.catching_up},
+      {"repair", "slots", cluster.repair},
+  };
+  std::erase_if(all, [](const LongWork& work) { return !work.progress.running; });
+  return all;
+}
 
 void register_info_commands(CommandTable& table) { table.add("server", 0, kInfoCommands); }
 

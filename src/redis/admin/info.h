@@ -8,12 +8,13 @@
 #pragma once
 
 #include <cstdint>
-#include <optional>
+#include <functional>
 #include <span>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "quorate/cluster/cluster_view.h"
 #include "quorate/coordinator/replication/cluster_facts.h"
 #include "quorate/redis/engine/engine_settings.h"
 #include "quorate/redis/engine/engine_statistics.h"
@@ -22,6 +23,7 @@
 #include "quorate/redis/engine/server_control.h"
 #include "quorate/redis/table/command_table.h"
 
+#include "redis/admin/info_section.h"
 #include "redis/engine/key_counts.h"
 #include "redis/scripts/command_times.h"
 
@@ -74,16 +76,30 @@ struct NodeFacts {
   ShardFacts shards;
   const CommandTable& commands;
   const EngineSettings& settings;
-  const std::optional<cluster::FollowedMaster>& followed;
+  const cluster::ClusterView& view;
+  std::string_view readiness;
   uint64_t now_ms = 0;
   bool is_cluster = false;
   bool loading = false;
   bool for_sentinels = false;  // the client looks for one
 };
 
+// Asks all shards, and for the counts of the cluster's keys all nodes that can be reached.
+enum class KeysOf : uint8_t { node, cluster };
+void gather_node_facts(ShardEngine& engine, KeysOf keys, std::function<void(NodeFacts)> done);
+
+struct LongWork {
+  std::string_view name, unit;
+  runtime::ProgressFacts progress;
+};
+// That is under way.
+std::vector<LongWork> long_work(const NodeFacts& facts);
+
 // Whether these names ask for the section about the databases' keys.
 bool asks_for_keyspace(std::span<const std::string> names);
 // The sections of these names (as INFO's arguments; none: the default ones) that exist.
 std::string info_text(const NodeFacts& facts, std::span<const std::string> names);
+// Those of all sections.
+InfoFields all_info_fields(const NodeFacts& facts);
 
 }  // namespace quorate::redis

@@ -23,6 +23,13 @@ void write_cluster(const NodeFacts& facts, InfoSection& out) {
 
 void write_quorum(const NodeFacts& facts, InfoSection& out) {
   const coordinator::ClusterFacts& cluster = facts.shards.cluster;
+  uint64_t without_quorum = 0;
+  for (uint16_t slot = 0; slot < object::kSlots; ++slot) {
+    without_quorum += facts.view.healthy_replicas(slot) < facts.view.quorum().write ? 1 : 0;
+  }
+  out.field("members", facts.view.members().size());
+  out.field("members_healthy", facts.view.healthy_members());
+  out.field("slots_without_quorum", without_quorum);
   out.field("coordinated_slots", cluster.coordinated_slots);
   out.field("settled_slots", cluster.settled_slots);
   out.field("joining_slots", cluster.slots_to_take);
@@ -37,6 +44,10 @@ void write_quorum(const NodeFacts& facts, InfoSection& out) {
   out.field("quorum_reads_repaired_here", cluster.repaired_here);
   out.field("quorum_reads_repaired_there", cluster.repaired_there);
   out.field("quorum_writes_uncertain", cluster.uncertain_writes);
+  out.field("quorum_read_waits", cluster.read_latency.total());
+  out.field("quorum_read_wait_usec", cluster.read_latency.sum_us());
+  out.field("quorum_write_waits", cluster.write_latency.total());
+  out.field("quorum_write_wait_usec", cluster.write_latency.sum_us());
   out.field("latency_percentiles_usec_quorum_read", percentiles(cluster.read_latency));
   out.field("latency_percentiles_usec_quorum_write", percentiles(cluster.write_latency));
 }
@@ -62,10 +73,13 @@ void write_hints(const NodeFacts& facts, InfoSection& out) {
 
 void write_peers(const NodeFacts& facts, InfoSection& out) {
   for (const auto& peer : facts.shards.cluster.peers) {
-    out.field(
-        "peer_" + object::node_id_text(peer.id),
-        fmt::format("healthy={},behind={},unacknowledged_bytes={},lag_ms={}", peer.healthy ? 1 : 0,
-                    peer.behind ? 1 : 0, peer.unacknowledged_bytes, peer.lag_us / 1000));
+    const auto place = facts.view.find(peer.id);
+    if (place == cluster::ClusterView::kNobody) continue;
+    const cluster::NodeAddress& address = facts.view.member(place).address;
+    out.field("peer_" + object::node_id_text(peer.id),
+              fmt::format("healthy={},behind={},unacknowledged_bytes={},lag_ms={},address={}:{}",
+                          peer.healthy ? 1 : 0, peer.behind ? 1 : 0, peer.unacknowledged_bytes,
+                          peer.lag_us / 1000, address.ip, address.port));
   }
 }
 

@@ -4,9 +4,9 @@
 #include <array>
 #include <cstdint>
 #include <fmt/format.h>
-#include <iterator>
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace quorate::redis {
 
@@ -20,21 +20,24 @@ inline int64_t over(uint64_t a, uint64_t b) {
   return static_cast<int64_t>(a) - static_cast<int64_t>(b);
 }
 
+struct InfoField {
+  std::string name, value;
+};
+using InfoFields = std::vector<InfoField>;
+
 class InfoSection {
  public:
-  explicit InfoSection(std::string& out) : out_(out) {}
+  explicit InfoSection(InfoFields& out) : out_(out) {}
 
   template <class Value>
   void field(std::string_view name, const Value& value) {
-    fmt::format_to(std::back_inserter(out_), "{}:{}\r\n", name, value);
+    out_.push_back({std::string(name), fmt::format("{}", value)});
   }
   // With two decimals.
   void ratio(std::string_view name, double value, std::string_view unit = {}) {
-    fmt::format_to(std::back_inserter(out_), "{}:{:.2f}{}\r\n", name, value, unit);
+    field(name, fmt::format("{:.2f}{}", value, unit));
   }
-  void seconds(std::string_view name, double value) {
-    fmt::format_to(std::back_inserter(out_), "{}:{:.6f}\r\n", name, value);
-  }
+  void seconds(std::string_view name, double value) { field(name, fmt::format("{:.6f}", value)); }
   // Fields of things this server does not do, which Redis shows as 0.
   template <size_t N>
   void none(const std::array<std::string_view, N>& names) {
@@ -47,18 +50,15 @@ class InfoSection {
   }
   void size_human(std::string_view name, uint64_t bytes) {
     constexpr std::string_view kUnits = "KMGTPE";
-    if (bytes < 1024) {
-      fmt::format_to(std::back_inserter(out_), "{}:{}B\r\n", name, bytes);
-      return;
-    }
+    if (bytes < 1024) return field(name, fmt::format("{}B", bytes));
     auto scaled = static_cast<double>(bytes) / 1024;
     size_t unit = 0;
     for (; scaled >= 1024 && unit + 1 < kUnits.size(); ++unit) scaled /= 1024;
-    fmt::format_to(std::back_inserter(out_), "{}:{:.2f}{}\r\n", name, scaled, kUnits[unit]);
+    ratio(name, scaled, kUnits.substr(unit, 1));
   }
 
  private:
-  std::string& out_;
+  InfoFields& out_;
 };
 
 }  // namespace quorate::redis

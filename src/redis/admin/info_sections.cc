@@ -262,10 +262,10 @@ void write_master(const NodeFacts& facts, InfoSection& out) {
   using Link = FollowingFacts::Link;
   const FollowingFacts& following = facts.shards.following;
   const bool elsewhere = following.link == Link::none;
-  const bool up = elsewhere ? facts.followed->linked : following.link == Link::up;
+  const bool up = elsewhere ? facts.view.followed()->linked : following.link == Link::up;
   const bool syncs = following.link == Link::syncing || following.link == Link::loading;
-  out.field("master_host", facts.followed->host);
-  out.field("master_port", facts.followed->port);
+  out.field("master_host", facts.view.followed()->host);
+  out.field("master_port", facts.view.followed()->port);
   out.field("master_link_status", up ? "up" : "down");
   out.field("master_last_io_seconds_ago", up ? seconds_since(facts, following.heard_ms) : -1);
   out.field("master_sync_in_progress", syncs ? 1 : 0);
@@ -309,8 +309,8 @@ void write_replication(const NodeFacts& facts, InfoSection& out) {
   const OutgoingFacts& outgoing = facts.shards.outgoing;
   const bool sends = outgoing.running;
   const std::string& id = sends ? outgoing.replication_id : following.replication_id;
-  out.field("role", facts.followed ? "slave" : "master");
-  if (facts.followed) write_master(facts, out);
+  out.field("role", facts.view.followed() ? "slave" : "master");
+  if (facts.view.followed()) write_master(facts, out);
   write_readers(outgoing, out);
   out.field("master_failover_state", "no-failover");
   out.field("master_replid", id.empty() ? facts.server.run_id : id);
@@ -384,6 +384,16 @@ void write_siblings(const NodeFacts& facts, InfoSection& out) {
   out.field("siblings_refused", facts.shards.engine.siblings_refused);
 }
 
+void write_progress(const NodeFacts& facts, InfoSection& out) {
+  out.field("readiness", facts.readiness);
+  for (const auto& [name, unit, progress] : long_work(facts)) {
+    const auto left = progress.seconds_left();
+    out.field(fmt::format("progress_{}", name),
+              fmt::format("done={},all={},unit={},seconds_left={}", progress.done, progress.all,
+                          unit, left ? static_cast<int64_t>(*left) : -1));
+  }
+}
+
 void write_keyspace(const NodeFacts& facts, InfoSection& out) {
   for (size_t db = 0; db < facts.shards.databases.size(); ++db) {
     const KeyCounts& database = facts.shards.databases[facts.shards.map.stored(db)];
@@ -418,6 +428,7 @@ constexpr SectionSpec kSections[] = {
     {"Hints", {}, true, &write_hints},
     {"Peers", {}, true, &write_peers},
     {"Siblings", {}, true, &write_siblings},
+    {"Progress", {}, true, &write_progress},
     {"Keyspace", {}, true, &write_keyspace},
 };
 
@@ -445,10 +456,21 @@ std::string info_text(const NodeFacts& facts, std::span<const std::string> names
     if (!asks_for(names, section)) continue;
     if (!text.empty()) text += "\r\n";
     fmt::format_to(std::back_inserter(text), "# {}\r\n", section.title);
-    InfoSection out(text);
+    InfoFields fields;
+    InfoSection out(fields);
     section.write(facts, out);
+    for (const InfoField& field : fields) {
+      fmt::format_to(std::back_inserter(text), "{}:{}\r\n", field.name, field.value);
+    }
   }
   return text;
+}
+
+InfoFields all_info_fields(const NodeFacts& facts) {
+  InfoFields fields;
+  InfoSection out(fields);
+  for (const SectionSpec& section : kSections) section.write(facts, out);
+  return fields;
 }
 
 }  // namespace quorate::redis

@@ -104,6 +104,8 @@ class FollowerOfMaster final : public Follower,
   std::optional<cluster::FollowedMaster> master_;  // that this node follows
   bool followed_ = false;                          // by any node
   FollowingFacts facts_;
+  runtime::Progress receiving_{parts_.engine.loop().clock(), "Receiving the master's keys",
+                               "bytes"};
   StreamFeed* feed_ = nullptr;  // its session owns it
   uint64_t clients_ = 0;
   std::unique_ptr<runtime::PendingConnection> connecting_;
@@ -167,6 +169,9 @@ void FollowerOfMaster::set_link(Link link) {
   if (link != Link::up && facts_.down_since_ms == 0) facts_.down_since_ms = now_ms();
   if (link == Link::up) facts_.down_since_ms = 0;
   facts_.link = link;
+  receiving_.end();
+  if (link == Link::syncing) receiving_.expect(facts_.sync_bytes_all);
+  facts_.receiving = receiving_.facts();
   parts_.tell_link(link == Link::up);
 }
 
@@ -302,6 +307,8 @@ void FollowerOfMaster::keys_begin(const StreamPosition& behind, std::optional<ui
 void FollowerOfMaster::keys_come(std::string_view rdb) {
   keys_->write(rdb);
   facts_.sync_bytes += rdb.size();
+  receiving_.advance(rdb.size());
+  facts_.receiving = receiving_.facts();
   if (keys_->waiting_bytes() <= kUnwrittenBytesMax || std::exchange(paused_, true)) return;
   stream_->pause_reading();
 }

@@ -12,6 +12,8 @@
 
 namespace quorate::server {
 
+// Whether the descriptor is one of the last, which the journal and other nodes need.
+bool is_scarce(const Config& config, int descriptor);
 // What a client that may not connect is told. Nothing if it may.
 std::optional<std::string_view> refusal_of_client(const Config& config, uint64_t connected,
                                                   int descriptor);

@@ -100,6 +100,8 @@ void add_cluster_directives(std::vector<Directive>& table) {
                          "Redirect clients as Redis Cluster does, for tests of theirs"));
   table.push_back(integer("cluster-port", &C::cluster_port, 0, kPortMax, 0,
                           "TCP port for other nodes; 0 for port + 10000"));
+  table.push_back(integer("http-port", &C::http_port, 0, kPortMax, 0,
+                          "TCP port for metrics, health checks and a page; 0 for none"));
   table.push_back(integer("sentinel-port", &C::sentinel_port, 0, kPortMax, 0,
                           "TCP port for clients that look for Sentinels; 0 for none"));
   table.push_back(text("sentinel-master", &C::sentinel_master, 0, "The name of the master there"));

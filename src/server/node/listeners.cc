@@ -29,6 +29,13 @@ runtime::Status Listeners::open_for_clients(const Config& config, const Accept& 
   return {};
 }
 
+void Listeners::open_for_http(const Config& config, const Accept& accept) {
+  const auto status = listen_on(config, config.http_port, accept, listeners_);
+  for_clients_ = std::ssize(listeners_);
+  if (status) return spdlog::info("Listening for HTTP on port {}", config.http_port);
+  spdlog::warn("No metrics, health checks and page, set http-port: {}", status.error().message);
+}
+
 runtime::Status Listeners::open_for_tls(const Config& config, const Accept& accept) {
   if (config.tls_port == tls_port_) return {};
   Open open;

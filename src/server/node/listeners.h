@@ -2,8 +2,8 @@
 //
 // Clients come in at `port`, `tls-port` and `sentinel-port` of every address of `bind` (one with a
 // '-' before it may be missing) and at `unixsocket`; other nodes at the cluster port of the same
-// addresses. Who never asked for a cluster is served without that port if it is not to be had.
-// Errors: open() says what cannot be listened on. Thread: that of the loop.
+// addresses. A node that was never asked to be in a cluster serves without that port if it is not
+// to be had. Errors: open() says what cannot be listened on. Thread: that of the loop.
 #pragma once
 
 #include <cstdint>
@@ -26,6 +26,8 @@ class Listeners {
 
   runtime::Status open_for_clients(const Config& config, const Accept& accept,
                                    const Accept& accept_at_sentinel);
+  // After those for clients, and closed with them. A port that is taken only makes a warning.
+  void open_for_http(const Config& config, const Accept& accept);
   // At another port than before, or at none. An error changes nothing.
   runtime::Status open_for_tls(const Config& config, const Accept& accept);
   // `wanted`: the node is in a cluster, or is to be.

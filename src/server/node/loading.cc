@@ -1,8 +1,10 @@
 #include "server/node/loading.h"
 
+#include <algorithm>
 #include <spdlog/spdlog.h>
 
 #include "quorate/redis/engine/shard_engine.h"
+#include "quorate/runtime/progress.h"
 
 namespace quorate::server {
 namespace {
@@ -23,7 +25,10 @@ void Loading::reach(uint64_t loaded_bytes, uint64_t all_bytes) {
   const uint64_t now_us = clock_->monotonic_us();
   if (now_us - logged_us_ < kLogUs) return;
   logged_us_ = now_us;
-  spdlog::info("Loading: {} of {} MiB", loaded_bytes >> 20, all_bytes >> 20);
+  const runtime::ProgressFacts progress{
+      true, loaded_bytes >> 20, all_bytes >> 20,
+      clock_->wall_ms() - std::min(clock_->wall_ms(), began_ms_.load())};
+  spdlog::info("Loading: {}", progress.text("MiB"));
 }
 
 void Loading::serve_clients() {

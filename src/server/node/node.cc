@@ -108,7 +108,7 @@ bool NodeImpl::saves_at_end() const {
   return !config_.current()->save.empty() && cluster_->members().size() == 1;
 }
 
-// Whoever writes from now on is not answered: the file has all that was.
+// A client that writes from now on is not answered: the file has all that was.
 void NodeImpl::save_and_shutdown(std::move_only_function<void()> refused) {
   if (loading().began_ms != 0) return stop();  // a file with some keys would replace that with all
   if (dump().began_ms != 0) {
@@ -299,19 +299,35 @@ void NodeImpl::accept(int descriptor) {
   if (admit(descriptor, false)) open_session({descriptor, nullptr});
 }
 
-void NodeImpl::accept_tls(int descriptor, bool or_plain) {
-  if (!admit(descriptor, !or_plain)) return;
-  const runtime::TlsContext& context = tls_files_->context([](const runtime::Error& error) {
+const runtime::TlsContext& NodeImpl::tls_context() {
+  return tls_files_->context([](const runtime::Error& error) {
     spdlog::warn("New TLS files cannot be used, the old ones stay: {}", error.message);
   });
-  const auto take = or_plain ? &TlsDoor::take_any : &TlsDoor::take;
-  (*tls_door_.*take)(descriptor, context, [this](runtime::Result<runtime::AcceptedSocket> socket) {
+}
+
+// Health checks come in plain text also where all else needs TLS.
+void NodeImpl::accept_http(int descriptor) {
+  if (is_scarce(*config_.current(), descriptor)) return runtime::refuse_socket(descriptor, {});
+  const redis::HttpSite::Guards guards{tls_files_.has_value(), config_.current()->protected_mode,
+                                       runtime::is_local_socket(descriptor)};
+  if (!tls_files_) return shards_[0]->accept_http({descriptor, nullptr}, guards);
+  tls_door_->take_any(descriptor, tls_context(), TlsDoor::Counted::no,
+                      [this, guards](runtime::Result<runtime::AcceptedSocket> socket) {
+                        if (socket) shards_[0]->accept_http(std::move(*socket), guards);
+                      });
+}
+
+void NodeImpl::accept_tls(int descriptor, bool or_plain) {
+  if (!admit(descriptor, !or_plain)) return;
+  auto open = [this](runtime::Result<runtime::AcceptedSocket> socket) {
     if (!socket) {
       spdlog::debug("Error accepting a client connection: {}", socket.error().message);
       return connection_closed();
     }
     loop_->post([this, socket = std::move(*socket)]() mutable { open_session(std::move(socket)); });
-  });
+  };
+  if (!or_plain) return tls_door_->take(descriptor, tls_context(), open);
+  tls_door_->take_any(descriptor, tls_context(), TlsDoor::Counted::yes, open);
 }
 
 void NodeImpl::open_session(runtime::AcceptedSocket socket) {
@@ -368,6 +384,12 @@ redis::MemoryFacts NodeImpl::memory() const {
   }
   return {memory.allocated, memory.resident,      std::max(peak, memory.allocated), memory.active,
           memory.mapped,    memory_limit_.load(), policy_name(policy_.load())};
+}
+
+void NodeImpl::left() {
+  const auto marked = runtime::replace_file(*files_, path(kLeftFile), facts_.node_id + "\n");
+  if (!marked) spdlog::warn("{}", marked.error().message);
+  stop();
 }
 
 void NodeImpl::shutdown() {

@@ -31,6 +31,8 @@
 namespace quorate::server {
 
 inline constexpr const char* kRedisVersion = "7.2.4";
+// In the directory of a node that has ended by DYN.LEAVE: other nodes have all that is there.
+inline constexpr const char* kLeftFile = "left";
 
 class NodeImpl final : public Node, public redis::ServerControl, private ClusterHost {
  public:
@@ -96,7 +98,7 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   bool holds_data() override { return holds_data_; }
   bool adopt_cluster_key(uint64_t key, bool anybodys) override;
   void view_changed(std::shared_ptr<const cluster::ClusterView> view) override;
-  void left() override { stop(); }
+  void left() override;
   std::string requirepass() const override { return config_.current()->requirepass; }
 
  private:
@@ -134,6 +136,9 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   void accept(int descriptor);
   // `or_plain`: or whatever else speaks first.
   void accept_tls(int descriptor, bool or_plain = false);
+  void accept_http(int descriptor);
+  // With the files as they are now. REQUIRES: tls_files_.
+  const runtime::TlsContext& tls_context();
   void open_session(runtime::AcceptedSocket socket);
   runtime::Status prepare_node_tls();
   // Reads certificates, and listens where the configuration says.
@@ -185,7 +190,7 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   Loading loading_{*loop_, shards_};
   std::unique_ptr<DumpLoad> dump_load_;  // null: there is none to load
   DumpSave dump_save_{*loop_, *files_};
-  DumpSave copy_save_{*loop_, *files_};  // for who replicates this node or reads all keys
+  DumpSave copy_save_{*loop_, *files_};  // for replicas, and tools that read all keys
   std::deque<runtime::Task> copies_wanted_;
   std::unique_ptr<runtime::Timer> save_points_;  // null: there are none
   std::unique_ptr<runtime::Timer> last_words_;   // are on their way

@@ -50,6 +50,10 @@ runtime::Status NodeImpl::open_directory() {
     return runtime::fail("Can't lock the data directory: " + lock.error().message);
   }
   lock_ = std::move(*lock);
+  if (files_->exists(path(kLeftFile))) {  // this life may take writes that no other node has
+    if (auto removed = files_->remove(path(kLeftFile)); !removed) return removed;
+    if (auto synced = files_->sync_directory(directory_); !synced) return synced;
+  }
   if (const std::string& file = start_.config.pidfile; !file.empty()) {
     auto written = runtime::replace_file(*files_, file, fmt::format("{}\n", runtime::process_id()));
     // A stock redis.conf names one where only root may write.
@@ -268,9 +272,12 @@ runtime::Status NodeImpl::listen() {
     spdlog::warn("TLS stays as it was: {}", ready.error().message);
     return runtime::Status(runtime::fail("Unable to update TLS configuration. Check server logs."));
   });
-  return listeners_.open_for_clients(
+  auto open = listeners_.open_for_clients(
       start_.config, [this](int socket) { accept(socket); },
       [this](int socket) { tls_files_ ? accept_tls(socket, true) : accept(socket); });
+  if (!open || start_.config.http_port == 0) return open;
+  listeners_.open_for_http(start_.config, [this](int socket) { accept_http(socket); });
+  return {};
 }
 
 runtime::Status NodeImpl::recover() {

@@ -42,6 +42,8 @@ runtime::Result<std::unique_ptr<ShardThread>> ShardThread::make(
       shape.shard, engine_settings(config));
   if (shared.peers) shard->join_peers(shared, shape);
   if (shape.shard == 0) shard->make_follower(shared, journal_options.directory);
+  if (shape.shard == 0 && config.http_port != 0)
+    shard->site_ = redis::HttpSite::make(*shard->engine_);
   return shard;
 }
 
@@ -88,6 +90,7 @@ ShardThread::~ShardThread() {
   join();
   // Sockets and timers close through the loop: it goes last.
   stop_deadline_.reset();
+  site_.reset();
   follower_.reset();
   master_connector_.reset();
   engine_.reset();
@@ -124,6 +127,13 @@ void ShardThread::accept_peer(cluster::PeerLane lane, runtime::AcceptedSocket so
   loop_->post([this, lane, socket = std::move(socket), keepalive_s]() mutable {
     auto stream = runtime::adopt(*loop_, std::move(socket), keepalive_s);
     if (stream) cluster_->accept(lane, std::move(*stream));
+  });
+}
+
+void ShardThread::accept_http(runtime::AcceptedSocket socket, redis::HttpSite::Guards guards) {
+  loop_->post([this, socket = std::move(socket), guards]() mutable {
+    auto stream = runtime::adopt(*loop_, std::move(socket), 0);
+    if (stream) site_->accept(std::move(*stream), guards);
   });
 }
 

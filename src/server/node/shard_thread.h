@@ -14,6 +14,7 @@
 #include "quorate/coordinator/shard_cluster.h"
 #include "quorate/redis/engine/shard_engine.h"
 #include "quorate/redis/following/follower.h"
+#include "quorate/redis/watching/http_site.h"
 #include "quorate/runtime/random.h"
 #include "quorate/runtime/uv_loop.h"
 #include "quorate/server/config/config.h"
@@ -65,6 +66,8 @@ class ShardThread {
   void open_session(runtime::AcceptedSocket socket, unsigned keepalive_s, uint64_t client_id);
   // From another thread: takes over a connection that another node made for this shard.
   void accept_peer(cluster::PeerLane lane, runtime::AcceptedSocket socket, unsigned keepalive_s);
+  // From another thread, of the first shard. REQUIRES: there is an http-port.
+  void accept_http(runtime::AcceptedSocket socket, redis::HttpSite::Guards guards);
   void set_view(const std::shared_ptr<const redis::ClusterReplies>& view);
   void set_proof(const cluster::PeerProof& proof);
   void apply(const Config& config, unsigned shards);
@@ -96,6 +99,7 @@ class ShardThread {
   runtime::TlsSettings tls_;
   std::unique_ptr<runtime::Connector> master_connector_;  // over TLS; null: none was needed
   std::unique_ptr<redis::Follower> follower_;             // of the first shard
+  std::unique_ptr<redis::HttpSite> site_;                 // likewise, if there is an http-port
   std::unique_ptr<runtime::Timer> stop_deadline_;
   bool stopping_ = false;
   std::thread thread_;

@@ -26,14 +26,20 @@ TlsDoor::~TlsDoor() {
 void TlsDoor::take(int descriptor, const runtime::TlsContext& context,
                    runtime::HandshakeHandler done) {
   loop_->post([this, descriptor, context, done = std::move(done)]() mutable {
-    begin(descriptor, context, std::move(done));
+    begin(++begun_, descriptor, context, std::move(done));
   });
 }
 
-void TlsDoor::take_any(int descriptor, const runtime::TlsContext& context,
+void TlsDoor::take_any(int descriptor, const runtime::TlsContext& context, Counted counted,
                        runtime::HandshakeHandler done) {
-  loop_->post([this, descriptor, context, done = std::move(done)]() mutable {
+  loop_->post([this, descriptor, context, counted, done = std::move(done)]() mutable {
     const uint64_t id = ++begun_;
+    if (counted == Counted::no) uncounted_.push_back(id);
+    if (uncounted_.size() > kUncountedMax) {
+      silent_.erase(uncounted_.front());
+      under_way_.erase(uncounted_.front());
+      uncounted_.pop_front();
+    }
     const auto by_tls = std::make_shared<bool>(false);
     silent_[id] = loop_->peek_socket(
         descriptor, {1, kSilenceUs},
@@ -44,15 +50,14 @@ void TlsDoor::take_any(int descriptor, const runtime::TlsContext& context,
         [this, id, by_tls, context, done = std::move(done)](runtime::Result<int> socket) mutable {
           const auto ended = silent_.extract(id);
           if (!socket) return done(std::unexpected(socket.error()));
-          if (*by_tls) return begin(*socket, context, std::move(done));
+          if (*by_tls) return begin(id, *socket, context, std::move(done));
           done(runtime::AcceptedSocket{*socket, nullptr});
         });
   });
 }
 
-void TlsDoor::begin(int descriptor, const runtime::TlsContext& context,
+void TlsDoor::begin(uint64_t id, int descriptor, const runtime::TlsContext& context,
                     runtime::HandshakeHandler done) {
-  const uint64_t id = ++begun_;
   under_way_[id] =
       loop_->shake_hands(descriptor, runtime::make_tls_session(context), kTimeoutUs, nullptr,
                          [this, id, done = std::move(done)](auto socket) mutable {

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <map>
 #include <memory>
@@ -28,16 +29,22 @@ class TlsDoor {
 
   // Takes ownership of the socket.
   void take(int descriptor, const runtime::TlsContext& context, runtime::HandshakeHandler done);
-  // The same at a port for both: who speaks first in plain text is let in so.
-  void take_any(int descriptor, const runtime::TlsContext& context, runtime::HandshakeHandler done);
-  static constexpr uint64_t kSilenceUs = 60'000'000;  // who says nothing for so long has to leave
+  // The same at a port for both: a connection that begins in plain text is let in so. Only the last
+  // kUncountedMax of those that no other limit counts may wait here; older ones are closed.
+  enum class Counted : uint8_t { yes, no };
+  void take_any(int descriptor, const runtime::TlsContext& context, Counted counted,
+                runtime::HandshakeHandler done);
+  static constexpr uint64_t kSilenceUs = 60'000'000;  // after which a connection is closed
+  static constexpr size_t kUncountedMax = 128;
 
  private:
-  void begin(int descriptor, const runtime::TlsContext& context, runtime::HandshakeHandler done);
+  void begin(uint64_t id, int descriptor, const runtime::TlsContext& context,
+             runtime::HandshakeHandler done);
 
   const std::unique_ptr<runtime::UvLoop> loop_;
   std::map<uint64_t, std::unique_ptr<runtime::PendingHandshake>> under_way_;
   std::map<uint64_t, std::unique_ptr<runtime::PendingPeek>> silent_;
+  std::deque<uint64_t> uncounted_;  // the oldest first; some have ended
   uint64_t begun_ = 0;
   std::thread thread_;
 };

@@ -19,6 +19,7 @@
 #include "quorate/cluster/peer_calls.h"
 #include "quorate/repair/slot_puller.h"
 #include "quorate/runtime/loop.h"
+#include "quorate/runtime/progress.h"
 
 namespace quorate::coordinator {
 
@@ -53,6 +54,7 @@ class SlotTransfer {
   void set_view(std::shared_ptr<const cluster::ClusterView> view);
   // Under this ring.
   const Progress& progress() const { return progress_; }
+  runtime::ProgressFacts pulling() const { return pulling_.facts(); }
   uint64_t ring_digest() const { return view_ == nullptr ? 0 : view_->ring_digest(); }
 
  private:
@@ -78,6 +80,7 @@ class SlotTransfer {
   const unsigned shard_, shards_;
   std::shared_ptr<const cluster::ClusterView> view_;
   Progress progress_;
+  runtime::Progress pulling_{parts_.loop.clock(), "Taking over slots", "slots"};
   uint64_t attempt_ = 0;  // what is under way for another is void
   bool conducts_ = false;
   std::vector<object::NodeId> along_;        // joining nodes that go along

@@ -18,6 +18,7 @@
 #include "quorate/cluster/peer_calls.h"
 #include "quorate/repair/slot_puller.h"
 #include "quorate/runtime/loop.h"
+#include "quorate/runtime/progress.h"
 
 namespace quorate::coordinator {
 
@@ -43,6 +44,8 @@ class CatchUp {
   bool has_met(const object::NodeId& node) const;
   // Whether there is a member of the last view, healthy and not joining, of which that is not so.
   bool behind() const { return behind_; }
+  // A slot counts once for each node that it is pulled from.
+  runtime::ProgressFacts progress() const { return progress_.facts(); }
 
   // "Are you there?", and "catch up with me": `round` names what the sender dropped, so that an
   // answer to an earlier question is not taken for one to this.
@@ -75,6 +78,7 @@ class CatchUp {
   std::map<object::NodeId, RoundRef> asked_;  // the last of each node that ever asked
   std::map<object::NodeId, RoundRef> first_;  // of each node that was met
   std::unique_ptr<runtime::Timer> retry_;
+  runtime::Progress progress_{loop_.clock(), "Catching up", "slots"};
   bool behind_ = false;
 };
 

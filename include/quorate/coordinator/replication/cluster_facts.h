@@ -8,6 +8,7 @@
 #include "quorate/coordinator/replication/latency_histogram.h"
 #include "quorate/object/dot.h"
 #include "quorate/repair/slot_comparison.h"
+#include "quorate/runtime/progress.h"
 
 namespace quorate::coordinator {
 
@@ -31,6 +32,7 @@ struct ClusterFacts {
   uint64_t slots_to_take = 0, slots_taken = 0;        // while the node joins
   uint64_t changes_sent = 0, changes_applied = 0;     // to and from other nodes
   repair::SlotComparison::Report compared;            // with other replicas
+  runtime::ProgressFacts moving, catching_up, repair;
   std::vector<Peer> peers;
 
   // Adds another shard's.

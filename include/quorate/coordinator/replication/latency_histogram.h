@@ -19,13 +19,16 @@ class LatencyHistogram {
   void record(uint64_t us, uint64_t times = 1) {
     counts_[bucket_of(std::min(us, kMaxUs))] += times;
     total_ += times;
+    sum_us_ += us * times;
   }
   void add(const LatencyHistogram& other) {
     for (size_t i = 0; i < counts_.size(); ++i) counts_[i] += other.counts_[i];
     total_ += other.total_;
+    sum_us_ += other.sum_us_;
   }
 
   uint64_t total() const { return total_; }
+  uint64_t sum_us() const { return sum_us_; }
   // How many values are less than 2^bits.
   uint64_t below_power(int bits) const {
     uint64_t count = 0;
@@ -65,7 +68,7 @@ class LatencyHistogram {
   }
 
   std::array<uint64_t, (kBits - kSubBits + 1) * kSub> counts_{};
-  uint64_t total_ = 0;
+  uint64_t total_ = 0, sum_us_ = 0;
 };
 
 }  // namespace quorate::coordinator

@@ -6,6 +6,8 @@
 #include <cstdint>
 #include <string>
 
+#include "quorate/runtime/progress.h"
+
 namespace quorate::redis {
 
 struct FollowingFacts {
@@ -18,6 +20,7 @@ struct FollowingFacts {
   uint64_t heard_ms = 0;     // when the master said something last
   uint64_t down_since_ms = 0;
   uint64_t sync_bytes = 0, sync_bytes_all = 0;  // of the keys that come; 0: their size is unknown
+  runtime::ProgressFacts receiving = {};        // of these keys
   uint64_t refused_commands = 0;                // of the stream, which this node does not know
 };
 

@@ -162,6 +162,7 @@ class ShardEngine {
   void unpause_clients();
   // Whether it waits for that, or for disks, to go on.
   bool is_held(const Session& session) const;
+  size_t held_clients() const { return held_sessions_.size(); }
   // By CLIENT PAUSE, which may last long.
   bool is_paused(const Session& session) const {
     return paused_ != Held::nothing && is_held(session);

@@ -164,6 +164,7 @@ struct Config {
   // Cluster
   bool cluster_enabled = false;  // redirections, and what INFO says of a node that is alone
   uint16_t cluster_port = 0;     // 0: port + 10000
+  uint16_t http_port = 0;        // 0: none
   uint16_t sentinel_port = 0;    // 0: none
   std::string sentinel_master = "mymaster";
   std::string cluster_announce_ip;  // numeric; empty: as connections show it

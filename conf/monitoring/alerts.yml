@@ -1,0 +1,53 @@
+# Alerts for Prometheus: name this file under `rule_files`. They expect the job name "quorate".
+groups:
+  - name: quorate
+    rules:
+      - alert: QuorateNodeDown
+        expr: up{job="quorate"} == 0
+        for: 1m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} does not answer Prometheus."}
+      - alert: QuorateNoQuorum
+        expr: quorate_slots_without_quorum > 0
+        for: 30s
+        labels: {severity: critical}
+        annotations: {summary: "{{ $value }} slots cannot be written through {{ $labels.instance }}."}
+      - alert: QuoratePeerUnwell
+        expr: quorate_peer_healthy == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} cannot copy changes to {{ $labels.address }}."}
+      - alert: QuorateNotReady
+        expr: quorate_ready == 0
+        for: 30m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} does not serve all of its data; INFO progress says why."}
+      - alert: QuorateDiskRefusesWrites
+        expr: redis_aof_last_write_status == 0 or redis_aof_last_bgrewrite_status == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "The disk of {{ $labels.instance }} is full or fails."}
+      - alert: QuorateDamagedRows
+        expr: increase(quorate_damaged_rows_total[10m]) > 0
+        labels: {severity: critical}
+        annotations: {summary: "The disk of {{ $labels.instance }} has lost or changed data."}
+      - alert: QuorateUncertainWrites
+        expr: rate(quorate_quorum_writes_uncertain_total[2m]) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "Writes at {{ $labels.instance }} keep getting too few copies."}
+      - alert: QuorateSlowWrites
+        expr: rate(quorate_quorum_write_wait_seconds_total[5m]) / rate(quorate_quorum_write_waits_total[5m]) > 0.05
+        for: 10m
+        labels: {severity: warning}
+        annotations: {summary: "Writes at {{ $labels.instance }} wait {{ $value | humanizeDuration }} for their copies."}
+      - alert: QuoratePeerLags
+        expr: quorate_peer_lag_seconds > 5 and quorate_peer_healthy == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.address }} is {{ $value | humanizeDuration }} behind {{ $labels.instance }}."}
+      - alert: QuorateTooManyClients
+        expr: redis_connected_clients / redis_config_maxclients > 0.9 and quorate_members
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} has nearly reached maxclients."}

@@ -1,0 +1,260 @@
+#!/usr/bin/env python3
+"""What a node serves at http-port: health checks, metrics and the page, and to which requests."""
+
+import base64
+import contextlib
+import http.client
+import json
+import os
+import pathlib
+import re
+import signal
+import socket
+import ssl
+import subprocess
+import tempfile
+import time
+import unittest
+
+import authority
+import cluster
+import compat_case
+import server as server_module
+
+HERE = pathlib.Path(__file__).resolve().parent
+MONITORING = HERE.parent / "conf" / "monitoring"
+WITHIN_S = 30
+MARKUP = '<img src=x onerror="document.title=1">'
+GUARDED = ("/", "/page.mjs", "/metrics", "/api/history", "/api/slowlog", "/api/why?key=k")
+
+
+def with_http(node):
+    node.http_port = server_module.free_port()
+    node.options.append(("http-port", node.http_port))
+    return node
+
+
+def lone_node(**arguments):
+    return with_http(server_module.Server(compat_case.binary(), **arguments))
+
+
+def three_nodes(**arguments):
+    nodes = cluster.Cluster(compat_case.binary(), **arguments)
+    for node in nodes.nodes:
+        with_http(node)
+    return nodes
+
+
+def get(node, path, login=None, tls=None, method="GET", **headers):
+    """The status and the body."""
+    if login:
+        headers["Authorization"] = "Basic " + base64.b64encode(login.encode()).decode()
+    where = {"host": node.host, "port": node.http_port, "timeout": WITHIN_S}
+    connection = http.client.HTTPSConnection(context=tls, **where) if tls else http.client.HTTPConnection(**where)
+    with contextlib.closing(connection):
+        connection.request(method, path, headers=headers)
+        response = connection.getresponse()
+        return response.status, response.read().decode(errors="replace")
+
+
+def metrics(node):
+    """By name with labels."""
+    lines = get(node, "/metrics")[1].splitlines()
+    return {series: float(value) for series, value in (of.rsplit(" ", 1) for of in lines if of[0] != "#")}
+
+
+def wait_until(holds):
+    deadline = time.monotonic() + WITHIN_S
+    while not (found := holds()):
+        assert time.monotonic() < deadline, "it did not happen"
+        time.sleep(0.02)
+    return found
+
+
+def promtool(*arguments, text=None):
+    done = subprocess.run(["promtool", *arguments], input=text, capture_output=True, text=True, check=False)
+    return done.returncode, done.stdout + done.stderr
+
+
+class Metrics(unittest.TestCase):
+    maxDiff = None
+
+    def test_are_true_after_a_known_load(self):
+        with lone_node(threads=2, maxmemory="100mb") as node, node.connect() as client, node.connect() as waiter:
+            before = metrics(node)
+            self.assertEqual(before['redis_db_keys{db="db0"}'], 0)
+            client.pipeline([("SET", f"k{i}", "v" * 1000) for i in range(50)])
+            client.pipeline([("GET", f"k{i}") for i in range(70)])
+            client.pipeline([("SET", "gone", 1, "PX", 1), ("SELECT", 3), ("SET", "a", 1, "EX", 999), ("SET", "b", 1)])
+            wait_until(lambda: metrics(node)["redis_expired_keys_total"])
+            now = metrics(node)
+            waiter.send("BLPOP", "nothing", 0)
+            wait_until(lambda: metrics(node)["redis_blocked_clients"] == 1)
+        expected = {
+            "redis_up": 1,
+            "redis_connected_clients": 2,
+            "redis_blocked_clients": 0,
+            "redis_connected_slaves": 0,
+            "redis_memory_max_bytes": 100 << 20,
+            'redis_commands_total{cmd="set"}': 53,
+            'redis_command_calls_total{cmd="get"}': 70,
+            'redis_db_keys{db="db0"}': 50,
+            'redis_db_keys{db="db3"}': 2,
+            'redis_db_keys_expiring{db="db0"}': 0,
+            'redis_db_keys_expiring{db="db3"}': 1,
+            "redis_keyspace_hits_total": 50,
+            "redis_keyspace_misses_total": 20,
+            "redis_expired_keys_total": 1,
+            "redis_evicted_keys_total": 0,
+            "quorate_ready": 1,
+        }
+        self.assertEqual({name: now[name] for name in expected}, expected)
+        grown = {name: now[name] - before[name] for name in before.keys() & now}
+        self.assertEqual(grown["redis_commands_processed_total"], 124)
+        for name in ("redis_net_input_bytes_total", "redis_net_output_bytes_total"):
+            self.assertAlmostEqual(grown[name], 52_000, delta=2_000, msg=name)
+        self.assertGreater(grown["redis_memory_used_bytes"], 50_000)
+        ratio = now["redis_memory_used_rss_bytes"] / now["redis_memory_used_bytes"]
+        self.assertAlmostEqual(now["redis_memory_fragmentation_ratio"], ratio, delta=0.01)
+        self.assertLess(now['redis_commands_duration_seconds_total{cmd="set"}'], 1)
+        self.assertLess(now["redis_uptime_in_seconds"], 2 * WITHIN_S)
+
+    def test_tell_of_evictions_and_replication(self):
+        options = [("maxmemory-policy", "allkeys-lru")]
+        with lone_node(maxmemory="8mb", options=options) as master, lone_node() as replica:
+            with master.connect() as client, replica.connect() as other:
+                client.pipeline([("SET", f"k{i}", "v" * 10_000) for i in range(2000)])
+                other.call("REPLICAOF", master.host, master.port)
+                wait_until(lambda: metrics(replica).get("redis_master_link_up"))
+                self.assertIn(metrics(replica)["redis_master_last_io_seconds_ago"], range(11))
+                now = metrics(master)
+        self.assertEqual(now["redis_connected_slaves"], 1)
+        self.assertGreater(now["redis_evicted_keys_total"], 1000)
+        self.assertEqual(now["redis_evicted_keys_total"] + now['redis_db_keys{db="db0"}'], 2000)
+
+    def test_please_promtool_whatever_errors_scripts_make_up(self):
+        with three_nodes() as nodes, nodes.nodes[0].connect() as client:
+            for code in (b'A"B', b"A\\B", b"A\xffB", b"A%FFB", b"A:B"):
+                client.call("EVAL", "return {err = ARGV[1] .. ' text'}", 0, code)
+            text = get(nodes.nodes[0], "/metrics")[1]
+        self.assertEqual(promtool("check", "metrics", text=text), (0, ""))
+        self.assertEqual(len(set(re.findall(r'redis_errors_total\{err="A.+B"\} 1', text))), 5)
+        self.assertEqual(promtool("check", "rules", MONITORING / "alerts.yml")[0], 0)
+        used = {*re.findall(r"\b(?:redis|quorate)_\w+", "".join(map(pathlib.Path.read_text, MONITORING.iterdir())))}
+        self.assertEqual(used - {*re.findall(r"TYPE (\w+)", text)}, {"quorate_progress_left_seconds"})
+
+    def test_of_the_dashboard_are_asked_for_in_promql(self):
+        panels = json.loads((MONITORING / "grafana-dashboard.json").read_text())["panels"]
+        queries = [of["expr"].replace("$__rate_interval", "1m") for panel in panels for of in panel["targets"]]
+        rules = [{"record": f"panel:{i}", "expr": query} for i, query in enumerate(queries)]
+        with tempfile.NamedTemporaryFile("w") as file:
+            json.dump({"groups": [{"name": "panels", "rules": rules}]}, file)
+            file.flush()
+            code, said = promtool("check", "rules", file.name)
+        self.assertEqual(code, 0, said)
+
+
+class Health(unittest.TestCase):
+    def test_follows_a_cluster_through_failures_and_restarts(self):
+        with three_nodes() as nodes:
+            first, second, third = nodes.nodes
+            wait_until(lambda: all(get(node, "/readyz") == (200, "yes\n") for node in nodes.nodes))
+            third.kill()
+            wait_until(lambda: metrics(first)["quorate_members_healthy"] == 2)
+            unwell = [of for of, value in metrics(first).items() if of.startswith("quorate_peer_healthy") and not value]
+            self.assertRegex("".join(unwell), f'^[^,]*,address="{third.host}:{third.port}"}}$')
+            self.assertEqual(get(first, "/readyz")[0], 200)
+            second.process.send_signal(signal.SIGSTOP)
+            wait_until(lambda: get(first, "/readyz") == (503, "no\n"))
+            self.assertEqual(get(first, "/healthz"), (200, "yes\n"))
+            self.assertEqual(metrics(first)["quorate_slots_without_quorum"], 16384)
+            second.process.send_signal(signal.SIGCONT)
+            third.start()
+            wait_until(lambda: all(get(node, "/readyz")[0] == 200 for node in nodes.nodes))
+
+    def test_is_no_until_a_node_has_joined(self):
+        node = lone_node(options=[("cluster-seeds", f"127.0.0.1:{server_module.free_port()}")])
+        with contextlib.closing(node), node.launch():
+            self.assertEqual((get(node, "/healthz")[0], get(node, "/readyz")[0]), (200, 503))
+            self.assertIn('readiness="joining"', get(node, "/metrics")[1])
+
+    def test_is_answered_beside_silent_connections_and_after_bad_requests(self):
+        with lone_node() as node, contextlib.ExitStack() as stack:
+            for _ in range(300):
+                stack.enter_context(socket.create_connection((node.host, node.http_port)))
+            for request, status in (
+                (b"*1\r\n$4\r\nPING\r\n\r\n", 400),
+                (b"GET /api/why?key=%f HTTP/1.1\r\n\r\n", 400),
+                (b"GET / HTTP/1.1\r\nX: " + b"x" * 16384, 431),
+                (b"DELETE /metrics HTTP/1.1\r\n\r\n", 405),
+                (b"GET /../../etc/passwd HTTP/1.0\r\n\r\n", 404),
+                (b"GET /api/why?key=k&db=16 HTTP/1.0\r\n\r\n", 400),
+            ):
+                with socket.create_connection((node.host, node.http_port), WITHIN_S) as raw:
+                    raw.sendall(request)
+                    self.assertEqual(raw.recv(12), b"HTTP/1.1 %d" % status, request[:30])
+            self.assertEqual(get(node, "/healthz", method="HEAD"), (200, ""))
+
+    def test_of_a_port_that_is_taken_leaves_a_server(self):
+        with lone_node() as first:
+            with server_module.Server(compat_case.binary(), options=[("http-port", first.http_port)]) as second:
+                self.assertIn("No metrics, health checks and page", second.log())
+
+
+class Guards(unittest.TestCase):
+    def statuses(self, node, **arguments):
+        return [get(node, path, **arguments)[0] for path in GUARDED]
+
+    def test_all_but_health_needs_the_password_and_a_users_permission(self):
+        with lone_node(password="pass:word") as node, node.connect() as client:
+            self.assertEqual([get(node, path)[0] for path in ("/healthz", "/readyz")], [200, 200])
+            self.assertEqual(self.statuses(node), [401] * 6)
+            self.assertEqual(self.statuses(node, login=":wrong"), [401] * 6)
+            self.assertIn(b"HTTP", client.call("ACL", "LOG")[0])
+            self.assertEqual(self.statuses(node, login="default:pass:word"), [200] * 6)
+            self.assertEqual(self.statuses(node, Authorization="Bearer pass:word"), [200] * 6)
+            client.call("ACL", "SETUSER", "scraper", "on", ">its", "+info")
+            self.assertEqual(self.statuses(node, login="scraper:its"), [200, 200, 200, 200, 403, 403])
+            client.call("ACL", "SETUSER", "scraper", "off")
+            self.assertEqual(self.statuses(node, login="scraper:its"), [401] * 6)
+
+    def test_without_a_password_a_foreign_name_gets_metrics_only(self):
+        with lone_node(options=[("protected-mode", "no")]) as node, node.connect() as client:
+            self.assertEqual(self.statuses(node, Host="localhost:9121"), [200] * 6)
+            self.assertEqual(self.statuses(node, Host="foreign.example"), [403, 403, 200, 403, 403, 403])
+            client.call("CONFIG", "SET", "requirepass", "secret")
+            self.assertEqual(self.statuses(node, login=":secret", Host="foreign.example"), [200] * 6)
+
+    def test_all_but_health_needs_tls_where_there_is_some(self):
+        with tempfile.TemporaryDirectory() as folder:
+            signer = authority.Authority(pathlib.Path(folder), "test")
+            certificate, key = signer.sign("node")
+            options = [("tls-port", server_module.free_port()), ("tls-auth-clients", "no")]
+            with lone_node(options=[*options, ("tls-cert-file", certificate), ("tls-key-file", key)]) as node:
+                for _ in range(300):
+                    self.enterContext(socket.create_connection((node.host, node.http_port)))
+                tls = ssl.create_default_context(cafile=signer.certificate)
+                self.assertEqual([get(node, "/readyz", tls=of)[0] for of in (None, tls)], [200, 200])
+                self.assertEqual(self.statuses(node), [403] * 6)
+                self.assertEqual(self.statuses(node, tls=tls), [200] * 6)
+                self.assertEqual(get(node, "/chart.min.js", tls=tls)[1].count("Chart.js v"), 1)
+
+
+class Page(unittest.TestCase):
+    def test_names_what_is_down_large_and_slow_and_shows_names_as_text(self):
+        with three_nodes(password="secret", options=[("slowlog-log-slower-than", 0)]) as nodes:
+            first, _, third = nodes.nodes
+            with first.connect() as client:
+                client.call("CLIENT", "SETNAME", "<b>worker</b>")
+                client.pipeline([("SET", f"k{i}", "v" * i) for i in range(100)])
+                client.call("SET", MARKUP, "v" * 1_000_000)
+                client.call("EVAL", "for i = 1, 3e7 do end", 0)
+                third.kill()
+                facts = {"url": f"http://{first.host}:{first.http_port}/", "password": "secret", "key": MARKUP}
+                facts["down"] = f"{third.host}:{third.port}"
+                browser = ["node", HERE / "clients" / "page_in_browser.mjs"]
+                subprocess.run(browser, env={**os.environ, "QUORATE_TEST_PAGE": json.dumps(facts)}, check=True)
+
+
+if __name__ == "__main__":
+    compat_case.main()

@@ -1,0 +1,83 @@
+// What needs attention, in sentences: [severity, what, why], the worst first.
+import { addressOf, bytes, count, duration } from './figures.mjs';
+
+const SLOW_S = 0.02;
+
+const UNWELL = {
+  dead: ['bad', 'is down', 'It answers no other node. The others lead its slots, and keep what it misses.'],
+  suspected: ['bad', 'does not answer', 'The others lead its slots. It is found dead unless it answers soon.'],
+  impaired: ['bad', 'stores nothing', 'Its disk is full or fails, or it is stopping. The others lead its slots.'],
+  returning: ['warning', 'is catching up', 'It has started again, and leads its slots once it has what it missed.'],
+};
+
+const NOT_READY = {
+  loading: 'It loads its keys; clients are told LOADING.',
+  joining: 'It joins its cluster.',
+  leaving: 'It leaves its cluster.',
+  returning: 'It catches up with the other nodes.',
+  cut_off: 'It reaches too few other nodes; clients are told NOQUORUM.',
+};
+
+function* ofMembers(members, now) {
+  // A user who may not see the members still sees the metrics.
+  for (const { labels, value } of members.length ? [] : now.all('quorate_peer_healthy')) {
+    if (value === 0) yield ['bad', `Node ${labels.address} is not well.`, 'The others lead its slots.'];
+  }
+  for (const member of members) {
+    const [severity, what, why] = UNWELL[member.liveness] ?? [];
+    if (severity) yield [severity, `Node ${addressOf(member)} ${what}.`, why];
+  }
+}
+
+function* ofNode(interval) {
+  const { now } = interval;
+  const why = NOT_READY[now.all('redis_instance_info')[0].labels.readiness];
+  if (why) yield ['warning', 'This node is not ready.', why];
+  const slots = now.sum('quorate_slots_without_quorum');
+  if (slots > 0) yield ['bad', `${count(slots)} of 16,384 slots cannot be written.`, 'Too few of their replicas are well.'];
+  if (now.sum('redis_aof_last_write_status') === 0) {
+    yield ['bad', 'This node refuses writes.', 'Its disk is full or fails; the log says which.'];
+  }
+  if (now.sum('redis_aof_last_bgrewrite_status') === 0) yield ['bad', 'Checkpoints fail.', 'The journal grows until one succeeds.'];
+  if (now.all('redis_master_link_up').some((of) => of.value === 0)) {
+    yield ['warning', 'The stream of the followed server does not come.', 'The log says why.'];
+  }
+  if (interval.increase('redis_rejected_connections_total') > 0) {
+    yield ['warning', 'Connections are refused.', 'There are more than maxclients, or protected mode keeps them out.'];
+  }
+}
+
+function* ofDelays(interval) {
+  const { now } = interval;
+  const wait = interval.quorumWait('write');
+  const lagging = now.all('quorate_peer_lag_seconds')
+    .filter((of) => of.value > SLOW_S && now.sum('quorate_peer_healthy', of.labels) === 1)
+    .map((of) => `${of.labels.address} (${duration(of.value)} behind)`);
+  if (wait > SLOW_S) {
+    yield ['warning', `Writes are slow: they wait ${duration(wait)} for their copies.`,
+      lagging.length ? `They wait for ${lagging.join(' and ')}.` : 'Other nodes, or the links to them, are slow.'];
+  }
+  if (interval.increase('quorate_quorum_writes_uncertain_total') > 0) {
+    yield ['bad', 'Writes end -UNCERTAIN.', 'They do not get their copies in time.'];
+  }
+  const unsynced = now.sum('quorate_journal_sync_lag_seconds');
+  if (unsynced > 2) yield ['warning', 'The disk is slow.', `Changes have waited ${duration(unsynced)} to be synced.`];
+  for (const { labels } of now.all('redis_commands_total')) {
+    const share = interval.rate('redis_commands_duration_seconds_total', labels);
+    const each = share / interval.rate('redis_commands_total', labels);
+    if (share > 0.1 && each > 0.001) {
+      yield ['warning', `Commands are slow: ${labels.cmd.toUpperCase()} holds others up.`,
+        `Each call takes ${duration(each)}, together ${Math.round(share * 100)} % of a thread.`];
+    }
+  }
+  const loads = interval.rate('quorate_loaded_keys_total');
+  if (loads > 100 && now.sum('redis_memory_max_bytes') > 0) {
+    yield ['warning', `${count(loads)} keys a second come from the disk.`,
+      `Not all keys in use fit into maxmemory, ${bytes(now.sum('redis_memory_max_bytes'))}.`];
+  }
+}
+
+export function findings(interval, members) {
+  const all = [...ofMembers(members, interval.now), ...ofNode(interval), ...ofDelays(interval)];
+  return all.length ? all.sort((a, b) => a[0].localeCompare(b[0])) : [['good', 'All is well.', '']];
+}

@@ -1,0 +1,206 @@
+// Asks the node again and again, and shows what it says. Texts become text nodes, never markup:
+// clients choose the names of keys and their own.
+import { colourOf, drawHistory, drawRing } from './charts.mjs';
+import { Interval, Metrics, addressOf, bytes, count, duration, moment } from './figures.mjs';
+import { findings } from './findings.mjs';
+
+const STATE_MS = 2000, DETAILS_MS = 10000, PATIENCE_MS = 8000;
+const READINGS = 6; // rates are those of the last ten seconds
+const ROWS = 10, NAME_LENGTH = 200, SLOTS = 16384;
+const WORK = {
+  loading: 'loads its keys',
+  following: 'receives the keys of the followed server',
+  moving: 'takes over slots',
+  catching_up: 'catches up',
+  repair: 'compares slots',
+};
+
+const readings = [];
+let members = [];
+
+function element(tag, className, ...children) {
+  const made = document.createElement(tag);
+  if (className) made.className = className;
+  made.append(...children);
+  return made;
+}
+
+const show = (id, ...children) => document.getElementById(id).replaceChildren(...children);
+const name = (text) => element('td', 'name', text.length > NAME_LENGTH ? `${text.slice(0, NAME_LENGTH)}…` : text);
+
+const isJoining = (member) => ['joining', 'handover'].includes(member.status);
+
+function nodeName(id) {
+  const member = members.find((of) => of.id === id);
+  return member ? addressOf(member) : id.slice(0, 12);
+}
+
+function table(titles, rows, none) {
+  if (rows.length === 0) return element('p', 'faint', none);
+  const cell = (of) => of instanceof HTMLTableCellElement ? of : element('td', '', of);
+  return element('table', '',
+    element('thead', '', element('tr', '', ...titles.map((title) => element('th', '', title)))),
+    element('tbody', '', ...rows.map((row) => element('tr', '', ...row.map(cell)))));
+}
+
+async function ask(path) {
+  // An address with a password in it may not be fetched from; the browser remembers the password.
+  const response = await fetch(new URL(path, location.origin + location.pathname), { signal: AbortSignal.timeout(PATIENCE_MS) });
+  if (!response.ok) throw new Error(await response.text());
+  return path.startsWith('api/') ? response.json() : new Metrics(await response.text());
+}
+
+// What cannot be had is said in its place.
+async function fill(id, path, make) {
+  try {
+    show(id, ...[await make(await ask(path))].flat());
+  } catch (error) {
+    show(id, element('p', 'warning', error.message));
+  }
+}
+
+// ---- the state
+
+function showFindings(all) {
+  show('findings', ...all.map(([severity, what, why]) =>
+    element('li', severity, element('strong', '', what), ' ', element('span', '', why))));
+}
+
+function showFigures(interval) {
+  const { now } = interval;
+  const { labels } = now.all('redis_instance_info')[0];
+  show('node', `This node: ${nodeName(labels.node_id)} · version ${labels.quorate_version} · ` +
+    `up for ${duration(now.sum('redis_uptime_in_seconds'))} · ${moment(now.time)}`);
+  const hits = interval.increase('redis_keyspace_hits_total');
+  const reads = hits + interval.increase('redis_keyspace_misses_total');
+  const limit = now.sum('redis_memory_max_bytes');
+  show('figures', ...Object.entries({
+    'Nodes that are well': `${now.sum('quorate_members_healthy')} of ${now.sum('quorate_members')}`,
+    'Keys': count(now.sum('redis_db_keys')),
+    'Commands a second': count(interval.commandRate()),
+    'Reads that hit': reads ? `${Math.round(hits * 100 / reads)} %` : '–',
+    'Wait for copies': duration(interval.quorumWait('write')),
+    'Memory': bytes(now.sum('redis_memory_used_bytes')) + (limit ? ` of ${bytes(limit)}` : ''),
+    'Clients': count(now.sum('redis_connected_clients')),
+  }).map(([title, value]) => element('div', '', element('dt', '', title), element('dd', '', value))));
+}
+
+function waitingFor(member, now) {
+  const peer = { peer: member.id };
+  const queued = now.sum('quorate_peer_unacknowledged_bytes', peer);
+  if (now.sum('quorate_peer_behind', peer) > 0) return 'too much: it has to catch up';
+  return queued ? `${bytes(queued)}, for ${duration(now.sum('quorate_peer_lag_seconds', peer))}` : '–';
+}
+
+function nodesTable(ring, now) {
+  drawRing(ring, members);
+  show('ring-caption', `A circle for each copy of a key. Reads need ${ring.r} of ${ring.n}, writes ${ring.w}.`);
+  const share = (id) => ring.ranges.reduce((sum, [first, last, ids]) => sum + (ids.includes(id) ? last - first + 1 : 0), 0);
+  const severity = { alive: 'good', returning: 'warning' };
+  return table(['Node', 'Health', 'Stage', 'Zone', 'Holds', 'Waiting here for it'], members.map((member, place) => {
+    const swatch = element('span', 'swatch');
+    swatch.style.background = colourOf(member, place);
+    return [
+      element('td', '', swatch, addressOf(member), element('span', 'faint', member.myself ? ' this node' : '')),
+      element('strong', severity[member.liveness] ?? 'bad', member.liveness),
+      element('span', member.status === 'normal' ? '' : 'warning', member.status),
+      member.zone || '–',
+      `${Math.round(share(member.id) * 100 / SLOTS)} % of the keys`,
+      waitingFor(member, now),
+    ];
+  }), 'This user may not see the members.');
+}
+
+function workBar(node, work) {
+  const amount = work.unit === 'bytes' ? bytes : count;
+  const left = work['seconds-left'];
+  const bar = element('progress');
+  if (work.all) Object.assign(bar, { max: work.all, value: work.done });
+  const mover = members.find((of) => of.status !== 'normal' && (of.id === node || !isJoining(of)));
+  const purpose = work.name === 'moving' && mover
+    ? isJoining(mover) ? ' to join' : ` from ${addressOf(mover)}, which leaves` : '';
+  return element('label', '',
+    element('strong', '', `Node ${nodeName(node)} ${WORK[work.name] ?? work.name}${purpose}`,
+      left === null ? '.' : `: about ${duration(left)} left.`),
+    ` ${amount(work.done)}${work.all ? ` of ${amount(work.all)}` : ''}${work.unit === 'bytes' ? '' : ` ${work.unit}`}`, bar);
+}
+
+// Without work to show, members that come or go still deserve a word.
+function workBars(nodes) {
+  const bars = nodes.flatMap(({ node, work }) => work.map((of) => workBar(node, of)));
+  if (nodes.some(({ work }) => work.some((of) => of.name === 'moving'))) return bars;
+  const waiting = members.filter((of) => of.status !== 'normal').map((member) => element('p', 'warning',
+    `Node ${addressOf(member)} ${isJoining(member) ? 'joins' : 'leaves'}: it waits for its turn, and for all members to be up.`));
+  return [...bars, ...waiting];
+}
+
+async function showState() {
+  let now;
+  try {
+    [now, members] = await Promise.all([ask('metrics'), ask('api/members').catch(() => [])]);
+  } catch (error) {
+    return showFindings([['bad', 'This node does not answer; what stands below is old.', error.message]]);
+  }
+  if (readings.push(now) > READINGS) readings.shift();
+  const interval = new Interval(readings[0], now);
+  showFindings(findings(interval, members));
+  showFigures(interval);
+  await Promise.all([fill('nodes', 'api/ring', (ring) => nodesTable(ring, now)), fill('work', 'api/progress', workBars)]);
+}
+
+// ---- details
+
+function slowestTable(log) {
+  const rows = log.sort((a, b) => b[2] - a[2]).slice(0, ROWS)
+    .map(([, seconds, us, args]) => [duration(us / 1e6), name(args.join(' ')), moment(seconds * 1000)]);
+  return table(['Took', 'Command', 'When'], rows, 'No command took longer than slowlog-log-slower-than.');
+}
+
+function largestTable(keys) {
+  return table(['Size', 'Key', 'Type', 'Database'], keys.map((of) => [bytes(of.bytes), name(of.key), of.type, of.db]),
+    'There are no keys in memory.');
+}
+
+function clientsTable(list) {
+  const clients = list.split('\n').filter(Boolean)
+    .map((line) => Object.fromEntries([...line.matchAll(/([^ =]+)=(\S*)/g)].map(([, field, value]) => [field, value])))
+    .sort((a, b) => b['tot-mem'] - a['tot-mem']);
+  const rows = clients.slice(0, ROWS)
+    .map((of) => [of.addr, name(of.name || '–'), of.cmd, duration(Number(of.idle)), bytes(Number(of['tot-mem']))]);
+  const more = clients.length > ROWS ? `And ${count(clients.length - ROWS)} more, with less memory each.` : '';
+  return [table(['Address', 'Name', 'Last command', 'Idle', 'Memory'], rows, 'No client is connected.'), element('p', 'faint', more)];
+}
+
+function whyTable(accounts) {
+  return table(['Node', 'Role', 'Has', 'Changed by', 'When'], accounts.map((of) => [
+    nodeName(of.node), of.role, of.values > 1 ? `${of.values} siblings` : of.state,
+    of['changed-by'] ? nodeName(of['changed-by']) : '–', of['changed-ms'] ? moment(of['changed-ms']) : '–',
+  ]));
+}
+
+function showDetails() {
+  return Promise.allSettled([
+    fill('slowest', 'api/slowlog', slowestTable),
+    ask('api/history').then(drawHistory),
+  ]);
+}
+
+// A page that is not looked at costs the node nothing.
+async function repeat(task, ms) {
+  if (document.hidden) await new Promise((seen) => document.addEventListener('visibilitychange', seen, { once: true }));
+  await task();
+  setTimeout(repeat, ms, task, ms);
+}
+
+// What costs the node more the more it has is asked for once, and then by a button.
+for (const [id, make] of [['largest', largestTable], ['clients', clientsTable]]) {
+  const look = () => fill(id, `api/${id}`, make);
+  document.querySelector(`#${id} + button`).addEventListener('click', look);
+  look();
+}
+document.getElementById('ask').addEventListener('submit', (event) => {
+  event.preventDefault();
+  fill('why', `api/why?${new URLSearchParams(new FormData(event.target))}`, whyTable);
+});
+repeat(showState, STATE_MS);
+repeat(showDetails, DETAILS_MS);

@@ -16,6 +16,7 @@ import argparse
 import os
 import pathlib
 import random
+import re
 import shutil
 import signal
 import socket
@@ -33,14 +34,15 @@ class ServerFailed(Exception):
     """The server did not start, stop or stay as asked; the text carries the end of its log."""
 
 
-def is_redis(binary):
-    """Whether the binary is Redis itself, or Valkey: it says so when asked for its version."""
+def redis_version(binary):
+    """The major version if the binary is Redis itself, or Valkey, which say so when asked; else 0."""
     if "quorate" in pathlib.Path(binary).name:
-        return False
+        return 0
     answer = subprocess.run(
         [binary, "--version"], capture_output=True, text=True, timeout=20, check=False
     )
-    return answer.stdout.startswith(("Redis server v=", "Valkey server v="))
+    found = re.match(r"(?:Redis|Valkey) server v=(\d+)", answer.stdout)
+    return int(found[1]) if found else 0
 
 
 _given_ports = set()
@@ -94,7 +96,9 @@ class Server:
     ):
         self.binary = str(binary)
         self._config_files = [str(config_file)] if config_file else []
-        self.redis = is_redis(binary)
+        redis = redis_version(binary)
+        self.redis = redis > 0
+        self._guards_debug = redis == 0 or redis >= 7
         self.threads = threads
         self.appendfsync = appendfsync
         self.maxmemory = maxmemory
@@ -128,9 +132,9 @@ class Server:
             self.directory,
             "--appendfsync",
             self.appendfsync,
-            "--enable-debug-command",
-            "local",
         ]
+        if self._guards_debug:
+            command += ["--enable-debug-command", "local"]
         if self.redis:
             command += ["--appendonly", "yes", "--save", ""]
         else:

@@ -11,6 +11,7 @@ COPY scripts/setup scripts/
 RUN scripts/setup --run
 COPY CMakeLists.txt CMakePresets.json ./
 COPY cmake cmake
+COPY conf conf
 COPY include include
 COPY src src
 # In a container the network decides who may connect.
@@ -19,15 +20,21 @@ RUN cmake --preset release -DQUORATE_TESTS=OFF -DQUORATE_PROTECTED_MODE=OFF \
     && strip --strip-debug build/release/quorate-server
 
 FROM ${BASE}
+LABEL org.opencontainers.image.title="Quorate" \
+      org.opencontainers.image.description="A drop-in Redis that stays writable when nodes fail" \
+      org.opencontainers.image.licenses="BSD-3-Clause" \
+      org.opencontainers.image.version="0.2.0"
 # The numbers of the official Redis image's user, so that a volume may change from one to the other.
 RUN groupadd --system --gid 999 quorate \
     && useradd --system --uid 999 --gid quorate --home-dir /data --shell /usr/sbin/nologin quorate
 RUN apt-get update \
     && apt-get install -y --no-install-recommends \
         libfmt9 libjemalloc2 liblmdb0 libspdlog1.10 libssl3 libuv1 redis-tools \
-    && rm -rf /var/lib/apt/lists/*
+    && apt-get clean \
+    && rm -rf /var/lib/apt/lists/* /var/cache/debconf/*-old /var/log/apt /var/log/dpkg.log
 COPY --from=build /quorate/build/release/quorate-server /usr/local/bin/
 COPY docker/entrypoint /usr/local/bin/quorate-entrypoint
+COPY docker/healthcheck /usr/local/bin/quorate-healthcheck
 COPY conf/quorate.conf /usr/local/etc/quorate/quorate.conf
 COPY LICENSE /usr/share/doc/quorate/LICENSE
 RUN sed -i 's/^protected-mode yes$/protected-mode no/' /usr/local/etc/quorate/quorate.conf \
@@ -35,6 +42,9 @@ RUN sed -i 's/^protected-mode yes$/protected-mode no/' /usr/local/etc/quorate/qu
     && mkdir -p /data && chown quorate:quorate /data
 VOLUME /data
 WORKDIR /data
-EXPOSE 6379 16379
+ENV QUORATE_HTTP_PORT=9121
+EXPOSE 6379 9121 16379
+# Failures do not count while a large directory is recovered.
+HEALTHCHECK --interval=10s --timeout=5s --start-period=10m CMD ["quorate-healthcheck"]
 ENTRYPOINT ["quorate-entrypoint"]
 CMD ["redis-server"]

@@ -9,6 +9,7 @@
 #include "redis/watching/http_request.h"
 #include "redis/watching/reply_json.h"
 
+// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer names it
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   namespace redis = quorate::redis;
   const std::string_view bytes(reinterpret_cast<const char*>(data), size);

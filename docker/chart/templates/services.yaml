@@ -1,0 +1,25 @@
+# For clients, which use it as one Redis.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "quorate.name" . }}
+  labels: {{- include "quorate.labels" . | nindent 4 }}
+spec:
+  selector: {{- include "quorate.selector" . | nindent 4 }}
+  ports:
+    - {name: redis, port: 6379, targetPort: redis}
+---
+# The names by which nodes find each other, and Prometheus finds them, before they are ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "quorate.name" . }}-nodes
+  labels: {{- include "quorate.labels" . | nindent 4 }}
+    app.kubernetes.io/component: nodes
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {{- include "quorate.selector" . | nindent 4 }}
+  ports:
+    - {name: nodes, port: 16379, targetPort: nodes}
+    - {name: http, port: 9121, targetPort: http}

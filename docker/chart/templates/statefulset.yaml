@@ -1,0 +1,114 @@
+{{- if not (or .Values.password.secret .Values.password.none) }}
+{{- fail "Name a Secret with the password in password.secret, or set password.none=true" }}
+{{- end }}
+{{- $name := include "quorate.name" . }}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  labels: {{- include "quorate.labels" . | nindent 4 }}
+spec:
+  replicas: {{ .Values.replicas }}
+  serviceName: {{ $name }}-nodes
+  # No node is ready before it has found the others.
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels: {{- include "quorate.selector" . | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- include "quorate.labels" . | nindent 8 }}
+    spec:
+      {{- include "quorate.pod" . | nindent 6 }}
+      terminationGracePeriodSeconds: 60
+      topologySpreadConstraints:
+        {{- range list "topology.kubernetes.io/zone" "kubernetes.io/hostname" }}
+        - topologyKey: {{ . }}
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {{- include "quorate.selector" $ | nindent 14 }}
+        {{- end }}
+      containers:
+        - name: quorate
+          {{- include "quorate.container" . | nindent 10 }}
+          command: {{ include "quorate.script" (.Files.Get "files/start") }}
+          # Nothing here depends on `replicas`, so that changing it restarts no pod.
+          args:
+            - --cluster-name
+            - {{ $name }}.{{ .Release.Namespace }}
+            - --cluster-seeds
+            {{- range until 3 }}
+            - {{ $name }}-{{ . }}.{{ include "quorate.domain" $ }}:6379
+            {{- end }}
+            - --cluster-announce-ip
+            - $(POD_IP)
+            - --zone
+            - $(ZONE)
+            - --protected-mode
+            - "no"
+            {{- if .Values.tls.secret }}
+            {{- range splitList " " "--port 0 --tls-port 6379 --tls-cluster yes" }}
+            - {{ quote . }}
+            {{- end }}
+            - --tls-cert-file
+            - /run/tls/tls.crt
+            - --tls-key-file
+            - /run/tls/tls.key
+            - --tls-ca-cert-file
+            - /run/tls/ca.crt
+            - --tls-auth-clients
+            - {{ ternary "yes" "no" .Values.tls.authClients | quote }}
+            {{- end }}
+            {{- range $directive, $value := .Values.config }}
+            - --{{ $directive }}
+            {{- if kindIs "bool" $value }}
+            - {{ ternary "yes" "no" $value | quote }}
+            {{- else }}
+            - {{ kindIs "string" $value | ternary $value (int64 $value) | quote }}
+            {{- end }}
+            {{- end }}
+          env:
+            - {name: POD_STATE, value: /run/state}
+            - {name: QUORATE_HTTP_PORT, value: "9121"}
+            - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+            - {name: ZONE, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}}
+            {{- if .Values.password.secret }}
+            - {name: REDIS_PASSWORD, valueFrom: {secretKeyRef: {{ include "quorate.password" . }}}}
+            {{- end }}
+          ports:
+            - {name: redis, containerPort: 6379}
+            - {name: nodes, containerPort: 16379}
+            - {name: http, containerPort: 9121}
+          readinessProbe:
+            httpGet: {path: /readyz, port: http}
+            periodSeconds: 2
+            failureThreshold: 2
+          # The port opens once data of an earlier release has been converted.
+          startupProbe:
+            httpGet: {path: /healthz, port: http}
+            periodSeconds: 2
+            failureThreshold: 900
+          livenessProbe:
+            httpGet: {path: /healthz, port: http}
+            timeoutSeconds: 5
+            failureThreshold: 6
+          lifecycle:
+            # Until the Service sends no new connection here.
+            preStop: {exec: {command: [sleep, "5"]}}
+          resources: {{ toJson .Values.resources }}
+          workingDir: /data
+          volumeMounts:
+            - {name: data, mountPath: /data}
+            - {name: state, mountPath: /run/state}
+            {{- if .Values.tls.secret }}
+            - {name: tls, mountPath: /run/tls, readOnly: true}
+            {{- end }}
+  volumeClaimTemplates:
+    - metadata: {name: data}
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.storage.className }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests: {storage: {{ .Values.storage.size }}}

@@ -1,0 +1,147 @@
+"""Acts out what Kubernetes does with the chart's objects (runtime.py): a StatefulSet whose pods keep their names
+and volumes, a kubelet that probes and restarts containers, a Service, and Helm's hook."""
+
+import asyncio
+import contextlib
+import http.client
+import itertools
+import random
+import re
+import subprocess
+import threading
+import time
+
+import helm
+import runtime
+import server as server_module
+
+NAME = "shop-quorate"
+DOMAIN = f"{NAME}-nodes.default.svc.cluster.local"
+RESTART_S = 1
+
+
+class Pod:
+    """With one container. It has an address and an emptyDir of its own."""
+
+    _made = itertools.count()
+
+    def __init__(self, containers, name, spec, secrets, zone=""):
+        self._runtime, self._name, self._spec = containers, f"{name}.{DOMAIN}", spec
+        self._container = spec["containers"][0]
+        self.address = containers.connect(self._name)
+        fields = {"status.podIP": self.address, "metadata.labels['topology.kubernetes.io/zone']": zone}
+        self._variables = {of["name"]: self._value(of, fields, secrets) for of in self._container.get("env", ())}
+        folders = {"data": containers.volume(f"data-{name}")}
+        for volume in spec["volumes"]:
+            secret = volume.get("secret")
+            fresh = containers.volume(f"empty-{next(self._made)}")
+            folders[volume["name"]] = secrets[secret["secretName"]] if secret else fresh
+        mounts = {of["mountPath"]: folders[of["name"]] for of in self._container.get("volumeMounts", ())}
+        self._directory = mounts.pop(self._container.get("workingDir"), "/")
+        self._mounts = [(folder, path) for path, folder in mounts.items()]
+        self.ready, self._ending = False, threading.Event()
+        self._start()
+        self._kubelet = threading.Thread(target=self._watch, daemon=True)
+        if "readinessProbe" in self._container:
+            self._kubelet.start()
+
+    @staticmethod
+    def _value(variable, fields, secrets):
+        source = variable.get("valueFrom", {})
+        if "secretKeyRef" in source:
+            return (secrets[source["secretKeyRef"]["name"]] / source["secretKeyRef"]["key"]).read_text()
+        return fields[source["fieldRef"]["fieldPath"]] if source else variable["value"]
+
+    def _run(self, command):
+        return self._runtime.run(self._name, command, self._variables, self._directory, self._mounts)
+
+    def _start(self):
+        def expanded(word):
+            return re.sub(r"\$\$|\$\((\w+)\)", lambda of: self._variables.get(of[1], of[0]) if of[1] else "$", word)
+
+        self.process = self._run([*map(expanded, self._container["command"] + self._container["args"])])
+
+    def _answers(self, probe):
+        port = next(of["containerPort"] for of in self._container["ports"] if of["name"] == probe["port"])
+        with contextlib.suppress(OSError), contextlib.closing(http.client.HTTPConnection(self.address, port, 1)) as to:
+            to.request("GET", probe["path"])
+            return to.getresponse().status == 200
+        return False
+
+    def _watch(self):
+        probe, failures = self._container["readinessProbe"], 0
+        while not self._ending.is_set():
+            try:
+                self.process.wait(probe["periodSeconds"])
+                self.ready = False
+                if not self._ending.wait(RESTART_S):
+                    self._start()
+            except subprocess.TimeoutExpired:
+                failures = 0 if self._answers(probe["httpGet"]) else failures + 1
+                self.ready = failures == 0 or (self.ready and failures < probe["failureThreshold"])
+
+    def serves(self):
+        return self.ready and not self._ending.is_set()
+
+    def delete(self, gracefully=True):
+        self._ending.set()
+        if gracefully and self._kubelet.ident is not None:
+            deadline = time.monotonic() + self._spec["terminationGracePeriodSeconds"]
+            self._run(self._container["lifecycle"]["preStop"]["exec"]["command"]).wait()
+            self.process.terminate()
+            code = self.process.wait(deadline - time.monotonic())
+            assert code == 0, f"{self._name} ended with {code}"
+        self.process.kill()
+        self.process.wait()
+        self._runtime.disconnect(self._name)
+
+
+class Release:
+    """`secrets`: by name, a folder with a file for each key."""
+
+    def __init__(self, containers, values, secrets):
+        self._runtime, self._values, self._secrets = containers, values, secrets
+        self.pods = []
+        self.port = server_module.free_port()  # the Service's, on loopback
+        self._loop = asyncio.new_event_loop()
+        self._loop.run_until_complete(asyncio.start_server(self._forward, "127.0.0.1", self.port))
+        threading.Thread(target=self._loop.run_forever, daemon=True).start()
+
+    async def _forward(self, reader, writer):
+        async def copy(source, to):
+            with contextlib.suppress(OSError), contextlib.closing(to):
+                while data := await source.read(1 << 16):
+                    to.write(data)
+
+        with contextlib.suppress(OSError, IndexError), contextlib.closing(writer):
+            pod = random.choice([pod for pod in self.pods if pod.serves()])
+            back, forth = await asyncio.open_connection(pod.address, 6379)
+            await asyncio.gather(copy(reader, forth), copy(back, writer))
+
+    def _pod(self, number):
+        return Pod(self._runtime, f"{NAME}-{number}", self._spec, self._secrets, zone=f"zone-{number % 3}")
+
+    def upgrade(self, replicas):
+        """Installs it, or runs the hook and scales it."""
+        objects = helm.render({**self._values, "replicas": replicas})
+        if self.pods:
+            job = objects["Job", f"{NAME}-shrink"]["spec"]["template"]["spec"]
+            hook = Pod(self._runtime, "hook", job, self._secrets)
+            assert hook.process.wait(runtime.WITHIN_S) == 0, "the hook has failed"
+            hook.delete()
+        self._spec = objects["StatefulSet", NAME]["spec"]["template"]["spec"]
+        self.pods += [self._pod(number) for number in range(len(self.pods), replicas)]
+        while len(self.pods) > replicas:
+            self.pods.pop().delete()
+        self.wait_until_ready()
+
+    def replace(self, numbers, gracefully):
+        """New pods get the names and volumes of these."""
+        for number in numbers:
+            self.pods[number].delete(gracefully)
+        for number in numbers:
+            self.pods[number] = self._pod(number)
+        self.wait_until_ready()
+
+    def wait_until_ready(self):
+        runtime.wait_until(lambda: all(pod.serves() for pod in self.pods), "all pods are ready")

@@ -6,8 +6,12 @@ const COLOURS = ['#0072b2', '#e69f00', '#009e73', '#cc79a7', '#56b4e9', '#d55e00
 const UNWELL = '#8886';
 const MIB = 1024 * 1024; // so that the ticks are round
 
-export const colourOf = (member, place) =>
-  ['alive', 'returning'].includes(member.liveness) ? COLOURS[place % COLOURS.length] : UNWELL;
+const seen = []; // the ids of members, so that each keeps its colour
+
+export function colourOf(member) {
+  if (!seen.includes(member.id)) seen.push(member.id);
+  return ['alive', 'returning'].includes(member.liveness) ? COLOURS[seen.indexOf(member.id) % COLOURS.length] : UNWELL;
+}
 
 function draw(id, type, data, options) {
   const style = getComputedStyle(document.documentElement);
@@ -21,7 +25,7 @@ function draw(id, type, data, options) {
 
 // A circle for each copy, the preferred one outside.
 export function drawRing(ring, members) {
-  const colours = new Map(members.map((member, place) => [member.id, colourOf(member, place)]));
+  const colours = new Map(members.map((member) => [member.id, colourOf(member)]));
   const datasets = Array.from({ length: ring.n }, (_, copy) => ({
     data: ring.ranges.map(([first, last]) => last - first + 1),
     backgroundColor: ring.ranges.map(([, , ids]) => colours.get(ids[copy]) ?? UNWELL),

@@ -47,12 +47,18 @@ function* ofNode(interval) {
   }
 }
 
-function* ofDelays(interval) {
+// A single reading may come just after a peer has answered.
+function laggingPeers(readings) {
+  const now = readings.at(-1);
+  return now.all('quorate_peer_healthy').filter((of) => of.value === 1).flatMap(({ labels }) => {
+    const lag = Math.max(...readings.map((of) => of.sum('quorate_peer_lag_seconds', labels)));
+    return lag > SLOW_S ? [`${labels.address} (up to ${duration(lag)} behind)`] : [];
+  });
+}
+
+function* ofDelays(interval, lagging) {
   const { now } = interval;
   const wait = interval.quorumWait('write');
-  const lagging = now.all('quorate_peer_lag_seconds')
-    .filter((of) => of.value > SLOW_S && now.sum('quorate_peer_healthy', of.labels) === 1)
-    .map((of) => `${of.labels.address} (${duration(of.value)} behind)`);
   if (wait > SLOW_S) {
     yield ['warning', `Writes are slow: they wait ${duration(wait)} for their copies.`,
       lagging.length ? `They wait for ${lagging.join(' and ')}.` : 'Other nodes, or the links to them, are slow.'];
@@ -77,7 +83,7 @@ function* ofDelays(interval) {
   }
 }
 
-export function findings(interval, members) {
-  const all = [...ofMembers(members, interval.now), ...ofNode(interval), ...ofDelays(interval)];
+export function findings(interval, readings, members) {
+  const all = [...ofMembers(members, interval.now), ...ofNode(interval), ...ofDelays(interval, laggingPeers(readings))];
   return all.length ? all.sort((a, b) => a[0].localeCompare(b[0])) : [['good', 'All is well.', '']];
 }

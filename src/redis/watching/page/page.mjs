@@ -94,12 +94,12 @@ function waitingFor(member, now) {
 
 function nodesTable(ring, now) {
   drawRing(ring, members);
-  show('ring-caption', `A circle for each copy of a key. Reads need ${ring.r} of ${ring.n}, writes ${ring.w}.`);
+  show('ring-caption', `Colours show which nodes hold each range of keys. Reads need ${ring.r} of ${ring.n} copies, writes ${ring.w}.`);
   const share = (id) => ring.ranges.reduce((sum, [first, last, ids]) => sum + (ids.includes(id) ? last - first + 1 : 0), 0);
   const severity = { alive: 'good', returning: 'warning' };
-  return table(['Node', 'Health', 'Stage', 'Zone', 'Holds', 'Waiting here for it'], members.map((member, place) => {
+  return table(['Node', 'Health', 'Stage', 'Zone', 'Holds', 'Waiting here for it'], members.map((member) => {
     const swatch = element('span', 'swatch');
-    swatch.style.background = colourOf(member, place);
+    swatch.style.background = colourOf(member);
     return [
       element('td', '', swatch, addressOf(member), element('span', 'faint', member.myself ? ' this node' : '')),
       element('strong', severity[member.liveness] ?? 'bad', member.liveness),
@@ -129,8 +129,10 @@ function workBar(node, work) {
 function workBars(nodes) {
   const bars = nodes.flatMap(({ node, work }) => work.map((of) => workBar(node, of)));
   if (nodes.some(({ work }) => work.some((of) => of.name === 'moving'))) return bars;
+  const away = members.filter((of) => ['suspected', 'dead'].includes(of.liveness)).map(addressOf).join(' and ');
   const waiting = members.filter((of) => of.status !== 'normal').map((member) => element('p', 'warning',
-    `Node ${addressOf(member)} ${isJoining(member) ? 'joins' : 'leaves'}: it waits for its turn, and for all members to be up.`));
+    `Node ${addressOf(member)} ${isJoining(member) ? 'joins' : 'leaves'}: ` +
+    (away ? `that stands still until ${away} is back, or forgotten.` : 'it waits for its turn.')));
   return [...bars, ...waiting];
 }
 
@@ -141,9 +143,10 @@ async function showState() {
   } catch (error) {
     return showFindings([['bad', 'This node does not answer; what stands below is old.', error.message]]);
   }
+  members.sort((a, b) => a.id.localeCompare(b.id));
   if (readings.push(now) > READINGS) readings.shift();
   const interval = new Interval(readings[0], now);
-  showFindings(findings(interval, members));
+  showFindings(findings(interval, readings, members));
   showFigures(interval);
   await Promise.all([fill('nodes', 'api/ring', (ring) => nodesTable(ring, now)), fill('work', 'api/progress', workBars)]);
 }

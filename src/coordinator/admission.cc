@@ -16,6 +16,12 @@ constexpr uint64_t kPauseUs = cluster::PeerCalls::kSilenceUs;
 
 bool is_blind() { return runtime::mutant(runtime::Mutant::blind_coordinator); }
 
+// In a moment all nodes know that this one is impaired, and another one leads.
+runtime::Status can_store(const storage::ShardStore& store) {
+  if (store.write_refusal().empty()) return {};
+  return runtime::fail("TRYAGAIN this node can store nothing");
+}
+
 }  // namespace
 
 struct Admission::Progress {
@@ -107,7 +113,8 @@ bool Admission::pass(const object::Key& key, Need need, QuorumChoice own) {
   look_for_pause();
   const bool passes = !is_blind() && has_everything(key, Certainty::to_change) &&
                       view_->healthy_replicas(key.slot) >= own.in(view_->quorum()).write &&
-                      room_waiters_.empty() && parts_.replicator.has_room(key.slot);
+                      can_store(parts_.coordinator.store()) && room_waiters_.empty() &&
+                      parts_.replicator.has_room(key.slot);
   if (passes) parts_.replicator.rely(key.slot);
   return passes;
 }
@@ -115,11 +122,11 @@ bool Admission::pass(const object::Key& key, Need need, QuorumChoice own) {
 bool Admission::rely_on(std::span<const uint16_t> slots) {
   if (view_->alone()) return true;
   look_for_pause();
-  const bool all = parts_.coordinator.store().write_refusal().empty() &&
-                   std::ranges::all_of(slots, [&](uint16_t slot) {
-                     return view_->self_coordinates(slot) && parts_.settled.settled(slot) &&
-                            view_->healthy_replicas(slot) >= view_->quorum().write;
-                   });
+  const bool all =
+      can_store(parts_.coordinator.store()) && std::ranges::all_of(slots, [&](uint16_t slot) {
+        return view_->self_coordinates(slot) && parts_.settled.settled(slot) &&
+               view_->healthy_replicas(slot) >= view_->quorum().write;
+      });
   for (const uint16_t slot : slots) all ? parts_.replicator.rely(slot) : hurry(slot);
   return all;
 }
@@ -302,7 +309,8 @@ runtime::Status Admission::refusal(const Ticket& ticket, const object::Key& key)
     if (closed_ || stand_ins[0] != view_->self()) {
       return runtime::fail("TRYAGAIN this node does not stand in for the key any more");
     }
-    if (!ticket.changes() || stand_ins.size() >= write) return {};
+    if (!ticket.changes()) return {};
+    if (stand_ins.size() >= write) return can_store(parts_.coordinator.store());
     return runtime::fail(
         fmt::format("NOQUORUM {} nodes can be reached, {} are needed", stand_ins.size(), write));
   }
@@ -314,7 +322,8 @@ runtime::Status Admission::refusal(const Ticket& ticket, const object::Key& key)
   if (closed_ || !view_->self_coordinates(key.slot)) {
     return runtime::fail("TRYAGAIN this node does not coordinate the slot of the key any more");
   }
-  return enough_replicas(key.slot, write, "the key");
+  const auto enough = enough_replicas(key.slot, write, "the key");
+  return enough ? can_store(parts_.coordinator.store()) : enough;
 }
 
 runtime::Status Admission::enough_replicas(uint16_t slot, unsigned write,
@@ -341,7 +350,7 @@ runtime::Status Admission::may_change(const object::SlotSet& slots) const {
     return runtime::fail("TRYAGAIN this node does not coordinate all of the slots any more");
   }
   const storage::ShardStore& store = parts_.coordinator.store();
-  runtime::Status status;
+  runtime::Status status = can_store(store);
   slots.for_each([&](uint16_t slot) {
     if (!status || !store.shape().owns(slot)) return;
     if (!view_->alone() && (parts_.promises.leased(slot) || !parts_.settled.promised(slot))) {

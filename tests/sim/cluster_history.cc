@@ -98,7 +98,7 @@ void ClusterHistory::run() {
   const uint64_t deadline_us = cluster_.world().now_us() + kLongestCommandUs;
   next_disturbance_us_ = cluster_.world().now_us() + kDisturbanceUs;
   next_join_us_ = cluster_.world().now_us() + below(kDisturbanceUs);
-  while (history_.size() < options_.operations) {
+  while (history_.size() < options_.operations || joined() < options_.joins) {
     cluster_.world().run_for(kStepUs);
     ASSERT_LT(cluster_.world().now_us(), deadline_us) << "operations do not end";
     for (unsigned i = 0; i < clients_.size(); ++i) step(i);

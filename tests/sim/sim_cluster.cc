@@ -21,14 +21,14 @@ SimCluster::SimCluster(uint64_t seed, unsigned nodes, cluster::Quorum quorum,
       network_(world_, links),
       quorum_(quorum),
       parted_(nodes + spare, std::vector<bool>(nodes + spare)),
-      returning_(nodes + spare),
+      own_(nodes + spare),
       views_(nodes + spare),
       wires_(nodes + spare),
       founders_(nodes) {
   for (unsigned i = 0; i < nodes + spare; ++i) {
     nodes_.push_back(std::make_unique<SimNode>(world_, seed * 100 + i, kFirstNode + i));
     nodes_.back()->plug_into(network_);
-    nodes_.back()->on_caught_up([this, i] { caught_up(i); });
+    nodes_.back()->on_liveness([this, i](cluster::Liveness own) { announce(i, own); });
   }
 }
 
@@ -45,7 +45,8 @@ void SimCluster::start(unsigned i) {
   wires_[i] = connect(i);
   const auto& identity = nodes_[i]->identity();
   const cluster::Member* const known = members_.find(identity.node);
-  returning_[i] = known != nullptr && ids_.size() > 1;
+  const bool returns = known != nullptr && ids_.size() > 1;
+  own_[i] = returns ? cluster::Liveness::returning : cluster::Liveness::alive;
   cluster::Member member;
   if (known != nullptr) member = *known;
   member.id = identity.node;
@@ -72,12 +73,12 @@ void SimCluster::start(unsigned i) {
   publish_later();
 }
 
-// The node tells all at once.
-void SimCluster::caught_up(unsigned i) {
-  if (!returning_[i]) return;
-  returning_[i] = false;
+// The node tells all at once. Its own shards learn that it is impaired as late as others do.
+void SimCluster::announce(unsigned i, cluster::Liveness own) {
+  if (std::exchange(own_[i], own) == own) return;
   for (unsigned other = 0; other < ids_.size(); ++other) {
-    const uint64_t delay_us = other == i ? 0 : world_.draw({0, kFollowUs});
+    const bool at_once = other == i && own == cluster::Liveness::alive;
+    const uint64_t delay_us = at_once ? 0 : world_.draw({0, kFollowUs});
     world_.schedule(kOracle, delay_us, [this, other] { publish(other); });
   }
 }
@@ -178,8 +179,7 @@ void SimCluster::publish(unsigned i) {
   if (!nodes_[i]->running() || stands_still(i)) return;
   const auto liveness = [this, i](const object::NodeId& id) {
     const auto at = static_cast<unsigned>(std::ranges::find(ids_, id) - ids_.begin());
-    if (!reaches(i, at)) return cluster::Liveness::dead;
-    return returning_[at] ? cluster::Liveness::returning : cluster::Liveness::alive;
+    return reaches(i, at) ? own_[at] : cluster::Liveness::dead;
   };
   views_[i] = cluster::ClusterView::make({members_, ids_[i], liveness}, views_[i].get());
   nodes_[i]->set_view(views_[i]);

@@ -72,7 +72,7 @@ class SimCluster {
   uint16_t slot_of(std::string_view key) { return object::key_slot(key); }
 
  private:
-  void caught_up(unsigned i);
+  void announce(unsigned i, cluster::Liveness own);
   void follow_join(unsigned i);
   void change(unsigned i, const std::function<void(cluster::Member&)>& how);
   bool stands_still(unsigned i) const;
@@ -90,7 +90,7 @@ class SimCluster {
   std::vector<object::NodeId> ids_;
   cluster::MemberList members_;
   std::vector<std::vector<bool>> parted_;  // from, to
-  std::vector<bool> returning_;
+  std::vector<cluster::Liveness> own_;     // as each node says
   std::vector<std::shared_ptr<const cluster::ClusterView>> views_;
   std::vector<std::shared_ptr<redis::Wire>> wires_;
   const unsigned founders_;

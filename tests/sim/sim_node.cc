@@ -185,9 +185,7 @@ void SimNode::join_network(Shard& shard, unsigned index, const Options& options)
   settings.reads = options.reads;
   settings.settles = options.settles;
   settings.source = options.source;
-  settings.on_liveness = [this](cluster::Liveness own) {
-    if (own != cluster::Liveness::returning && on_caught_up_) on_caught_up_();
-  };
+  settings.on_liveness = on_liveness_;
   shard.cluster = std::make_unique<coordinator::ShardCluster>(
       coordinator::ShardCluster::Parts{*shard.loop, connector, *shard.random, *shard.coordinator,
                                        identity_.actors, *this},

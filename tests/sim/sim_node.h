@@ -66,8 +66,8 @@ class SimNode : private coordinator::ActorDirectory {
 
   // From the next life on it can be part of a cluster, with one shard. Outlives this.
   void plug_into(SimNetwork& network) { network_ = &network; }
-  // Is told when a life has caught up with the other nodes.
-  void on_caught_up(std::function<void()> told) { on_caught_up_ = std::move(told); }
+  // Is told what the node says of itself.
+  void on_liveness(std::function<void(cluster::Liveness)> told) { on_liveness_ = std::move(told); }
   void set_view(const std::shared_ptr<const cluster::ClusterView>& view);
 
   // Begins a life. A failure leaves it down. No virtual time passes.
@@ -123,7 +123,7 @@ class SimNode : private coordinator::ActorDirectory {
   const uint64_t seed_;
   const NodeId number_;
   SimNetwork* network_ = nullptr;
-  std::function<void()> on_caught_up_;
+  std::function<void(cluster::Liveness)> on_liveness_;
   uint64_t lives_ = 0;
   uint64_t clients_ = 0;
   SimFileSystem disk_;

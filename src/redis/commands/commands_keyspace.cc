@@ -195,8 +195,7 @@ bool parse_flush(CommandContext& context) {
 // Why the shard would not flush; empty if it would.
 std::string flush_refusal(ShardEngine& engine, const object::SlotSet* slots) {
   const std::string& refusal = engine.store().write_refusal();
-  if (!refusal.empty()) return misconf_text(refusal);
-  if (slots == nullptr) return {};
+  if (slots == nullptr) return refusal.empty() ? std::string() : misconf_text(refusal);
   const runtime::Status may = engine.shard_cluster()->admission().may_change(*slots);
   return may ? std::string() : may.error().message;
 }

@@ -17,5 +17,10 @@ TEST(WholeOperationsTest, HaveOneOutcomeWhicheverNodeCrashes) {
   }
 }
 
+// The conductor is back before any node misses it, and the node with its record crashes next.
+TEST(WholeOperationsTest, AreFinishedSoonAfterAnUnnoticedRestart) {
+  EXPECT_EQ(WholeOperations(6).run(), "");
+}
+
 }  // namespace
 }  // namespace quorate::sim

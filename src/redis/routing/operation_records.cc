@@ -16,6 +16,9 @@ namespace {
 
 constexpr uint64_t kRecordLookUs = 500'000;
 constexpr uint64_t kRecordLateUs = 3'000'000;
+// Once its changes were applied here. Slots change hands then, as when the conductor has started
+// again unnoticed, and until the operation is finished this node alone may know all of it.
+constexpr uint64_t kAppliedLateUs = 100'000;
 constexpr uint64_t kRecordAnswerUs = 1'000'000;
 
 // Asks one node after the other until enough have the record.
@@ -136,6 +139,7 @@ void OperationRecords::apply_here() {
   const cluster::ClusterView& view = *cluster.view();
   for (auto& [operation, record] : records_) {
     if (std::exchange(record.applied, true)) continue;
+    engine_.run_after(kAppliedLateUs, [this] { look(); });
     for (const coordinator::SlotChanges& of : record.changes) {
       if (!engine_.store().shape().owns(of.slot) || !view.holds(of.slot, view.self())) continue;
       cluster.replicator().apply(view.self_id(), of.batch, [](auto) {});
@@ -148,7 +152,8 @@ void OperationRecords::look() {
   std::vector<uint64_t> late;
   for (const auto& [operation, record] : records_) {
     const bool well = engine_.shard_cluster()->seems_there(record.from);
-    const bool is_late = !well || now > record.since_us + kRecordLateUs;
+    const uint64_t patience_us = record.applied ? kAppliedLateUs : kRecordLateUs;
+    const bool is_late = !well || now >= record.since_us + patience_us;
     if (is_late && !record.delivering) late.push_back(operation);
   }
   for (const uint64_t operation : late) {

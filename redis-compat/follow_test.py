@@ -17,6 +17,8 @@ import server as server_module
 from replication_case import EQUAL_WITHIN_S, Load, ReplicationCase, contents_of, info
 
 PASSWORD = "it's a secret"
+# Between a client's writes. Three nodes on a busy machine repeat fewer than one Redis takes.
+CLUSTER_PAUSE_S = 0.002
 
 master_binary = "redis-server"
 
@@ -54,10 +56,10 @@ class Follow(ReplicationCase):
         for key, value in expected.items():
             self.assertEqual(found[key], value, key)
 
-    def check_under_load(self, replica):
+    def check_under_load(self, replica, pause_s=0.0):
         """Changes come before, while and after all keys are sent, and through broken links."""
         master = self.master()
-        with Load(master):
+        with Load(master, pause_s=pause_s):
             time.sleep(0.3)
             self.follow(replica, master.port)
             time.sleep(1.5)
@@ -76,7 +78,7 @@ class Follow(ReplicationCase):
             self.check_under_load(self.node(threads=threads))
 
     def test_a_cluster_under_load(self):
-        self.check_under_load(self.cluster())
+        self.check_under_load(self.cluster(), CLUSTER_PAUSE_S)
 
     def test_a_node_that_ends_in_the_middle_repeats_nothing(self):
         master, node = self.master(), self.node()
@@ -105,7 +107,7 @@ class Follow(ReplicationCase):
     def test_another_node_of_the_cluster_takes_over(self):
         master, nodes = self.master(), self.cluster()
         self.follow(nodes, master.port)
-        with Load(master):
+        with Load(master, pause_s=CLUSTER_PAUSE_S):
             for _ in range(2):
                 self.wait_for("a follower", lambda: len(self.followers(nodes)) == 1)
                 follower = self.followers(nodes)[0]

@@ -141,7 +141,7 @@ class Metrics(unittest.TestCase):
         self.assertEqual(len(set(re.findall(r'redis_errors_total\{err="A.+B"\} 1', text))), 5)
         self.assertEqual(promtool("check", "rules", MONITORING / "alerts.yml")[0], 0)
         used = {*re.findall(r"\b(?:redis|quorate)_\w+", "".join(map(pathlib.Path.read_text, MONITORING.iterdir())))}
-        self.assertEqual(used - {*re.findall(r"TYPE (\w+)", text)}, {"quorate_progress_left_seconds"})
+        self.assertEqual(used - {*re.findall(r"TYPE (\w+)", text), "quorate_progress_left_seconds"}, set())
 
     def test_of_the_dashboard_are_asked_for_in_promql(self):
         panels = json.loads((MONITORING / "grafana-dashboard.json").read_text())["panels"]

@@ -1,6 +1,7 @@
 // A coordinator whose disk fills up: others take over, and no client is told of the disk.
 #include <cerrno>
 #include <gtest/gtest.h>
+#include <string>
 
 #include "redis/reply_text.h"
 #include "sim/sim_cluster.h"
@@ -14,13 +15,14 @@ TEST(FullDiskOfACoordinator, RefusesNoWriteThatComesBeforeTheNewsHasSpread) {
   cluster.world().run_for(5 * kSecond);
   const unsigned full = cluster.coordinator_of(0, "{tag}");
   const storage::ShardStore& store = *cluster.node(full).shards()[0].store;
-  cluster.node(full).disk().fail_randomly(FileOperation::write, ENOSPC, 1);
-  const auto under_way = cluster.connect(full);
-  SimNode::send(*under_way, redis::encode_request({"SET", "{tag}first", "v"}));
-  ASSERT_TRUE(cluster.world().run_until([&] { return !store.write_refusal().empty(); },
-                                        cluster.world().now_us() + kSecond));
+  cluster.node(full).disk().fail_randomly(FileOperation::allocate, ENOSPC, 1);
+  const unsigned other = (full + 1) % 3;
+  for (int i = 0; store.write_refusal().empty(); ++i) {
+    ASSERT_LT(i, 1000) << "the journal never needs another segment";
+    ASSERT_EQ(cluster.run(other, {"SET", "{tag}first", std::string(500, 'v')}), redis::kOk) << i;
+  }
   ASSERT_EQ(cluster.coordinator_of(full, "{tag}"), full);
-  EXPECT_EQ(cluster.run((full + 1) % 3, {"SET", "{tag}second", "v"}), redis::kOk);
+  EXPECT_EQ(cluster.run(other, {"SET", "{tag}second", "v"}), redis::kOk);
 }
 
 }  // namespace

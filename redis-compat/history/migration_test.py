@@ -28,6 +28,7 @@ DATABASES = 4
 AT_A_TIME = 2000
 EXPIRES_SOON_MS = 60_000  # what does is left out: it may go while it is read
 WITHIN_S = 120
+LAG_MAX_S = 30
 
 
 def one_key(number):
@@ -152,13 +153,14 @@ def contents(server):
     return found
 
 
-def differences(one, other):
+def differences(one, other, later_s):
+    """`later_s`: by how much the other's keys may outlive those of the one."""
     nothing = (None, -1)
     pairs = {key: (one.get(key, nothing), other.get(key, nothing)) for key in one.keys() | other}
     return {
         key: pair
         for key, pair in pairs.items()
-        if pair[0][0] != pair[1][0] or abs(pair[0][1] - pair[1][1]) > 1
+        if pair[0][0] != pair[1][0] or not -1 <= pair[1][1] - pair[0][1] <= later_s
     }
 
 
@@ -220,7 +222,9 @@ def migrate(own, peer, arguments):
             raise server_module.ServerFailed(f"it did not catch up:\n{replica.log_tail()}")
     # Of a cluster another node than the one that followed at first is asked.
     there, here = contents(source), contents(replica if arguments.back else nodes[0])
-    different = differences(there, here)
+    # Redis 6.0 sends times to live as they were given, so they begin when the replica gets them.
+    relative = not arguments.back and server_module.redis_version(arguments.peer) < 7
+    different = differences(there, here, LAG_MAX_S if relative else 1)
     for key, pair in list(different.items())[:5]:
         print("DIFFERENT:", key, *(str(of)[:300] for of in pair), sep="\n  ")
     print(f"{sum(writers.commands)} commands, {len(there)} keys, {len(different)} different")

@@ -34,7 +34,7 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
       promises_(SlotPromises::Parts{
           parts.loop, parts.random, [this](const NodeId& node) { tell(node); },
           [this] { return replicator_.has_delivered(turn_of_loss_, SettledSlots::kPatienceUs); },
-          settings.shard, settings.shards}),
+          settings.shard, settings.shards, [this] { return before_promises_(); }}),
       replicator_(Replicator::Parts{parts.loop, calls_, parts.coordinator, parts.actors,
                                     parts.directory, this},
                   settings.replicator),
@@ -74,7 +74,7 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
 SettledSlots::Parts ShardCluster::settling(runtime::Loop& loop) {
   return {loop,
           [this](const NodeId& replica, auto what, std::span<const uint16_t> slots, auto done) {
-            if (before_promises_) before_promises_();
+            before_promises_();
             calls_.call(replica, kPromiseService, SlotPromises::question(what, slots),
                         cluster::Patience::while_healthy(kPromiseTimeoutUs),
                         [count = slots.size(), done = std::move(done)](auto answer) mutable {
@@ -107,7 +107,6 @@ void ShardCluster::serve_promises() {
                });
   calls_.serve(kPromiseService,
                [this](const NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply) {
-                 if (before_promises_) before_promises_();
                  if (const auto answer = promises_.serve(from, body)) reply(*answer);
                });
   calls_.serve(kLeaseService,

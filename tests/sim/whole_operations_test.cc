@@ -22,5 +22,10 @@ TEST(WholeOperationsTest, AreFinishedSoonAfterAnUnnoticedRestart) {
   EXPECT_EQ(WholeOperations(6).run(), "");
 }
 
+// A node that has caught up takes one of two slots back between the trial and the making.
+TEST(WholeOperationsTest, AreNotOvertakenWhenASlotChangesHands) {
+  EXPECT_EQ(WholeOperations(249).run(), "");
+}
+
 }  // namespace
 }  // namespace quorate::sim

@@ -102,8 +102,9 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
     const cluster::ClusterView::Place place = view_->find(node);
     return place != cluster::ClusterView::kNobody && view_->member(place).answers();
   }
-  // Called before a slot may come to have another coordinator.
-  void before_promises(std::function<void()> called) { before_promises_ = std::move(called); }
+  // Called before a slot may come to have another coordinator. Returns the slots that this node
+  // does not promise yet.
+  void before_promises(SlotPromises::Withheld called) { before_promises_ = std::move(called); }
   // Keys that this node took in while members were away, by their places.
   std::vector<uint64_t> hints() const;
   bool keeps_hints() const;
@@ -214,7 +215,7 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   const unsigned shards_;
   std::shared_ptr<const cluster::ClusterView> view_;
   const std::function<void(const object::NodeId& node)> on_silent_;
-  std::function<void()> before_promises_;
+  SlotPromises::Withheld before_promises_ = [] { return std::vector<uint16_t>(); };
   const std::function<void(cluster::Liveness)> on_liveness_;
   cluster::Liveness liveness_ = cluster::Liveness::returning;
   bool caught_up_ = false;  // once, since its start

@@ -40,7 +40,8 @@ std::optional<std::string> SlotPromises::serve(const NodeId& from, std::string_v
   const uint8_t ask = in.byte();
   if (ask > static_cast<uint8_t>(Ask::promise)) return std::nullopt;
   const bool promises = ask == static_cast<uint8_t>(Ask::promise);
-  const bool willing = parts_.at_rest();
+  const auto withheld = parts_.withheld ? parts_.withheld() : std::vector<uint16_t>();
+  const bool at_rest = parts_.at_rest();
   if (promises) ++last_;
   const uint32_t number = last_;
   std::string body;
@@ -50,6 +51,7 @@ std::optional<std::string> SlotPromises::serve(const NodeId& from, std::string_v
     const uint64_t slot = in.varint();
     if (!in.ok() || slot >= object::kSlots) return std::nullopt;
     const auto of = static_cast<uint16_t>(slot);
+    const bool willing = at_rest && std::ranges::find(withheld, of) == withheld.end();
     const bool granted = willing && view_->coordinator(of) == place && (to_[of] == to || claim(of));
     if (granted && promises) {
       to_[slot] = to;

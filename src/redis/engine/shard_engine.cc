@@ -100,7 +100,7 @@ void ShardEngine::set_shard_cluster(coordinator::ShardCluster* cluster) {
   peer_key_waits_ = std::make_unique<PeerKeyWaits>(*this, shard_cluster_->calls());
   held_parts_ = std::make_unique<HeldParts>(*this);
   held_parts_->serve(shard_cluster_->calls());
-  shard_cluster_->before_promises([this] { held_parts_->records().apply_here(); });
+  shard_cluster_->before_promises([this] { return held_parts_->before_promises(); });
 }
 
 bool ShardEngine::is_sentinel_for(const ClientState& client) const {

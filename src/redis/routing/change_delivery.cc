@@ -15,29 +15,36 @@ constexpr uint64_t kDeliveryPauseUs = 20'000, kDeliveryPauseMaxUs = 1'000'000;
 
 }  // namespace
 
-void ChangeDelivery::start(ShardEngine& home, uint64_t operation, OperationChanges changes,
+void ChangeDelivery::start(ShardEngine& home, uint64_t operation, std::vector<Load> loads,
                            Then then, Made made) {
-  std::make_shared<ChangeDelivery>(home, operation, then, std::move(made))
-      ->send(std::move(changes));
+  std::make_shared<ChangeDelivery>(home, operation, then, std::move(made))->send(std::move(loads));
 }
 
-void ChangeDelivery::send(OperationChanges changes) {
+std::vector<ChangeDelivery::Load> ChangeDelivery::loads_of(ShardEngine& home,
+                                                           OperationChanges changes) {
   std::vector<Load> loads;
   for (coordinator::SlotChanges& of : changes) {
-    const Destination to{home_.shard_cluster()->route(of.slot, coordinator::Access::change),
-                         home_.coordinator().shard_of(of.slot)};
+    const Destination to{home.shard_cluster()->route(of.slot, coordinator::Access::change),
+                         home.coordinator().shard_of(of.slot)};
     auto load = std::ranges::find(loads, to, &Load::to);
     if (load == loads.end()) load = loads.insert(loads.end(), Load{to, {}});
     load->changes.push_back(std::move(of));
   }
+  return loads;
+}
+
+void ChangeDelivery::send(std::vector<Load> loads) {
   missing_ += loads.size() + 1;
   for (Load& load : loads) {
-    std::string step = HeldParts::making(operation_, load.changes, then_ == Then::ends);
-    HeldParts::ask(home_, load.to, std::move(step),
+    std::string step =
+        HeldParts::making(operation_, load.changes, then_ == Then::ends ? HeldParts::kEnds : 0);
+    const Destination to = load.to;
+    HeldParts::ask(home_, to, std::move(step),
                    [self = shared_from_this(),
-                    changes = std::move(load.changes)](const HeldParts::Answer& answer) mutable {
+                    load = std::move(load)](const HeldParts::Answer& answer) mutable {
                      using Outcome = HeldParts::Outcome;
-                     if (answer.outcome == Outcome::refused) self->refused(std::move(changes));
+                     if (answer.outcome == Outcome::refused)
+                       self->refused(std::move(load), answer.unanswered);
                      self->uncertain_ = self->uncertain_ || answer.outcome == Outcome::uncertain;
                      if (--self->missing_ == 0) self->tell(self->uncertain_);
                    });
@@ -45,16 +52,20 @@ void ChangeDelivery::send(OperationChanges changes) {
   if (--missing_ == 0) tell(uncertain_);
 }
 
-// Somebody else may coordinate the slots soon.
-void ChangeDelivery::refused(OperationChanges changes) {
+// Another node may coordinate the slots soon. But one that has not answered may still hold the
+// keys.
+void ChangeDelivery::refused(Load load, bool unanswered) {
   if (home_.loop().clock().monotonic_us() > deadline_us_) tell(true);
   ++missing_;
   const uint64_t pause_us =
       std::min(kDeliveryPauseUs << std::min(tries_++, 6U), kDeliveryPauseMaxUs);
-  home_.run_after(pause_us, [self = shared_from_this(), changes = std::move(changes)]() mutable {
-    self->send(std::move(changes));
-    if (--self->missing_ == 0) self->tell(self->uncertain_);
-  });
+  home_.run_after(
+      pause_us, [self = shared_from_this(), load = std::move(load), unanswered]() mutable {
+        const bool again = unanswered && self->home_.shard_cluster()->seems_there(*load.to.node);
+        self->send(again ? std::vector{std::move(load)}
+                         : loads_of(self->home_, std::move(load.changes)));
+        if (--self->missing_ == 0) self->tell(self->uncertain_);
+      });
 }
 
 void ChangeDelivery::tell(bool uncertain) {

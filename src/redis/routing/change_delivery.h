@@ -27,9 +27,18 @@ class ChangeDelivery : public std::enable_shared_from_this<ChangeDelivery> {
 
   enum class Then : uint8_t { ends, goes_on };
 
-  // `then`: whether the operation keeps its keys.
-  static void start(ShardEngine& home, uint64_t operation, OperationChanges changes, Then then,
+  // Changes that go to one place.
+  struct Load {
+    Destination to;
+    OperationChanges changes;
+  };
+
+  // Sends each load to the place that has tried it, and holds its keys. `then`: whether the
+  // operation keeps them.
+  static void start(ShardEngine& home, uint64_t operation, std::vector<Load> loads, Then then,
                     Made made);
+  // For the places that coordinate the slots now.
+  static std::vector<Load> loads_of(ShardEngine& home, OperationChanges changes);
 
   ChangeDelivery(ShardEngine& home, uint64_t operation, Then then, Made made)
       : home_(home),
@@ -39,14 +48,8 @@ class ChangeDelivery : public std::enable_shared_from_this<ChangeDelivery> {
         deadline_us_(home.loop().clock().monotonic_us() + kPatienceUs) {}
 
  private:
-  // Of slots that one place coordinates now.
-  struct Load {
-    Destination to;
-    OperationChanges changes;
-  };
-
-  void send(OperationChanges changes);
-  void refused(OperationChanges changes);
+  void send(std::vector<Load> loads);
+  void refused(Load load, bool unanswered);
   void tell(bool uncertain);
 
   ShardEngine& home_;

@@ -66,6 +66,14 @@ std::vector<uint16_t> ChangeMaking::slots() const {
   return slots;
 }
 
+void ChangeMaking::apply_here() {
+  storage::ShardStore& store = engine_.store();
+  if (!store.write_refusal().empty()) return;
+  for (const object::KeptChange& of : changes_) {
+    if (!store.apply(of.change)) return;  // make() will say why
+  }
+}
+
 runtime::Status ChangeMaking::make(uint64_t origin) {
   for (const object::KeptChange& of : changes_) {
     if (auto made = engine_.store().make_tried(of.change); !made) return made;

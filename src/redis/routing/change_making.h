@@ -30,9 +30,11 @@ class ChangeMaking : public std::enable_shared_from_this<ChangeMaking> {
   // Each once.
   std::span<const object::Key> keys() const { return keys_; }
   std::vector<uint16_t> slots() const;
-  // `origin`: Request::origin. REQUIRES: the keys are in memory, and nobody else uses them in this
-  // turn.
+  // `origin`: Request::origin. REQUIRES: the keys are in memory, and no other command uses them in
+  // this turn.
   runtime::Status make(uint64_t origin);
+  // As a replica does, without sending them on. REQUIRES: the same.
+  void apply_here();
 
  private:
   runtime::Status decode(std::span<const object::ActorId> handles);

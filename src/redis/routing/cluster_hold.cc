@@ -17,6 +17,9 @@ constexpr uint64_t kHoldUs = 5'000'000;
 constexpr uint64_t kHoldAgainUs = 5'000;  // and up to four times as long
 constexpr uint64_t kHoldRenewalUs = 1'000'000;
 
+constexpr std::string_view kNothingDone =
+    "-TRYAGAIN the coordinator of the keys has changed: nothing was done\r\n";
+
 }  // namespace
 
 ClusterHold::ClusterHold(ShardEngine& home, std::span<const object::Key> keys, bool in_turn)
@@ -173,9 +176,7 @@ void ClusterHold::renew() {
 
 // ---- the end
 
-bool ClusterHold::has_changes() const {
-  return std::ranges::any_of(places_, [](const Place& of) { return !of.changes.empty(); });
-}
+bool ClusterHold::has_changes() const { return std::ranges::any_of(places_, &Place::has_changes); }
 
 void ClusterHold::make(runtime::Task made) {
   changed_ = true;
@@ -186,27 +187,50 @@ void ClusterHold::make(runtime::Task made) {
          });
 }
 
-// What one place alone has changed is made in one turn, so that a replica has all of it or nothing.
-// Anything else is recorded first: from then on it takes effect, whoever fails.
+// Whether another node has come to coordinate a slot that was changed, and may have used its keys.
+bool ClusterHold::is_overtaken() const {
+  return std::ranges::any_of(places_, [&](const Place& place) {
+    return std::ranges::any_of(place.changes, [&](const coordinator::SlotChanges& of) {
+      return home_.shard_cluster()->route(of.slot, coordinator::Access::change) != place.at.node;
+    });
+  });
+}
+
+// That place decides: in one turn it makes all, if it still holds and leads the keys, or nothing.
+void ClusterHold::make_at_one_place(Ended ended) {
+  const auto place = std::ranges::find_if(places_, &Place::has_changes);
+  const uint8_t flags = HeldParts::kEnds | HeldParts::kIfHeld;
+  HeldParts::ask(
+      home_, place->at, HeldParts::making(id_, std::exchange(place->changes, {}), flags),
+      [self = shared_from_this(), ended = std::move(ended)](const Answer& answer) mutable {
+        self->renewal_ = nullptr;
+        // The place may still hold the keys.
+        if (answer.outcome == Outcome::refused) self->release(Which::all, [](Outcome) {});
+        ended(answer.lost ? Outcome::uncertain : answer.outcome);
+      });
+}
+
+// The changes are recorded first: from then on they take effect, whichever node fails.
 void ClusterHold::decide(ChangeDelivery::Then then, ChangeDelivery::Made made) {
   OperationChanges all;
+  std::vector<ChangeDelivery::Load> loads;
   std::vector<object::NodeId> others;
-  size_t changed = 0;
   for (Place& place : places_) {
-    if (place.changes.empty()) continue;
-    ++changed;
+    if (!place.has_changes()) continue;
     if (place.at.node) others.push_back(*place.at.node);
-    std::ranges::move(std::exchange(place.changes, {}), std::back_inserter(all));
+    std::ranges::copy(place.changes, std::back_inserter(all));
+    loads.push_back({place.at, std::exchange(place.changes, {})});
   }
-  if (changed <= 1) {
-    return ChangeDelivery::start(home_, id_, std::move(all), then, std::move(made));
+  if (loads.size() <= 1) {
+    return ChangeDelivery::start(home_, id_, std::move(loads), then, std::move(made));
   }
   std::ranges::sort(others);
   others.erase(std::unique(others.begin(), others.end()), others.end());
   home_.held_parts().records().record(
       id_, all, std::move(others),
-      [self = shared_from_this(), all, then, made = std::move(made)](const auto& nodes) mutable {
-        ChangeDelivery::start(self->home_, self->id_, std::move(all), then,
+      [self = shared_from_this(), loads = std::move(loads), then,
+       made = std::move(made)](const auto& nodes) mutable {
+        ChangeDelivery::start(self->home_, self->id_, std::move(loads), then,
                               [self, nodes, made = std::move(made)](bool uncertain) mutable {
                                 if (!uncertain) {
                                   self->home_.held_parts().records().forget(self->id_, nodes);
@@ -220,9 +244,15 @@ void ClusterHold::end(Ended ended) {
   if (refused_ || !has_changes()) return release(Which::all, std::move(ended));
   release(Which::unchanged, [self = shared_from_this(),
                              ended = std::move(ended)](Outcome outcome) mutable {
+    // Once something stays, the rest is made wherever it can be.
+    const bool may_give_up = outcome == Outcome::done && !self->changed_;
+    if (may_give_up && self->is_overtaken()) outcome = Outcome::refused;
     if (outcome != Outcome::done) {  // what was read may not hold: nothing is made
       return self->release(
           Which::all, [outcome, ended = std::move(ended)](Outcome) mutable { ended(outcome); });
+    }
+    if (may_give_up && std::ranges::count_if(self->places_, &Place::has_changes) == 1) {
+      return self->make_at_one_place(std::move(ended));
     }
     self->decide(ChangeDelivery::Then::ends,
                  [self, ended = std::move(ended)](bool uncertain) mutable {
@@ -230,6 +260,11 @@ void ClusterHold::end(Ended ended) {
                    ended(uncertain || self->lost_ ? Outcome::uncertain : Outcome::done);
                  });
   });
+}
+
+std::string_view ClusterHold::reply_after(Outcome outcome, std::string_view reply) {
+  if (outcome == Outcome::uncertain) return kInPart;
+  return outcome == Outcome::refused && !reply.starts_with('-') ? kNothingDone : reply;
 }
 
 void ClusterHold::release(Which which, Ended ended) {
@@ -254,8 +289,7 @@ void ClusterHold::release(Which which, Ended ended) {
     for (Place& place : places_) place.changes.clear();
   }
   for (size_t place = 0; place < places_.size(); ++place) {
-    const bool stays = !places_[place].changes.empty();
-    if (!places_[place].asked || stays) continue;
+    if (!places_[place].asked || places_[place].has_changes()) continue;
     ++ending->missing;
     send(place, head(place, HeldParts::kEnds, {}), one_ended);
     places_[place].asked = false;

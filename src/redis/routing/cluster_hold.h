@@ -70,7 +70,9 @@ class ClusterHold : public std::enable_shared_from_this<ClusterHold> {
   // Calls `ended` when everything may be answered for. `refused`: something was, and nothing was
   // changed. `uncertain`: it may have taken effect in part.
   void end(Ended ended);
-  // The same, and nothing is made that was only tried.
+  // What the client is told of an operation that ended so, and would else have had that reply.
+  static std::string_view reply_after(Outcome outcome, std::string_view reply);
+  // The same as end(), and nothing is made that was only tried.
   void give_up(Ended ended) {
     refused_ = true;
     end(std::move(ended));
@@ -85,6 +87,7 @@ class ClusterHold : public std::enable_shared_from_this<ClusterHold> {
     bool asked = false;
     bool tries = false;             // it is known to; an older node does not
     OperationChanges changes = {};  // that it has tried
+    bool has_changes() const { return !changes.empty(); }
   };
 
   void begin();
@@ -97,6 +100,8 @@ class ClusterHold : public std::enable_shared_from_this<ClusterHold> {
   // Ends the parts of places that have changed nothing, or of all.
   enum class Which : uint8_t { unchanged, all };
   void release(Which which, Ended ended);
+  bool is_overtaken() const;
+  void make_at_one_place(Ended ended);
   void decide(ChangeDelivery::Then then, ChangeDelivery::Made made);
 
   ShardEngine& home_;

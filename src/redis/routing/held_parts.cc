@@ -259,7 +259,7 @@ class HeldParts::Step : public std::enable_shared_from_this<Step> {
     finish_with_copies(part_->begin);
   }
 
-  // Changes that were decided upon: here, if the keys are still held, or as any others.
+  // Changes that were tried: here, if the keys are still held, or as any others.
   void make() {
     const auto known = parts_.parts_.find(operation_);
     if (known != parts_.parts_.end()) part_ = known->second;
@@ -272,7 +272,10 @@ class HeldParts::Step : public std::enable_shared_from_this<Step> {
       if (known && self->admission().rely_on(self->making_->slots())) {
         return self->made();
       }
+      // Other commands get the keys before the changes are admitted, and must see them.
+      if (known && !self->has(kIfHeld)) self->making_->apply_here();
       if (held) self->parts_.end(self->operation_);
+      if (self->has(kIfHeld)) return self->refuse(kNotCertain);
       self->admission().admit(self->making_->keys(), Need::change, {},
                               [self](const runtime::Status& admitted) {
                                 if (admitted) return self->made();
@@ -331,11 +334,11 @@ uint64_t HeldParts::next_operation(ShardEngine& home) {
   return (life << 32) | (home.random().next() & UINT32_MAX);
 }
 
-std::string HeldParts::making(uint64_t operation, const OperationChanges& changes, bool ends) {
+std::string HeldParts::making(uint64_t operation, const OperationChanges& changes, uint8_t flags) {
   std::string step;
   object::ByteWriter out(step);
   out.fixed64(operation);
-  out.byte(kMakes | (ends ? kEnds : 0));
+  out.byte(kMakes | flags);
   out.varint(0);
   coordinator::encode_changes(changes, out);
   return step;
@@ -371,7 +374,10 @@ void HeldParts::ask(ShardEngine& home, const Destination& to, std::string step, 
         [read, come_home = std::move(come_home)](cluster::PeerCalls::Answer answer) mutable {
           if (answer) return come_home(read(*answer));
           const bool lost = answer.error() == cluster::CallFailure::no_answer;
-          come_home({.outcome = Outcome::refused, .body = kNodeUnreachable, .lost = lost});
+          come_home({.outcome = Outcome::refused,
+                     .body = kNodeUnreachable,
+                     .lost = lost,
+                     .unanswered = true});
         });
   };
   &there == &home ? ask() : there.loop().post(std::move(ask));
@@ -439,15 +445,30 @@ void HeldParts::end_earlier_lives(const object::NodeId& node, uint64_t operation
   }
 }
 
+bool HeldParts::is_overtaken(const Part& part) const {
+  const cluster::ClusterView& view = *engine_.shard_cluster()->view();
+  return std::ranges::any_of(part.slots,
+                             [&](uint16_t slot) { return !view.self_coordinates(slot); });
+}
+
+std::vector<uint16_t> HeldParts::before_promises() {
+  records_.apply_here();
+  std::vector<uint16_t> withheld;
+  for (const auto& [operation, part] : parts_) {
+    if (part->tried.empty() || !is_overtaken(*part)) continue;
+    withheld.insert(withheld.end(), part->slots.begin(), part->slots.end());
+  }
+  return withheld;
+}
+
 // Another node coordinates slots of these parts now. What was read here does not count any more,
 // and that node's own changes would wait here for the keys, while the operation waits for that
-// node.
+// node. One that has tried changes stays: it may have been decided.
 void HeldParts::end_overtaken_parts() {
-  const cluster::ClusterView& view = *engine_.shard_cluster()->view();
-  const auto is_lost = [&](uint16_t slot) { return !view.self_coordinates(slot); };
   std::vector<uint64_t> overtaken;
   for (const auto& [operation, part] : parts_) {
-    if (!part->changed && std::ranges::any_of(part->slots, is_lost)) overtaken.push_back(operation);
+    if (!part->changed && part->tried.empty() && is_overtaken(*part))
+      overtaken.push_back(operation);
   }
   for (const uint64_t operation : overtaken) end(operation);
 }

@@ -27,6 +27,7 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "quorate/cluster/peer_calls.h"
 #include "quorate/object/key.h"
@@ -57,7 +58,9 @@ class HeldParts {
   static constexpr uint8_t kInTurn = 4;
   static constexpr uint8_t kGuests = 8;
   static constexpr uint8_t kBegins = 16;  // the part
-  // 32: an older release asks for what is so anyway.
+  // With kMakes: the changes are not decided, but only made if their keys are still held and led
+  // here. An older release sets it in other steps, for what is so anyway.
+  static constexpr uint8_t kIfHeld = 32;
   static constexpr uint8_t kTries = 64;   // the requests; else what they change stays
   static constexpr uint8_t kMakes = 128;  // changes that were tried
   // Of a step that ends the part `uncertain` says that too few replicas may have its changes.
@@ -70,6 +73,7 @@ class HeldParts {
     std::string body;
     bool lost = false;   // the step may have run
     bool tried = false;  // it has; an older node does not
+    bool unanswered = false;
   };
   using Answered = std::move_only_function<void(const Answer&)>;
 
@@ -78,7 +82,7 @@ class HeldParts {
   // Sends a step to where it belongs. The answer comes to `home`.
   static void ask(ShardEngine& home, const Destination& to, std::string step, Answered answered);
   // The step that makes these changes.
-  static std::string making(uint64_t operation, const OperationChanges& changes, bool ends);
+  static std::string making(uint64_t operation, const OperationChanges& changes, uint8_t flags);
 
   explicit HeldParts(ShardEngine& engine) : engine_(engine), records_(engine) {}
   ~HeldParts();
@@ -94,8 +98,11 @@ class HeldParts {
   // changed.
   void begin_trial(uint64_t operation, uint64_t origin);
   OperationChanges end_trial(uint64_t operation);
-  // Who is well has changed.
+  // Which nodes are well has changed.
   void look();
+  // Before this node promises slots. Returns those that it has lost while changes of them were
+  // tried here: the next coordinator must find these changes here, or they must be given up.
+  std::vector<uint16_t> before_promises();
   size_t size() const { return parts_.size(); }
   OperationRecords& records() { return records_; }
 
@@ -104,6 +111,7 @@ class HeldParts {
   class Step;
 
   void end(uint64_t operation);
+  bool is_overtaken(const Part& part) const;
   void end_overtaken_parts();
   void end_earlier_lives(const object::NodeId& node, uint64_t operation);
   void release(Part& part);

@@ -171,7 +171,7 @@ void Operation::finish(std::string_view reply) {
         [self = shared_from_this(), reply = std::string(reply)](auto outcome) {
           const bool again = outcome == Outcome::refused && self->tries_left_ > 0;
           if (again) return self->start_again();
-          self->whole_->replied(outcome == Outcome::uncertain ? kInPart : std::string_view(reply));
+          self->whole_->replied(ClusterHold::reply_after(outcome, reply));
         });
   }
   const bool journals = any_keys_ && request_.request(0).spec->full_name != "swapdb";

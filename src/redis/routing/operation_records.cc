@@ -160,7 +160,8 @@ void OperationRecords::look() {
     spdlog::info("An operation is finished here: the node that conducted it does not answer");
     Record& record = records_[operation];
     record.delivering = true;
-    ChangeDelivery::start(engine_, operation, record.changes, ChangeDelivery::Then::ends,
+    ChangeDelivery::start(engine_, operation, ChangeDelivery::loads_of(engine_, record.changes),
+                          ChangeDelivery::Then::ends,
                           [this, operation](bool uncertain) { delivered(operation, uncertain); });
   }
   look_later();

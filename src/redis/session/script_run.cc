@@ -275,7 +275,7 @@ void ScriptRun::finish() {
       self->changed_ = false;
       return self->engine_.run_after(kTryAgainUs, [self] { self->begin_anew(); });
     }
-    self->answer(outcome == Outcome::uncertain ? kInPart : self->reply_.view());
+    self->answer(ClusterHold::reply_after(outcome, self->reply_.view()));
   });
 }
 

@@ -36,6 +36,7 @@ class SlotPromises {
   // Not longer than it takes others to find a coordinator dead: they wait for it, too.
   static constexpr uint64_t kLeaseUs = 400'000;
 
+  using Withheld = std::function<std::vector<uint16_t>()>;
   struct Parts {
     runtime::Loop& loop;
     runtime::Random& random;
@@ -44,6 +45,7 @@ class SlotPromises {
     // Whether what this node changed while it coordinated more slots has reached others.
     std::function<bool()> at_rest;
     unsigned shard = 0, shards = 1;
+    Withheld withheld = nullptr;  // slots that are not to be promised now
   };
   enum class Ask : uint8_t { ready = 0, promise = 1 };
   struct Answer {

@@ -343,7 +343,17 @@ std::string command_line_help() {
        quorate-server --import redis://old:6379 (copy all keys to the running server)
        quorate-server --compare redis://old:6379 (name the keys that differ)
 
+Options that most people need:
+       --port 6379                     where clients connect
+       --bind 127.0.0.1                addresses to listen on
+       --dir ./                        where the data is kept
+       --requirepass PASSWORD          what clients must know
+       --maxmemory 1gb                 with --maxmemory-policy allkeys-lru for a cache
+       --http-port 9121                metrics, health checks and a page
+       --cluster-seeds HOST:PORT       a node of the cluster to join
+
 Every directive of the configuration file is also an option; options win over the file.
+See `man quorate-server` and the comments in quorate.conf.
 
 Examples:
        quorate-server (port 6379, data in the working directory)

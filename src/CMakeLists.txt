@@ -1,6 +1,6 @@
 quorate_room(runtime LINKS Boost::context PkgConfig::LIBUV OpenSSL::SSL Threads::Threads spdlog::spdlog)
 quorate_room(object LINKS quorate_runtime PkgConfig::XXHASH)
-quorate_room(storage LINKS quorate_object PkgConfig::LMDB PkgConfig::XXHASH)
+quorate_room(storage LINKS quorate_object PkgConfig::LMDB PkgConfig::XXHASH PkgConfig::ZSTD)
 if(QUORATE_TESTS STREQUAL threads)
   return()
 endif()

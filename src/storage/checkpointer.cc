@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "quorate/runtime/mutants.h"
+#include "quorate/storage/compressor.h"
 #include "quorate/storage/table_run.h"
 
 #include "storage/checkpoint_batch.h"
@@ -63,7 +64,7 @@ bool Checkpointer::due() const {
   // Only when rows are gone is it known that there is room again.
   const bool rested = store_.loop_.clock().monotonic_us() >= started_us_ + kRetryUs;
   if (disk_max != 0 && store_.disk_bytes_used_ > disk_max && written != 0 && rested) return true;
-  return written >= store_.checkpoint_journal_bytes() ||
+  return std::max(written, compressed_bytes_) >= store_.checkpoint_journal_bytes() ||
          store_.dirty_bytes() >= store_.checkpoint_dirty_bytes();
 }
 
@@ -114,6 +115,7 @@ void Checkpointer::begin() {
   hurry_ = false;
   generation_ = (generation_ + 1) % Entry::kGenerations;
   journal_start_ = store_.journal().end_position();
+  compressed_bytes_ = 0;
   started_us_ = store_.loop_.clock().monotonic_us();
   store_.statistics_.checkpoint_rows_last = 0;
   dirty_bytes_ = std::max<uint64_t>(store_.dirty_bytes(), 1);
@@ -447,8 +449,12 @@ void Checkpointer::send() {
 
 void Checkpointer::transact() {
   waiting_for_sync_ = false;
-  thread_.post([this, batch = batch_, &rows = store_.rows_, &loop = store_.loop_] {
-    loop.post([this, status = batch->write(rows)]() mutable { committed(std::move(status)); });
+  thread_.post([this, batch = batch_, &rows = store_.rows_, &loop = store_.loop_,
+                compressor = store_.compressor_] {
+    runtime::Status status;
+    if (compressor != nullptr) status = compressor->dictionaries().save(rows);
+    if (status) status = batch->write(rows);
+    loop.post([this, status = std::move(status)]() mutable { committed(std::move(status)); });
   });
 }
 

@@ -36,6 +36,8 @@ class Checkpointer {
   void start(std::function<void()> done);
   // Starts what is due, and goes on after a rest.
   void end_turn();
+  // A clean value of so many bytes was compressed: as much is to be gained as by its record.
+  void note_compressed(size_t plain_bytes) { compressed_bytes_ += plain_bytes; }
   bool running() const { return running_; }
   bool failing() const { return failing_; }
   const std::string& refusal() const { return refusal_; }  // why writes are refused if it fails
@@ -98,7 +100,8 @@ class Checkpointer {
   std::string refusal_;
   bool waiting_for_sync_ = false;
   unsigned generation_ = 0;
-  uint64_t journal_start_ = 0;  // where the journal was when the walk, or the last one, began
+  uint64_t journal_start_ = 0;     // where the journal was when the walk, or the last one, began
+  uint64_t compressed_bytes_ = 0;  // since then
   uint64_t started_us_ = 0;
   uint64_t memory_bytes_ = 0;
   unsigned committed_slot_ = 0;

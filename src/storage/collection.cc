@@ -407,7 +407,6 @@ bool PackedCollection::holds(std::string_view encoded) {
 }
 
 PackedCollection::PackedCollection(std::string_view encoded) {
-  constexpr size_t kHeadBytes = 3;  // format, type, nothing seen
   object::ByteReader in(encoded.substr(kHeadBytes));
   block_ = read_block(in);
 }

@@ -88,6 +88,7 @@ void Entry::destroy(Entry* entry) {
 
 bool Entry::assign(const EntryState& state) {
   if (form() == Form::collection || state.form == Form::collection) return false;
+  if (compressed() || state.compressed) return false;
   const size_t size = state.payload.size();
   if (allocation_bytes(sizeof(Entry) + tail_bytes(key_bytes_, size)) != allocated_bytes() ||
       blob_memory_bytes(size) != blob_memory_bytes(payload_bytes_)) {
@@ -123,8 +124,8 @@ std::unique_ptr<Collection> Entry::release_collection() {
 
 EntryState Entry::state() const {
   const Collection* const elements = collection();
-  return {form(),  dot(), hlc_, expiry_ms_, elements == nullptr ? payload() : std::string_view(),
-          elements};
+  const std::string_view bytes = elements == nullptr ? payload() : std::string_view();
+  return {form(), dot(), hlc_, expiry_ms_, bytes, elements, compressed()};
 }
 
 void Entry::set_expiry(uint64_t expiry_ms, object::Dot dot, object::Hlc hlc) {
@@ -137,8 +138,13 @@ void Entry::set_expiry(uint64_t expiry_ms, object::Dot dot, object::Hlc hlc) {
 
 size_t Entry::memory_bytes() const {
   const Collection* const elements = collection();
-  return allocated_bytes() + blob_memory_bytes(payload_bytes_) +
+  return memory_bytes_of(key_bytes_, payload_bytes_) +
          (elements == nullptr ? 0 : elements->memory_bytes());
+}
+
+size_t Entry::memory_bytes_of(size_t key_bytes, size_t payload_bytes) {
+  return allocation_bytes(sizeof(Entry) + tail_bytes(key_bytes, payload_bytes)) +
+         blob_memory_bytes(payload_bytes);
 }
 
 void Entry::touch_memory() const {
@@ -155,6 +161,7 @@ void Entry::set_header(const EntryState& state) {
   assert(actor < kActorsMax);
   form_ = static_cast<uint32_t>(state.form) & 7u;
   actor_ = actor & (kActorsMax - 1);
+  compressed_ = state.compressed;
   dot_n_ = state.dot.n;
   hlc_ = state.hlc;
   expiry_ms_ = state.expiry_ms;

@@ -5,13 +5,14 @@
 
 #include "quorate/object/codec.h"
 #include "quorate/storage/collection.h"
+#include "quorate/storage/compressed_value.h"
 #include "quorate/storage/stored_object.h"
 
 namespace quorate::storage {
 namespace {
 
 constexpr uint8_t kRowFormat = 1;
-constexpr uint8_t kHasExpiry = 1;
+constexpr uint8_t kHasExpiry = 1, kCompressed = 2;
 constexpr unsigned kBeforeShift = 4;
 constexpr unsigned kBeforeMask = 3;
 constexpr unsigned kOfElement = 0x40;
@@ -28,7 +29,7 @@ void write_change(PlaceWriter& out, const EntryState& state) {
 void write_head(PlaceWriter& out, std::string_view key, const EntryState& state,
                 size_t payload_bytes) {
   out.byte(static_cast<uint8_t>(state.form));
-  out.byte(state.expiry_ms != 0 ? kHasExpiry : 0);
+  out.byte((state.expiry_ms != 0 ? kHasExpiry : 0) | (state.compressed ? kCompressed : 0));
   write_change(out, state);
   if (state.expiry_ms != 0) out.varint(state.expiry_ms);
   out.varint(key.size());
@@ -82,7 +83,9 @@ RowEntry read_entry(object::ByteReader& in) {
   EntryState& state = entry.state;
   const uint8_t form = in.byte();
   const uint8_t flags = in.byte();
-  if (form > static_cast<uint8_t>(Form::collection) || (flags & ~kHasExpiry) != 0) in.reject();
+  if (form > static_cast<uint8_t>(Form::collection) || flags > (kHasExpiry | kCompressed)) {
+    in.reject();
+  }
   state.form = static_cast<Form>(form & 7u);
   read_change(in, state);
   if ((flags & kHasExpiry) != 0) {
@@ -92,6 +95,8 @@ RowEntry read_entry(object::ByteReader& in) {
   entry.key = read_key(in);
   state.payload = in.sized();
   if (!is_payload_size(state.form, state.payload.size())) in.reject();
+  state.compressed = (flags & kCompressed) != 0;
+  if (state.compressed && !CompressedValue::parse(state.form, state.payload)) in.reject();
   return entry;
 }
 
@@ -112,6 +117,7 @@ size_t record_bytes_max(size_t key_bytes, size_t payload_bytes) {
 }
 
 size_t encode_record(const Record& record, char* out) {
+  assert(!record.state.compressed);
   PlaceWriter writer(out);
   writer.byte(static_cast<uint8_t>(static_cast<unsigned>(record.type) |
                                    static_cast<unsigned>(record.before) << kBeforeShift |
@@ -175,6 +181,7 @@ std::optional<Record> decode_record(std::string_view& bytes) {
       const RowEntry entry = read_entry(in);
       record.key = entry.key;
       record.state = entry.state;
+      if (entry.state.compressed) in.reject();
       if (of_element) record.element = in.sized();
       if (of_element && (record.element.empty() || entry.state.form == Form::collection)) {
         in.reject();

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "quorate/runtime/mutants.h"
+#include "quorate/storage/dictionaries.h"
 
 #include "storage/checkpointer.h"
 #include "storage/expiry_cycle.h"
@@ -86,15 +87,19 @@ runtime::Status Residency::load_ahead(const RowStore::Row& row) {
 
 // Puts the keys of a row into memory. Those that are there already are newer.
 runtime::Status Residency::admit(const RowKey& at, std::string_view row) {
+  bool readable = true;
   const bool whole = visit_row(row, [&](const RowEntry& of) {
     const object::Key key{of.key, at.hash, at.slot, at.db};
     if (!store_.is_cold(key) || store_.find(key) != nullptr) return;
-    const bool packed =
-        of.state.form == Form::collection && PackedCollection::holds(of.state.payload);
+    const EntryState& state = of.state;
+    readable = readable && (!state.compressed || store_.dictionaries_->can_expand(state));
+    if (!readable) return;
+    const bool as_it_is = state.compressed || (state.form == Form::collection &&
+                                               PackedCollection::holds(state.payload));
     admit(key,
-          OwnedEntry(packed ? Entry::make(of.key, of.state) : store_.make_entry(of.key, of.state)));
+          OwnedEntry(as_it_is ? Entry::make(of.key, state) : store_.make_entry(of.key, state)));
   });
-  if (whole) return {};
+  if (whole && readable) return {};
   store_.note_damaged_row(at.slot);
   return unreadable(at.slot, "malformed");
 }
@@ -110,6 +115,8 @@ void Residency::admit(const object::Key& key, OwnedEntry entry) {
   if (state.expiry_ms != 0) store_.note_expiry(counts, state.expiry_ms);
   entry->set_referenced(true);
   entry->access = initial_access(store_.settings_.eviction, store_.now_ms());
+  store_.expanded_.erase(entry.get());  // an entry that is gone may have had its address
+  store_.note_stored(key, entry.get());
   store_.table_.insert(key, entry.release());
   --counts.cold;
   --store_.cold_rows_;
@@ -146,12 +153,14 @@ ColdReader::Prepare Residency::unpacking() {
     std::vector<OwnedEntry> entries;
     bool readable = true;
     const bool whole = visit_row(result.row, [&](const RowEntry& of) {
+      readable = readable && !of.state.compressed;  // only the shard knows its dictionaries
+      if (!readable) return;
       if (of.state.form != Form::collection) {
         entries.emplace_back(Entry::make(of.key, of.state));
         return;
       }
       auto elements = Collection::decode(of.state.payload, with->context);
-      readable = readable && elements != nullptr;
+      readable = elements != nullptr;
       if (readable) entries.emplace_back(Entry::make(of.key, of.state, std::move(elements)));
     });
     if (!whole || !readable) return;  // who takes the row finds out
@@ -373,7 +382,8 @@ bool Residency::demote_slot(uint16_t db, uint16_t slot, size_t& budget) {
 bool Residency::has_too_much() const {
   const uint64_t limit = memory_limit();
   const uint64_t all = store_.memory_bytes();
-  const uint64_t leaving = store_.table_.tombstone_bytes() + store_.checkpointer_->memory_bytes();
+  const uint64_t leaving =
+      store_.table_.tally().tombstone_bytes + store_.checkpointer_->memory_bytes();
   const uint64_t bytes = all - std::min(all, leaving);
   return bytes > limit || (above_share_ > 0 && bytes > limit - limit / kEarlyDivisor);
 }

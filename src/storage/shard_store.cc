@@ -7,9 +7,11 @@
 #include "quorate/storage/stored_object.h"
 
 #include "storage/checkpointer.h"
+#include "storage/compression_queue.h"
 #include "storage/expiry_cycle.h"
 #include "storage/removal_memory.h"
 #include "storage/residency.h"
+#include "storage/shard_store_spot.h"
 #include "storage/trial.h"
 
 namespace quorate::storage {
@@ -49,6 +51,11 @@ ShardStore::ShardStore(Parts parts, Shape shape, StoreSettings settings)
       collections_{shape.hash_seed, parts.actors},
       key_counts_(shape.databases),
       volatile_counts_(shape.databases),
+      compressor_(parts.compressor),
+      dictionaries_(compressor_ != nullptr ? compressor_->dictionaries().all()
+                                           : std::make_shared<const DictionarySet>()),
+      compression_(compressor_ != nullptr ? std::make_unique<CompressionQueue>(*this, *compressor_)
+                                          : nullptr),
       checkpointer_(std::make_unique<Checkpointer>(*this, parts.checkpoint_thread)),
       residency_(std::make_unique<Residency>(*this)),
       expiry_cycle_(std::make_unique<ExpiryCycle>(*this)),
@@ -145,7 +152,8 @@ Entry* ShardStore::set_expiry(const object::Key& key, Entry* entry, uint64_t exp
   if (replicated_ || entry->form() == Form::encoded || elements != nullptr) [[unlikely]] {
     return set_expiry_replicated(key, entry, expiry_ms);
   }
-  EntryState state = next_state(key, entry, {entry->form(), expiry_ms, entry->payload()});
+  const EntryState state =
+      next_state(key, entry, {entry->form(), expiry_ms, read(key, *entry).payload});
   log(RecordType::put, before_of(key, entry), key, state);
   SlotCounts& slot = counts(key);
   count_expiry(key, slot, entry->expiry_ms(), expiry_ms);
@@ -174,6 +182,7 @@ Entry* ShardStore::store(const object::Key& key, Entry* before, const EntryState
   }
   entry->set_referenced(true);
   mark_dirty(counts(key), entry);
+  note_stored(key, entry);
   return entry;
 }
 
@@ -206,9 +215,7 @@ void ShardStore::pack(const object::Key& key, Entry* entry, std::string_view enc
   EntryState state = entry->state();
   state.collection = nullptr;
   state.payload = encoded;
-  Entry* const packed = Entry::make(key.name, state);
-  packed->set_referenced(entry->referenced());
-  exchange(key, entry, packed);
+  note_stored(key, restate(key, entry, state));
 }
 
 // Puts `after` where `before` is, or where the absent key belongs.
@@ -224,6 +231,8 @@ Entry* ShardStore::exchange(const object::Key& key, Entry* before, Entry* after)
   after->set_row_expires(before->row_expires());
   after->set_row_tombstone(before->row_tombstone());
   after->set_generation(before->generation());
+  after->set_queued(before->queued());
+  after->set_used(before->used());
   const bool dirty = before->dirty();
   if (dirty) unmark_dirty(counts(key), before);
   if (trial_ == nullptr) [[likely]] {
@@ -255,51 +264,6 @@ void ShardStore::drop(const object::Key& key, Entry* before, const EntryState& s
   tombstone->set_row_tombstone(before->row_tombstone());
   table_.replace(key, before, tombstone);
   mark_dirty(slot, tombstone);
-}
-
-void ShardStore::flush(uint16_t db, const object::SlotSet* of) {
-  if (!table_.has_database(db)) return;
-  for (unsigned slot = shape_.shard; slot < object::kSlots; slot += shape_.shards) {
-    if (of != nullptr && !of->contains(static_cast<uint16_t>(slot))) continue;
-    const SlotCounts& slot_counts = table_.counts(db, static_cast<uint16_t>(slot));
-    const bool tombstones = replicated_ && slot_counts.cold != 0;
-    if (slot_counts.live == 0 && slot_counts.resident == 0 && !tombstones) continue;
-    object::Key place;
-    place.slot = static_cast<uint16_t>(slot);
-    place.db = db;
-    const EntryState state = next_state(place, nullptr, kNothing);
-    flush_at_once(place, state);
-    if (observer_ != nullptr) tell_flush(db, place.slot, state);
-    if (replicated_) note_flushed(db, place.slot, clock_for(place.slot, db).have());
-  }
-}
-
-void ShardStore::flush_at_once(const object::Key& place, const EntryState& state) {
-  const auto contexts = contexts_of(place.db, place.slot);
-  log(RecordType::flush, Before::unknown, place, state);
-  flush_slot(place.db, place.slot);
-  if (!contexts.empty()) keep_contexts(place.db, place.slot, contexts, state.hlc);
-}
-
-void ShardStore::flush_slot(uint16_t db, uint16_t slot) {
-  ++flushes_;
-  SlotCounts& slot_counts = table_.counts(db, slot);
-  key_counts_[db] -= slot_counts.live;
-  volatile_counts_[db] -= slot_counts.volatile_keys;
-  cold_rows_ -= slot_counts.cold;
-  table_.detach_slot(db, slot);
-  freeing_ = true;
-  dirty_bytes_ -= std::exchange(slot_counts.dirty_bytes, 0);
-  slot_counts.dirty = 0;
-  slot_counts.live = slot_counts.cold = slot_counts.volatile_keys = 0;
-  slot_counts.next_expiry_ms = UINT64_MAX;
-  // Even if none are known of: those of a checkpoint under way may be committed after this, and
-  // what a part of a slot saved before a crash may have left out rows that an earlier flush made
-  // stale.
-  slot_counts.rows_stale = true;
-  slot_counts.on_disk = slot_counts.volatile_on_disk = slot_counts.tombstones_on_disk = 0;
-  slot_counts.rows_shared = false;
-  seen_ahead_.erase({slot, db});
 }
 
 void ShardStore::mark_dirty(SlotCounts& slot, Entry* entry) {
@@ -370,121 +334,10 @@ bool ShardStore::needs_load(const object::Key& key) const {
   return residency_->loading(key) || (find(key) == nullptr && is_cold(key));
 }
 
-object::Key ShardStore::key_of(const Record& record) const {
-  return {record.key, object::key_hash(record.key, shape_.hash_seed), record.slot, record.db};
-}
-
-bool ShardStore::has(const Record& record) const {
-  // What is behind it takes no new dot, or others than it says.
-  if (record.type > RecordType::merged) return false;
-  if (record.type < RecordType::merged) return clocks_.covers(record.slot, record.state.dot);
-  const auto dots = object::CausalContext::decode(record.context);
-  return dots && clocks_.covers(record.slot, *dots);
-}
-
-std::optional<RowKey> ShardStore::row_to_replay(const Record& record) const {
-  const bool of_a_key = record.type != RecordType::flush && record.type < RecordType::flushed;
-  if (!of_a_key) return {};
-  if (has(record) && !record.late) return {};
-  const object::Key key = key_of(record);
-  if (!needs_load(key)) return {};
-  if (!record.element.empty() && record.before != Before::absent) {
-    return RowKey{key.slot, key.db, key.hash};
-  }
-  const SlotCounts& slot = table_.counts(key.db, key.slot);
-  const bool trusted = (!slot.rows_ahead || runtime::mutant(runtime::Mutant::rows_ahead_trusted)) &&
-                       (!slot.rows_shared || runtime::mutant(runtime::Mutant::shared_row_unread));
-  if (trusted && record.before != Before::unknown) return {};
-  return RowKey{key.slot, key.db, key.hash};
-}
-
-// For a cold key whose row was not read because the record says what it was, apart from the value.
-Entry* ShardStore::stand_in(const object::Key& key, const Record& record) {
-  const bool replaces = record.before == Before::lasting || record.before == Before::expiring;
-  if (!replaces || !is_cold(key) || row_to_replay(record)) return nullptr;
-  EntryState state = record.state;
-  state.form = Form::raw;  // whatever it is: a key that clients saw
-  state.expiry_ms = record.before == Before::expiring ? UINT64_MAX : 0;
-  Entry* entry = Entry::make(key.name, state);
-  entry->set_stored(true);
-  entry->set_row_expires(record.before == Before::expiring);
-  entry->access = initial_access(settings_.eviction, now_ms());
-  table_.insert(key, entry);
-  --counts(key).cold;
-  --cold_rows_;
-  return entry;
-}
-
-runtime::Status ShardStore::load_to_replay(const ColdResult& row) {
-  return residency_->load_to_replay(row);
-}
-
-runtime::Status ShardStore::replay(const Record& record) {
-  if (record.type >= RecordType::merged) return replay_merged(record);
-  if (has(record) && !record.late) return {};
-  Entry* before = nullptr;
-  object::Key key;
-  if (record.type != RecordType::flush) {
-    key = key_of(record);
-    before = find(key);
-    if (before == nullptr) before = stand_in(key, record);
-  }
-  clocks_.add(record.slot, record.state.dot);
-  // The row of the collection is damaged, or it was removed later: an element is not the whole.
-  // Replicas have the others.
-  const bool replaces = record.before == Before::lasting || record.before == Before::expiring;
-  if (!replicated_ && before == nullptr && replaces && !record.element.empty()) return {};
-  // Our own past is believed even if the wall clock has gone back since: later versions must exceed
-  // it.
-  (void)hlc_.next_after(record.state.hlc, now_ms());
-  if (record.type == RecordType::flush) {
-    flush_slot(record.db, record.slot);
-    // Up to here the journal is what it was when the flush came: so is the clock.
-    if (replicated_) {
-      note_flushed(record.db, record.slot, clock_for(record.slot, record.db).have());
-    }
-    return {};
-  }
-  if (record.type == RecordType::put) {
-    store_replayed(key, before, record);
-  } else if (is_visible(before)) {
-    drop(key, before, record.state);
-  }
-  return {};
-}
-
-void ShardStore::store_replayed(const object::Key& key, Entry* before, const Record& record) {
-  if (record.element.empty()) note_context(key, record.state);
-  Spot at = spot(key, before, record.element);
-  store(at, record.state);
-}
-
-runtime::Status ShardStore::restore_slot(const SavedSlot& saved) {
-  clocks_.restore(saved.slot, saved.clock, saved.forgotten);
-  for (const SavedCounts& of : saved.databases) {
-    if (of.db >= shape_.databases) {
-      return runtime::fail("the data holds keys of database " + std::to_string(of.db) +
-                           ": start with 'databases' at least " + std::to_string(of.db + 1));
-    }
-    SlotCounts& slot = table_.counts(of.db, saved.slot);
-    slot.cold = slot.on_disk = of.keys;
-    slot.tombstones_on_disk = of.tombstones;
-    slot.live = of.keys - of.tombstones;
-    slot.volatile_keys = slot.volatile_on_disk = of.volatile_keys;
-    slot.next_expiry_ms = of.next_expiry_ms;
-    slot.rows_ahead = of.rows_ahead;
-    slot.rows_shared = of.rows_shared;
-    key_counts_[of.db] += slot.live;
-    volatile_counts_[of.db] += of.volatile_keys;
-    cold_rows_ += of.keys;
-    if (!of.flushed.empty()) note_flushed(of.db, saved.slot, of.flushed);
-    if (of.contexts_ahead) contexts_on_disk_.push_back({saved.slot, of.db, 0});
-  }
-  return {};
-}
-
 runtime::Status ShardStore::end_turn() {
   tell_memory();
+  forget_expanded();
+  if (compression_ != nullptr) compression_->end_turn();
   residency_->end_turn();
   runtime::Status written = journal_->write_batch();
   part_.marked = false;
@@ -506,6 +359,7 @@ void ShardStore::free_some_removed() {
 void ShardStore::start_background() {
   residency_->start_warming();
   expiry_cycle_->start();
+  if (compression_ != nullptr) compression_->start();
 }
 
 void ShardStore::when_synced(uint64_t position, std::function<void()> done) {
@@ -594,7 +448,8 @@ void ShardStore::tell_memory() {
 
 uint64_t ShardStore::memory_bytes() const {
   return table_.memory_bytes() + journal_->statistics().memory_bytes +
-         checkpointer_->memory_bytes();
+         checkpointer_->memory_bytes() +
+         (compression_ != nullptr ? compression_->memory_bytes() : 0);
 }
 
 }  // namespace quorate::storage

@@ -4,9 +4,11 @@
 #include <cassert>
 #include <utility>
 
+#include "quorate/storage/dictionaries.h"
 #include "quorate/storage/shard_store.h"
 #include "quorate/storage/stored_object.h"
 
+#include "storage/shard_store_spot.h"
 #include "storage/trial.h"
 
 namespace quorate::storage {
@@ -27,7 +29,8 @@ ShardStore::Spot ShardStore::spot(const object::Key& key, Entry* entry,
   if (entry == nullptr || is_bare_tombstone(entry->form(), entry->payload())) {
     at.made = std::make_unique<Collection>(collections_);
   } else if (entry->packed()) {
-    at.made = unpack(entry->payload());
+    std::string scratch;
+    at.made = unpack(dictionaries_->plain(entry->state(), scratch).payload);
   } else if (entry->collection() == nullptr) {
     at.made = std::make_unique<Collection>(collections_, object_of(entry->state()));
   }

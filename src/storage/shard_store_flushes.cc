@@ -9,6 +9,7 @@
 #include "quorate/storage/shard_store.h"
 #include "quorate/storage/stored_object.h"
 
+#include "storage/removal_memory.h"
 #include "storage/residency.h"
 
 namespace quorate::storage {
@@ -33,7 +34,61 @@ object::CausalContext context_of(const EntryState& state) {
 
 }  // namespace
 
+// What a flush at once must not make forgotten of keys in memory.
+struct ShardStore::SeenByKey {
+  std::string name;
+  uint64_t hash;
+  object::Dot dot;
+  object::Object seen;
+};
+
 // ---- own flushes
+
+void ShardStore::flush(uint16_t db, const object::SlotSet* of) {
+  note_flush(db);
+  if (!table_.has_database(db)) return;
+  for (unsigned slot = shape_.shard; slot < object::kSlots; slot += shape_.shards) {
+    if (of != nullptr && !of->contains(static_cast<uint16_t>(slot))) continue;
+    const SlotCounts& slot_counts = table_.counts(db, static_cast<uint16_t>(slot));
+    const bool tombstones = replicated_ && slot_counts.cold != 0;
+    if (slot_counts.live == 0 && slot_counts.resident == 0 && !tombstones) continue;
+    object::Key place;
+    place.slot = static_cast<uint16_t>(slot);
+    place.db = db;
+    const EntryState state = next_state(place, nullptr, kNothing);
+    flush_at_once(place, state);
+    if (observer_ != nullptr) tell_flush(db, place.slot, state);
+    if (replicated_) note_flushed(db, place.slot, clock_for(place.slot, db).have());
+  }
+}
+
+void ShardStore::flush_at_once(const object::Key& place, const EntryState& state) {
+  const auto contexts = contexts_of(place.db, place.slot);
+  log(RecordType::flush, Before::unknown, place, state);
+  flush_slot(place.db, place.slot);
+  if (!contexts.empty()) keep_contexts(place.db, place.slot, contexts, state.hlc);
+}
+
+void ShardStore::flush_slot(uint16_t db, uint16_t slot) {
+  ++flushes_;
+  SlotCounts& slot_counts = table_.counts(db, slot);
+  key_counts_[db] -= slot_counts.live;
+  volatile_counts_[db] -= slot_counts.volatile_keys;
+  cold_rows_ -= slot_counts.cold;
+  table_.detach_slot(db, slot);
+  freeing_ = true;
+  dirty_bytes_ -= std::exchange(slot_counts.dirty_bytes, 0);
+  slot_counts.dirty = 0;
+  slot_counts.live = slot_counts.cold = slot_counts.volatile_keys = 0;
+  slot_counts.next_expiry_ms = UINT64_MAX;
+  // Even if none are known of: those of a checkpoint under way may be committed after this, and
+  // what a part of a slot saved before a crash may have left out rows that an earlier flush made
+  // stale.
+  slot_counts.rows_stale = true;
+  slot_counts.on_disk = slot_counts.volatile_on_disk = slot_counts.tombstones_on_disk = 0;
+  slot_counts.rows_shared = false;
+  seen_ahead_.erase({slot, db});
+}
 
 void ShardStore::tell_flush(uint16_t db, uint16_t slot, const EntryState& state) {
   object::Change change;
@@ -100,6 +155,7 @@ runtime::Status ShardStore::apply_flush(const object::Change& change, bool all_l
   place.slot = change.slot;
   place.db = change.db;
   (void)hlc_.observe(change.hlc, now_ms());
+  note_flush(change.db);
   EntryState state;
   state.hlc = change.hlc;
   if (takes_dot) state.dot = change.dot;

@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "quorate/object/codec.h"
+#include "quorate/storage/dictionaries.h"
 #include "quorate/storage/shard_store.h"
 #include "quorate/storage/stored_object.h"
 
@@ -17,12 +18,16 @@ constexpr size_t kCellsMax = 256;
 struct Digesting {
   const object::ActorTable actors;
   const CollectionContext context;
+  const std::shared_ptr<const DictionarySet> dictionaries;
 
-  explicit Digesting(const CollectionContext& of)
-      : actors(of.actors), context{of.hash_seed, actors} {}
+  Digesting(const CollectionContext& of, std::shared_ptr<const DictionarySet> with)
+      : actors(of.actors), context{of.hash_seed, actors}, dictionaries(std::move(with)) {}
   uint64_t digest(const EntryState& state) const {
     if (state.form != Form::collection) return digest_of(state, actors);
-    const auto elements = Collection::decode(state.payload, context);
+    // A row that needs a newer dictionary is newer than the walk, which then reads it again.
+    if (state.compressed && !dictionaries->can_expand(state)) return 0;
+    std::string scratch;
+    const auto elements = Collection::decode(dictionaries->plain(state, scratch).payload, context);
     return elements != nullptr ? elements->digest() : 0;
   }
   // Leaves names and digests of what was there.
@@ -69,9 +74,8 @@ void ShardStore::sum_portion(uint16_t slot, uint16_t db, uint64_t from, PortionS
         same ? done(sum_up(at, rows, more)) : sum_portion(at.slot, at.db, at.hash, std::move(done));
         unpin(at.slot);
       },
-      [digesting = std::make_shared<const Digesting>(collections_)](ColdResult& row) {
-        (*digesting)(row);
-      });
+      [digesting = std::make_shared<const Digesting>(collections_, dictionaries_)](
+          ColdResult& row) { (*digesting)(row); });
 }
 
 runtime::Result<ShardStore::PortionSum> ShardStore::sum_up(const RowKey& from,
@@ -93,7 +97,7 @@ runtime::Result<ShardStore::PortionSum> ShardStore::sum_up(const RowKey& from,
                                        return false;
                                      }
                                      last = hash;
-                                     add(digest_of(entry->state(), actors_));
+                                     add(digest_of(*entry));
                                      return true;
                                    });
   for (const ColdResult& row : rows) {

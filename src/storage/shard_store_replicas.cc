@@ -14,6 +14,7 @@
 #include "quorate/storage/stored_object.h"
 
 #include "storage/removal_memory.h"
+#include "storage/shard_store_spot.h"
 
 namespace quorate::storage {
 namespace {
@@ -27,14 +28,6 @@ bool is_bare_tombstone(const EntryState& state) {
 // Of one actor, without expiry: as object.h has contributions.
 bool is_contribution(const EntryState& state) {
   return state.form == Form::counter && state.expiry_ms == 0;
-}
-
-object::Object object_of(const std::optional<EntryState>& state) {
-  return state ? storage::object_of(*state) : object::Object{};
-}
-
-object::Object object_of(const Entry* entry) {
-  return entry != nullptr ? storage::object_of(entry->state()) : object::Object{};
 }
 
 bool has_id(const object::Element& element) { return !element.id.empty(); }
@@ -214,7 +207,8 @@ Entry* ShardStore::replace_collection(Spot& at, const Value& value) {
 Entry* ShardStore::set_expiry_replicated(const object::Key& key, Entry* entry, uint64_t expiry_ms) {
   Spot at = spot(key, entry, {});
   if (entry->form() == Form::raw) {
-    return change_simply(at, next_state(key, entry, {Form::raw, expiry_ms, entry->payload()}));
+    const Value value{Form::raw, expiry_ms, read(key, *entry).payload};
+    return change_simply(at, next_state(key, entry, value));
   }
   const object::Object object = object_of(entry);
   const object::Hlc hlc = hlc_.next_after(entry->hlc(), now_ms());
@@ -420,7 +414,8 @@ bool ShardStore::has_lost_some(const object::Key& key, const Entry* entry,
   const bool removed = entry != nullptr && record.is_tombstone();
   // What was superseded here and never came may have superseded more.
   const bool knows_all = record.seen.without(clock).empty();
-  if (removed || !knows_all || digest_of(record, actors_) == digest_of(whole, actors_))
+  if (removed || !knows_all ||
+      storage::digest_of(record, actors_) == storage::digest_of(whole, actors_))
     return false;
   return std::ranges::none_of(whole.elements, [&](const object::Element& element) {
     return std::ranges::any_of(element.versions, [&](const object::Version& version) {
@@ -516,42 +511,6 @@ void ShardStore::log_clock(uint16_t slot, const object::CausalContext& dots) {
   std::string context;
   dots.encode(context);
   log(RecordType::clock, Before::unknown, place, {}, context);
-}
-
-// ---- recovery
-
-runtime::Status ShardStore::replay_merged(const Record& record) {
-  (void)hlc_.next_after(record.state.hlc, now_ms());
-  if (record.type == RecordType::dropped) {
-    drop_all(record.slot, record.state.dot.n);
-    return {};
-  }
-  if (record.type == RecordType::flushed || record.type == RecordType::clock) {
-    const auto context = object::CausalContext::decode(record.context);
-    if (!context) return std::unexpected(context.error());
-    if (record.type == RecordType::clock) {
-      clocks_.join(record.slot, *context);
-      return {};
-    }
-    if (record.state.dot.n != 0) clocks_.add(record.slot, record.state.dot);
-    note_flushed(record.db, record.slot, *context);
-    return {};
-  }
-  const object::Key key = key_of(record);
-  if (record.type == RecordType::joined) {
-    const auto object = object::Object::decode(record.context);
-    if (!object) return std::unexpected(object.error());
-    store_joined(key, find(key), *object, record.state.dot, record.state.hlc);
-    return {};
-  }
-  const auto dots = object::CausalContext::decode(record.context);
-  if (!dots) return std::unexpected(dots.error());
-  if (clocks_.covers(record.slot, *dots) && !record.late) return {};
-  Entry* before = find(key);
-  if (before == nullptr) before = stand_in(key, record);
-  clocks_.join(record.slot, *dots);
-  store_replayed(key, before, record);
-  return {};
 }
 
 }  // namespace quorate::storage

@@ -52,6 +52,7 @@ SmallTotal total_of(const EntryState& state) {
 }
 
 object::Object object_of(const EntryState& state) {
+  assert(!state.compressed);
   object::Version version{.dot = state.dot,
                           .hlc = state.hlc,
                           .expiry_ms = state.expiry_ms,
@@ -95,6 +96,7 @@ uint64_t digest_of(const EntryState& state, const object::ActorTable& actors) {
   if (simple) [[likely]]
     return actors.digest(state.dot);
   if (state.collection != nullptr) return state.collection->digest();
+  assert(!state.compressed);
   uint64_t digest = 0;
   if (state.form == Form::collection) {
     PackedCollection(state.payload).visit_all([&](const ElementView& element) {

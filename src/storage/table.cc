@@ -4,6 +4,8 @@
 #include <cassert>
 #include <utility>
 
+#include "quorate/storage/compressed_value.h"
+
 #include "run_editor.h"
 
 namespace quorate::storage {
@@ -21,10 +23,6 @@ uint64_t mixed(uint64_t value) {
 
 // A number below `limit`.
 size_t scaled(uint64_t random, size_t limit) { return home_of(random, 0, limit); }
-
-size_t tombstone_bytes_of(const Entry& entry) {
-  return entry.form() == Form::tombstone ? entry.memory_bytes() : 0;
-}
 
 }  // namespace
 
@@ -47,8 +45,19 @@ Table::~Table() {
   free_detached(SIZE_MAX);
 }
 
+void Table::tally(const Entry& entry, ptrdiff_t times) {
+  const auto factor = static_cast<size_t>(times);  // modulo 2^64: may be negative
+  if (entry.form() == Form::tombstone) tally_.tombstone_bytes += factor * entry.memory_bytes();
+  if (!entry.compressed()) [[likely]]
+    return;
+  const size_t plain_bytes = CompressedValue::parse(entry.form(), entry.payload())->plain_bytes();
+  tally_.compressed_values += factor;
+  tally_.saved_bytes +=
+      factor * (Entry::memory_bytes_of(entry.key().size(), plain_bytes) - entry.memory_bytes());
+}
+
 void Table::destroy(Entry* entry) {
-  tombstone_bytes_ -= tombstone_bytes_of(*entry);
+  tally(*entry, -1);
   discard(OwnedEntry(entry));
 }
 
@@ -64,7 +73,7 @@ void Table::insert(const object::Key& key, Entry* entry) {
   const size_t index = index_of(key.slot);
   editor_->insert(database.runs[index], {key.hash, entry}, database.counts[index].resident);
   const size_t bytes = entry->memory_bytes();
-  tombstone_bytes_ += tombstone_bytes_of(*entry);
+  tally(*entry, 1);
   entry_bytes_ += bytes;
   database.counts[index].entry_bytes += bytes;
   count(database, index, 1);
@@ -75,16 +84,17 @@ OwnedEntry Table::exchange(const object::Key& key, Entry* before, Entry* after) 
   while (cell != end && cell->entry != before) ++cell;
   assert(cell != end && cell->hash == key.hash);
   cell->entry = after;
-  tombstone_bytes_ += tombstone_bytes_of(*after) - tombstone_bytes_of(*before);
+  tally(*after, 1);
+  tally(*before, -1);
   resized(key, after->memory_bytes() - before->memory_bytes());
   return OwnedEntry(before);
 }
 
 bool Table::assign(Entry* entry, const EntryState& state) {
-  const size_t before = tombstone_bytes_of(*entry);
-  if (!entry->assign(state)) return false;
-  tombstone_bytes_ += tombstone_bytes_of(*entry) - before;
-  return true;
+  tally(*entry, -1);
+  const bool assigned = entry->assign(state);
+  tally(*entry, 1);
+  return assigned;
 }
 
 void Table::resized(const object::Key& place, size_t more) {

@@ -198,6 +198,7 @@ _RESERVED_HEADERS = (
     (re.compile(r"uv\.h|uv/.*"), "runtime", "libuv"),
     (re.compile(r"openssl/.*"), "runtime", "OpenSSL"),
     (re.compile(r"lmdb\.h"), "storage", "LMDB"),
+    (re.compile(r"z(std|dict)\.h"), "storage", "zstd"),
     (re.compile(r"lua.*\.h(pp)?|lauxlib\.h"), "redis", "Lua"),
     (
         re.compile(r"sys/(socket|un|random|epoll)\.h|netinet/.*|arpa/.*|netdb\.h|sys/time\.h"),

@@ -87,6 +87,7 @@ ClusterHistory::ClusterHistory(uint64_t seed, ClusterHistoryOptions options)
       nodes_(options.nodes) {
   cluster_.options().policy = options_.policy;
   cluster_.options().tls = options_.tls;
+  cluster_.options().compress_in_some(seed);
 }
 
 void ClusterHistory::run() {

@@ -27,6 +27,7 @@ class HashHistory {
         tag_(seed % 3 == 0 ? "" : "{t}"),
         outcomes_(outcomes) {
     if (seed % 4 != 0) node_.options().store.large_collection_bytes = 1 + seed % 5 * 1000;
+    node_.options().compress_in_some(seed);
   }
 
   void run() {

@@ -48,6 +48,9 @@ class DrivenNode {
   }
   SimLoop& loop() { return *node_.shards()[0].loop; }
   const storage::ShardStore& store() { return *node_.shards()[0].store; }
+  FaultyRowStore& rows() { return node_.rows(); }
+  const storage::Entry* find(std::string_view name) { return node_.find(name); }
+  void apply_options() { node_.apply(options_.store); }
   void pass(uint64_t us) { world_.run_for(us); }
   void begin_checkpoint(std::function<void()> done) {
     node_.shards()[0].loop->post([store = node_.shards()[0].store.get(), done = std::move(done)] {

@@ -24,6 +24,7 @@ PowerLossHistory::PowerLossHistory(uint64_t seed, Batches batches)
       world_(seed * 11 + 4),
       node_(world_, seed) {
   keys_ = static_cast<unsigned>(20 + below(200));
+  options_.compress_in_some(seed);
   hot_slot_ = chance(25);
   if (hot_slot_) keys_ += 300;
   gap_us_ = kGapsUs[below(kGapsUs.size())];
@@ -70,7 +71,7 @@ void PowerLossHistory::draw_options() {
   options_.policy = std::array{SyncPolicy::always, SyncPolicy::always, SyncPolicy::everysec,
                                SyncPolicy::no}[below(4)];
   options_.segment_bytes = uint64_t{8} << (10 + below(4));
-  options_.store = {};
+  options_.store = {.eviction = {}, .compression = options_.store.compression};
   options_.store.checkpoint_growth_percent = 0;
   if (chance(50)) options_.store.checkpoint_whole_slot_keys = 0;
   options_.store.checkpoint_bytes_min = uint64_t{4} << (10 + below(8));

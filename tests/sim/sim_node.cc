@@ -53,6 +53,8 @@ void SimNode::tear_down() {
     shard.store.reset();
   }
   shards_.clear();
+  compress_worker_.reset();
+  compressor_.reset();
   cold_reader_.reset();
   rows_.reset();
   control_.reset();
@@ -103,6 +105,13 @@ runtime::Status SimNode::open(const Options& options) {
   rows_ = std::make_unique<FaultyRowStore>(*std::move(rows), seed_ * 1000 + lives_);
   cold_reader_ = std::make_unique<storage::ColdReader>(
       *rows_, std::vector<runtime::Executor*>{cold_worker_.get()});
+  compresses_ = compresses_ || options.store.compression.on;
+  if (compresses_) {
+    compress_worker_ = world_.make_worker(number_);
+    auto compressor = storage::Compressor::open(*rows_, *compress_worker_, *checkpoint_worker_);
+    if (!compressor) return std::unexpected(compressor.error());
+    compressor_ = *std::move(compressor);
+  }
   if (auto identified = open_identity(); !identified) return identified;
   if (auto opened = open_shards(options); !opened) return opened;
   return recover(options.repair);
@@ -144,8 +153,8 @@ runtime::Status SimNode::open_shards(const Options& options) {
     if (!journal) return std::unexpected(journal.error());
     shard.store = std::make_unique<storage::ShardStore>(
         storage::ShardStore::Parts{*shard.loop, *shard.random, std::move(*journal), *rows_,
-                                   *cold_reader_, *checkpoint_worker_, identity_.actors,
-                                   node_bytes},
+                                   *cold_reader_, *checkpoint_worker_, identity_.actors, node_bytes,
+                                   compressor_.get()},
         storage::ShardStore::Shape{i, options.shards, kDatabases, actor, identity_.hash_seed},
         options.store);
     shard.coordinator = std::make_unique<coordinator::ShardCoordinator>(*shard.loop, *shard.store,

@@ -16,6 +16,7 @@
 #include "quorate/coordinator/gates/shard_coordinator.h"
 #include "quorate/coordinator/shard_cluster.h"
 #include "quorate/redis/engine/shard_engine.h"
+#include "quorate/storage/compressor.h"
 #include "quorate/storage/recovery.h"
 
 #include "redis/fake_server_control.h"
@@ -46,6 +47,11 @@ class SimNode : private coordinator::ActorDirectory {
     bool settles = true;  // slots that the node coordinates
     bool tls = false;     // between nodes
     repair::SlotSource::Settings source;
+
+    // In every fifth history: each value, after a millisecond or a few.
+    void compress_in_some(uint64_t seed) {
+      if (seed % 5 == 2) store.compression = {.on = true, .delay_ms = seed % 7, .everything = true};
+    }
   };
   struct Shard {
     std::unique_ptr<SimLoop> loop;
@@ -125,6 +131,7 @@ class SimNode : private coordinator::ActorDirectory {
   SimNetwork* network_ = nullptr;
   std::function<void(cluster::Liveness)> on_liveness_;
   uint64_t lives_ = 0;
+  bool compresses_ = false;  // in some life so far
   uint64_t clients_ = 0;
   SimFileSystem disk_;
   JournalObserver observer_;
@@ -141,6 +148,8 @@ class SimNode : private coordinator::ActorDirectory {
   std::unique_ptr<redis::FakeServerControl> control_;
   std::unique_ptr<FaultyRowStore> rows_;
   std::unique_ptr<storage::ColdReader> cold_reader_;
+  std::unique_ptr<SimWorker> compress_worker_;
+  std::unique_ptr<storage::Compressor> compressor_;
   std::vector<Shard> shards_;
   size_t first_checkpoints_missing_ = 0;
 };

@@ -19,7 +19,9 @@ const std::string kTransfer =
 
 WholeOperations::WholeOperations(uint64_t seed)
     : random_(runtime::make_seeded_random(seed * 17 + 5)),
-      cluster_(seed, kNodes, {}, {.delay = {0, 3'000}}) {}
+      cluster_(seed, kNodes, {}, {.delay = {0, 3'000}}) {
+  cluster_.options().compress_in_some(seed);
+}
 
 std::string WholeOperations::run() {
   cluster_.start();

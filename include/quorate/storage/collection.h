@@ -195,6 +195,7 @@ static_assert(sizeof(Collection) == 64, "there may be millions of small ones");
 class PackedCollection {
  public:
   static constexpr size_t kBytesMax = 512;
+  static constexpr size_t kHeadBytes = 3;  // format, type, nothing seen
   // Whether these bytes are such a collection.
   static bool holds(std::string_view encoded);
 

@@ -9,6 +9,9 @@
 // to hear of. It has a payload, the same as Form::encoded, only if its slot clock does not say all
 // that it saw, or if it keeps totals of counters.
 //
+// The payload of a string or of a packed collection may be compressed (compressed_value.h): read it
+// through ShardStore::read().
+//
 // Layout: a 40 byte header, the key, then the payload, or, for payloads of kBlobBytesMin and more,
 // a reference to an object::Blob that journal, checkpoint and replies can share.
 //
@@ -50,6 +53,7 @@ struct EntryState {
   uint64_t expiry_ms = 0;  // Unix time; 0: never
   std::string_view payload{};
   const Collection* collection = nullptr;
+  bool compressed = false;  // only in the table and in rows; never in journals or on the wire
 };
 
 class Entry {
@@ -57,7 +61,7 @@ class Entry {
   static constexpr size_t kBlobBytesMin = 4096;
   // Limits of the header's packed fields: handles of actors are below kActorsMax, keys shorter than
   // kKeyBytesMax.
-  static constexpr uint32_t kActorsMax = 1u << 24;
+  static constexpr uint32_t kActorsMax = 1u << 21;
   static constexpr size_t kKeyBytesMax = size_t{1} << 29;
 
   // A new entry with access = 0 and no mark set.
@@ -71,8 +75,8 @@ class Entry {
   static void destroy(Entry* entry);
 
   // Overwrites the state in place if memory_bytes() stays the same, else returns false and changes
-  // nothing; always false with a collection. Marks are left alone. `state.payload` may be this
-  // entry's own.
+  // nothing; always false with a collection or a compressed payload. Marks are left alone.
+  // `state.payload` may be this entry's own.
   bool assign(const EntryState& state);
 
   std::string_view key() const { return {bytes(), key_bytes_}; }
@@ -87,14 +91,14 @@ class Entry {
     const bool held = form() == Form::collection && payload_bytes_ == sizeof(Collection*);
     return held ? held_collection() : nullptr;
   }
-  // Whether it is a collection of which there are only the bytes (PackedCollection). Such an entry
-  // is never dirty.
+  // Whether it is a collection of which there are only the bytes (PackedCollection).
   bool packed() const {
     return form() == Form::collection && payload_bytes_ != sizeof(Collection*);
   }
   // The entry is then only good for removal. REQUIRES: collection() is not null.
   std::unique_ptr<Collection> release_collection();
   EntryState state() const;
+  bool compressed() const { return compressed_ != 0; }
 
   Form form() const { return static_cast<Form>(form_); }
   object::Dot dot() const { return {static_cast<object::ActorId>(actor_), dot_n_}; }
@@ -120,6 +124,11 @@ class Entry {
   void set_row_expires(bool on) { set_mark(kRowExpires, on); }
   // The clock hand's second-chance bit, set by every access.
   void set_referenced(bool on) { set_mark(kReferenced, on); }
+  // Whether it waits to be compressed (CompressionQueue), and has been used since it began to.
+  bool queued() const { return queued_ != 0; }
+  void set_queued(bool on) { queued_ = on; }
+  bool used() const { return used_ != 0; }
+  void set_used(bool on) { used_ = on; }
   // Which checkpoint last wrote it, modulo kGenerations: not evictable while that one is under way.
   static constexpr unsigned kGenerations = 8;
   unsigned generation() const { return uint32_t{marks_} >> kGenerationShift; }
@@ -133,6 +142,7 @@ class Entry {
 
   // What the allocator spends on this entry, its own blob included.
   size_t memory_bytes() const;
+  static size_t memory_bytes_of(size_t key_bytes, size_t payload_bytes);
   // Reads its first and last byte, so that its memory is at hand.
   void touch_memory() const;
 
@@ -163,7 +173,10 @@ class Entry {
   uint64_t dot_n_ = 0;
   uint64_t expiry_ms_ = 0;
   uint32_t payload_bytes_ = 0;
-  uint32_t actor_ : 24 = 0;
+  uint32_t actor_ : 21 = 0;
+  uint32_t compressed_ : 1 = 0;
+  uint32_t queued_ : 1 = 0;
+  uint32_t used_ : 1 = 0;
   uint32_t marks_ : 8 = 0;
 };
 static_assert(sizeof(Entry) == 40);

@@ -30,6 +30,7 @@
 #include <cstdint>
 #include <expected>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <span>
@@ -59,10 +60,13 @@
 namespace quorate::storage {
 
 class Checkpointer;
+class CompressionQueue;
+class Compressor;
 class ExpiryCycle;
 class RemovalMemory;
 class Residency;
 class Trial;
+struct DictionarySet;
 
 class ShardStore {
  public:
@@ -76,18 +80,9 @@ class ShardStore {
     const object::ActorTable& actors;  // knows every actor of dots that come in
     // Of all shards together; null: this one has its part of the memory alone.
     std::shared_ptr<std::atomic<uint64_t>> node_bytes = nullptr;
+    Compressor* compressor = nullptr;  // null: no value is compressed, or was
   };
-  struct Shape {
-    unsigned shard = 0;
-    unsigned shards = 1;
-    unsigned databases = 16;
-    object::ActorId actor{};
-    uint64_t hash_seed = 0;
-
-    unsigned slots() const { return (object::kSlots - shard + shards - 1) / shards; }
-    // Whether the slot is this shard's.
-    bool owns(uint16_t slot) const { return slot % shards == shard; }
-  };
+  using Shape = StoreShape;
 
   ShardStore(Parts parts, Shape shape, StoreSettings settings);
   ~ShardStore();
@@ -122,6 +117,17 @@ class ShardStore {
   }
   // The resident entry, tombstones and expired ones included, or null.
   Entry* find(const object::Key& key) const { return table_.find(key); }
+  // What the key's entry says, a compressed payload expanded. That lasts as long as the entry, but
+  // not beyond forget_expanded() or the turn.
+  EntryState read(const object::Key& key, const Entry& entry) {
+    return entry.compressed() ? expand(key, entry) : entry.state();
+  }
+  void forget_expanded() {
+    if (!expanded_.empty()) expanded_.clear();
+  }
+  // As those of stored_object.h, also of what is compressed.
+  object::Object object_of(const EntryState& state) const;
+  uint64_t digest_of(const Entry& entry) const;
   // After find() gave null: whether a row on disk may hold the key, so that load() must come first.
   bool is_cold(const object::Key& key) const { return table_.counts(key.db, key.slot).cold != 0; }
   // Whether a command on the key must wait for load(): it may be on disk, or is on its way; an
@@ -158,6 +164,7 @@ class ShardStore {
   // Marks a use for eviction.
   void touch(Entry* entry) {
     entry->set_referenced(true);
+    entry->set_used(true);
     const EvictionSettings& eviction = settings_.eviction;
     entry->access = next_access(eviction, entry->access, now_ms(), random_);
   }
@@ -389,6 +396,7 @@ class ShardStore {
   const Shape& shape() const { return shape_; }
   StoreSettings& settings() { return settings_; }
   const StoreStatistics& statistics() const { return statistics_; }
+  CompressionStatistics compression_statistics() const;
   // Counts keys that come and go anew.
   void reset_statistics() {
     statistics_.expired_keys = statistics_.evicted_keys = 0;
@@ -415,27 +423,14 @@ class ShardStore {
 
  private:
   friend class Checkpointer;
+  friend class CompressionQueue;
   friend class ExpiryCycle;
   friend class PortionLoad;
   friend class RemovalMemory;
   friend class Residency;
   friend class Trial;
 
-  // What a change is about: the value of a key, or an element of its collection. An element is like
-  // a key of its own, with the clock of its key.
-  struct Spot {
-    const object::Key& key;
-    Entry* entry = nullptr;            // of the key
-    std::string_view element = {};     // empty: the key itself
-    std::optional<EntryState> before;  // of the key or element; nothing: absent
-    std::unique_ptr<Collection> made;  // of an entry that has none yet
-    ElementPlace place = {};           // of the element
-
-    const Collection* elements() const {
-      if (made != nullptr || entry == nullptr) return made.get();
-      return entry->collection();
-    }
-  };
+  struct Spot;
   Spot spot(const object::Key& key, Entry* entry, std::string_view element) const;
   Entry* expire_elements(const object::Key& key, Entry* entry);
   std::optional<Entry*> clear_for(const Spot& at);
@@ -454,6 +449,12 @@ class ShardStore {
   void log_dots(uint16_t slot, object::Dot first);
   Entry* stand_in(const object::Key& key, const Record& record);
   Entry* exchange(const object::Key& key, Entry* before, Entry* after);
+  Entry* restate(const object::Key& key, Entry* entry, const EntryState& state);
+  EntryState expand(const object::Key& key, const Entry& entry);
+  object::Object object_of(const std::optional<EntryState>& state) const;
+  object::Object object_of(const Entry* entry) const;
+  void note_stored(const object::Key& key, Entry* entry);
+  void note_flush(uint16_t db);
   void pack(const object::Key& key, Entry* entry, std::string_view encoded);
   Entry* store(const object::Key& key, Entry* before, const EntryState& state);
   Entry* store(Spot& at, const EntryState& state);
@@ -494,13 +495,7 @@ class ShardStore {
             object::Hlc hlc);
   runtime::Status apply_flush(const object::Change& change, bool all_loaded);
   void flush_each(const object::Key& place, const object::CausalContext& context, object::Hlc hlc);
-  // What a flush at once must not make forgotten of keys in memory.
-  struct SeenByKey {
-    std::string name;
-    uint64_t hash;
-    object::Dot dot;
-    object::Object seen;
-  };
+  struct SeenByKey;
   std::vector<SeenByKey> contexts_of(uint16_t db, uint16_t slot);
   void keep_contexts(uint16_t db, uint16_t slot, const std::vector<SeenByKey>& contexts,
                      object::Hlc hlc);
@@ -589,6 +584,10 @@ class ShardStore {
   bool elements_expire_ = false;
   uint64_t soonest_expiry_ms_ = UINT64_MAX;  // that was set while the expiry cycle walks a slot
   bool freeing_ = false;                     // what a flush has detached, in slices
+  Compressor* const compressor_;
+  std::shared_ptr<const DictionarySet> dictionaries_;  // with all that entries and rows here need
+  std::map<const Entry*, std::string> expanded_;       // by read()
+  std::unique_ptr<CompressionQueue> compression_;      // null without a compressor
   std::unique_ptr<Checkpointer> checkpointer_;
   std::unique_ptr<Residency> residency_;
   std::unique_ptr<ExpiryCycle> expiry_cycle_;

@@ -44,7 +44,7 @@ struct SmallTotal {
 SmallTotal total_of(const EntryState& state);
 
 // A counter with an expiry, which only a lone node makes, is the text it stands for: contributions
-// have none.
+// have none. REQUIRES: not compressed.
 object::Object object_of(const EntryState& state);
 
 // Of an element of a sorted set: the newest, and what increments add up to.
@@ -52,7 +52,7 @@ double score_of(const EntryState& state, const object::ActorTable& actors);
 
 // The sum of the digests of all versions (ActorTable::digest); 0 if there are none. What only says
 // which increments were erased counts only where it still lowers a sum: else one replica may have
-// forgotten it before another.
+// forgotten it before another. REQUIRES: no compressed collection.
 uint64_t digest_of(const EntryState& state, const object::ActorTable& actors);
 uint64_t digest_of(const object::Object& object, const object::ActorTable& actors);
 

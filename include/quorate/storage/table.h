@@ -138,7 +138,12 @@ class Table {
   size_t size() const;  // cells, all databases
   size_t size(uint16_t db) const { return databases_[db].cells; }
   size_t memory_bytes() const;  // cells, entries and what is kept per slot, as the allocator counts
-  size_t tombstone_bytes() const { return tombstone_bytes_; }  // of entries, detached ones included
+  // Of entries, detached ones included.
+  struct Tally {
+    size_t tombstone_bytes = 0;
+    size_t compressed_values = 0, saved_bytes = 0;  // the latter modulo 2^64
+  };
+  const Tally& tally() const { return tally_; }
   unsigned databases() const { return static_cast<unsigned>(databases_.size()); }
   // Moved within runs so far, by any operation: what bounds the time of an insertion.
   uint64_t moved_cells() const;
@@ -166,6 +171,7 @@ class Table {
   }
   Database& opened(uint16_t db);
   void count(Database& database, size_t index, ptrdiff_t cells);
+  void tally(const Entry& entry, ptrdiff_t times);
   void destroy(Entry* entry);
   void discard(OwnedEntry entry);
   const Run& leaf_at_random(const Database& database, size_t rank, uint64_t random,
@@ -177,7 +183,8 @@ class Table {
   size_t slots_;  // of this shard
   std::vector<Database> databases_;
   size_t database_bytes_ = 0;
-  size_t entry_bytes_ = 0, tombstone_bytes_ = 0;
+  size_t entry_bytes_ = 0;
+  Tally tally_;
   std::unique_ptr<RunEditor> editor_;
   std::vector<std::unique_ptr<Collection>> discarded_;
   std::deque<Run> detached_;

@@ -85,8 +85,7 @@ uint64_t QuorumReads::digest_of(const object::Key& key) const {
   const storage::ShardStore& store = parts_.coordinator.store();
   const storage::Entry* const entry = store.find(key);
   if (entry == nullptr) return 0;
-  if (const uint64_t shown = storage::digest_of(entry->state(), parts_.actors); shown != 0)
-    return shown;
+  if (const uint64_t shown = store.digest_of(*entry); shown != 0) return shown;
   // What a flush took, or all have forgotten, is a tombstone on one replica, and nothing on
   // another.
   const bool needless =

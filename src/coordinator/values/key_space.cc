@@ -48,6 +48,7 @@ uint64_t KeySpace::version_of_absent(const object::Key& key) {
 std::string_view KeySpace::text(const storage::EntryState& state, std::string& scratch) const {
   switch (state.form) {
     case Form::raw:
+      assert(!state.compressed);
       return state.payload;
     case Form::counter:
       scratch = std::to_string(storage::total_of(state).total);
@@ -150,14 +151,14 @@ object::Object KeySpace::object(const KeyRef& ref) const {
                                 object::Blob::make(text(ref, scratch)), ref.expiry_ms())
         .change;
   }
-  object::Object object = storage::object_of(ref.entry->state());
+  object::Object object = store_.object_of(ref.entry->state());
   if (object::count_values(object) > 1) ++siblings_seen_;
   return object;
 }
 
 object::CausalContext KeySpace::seen(const KeyRef& ref) const {
   if (ref.entry == nullptr) return {};
-  const object::Object object = storage::object_of(ref.entry->state());
+  const object::Object object = store_.object_of(ref.entry->state());
   object::CausalContext seen = object.seen;
   seen.add(ref.entry->dot());
   for (const object::Element& element : object.elements) {
@@ -205,7 +206,7 @@ KeySpace::Sum KeySpace::increment(KeyRef& ref, int64_t amount, std::string_view 
     return after;
   }
   std::optional<storage::EntryState> before;
-  if (ref.exists) before = element.empty() ? ref.entry->state() : this->element(ref, element);
+  if (ref.exists) before = element.empty() ? state(ref) : this->element(ref, element);
   int64_t after = 0;
   if (before) {
     std::string scratch;
@@ -241,12 +242,13 @@ void KeySpace::refresh(KeyRef& ref, storage::Entry* entry) const {
 
 const storage::Collection& KeySpace::elements(const KeyRef& ref) const {
   if (const storage::Collection* const held = ref.entry->collection()) return *held;
-  if (ref.unpacked == nullptr) ref.unpacked = store_.unpack(ref.entry->payload());
+  if (ref.unpacked == nullptr) ref.unpacked = store_.unpack(state(ref).payload);
   return *ref.unpacked;
 }
 
 size_t KeySpace::size(const KeyRef& ref) const {
-  return is_packed(ref) ? storage::PackedCollection(ref.payload()).size() : elements(ref).size();
+  return is_packed(ref) ? storage::PackedCollection(state(ref).payload).size()
+                        : elements(ref).size();
 }
 
 // An expired collection that could not be removed must not come back with its next element.
@@ -267,8 +269,8 @@ void KeySpace::drop_if_due(KeyRef& ref, std::string_view id) {
 
 std::optional<storage::EntryState> KeySpace::element(const KeyRef& ref, std::string_view id) const {
   if (!ref.exists || ref.entry->form() != Form::collection) return std::nullopt;
-  auto state =
-      is_packed(ref) ? storage::PackedCollection(ref.payload()).find(id) : elements(ref).find(id);
+  auto state = is_packed(ref) ? storage::PackedCollection(this->state(ref).payload).find(id)
+                              : elements(ref).find(id);
   const bool due = state && state->expiry_ms != 0 && state->expiry_ms <= due_ms();
   if (due || (state && state->form == Form::tombstone)) return std::nullopt;
   return state;

@@ -61,6 +61,15 @@ void add_statistics(storage::StoreStatistics& to, const storage::StoreStatistics
   to.checkpoint_us_last = std::max(to.checkpoint_us_last, from.checkpoint_us_last);
 }
 
+void add_statistics(storage::CompressionStatistics& to,
+                    const storage::CompressionStatistics& from) {
+  to.values += from.values;
+  to.saved_bytes += from.saved_bytes;
+  to.waiting_values += from.waiting_values;
+  to.dictionaries = from.dictionaries;
+  to.dictionary_bytes = from.dictionary_bytes;
+}
+
 uint64_t sync_lag_ms(const storage::Journal& journal, uint64_t now_us) {
   if (journal.synced_position() >= journal.written_position()) return 0;
   const uint64_t since_us = journal.statistics().unsynced_since_monotonic_us;
@@ -102,6 +111,7 @@ ShardFacts shard_facts(ShardEngine& engine) {
   facts.engine = engine.statistics();
   facts.latencies = engine.times().latencies();
   facts.store = store.statistics();
+  facts.compression = store.compression_statistics();
   facts.map = engine.databases();
   count_all_keys(store, facts);
   count_client_buffers(engine, facts);
@@ -147,6 +157,7 @@ void ShardFacts::add(const ShardFacts& other) {
     databases[db].add(other.databases[db]);
   }
   add_counters(cells, other.cells);
+  add_statistics(compression, other.compression);
   cluster.add(other.cluster);
   siblings_seen += other.siblings_seen;
   dirty_bytes += other.dirty_bytes;

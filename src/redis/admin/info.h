@@ -36,6 +36,7 @@ struct ShardFacts {
   EngineStatistics engine;
   CommandLatencies latencies;
   storage::StoreStatistics store;  // of the sum: checkpoints are those that every shard completed
+  storage::CompressionStatistics compression;
   coordinator::ClusterFacts cluster;
   cluster::DatabaseMap map;  // of these:
   std::vector<KeyCounts> databases;

@@ -118,6 +118,12 @@ void write_memory(const NodeFacts& facts, InfoSection& out) {
       "active_defrag_running", "lazyfree_pending_objects", "lazyfreed_objects"};
   out.none(kNotNeeded);
   out.field("cold_keys", facts.shards.cold_keys);
+  const storage::CompressionStatistics& compression = facts.shards.compression;
+  out.field("compressed_values", compression.values);
+  out.size("compression_saved_memory", compression.saved_bytes);
+  out.field("compression_waiting_values", compression.waiting_values);
+  out.field("compression_dictionaries", compression.dictionaries);
+  out.field("mem_compression_dictionaries", compression.dictionary_bytes);
 }
 
 void write_loading(const NodeFacts& facts, InfoSection& out) {

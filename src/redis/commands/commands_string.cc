@@ -22,8 +22,8 @@ using coordinator::StringRef;
 
 void reply_value(CommandContext& context, const KeyRef& key) {
   if (!key.exists) return context.reply.null();
-  if (key.entry->form() == storage::Form::raw) [[likely]] {
-    return context.reply.bulk(key.payload());
+  if (key.entry->form() == storage::Form::raw && !key.entry->compressed()) [[likely]] {
+    return context.reply.bulk(key.entry->payload());
   }
   std::string scratch;
   context.reply.bulk(context.space.text(key, scratch));

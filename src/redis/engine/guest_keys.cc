@@ -69,7 +69,7 @@ std::string GuestKeys::copy_of(coordinator::KeySpace& space, const object::Key& 
   using What = Content::What;
   const coordinator::KeyRef ref = space.open(key, coordinator::KeySpace::Touch::yes);
   if (!ref.exists) return {};
-  storage::EntryState state = ref.entry->state();
+  storage::EntryState state = space.state(ref);
   state.expiry_ms = ref.expiry_ms();
   const bool of_elements = ref.type() != storage::ElementType::string;
   const storage::Collection* const elements = of_elements ? &space.elements(ref) : nullptr;
@@ -143,7 +143,7 @@ coordinator::KeyRef GuestKeys::open(size_t i, const object::Key& key,
   std::string_view bytes = guest.copy;
   const auto row =
       guest.entry == nullptr && !bytes.empty() ? storage::decode_row_entry(bytes) : std::nullopt;
-  if (row) {
+  if (row && !row->state.compressed) {
     guest.entry.reset(store.make_entry(key.name, row->state));
     storage::Collection* const elements = guest.entry->collection();
     if (guest.away != Away::yes) {

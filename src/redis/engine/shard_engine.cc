@@ -298,6 +298,7 @@ void ShardEngine::run(const Request& request, OutputBuffer& out, ClientState* cl
   const unsigned weight = request.by_insider ? 0 : times_->weight(spec, request.args.size());
   const uint64_t began_us = weight == 0 ? 0 : times_->now_us();
   ++running_;
+  store().forget_expanded();
   if (follows_) [[unlikely]]
     // To the master it is still there, also where its commands read on the way.
     store().hide_due(!spec.has(command_flag::kWrite) && !request.may_exceed_memory);

@@ -56,6 +56,11 @@ constexpr Metric kMetrics[] = {
     {"redis_cpu_user_seconds_total", "used_cpu_user", "Processor time in the program."},
     // What no Redis has.
     {"quorate_ready", "readiness", "1 if /readyz says yes."},
+    {"quorate_compressed_values", "compressed_values", "Values in memory that are compressed."},
+    {"quorate_compression_saved_bytes", "compression_saved_memory", "Memory that they save."},
+    {"quorate_compression_waiting_values", "compression_waiting_values",
+     "Values that will be compressed once they are not in use."},
+    {"quorate_compression_dictionaries", "compression_dictionaries", "Dictionaries of the node."},
     {"quorate_members", "members", "Members of the cluster."},
     {"quorate_members_healthy", "members_healthy", "Members whose copies count."},
     {"quorate_slots_without_quorum", "slots_without_quorum", "Slots that cannot be written."},

@@ -58,6 +58,8 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
     // What the workers still do may post to shards; what shards hold may use the workers: threads
     // end first.
     cold_pool_.clear();
+    if (compressor_ != nullptr) compressor_->stop();
+    compress_thread_.reset();
     checkpoint_thread_.reset();
     sync_thread_.reset();
     shards_.clear();
@@ -111,6 +113,7 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   runtime::Status open_rows();
   runtime::Status open_identity();
   runtime::Status take_over_earlier_data();
+  runtime::Status start_workers();
   runtime::Status open_shards();
   runtime::Status open_cluster();
   runtime::Status listen();
@@ -170,7 +173,8 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   redis::ServerFacts facts_;
   std::unique_ptr<storage::RowStore> rows_;
   std::unique_ptr<storage::ColdReader> cold_reader_;
-  std::unique_ptr<runtime::Executor> sync_thread_, checkpoint_thread_;
+  std::unique_ptr<runtime::Executor> sync_thread_, checkpoint_thread_, compress_thread_;
+  std::unique_ptr<storage::Compressor> compressor_;
   std::vector<std::unique_ptr<runtime::Executor>> cold_pool_;
   std::unique_ptr<ActorRegistry> actors_;
   std::vector<std::unique_ptr<ShardThread>> shards_;

@@ -138,9 +138,8 @@ runtime::Status NodeImpl::prepare_node_tls() {
   return {};
 }
 
-runtime::Status NodeImpl::open_shards() {
+runtime::Status NodeImpl::start_workers() {
   const Config& config = start_.config;
-  const unsigned threads = shard_threads(config, runtime::core_count());
   sync_thread_ = runtime::make_worker_thread("journal-sync");
   checkpoint_thread_ = runtime::make_worker_thread("checkpoint", runtime::Priority::background);
   std::vector<runtime::Executor*> pool;
@@ -150,6 +149,17 @@ runtime::Status NodeImpl::open_shards() {
     pool.push_back(cold_pool_.back().get());
   }
   cold_reader_ = std::make_unique<storage::ColdReader>(*rows_, pool, &runtime::pause_this_thread);
+  compress_thread_ = runtime::make_worker_thread("compress", runtime::Priority::background);
+  auto compressor = storage::Compressor::open(*rows_, *compress_thread_, *checkpoint_thread_);
+  if (!compressor) return std::unexpected(compressor.error());
+  compressor_ = std::move(*compressor);
+  return {};
+}
+
+runtime::Status NodeImpl::open_shards() {
+  const Config& config = start_.config;
+  const unsigned threads = shard_threads(config, runtime::core_count());
+  if (auto started = start_workers(); !started) return started;
 
   facts_.version = start_.version;
   facts_.redis_version = kRedisVersion;
@@ -166,8 +176,9 @@ runtime::Status NodeImpl::open_shards() {
 
   actors_ = std::make_unique<ActorRegistry>(*loop_, *sync_thread_, *files_, path("node.identity"),
                                             identity_);
-  ShardThread::Shared shared{*files_,  *rows_,    *cold_reader_, *sync_thread_, *checkpoint_thread_,
-                             *actors_, commands_, *this};
+  ShardThread::Shared shared{
+      *files_,      *rows_,   *cold_reader_, *sync_thread_, *checkpoint_thread_,
+      *compressor_, *actors_, commands_,     *this};
   shared.peers = data_links_settings(config, identity_);
   shared.node_tls = node_tls_;
   shared.transferred = [this](unsigned shard, uint64_t ring) {

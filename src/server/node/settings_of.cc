@@ -106,6 +106,9 @@ storage::StoreSettings store_settings(const Config& config, unsigned shards) {
   settings.eviction.samples = config.maxmemory_samples;
   settings.eviction.lfu_log_factor = config.lfu_log_factor;
   settings.eviction.lfu_decay_minutes = config.lfu_decay_time_min;
+  settings.compression.on = config.value_compression != ValueCompression::no;
+  settings.compression.everything = config.value_compression == ValueCompression::always;
+  settings.compression.delay_ms = uint64_t{config.value_compression_delay_s} * 1000;
   settings.checkpoint_growth_percent = config.auto_aof_rewrite_percentage;
   settings.checkpoint_bytes_min = config.auto_aof_rewrite_min_size_bytes;
   return settings;

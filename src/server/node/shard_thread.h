@@ -18,6 +18,7 @@
 #include "quorate/runtime/random.h"
 #include "quorate/runtime/uv_loop.h"
 #include "quorate/server/config/config.h"
+#include "quorate/storage/compressor.h"
 #include "quorate/storage/shard_store.h"
 
 #include "server/membership/actor_registry.h"
@@ -33,6 +34,7 @@ class ShardThread {
     storage::ColdReader& cold_reader;
     runtime::Executor& sync_thread;
     runtime::Executor& checkpoint_thread;
+    storage::Compressor& compressor;
     ActorRegistry& actors;
     const redis::CommandTable& commands;
     redis::ServerControl& control;

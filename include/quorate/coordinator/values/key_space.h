@@ -36,8 +36,6 @@ struct KeyRef {
     const storage::Collection* const elements = entry->collection();
     return elements != nullptr && elements->type() == storage::ElementType::piece;
   }
-  // Of a string in Form::raw; for the others see KeySpace::text().
-  std::string_view payload() const { return entry->payload(); }
   uint64_t expiry_ms() const { return entry->expiry_ms(); }
 };
 
@@ -65,15 +63,18 @@ class KeySpace {
   static constexpr uint64_t kAbsentMax = UINT32_MAX;
   uint64_t version(const KeyRef& ref) {
     if (!ref.exists) return version_of_absent(ref.key);
-    const storage::EntryState state = ref.entry->state();
+    const storage::Entry& entry = *ref.entry;
     // An element that has come and gone leaves the others as they were.
-    const uint64_t change = state.form == storage::Form::collection ? actors_.digest(state.dot) : 0;
-    return storage::digest_of(state, actors_) + change;
+    const bool of_elements = entry.form() == storage::Form::collection;
+    return store_.digest_of(entry) + (of_elements ? actors_.digest(entry.dot()) : 0);
   }
+
+  // Of a key that exists; never compressed. Lasts until the key changes or the command ends.
+  storage::EntryState state(const KeyRef& ref) const { return store_.read(ref.key, *ref.entry); }
 
   // The string that a key which exists, or a state, stands for. May use `scratch`.
   std::string_view text(const KeyRef& ref, std::string& scratch) const {
-    return text(ref.entry->state(), scratch);
+    return text(state(ref), scratch);
   }
   std::string_view text(const storage::EntryState& state, std::string& scratch) const;
 
@@ -100,7 +101,7 @@ class KeySpace {
   size_t size(const KeyRef& ref) const;
   template <class Visit>
   void visit(const KeyRef& ref, Visit&& visit) const {
-    if (is_packed(ref)) return storage::PackedCollection(ref.payload()).visit(visit);
+    if (is_packed(ref)) return storage::PackedCollection(state(ref).payload).visit(visit);
     elements(ref).visit(visit);
   }
   // Nothing if there is none, or if its time has come. Views the collection.

@@ -1,0 +1,45 @@
+// Arbitrary bytes as a row, whose values may be compressed; and as a value to be compressed.
+//
+// Nothing may crash, and a value must expand to what it was.
+#include <cstddef>
+#include <cstdint>
+#include <cstdlib>
+#include <string>
+#include <string_view>
+
+#include "quorate/storage/compressed_value.h"
+#include "quorate/storage/entry_codec.h"
+
+namespace {
+
+using namespace quorate::storage;
+
+void expand_all(std::string_view row, const Dictionary& dictionary) {
+  visit_row(row, [&](const RowEntry& of) {
+    if (!of.state.compressed) return;
+    const auto value = CompressedValue::parse(of.state.form, of.state.payload);
+    if (!value) std::abort();
+    std::string plain(value->plain_bytes(), '\0');
+    value->expand(value->dictionary == Dictionary::kNone ? nullptr : &dictionary, plain.data());
+  });
+}
+
+void compress_and_expand(std::string_view plain, const Dictionary& dictionary) {
+  std::string payload;
+  ValueEncoder(dictionary).encode(Form::raw, plain, payload);
+  const auto value = CompressedValue::parse(Form::raw, payload);
+  std::string again(plain.size(), '\0');
+  if (!value || value->plain_bytes() != plain.size()) std::abort();
+  if (!value->expand(&dictionary, again.data()) || again != plain) std::abort();
+}
+
+}  // namespace
+
+// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer's name
+extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
+  static const auto dictionary = Dictionary::make(1, {}, R"({"name":"value","other":true})");
+  const std::string_view bytes(reinterpret_cast<const char*>(data), size);
+  expand_all(bytes, *dictionary);
+  compress_and_expand(bytes.substr(0, CompressedValue::kPlainBytesMax), *dictionary);
+  return 0;
+}

@@ -1,0 +1,249 @@
+// Which values are compressed and when, and that their dictionaries last exactly as long as they.
+#include <algorithm>
+#include <cerrno>
+#include <gtest/gtest.h>
+#include <map>
+#include <string>
+
+#include "redis/reply_text.h"
+#include "sim/driven_node.h"
+#include "storage/sample_values.h"
+
+namespace quorate::sim {
+namespace {
+
+using redis::bulk;
+using redis::kOk;
+
+constexpr uint64_t kSecondUs = 1'000'000;
+constexpr uint64_t kRestUs = 21 * kSecondUs;
+constexpr unsigned kSessions = 500;
+
+class Compression : public testing::Test {
+ protected:
+  void SetUp() override {
+    node_.options().store.compression.on = true;
+    node_.start();
+  }
+
+  void write_sessions(size_t db = 0, const std::string& prefix = "sess:") {
+    redis::Words words{"MSET"};
+    for (unsigned i = 0; i < kSessions; ++i) {
+      words.push_back(prefix + std::to_string(i));
+      words.push_back(values_[db][words.back()] = storage::sample_session(*random_));
+    }
+    ASSERT_EQ(node_.run(db, words), kOk);
+  }
+  void expect_values(size_t db = 0) {
+    for (const auto& [key, value] : values_[db]) {
+      ASSERT_EQ(node_.run(db, {"GET", key}), bulk(value)) << key;
+    }
+  }
+  void restart() {
+    node_.crash();
+    node_.start();
+    node_.pass(kSecondUs);
+  }
+  storage::CompressionStatistics statistics() { return node_.store().compression_statistics(); }
+  size_t dictionaries_on_disk() {
+    size_t found = 0;
+    const auto count = [&found](std::string_view, std::string_view) { ++found; };
+    EXPECT_TRUE(node_.rows().begin_read().value()->scan_meta("dictionary", count));
+    return found;
+  }
+  size_t row_bytes() {
+    size_t bytes = 0;
+    EXPECT_TRUE(node_.rows().begin_read().value()->scan({}, [&bytes](const auto& row) {
+      bytes += row.value.size();
+      return true;
+    }));
+    return bytes;
+  }
+
+  DrivenNode node_{1};
+  std::unique_ptr<runtime::Random> random_ = runtime::make_seeded_random(1);
+  std::map<std::string, std::string> values_[2];
+};
+
+TEST_F(Compression, ShrinksValuesAtRestInMemoryAndOnDisk) {
+  write_sessions();
+  node_.checkpoint();
+  const size_t plain_bytes = node_.store().table().memory_bytes(), plain_row_bytes = row_bytes();
+  node_.pass(9 * kSecondUs);
+  EXPECT_EQ(statistics().values, 0U);
+  node_.pass(kRestUs);
+  EXPECT_EQ(statistics().values, kSessions);
+  EXPECT_EQ(statistics().waiting_values, 0U);
+  EXPECT_EQ(statistics().saved_bytes, plain_bytes - node_.store().table().memory_bytes());
+  node_.checkpoint();
+  EXPECT_LT(row_bytes(), plain_row_bytes * 2 / 3);
+  restart();
+  EXPECT_EQ(statistics().values, kSessions) << "rows are loaded as they are";
+  expect_values();
+}
+
+TEST_F(Compression, LeavesAloneWhatIsUsedOrDoesNotShrink) {
+  write_sessions();
+  ASSERT_EQ(node_.run(0, {"SET", "noise", storage::sample_noise(*random_)}), kOk);
+  ASSERT_EQ(node_.run(0, {"SET", "short", std::string(63, 'x')}), kOk);
+  ASSERT_EQ(node_.run(0, {"SET", "long", std::string((256 << 10) + 1, 'x')}), kOk);
+  ASSERT_EQ(node_.run(0, {"SET", "longest", std::string(256 << 10, 'x')}), kOk);
+  for (int second = 0; second < 60; second += 5) {
+    node_.run(0, {"GET", "sess:1"});
+    node_.pass(5 * kSecondUs);
+  }
+  for (const char* name : {"sess:1", "noise", "short", "long"}) {
+    EXPECT_FALSE(node_.find(name)->compressed()) << name;
+  }
+  EXPECT_TRUE(node_.find("longest")->compressed());
+  EXPECT_EQ(statistics().waiting_values, 1U);
+  node_.pass(2 * kRestUs);
+  EXPECT_TRUE(node_.find("sess:1")->compressed());
+}
+
+TEST_F(Compression, ExpandsForGoodWhatIsReadOften) {
+  write_sessions();
+  node_.pass(kRestUs);
+  for (int i = 0; i < 256; ++i) node_.run(0, {"GET", "sess:1"});
+  EXPECT_FALSE(node_.find("sess:1")->compressed());
+  EXPECT_EQ(statistics().values, kSessions - 1);
+  node_.checkpoint();
+  restart();
+  expect_values();
+}
+
+TEST_F(Compression, ShrinksSmallCollections) {
+  for (unsigned i = 0; i < kSessions + 256; ++i) {
+    const std::string key = "user:" + std::to_string(i);
+    values_[0][key] = storage::sample_session(*random_);
+    node_.run(0, {"HSET", key, "session", values_[0][key], "plan", "free"});
+  }
+  node_.checkpoint();
+  node_.pass(kRestUs);
+  EXPECT_GE(statistics().values, kSessions) << "the first batch comes before the dictionary";
+  const auto is_compressed = [this](const auto& of) { return node_.find(of.first)->compressed(); };
+  const std::string changed = std::ranges::find_if(values_[0], is_compressed)->first;
+  node_.checkpoint();
+  restart();
+  EXPECT_EQ(node_.run(0, {"TYPE", changed}), "+hash\r\n");
+  EXPECT_EQ(node_.run(0, {"HSET", changed, "plan", "paid"}), redis::integer(0));
+  restart();  // which replays that over the compressed row
+  EXPECT_EQ(node_.run(0, {"HGET", changed, "plan"}), bulk("paid"));
+  for (const auto& [key, value] : values_[0]) {
+    ASSERT_EQ(node_.run(0, {"HGET", key, "session"}), bulk(value));
+  }
+}
+
+TEST_F(Compression, DoesNotWaitWhenMemoryIsShort) {
+  write_sessions();
+  node_.options().store.memory_bytes_max = node_.store().memory_bytes() * 3 / 2;
+  node_.apply_options();
+  node_.pass(kSecondUs);
+  EXPECT_EQ(statistics().values, kSessions);
+}
+
+TEST_F(Compression, AKeyThatComesAndGoesWaitsOnce) {
+  node_.options().store.compression.delay_ms = 1;
+  node_.apply_options();
+  for (int i = 0; i < 500; ++i) {
+    node_.run(0, {"DEL", "lock"});
+    node_.run(0, {"SET", "lock", storage::sample_noise(*random_)});
+  }
+  EXPECT_LT(statistics().waiting_values, 50U);
+}
+
+TEST_F(Compression, CanBeTurnedOffAndOn) {
+  storage::CompressionSettings& settings = node_.options().store.compression;
+  write_sessions();
+  node_.pass(kRestUs);
+  node_.checkpoint();
+  settings.on = false;
+  restart();
+  write_sessions(0, "more:");
+  node_.pass(kRestUs);
+  EXPECT_EQ(statistics().values, kSessions);
+  settings.on = true;
+  node_.apply_options();
+  node_.pass(kRestUs);
+  EXPECT_EQ(statistics().values, 2 * kSessions);
+  expect_values();
+}
+
+TEST_F(Compression, WritesNoRowWithoutItsDictionary) {
+  write_sessions();
+  node_.pass(kRestUs);
+  node_.rows().faults() = {.commit_percent = 100, .commit_code = ENOSPC};
+  node_.begin_checkpoint([] {});
+  node_.pass(kSecondUs / 2);
+  node_.rows().faults() = {};
+  node_.checkpoint();
+  EXPECT_EQ(dictionaries_on_disk(), 1U);
+  restart();
+  expect_values();
+}
+
+TEST_F(Compression, AFlushRemovesTheDictionariesOfItsDatabase) {
+  write_sessions(0);
+  node_.pass(kRestUs);
+  node_.checkpoint();
+  write_sessions(1);
+  node_.pass(kRestUs);  // these are compressed in memory only
+  EXPECT_EQ(statistics().dictionaries, 2U);
+  ASSERT_EQ(node_.run(0, {"FLUSHDB"}), kOk);
+  node_.pass(kSecondUs);
+  EXPECT_EQ(statistics().dictionaries, 1U);
+  EXPECT_EQ(dictionaries_on_disk(), 1U);
+  expect_values(1);
+  ASSERT_EQ(node_.run(0, {"FLUSHALL"}), kOk);
+  node_.pass(kSecondUs);
+  EXPECT_EQ(statistics().dictionaries, 0U);
+  EXPECT_EQ(dictionaries_on_disk(), 0U);
+  EXPECT_EQ(statistics().saved_bytes, 0U);
+}
+
+TEST_F(Compression, AFlushRemovesDictionariesAfterACrash) {
+  write_sessions();
+  node_.pass(kRestUs);
+  node_.checkpoint();
+  node_.rows().faults() = {.commit_percent = 100, .commit_code = ENOSPC};
+  ASSERT_EQ(node_.run(0, {"FLUSHALL"}), kOk);
+  EXPECT_EQ(dictionaries_on_disk(), 1U);
+  restart();
+  EXPECT_EQ(dictionaries_on_disk(), 0U);
+}
+
+TEST_F(Compression, KeepsADictionaryAsLongAsOneColdValueNeedsIt) {
+  write_sessions();
+  node_.pass(kRestUs);
+  redis::Words words{"DEL"};
+  for (const auto& [key, value] : values_[0]) {
+    if (key != "sess:499") words.push_back(key);
+  }
+  std::erase_if(values_[0], [](const auto& of) { return of.first != "sess:499"; });
+  node_.run(0, words);
+  node_.checkpoint();
+  node_.options().store.memory_bytes_max = 1 << 20;  // no row is loaded unasked
+  restart();
+  EXPECT_EQ(node_.store().cold_rows(), 1U);
+  EXPECT_EQ(dictionaries_on_disk(), 1U);
+  expect_values();
+  node_.run(0, {"DEL", "sess:499"});
+  restart();
+  EXPECT_EQ(dictionaries_on_disk(), 0U);
+}
+
+TEST_F(Compression, AValueWhoseDictionaryIsLostIsUnreadable) {
+  write_sessions();
+  node_.pass(kRestUs);
+  node_.checkpoint();
+  ASSERT_TRUE(node_.find("sess:499")->compressed());
+  auto writing = node_.rows().begin_write().value();
+  ASSERT_TRUE(writing->erase_meta("dictionary 1"));
+  ASSERT_TRUE(writing->commit());
+  writing.reset();
+  restart();
+  EXPECT_TRUE(node_.run(0, {"GET", "sess:499"}).starts_with("-ERR the key could not be read"));
+}
+
+}  // namespace
+}  // namespace quorate::sim

@@ -309,7 +309,8 @@ def same(name, ours, theirs):
 def known_lines(reference):
     """What the reference is to be asked."""
     names = [line.split()[0] for line in NEWER_COMMANDS]
-    known = reference.connect().call("COMMAND", "INFO", *names)
+    with reference.connect() as connection:
+        known = connection.call("COMMAND", "INFO", *names)
     newer = [line for line, info in zip(NEWER_COMMANDS, known) if info]
     if not newer:
         return COMMANDS

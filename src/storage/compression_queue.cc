@@ -18,6 +18,9 @@ constexpr unsigned kBatchesMax = 4;
 constexpr unsigned kExpansionsPerKept = 256;
 // Places beyond those of the keys that are there: of keys that have come and gone.
 constexpr size_t kStalePlacesMax = 65'536;
+// Of the memory limit. Plain values that are left behind keep their pages from other sizes, so
+// there must never be many.
+constexpr uint64_t kHurriedDivisor = 4;
 constexpr size_t kCellsPerTurn = 1024;
 constexpr uint64_t kTickUsMin = 1000;
 
@@ -59,16 +62,14 @@ bool CompressionQueue::is_candidate(const Entry& entry) const {
 
 bool CompressionQueue::is_hurried() const {
   const uint64_t limit = store_.memory_bytes_max();
-  return (limit != 0 && store_.memory_bytes() > limit / 2) ||
+  return (limit != 0 && store_.memory_bytes() > limit / kHurriedDivisor) ||
          fresh_.places.size() > store_.table_.size() + kStalePlacesMax;
 }
 
-// An operation may point to the entry; and a clean one would give a checkpoint that does not keep
-// up more to write.
+// An operation may point to the entry; and a clean one would give a failing checkpoint more to
+// write.
 bool CompressionQueue::may_replace(uint16_t slot, const Entry& entry) const {
-  const bool behind =
-      store_.checkpoint_failing() || store_.dirty_bytes() >= store_.checkpoint_dirty_bytes();
-  return !entry.used() && !store_.stays(slot) && (entry.dirty() || !behind);
+  return !entry.used() && !store_.stays(slot) && (entry.dirty() || !store_.checkpoint_failing());
 }
 
 template <class Visit>

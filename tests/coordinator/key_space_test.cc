@@ -42,7 +42,7 @@ TEST_P(KeySpaceTest, PutThenOpen) {
   KeyRef ref = open();
   keys().put(ref, "value", 0);
   EXPECT_TRUE(ref.exists);
-  EXPECT_EQ(ref.payload(), "value");
+  EXPECT_EQ(keys().state(ref).payload, "value");
   EXPECT_EQ(text(), "value");
   put(std::string(10'000, 'x'));
   EXPECT_EQ(text(), std::string(10'000, 'x'));
@@ -142,7 +142,7 @@ TEST_F(LocalKeySpaceTest, ARemovedKeyWhoseRowIsOnDiskDoesNotReturn) {
   keys().remove(ref);
   EXPECT_FALSE(keys().open(rig_.key("k")).exists);
   put("k", "new");
-  EXPECT_EQ(keys().open(rig_.key("k")).payload(), "new");
+  EXPECT_EQ(keys().state(keys().open(rig_.key("k"))).payload, "new");
   EXPECT_EQ(store().keys(0), 1);
 }
 

@@ -1,5 +1,4 @@
 // Which values are compressed and when, and that their dictionaries last exactly as long as they.
-#include <algorithm>
 #include <cerrno>
 #include <gtest/gtest.h>
 #include <map>
@@ -113,22 +112,25 @@ TEST_F(Compression, ExpandsForGoodWhatIsReadOften) {
 }
 
 TEST_F(Compression, ShrinksSmallCollections) {
-  for (unsigned i = 0; i < kSessions + 256; ++i) {
-    const std::string key = "user:" + std::to_string(i);
-    values_[0][key] = storage::sample_session(*random_);
-    node_.run(0, {"HSET", key, "session", values_[0][key], "plan", "free"});
-  }
-  node_.checkpoint();
-  node_.pass(kRestUs);
-  EXPECT_GE(statistics().values, kSessions) << "the first batch comes before the dictionary";
-  const auto is_compressed = [this](const auto& of) { return node_.find(of.first)->compressed(); };
-  const std::string changed = std::ranges::find_if(values_[0], is_compressed)->first;
+  const auto write_users = [this](unsigned first) {
+    for (unsigned i = first; i < first + kSessions; ++i) {
+      const std::string key = "user:" + std::to_string(i);
+      values_[0][key] = storage::sample_session(*random_);
+      node_.run(0, {"HSET", key, "session", values_[0][key], "plan", "free"});
+    }
+    node_.checkpoint();
+    node_.pass(kRestUs);
+  };
+  write_users(kSessions);  // some of these come before the dictionary
+  const uint64_t before = statistics().values;
+  write_users(0);
+  EXPECT_EQ(statistics().values, before + kSessions);
   node_.checkpoint();
   restart();
-  EXPECT_EQ(node_.run(0, {"TYPE", changed}), "+hash\r\n");
-  EXPECT_EQ(node_.run(0, {"HSET", changed, "plan", "paid"}), redis::integer(0));
+  EXPECT_EQ(node_.run(0, {"TYPE", "user:1"}), "+hash\r\n");
+  EXPECT_EQ(node_.run(0, {"HSET", "user:1", "plan", "paid"}), redis::integer(0));
   restart();  // which replays that over the compressed row
-  EXPECT_EQ(node_.run(0, {"HGET", changed, "plan"}), bulk("paid"));
+  EXPECT_EQ(node_.run(0, {"HGET", "user:1", "plan"}), bulk("paid"));
   for (const auto& [key, value] : values_[0]) {
     ASSERT_EQ(node_.run(0, {"HGET", key, "session"}), bulk(value));
   }

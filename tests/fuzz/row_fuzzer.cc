@@ -10,9 +10,8 @@
 #include "quorate/storage/compressed_value.h"
 #include "quorate/storage/entry_codec.h"
 
+namespace quorate::storage {
 namespace {
-
-using namespace quorate::storage;
 
 void expand_all(std::string_view row, const Dictionary& dictionary) {
   visit_row(row, [&](const RowEntry& of) {
@@ -34,12 +33,16 @@ void compress_and_expand(std::string_view plain, const Dictionary& dictionary) {
 }
 
 }  // namespace
+}  // namespace quorate::storage
 
 // NOLINTNEXTLINE(readability-identifier-naming): libFuzzer's name
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
-  static const auto dictionary = Dictionary::make(1, {}, R"({"name":"value","other":true})");
+  namespace storage = quorate::storage;
+  static const auto dictionary =
+      storage::Dictionary::make(1, {}, R"({"name":"value","other":true})");
   const std::string_view bytes(reinterpret_cast<const char*>(data), size);
-  expand_all(bytes, *dictionary);
-  compress_and_expand(bytes.substr(0, CompressedValue::kPlainBytesMax), *dictionary);
+  storage::expand_all(bytes, *dictionary);
+  storage::compress_and_expand(bytes.substr(0, storage::CompressedValue::kPlainBytesMax),
+                               *dictionary);
   return 0;
 }

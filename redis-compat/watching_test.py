@@ -123,7 +123,8 @@ class Metrics(unittest.TestCase):
         options = [("maxmemory-policy", "allkeys-lru")]
         with lone_node(maxmemory="8mb", options=options) as master, lone_node() as replica:
             with master.connect() as client, replica.connect() as other:
-                client.pipeline([("SET", f"k{i}", "v" * 10_000) for i in range(2000)])
+                # Values that do not shrink.
+                client.pipeline([("SET", f"k{i}", os.urandom(10_000)) for i in range(2000)])
                 other.call("REPLICAOF", master.host, master.port)
                 wait_until(lambda: metrics(replica).get("redis_master_link_up"))
                 self.assertIn(metrics(replica)["redis_master_last_io_seconds_ago"], range(11))

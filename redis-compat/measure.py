@@ -80,6 +80,13 @@ def settle(server, limit_s=20):
         before = now
 
 
+def wait_for_compression(server):
+    """Until no value waits to be compressed any more, and the server has settled."""
+    while int(server.info("memory").get("compression_waiting_values", 0)) != 0:
+        time.sleep(0.5)
+    settle(server)
+
+
 def saves(server):
     """Whether a checkpoint or a rewrite is under way, which may rest for a while."""
     for node in getattr(server, "nodes", [server]):

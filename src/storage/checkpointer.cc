@@ -9,6 +9,7 @@
 #include "quorate/storage/table_run.h"
 
 #include "storage/checkpoint_batch.h"
+#include "storage/terse_collection.h"
 
 namespace quorate::storage {
 namespace {
@@ -324,7 +325,9 @@ bool Checkpointer::take_group(uint16_t slot, uint16_t db, uint64_t hash,
     }
     note_row(counts, entry);
     if (batch_->bytes.size() == row.offset) append_row_header(batch_->bytes);
-    append_row_entry(batch_->bytes, entry->key(), entry->state());
+    const EntryState state = entry->state();
+    append_row_entry(batch_->bytes, entry->key(),
+                     is_terse(state) ? store_.dictionaries_->plain(state, expanded_) : state);
     pack({entry->key(), hash, slot, db}, entry);
   }
   row.bytes = batch_->bytes.size() - row.offset;
@@ -397,7 +400,7 @@ bool Checkpointer::copy_large() {
 // Lets the entry that was appended last keep its collection as it stands there, if it is small.
 void Checkpointer::pack(const object::Key& key, Entry* entry) {
   const Collection* const elements = entry->collection();
-  if (elements == nullptr || elements->memory_bytes() > 2 * PackedCollection::kBytesMax) return;
+  if (elements == nullptr || !elements->may_be_packed()) return;
   const size_t bytes = elements->encoded_bytes();
   store_.pack(key, entry, {batch_->bytes.data() + batch_->bytes.size() - bytes, bytes});
 }

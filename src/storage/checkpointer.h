@@ -123,6 +123,7 @@ class Checkpointer {
   bool whole_ = false;           // it is small enough to be taken in one turn
   bool in_parts_ = false;        // changes came between what was taken of it and the rest
   std::string clock_;            // as it was when the walk entered the slot
+  std::string expanded_;         // scratch
   std::optional<Large> large_;
   std::optional<RowKey> abandoned_;  // the last one that was gone before it was copied
 };

@@ -5,6 +5,7 @@
 #include "quorate/storage/collection.h"
 
 #include <algorithm>
+#include <array>
 #include <utility>
 #include <vector>
 
@@ -265,6 +266,8 @@ size_t Collection::memory_bytes() const {
   return allocation_bytes(sizeof(Collection)) + tree_.memory_bytes() + ranks + rare;
 }
 
+bool Collection::may_be_packed() const { return memory_bytes() <= 2 * PackedCollection::kBytesMax; }
+
 size_t Collection::encoded_bytes() const {
   size_t bytes = encoded_head().size();
   char head[kBlockHeadBytesMax];
@@ -381,7 +384,21 @@ object::CausalContext Collection::seen_in(std::string_view encoded) {
 }
 
 ElementType Collection::type_in(std::string_view encoded) {
-  return encoded.size() < 2 ? ElementType::string : static_cast<ElementType>(encoded[1]);
+  if (encoded.size() < 2) return ElementType::string;
+  constexpr char kTerseTypeBits = 0x7f;
+  return static_cast<ElementType>(is_encoded(encoded) ? encoded[1] : encoded[0] & kTerseTypeBits);
+}
+
+bool Collection::is_encoded(std::string_view bytes) { return bytes.starts_with(char{kFormat}); }
+
+void PackedCollection::encode(ElementType type, std::span<const ElementView> elements,
+                              std::string& out) {
+  thread_local std::string data;
+  const ElementBlock::Packed block = ElementBlock::pack(elements, data);
+  std::array<char, kHeadBytes + kBlockHeadBytesMax> head{kFormat, std::to_underlying(type), 0};
+  out.reserve(head.size() + block.data.size());
+  out.assign(head.data(), kHeadBytes + write_block_head(block, head.data() + kHeadBytes));
+  out.append(block.data);
 }
 
 bool PackedCollection::holds(std::string_view encoded) {

@@ -55,6 +55,7 @@ std::shared_ptr<const Dictionary> Dictionary::make(Id id, Family family, std::st
 
 std::optional<CompressedValue> CompressedValue::parse(Form form, std::string_view payload) {
   if (form != Form::raw && form != Form::collection) return std::nullopt;
+  if (form == Form::collection && !Collection::is_encoded(payload)) return std::nullopt;
   object::ByteReader in(payload);
   const std::string_view head = in.raw(head_bytes(form));
   const uint64_t dictionary = in.varint();

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "storage/checkpointer.h"
+#include "storage/terse_collection.h"
 
 namespace quorate::storage {
 namespace {
@@ -54,8 +55,14 @@ void CompressionQueue::start() {
 bool CompressionQueue::is_candidate(const Entry& entry) const {
   const CompressionSettings& settings = store_.settings_.compression;
   if (!settings.on || entry.compressed()) return false;
-  if (entry.form() != Form::raw && !entry.packed()) return false;
+  if (const Collection* const elements = entry.collection()) {
+    // A checkpoint may be in the middle of a large one, and takes it for saved.
+    return elements->may_be_packed() &&
+           elements->tree().memory_bytes() <= store_.settings_.large_collection_bytes;
+  }
   const size_t bytes = entry.payload().size();
+  if (entry.packed()) return bytes <= PackedCollection::kBytesMax;
+  if (entry.form() != Form::raw) return false;
   return (bytes >= CompressionSettings::kBytesMin || settings.everything) &&
          bytes <= CompressedValue::kPlainBytesMax;
 }
@@ -70,14 +77,6 @@ bool CompressionQueue::is_hurried() const {
 // write.
 bool CompressionQueue::may_replace(uint16_t slot, const Entry& entry) const {
   return !entry.used() && !store_.stays(slot) && (entry.dirty() || !store_.checkpoint_failing());
-}
-
-template <class Visit>
-void CompressionQueue::visit(const RowKey& place, Visit&& visit) {
-  store_.table_.visit_slot(place.db, place.slot, place.hash, [&](uint64_t hash, Entry* entry) {
-    if (hash == place.hash) visit(entry);
-    return hash == place.hash;
-  });
 }
 
 void CompressionQueue::add(Lane& lane, const RowKey& place, Entry* entry) {
@@ -138,7 +137,7 @@ void CompressionQueue::send_some() {
     store_.prefetch(0, places.size(), ShardStore::For::look_up,
                     [&](size_t i) { return key_at(places[i]); });
     for (const RowKey& place : places) {
-      visit(place, [&](Entry* entry) { take(place, entry, batch); });
+      store_.table_.visit_hash(key_at(place), [&](Entry* entry) { take(place, entry, batch); });
     }
   }
   if (fresh_.due + in_use_.due != 0) store_.loop_.post([] {});  // another turn, to go on
@@ -154,9 +153,29 @@ void CompressionQueue::take(const RowKey& place, Entry* entry, CompressionBatch&
   if (!is_candidate(*entry)) return entry->set_queued(false);
   if (!may_replace(place.slot, *entry)) return add(in_use_, place, entry);
   entry->set_queued(false);  // so other places that name the key are stale
+  if (entry->form() == Form::collection) entry = pack(place, entry);
+  if (entry == nullptr) return;
   batch.values.push_back(
       {place, entry->form(), batch.input.size(), entry->key().size(), entry->payload().size()});
   batch.input.append(entry->key()).append(entry->payload());
+}
+
+// Returns the packed entry; null if there is nothing for the compressor to do.
+Entry* CompressionQueue::pack(const RowKey& place, Entry* entry) {
+  EntryState state = entry->state();
+  const Collection* const elements = std::exchange(state.collection, nullptr);
+  if (elements != nullptr) {
+    packed_.resize(elements->encoded_bytes());
+    elements->encode(packed_.data());
+    if (!PackedCollection::holds(packed_)) return nullptr;
+    state.payload = packed_;
+  }
+  state.compressed = make_terse(state, terse_);
+  if (state.compressed) state.payload = terse_;
+  if (state.compressed || elements != nullptr) {
+    entry = store_.restate(key_at(place, entry->key()), entry, state);
+  }
+  return state.compressed ? nullptr : entry;
 }
 
 void CompressionQueue::replace_all(const CompressionBatch& batch) {
@@ -175,10 +194,10 @@ void CompressionQueue::replace(const CompressionBatch& batch,
   const object::Key key = key_at(value.row, batch.key(value));
   Entry* const entry = store_.find(key);
   if (entry == nullptr || entry->queued() || !is_candidate(*entry)) return;
-  const bool same = entry->form() == value.form && entry->payload() == batch.plain(value);
+  const bool same = entry->form() == value.form && entry->state().payload == batch.plain(value);
   if (!same || !may_replace(key.slot, *entry)) return add(in_use_, value.row, entry);
   // Each read pays for it: an eighth less at least.
-  const size_t bytes = Entry::memory_bytes_of(key.name.size(), value.payload_bytes);
+  const size_t bytes = entry->memory_bytes_with(value.payload_bytes);
   const bool shrinks = bytes <= entry->memory_bytes() - entry->memory_bytes() / 8;
   if (!shrinks && !store_.settings_.compression.everything) return;
   if (!entry->dirty()) store_.checkpointer_->note_compressed(value.plain_bytes);
@@ -191,14 +210,11 @@ void CompressionQueue::replace(const CompressionBatch& batch,
 // Its row may stay compressed.
 void CompressionQueue::expand_for_good(const RowKey& place) {
   if (store_.stays(place.slot)) return;
-  visit(place, [&](Entry* entry) {
+  store_.table_.visit_hash(key_at(place), [&](Entry* entry) {
     if (!entry->compressed()) return;
-    const std::string name(entry->key());
-    const object::Key key = key_at(place, name);
-    const bool dirty = entry->dirty();
     std::string scratch;
-    entry = store_.restate(key, entry, store_.dictionaries_->plain(entry->state(), scratch));
-    if (dirty) store_.mark_dirty(store_.counts(key), entry);
+    entry = store_.restate(key_at(place, entry->key()), entry,
+                           store_.dictionaries_->plain(entry->state(), scratch));
     if (!entry->queued()) add(in_use_, place, entry);
   });
 }

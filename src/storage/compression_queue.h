@@ -1,15 +1,14 @@
 // CompressionQueue: which values of a shard are compressed, and when.
 //
-//     written or loaded ──> fresh ── not used since ──> Compressor ──> entry replaced, row
-//     rewritten
+//     written or loaded ──> fresh ── not used since ──> Compressor ──> entry and row replaced
 //                             │ used                        ^                │ read often
 //                             └───────> in use ── no more ──┘                │
 //                                         ^──────────────────────────────────┘
 //
-// A value waits in a lane for one to two delays; when memory is short fresh ones do not wait.
-// Invariant: an entry that is marked as queued is in a lane. A lane names
-// places, not entries, so keys come and go without a word. Thread: the shard's. See
-// docs/compression.md.
+// A value waits in a lane for one to two delays; when memory is short fresh ones do not wait. A
+// small collection is packed first, and a very small one is made terse instead of being sent.
+// Invariant: an entry that is marked as queued is in a lane. A lane names places, not entries, so
+// keys come and go without a word. Thread: the shard's. See docs/compression.md.
 #pragma once
 
 #include <cstddef>
@@ -17,6 +16,7 @@
 #include <deque>
 #include <memory>
 #include <optional>
+#include <string>
 #include <vector>
 
 #include "quorate/storage/compressor.h"
@@ -51,11 +51,10 @@ class CompressionQueue {
   bool is_candidate(const Entry& entry) const;
   bool is_hurried() const;
   bool may_replace(uint16_t slot, const Entry& entry) const;
-  template <class Visit>
-  void visit(const RowKey& place, Visit&& visit);
   void add(Lane& lane, const RowKey& place, Entry* entry);
   void send_some();
   void take(const RowKey& place, Entry* entry, CompressionBatch& batch);
+  Entry* pack(const RowKey& place, Entry* entry);
   void replace_all(const CompressionBatch& batch);
   void replace(const CompressionBatch& batch, const CompressionBatch::Value& value);
   void expand_for_good(const RowKey& place);
@@ -72,6 +71,7 @@ class CompressionQueue {
   unsigned expansions_ = 0;
   std::vector<RowKey> read_often_;  // in this turn
   std::vector<uint16_t> flushed_;   // databases, in this turn
+  std::string packed_, terse_;      // scratch
   // Where the values go on that were stored while compression was off.
   std::optional<RowKey> unseen_from_;
 };

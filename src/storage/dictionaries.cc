@@ -7,6 +7,8 @@
 
 #include "quorate/object/codec.h"
 
+#include "storage/terse_collection.h"
+
 namespace quorate::storage {
 namespace {
 
@@ -53,6 +55,18 @@ bool DictionarySet::can_expand(const EntryState& state) const {
 
 EntryState DictionarySet::plain(const EntryState& state, std::string& scratch) const {
   if (!state.compressed) return state;
+  if (is_terse(state)) {
+    expand_terse(state, scratch);
+  } else {
+    expand(state, scratch);
+  }
+  EntryState expanded = state;
+  expanded.compressed = false;
+  expanded.payload = scratch;
+  return expanded;
+}
+
+void DictionarySet::expand(const EntryState& state, std::string& scratch) const {
   const auto value = CompressedValue::parse(state.form, state.payload);
   const auto with = value ? by_id.find(value->dictionary) : by_id.end();
   bool whole = value && (with != by_id.end() || value->dictionary == Dictionary::kNone);
@@ -65,10 +79,6 @@ EntryState DictionarySet::plain(const EntryState& state, std::string& scratch) c
     spdlog::critical("A compressed value cannot be expanded");
     std::abort();
   }
-  EntryState expanded = state;
-  expanded.compressed = false;
-  expanded.payload = scratch;
-  return expanded;
 }
 
 size_t DictionarySet::memory_bytes() const {

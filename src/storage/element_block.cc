@@ -9,6 +9,7 @@
 #include <cassert>
 #include <cstring>
 #include <new>
+#include <utility>
 
 #include "quorate/object/codec.h"
 #include "quorate/storage/table_run.h"
@@ -28,9 +29,6 @@ constexpr size_t kNumbersBytesMax = 1 + 6 * object::PlaceWriter::kVarintBytesMax
 size_t varint_bytes(uint64_t value) {
   return (static_cast<size_t>(std::bit_width(value | 1)) + 6) / 7;
 }
-
-uint64_t zigzag(uint64_t difference) { return (difference << 1) ^ (0 - (difference >> 63)); }
-uint64_t from_zigzag(uint64_t value) { return (value >> 1) ^ (0 - (value & 1)); }
 
 // Reads what a block wrote.
 class Unpacker {
@@ -69,8 +67,8 @@ uint8_t read_element(Reader& in, const ElementBlock::Packed& first, ElementView&
   state.dot.actor = first.first_dot.actor;
   if ((flags & kElementOtherActor) != 0)
     state.dot.actor = static_cast<object::ActorId>(in.varint());
-  state.dot.n = first.first_dot.n + from_zigzag(in.varint());
-  state.hlc = first.first_hlc + from_zigzag(in.varint());
+  state.dot.n = first.first_dot.n + object::from_zigzag(in.varint());
+  state.hlc = first.first_hlc + object::from_zigzag(in.varint());
   state.expiry_ms = (flags & kElementExpires) != 0 ? in.varint() : 0;
   return flags;
 }
@@ -117,16 +115,16 @@ ElementBlock* ElementBlock::with_room(ElementBlock* block, size_t bytes) {
 // An element as a block writes it.
 class ElementBlock::Writing {
  public:
-  Writing(const ElementBlock& block, const ElementView& element) : element_(element) {
+  Writing(const Packed& block, const ElementView& element) : element_(element) {
     const EntryState& state = element.state;
     assert(state.collection == nullptr);
     flags_ = static_cast<unsigned>(state.form);
-    if (state.dot.actor != block.first_actor_) {
+    if (state.dot.actor != block.first_dot.actor) {
       flags_ |= kElementOtherActor;
       behind_.varint(static_cast<uint32_t>(state.dot.actor));
     }
-    behind_.varint(zigzag(state.dot.n - block.first_n_));
-    behind_.varint(zigzag(state.hlc - block.first_hlc_));
+    behind_.varint(object::zigzag(state.dot.n - block.first_dot.n));
+    behind_.varint(object::zigzag(state.hlc - block.first_hlc));
     if (state.expiry_ms != 0) {
       flags_ |= kElementExpires;
       behind_.varint(state.expiry_ms);
@@ -165,7 +163,7 @@ ElementBlock* ElementBlock::append(ElementBlock* block, const ElementView& eleme
     block->first_n_ = state.dot.n;
     block->first_hlc_ = state.hlc;
   }
-  const Writing writing(*block, element);
+  const Writing writing(block->packed(), element);
   const size_t bytes = writing.bytes();
   block = with_room(block, bytes);
   writing.write(block->data() + block->used_);
@@ -174,8 +172,21 @@ ElementBlock* ElementBlock::append(ElementBlock* block, const ElementView& eleme
   return block;
 }
 
+ElementBlock::Packed ElementBlock::pack(std::span<const ElementView> elements, std::string& data) {
+  Packed packed{elements.size(), elements.front().state.dot, elements.front().state.hlc, {}};
+  size_t bytes = 0;
+  for (const ElementView& element : elements) {
+    const Writing writing(packed, element);
+    const size_t begin = std::exchange(bytes, bytes + writing.bytes());
+    if (data.size() < bytes) data.resize(bytes);
+    writing.write(data.data() + begin);
+  }
+  packed.data = {data.data(), bytes};
+  return packed;
+}
+
 bool ElementBlock::overwrite(size_t index, const ElementView& element) {
-  const Writing writing(*this, element);
+  const Writing writing(packed(), element);
   const bool fits = writing.bytes() == element_bytes(index);
   if (fits) writing.write(data() + offset(index));
   return fits;

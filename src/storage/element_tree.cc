@@ -56,6 +56,17 @@ size_t lower_bound(const ElementBlock& leaf, std::string_view id) {
   return index;
 }
 
+// Ordered elements that come at an end of a full leaf begin another: a list leaves full ones
+// behind.
+bool begins_leaf(const ElementPlace& place, const ElementView& element) {
+  constexpr size_t kNumbersBytes = 24;  // beside id and payload, nearly always
+  const ElementBlock* const leaf = place.leaf;
+  if (leaf == nullptr || !is_ordered(element.id)) return false;
+  const size_t bytes = element.id.size() + element.state.payload.size() + kNumbersBytes;
+  return leaf->bytes() + bytes > ElementBlock::kBytesMax && is_ordered(leaf->id(0)) &&
+         (place.index == 0 || place.index == leaf->size());
+}
+
 uint64_t elements_of(const ElementBranch& branch) {
   return std::accumulate(branch.elements.begin(), branch.elements.begin() + branch.size,
                          uint64_t{0});
@@ -239,10 +250,11 @@ void ElementTree::put(ElementPlace place, const ElementView& element) {
   } else {
     ++size_;
     for (const auto& [branch, child] : place.path) ++branch->elements[child];
-    // A loaded leaf may be that large with many: its first element was newer when it was saved.
+    // Nothing may come behind an element that is larger than a block. A loaded leaf may be that
+    // large with many: its first element was newer when it was saved.
     const bool alone = place.leaf != nullptr && place.leaf->size() == 1 &&
                        place.leaf->bytes() > ElementBlock::kBytesMax;
-    if (alone) return put_beside(place, element);
+    if (alone || begins_leaf(place, element)) return put_beside(place, element);
   }
   append(place.leaf, element, place.number);
   relink(place.path, place.leaf);
@@ -255,12 +267,15 @@ void ElementTree::put(ElementPlace place, const ElementView& element) {
   if (has_place && place.index + 1 < place.leaf->size()) place.leaf->move_last_to(place.index);
 }
 
-// Of an element that is larger than a block nothing may come behind it.
+// In a leaf of its own. REQUIRES: it belongs before or behind all that the place's leaf has.
 void ElementTree::put_beside(const ElementPlace& place, const ElementView& element) {
   const std::string_view its_id = place.leaf->id(0);
   const uint64_t its_number = number_of(its_id);
   const bool behind = place.number == its_number ? element.id > its_id : place.number > its_number;
-  ElementBlock* fresh = nullptr;
+  // More will follow at the end of a long list: its leaf need not grow step by step.
+  const bool goes_on = height_ > 1 && is_ordered(element.id) && place.leaf->size() > 1;
+  ElementBlock* fresh = goes_on ? ElementBlock::make_roomy() : nullptr;
+  if (goes_on) memory_bytes_ += fresh->memory_bytes();
   append(fresh, element, place.number);
   if (behind) return add_behind(place.path, {place.number, 1, fresh});
   relink(place.path, fresh);
@@ -284,25 +299,19 @@ bool ElementTree::is_before(std::string_view id, std::string_view other) const {
 }
 
 // How many elements stay in a leaf that is too large: half of its bytes, so that full blocks are
-// not split in step; but those that come in order, from either end, leave full blocks behind.
-size_t ElementTree::cut_of(const ElementPlace& place, const Order& order) {
-  const ElementBlock& whole = *place.leaf;
-  const size_t last = order.size() - 1;
-  if (!place.found && is_ordered(whole.id(last))) {
-    if (place.index == 0) return 1;
-    if (place.index == last) return last;
-  }
+// not split in step.
+size_t ElementTree::cut_of(const ElementBlock& whole, const Order& order) {
   size_t cut = 0;
   for (size_t bytes = 0; cut < order.size() && bytes < whole.bytes() / 2; ++cut) {
     bytes += whole.element_bytes(order[cut].second);
   }
-  return std::clamp<size_t>(cut, 1, last);
+  return std::clamp<size_t>(cut, 1, order.size() - 1);
 }
 
 void ElementTree::split(const ElementPlace& place) {
   ElementBlock* const whole = place.leaf;
   const Order order = order_of(*whole);
-  size_t cut = cut_of(place, order);
+  size_t cut = cut_of(*whole, order);
   const auto hashes_alike = [&](size_t at) {
     return order[at].first == order[at - 1].first && order[at].first >= kHashed;
   };
@@ -318,9 +327,7 @@ void ElementTree::split(const ElementPlace& place) {
   // With an element larger than a block a half may still be too large.
   for (const ElementBlock* const half : halves) {
     if (half->bytes() <= ElementBlock::kBytesMax || half->size() == 1) continue;
-    ElementPlace behind = leaf_of(number_of(half->id(0)), half->id(0));
-    behind.index = half->size();
-    split(behind);
+    split(leaf_of(number_of(half->id(0)), half->id(0)));
   }
 }
 

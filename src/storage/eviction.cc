@@ -40,6 +40,12 @@ uint8_t lfu_counter(const EvictionSettings& settings, uint32_t access, uint64_t 
   return static_cast<uint8_t>(counter - std::min(counter, periods));
 }
 
+uint32_t idle_s(uint32_t access, uint64_t now_ms) {
+  const uint32_t idle = (static_cast<uint32_t>(now_ms / 1000) - access) & Entry::kAccessMax;
+  // Used later than now: the clock was set back. But for a little that key is as old as any.
+  return idle > Entry::kAccessMax - kClockStepS ? 0 : idle;
+}
+
 uint32_t initial_access(const EvictionSettings& settings, uint64_t now_ms) {
   if (settings.uses_lfu()) return minutes(now_ms) << kCounterBits | kLfuInitial;
   return static_cast<uint32_t>(now_ms / 1000);
@@ -60,15 +66,11 @@ uint64_t eviction_score(const EvictionSettings& settings, const Entry& entry, ui
                         runtime::Random& random) {
   switch (settings.policy) {
     case EvictionPolicy::allkeys_lru:
-    case EvictionPolicy::volatile_lru: {
-      const auto now_s = static_cast<uint32_t>(now_ms / 1000);
-      const uint32_t idle_s = now_s - entry.access;
-      // Used later than now: the clock was set back. But for a little that key is as old as any.
-      return idle_s > UINT32_MAX - kClockStepS ? 0 : idle_s;
-    }
+    case EvictionPolicy::volatile_lru:
+      return idle_s(entry.access(), now_ms);
     case EvictionPolicy::allkeys_lfu:
     case EvictionPolicy::volatile_lfu:
-      return 255u - lfu_counter(settings, entry.access, now_ms);
+      return 255u - lfu_counter(settings, entry.access(), now_ms);
     case EvictionPolicy::volatile_ttl:
       return UINT64_MAX - entry.expiry_ms();
     case EvictionPolicy::allkeys_random:

@@ -92,7 +92,8 @@ runtime::Status Residency::admit(const RowKey& at, std::string_view row) {
     const object::Key key{of.key, at.hash, at.slot, at.db};
     if (!store_.is_cold(key) || store_.find(key) != nullptr) return;
     const EntryState& state = of.state;
-    readable = readable && (!state.compressed || store_.dictionaries_->can_expand(state));
+    readable = readable && object::key_hash(of.key, store_.shape().hash_seed) == at.hash &&
+               (!state.compressed || store_.dictionaries_->can_expand(state));
     if (!readable) return;
     const bool as_it_is = state.compressed || (state.form == Form::collection &&
                                                PackedCollection::holds(state.payload));
@@ -114,7 +115,7 @@ void Residency::admit(const object::Key& key, OwnedEntry entry) {
   store_.note_context(key, state);
   if (state.expiry_ms != 0) store_.note_expiry(counts, state.expiry_ms);
   entry->set_referenced(true);
-  entry->access = initial_access(store_.settings_.eviction, store_.now_ms());
+  entry->set_access(initial_access(store_.settings_.eviction, store_.now_ms()));
   store_.expanded_.erase(entry.get());  // an entry that is gone may have had its address
   store_.note_stored(key, entry.get());
   store_.table_.insert(key, entry.release());
@@ -153,7 +154,8 @@ ColdReader::Prepare Residency::unpacking() {
     std::vector<OwnedEntry> entries;
     bool readable = true;
     const bool whole = visit_row(result.row, [&](const RowEntry& of) {
-      readable = readable && !of.state.compressed;  // only the shard knows its dictionaries
+      readable = readable && !of.state.compressed &&  // only the shard knows its dictionaries
+                 object::key_hash(of.key, with->context.hash_seed) == result.key.hash;
       if (!readable) return;
       if (of.state.form != Form::collection) {
         entries.emplace_back(Entry::make(of.key, of.state));

@@ -28,8 +28,8 @@ void RunEditor::store(Run& root, uint64_t hash, const Run& leaf) {
 // at the first bit that tells its hashes apart. False, and nothing changes, if that would take too
 // deep a directory.
 bool RunEditor::split(Run& root, unsigned depth, size_t slot_cells) {
-  const uint64_t low = sorted_.front().hash;
-  const uint64_t high = sorted_.back().hash;
+  const uint64_t low = hash_of(sorted_.front());
+  const uint64_t high = hash_of(sorted_.back());
   if (low == high) return false;
   const auto split_depth = static_cast<unsigned>(std::countl_zero(low ^ high)) + 1;
   assert(split_depth > depth);
@@ -40,9 +40,10 @@ bool RunEditor::split(Run& root, unsigned depth, size_t slot_cells) {
     empty.depth = static_cast<uint8_t>(level);
     store(root, low ^ (uint64_t{1} << (64 - level)), empty);
   }
-  const auto middle = std::partition_point(sorted_.begin(), sorted_.end(), [&](const Cell& cell) {
-    return ((cell.hash ^ low) >> (64 - split_depth)) == 0;
+  const auto middle = std::partition_point(sorted_.begin(), sorted_.end(), [&](Cell cell) {
+    return ((hash_of(cell) ^ low) >> (64 - split_depth)) == 0;
   });
+  tag_anew(split_depth);
   const auto low_size = static_cast<uint32_t>(middle - sorted_.begin());
   const auto size = static_cast<uint32_t>(sorted_.size());
   store(root, low, lay_out(sorted_.data(), low_size, split_depth));
@@ -75,11 +76,12 @@ void RunEditor::merge(Run& root, uint64_t hash) {
     const Run& high = leaf_of(root, hash | bit);
     if (low.depth != high.depth || low.size + high.size > kMergeMax) return;
     sorted_.clear();
-    gather(low);
-    gather(high);
+    gather(low.cells, low.end());
+    gather(high.cells, high.end());
     release(low);
     release(high);
     const unsigned depth = leaf.depth - 1u;
+    tag_anew(depth);
     store(root, hash, lay_out(sorted_.data(), static_cast<uint32_t>(sorted_.size()), depth));
     if (leaf.depth == root.depth) {
       root.size -= 2;

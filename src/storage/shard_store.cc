@@ -45,7 +45,9 @@ ShardStore::ShardStore(Parts parts, Shape shape, StoreSettings settings)
       cold_reader_(parts.cold_reader),
       background_(parts.checkpoint_thread),
       node_bytes_(std::move(parts.node_bytes)),
-      table_(shape.shard, shape.shards, shape.databases),
+      table_(
+          shape.shard, shape.shards, shape.databases,
+          [seed = shape.hash_seed](std::string_view name) { return object::key_hash(name, seed); }),
       clocks_(shape.shard, shape.shards, shape.actor),
       actors_(parts.actors),
       collections_{shape.hash_seed, parts.actors},
@@ -157,7 +159,13 @@ Entry* ShardStore::set_expiry(const object::Key& key, Entry* entry, uint64_t exp
   log(RecordType::put, before_of(key, entry), key, state);
   SlotCounts& slot = counts(key);
   count_expiry(key, slot, entry->expiry_ms(), expiry_ms);
-  entry->set_expiry(expiry_ms, state.dot, state.hlc);
+  if (entry->has_room_for(expiry_ms, state.dot, state.hlc)) {
+    entry->set_expiry(expiry_ms, state.dot, state.hlc);
+  } else {
+    const EntryState kept{state.form,       state.dot, state.hlc,          expiry_ms,
+                          entry->payload(), nullptr,   entry->compressed()};
+    entry = restate(key, entry, kept);
+  }
   mark_dirty(slot, entry);
   return entry;
 }
@@ -221,12 +229,12 @@ void ShardStore::pack(const object::Key& key, Entry* entry, std::string_view enc
 // Puts `after` where `before` is, or where the absent key belongs.
 Entry* ShardStore::exchange(const object::Key& key, Entry* before, Entry* after) {
   if (before == nullptr) {
-    after->access = initial_access(settings_.eviction, now_ms());
+    after->set_access(initial_access(settings_.eviction, now_ms()));
     table_.insert(key, after);
     if (trial_ != nullptr) trial_->note_new(key);
     return after;
   }
-  after->access = before->access;
+  after->set_access(before->access());
   after->set_stored(before->stored());
   after->set_row_expires(before->row_expires());
   after->set_row_tombstone(before->row_tombstone());

@@ -39,12 +39,15 @@ uint64_t ShardStore::digest_of(const Entry& entry) const {
   return storage::digest_of(dictionaries_->plain(entry.state(), scratch), actors_);
 }
 
-// Puts a clean entry in its place that says the same in other bytes.
+// Puts an entry in its place that has the same value and marks, in other bytes.
 Entry* ShardStore::restate(const object::Key& key, Entry* entry, const EntryState& state) {
   Entry* const other = Entry::make(key.name, state);
   other->set_referenced(entry->referenced());
   expanded_.erase(other);  // an entry that is gone may have had its address
-  return exchange(key, entry, other);
+  const bool dirty = entry->dirty();
+  exchange(key, entry, other);
+  if (dirty) mark_dirty(counts(key), other);
+  return other;
 }
 
 void ShardStore::note_stored(const object::Key& key, Entry* entry) {

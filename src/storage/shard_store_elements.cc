@@ -92,6 +92,7 @@ Entry* ShardStore::rename(const object::Key& from, Entry* entry, const object::K
   Entry* const renamed = exchange(to, before, Entry::make(to.name, state, std::move(elements)));
   renamed->set_referenced(true);
   mark_dirty(counts(to), renamed);
+  note_stored(to, renamed);
   return renamed;
 }
 
@@ -200,8 +201,10 @@ Entry* ShardStore::store_element(Spot& at, const EntryState& state) {
     entry = exchange(key, entry, Entry::make(key.name, gone));
   } else if (!in_place) {
     entry = exchange(key, entry, Entry::make(key.name, head, std::move(at.made)));
+    note_stored(key, entry);
   } else {
     entry->set_expiry(head.expiry_ms, head.dot, head.hlc);
+    entry->set_used(true);  // also by another replica: it is not to be packed
   }
   entry->set_referenced(true);
   mark_dirty(slot, entry);

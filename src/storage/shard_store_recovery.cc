@@ -49,7 +49,7 @@ Entry* ShardStore::stand_in(const object::Key& key, const Record& record) {
   Entry* entry = Entry::make(key.name, state);
   entry->set_stored(true);
   entry->set_row_expires(record.before == Before::expiring);
-  entry->access = initial_access(settings_.eviction, now_ms());
+  entry->set_access(initial_access(settings_.eviction, now_ms()));
   table_.insert(key, entry);
   --counts(key).cold;
   --cold_rows_;

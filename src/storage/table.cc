@@ -4,9 +4,11 @@
 #include <cassert>
 #include <utility>
 
+#include "quorate/object/codec.h"
 #include "quorate/storage/compressed_value.h"
 
 #include "run_editor.h"
+#include "storage/terse_collection.h"
 
 namespace quorate::storage {
 namespace {
@@ -22,17 +24,29 @@ uint64_t mixed(uint64_t value) {
 }
 
 // A number below `limit`.
-size_t scaled(uint64_t random, size_t limit) { return home_of(random, 0, limit); }
+size_t scaled(uint64_t random, size_t limit) {
+  return static_cast<size_t>(static_cast<object::Uint128>(random) * limit >> 64);
+}
+
+size_t plain_bytes(const EntryState& compressed) {
+  if (!is_terse(compressed)) {
+    return CompressedValue::parse(compressed.form, compressed.payload)->plain_bytes();
+  }
+  thread_local std::string plain;
+  expand_terse(compressed, plain);
+  return plain.size();
+}
 
 }  // namespace
 
-Table::Table(unsigned shard, unsigned shards, unsigned databases)
+Table::Table(unsigned shard, unsigned shards, unsigned databases, KeyHash hash_of)
     : shard_(shard),
       shards_(shards),
       reciprocal_(((uint64_t{1} << 32) + shards - 1) / shards),
       slots_((object::kSlots - shard + shards - 1) / shards),
       databases_(databases),
-      editor_(std::make_unique<RunEditor>()) {
+      hash_of_(std::move(hash_of)),
+      editor_(std::make_unique<RunEditor>(hash_of_)) {
   assert(shard < shards && shards <= object::kSlots && databases > 0);
 }
 
@@ -50,10 +64,9 @@ void Table::tally(const Entry& entry, ptrdiff_t times) {
   if (entry.form() == Form::tombstone) tally_.tombstone_bytes += factor * entry.memory_bytes();
   if (!entry.compressed()) [[likely]]
     return;
-  const size_t plain_bytes = CompressedValue::parse(entry.form(), entry.payload())->plain_bytes();
   tally_.compressed_values += factor;
   tally_.saved_bytes +=
-      factor * (Entry::memory_bytes_of(entry.key().size(), plain_bytes) - entry.memory_bytes());
+      factor * (entry.memory_bytes_with(plain_bytes(entry.state())) - entry.memory_bytes());
 }
 
 void Table::destroy(Entry* entry) {
@@ -71,7 +84,8 @@ void Table::discard(OwnedEntry entry) {
 void Table::insert(const object::Key& key, Entry* entry) {
   Database& database = opened(key.db);
   const size_t index = index_of(key.slot);
-  editor_->insert(database.runs[index], {key.hash, entry}, database.counts[index].resident);
+  assert(hash_of_(entry->key()) == key.hash);
+  editor_->insert(database.runs[index], key.hash, entry, database.counts[index].resident);
   const size_t bytes = entry->memory_bytes();
   tally(*entry, 1);
   entry_bytes_ += bytes;
@@ -80,10 +94,8 @@ void Table::insert(const object::Key& key, Entry* entry) {
 }
 
 OwnedEntry Table::exchange(const object::Key& key, Entry* before, Entry* after) {
-  auto [cell, end] = cells_from(leaf_of(*root_of(key.db, key.slot), key.hash), key.hash);
-  while (cell != end && cell->entry != before) ++cell;
-  assert(cell != end && cell->hash == key.hash);
-  cell->entry = after;
+  Cell* const cell = cell_of(leaf_of(*root_of(key.db, key.slot), key.hash), key.hash, before);
+  *cell = {cell->tag(), after};
   tally(*after, 1);
   tally(*before, -1);
   resized(key, after->memory_bytes() - before->memory_bytes());
@@ -128,7 +140,7 @@ bool Table::free_detached(size_t entries) {
   while (entries > 0 && !detached_.empty()) {
     Run& root = detached_.front();
     const Run leaf = root.is_directory() ? root.leaves[detached_place_] : root;
-    visit_cells(leaf, 0, [this](uint64_t, Entry* entry) {
+    visit_entries(leaf.cells, leaf.end(), [this](Entry* entry) {
       destroy(entry);
       return true;
     });
@@ -161,17 +173,18 @@ Entry* Table::sample(uint16_t db, uint64_t random, object::Key* key) const {
   const Run& leaf = leaf_at_random(database, rank, random, &index);
   // Positions are tried anew while they are empty: going on to the next cell instead would prefer
   // cells behind gaps. At the lowest load, one sample in a hundred ends up there all the same.
-  const size_t span = leaf.is_packed() ? leaf.size : leaf.span();
+  const auto span = static_cast<size_t>(leaf.end() - leaf.cells);
   size_t position = 0;
   for (int attempt = 0; attempt < 8; ++attempt) {
     random = mixed(random);
     position = scaled(random, span);
-    if (leaf.cells[position].entry != nullptr) break;
+    if (!leaf.cells[position].empty()) break;
   }
-  while (leaf.cells[position].entry == nullptr) position = position + 1 == span ? 0 : position + 1;
-  const Cell& cell = leaf.cells[position];
-  *key = {cell.entry->key(), cell.hash, static_cast<uint16_t>(index * shards_ + shard_), db};
-  return cell.entry;
+  while (leaf.cells[position].empty()) position = position + 1 == span ? 0 : position + 1;
+  Entry* const entry = leaf.cells[position].entry();
+  *key = {entry->key(), hash_of_(entry->key()), static_cast<uint16_t>(index * shards_ + shard_),
+          db};
+  return entry;
 }
 
 // The leaf of the cell of that rank, or, in a directory, one of its slot's as likely as its share

@@ -38,6 +38,8 @@ object::Key key_of(const Name& name) {
   return object::Key::of({name.data(), name.size()}, 0, kSeed);
 }
 
+uint64_t hash_of(std::string_view name) { return object::key_hash(name, kSeed); }
+
 Entry* make_entry(const object::Key& key) {
   static const std::string payload(100, 'v');
   return Entry::make(key.name, {.dot = {{}, 1}, .hlc = 1, .payload = payload});
@@ -46,7 +48,7 @@ Entry* make_entry(const object::Key& key) {
 // One table for all look-ups, and random names of its keys in the order they will be asked for:
 // they are read one after the other, as they would be from a socket's buffer.
 struct Filled {
-  Table table{0, 1, 16};
+  Table table{0, 1, 16, hash_of};
   std::vector<Name> asked;
 
   Filled() {
@@ -181,12 +183,11 @@ BENCHMARK(visit_all);
 
 // From nothing to a million keys; the slots' own (0) or all in one (1), as a hash tag makes it.
 void grow(benchmark::State& state) {
-  const Filled& data = filled();
   for (auto _ : state) {
-    Table table(0, 1, 1);
+    Table table(0, 1, 1, hash_of);
     for (size_t i = 0; i < kKeys; ++i) {
-      object::Key key = key_of(data.asked[i]);
-      key.hash += i;  // asked names repeat
+      const Name name = name_of(i);
+      object::Key key = key_of(name);
       if (state.range(0) == 1) key.slot = 0;
       table.insert(key, make_entry(key));
     }
@@ -211,7 +212,7 @@ double cpu_us() {
 void grow_slowest_insert(benchmark::State& state) {
   constexpr size_t kMany = 10 * kKeys;
   for (auto _ : state) {
-    Table table(0, 1, 1);
+    Table table(0, 1, 1, hash_of);
     double slowest_us = 0;
     for (size_t i = 0; i < kMany; ++i) {
       const Name name = name_of(i);

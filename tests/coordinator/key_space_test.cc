@@ -127,12 +127,12 @@ TEST_F(LocalKeySpaceTest, OpeningAnExpiredKeyRemovesIt) {
 
 TEST_F(LocalKeySpaceTest, TouchIsAChoice) {
   put("k", "v");
-  const uint32_t made = store().find(rig_.key("k"))->access;
+  const uint32_t made = store().find(rig_.key("k"))->access();
   rig_.world.run_for(3'000'000);
   (void)keys().open(rig_.key("k"), Touch::no);
-  EXPECT_EQ(store().find(rig_.key("k"))->access, made);
+  EXPECT_EQ(store().find(rig_.key("k"))->access(), made);
   (void)keys().open(rig_.key("k"), Touch::yes);
-  EXPECT_EQ(store().find(rig_.key("k"))->access, made + 3);
+  EXPECT_EQ(store().find(rig_.key("k"))->access(), made + 3);
 }
 
 TEST_F(LocalKeySpaceTest, ARemovedKeyWhoseRowIsOnDiskDoesNotReturn) {

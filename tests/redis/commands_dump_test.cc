@@ -130,6 +130,8 @@ TEST_P(DumpCommands, SetWhenTheKeyWasUsed) {
   const std::string payload = dump("source");
   EXPECT_EQ(run({"RESTORE", "k", "0", payload, "IDLETIME", "1000"}), kOk);
   EXPECT_EQ(run({"OBJECT", "IDLETIME", "k"}), integer(1000));
+  EXPECT_EQ(run({"RESTORE", "k", "0", payload, "REPLACE", "IDLETIME", "999999999999"}), kOk);
+  EXPECT_EQ(run({"OBJECT", "IDLETIME", "k"}), integer(8'388'607)) << "97 days";
   EXPECT_EQ(run({"RESTORE", "k", "0", payload, "REPLACE", "FREQ", "100"}), kOk);
   EXPECT_EQ(run({"OBJECT", "IDLETIME", "k"}), integer(0));
 }

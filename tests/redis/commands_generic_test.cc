@@ -17,7 +17,7 @@ class GenericCommands : public testing::Test {
   }
   int64_t now_ms() { return static_cast<int64_t>(harness_.now_ms()); }
   uint32_t access(const std::string& key) {
-    return harness_.engine().store().find(harness_.rig().key(key))->access;
+    return harness_.engine().store().find(harness_.rig().key(key))->access();
   }
 
   CommandHarness harness_;

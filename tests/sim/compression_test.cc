@@ -136,6 +136,44 @@ TEST_F(Compression, ShrinksSmallCollections) {
   }
 }
 
+TEST_F(Compression, MakesTinyCollectionsTerseBeforeTheyAreSaved) {
+  const std::pair<redis::Words, redis::Words> writes_and_reads[] = {
+      {{"HSET", "hash", "c", "1", "a", "2", "b", "3"}, {"HGETALL", "hash"}},
+      {{"SADD", "set", "a", "b", "c"}, {"SMEMBERS", "set"}},
+      {{"ZADD", "ranks", "3", "a", "2", "b", "1", "c"}, {"ZRANGE", "ranks", "0", "-1"}},
+      {{"LPUSH", "list", "a", "b", "c"}, {"LRANGE", "list", "0", "-1"}}};
+  std::map<redis::Words, std::string> replies;
+  for (const auto& [write, read] : writes_and_reads) {
+    node_.run(0, write);
+    replies[read] = node_.run(0, read);
+  }
+  const auto expect_terse = [&] {
+    node_.pass(2 * kRestUs);
+    for (const auto& [read, reply] : replies) {
+      EXPECT_LE(node_.find(read[1])->memory_bytes(), 48U) << read[1];
+      EXPECT_EQ(node_.run(0, read), reply);
+    }
+  };
+  expect_terse();
+  EXPECT_TRUE(node_.find("list")->dirty());
+  node_.checkpoint();
+  restart();
+  expect_terse();
+  EXPECT_EQ(node_.run(0, {"RPUSH", "list", "d"}), redis::integer(4));
+}
+
+TEST_F(Compression, AValueStaysCompressedWhenItGetsAnExpiry) {
+  write_sessions();
+  node_.pass(kRestUs);
+  EXPECT_EQ(node_.run(0, {"EXPIRE", "sess:499", "1000"}), redis::integer(1));
+  EXPECT_TRUE(node_.find("sess:499")->compressed());
+  expect_values();
+  node_.checkpoint();
+  restart();
+  EXPECT_NE(node_.find("sess:499")->expiry_ms(), 0U);
+  expect_values();
+}
+
 TEST_F(Compression, DoesNotWaitWhenMemoryIsShort) {
   write_sessions();
   node_.options().store.memory_bytes_max = node_.store().memory_bytes() * 3 / 2;

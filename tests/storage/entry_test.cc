@@ -1,5 +1,6 @@
 #include "quorate/storage/entry.h"
 
+#include <array>
 #include <gtest/gtest.h>
 #include <memory>
 #include <string>
@@ -40,7 +41,7 @@ TEST(Entry, KeepsWhatItWasMadeOf) {
     EXPECT_EQ(entry->hlc(), 1000u);
     EXPECT_EQ(entry->expiry_ms(), 2000u);
     EXPECT_EQ(entry->state().payload, payload);
-    EXPECT_EQ(entry->access, 0u);
+    EXPECT_EQ(entry->access(), 0u);
     EXPECT_FALSE(entry->dirty() || entry->stored() || entry->referenced());
     EXPECT_EQ(entry->generation(), 0u);
   }
@@ -64,6 +65,38 @@ TEST(Entry, HoldsTheHighestActorAndForm) {
   EXPECT_EQ(entry->key(), "k");
 }
 
+// Each field at the last value that the header holds, and at the first that it does not.
+TEST(Entry, TakesMoreRoomOnlyForWhatItsHeaderCannotHold) {
+  const EntryState narrow{.dot = {object::ActorId{4095}, (1u << 30) - 1},
+                          .hlc = (uint64_t{1} << 58) - 1,
+                          .payload = "value"};
+  std::array<EntryState, 4> wider{narrow, narrow, narrow, narrow};
+  wider[0].dot.actor = object::ActorId{4096};
+  ++wider[1].dot.n;
+  ++wider[2].hlc;
+  wider[3].expiry_ms = UINT64_MAX;
+  const auto expect_holds = [](const Entry& entry, std::string_view key, const EntryState& state) {
+    EXPECT_EQ(entry.key(), key);
+    EXPECT_EQ(entry.dot(), state.dot);
+    EXPECT_EQ(entry.hlc(), state.hlc);
+    EXPECT_EQ(entry.expiry_ms(), state.expiry_ms);
+    EXPECT_EQ(entry.payload(), state.payload);
+  };
+  for (const size_t key_bytes : {1u, 254u, 255u, 70'000u}) {
+    const std::string key(key_bytes, 'k');
+    for (const EntryState& state : wider) {
+      const OwnedEntry small = make(key, narrow), large = make(key, state);
+      expect_holds(*small, key, narrow);
+      expect_holds(*large, key, state);
+      const bool assigned = small->assign(state);
+      EXPECT_EQ(assigned, key_bytes >= 255);
+      expect_holds(*small, key, assigned ? state : narrow);
+      ASSERT_TRUE(large->assign(narrow));
+      expect_holds(*large, key, narrow);
+    }
+  }
+}
+
 TEST(Entry, MarksAndGenerationDoNotDisturbEachOther) {
   const OwnedEntry entry = make("k", raw_state("v"));
   entry->set_generation(Entry::kGenerations + 5);
@@ -85,12 +118,12 @@ TEST(Entry, MarksAndGenerationDoNotDisturbEachOther) {
 }
 
 TEST(Entry, AssignsInPlaceOnlyWithinItsSizeClass) {
-  // 40 + 3 + 60 bytes: the class of 112 holds payloads of 54 to 69 bytes.
-  const OwnedEntry entry = make("key", raw_state(std::string(60, 'a')));
+  // 28 + 3 + 70 bytes: the class of 112 holds payloads of 66 to 81 bytes.
+  const OwnedEntry entry = make("key", raw_state(std::string(70, 'a')));
   entry->set_dirty(true);
   const size_t memory = entry->memory_bytes();
   ASSERT_EQ(memory, 112u);
-  for (const size_t size : {54u, 69u}) {
+  for (const size_t size : {66u, 81u}) {
     const std::string payload(size, 'b');
     EntryState next = raw_state(payload);
     next.dot.n = size;
@@ -102,7 +135,7 @@ TEST(Entry, AssignsInPlaceOnlyWithinItsSizeClass) {
     EXPECT_EQ(entry->memory_bytes(), memory);
   }
   const std::string before(entry->payload());
-  for (const size_t size : {size_t{0}, size_t{53}, size_t{70}, Entry::kBlobBytesMin}) {
+  for (const size_t size : {size_t{0}, size_t{65}, size_t{82}, Entry::kBlobBytesMin}) {
     const std::string payload(size, 'c');
     EXPECT_FALSE(entry->assign(raw_state(payload))) << size;
     EXPECT_EQ(entry->payload(), before);
@@ -155,7 +188,8 @@ TEST(Entry, BlobOutlivesTheEntry) {
 
 TEST(Entry, MemoryIsTheAllocatorsForHeaderKeyAndPayload) {
   EXPECT_EQ(make(std::string(16, 'k'), raw_state(std::string(100, 'v')))->memory_bytes(), 160u);
-  EXPECT_EQ(make("k", raw_state(""))->memory_bytes(), 48u);
+  EXPECT_EQ(make("k", raw_state(""))->memory_bytes(), 32u);
+  EXPECT_EQ(make(std::string(16, 'k'), {.payload = "twelve bytes"})->memory_bytes(), 48u);
   const size_t blob = allocation_bytes(sizeof(object::Blob) + 10'000);
   EXPECT_EQ(make("k", raw_state(std::string(10'000, 'v')))->memory_bytes(), 64u + blob);
 }

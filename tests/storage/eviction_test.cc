@@ -9,7 +9,7 @@ OwnedEntry entry_with(uint32_t access, uint64_t expiry_ms = 0) {
   EntryState state;
   state.expiry_ms = expiry_ms;
   OwnedEntry entry(Entry::make("key", state));
-  entry->access = access;
+  entry->set_access(access);
   return entry;
 }
 

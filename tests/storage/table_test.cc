@@ -30,6 +30,18 @@ struct Hashing {
 
 uint64_t spread(uint64_t number) { return object::key_hash(std::to_string(number), 1); }
 
+// For a table whose keys end in a number, which has that hash.
+KeyHash by_number(uint64_t (*hash)(uint64_t number)) {
+  return [hash](std::string_view name) {
+    return hash(std::stoull(std::string(name.substr(name.starts_with('k') ? 1 : 0))));
+  };
+}
+
+// For one that has only keys of that hash.
+KeyHash always(uint64_t hash) {
+  return [hash](std::string_view) { return hash; };
+}
+
 // What hashes look like: evenly spread; many collisions; alike in the first bits, so that only deep
 // directories tell them apart; alike in all but the last bits, which no directory can; clustered;
 // at both ends.
@@ -39,11 +51,11 @@ const Hashing kHashings[] = {
     {"first_bits_alike", [](uint64_t n) { return uint64_t{0xabc} << 52 | spread(n) >> 12; }},
     {"first_bits_set", [](uint64_t n) { return uint64_t{0xffff} << 48 | spread(n) >> 16; }},
     {"last_bits_only",
-     [](uint64_t n) { return uint64_t{0x123456789abc} << 16 | (spread(n) & 0xffff); }},
-    {"small", [](uint64_t n) { return n; }},
+     [](uint64_t n) { return uint64_t{0x123456789abc} << 16 | (spread(n) & 0xffff); }, 1500},
+    {"small", [](uint64_t n) { return n; }, 1500},
     {"clustered", [](uint64_t n) { return spread(n % 7) + spread(n) % 1000; }},
     {"half_even", [](uint64_t n) { return n % 2 == 0 ? spread(n) : spread(n) >> 20; }},
-    {"both_ends", [](uint64_t n) { return n % 2 == 0 ? n : UINT64_MAX - n; }},
+    {"both_ends", [](uint64_t n) { return n % 2 == 0 ? n : UINT64_MAX - n; }, 1500},
     {"equal", [](uint64_t) { return uint64_t{0x8000000000000000}; }, 1500},
     {"all_ones", [](uint64_t) { return UINT64_MAX; }, 1500},
     {"zero", [](uint64_t) { return uint64_t{0}; }, 1500},
@@ -52,7 +64,8 @@ const Hashing kHashings[] = {
 // A table with what it should hold beside it. Keys are numbers.
 class Checked {
  public:
-  explicit Checked(const Hashing& hashing, uint16_t slots = 1) : hashing_(hashing), slots_(slots) {}
+  explicit Checked(const Hashing& hashing, uint16_t slots = 1)
+      : table(0, 1, 1, by_number(hashing.hash)), hashing_(hashing), slots_(slots) {}
 
   object::Key key(uint64_t number) {
     name_ = "k" + std::to_string(number);
@@ -97,7 +110,7 @@ class Checked {
     }
   }
 
-  Table table{0, 1, 1};
+  Table table;
   std::set<uint64_t> held;
 
  private:
@@ -148,8 +161,8 @@ TEST_P(TableHashings, GrowsAndShrinksBackToItsFirstSize) {
     ASSERT_NO_FATAL_FAILURE(checked.insert(number));
   }
   ASSERT_NO_FATAL_FAILURE(checked.check());
-  EXPECT_GE(checked.table.memory_bytes(), baseline + keys * (48 + sizeof(Cell)));
-  EXPECT_LT(checked.table.memory_bytes(), baseline + keys * (48 + 3 * sizeof(Cell)));
+  EXPECT_GE(checked.table.memory_bytes(), baseline + keys * (32 + sizeof(Cell)));
+  EXPECT_LT(checked.table.memory_bytes(), baseline + keys * (32 + 3 * sizeof(Cell)));
   std::vector<uint64_t> order(checked.held.begin(), checked.held.end());
   std::shuffle(order.begin(), order.end(), std::mt19937_64(3));
   for (size_t i = 0; i < order.size(); ++i) {
@@ -191,7 +204,7 @@ TEST_P(TableHashings, DetachesASlotAtOnceAndFreesItInSlices) {
 }
 
 TEST(Table, AManyTimesLargerSlotIsFreedInAsManySlicesMore) {
-  Table table(0, 1, 1);
+  Table table(0, 1, 1, by_number(spread));
   (void)table.counts(0, 3);
   const size_t empty_bytes = table.memory_bytes();
   for (uint64_t number = 0; number < 20'000; ++number) {
@@ -222,7 +235,7 @@ TEST_P(TableHashings, SamplesOnlyWhatItHolds) {
 
 TEST(Table, FiveThousandKeysOfOneHashAreToldApartByName) {
   constexpr uint64_t hash = uint64_t{1} << 63;
-  Checked checked({"equal", [](uint64_t) { return hash; }});
+  Checked checked({"equal", [](uint64_t n) { return n < 5000 ? hash : hash - 1 + n % 2 * 2; }});
   for (uint64_t number = 0; number < 5000; ++number) {
     ASSERT_NO_FATAL_FAILURE(checked.insert(number));
   }
@@ -230,16 +243,16 @@ TEST(Table, FiveThousandKeysOfOneHashAreToldApartByName) {
   const std::string absent = "absent";
   EXPECT_EQ(checked.table.find(key_of(absent, hash)), nullptr);
   // Neighbours of other hashes in the same slot are found beside them.
-  const std::string below = "below", above = "above";
-  checked.table.insert(key_of(below, hash - 1), Entry::make(below, state_of("")));
-  checked.table.insert(key_of(above, hash + 1), Entry::make(above, state_of("")));
-  EXPECT_NE(checked.table.find(key_of(below, hash - 1)), nullptr);
-  EXPECT_NE(checked.table.find(key_of(above, hash + 1)), nullptr);
+  EXPECT_FALSE(checked.table.has_hash(checked.key(5001)));
+  ASSERT_NO_FATAL_FAILURE(checked.insert(5000));
+  ASSERT_NO_FATAL_FAILURE(checked.insert(5001));
+  EXPECT_TRUE(checked.table.has_hash(checked.key(5001)));
+  ASSERT_NO_FATAL_FAILURE(checked.check());
 }
 
 // A hash tag may put any number of keys into one slot.
 TEST(Table, NoInsertionMovesMoreThanOneRun) {
-  Table table(0, 1, 1);
+  Table table(0, 1, 1, by_number(spread));
   uint64_t most = 0;
   for (uint64_t number = 0; number < 1'000'000; ++number) {
     const std::string name = std::to_string(number);
@@ -257,17 +270,17 @@ TEST(Table, NoInsertionMovesMoreThanOneRun) {
     return true;
   });
   EXPECT_EQ(visited, 1'000'000u);
-  EXPECT_LT(table.memory_bytes(), 1'000'000 * (48 + 25) + (size_t{1} << 20));
+  EXPECT_LT(table.memory_bytes(), 1'000'000 * (32 + 13) + (size_t{1} << 20));
 }
 
 // Also when all differ late: a directory as deep as the hashes ask for would have 2^40 places.
 TEST(Table, SkewedHashesDoNotMakeTheDirectoryExplode) {
-  Table table(0, 1, 1);
+  Table table(0, 1, 1, by_number([](uint64_t n) { return spread(n) >> 38; }));
   for (uint64_t number = 0; number < 20'000; ++number) {
     const std::string name = std::to_string(number);
     table.insert(key_of(name, spread(number) >> 38), Entry::make(name, state_of("")));
   }
-  EXPECT_LT(table.memory_bytes(), 20'000 * (48 + 3 * sizeof(Cell)) + (size_t{2} << 20));
+  EXPECT_LT(table.memory_bytes(), 20'000 * (32 + 3 * sizeof(Cell)) + (size_t{2} << 20));
 }
 
 TEST(Table, VisitStopsWhenTold) {
@@ -293,7 +306,7 @@ TEST(Table, VisitFromEveryCellBeginsThere) {
 }
 
 TEST(Table, ReplaceKeepsThePlaceAndTheBooks) {
-  Table table(0, 1, 1);
+  Table table(0, 1, 1, always(99));
   const std::string name = "name";
   const object::Key key = key_of(name, 99);
   Entry* before = Entry::make(name, state_of("small"));
@@ -307,7 +320,7 @@ TEST(Table, ReplaceKeepsThePlaceAndTheBooks) {
 }
 
 TEST(Table, DatabasesAndSlotsAreApart) {
-  Table table(1, 3, 4);
+  Table table(1, 3, 4, always(5));
   const std::string name = "name";
   for (const uint16_t db : {0, 3}) {
     for (const uint16_t slot : {1, 4, 16381}) {
@@ -330,7 +343,7 @@ TEST(Table, DatabasesAndSlotsAreApart) {
 TEST(Table, EverySlotOfEveryShardHasItsOwnCounts) {
   for (const unsigned shards : {1u, 2u, 3u, 7u, 64u, 1000u}) {
     for (const unsigned shard : {0u, shards / 2, shards - 1}) {
-      Table table(shard, shards, 1);
+      Table table(shard, shards, 1, always(0));
       std::set<const SlotCounts*> seen;
       size_t slots = 0;
       for (unsigned slot = shard; slot < object::kSlots; slot += shards, ++slots) {
@@ -343,7 +356,7 @@ TEST(Table, EverySlotOfEveryShardHasItsOwnCounts) {
 }
 
 TEST(Table, CountsOtherThanResidentAreTheCallers) {
-  Table table(0, 1, 1);
+  Table table(0, 1, 1, always(1));
   table.counts(0, 9).cold = 5;
   table.counts(0, 9).next_expiry_ms = 7;
   const std::string name = "name";
@@ -357,7 +370,7 @@ TEST(Table, CountsOtherThanResidentAreTheCallers) {
 
 // One slot holds half of all keys, the others share the rest: every key is as likely to be picked.
 TEST(Table, SamplesEveryKeyAboutEquallyOften) {
-  Table table(0, 1, 1);
+  Table table(0, 1, 1, by_number(spread));
   constexpr uint64_t kKeys = 4000, kSamples = 400'000;
   for (uint64_t number = 0; number < kKeys; ++number) {
     const std::string name = std::to_string(number);
@@ -382,7 +395,7 @@ TEST(Table, SamplesEveryKeyAboutEquallyOften) {
 }
 
 TEST(Table, PrefetchingWhatIsAbsentIsHarmless) {
-  Table table(0, 1, 2);
+  Table table(0, 1, 2, always(5));
   const std::string name = "name";
   table.insert(key_of(name, 5, 1, 0), Entry::make(name, state_of("")));
   for (const uint16_t db : {0, 1}) {

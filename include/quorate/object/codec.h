@@ -38,6 +38,12 @@ Number get_big_endian(const void* in) {
   return number;
 }
 
+// A difference, modulo 2^64, as a number that is small if the difference is, of either sign.
+constexpr uint64_t zigzag(uint64_t difference) {
+  return difference << 1 ^ (0 - (difference >> 63));
+}
+constexpr uint64_t from_zigzag(uint64_t value) { return value >> 1 ^ (0 - (value & 1)); }
+
 // Writes into memory that is known to suffice: for what is written in its place.
 class PlaceWriter {
  public:
@@ -77,10 +83,10 @@ class ByteWriter {
 
   // Zigzag, low half first: a small total of either sign takes two bytes.
   void signed128(Int128 value) {
-    const auto zigzag = (static_cast<Uint128>(value) << 1) ^
+    const auto folded = (static_cast<Uint128>(value) << 1) ^
                         static_cast<Uint128>(value < 0 ? Int128{-1} : Int128{0});
-    varint(static_cast<uint64_t>(zigzag));
-    varint(static_cast<uint64_t>(zigzag >> 64));
+    varint(static_cast<uint64_t>(folded));
+    varint(static_cast<uint64_t>(folded >> 64));
   }
 
   void fixed64(uint64_t value) {
@@ -138,8 +144,8 @@ class ByteReader {
   Int128 signed128() {
     const uint64_t low = varint();
     const uint64_t high = varint();
-    const Uint128 zigzag = (static_cast<Uint128>(high) << 64) | low;
-    return static_cast<Int128>((zigzag >> 1) ^ (~(zigzag & 1) + 1));
+    const Uint128 folded = (static_cast<Uint128>(high) << 64) | low;
+    return static_cast<Int128>((folded >> 1) ^ (~(folded & 1) + 1));
   }
 
   uint64_t fixed64() {

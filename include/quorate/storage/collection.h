@@ -26,6 +26,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 
@@ -90,6 +91,8 @@ class Collection {
   // The sum of the digests of all versions (ActorTable::digest).
   uint64_t digest() const { return digest_; }
   size_t memory_bytes() const;
+  // Whether it is worth encoding it to ask PackedCollection::holds().
+  bool may_be_packed() const;
   const ElementTree& tree() const { return tree_; }
   void set_context(const CollectionContext& context) {
     tree_.set_context(context);
@@ -147,9 +150,12 @@ class Collection {
   // Null if the bytes are malformed.
   static std::unique_ptr<Collection> decode(std::string_view bytes,
                                             const CollectionContext& context);
-  // What can be said without reading the elements. Empty or `string` if the bytes are malformed.
+  // What can be said without reading the elements, also of a compressed payload. Empty or `string`
+  // if the bytes are malformed.
   static object::CausalContext seen_in(std::string_view encoded);
   static ElementType type_in(std::string_view encoded);
+  // Whether the bytes begin as encode() does; those of terse_collection.h do not.
+  static bool is_encoded(std::string_view bytes);
 
  private:
   // The newest element that could be seen, while there are several types: it says which is.
@@ -198,6 +204,8 @@ class PackedCollection {
   static constexpr size_t kHeadBytes = 3;  // format, type, nothing seen
   // Whether these bytes are such a collection.
   static bool holds(std::string_view encoded);
+  // Makes `out` the bytes of one with these elements. REQUIRES: there is one at least.
+  static void encode(ElementType type, std::span<const ElementView> elements, std::string& out);
 
   // REQUIRES: holds(encoded).
   explicit PackedCollection(std::string_view encoded);

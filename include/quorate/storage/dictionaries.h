@@ -21,11 +21,14 @@ struct DictionarySet {
   // Whether a compressed state, of a row, is well-formed and its dictionary is here.
   bool can_expand(const EntryState& state) const;
   // The state with its plain payload, which is kept in `scratch` if it was compressed.
-  // REQUIRES: can_expand(), if it is compressed.
+  // REQUIRES: can_expand(), if it is compressed and of a row.
   EntryState plain(const EntryState& state, std::string& scratch) const;
   size_t memory_bytes() const;
 
   boost::container::flat_map<Dictionary::Id, std::shared_ptr<const Dictionary>> by_id;
+
+ private:
+  void expand(const EntryState& state, std::string& scratch) const;
 };
 
 class Dictionaries {

@@ -11,6 +11,8 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <span>
+#include <string>
 #include <string_view>
 
 #include "quorate/storage/entry.h"
@@ -27,6 +29,8 @@ class ElementBlock {
   // Blocks are split before they need more, but for one with a single element.
   static constexpr size_t kBytesMax = 4096;
 
+  // An empty one that has room for kBytesMax.
+  static ElementBlock* make_roomy() { return allocate(kBytesMax - sizeof(ElementBlock)); }
   static void destroy(ElementBlock* block);
   // Adds an element behind the others; returns where the block is now, made if it was null.
   // REQUIRES: the element views nothing of the block; the others have less than 64 KiB.
@@ -63,6 +67,8 @@ class ElementBlock {
     std::string_view data;
   };
   Packed packed() const { return {count_, {first_actor_, first_n_}, first_hlc_, {data(), used_}}; }
+  // As a block of these elements would; `data` keeps the bytes. REQUIRES: there is one at least.
+  static Packed pack(std::span<const ElementView> elements, std::string& data);
   // The element of that id in what a block wrote, if it is there.
   static std::optional<EntryState> find_in(Packed packed, std::string_view id);
   // Calls visit(const ElementView&) for each; false if they are malformed.

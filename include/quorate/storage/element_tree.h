@@ -171,7 +171,7 @@ class ElementTree {
   void add_leaf(ElementBlock* leaf, uint64_t low, uint64_t highest);
   void relink(const Path& path, ElementBlock* leaf);
   void put_beside(const ElementPlace& place, const ElementView& element);
-  static size_t cut_of(const ElementPlace& place, const Order& order);
+  static size_t cut_of(const ElementBlock& whole, const Order& order);
   void split(const ElementPlace& place);
   void add_behind(Path path, ElementBranch::Child child);
   void remove_child(Path path);

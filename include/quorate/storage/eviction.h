@@ -47,6 +47,9 @@ uint32_t next_access(const EvictionSettings& settings, uint32_t access, uint64_t
 // The greater, the sooner the entry should go.
 uint64_t eviction_score(const EvictionSettings& settings, const Entry& entry, uint64_t now_ms,
                         runtime::Random& random);
+// Seconds since the last use, as OBJECT IDLETIME shows them. As in Redis they begin again after 194
+// days.
+uint32_t idle_s(uint32_t access, uint64_t now_ms);
 // The LFU counter with its decay applied, as OBJECT FREQ shows it.
 uint8_t lfu_counter(const EvictionSettings& settings, uint32_t access, uint64_t now_ms);
 

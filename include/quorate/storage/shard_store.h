@@ -91,13 +91,13 @@ class ShardStore {
 
   // ---- reading
   // For a batch of keys, in this order, each for all of them. What a change needs of its slot is
-  // four cache lines more.
+  // up to four cache lines more.
   enum class For : uint8_t { look_up, change };
   void prefetch_slot(const object::Key& key, For what) const {
     table_.prefetch_run(key);
     if (what == For::look_up) return;
     table_.prefetch_counts(key);
-    clocks_.prefetch(key.slot);
+    clocks_.prefetch(key.slot, replicated_);
   }
   void prefetch_cell(const object::Key& key) const { table_.prefetch_cell(key); }
   void prefetch_entry(const object::Key& key) const { table_.prefetch_entry(key); }
@@ -166,7 +166,7 @@ class ShardStore {
     entry->set_referenced(true);
     entry->set_used(true);
     const EvictionSettings& eviction = settings_.eviction;
-    entry->access = next_access(eviction, entry->access, now_ms(), random_);
+    entry->set_access(next_access(eviction, entry->access(), now_ms(), random_));
   }
 
   // ---- changing. REQUIRES everywhere: `before` is what find() gives, and !is_cold(key) if that is

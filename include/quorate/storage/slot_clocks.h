@@ -30,10 +30,10 @@ class SlotClocks {
 
   object::Dot issue(uint16_t slot) { return {actor_, ++own_[slot / shards_]}; }
 
-  // Of what a change of the slot, own or not, reads and writes.
-  void prefetch(uint16_t slot) const {
+  // Of what a change of the slot reads and writes.
+  void prefetch(uint16_t slot, bool replicated) const {
     prefetch_lines(&own_[slot / shards_], 1);
-    prefetch_lines(&others_[slot / shards_], 2);
+    if (replicated) prefetch_lines(&others_[slot / shards_], 2);
   }
 
   // What the clock covers now, to come back to.

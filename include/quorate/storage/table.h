@@ -1,12 +1,12 @@
 // Table: the resident keys of one shard, in the order (slot, db, hash).
 //
-// Each (db, slot) owns a run of cells {hash, entry}, kept sorted by hash: a cell's home is the hash
-// scaled to the run's capacity, collisions move right, so that the run is at once an
-// open-addressing table (one probe sequence, one compare of the full hash) and an ordered sequence
-// for checkpoints, SCAN and slot transfer. Capacities follow the allocator's classes, four per
-// doubling; above RunEditor::kCellsMax cells a run splits in two by the next bit of the hash
-// (extendible hashing, order kept), so no insertion ever moves more than one run. Keys with equal
-// hashes stand side by side and are told apart by name. table_run.h has the details.
+// Each (db, slot) owns a run of cells of 8 bytes, kept sorted by the hashes of their keys: a cell's
+// home is the hash scaled to the run's capacity, collisions move right, so that the run is at once
+// an open-addressing table and an ordered sequence for checkpoints, SCAN and slot transfer.
+// Capacities follow the allocator's classes, four per doubling; above RunEditor::kCellsMax cells a
+// run splits in two by the next bit of the hash (extendible hashing, order kept), so no insertion
+// ever moves more than one run. Keys with equal hashes stand side by side and are told apart by
+// name. table_run.h has the details.
 //
 // Looking up takes three dependent reads: run, cell, entry. prefetch_*() start one each for a whole
 // batch. Thread: the shard's. The table owns its entries. See docs/storage.md.
@@ -52,8 +52,8 @@ static_assert(sizeof(SlotCounts) == 64);
 
 class Table {
  public:
-  // For the slots with slot % shards == shard.
-  Table(unsigned shard, unsigned shards, unsigned databases);
+  // For the slots with slot % shards == shard. Every key has the hash that `hash_of` gives it.
+  Table(unsigned shard, unsigned shards, unsigned databases, KeyHash hash_of);
   ~Table();
   Table(const Table&) = delete;
   Table& operator=(const Table&) = delete;
@@ -71,24 +71,32 @@ class Table {
   void prefetch_cell(const object::Key& key) const {
     const Run* root = root_of(key.db, key.slot);
     if (root == nullptr) return;
-    prefetch_lines(first_probe(leaf_of(*root, key.hash), key.hash), kProbeLines);
+    const Run& leaf = leaf_of(*root, key.hash);
+    prefetch_lines(first_probe(leaf, leaf.tag_of(key.hash)), kProbeLines);
   }
   void prefetch_entry(const object::Key& key) const {
     const Run* root = root_of(key.db, key.slot);
     if (root == nullptr) return;
-    prefetch_lines(entry_near_home(leaf_of(*root, key.hash), key.hash), kEntryLines);
+    const Run& leaf = leaf_of(*root, key.hash);
+    prefetch_lines(entry_near_home(leaf, leaf.tag_of(key.hash)), kEntryLines);
   }
   // The entry of this name, or null. Expired entries and tombstones are found too.
   Entry* find(const object::Key& key) const {
-    const Run* root = root_of(key.db, key.slot);
-    return root == nullptr ? nullptr : find_in(leaf_of(*root, key.hash), key);
+    return find_if(key, [&key](const Entry* entry) { return entry->key() == key.name; });
   }
-  // Whether a cell, of whatever name, has the key's hash.
+  // Calls visit(entry) for the entries, of whatever name, that have the key's hash. visit must not
+  // change the table, but for replace().
+  template <class Visit>
+  void visit_hash(const object::Key& key, Visit&& visit) const {
+    find_if(key, [&](Entry* entry) {
+      if (hash_of_(entry->key()) == key.hash) visit(entry);
+      return false;
+    });
+  }
   bool has_hash(const object::Key& key) const {
-    const Run* root = root_of(key.db, key.slot);
-    if (root == nullptr) return false;
-    const auto [cell, end] = cells_from(leaf_of(*root, key.hash), key.hash);
-    return cell != end && cell->hash == key.hash && cell->entry != nullptr;
+    bool found = false;
+    visit_hash(key, [&found](const Entry*) { found = true; });
+    return found;
   }
   // REQUIRES: find(key) is null and entry->key() == key.name. Takes ownership.
   void insert(const object::Key& key, Entry* entry);
@@ -111,7 +119,7 @@ class Table {
   template <class Visit>
   bool visit_slot(uint16_t db, uint16_t slot, uint64_t from, Visit&& visit) const {
     const Run* root = root_of(db, slot);
-    return root == nullptr || visit_cells(*root, from, std::forward<Visit>(visit));
+    return root == nullptr || visit_cells(*root, from, hash_of_, std::forward<Visit>(visit));
   }
 
   // Removes all entries of (db, slot) at once, however many, and keeps them to be destroyed by
@@ -169,6 +177,13 @@ class Table {
     const Run* runs = databases_[db].runs.get();
     return runs == nullptr ? nullptr : runs + index_of(slot);
   }
+  template <class Accept>
+  Entry* find_if(const object::Key& key, Accept&& accept) const {
+    const Run* root = root_of(key.db, key.slot);
+    if (root == nullptr) return nullptr;
+    const Cell* const cell = find_cell(leaf_of(*root, key.hash), key.hash, accept);
+    return cell == nullptr ? nullptr : cell->entry();
+  }
   Database& opened(uint16_t db);
   void count(Database& database, size_t index, ptrdiff_t cells);
   void tally(const Entry& entry, ptrdiff_t times);
@@ -185,6 +200,7 @@ class Table {
   size_t database_bytes_ = 0;
   size_t entry_bytes_ = 0;
   Tally tally_;
+  KeyHash hash_of_;
   std::unique_ptr<RunEditor> editor_;
   std::vector<std::unique_ptr<Collection>> discarded_;
   std::deque<Run> detached_;

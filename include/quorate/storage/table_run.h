@@ -1,40 +1,66 @@
 // Run: the cells of one (db, slot) of the object table, or of a part of its hash space. The part of
 // Table that its inlined look-ups need; all other code uses Table.
 //
+// A cell is an entry's address and a tag: the 20 bits of its key's hash behind those that all keys
+// of the leaf share. The whole hash is made anew from the key where tags do not say enough.
+//
 // A run has one of three shapes. All keep the cells sorted by hash, equal hashes side by side.
 // - packed: `size` cells without gaps, searched by bisection. For up to kPackedMax cells, and for
-// hashes so
-//   unevenly spread that probing cannot hold them (one hash shared by thousands of keys).
-// - probed: `homes` positions, of which a hash's own is its place in the run's part of the hash
-// space, scaled;
-//   cells that find theirs taken stand to the right of it, the last ones in the `tail` behind.
-//   There is no empty cell between a cell and its home. An empty cell has no entry and kEmptyHash,
-//   so that one comparison ends a probe.
+//   hashes so unevenly spread that probing cannot hold them (one hash shared by thousands of keys).
+// - probed: `homes` positions, of which a cell's own is its tag, scaled; cells that find theirs
+//   taken stand to the right of it, the last ones in the `tail` behind. There is no empty cell
+//   between a cell and its home. An empty cell is above all tags, so one comparison ends a probe.
 // - directory: 2^depth leaves, found by the first `depth` bits of the hash. A leaf of a smaller
-// depth fills
-//   several places with equal copies.
+//   depth fills several places with equal copies.
 //
 // Thread: the shard's. See docs/storage.md. Source: extendible hashing: Fagin, Nievergelt,
 // Pippenger and Strong, 1979.
 #pragma once
 
 #include <algorithm>
+#include <cassert>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
+#include <string_view>
 #include <utility>
 
-#include "quorate/object/codec.h"
-#include "quorate/object/key.h"
 #include "quorate/storage/entry.h"
 
 namespace quorate::storage {
 
-struct Cell {
-  uint64_t hash;
-  Entry* entry;
-};
+// The hash of the key of that name.
+using KeyHash = std::function<uint64_t(std::string_view name)>;
 
-inline constexpr uint64_t kEmptyHash = UINT64_MAX;
+class Cell {
+ public:
+  using Tag = uint32_t;
+  static constexpr unsigned kTagBits = 20;
+
+  // Ascends with the hashes that share their first `depth` bits.
+  static Tag tag_of(uint64_t hash, unsigned depth) {
+    return std::min(static_cast<Tag>(hash << depth >> kEntryBits), Cell().tag() - 1);
+  }
+
+  Cell() = default;  // an empty one
+  Cell(Tag tag, Entry* entry)
+      : bits_(uint64_t{tag} << kEntryBits | reinterpret_cast<uintptr_t>(entry) >> kAlignmentBits) {
+    assert(this->entry() == entry);  // an address of 48 bits, aligned to 16 bytes
+  }
+
+  bool empty() const { return bits_ == UINT64_MAX; }
+  Tag tag() const { return static_cast<Tag>(bits_ >> kEntryBits); }
+  bool is_below(Tag tag) const { return bits_ < uint64_t{tag} << kEntryBits; }
+  // REQUIRES: !empty().
+  Entry* entry() const {
+    // NOLINTNEXTLINE(performance-no-int-to-ptr): the address shares its word with the tag.
+    return reinterpret_cast<Entry*>(bits_ << kTagBits >> (kTagBits - kAlignmentBits));
+  }
+
+ private:
+  static constexpr unsigned kEntryBits = 64 - kTagBits, kAlignmentBits = 4;
+  uint64_t bits_ = UINT64_MAX;
+};
 
 struct Run {
   static constexpr uint16_t kPacked = 0;
@@ -48,13 +74,15 @@ struct Run {
   uint32_t size = 0;  // cells in use; of a directory: its leaves whose depth is the directory's
   uint16_t homes = kPacked;  // or the shape
   uint8_t tail = 0;
-  uint8_t depth =
-      0;  // leading bits that the hashes here have in common; of a directory: log2 of its length
+  // Leading bits that the hashes here have in common; of a directory: log2 of its length.
+  uint8_t depth = 0;
 
   bool is_packed() const { return homes == kPacked; }
   bool is_directory() const { return homes == kDirectory; }
   // Cells of a probed run, empty ones included.
   uint32_t span() const { return uint32_t{homes} + tail; }
+  Cell* end() const { return cells + (is_packed() ? size : span()); }
+  Cell::Tag tag_of(uint64_t hash) const { return Cell::tag_of(hash, depth); }
 };
 static_assert(sizeof(Run) == 16);
 
@@ -64,11 +92,7 @@ inline const Run& leaf_of(const Run& root, uint64_t hash) {
   return root.leaves[hash >> (64 - root.depth)];
 }
 
-// The home of `hash` among `homes` positions: multiplying by them scales its bits behind the first
-// `depth`.
-inline uint64_t home_of(uint64_t hash, unsigned depth, uint64_t homes) {
-  return static_cast<uint64_t>((static_cast<object::Uint128>(hash << depth) * homes) >> 64);
-}
+inline uint32_t home_of(Cell::Tag tag, uint32_t homes) { return tag * homes >> Cell::kTagBits; }
 
 // Starts reading `lines` cache lines from the one of `at` on. GCC 12 takes a function that only
 // prefetches for one without effect and drops the calls, which the empty asm prevents.
@@ -78,66 +102,90 @@ inline void prefetch_lines(const void* at, int lines) {
   asm volatile("" : : "r"(at));
 }
 
-// Where a search for `hash` begins.
-inline const Cell* first_probe(const Run& leaf, uint64_t hash) {
-  return leaf.cells + home_of(hash, leaf.depth, leaf.homes);
+// Where a search for the tag begins.
+inline Cell* first_probe(const Run& leaf, Cell::Tag tag) {
+  return leaf.cells + home_of(tag, leaf.homes);
 }
 
-struct CellRange {
-  Cell* first;
-  Cell* end;
-};
-
 // How far a cell is from home cannot be predicted, so the first few are counted without a branch;
-// they are at most two cache lines. From a home on, cells below `hash` come first: what stands
+// they are at most two cache lines. From a home on, cells below the tag come first: what stands
 // behind an empty cell has a higher home.
 inline constexpr int kCellsCounted = 5;
-inline int cells_below(const Cell* cell, uint64_t hash) {
-  const auto is_below = [=](int i) { return static_cast<int>(cell[i].hash < hash); };
+inline int cells_below(const Cell* cell, Cell::Tag tag) {
+  const auto is_below = [=](int i) { return static_cast<int>(cell[i].is_below(tag)); };
   return is_below(0) + is_below(1) + is_below(2) + is_below(3) + is_below(4);
 }
 
-// From the first cell whose hash is not below `hash`, or the empty cell that says there is none
-// before it, to the end of the leaf.
-inline CellRange cells_from(const Run& leaf, uint64_t hash) {
-  if (leaf.is_packed()) {
-    Cell* const end = leaf.cells + leaf.size;
-    const auto below = [hash](const Cell& cell) { return cell.hash < hash; };
-    if (leaf.size > Run::kPackedMax) return {std::partition_point(leaf.cells, end, below), end};
-    Cell* cell = leaf.cells;
-    while (cell != end && cell->hash < hash) ++cell;
-    return {cell, end};
+// The first cell that is not below the tag, the empty cell that says there is none before it, or
+// the end of the leaf.
+inline Cell* first_of_tag(const Run& leaf, Cell::Tag tag) {
+  Cell* const end = leaf.end();
+  if (leaf.is_packed() && leaf.size > Run::kPackedMax) {
+    return std::partition_point(leaf.cells, end, [tag](Cell cell) { return cell.is_below(tag); });
   }
-  Cell* const end = leaf.cells + leaf.span();
-  Cell* cell = leaf.cells + home_of(hash, leaf.depth, leaf.homes);
+  Cell* cell = first_probe(leaf, tag);
   while (end - cell >= kCellsCounted) {
-    const int below = cells_below(cell, hash);
+    const int below = cells_below(cell, tag);
     cell += below;
-    if (below < kCellsCounted) return {cell, end};
+    if (below < kCellsCounted) return cell;
   }
-  while (cell != end && cell->hash < hash) ++cell;
-  return {cell, end};
+  while (cell != end && cell->is_below(tag)) ++cell;
+  return cell;
 }
 
-// The entry of the first cell of `hash`, if that is near its home, else some address that costs
-// nothing to prefetch. No branch depends on a cell: one mispredicted would throw away the
-// prefetches of the keys that follow.
-inline const void* entry_near_home(const Run& leaf, uint64_t hash) {
-  const Cell* cell = first_probe(leaf, hash);
-  if (leaf.is_packed() || leaf.cells + leaf.span() - cell <= kCellsCounted) {
-    const auto [first, end] = cells_from(leaf, hash);
-    return first != end && first->hash == hash ? first->entry : nullptr;
-  }
-  cell += cells_below(cell, hash);
-  return cell->hash == hash ? static_cast<const void*>(cell->entry) : cell;
+// The same for a whole hash.
+inline Cell* first_of_hash(const Run& leaf, uint64_t hash, const KeyHash& hash_of) {
+  const Cell::Tag tag = leaf.tag_of(hash);
+  Cell* const first = first_of_tag(leaf, tag);
+  Cell* const last =
+      std::find_if(first, leaf.end(), [tag](Cell cell) { return cell.tag() != tag; });
+  return std::partition_point(first, last,
+                              [&](Cell cell) { return hash_of(cell.entry()->key()) < hash; });
 }
 
-inline Entry* find_in(const Run& leaf, const object::Key& key) {
-  for (auto [cell, end] = cells_from(leaf, key.hash);
-       cell != end && cell->hash == key.hash && cell->entry != nullptr; ++cell) {
-    if (cell->entry->key() == key.name) return cell->entry;
+// The first cell with the tag of `hash` for whose entry accept(entry) is true, or null.
+template <class Accept>
+Cell* find_cell(const Run& leaf, uint64_t hash, Accept&& accept) {
+  const Cell::Tag tag = leaf.tag_of(hash);
+  for (Cell* cell = first_of_tag(leaf, tag); cell != leaf.end() && cell->tag() == tag; ++cell) {
+    if (accept(cell->entry())) return cell;
   }
   return nullptr;
+}
+
+// REQUIRES: the entry, whose key has that hash, is in the leaf.
+inline Cell* cell_of(const Run& leaf, uint64_t hash, const Entry* entry) {
+  Cell* const cell = find_cell(leaf, hash, [entry](const Entry* of) { return of == entry; });
+  assert(cell != nullptr);
+  return cell;
+}
+
+// The entry of the first cell of the tag, if that is near its home, else some address that costs
+// nothing to prefetch. No branch depends on a cell: one mispredicted would throw away the
+// prefetches of the keys that follow.
+inline const void* entry_near_home(const Run& leaf, Cell::Tag tag) {
+  const Cell* cell = first_probe(leaf, tag);
+  if (leaf.is_packed() || leaf.end() - cell <= kCellsCounted) {
+    cell = first_of_tag(leaf, tag);
+    return cell != leaf.end() && cell->tag() == tag ? cell->entry() : nullptr;
+  }
+  cell += cells_below(cell, tag);
+  return cell->tag() == tag ? static_cast<const void*>(cell->entry()) : cell;
+}
+
+// Calls visit(entry) for the cells in order, until it returns false; whether it never did. The next
+// few entries are on their way from memory meanwhile.
+template <class Visit>
+bool visit_entries(const Cell* cell, const Cell* end, Visit&& visit) {
+  constexpr ptrdiff_t kCellsAhead = 10;
+  constexpr int kHeadLines = 2;  // header and key
+  for (const Cell* ahead = cell; cell != end; ++cell) {
+    for (; ahead != end && ahead - cell < kCellsAhead; ++ahead) {
+      if (!ahead->empty()) prefetch_lines(ahead->entry(), kHeadLines);
+    }
+    if (!cell->empty() && !visit(cell->entry())) return false;
+  }
+  return true;
 }
 
 // Calls visit(leaf) for every leaf of `root` whose hashes reach `from`, in order, until it returns
@@ -158,13 +206,13 @@ bool visit_leaves(const Run& root, uint64_t from, Visit&& visit) {
 // Calls visit(hash, entry) for every cell with hash >= from, in order, until it returns false;
 // whether it never did.
 template <class Visit>
-bool visit_cells(const Run& root, uint64_t from, Visit&& visit) {
-  uint64_t low = from;  // only the first leaf reaches below it
+bool visit_cells(const Run& root, uint64_t from, const KeyHash& hash_of, Visit&& visit) {
+  bool first = true;  // only that leaf reaches below `from`
   return visit_leaves(root, from, [&](const Run& leaf) {
-    for (auto [cell, end] = cells_from(leaf, std::exchange(low, 0)); cell != end; ++cell) {
-      if (cell->entry != nullptr && !visit(cell->hash, cell->entry)) return false;
-    }
-    return true;
+    const Cell* const begin =
+        std::exchange(first, false) ? first_of_hash(leaf, from, hash_of) : leaf.cells;
+    return visit_entries(begin, leaf.end(),
+                         [&](Entry* entry) { return visit(hash_of(entry->key()), entry); });
   });
 }
 

@@ -119,10 +119,11 @@ void set_access(CommandContext& context, const KeyRef& key, const RestoreOptions
   if (eviction.uses_lfu() && options.frequency) {
     // The minute, and the counter below it.
     const uint32_t minute = storage::initial_access(eviction, now_ms) & ~uint32_t{UINT8_MAX};
-    key.entry->access = minute | static_cast<uint32_t>(*options.frequency);
+    key.entry->set_access(minute | static_cast<uint32_t>(*options.frequency));
   } else if (!eviction.uses_lfu() && options.idle_s) {
-    const auto now_s = static_cast<int64_t>(now_ms / 1000);
-    key.entry->access = static_cast<uint32_t>(now_s - std::min(now_s, *options.idle_s));
+    constexpr int64_t kIdleMaxS = storage::Entry::kAccessMax / 2;  // so that it can still age
+    const auto idle_s = static_cast<uint32_t>(std::min(*options.idle_s, kIdleMaxS));
+    key.entry->set_access(storage::initial_access(eviction, now_ms) - idle_s);
   }
 }
 

@@ -70,7 +70,7 @@ void object_freq_command(CommandContext& context) {
         "that when switching between policies at runtime LRU and LFU data will take some time to "
         "adjust.");
   }
-  context.reply.integer(storage::lfu_counter(eviction, key->entry->access, context.now_ms()));
+  context.reply.integer(storage::lfu_counter(eviction, key->entry->access(), context.now_ms()));
 }
 
 void object_idletime_command(CommandContext& context) {
@@ -81,9 +81,7 @@ void object_idletime_command(CommandContext& context) {
         "ERR An LFU maxmemory policy is selected, idle time not tracked. Please note that when "
         "switching between policies at runtime LRU and LFU data will take some time to adjust.");
   }
-  const uint64_t now_s = context.now_ms() / 1000;
-  context.reply.integer(
-      static_cast<int64_t>(now_s - std::min<uint64_t>(now_s, key->entry->access)));
+  context.reply.integer(storage::idle_s(key->entry->access(), context.now_ms()));
 }
 
 void object_refcount_command(CommandContext& context) {

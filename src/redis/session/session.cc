@@ -169,6 +169,7 @@ bool Session::may_run_here(const CommandSpec& spec, const object::Key& key) cons
 
 size_t Session::parse_requests(std::string_view input, RequestBatch& batch) {
   if (blocked_) return 0;
+  using For = storage::ShardStore::For;
   const storage::ShardStore& store = engine_.store();
   size_t at = 0;
   while (!batch.full() && at < input.size()) {
@@ -187,7 +188,7 @@ size_t Session::parse_requests(std::string_view input, RequestBatch& batch) {
     for (size_t i = 0; i < indexes.size(); ++i) {
       const object::Key key = engine_.key_at(*spec, args, indexes, i, client_.db);
       item.at_hand = (i == 0 || item.at_hand) && may_run_here(*spec, key);
-      if (item.at_hand) store.prefetch_cell(key);
+      if (item.at_hand) store.prefetch_slot(key, spec->may_write() ? For::change : For::look_up);
       batch.add_key(item, key);
     }
     if (indexes.empty()) break;      // it may change how the next ones are read

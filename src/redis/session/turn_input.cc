@@ -1,5 +1,6 @@
 #include "redis/session/turn_input.h"
 
+#include <algorithm>
 #include <cassert>
 
 #include "quorate/redis/session/session.h"
@@ -47,11 +48,15 @@ void TurnInput::run() {
 
 void TurnInput::prefetch_entries() {
   if (batch_.keys().size() < 2) return;  // nothing to overlap with
-  for (size_t i = 0; i < batch_.size(); ++i) {
-    const RequestBatch::Item& item = batch_.item(i);
-    if (!item.at_hand) continue;
-    for (const object::Key& key : batch_.keys(item)) store_.prefetch_entry(key);
-  }
+  // Each in a short loop: the processor walks page tables for several keys at once only then.
+  const auto for_each_key = [this](auto&& prefetch) {
+    for (size_t i = 0; i < batch_.size(); ++i) {
+      const RequestBatch::Item& item = batch_.item(i);
+      if (item.at_hand) std::ranges::for_each(batch_.keys(item), prefetch);
+    }
+  };
+  for_each_key([this](const object::Key& key) { store_.prefetch_cell(key); });
+  for_each_key([this](const object::Key& key) { store_.prefetch_entry(key); });
   for (size_t i = 0; i < batch_.size(); ++i) {
     const RequestBatch::Item& item = batch_.item(i);
     if (!item.at_hand || !item.spec->names_element) continue;

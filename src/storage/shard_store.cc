@@ -223,7 +223,8 @@ void ShardStore::pack(const object::Key& key, Entry* entry, std::string_view enc
   EntryState state = entry->state();
   state.collection = nullptr;
   state.payload = encoded;
-  note_stored(key, restate(key, entry, state));
+  entry = restate(key, entry, state);
+  if (!entry->queued()) note_stored(key, entry);
 }
 
 // Puts `after` where `before` is, or where the absent key belongs.

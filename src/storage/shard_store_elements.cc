@@ -204,7 +204,7 @@ Entry* ShardStore::store_element(Spot& at, const EntryState& state) {
     note_stored(key, entry);
   } else {
     entry->set_expiry(head.expiry_ms, head.dot, head.hlc);
-    entry->set_used(true);  // also by another replica: it is not to be packed
+    if (state.dot.actor != shape_.actor) entry->set_used(true);  // as touch() for a client here
   }
   entry->set_referenced(true);
   mark_dirty(slot, entry);

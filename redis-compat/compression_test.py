@@ -119,6 +119,38 @@ class OneNode(unittest.TestCase):
         self.check(server, values)
         wait_for(server, "compressed_values", lambda count: count > SESSIONS * 0.8)
 
+    def test_tiny_collections_shrink_and_survive_a_kill(self):
+        server = self.start("yes")
+        writes_and_reads = {
+            ("HSET", "hash", "b", 1, "a", 2, "c", 3): ("HGETALL", "hash"),
+            ("SADD", "set", "a", "b", "c"): ("SMISMEMBER", "set", "a", "b", "c", "d"),
+            ("ZADD", "ranks", 3, "a", 2, "b", 1, "c"): ("ZRANGE", "ranks", 0, -1, "WITHSCORES"),
+            ("LPUSH", "list", "a", "b", "c"): ("LRANGE", "list", 0, -1),
+            ("PEXPIREAT", "set", 4_000_000_000_000): ("PEXPIRETIME", "set"),
+        }
+        writes, reads = list(writes_and_reads), list(writes_and_reads.values())
+        with server_module.Server("redis-server") as reference, reference.connect() as connection:
+            expected = connection.pipeline(writes + reads)[len(writes) :]
+        with server.connect() as connection:
+            connection.pipeline(writes)
+        for _ in range(2):
+            wait_for(server, "compressed_values", lambda count: count >= 4)
+            for node in nodes_of(server):
+                with node.connect() as connection:
+                    self.assertEqual(connection.pipeline(reads), expected)
+                    self.assertLessEqual(connection.call("MEMORY", "USAGE", "hash"), 56)
+            rest(server)
+            server.kill()
+            server.start()
+
+    def test_bad_settings_are_refused(self):
+        with self.start("yes").connect() as connection:
+            before = connection.call("CONFIG", "GET", "value-compression*")
+            for name, value in (("", "zstd"), ("-delay", -1), ("-delay", "soon")):
+                reply = connection.call("CONFIG", "SET", "value-compression" + name, value)
+                self.assertIn("CONFIG SET failed", str(reply))
+            self.assertEqual(connection.call("CONFIG", "GET", "value-compression*"), before)
+
     def test_a_value_leaves_as_it_came(self):
         server = self.start("no")
         key, value = list(sessions(SESSIONS).items())[-1]

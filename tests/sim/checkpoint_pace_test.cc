@@ -130,7 +130,8 @@ TEST_F(CheckpointPace, DoesNotRestWhenMemoryIsShort) {
   ASSERT_NO_FATAL_FAILURE(node_.start());
   ASSERT_NO_FATAL_FAILURE(node_.checkpoint());
   const uint64_t before = completed();
-  for (int i = 0; i < 4000; ++i) ASSERT_NO_FATAL_FAILURE(write_one());
+  // 640,000 bytes of entries.
+  for (int i = 0; i < 5000; ++i) ASSERT_NO_FATAL_FAILURE(write_one());
   EXPECT_GE(completed(), before + 2);
   EXPECT_LE(node_.store().statistics().checkpoint_us_last, 2 * kSecond);
 }

@@ -79,7 +79,7 @@ TEST_P(SmallKeys, FillTheCacheAllTheTime) {
   SimCluster cluster(1, nodes);
   cluster.options().shards = shards;
   cluster.options().store = cache_of(storage::EvictionPolicy::allkeys_lru);
-  cluster.options().store.memory_bytes_max = 4 * kMemoryBytes / shards;
+  cluster.options().store.memory_bytes_max = 2 * kMemoryBytes / shards;
   cluster.start();
   cluster.world().run_for(2'000'000);
   const auto wire = cluster.connect(0);

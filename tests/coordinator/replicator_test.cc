@@ -102,6 +102,20 @@ TEST_F(ReplicatorTest, LetsAReplicaFallBehindThatCannotReadOrDoesNotKeepUp) {
   EXPECT_EQ(received_.size(), 1U);  // it hears no more
 }
 
+// A node that joins knows other nodes before it shares slots with them.
+TEST_F(ReplicatorTest, SendsAtOnceToANodeThatHasBecomeAReplica) {
+  answer_with(Verdict::applied);
+  auto without = std::make_shared<ReplicaMap>();
+  without->group_of_slot.assign(object::kSlots, ReplicaMap::kNoGroup);
+  replicator_->set_map(without);
+  replicator_->set_map(map_of(1));
+  set("a", "1");
+  rig_.world.run_for(kSecond / 2);
+  EXPECT_EQ(received_.size(), 1U);
+  EXPECT_TRUE(decided());
+  EXPECT_TRUE(replicator_->behind(id_of(kOther))) << "until it has caught up";
+}
+
 TEST_F(ReplicatorTest, KeepsNoMoreForASilentReplicaThanItMay) {
   answer_with(std::nullopt);
   for (int i = 0; i < 10; ++i) {

@@ -63,7 +63,7 @@ void Replicator::set_map(std::shared_ptr<const ReplicaMap> map) {
   for (const uint16_t number : std::exchange(turn_groups_, {})) {
     add_quorums(number, quorums_before_);
   }
-  map_ = std::move(map);
+  const std::shared_ptr<const ReplicaMap> before = std::exchange(map_, std::move(map));
   groups_ = map_->groups;
   const auto own_number = [this](PeerIndex& peer) { peer = peer_index(map_->peers[peer]); };
   for (ReplicaMap::Group& group : groups_) {
@@ -77,7 +77,14 @@ void Replicator::set_map(std::shared_ptr<const ReplicaMap> map) {
     window_.set_down(peer, map_->down[i]);
     // A replica that is back is asked at once, however long it was away.
     const bool back = std::exchange(peers_[peer]->down, map_->down[i]) && !map_->down[i];
-    if (!peers_[peer]->is_replica() || (back && peers_[peer]->behind)) begin_round(peer);
+    const bool is_new = before == nullptr ||
+                        std::ranges::find(before->peers, map_->peers[i]) == before->peers.end();
+    // It is sent changes from now on: a join may end before the first question would be asked.
+    if (is_new && std::exchange(peers_[peer]->silent, false)) {
+      peers_[peer]->missed_to = window_.last_turn();
+      window_.missed(peer);
+    }
+    if (is_new || (back && peers_[peer]->behind)) begin_round(peer);
   }
   // What waits for a node that has left goes. If that node comes back, it catches up.
   for (size_t i = 0; i < peers_.size(); ++i) {

@@ -138,7 +138,7 @@ void expand_terse(const EntryState& terse, std::string& out) {
   object::ByteReader in(terse.payload);
   const bool oldest_first = (in.byte() & kOldestFirst) != 0;
   Expected expected(Collection::type_in(terse.payload), terse);
-  std::array<char, kTerseBytesMax * (1 + kPositionBytes)> room;
+  std::array<char, kTerseBytesMax * (1 + kPositionBytes)> room{};
   object::PlaceWriter ids(room.data());
   TerseElements elements;
   while (in.remaining() > 0) {

@@ -207,7 +207,7 @@ class [[gnu::packed, gnu::aligned(4)]] Entry {
 
   template <class Value>
   static Value load(const char* from) {
-    Value value;
+    Value value{};
     std::memcpy(&value, from, sizeof value);
     return value;
   }

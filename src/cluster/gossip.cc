@@ -88,6 +88,7 @@ class GossipOfMembers final : public Gossip {
   void conclude_probe(bool stalled);
   void ask_doubted(const NodeId& member);
   void conclude_doubt(const NodeId& member);
+  void accuse(const NodeId& member);
   void ask_others(uint64_t sequence);
   const NodeId* next_target();
   void relay(const NodeId& asker, const GossipMessage& message);
@@ -304,8 +305,15 @@ void GossipOfMembers::conclude_probe(bool stalled) {
   // If the nodes asked to probe the target are silent as well, the fault may be this node's.
   const bool asked = settings_.indirect_probes > 0 && others_.size() > 1;
   change_health(asked ? static_cast<int>(failed.nacks_due) : 1);
-  hear(LivenessRumor{failed.target, Liveness::suspected, beliefs_.belief(failed.target).incarnation,
-                     self_});
+  accuse(failed.target);
+}
+
+// Members stop answering a node that has left. Were they suspected for it, other members would give
+// up the writes that they have sent there.
+void GossipOfMembers::accuse(const NodeId& member) {
+  const Member* const own = list_.find(self_);
+  if (own != nullptr && !own->belongs()) return;
+  hear(LivenessRumor{member, Liveness::suspected, beliefs_.belief(member).incarnation, self_});
   keep_rounds();
 }
 
@@ -341,8 +349,7 @@ void GossipOfMembers::conclude_doubt(const NodeId& member) {
   if (doubt.sequence == 0 || liveness(member) > Liveness::impaired) return;
   ++statistics_.probes_failed;
   if (now_us() > doubt.due_us + kLatenessUs) return change_health(1);
-  hear(LivenessRumor{member, Liveness::suspected, beliefs_.belief(member).incarnation, self_});
-  keep_rounds();
+  accuse(member);
 }
 
 void GossipOfMembers::relay(const NodeId& asker, const GossipMessage& message) {

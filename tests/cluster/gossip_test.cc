@@ -220,6 +220,22 @@ TEST(Gossip, AForgottenNodeLeavesAllListsAndLearnsOfIt) {
   EXPECT_EQ(cluster.gossip(9).members().size(), 9U) << "it does not come back by itself";
 }
 
+TEST(Gossip, ANodeThatHasLeftSuspectsNoMember) {
+  GossipCluster cluster(5, true, 12);
+  cluster.start_all();
+  cluster.world().run_for(5 * kSecond);
+  Member own = *cluster.gossip(3).members().find(GossipCluster::id(3));
+  ++own.version;
+  own.status = MemberStatus::left;
+  cluster.gossip(3).announce(own);
+  cluster.world().run_for(kSecond);
+  cluster.set_side(3, 1);
+  cluster.world().run_for(30 * kSecond);
+  for (const unsigned member : {0U, 1U, 2U, 4U}) {
+    EXPECT_EQ(cluster.gossip(3).liveness(GossipCluster::id(member)), Liveness::alive) << member;
+  }
+}
+
 // Told directly, or it would find the member dead for as long as nobody gossips of it.
 TEST(Gossip, WhoMissedARefutationHearsItFromTheMemberItself) {
   GossipCluster cluster(5, true, 12);

@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "cluster/gossip_constants.h"
 #include "cluster/gossip_message.h"
 #include "cluster/liveness_table.h"
 #include "cluster/rumor_queue.h"
@@ -15,17 +16,6 @@ namespace {
 
 using object::NodeId;
 using Kind = GossipMessage::Kind;
-
-constexpr unsigned kHealthMax = 8;  // Lifeguard's S
-constexpr unsigned kSuspicionSpan = 6;
-constexpr unsigned kFirstExchanges = 3;
-constexpr size_t kRelaysMax = 1024;
-// A timer that is so late says that this loop stood still and has answers to read.
-constexpr uint64_t kLatenessUs = 100'000;
-constexpr uint64_t kMomentUs = 2'000'000;  // of suspicion, after which a member seems gone
-constexpr unsigned kDoubtedAsked = 4;      // times, before a doubted member is suspected
-// Lists that still differ this long after the last change here will not become equal by themselves.
-constexpr uint64_t kDigestPatienceUs = 3'000'000;
 
 class GossipOfMembers final : public Gossip {
  public:

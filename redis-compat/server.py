@@ -48,19 +48,23 @@ def redis_version(binary):
 _given_ports = set()
 
 
+def _is_free(port):
+    with socket.socket() as probe:
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        try:
+            probe.bind(("127.0.0.1", port))
+        except OSError:
+            return False
+        return True
+
+
 def free_port():
-    """A port that nobody listens on, below those that the kernel gives to outgoing connections: one
-    of those could be taken between this look and the server's start. Each is given once."""
+    """A free port, each given once. A server also listens for nodes 10000 above its port, unless it
+    has a cluster-port: that one is free too, and never given. Both are below the ports of outgoing
+    connections, which could be taken between this look and the server's start."""
     while True:
-        port = random.randrange(10_000, 30_000)
-        if port in _given_ports:
-            continue
-        with socket.socket() as probe:
-            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            try:
-                probe.bind(("127.0.0.1", port))
-            except OSError:
-                continue
+        port = random.randrange(10_000, 20_000)
+        if port not in _given_ports and _is_free(port) and _is_free(port + 10_000):
             _given_ports.add(port)
             return port
 

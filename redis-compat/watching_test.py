@@ -176,6 +176,7 @@ class Health(unittest.TestCase):
     def test_is_no_until_a_node_has_joined(self):
         node = lone_node(options=[("cluster-seeds", f"127.0.0.1:{server_module.free_port()}")])
         with contextlib.closing(node), node.launch():
+            wait_until(lambda: "Listening for HTTP" in node.log())
             self.assertEqual((get(node, "/healthz")[0], get(node, "/readyz")[0]), (200, 503))
             self.assertIn('readiness="joining"', get(node, "/metrics")[1])
 

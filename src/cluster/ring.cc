@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <boost/container/small_vector.hpp>
 #include <cassert>
 #include <cmath>
 #include <compare>
@@ -104,7 +105,7 @@ class Placement {
   std::vector<Place> places();
 
  private:
-  using Ranks = std::vector<uint16_t>;
+  using Ranks = boost::container::small_vector<uint16_t, 4>;
   struct Slot {
     size_t walk = 0;  // of walks_
     Ranks held, refused;
@@ -152,7 +153,7 @@ bool Placement::ask_next(Slot& slot) {
 // Whether the slot would find all its places without this one.
 bool Placement::can_do_without(Slot& slot, uint16_t rank) {
   Slot without = slot;
-  std::erase(without.held, rank);
+  without.held.erase(std::ranges::find(without.held, rank));
   without.refused.push_back(rank);
   while (without.held.size() < domains_.replicas()) {
     if (!ask_next(without)) return false;
@@ -161,7 +162,7 @@ bool Placement::can_do_without(Slot& slot, uint16_t rank) {
 }
 
 void Placement::fill(size_t slot) {
-  std::vector<size_t> unfilled = {slot};
+  boost::container::small_vector<size_t, 8> unfilled = {slot};
   while (!unfilled.empty()) {
     const size_t filling = unfilled.back();
     unfilled.pop_back();
@@ -177,7 +178,7 @@ void Placement::fill(size_t slot) {
           holding.keep();
           continue;
         }
-        std::erase(loser.held, worst.rank);
+        loser.held.erase(std::ranges::find(loser.held, worst.rank));
         loser.refused.push_back(worst.rank);
         if (worst.slot != filling) unfilled.push_back(worst.slot);
       }

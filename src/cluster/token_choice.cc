@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <optional>
 #include <tuple>
 #include <utility>
 
@@ -45,9 +46,13 @@ class Joining {
   struct Load {
     double places = 0, firsts = 0;
   };
+  // What a new token does to a member's load: wherever it stands between two others, and for each
+  // slot that lies between the first of them and it.
   struct Change {
-    int places = 0, firsts = 0;
+    Place member;
+    Load fixed, per_slot;
   };
+  using Changes = std::vector<Change>;
 
   static std::vector<Token> tokens_of(const std::vector<RingMember>& members, Place joiner) {
     std::vector<Token> tokens;
@@ -92,21 +97,21 @@ class Joining {
     return list;
   }
   void count();
-  void change(const PlaceList& list, int slots);
+  Changes changes_before(size_t next) const;
 
   const Domains domains_;
   const Place joiner_;
   const std::vector<double> shares_;
   std::vector<Load> loads_;
   TokenRing ring_;
-  std::vector<PlaceList> lists_;  // of each token's slots
-  std::vector<Change> changes_ = std::vector<Change>(loads_.size());
-  std::vector<Place> changed_;
+  std::vector<PlaceList> lists_;                 // of each token's slots
+  std::vector<std::optional<Changes>> changes_;  // by a new token before each, once asked for
 };
 
 void Joining::count() {
   std::fill(loads_.begin(), loads_.end(), Load{});
   lists_.resize(ring_.size());
+  changes_.assign(ring_.size(), std::nullopt);
   for (size_t token = 0; token < ring_.size(); ++token) {
     lists_[token] = walk(token);
     const int slots = slots_between(ring_[ring_.before(token)].position, ring_[token].position);
@@ -115,38 +120,44 @@ void Joining::count() {
   }
 }
 
-void Joining::change(const PlaceList& list, int slots) {
-  for (const Place place : list) {
-    changes_[place].places += slots;
-    changed_.push_back(place);
-  }
-  changes_[list.front()].firsts += slots;
+Joining::Changes Joining::changes_before(size_t next) const {
+  Changes changes;
+  const auto add = [&](const PlaceList& list, int slots, Load Change::* part) {
+    for (const Place place : list) {
+      auto at = std::ranges::find(changes, place, &Change::member);
+      if (at == changes.end()) at = changes.insert(at, {place, {}, {}});
+      ((*at).*part).places += slots;
+      if (place == list.front()) ((*at).*part).firsts += slots;
+    }
+  };
+  size_t token = next;
+  do {
+    const PlaceList list = walk_past(token, next);
+    if (list.empty()) break;
+    const size_t previous = ring_.before(token);
+    const int slots =
+        token == next ? 1 : slots_between(ring_[previous].position, ring_[token].position);
+    const auto part = token == next ? &Change::per_slot : &Change::fixed;
+    add(lists_[token], -slots, part);
+    add(list, slots, part);
+    token = previous;
+  } while (token != next);
+  return changes;
 }
 
 double Joining::gain(RingPosition position, double part) {
   const size_t next = ring_.first_from(position);
-  RingPosition end = position;
-  size_t token = next;
-  do {
-    const size_t previous = ring_.before(token);
-    const PlaceList list = walk_past(token, next);
-    if (list.empty()) break;
-    const int slots = slots_between(ring_[previous].position, end);
-    change(lists_[token], -slots);
-    change(list, slots);
-    token = previous;
-    end = ring_[token].position;
-  } while (token != next);
+  if (!changes_[next]) changes_[next] = changes_before(next);
+  const int slots = slots_between(ring_[ring_.before(next)].position, position);
   double gained = 0;
-  for (const Place place : changed_) {
-    const Change by = std::exchange(changes_[place], Change{});
-    const double wanted = shares_[place] * (place == joiner_ ? part : 1);
-    const double places = loads_[place].places - wanted;
-    const double firsts = loads_[place].firsts - wanted / domains_.replicas();
+  for (const auto& [member, fixed, per_slot] : *changes_[next]) {
+    const Load by{fixed.places + slots * per_slot.places, fixed.firsts + slots * per_slot.firsts};
+    const double wanted = shares_[member] * (member == joiner_ ? part : 1);
+    const double places = loads_[member].places - wanted;
+    const double firsts = loads_[member].firsts - wanted / domains_.replicas();
     gained += square(places) - square(places + by.places) +
               kFirstWeight * (square(firsts) - square(firsts + by.firsts));
   }
-  changed_.clear();
   return gained;
 }
 

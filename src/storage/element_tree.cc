@@ -28,12 +28,7 @@ std::string_view first_id(const void* node, unsigned height) {
 // `height`: of the branch. Where several children begin with the same number, ordered ids decide.
 unsigned child_for(const ElementBranch& branch, unsigned height, uint64_t number,
                    std::string_view id) {
-  unsigned child = 0;
-  for (unsigned size = branch.size; size > 1;) {  // no step depends on a branch of the processor's
-    const unsigned half = size / 2;
-    child += branch.low[child + half] <= number ? half : 0;
-    size -= half;
-  }
+  unsigned child = branch.child_for(number);
   if (!is_ordered(id)) return child;
   const auto is_behind = [&](unsigned at) {
     const std::string_view first = first_id(branch.at[at], height - 1);
@@ -151,7 +146,11 @@ ElementPlace ElementTree::place_of(std::string_view id) const {
 std::optional<ElementTree::Search> ElementTree::search_for(std::string_view id) const {
   if (height_ == 0 || is_ordered(id)) return std::nullopt;
   const uint64_t number = number_of(id);
-  return Search{leaf_of(number, id).leaf, tag_of(number)};
+  const auto* branch = static_cast<const ElementBranch*>(root_);
+  for (unsigned height = height_; height > 1; --height) {
+    branch = static_cast<const ElementBranch*>(branch->at[branch->child_for(number)]);
+  }
+  return Search{branch, number, tag_of(number)};
 }
 
 ElementPlace ElementTree::place_at(size_t rank) const {

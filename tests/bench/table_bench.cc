@@ -98,8 +98,7 @@ void find_batches(benchmark::State& state, Use&& use) {
   std::array<object::Key, kBatch> keys;
   for (auto _ : state) {
     for (object::Key& key : keys) key = key_of(asking.next());
-    for (const object::Key& key : keys) table.prefetch_cell(key);
-    for (const object::Key& key : keys) table.prefetch_entry(key);
+    table.prefetch_entries([&](auto&& visit) { std::ranges::for_each(keys, visit); });
     for (const object::Key& key : keys) use(table.find(key));
   }
   per_find(state, state.iterations() * kBatch);
@@ -146,8 +145,7 @@ void erase_and_insert(benchmark::State& state) {
   std::array<object::Key, kBatch> keys;
   for (auto _ : state) {
     for (object::Key& key : keys) key = key_of(asking.next());
-    for (const object::Key& key : keys) table.prefetch_cell(key);
-    for (const object::Key& key : keys) table.prefetch_entry(key);
+    table.prefetch_entries([&](auto&& visit) { std::ranges::for_each(keys, visit); });
     for (const object::Key& key : keys) {
       table.erase(key, table.find(key));
       table.insert(key, make_entry(key));

@@ -400,8 +400,7 @@ TEST(Table, PrefetchingWhatIsAbsentIsHarmless) {
   table.insert(key_of(name, 5, 1, 0), Entry::make(name, state_of("")));
   for (const uint16_t db : {0, 1}) {
     for (const uint64_t hash : {uint64_t{0}, uint64_t{5}, UINT64_MAX}) {
-      table.prefetch_cell(key_of(name, hash, 1, db));
-      table.prefetch_entry(key_of(name, hash, 1, db));
+      table.prefetch_entries([&](auto&& visit) { visit(key_of(name, hash, 1, db)); });
     }
   }
   EXPECT_NE(table.find(key_of(name, 5, 1, 0)), nullptr);

@@ -40,6 +40,16 @@ struct ElementBranch {
     uint64_t elements = 0;
     void* at = nullptr;  // an ElementBlock on the lowest level, else an ElementBranch
   };
+  // The last one whose `low` is not above the number, else the first.
+  unsigned child_for(uint64_t number) const {
+    unsigned child = 0;
+    for (unsigned rest = size; rest > 1;) {  // no step depends on a branch of the processor's
+      const unsigned half = rest / 2;
+      child += low[child + half] <= number ? half : 0;
+      rest -= half;
+    }
+    return child;
+  }
   // REQUIRES: size < kChildrenMax.
   void insert(unsigned place, const Child& child);
   void erase(unsigned place);
@@ -87,7 +97,8 @@ class ElementTree {
   ElementPlace place_of(std::string_view id) const;
   // What a search for an id begins with, in a collection of several blocks (element_prefetch.h).
   struct Search {
-    const ElementBlock* leaf;
+    const ElementBranch* branch;  // above the leaf; nothing of it was read
+    uint64_t number;
     uint16_t tag;
   };
   std::optional<Search> search_for(std::string_view id) const;

@@ -99,8 +99,7 @@ class ShardStore {
     table_.prefetch_counts(key);
     clocks_.prefetch(key.slot, replicated_);
   }
-  void prefetch_cell(const object::Key& key) const { table_.prefetch_cell(key); }
-  void prefetch_entry(const object::Key& key) const { table_.prefetch_entry(key); }
+  void prefetch_entries(auto&& for_each_key) const { table_.prefetch_entries(for_each_key); }
   // For loops over many keys, called with each index in turn: brings the next few keys to hand.
   template <class KeyOf>
   void prefetch_ahead(size_t i, size_t count, For what, KeyOf&& key_of) const {
@@ -112,8 +111,9 @@ class ShardStore {
   void prefetch(size_t begin, size_t end, For what, KeyOf&& key_of) const {
     if (end - begin < 2) return;  // nothing to overlap with
     for (size_t i = begin; i < end; ++i) prefetch_slot(key_of(i), what);
-    for (size_t i = begin; i < end; ++i) prefetch_cell(key_of(i));
-    for (size_t i = begin; i < end; ++i) prefetch_entry(key_of(i));
+    prefetch_entries([&](auto&& visit) {
+      for (size_t i = begin; i < end; ++i) visit(key_of(i));
+    });
   }
   // The resident entry, tombstones and expired ones included, or null.
   Entry* find(const object::Key& key) const { return table_.find(key); }

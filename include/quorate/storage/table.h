@@ -8,10 +8,11 @@
 // ever moves more than one run. Keys with equal hashes stand side by side and are told apart by
 // name. table_run.h has the details.
 //
-// Looking up takes three dependent reads: run, cell, entry. prefetch_*() start one each for a whole
+// Looking up takes three dependent reads: run, cell, entry. prefetch_*() start them for a whole
 // batch. Thread: the shard's. The table owns its entries. See docs/storage.md.
 #pragma once
 
+#include <boost/container/small_vector.hpp>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -59,7 +60,7 @@ class Table {
   Table& operator=(const Table&) = delete;
 
   // For a whole batch: hash all keys, then prefetch all runs and, for changes, counts, then all
-  // cells, then all entries, then find. In one loop with the hashing they overlap less.
+  // entries, then find. In one loop with the hashing they overlap less.
   void prefetch_run(const object::Key& key) const {
     const Database& database = databases_[key.db];
     if (database.runs != nullptr) prefetch_lines(&database.runs[index_of(key.slot)], 1);
@@ -68,17 +69,25 @@ class Table {
     const Database& database = databases_[key.db];
     if (database.runs != nullptr) prefetch_lines(&database.counts[index_of(key.slot)], 1);
   }
-  void prefetch_cell(const object::Key& key) const {
-    const Run* root = root_of(key.db, key.slot);
-    if (root == nullptr) return;
-    const Run& leaf = leaf_of(*root, key.hash);
-    prefetch_lines(first_probe(leaf, leaf.tag_of(key.hash)), kProbeLines);
-  }
-  void prefetch_entry(const object::Key& key) const {
-    const Run* root = root_of(key.db, key.slot);
-    if (root == nullptr) return;
-    const Run& leaf = leaf_of(*root, key.hash);
-    prefetch_lines(entry_near_home(leaf, leaf.tag_of(key.hash)), kEntryLines);
+  // for_each_key(visit) calls visit(const object::Key&) for each key of the batch. The loops are
+  // short: the processor walks page tables for several keys at once only then.
+  template <class ForEachKey>
+  void prefetch_entries(ForEachKey&& for_each_key) const {
+    const auto for_each_leaf = [&](auto&& visit) {
+      for_each_key([&](const object::Key& key) {
+        const Run* root = root_of(key.db, key.slot);
+        if (root == nullptr) return;
+        const Run& leaf = leaf_of(*root, key.hash);
+        visit(leaf, leaf.tag_of(key.hash));
+      });
+    };
+    for_each_leaf([](const Run& leaf, Cell::Tag tag) {
+      prefetch_lines(first_probe(leaf, tag), kProbeLines);
+    });
+    boost::container::small_vector<const void*, 256> entries;
+    for_each_leaf(
+        [&](const Run& leaf, Cell::Tag tag) { entries.push_back(entry_near_home(leaf, tag)); });
+    for (const void* entry : entries) prefetch_lines(entry, kEntryLines);
   }
   // The entry of this name, or null. Expired entries and tombstones are found too.
   Entry* find(const object::Key& key) const {

@@ -86,8 +86,9 @@ void BatchRun::prefetch() const {
     const bool changes = access_of(request(i)) == coordinator::Access::change;
     engine_.store().prefetch_slot(request(i).keys[0], changes ? For::change : For::look_up);
   }
-  for (size_t i = 0; i < size(); ++i) engine_.store().prefetch_cell(request(i).keys[0]);
-  for (size_t i = 0; i < size(); ++i) engine_.store().prefetch_entry(request(i).keys[0]);
+  engine_.store().prefetch_entries([this](auto&& visit) {
+    for (size_t i = 0; i < size(); ++i) visit(request(i).keys[0]);
+  });
   storage::ElementPrefetch elements;
   for (size_t i = 0; i < size(); ++i) {
     const Request& of = request(i);

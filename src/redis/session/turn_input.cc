@@ -48,15 +48,12 @@ void TurnInput::run() {
 
 void TurnInput::prefetch_entries() {
   if (batch_.keys().size() < 2) return;  // nothing to overlap with
-  // Each in a short loop: the processor walks page tables for several keys at once only then.
-  const auto for_each_key = [this](auto&& prefetch) {
+  store_.prefetch_entries([this](auto&& visit) {
     for (size_t i = 0; i < batch_.size(); ++i) {
       const RequestBatch::Item& item = batch_.item(i);
-      if (item.at_hand) std::ranges::for_each(batch_.keys(item), prefetch);
+      if (item.at_hand) std::ranges::for_each(batch_.keys(item), visit);
     }
-  };
-  for_each_key([this](const object::Key& key) { store_.prefetch_cell(key); });
-  for_each_key([this](const object::Key& key) { store_.prefetch_entry(key); });
+  });
   for (size_t i = 0; i < batch_.size(); ++i) {
     const RequestBatch::Item& item = batch_.item(i);
     if (!item.at_hand || !item.spec->names_element) continue;

@@ -79,15 +79,19 @@ void KeyWaits::serve(const Name& name) {
     last = next->first;
     const storage::ElementType type = next->second.type;
     if (type == none_for) continue;
-    if (elements_for(name, at->second, type) <= promised) {
+    const size_t elements = elements_for(name, at->second, type);
+    if (elements <= promised) {
       none_for = type;
       continue;
     }
     const Wake wake = next->second.wake;
     const uint64_t id = next->second.id;
     const Took took = wake();
-    if (took != Took::later && took != Took::many) continue;
-    ++promised;
+    const bool comes = took == Took::later || took == Took::many;
+    if (comes) ++promised;
+    // What was taken here is no reason to serve the key again, and promise its elements twice.
+    if (promised != 0 && elements != SIZE_MAX) std::erase(changed_, name);
+    if (!comes) continue;
     object::Key key;
     key.db = name.first;
     key.name = name.second;

@@ -44,8 +44,21 @@ class Follow(ReplicationCase):
             )
             return contents_of(connection)
 
+    def wait_for_stream(self, master):
+        """Before, changes do not move the master's offset, and WAIT does not wait for them."""
+        with master.connect() as connection:
+            self.wait_for("a replica", lambda: "state=online" in str(info(connection)))
+
+    def wait_on_each_node(self, replica, database, key):
+        """Until the key is shown in that database: nodes hear of SWAPDB by gossip."""
+        for node in getattr(replica, "nodes", [replica]):
+            with node.connect() as reader:
+                reader.call("SELECT", database)
+                self.wait_for(key, lambda of=reader: of.call("EXISTS", key) == 1)
+
     def assert_follows(self, master, replica):
         """The replica comes to have what the master has, which nobody changes any more."""
+        self.wait_for_stream(master)
         with master.connect() as connection:
             connection.call("SET", "last", 1)
             self.assertEqual(connection.call("WAIT", 1, EQUAL_WITHIN_S * 1000), 1)
@@ -244,6 +257,7 @@ class Follow(ReplicationCase):
         for replica in (self.node(), self.cluster()):
             master = self.master()
             self.follow(replica, master.port)
+            self.wait_for_stream(master)
             with master.connect() as connection:
                 for database in range(3):
                     connection.call("SELECT", database)
@@ -258,6 +272,7 @@ class Follow(ReplicationCase):
                 connection.call("FLUSHDB")
                 connection.call("SET", "behind", "flush")
                 connection.call("FUNCTION", "LOAD", moving_test.LIBRARY)
+                self.wait_on_each_node(replica, 0, "n")
                 self.assert_follows(master, replica)
                 connection.call("FLUSHALL")
                 connection.pipeline([("SET", f"k{i}", "anew") for i in range(20)])

@@ -80,6 +80,7 @@ def value_of(connection, key: bytes) -> object:
     if kind == b"hash":
         fields = connection.call("HGETALL", key)
         return dict(zip(fields[::2], fields[1::2]))
+    assert kind == b"stream", f"TYPE {key!r} answers {kind!r}"
     groups = connection.call("XINFO", "GROUPS", key)
     pending = [connection.call("XPENDING", key, group[1], "-", "+", 1000) for group in groups]
     for entries in pending:

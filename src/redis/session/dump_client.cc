@@ -1,14 +1,18 @@
 #include "quorate/redis/session/dump_client.h"
 
 #include <algorithm>
+#include <boost/unordered/unordered_flat_set.hpp>
 #include <string_view>
 #include <utility>
 #include <vector>
 
+#include "quorate/object/key.h"
 #include "quorate/redis/engine/shard_engine.h"
 #include "quorate/redis/resp/reply_reader.h"
 #include "quorate/redis/resp/reply_writer.h"
 
+#include "redis/engine/key_walk.h"
+#include "redis/engine/scan_cursor.h"
 #include "redis/rdb/dump_payload.h"
 #include "redis/rdb/rdb_file.h"
 #include "redis/routing/gathered_reply.h"
@@ -30,6 +34,7 @@ class DumpSaver final : public LocalClient {
   DumpSaver(ShardEngine& engine, runtime::Executor& disk, std::shared_ptr<runtime::File> file,
             DumpFor whom, SaveEnded ended)
       : LocalClient(engine.loop(), "dump:0"),
+        engine_(engine),
         disk_(disk),
         file_(std::make_shared<OpenFile>(std::move(file), whom)),
         whom_(whom),
@@ -58,6 +63,7 @@ class DumpSaver final : public LocalClient {
   void finish();
   void end(runtime::Status status);
 
+  ShardEngine& engine_;
   runtime::Executor& disk_;
   std::shared_ptr<OpenFile> file_;  // which only `disk_` touches
   const DumpFor whom_;
@@ -71,6 +77,10 @@ class DumpSaver final : public LocalClient {
   std::vector<std::string> names_;  // to be asked for
   std::string keys_;                // as the file has them, to be written
   bool writing_ = false;
+  // Another coordinator walks the cursor's slot from its beginning, and Redis crashes on a file
+  // that has a key twice. So in a cluster the hashes of that slot's names are kept.
+  uint16_t slot_ = 0;
+  boost::unordered_flat_set<std::pair<uint64_t, uint64_t>> met_in_slot_;
 };
 
 void DumpSaver::make_requests() {
@@ -113,7 +123,17 @@ void DumpSaver::take_page(std::string_view reply) {
   cursor_ = std::to_string(page->cursor);
   scanned_ = page->cursor == 0;
   ReplyReader names(page->keys);
-  for (uint64_t i = 0; i < page->count; ++i) names_.emplace_back(names.bulk());
+  const uint16_t slot = slot_of(place_in(page->cursor));
+  std::vector<std::pair<uint64_t, uint64_t>> met;
+  for (uint64_t i = 0; i < page->count; ++i) {
+    const std::string_view name = names.bulk();
+    const auto [low, high] = XXH3_128bits_withSeed(name.data(), name.size(), engine_.hash_seed());
+    if (met_in_slot_.contains({low, high})) continue;
+    names_.emplace_back(name);
+    if (object::key_slot(name, static_cast<uint16_t>(db_)) == slot) met.emplace_back(low, high);
+  }
+  if (std::exchange(slot_, slot) != slot || scanned_) met_in_slot_ = {};
+  if (engine_.clustered() && !scanned_) met_in_slot_.insert(met.begin(), met.end());
 }
 
 void DumpSaver::write_keys() {

@@ -97,9 +97,9 @@ class ElementTree {
   ElementPlace place_of(std::string_view id) const;
   // What a search for an id begins with, in a collection of several blocks (element_prefetch.h).
   struct Search {
-    const ElementBranch* branch;  // above the leaf; nothing of it was read
-    uint64_t number;
-    uint16_t tag;
+    const ElementBranch* branch = nullptr;  // above the leaf; nothing of it was read
+    uint64_t number = 0;
+    uint16_t tag = 0;
   };
   std::optional<Search> search_for(std::string_view id) const;
   // Sets the element whose place that is. REQUIRES: it views nothing of the tree.

@@ -1,8 +1,11 @@
 #!/usr/bin/env python3
-"""The Debian package of a build: what it says of itself, and that what it installs runs."""
+"""The Debian package of a build: what it says of itself, and that what it installs runs. The scripts
+that the package and the container image run as root follow no links."""
 
+import os
 import pathlib
 import re
+import stat
 import subprocess
 import sys
 import tempfile
@@ -10,6 +13,9 @@ import unittest
 
 import compat_case
 import server as server_module
+
+SOURCE = pathlib.Path(__file__).resolve().parents[1]
+USER = "daemon"  # Every Debian has this user and group. They replace quorate.
 
 
 def run(*command, **arguments):
@@ -50,6 +56,60 @@ class Package(unittest.TestCase):
         unit = (self.root / "usr/lib/systemd/system/quorate-server.service").read_text()
         self.assertIn("ExecStart=/usr/bin/quorate-server /etc/quorate/quorate.conf", unit)
         self.assertNotIn("@CMAKE", unit)
+
+
+@unittest.skipUnless(os.geteuid() == 0, "only root can change the owner of a file")
+class RootScripts(unittest.TestCase):
+    """Runs copies of the scripts whose paths lead into a temporary directory."""
+
+    def setUp(self):
+        self.root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(dir="/tmp")))
+        for folder in ("", "bin", "data", "etc", "etc/quorate", "var", "var/lib"):
+            (self.root / folder).mkdir(exist_ok=True)
+            (self.root / folder).chmod(0o755)
+        for program in ("deb-systemd-helper", "redis-server"):
+            (self.root / "bin" / program).symlink_to("/bin/true")
+        self.config = self.root / "etc/quorate/quorate.conf"
+        self.private = self.root / "private"
+        self.private.touch(0o600)
+
+    def run_script(self, source, *arguments):
+        text = (SOURCE / source).read_text()
+        text = re.sub(r"(?<![/\w])quorate(?![\w-])", USER, text)
+        text = re.sub(r"(?<=[ =])/(etc/|var/|run/|data\b)", rf"{self.root}/\1", text)
+        script = self.root / "script"
+        script.write_text(text)
+        script.chmod(0o755)
+        run(script, *arguments, env={"PATH": f"{self.root}/bin:/usr/sbin:/usr/bin"})
+
+    def assert_access(self, path, owner, mode):
+        self.assertEqual((path.owner(), stat.S_IMODE(path.stat().st_mode)), (owner, mode))
+
+    def test_postinst_gives_the_files_to_the_service(self):
+        self.config.touch(0o644)
+        self.run_script("conf/debian/postinst", "configure")
+        self.assert_access(self.config, USER, 0o640)
+        self.assert_access(self.config.parent, USER, 0o755)
+        self.assert_access(self.root / "var/lib/quorate", USER, 0o750)
+
+    def test_postinst_follows_no_link(self):
+        for link in (self.config.symlink_to, self.config.hardlink_to):
+            link(self.private)
+            self.run_script("conf/debian/postinst", "configure", "0.2.0")
+            self.assert_access(self.private, "root", 0o600)
+            self.config.unlink()
+
+    def test_postinst_leaves_a_linked_data_directory_alone(self):
+        (self.root / "var/lib/quorate").symlink_to(self.root / "data")
+        self.run_script("conf/debian/postinst", "configure")
+        self.assert_access(self.root / "data", "root", 0o755)
+
+    def test_the_entrypoint_follows_no_link(self):
+        (self.root / "data/link").symlink_to(self.private)
+        (self.root / "data/file").touch(0o600)
+        self.run_script("docker/entrypoint", "redis-server")
+        self.assert_access(self.root / "data/file", USER, 0o600)
+        self.assert_access(self.private, "root", 0o600)
 
 
 if __name__ == "__main__":

@@ -6,6 +6,7 @@ read."""
 import contextlib
 import json
 import pathlib
+import re
 import signal
 import subprocess
 import tempfile
@@ -16,16 +17,17 @@ import compat_case
 import server as server_module
 
 RELEASED = pathlib.Path(__file__).resolve().parents[1] / "tests" / "released"
+FORMATS = RELEASED.parents[1] / "docs" / "storage.md"
 NODES = 3
 HIDDEN = {"rename-command", "user"}  # from CONFIG GET
-# How a value of each type is read; sorted where it has no order.
+# The command that reads each type, and its arguments after the key.
 READERS = {
-    "string": lambda call, key: call("GET", key),
-    "hash": lambda call, key: pairs(call("HGETALL", key)),
-    "set": lambda call, key: sorted(call("SMEMBERS", key)),
-    "list": lambda call, key: call("LRANGE", key, 0, -1),
-    "zset": lambda call, key: call("ZRANGE", key, 0, -1, "WITHSCORES"),
-    "stream": lambda call, key: call("XRANGE", key, "-", "+"),
+    "string": ("GET",),
+    "hash": ("HGETALL",),
+    "set": ("SMEMBERS",),
+    "list": ("LRANGE", 0, -1),
+    "zset": ("ZRANGE", 0, -1, "WITHSCORES"),
+    "stream": ("XRANGE", "-", "+"),
 }
 OTHERS = {
     "siblings": lambda call: sorted(call("DYN.GET", "cart")[1]),
@@ -51,11 +53,14 @@ def read_all(connection, names):
     found = {}
     for database in range(16):
         connection.call("SELECT", database)
-        for key in connection.call("KEYS", "*"):
-            kind = connection.call("TYPE", key).decode()
-            value = as_text(READERS[kind](connection.call, key))
-            expires = connection.call("PTTL", key) >= 0
-            found[f"{database}:{as_text(key)}"] = [kind, value, expires]
+        keys = connection.call("KEYS", "*")
+        kinds = as_text(connection.pipeline([("TYPE", key) for key in keys]))
+        reads = [(READERS[kind][0], key, *READERS[kind][1:]) for key, kind in zip(keys, kinds)]
+        values = connection.pipeline(reads)
+        ttls = connection.pipeline([("PTTL", key) for key in keys])
+        for key, kind, value, ttl in zip(keys, kinds, values, ttls):
+            in_order = {"hash": pairs, "set": sorted}.get(kind, lambda same: same)
+            found[f"{database}:{as_text(key)}"] = [kind, as_text(in_order(value)), ttl >= 0]
     connection.call("SELECT", 0)
     return found | {name: as_text(OTHERS[name](connection.call)) for name in names}
 
@@ -94,7 +99,9 @@ class Released(unittest.TestCase):
 
     def test_data_opens(self):
         commits = [path.name for path in RELEASED.iterdir()]
+        documented = re.findall(r"^\| \d+ \| ([0-9a-f]{7})\b", FORMATS.read_text("utf-8"), re.MULTILINE)
         self.assertTrue(commits)
+        self.assertCountEqual(commits, documented)
         for commit in commits:
             self.open(commit)
 

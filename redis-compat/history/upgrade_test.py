@@ -29,6 +29,7 @@ PASSWORD = "of the clients"
 PATIENCE_S = 10  # for a command that is refused
 REFUSALS = ("TRYAGAIN", "NOQUORUM", "CLUSTERDOWN", "LOADING", "EXECABORT")
 LIST_LENGTH = 20
+WITHOUT_PROOF = {"8effdbe"}  # Nodes of these releases do not authenticate to each other.
 COPY_AND_COUNT = """
 redis.call('SET', KEYS[2], redis.call('GET', KEYS[1]) or 0)
 return redis.call('INCR', KEYS[1])
@@ -191,8 +192,8 @@ def check_outside(released, nodes):
 def main():
     parser = argparse.ArgumentParser(description=__doc__.split("\n", maxsplit=1)[0])
     cluster.add_cluster_arguments(parser)
-    parser.add_argument("--commit", default="8effdbe", help="of the released server")
-    parser.add_argument("--old", help="its binary, if it is built already")
+    parser.add_argument("--commit", default="83ab77b", help="of the released server")
+    parser.add_argument("--old", help="the binary of that commit, if it is built already")
     parser.add_argument("--seconds", type=float, default=3, help="between two restarts")
     parser.set_defaults(nodes=3)
     arguments = parser.parse_args()
@@ -213,7 +214,8 @@ def main():
         for node in nodes.nodes:
             with node.connect() as connection:
                 failures += [wrong for client in clients for wrong in client.check(connection)]
-        failures += check_outside(arguments.server, nodes)
+        if arguments.commit in WITHOUT_PROOF:
+            failures += check_outside(arguments.server, nodes)
         doubts = sum(client.doubts for client in clients)
         if doubts > 2 * CLIENTS * len(nodes.nodes):  # each has one command under way at a time
             failures.append(f"{doubts} commands were in doubt")

@@ -206,6 +206,27 @@ std::string get_output_limits(const Config& config) {
   return result;
 }
 
+runtime::Status set_client_memory(Config& config, Words words) {
+  std::string_view word = words[0];
+  const bool is_percent = word.ends_with('%');
+  if (is_percent) word.remove_suffix(1);
+  const auto value = parse_memory(word, 0, kMemoryMax);
+  if (!value || (is_percent && !parse_integer(word, 0, kLongMax))) {
+    return runtime::fail("argument must be a memory or percent value");
+  }
+  if (is_percent && *value > 100) {
+    return runtime::fail("percentage argument must be less or equal to 100");
+  }
+  config.maxmemory_clients_bytes = is_percent ? 0 : *value;
+  config.maxmemory_clients_percent = is_percent ? static_cast<uint32_t>(*value) : 0;
+  return {};
+}
+
+std::string get_client_memory(const Config& config) {
+  if (config.maxmemory_clients_percent == 0) return std::to_string(config.maxmemory_clients_bytes);
+  return std::to_string(config.maxmemory_clients_percent) + '%';
+}
+
 runtime::Status set_percentiles(Config& config, Words words) {
   std::vector<double> values;
   for (const std::string_view word : words) {
@@ -383,6 +404,9 @@ void add_clients(Table& table) {
   table.push_back({"client-output-buffer-limit", "", "class hard soft seconds …", kMutable | kWords,
                    "Most unread bytes of a client, by class", set_output_limits,
                    get_output_limits});
+  table.push_back({"maxmemory-clients", "", "bytes or percent", kMutable,
+                   "Most memory of all clients together; 0 for no limit", set_client_memory,
+                   get_client_memory});
   table.push_back(integer("busy-reply-threshold", &C::busy_reply_threshold_ms, 0, kLongMax,
                           kMutable, "Milliseconds from which a script is busy"));
   table.back().alias = "lua-time-limit";

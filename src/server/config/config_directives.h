@@ -63,6 +63,11 @@ struct Contradiction {
 };
 [[nodiscard]] std::optional<Contradiction> contradiction_in(const Config& config);
 
+// Returns a warning for each ignored directive that protects something in Redis and that has a
+// new value in `after` other than its default. The warning says what is not protected.
+[[nodiscard]] std::vector<std::string> protection_warnings(const Config& before,
+                                                           const Config& after);
+
 // The parts of the table.
 void add_typed_directives(std::vector<Directive>& table);
 void add_tls_directives(std::vector<Directive>& table);

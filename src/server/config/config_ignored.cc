@@ -2,6 +2,7 @@
 // replicas of one master, encodings, and processes that do not exist here. Their values are
 // checked as Redis checks them, so that a typing error is found in them too, and kept for CONFIG
 // GET. Those with kFound say which files of a Redis an empty node loads (redis_files.h).
+// A directive that protects something in Redis also needs a row in config_unprotected.cc.
 #include <algorithm>
 #include <array>
 #include <limits>
@@ -36,7 +37,6 @@ constexpr YesNoRow kYesNo[] = {
     {"replica-lazy-flush", "slave-lazy-flush", "no"},
     {"replica-ignore-maxmemory", "slave-ignore-maxmemory", "yes"},
     {"replica-ignore-disk-write-errors", "", "no"},
-    {"replica-announced", "", "yes"},
     {"repl-diskless-sync", "", "yes"},
     {"repl-disable-tcp-nodelay", "", "no"},
     {"disable-thp", "", "yes", kFixed},
@@ -76,7 +76,6 @@ constexpr IntegerRow kIntegers[] = {
     {"repl-diskless-sync-max-replicas", "", "0", 0, kInt},
     {"repl-ping-replica-period", "repl-ping-slave-period", "10", 1, kInt},
     {"repl-backlog-ttl", "", "3600", 0, kLong},
-    {"replica-priority", "slave-priority", "100", 0, kInt},
     {"replica-announce-port", "slave-announce-port", "0", 0, 65535},
     {"min-replicas-to-write", "min-slaves-to-write", "0", 0, kInt},
     {"min-replicas-max-lag", "min-slaves-max-lag", "10", 0, kInt},
@@ -206,21 +205,6 @@ runtime::Result<std::string> check_file_name(std::string_view directive, std::st
   return std::string(name);
 }
 
-runtime::Result<std::string> check_memory_or_percent(Words words) {
-  const std::string_view word = words[0];
-  if (word.ends_with('%')) {
-    const auto percent = parse_integer(word.substr(0, word.size() - 1), 0, kLong);
-    if (!percent) return runtime::fail("argument must be a memory or percent value");
-    if (*percent > 100) {
-      return runtime::fail("percentage argument must be less or equal to 100");
-    }
-    return std::string(word);
-  }
-  const auto bytes = parse_memory(word, 0, kLong);
-  if (!bytes) return runtime::fail("argument must be a memory or percent value");
-  return std::to_string(*bytes);
-}
-
 runtime::Result<std::string> check_oom_scores(Words words) {
   if (words.size() != 3) return runtime::fail("wrong number of arguments");
   for (const std::string_view word : words) {
@@ -249,7 +233,6 @@ void add_special(std::vector<Directive>& table) {
     add(table, name, "", normally, kFixed | kFound, "file name",
         [name](Words words) { return check_file_name(name, words[0]); });
   }
-  add(table, "maxmemory-clients", "", "0", kMutable, "bytes or percent", check_memory_or_percent);
   add(table, "oom-score-adj-values", "", "0 200 800", kMutable | kWords, "three integers",
       check_oom_scores);
   add(table, "loadmodule", "", "", kLine, "path …", at_least(1));

@@ -164,6 +164,9 @@ class Loader {
           "'appendonly no' only says that of a Redis's files its dump is loaded: the journal is "
           "always on; 'appendfsync' says when it is synced");
     }
+    for (std::string& warning : protection_warnings(Config{}, config)) {
+      warnings.push_back(std::move(warning));
+    }
     if (!ignored_.empty()) {
       warnings.push_back("directives without a meaning here, accepted and ignored: " +
                          join(ignored_, ", "));

@@ -38,6 +38,11 @@ void add_replication_directives(std::vector<Directive>& table) {
   table.push_back(with_alias("slave-read-only",
                              yes_no("replica-read-only", &Config::replica_read_only, kMutable,
                                     "Refuse clients' writes while a Redis is followed")));
+  table.push_back(with_alias(
+      "slave-priority", integer("replica-priority", &Config::replica_priority, 0, kIntMax, kMutable,
+                                "Sentinels promote the lowest; 0 for never")));
+  table.push_back(yes_no("replica-announced", &Config::replica_announced, kMutable,
+                         "Let Sentinels list this replica to their clients"));
   table.push_back(memory("repl-backlog-size", &Config::repl_backlog_bytes, 1, kMemoryMax, kMutable,
                          "Bytes of changes kept for replicas that come again"));
   table.push_back(integer("repl-timeout", &Config::repl_timeout_s, 1, kIntMax, kMutable,

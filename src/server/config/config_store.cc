@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <fmt/format.h>
 #include <map>
+#include <spdlog/spdlog.h>
 #include <utility>
 
 #include "quorate/redis/acl/acl_text.h"
@@ -112,6 +113,9 @@ runtime::Status ConfigStore::set(std::span<const Change> changes) {
     if (auto status = check_(*next, changes); !status) {
       return refused(changes.front().first, status.error().message);
     }
+  }
+  for (const std::string& warning : protection_warnings(*current_, *next)) {
+    spdlog::warn("{}", warning);
   }
   current_ = std::move(next);
   on_change_(current_);

@@ -67,6 +67,10 @@ redis::EngineSettings engine_settings(const Config& config) {
   settings.idle_timeout_s = config.timeout_s;
   settings.query_buffer_bytes_max = config.client_query_buffer_limit_bytes;
   settings.bulk_bytes_max = static_cast<int64_t>(config.proto_max_bulk_len_bytes);
+  settings.client_memory_bytes_max =
+      config.maxmemory_clients_percent == 0
+          ? config.maxmemory_clients_bytes
+          : config.maxmemory_bytes / 100 * config.maxmemory_clients_percent;
   settings.output = limit_of(ClientClass::normal);
   settings.subscriber_output = limit_of(ClientClass::pubsub);
   settings.reader_output = limit_of(ClientClass::replica);
@@ -87,6 +91,8 @@ redis::EngineSettings engine_settings(const Config& config) {
   settings.latency_tracking = config.latency_tracking;
   settings.latency_percentiles = config.latency_tracking_info_percentiles;
   settings.read_only_replica = config.replica_read_only;
+  settings.replica_priority = config.replica_priority;
+  settings.replica_announced = config.replica_announced;
   settings.redirects = config.cluster_enabled;
   settings.debug_allowed = config.enable_debug_command == DebugCommand::yes;
   settings.debug_allowed_local = config.enable_debug_command == DebugCommand::local;

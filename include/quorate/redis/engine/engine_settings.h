@@ -25,6 +25,7 @@ struct EngineSettings {
   uint64_t idle_timeout_s = 0;
   uint64_t query_buffer_bytes_max = 1ull << 30;
   int64_t bulk_bytes_max = 512ll << 20;
+  uint64_t client_memory_bytes_max = 0;  // maxmemory-clients, for all shards together; 0: unlimited
   OutputLimit output, subscriber_output;
   OutputLimit reader_output;                      // of servers that replicate this one
   uint64_t replication_backlog_bytes = 1u << 20;  // of the stream, for those that come again
@@ -42,6 +43,8 @@ struct EngineSettings {
   bool latency_tracking = true;
   std::vector<double> latency_percentiles{50, 99, 99.9};
   bool read_only_replica = true;     // replica-read-only
+  uint32_t replica_priority = 100;   // replica-priority, as configured
+  bool replica_announced = true;     // replica-announced
   bool redirects = false;            // as a node of Redis Cluster (cluster-enabled yes)
   bool debug_allowed = false;        // enable-debug-command yes
   bool debug_allowed_local = false;  // … local: from loopback and Unix sockets

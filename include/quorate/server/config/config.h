@@ -92,6 +92,8 @@ struct Config {
   std::string masteruser, masterauth;
   bool tls_replication = false;
   bool replica_read_only = true;
+  uint32_t replica_priority = 100;
+  bool replica_announced = true;
   uint64_t repl_backlog_bytes = 1u << 20;
   uint64_t repl_timeout_s = 60;
 
@@ -144,6 +146,9 @@ struct Config {
   // Limits of a client
   uint64_t proto_max_bulk_len_bytes = uint64_t{512} << 20;
   uint64_t client_query_buffer_limit_bytes = uint64_t{1} << 30;
+  // At most one of these is not 0. The percentage refers to maxmemory.
+  uint64_t maxmemory_clients_bytes = 0;
+  uint32_t maxmemory_clients_percent = 0;
   uint64_t busy_reply_threshold_ms = 5000;
   std::string notify_keyspace_events;            // classes, as Redis spells them; empty: none
   uint64_t tracking_table_max_keys = 1'000'000;  // 0: unlimited

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <boost/container/small_vector.hpp>
 #include <fmt/format.h>
+#include <string>
 #include <utility>
 
 #include "quorate/runtime/mutants.h"
@@ -343,6 +344,31 @@ runtime::Status Admission::enough_replicas(const object::SlotSet& slots) const {
     status = enough_replicas(slot, write, fmt::format("slot {}", slot));
   });
   return status;
+}
+
+runtime::Status Admission::has_all_keys(const object::SlotSet& slots, QuorumChoice own) {
+  if (closed_ || !view_->self_coordinates(slots)) {
+    return runtime::fail("TRYAGAIN this node does not coordinate all of the slots");
+  }
+  if (view_->alone()) return {};
+  look_for_pause();
+  object::SlotSet unsettled = slots;
+  unsettled.remove(parts_.settled.all());
+  const unsigned needed = own.in(view_->quorum()).read;
+  runtime::Status status;
+  bool settles = false;
+  unsettled.for_each([&](uint16_t slot) {
+    if (!status || !parts_.coordinator.store().shape().owns(slot)) return;
+    const unsigned healthy = view_->healthy_replicas(slot);
+    if (healthy >= view_->quorum().read) {
+      settles = true;
+    } else if (healthy < needed) {
+      status = runtime::fail(fmt::format(
+          "NOQUORUM {} of {} replicas of slot {} can be reached, {} are needed to read it", healthy,
+          view_->preference_list(slot).size(), slot, needed));
+    }
+  });
+  return status && settles ? runtime::fail(std::string(kUnsettled)) : status;
 }
 
 runtime::Status Admission::may_change(const object::SlotSet& slots) const {

@@ -345,13 +345,9 @@ TEST_P(ClusterKeyspace, FlushIsRefusedWhereTooFewReplicasWouldHaveIt) {
   EXPECT_THAT(refusal, StartsWith("-NOQUORUM "));
   EXPECT_THAT(refusal, HasSubstr(" of 3 replicas of slot "));
   EXPECT_THAT(run(0, {"INFO", "keyspace"}), StartsWith("$"));
-  if (cluster_.size() == 3) {
-    EXPECT_EQ(run(0, {"DBSIZE"}), integer(30));
-  } else {
-    // Some slots have all their replicas on the other side.
-    for (const Words& words : {Words{"DBSIZE"}, {"KEYS", "*"}, {"RANDOMKEY"}}) {
-      EXPECT_THAT(run(0, words), StartsWith("-CLUSTERDOWN "));
-    }
+  // With more nodes than copies, some slots have all their replicas on the other side.
+  for (const Words& words : {Words{"DBSIZE"}, {"KEYS", "*"}, {"RANDOMKEY"}}) {
+    EXPECT_THAT(run(0, words), StartsWith(cluster_.size() == 3 ? "-NOQUORUM " : "-CLUSTERDOWN "));
   }
   cluster_.heal();
   cluster_.world().run_for(kSecond);

@@ -88,6 +88,13 @@ class Admission {
   // Whether a read that asked no replica may show a change that has not its copies yet.
   bool shows_uncopied(const object::Key& key) const;
 
+  // Succeeds if this shard has every acknowledged key of its part of these slots. The error is
+  // kUnsettled if it will have them soon. A connection that has lowered R gets the local keys of
+  // slots that cannot be settled because too few replicas are healthy.
+  runtime::Status has_all_keys(const object::SlotSet& slots, QuorumChoice own);
+  static constexpr std::string_view kUnsettled =
+      "TRYAGAIN the coordinator of some slots is still catching up with their replicas";
+
   // Why these slots cannot be flushed here and now.
   runtime::Status may_change(const object::SlotSet& slots) const;
   // Why they cannot be changed at any node.

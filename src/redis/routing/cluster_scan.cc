@@ -38,7 +38,10 @@ void ClusterScan::start(ShardEngine& engine, const Request& request, Finish fini
 }
 
 ClusterScan::ClusterScan(ShardEngine& engine, const Request& request, Finish finish)
-    : engine_(engine), finish_(std::move(finish)), patient_until_us_(now_us() + kPatienceUs) {
+    : engine_(engine),
+      finish_(std::move(finish)),
+      patient_until_us_(now_us() + kPatienceUs),
+      settled_by_us_(now_us() + kUnsettledTimeoutUs) {
   request_.add(request);
   request_.seal();
 }
@@ -128,6 +131,7 @@ void ClusterScan::take(const ScanPage& page) {
 }
 
 void ClusterScan::try_again(std::string_view why) {
+  if (is_unsettled(why) && now_us() < settled_by_us_) patient_until_us_ = now_us() + kPatienceUs;
   if (now_us() + kAskAgainUs > patient_until_us_) {
     // What has come is worth a page.
     return runs_ > 0 ? reply() : fail(why);

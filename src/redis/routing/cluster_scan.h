@@ -5,9 +5,8 @@
 // coordinates. If that run ends before COUNT keys have come, the call goes on with the next run,
 // but with no more than kRunsMax; so an answer may have few keys or none, and a cursor all the
 // same. Nothing is kept between calls: the next one may come to any node, and Redis's guarantee
-// holds while coordinators have what was acknowledged: a key that is there throughout is answered,
-// because each slot is walked to its end, whoever walks it. There is no quorum read: a coordinator
-// that was away, or has just come, answers what it has by then. Thread: the connection's shard.
+// holds: a key that is there throughout is returned, because each slot is walked to its end, and
+// only by a coordinator at which it is settled. Thread: the connection's shard.
 #pragma once
 
 #include <cstdint>
@@ -60,7 +59,8 @@ class ClusterScan : public std::enable_shared_from_this<ClusterScan> {
   uint64_t count_ = 0;
   std::vector<std::string> pages_;  // encoded keys
   uint64_t patient_until_us_ = 0;
-  bool asked_before_ = false;  // for this run
+  uint64_t settled_by_us_ = 0;  // until then unsettled slots do not use up the timeout
+  bool asked_before_ = false;   // for this run
 };
 
 }  // namespace quorate::redis

@@ -45,6 +45,7 @@ GatheredRequest::GatheredRequest(ShardEngine& engine, const Request& request, Mi
   request_.add(request);
   request_.seal();
   patient_until_us_ = now_us() + patience_us();
+  settled_by_us_ = now_us() + kUnsettledTimeoutUs;
 }
 
 // How long a part may take.
@@ -148,6 +149,7 @@ void GatheredRequest::part_done(std::string_view reply, const Part& part) {
 void GatheredRequest::refused(const Part& part, std::string_view why) {
   left_.add(part.slots);
   refusal_ = why;
+  if (is_unsettled(why) && now_us() < settled_by_us_) patient_until_us_ = now_us() + patience_us();
 }
 
 void GatheredRequest::one_answered() {

@@ -74,7 +74,8 @@ class GatheredRequest : public std::enable_shared_from_this<GatheredRequest> {
   bool asked_before_ = false;
   bool some_done_ = false;
   uint64_t patient_until_us_ = 0;
-  std::string refusal_;  // why some slots must be asked for again
+  uint64_t settled_by_us_ = 0;  // until then unsettled slots do not use up the timeout
+  std::string refusal_;         // why some slots must be asked for again
   runtime::Status status_;
 };
 

@@ -1,7 +1,9 @@
 #include "redis/routing/slot_requests.h"
 
 #include <memory>
+#include <string>
 #include <utility>
+#include <vector>
 
 #include "quorate/redis/engine/shard_engine.h"
 
@@ -28,6 +30,24 @@ class SlotsRun : public std::enable_shared_from_this<SlotsRun> {
     copies_.seal();
   }
 
+  // Runs the request if every shard has all keys of the slots, and otherwise fails with the reason.
+  void start_if_settled() {
+    const Request& request = copies_.request(0);
+    // INFO must respond at once, also while the cluster is in trouble.
+    if (request.spec->gather == Gather::sums) return start();
+    const auto self = shared_from_this();
+    engine_.on_every_shard<runtime::Status>(
+        [slots = slots_, quorums = request.quorums](ShardEngine& shard) {
+          return shard.shard_cluster()->admission().has_all_keys(slots, quorums);
+        },
+        [self](const std::vector<runtime::Status>& all) {
+          for (const runtime::Status& status : all) {
+            if (!status) return self->fail(status.error().message);
+          }
+          self->start();
+        });
+  }
+
   void start() {
     Request request = copies_.request(0);
     request.slots = &slots_;
@@ -44,6 +64,10 @@ class SlotsRun : public std::enable_shared_from_this<SlotsRun> {
   }
 
  private:
+  void fail(std::string_view reason) {
+    ReplyWriter(part_, copies_.request(0).protocol).error(reason);
+    ended();
+  }
   void ended() {
     engine_.coordinator().after_turn(
         engine_.loop(), [self = shared_from_this()] { self->done_(self->part_.view()); });
@@ -55,6 +79,11 @@ class SlotsRun : public std::enable_shared_from_this<SlotsRun> {
   Done done_;
   OutputBuffer part_;
 };
+
+void run_for_settled_slots(ShardEngine& engine, const Request& request,
+                           const object::SlotSet& slots, SlotsRun::Done done) {
+  std::make_shared<SlotsRun>(engine, request, slots, std::move(done))->start_if_settled();
+}
 
 void answer(cluster::PeerCalls::Reply reply, size_t slots, std::string_view part) {
   if (part.size() <= kPartBytesMax || (slots == 1 && part.size() <= kAnswerBytesMax)) {
@@ -94,8 +123,9 @@ void ask_for_slots(ShardEngine& engine, const std::optional<object::NodeId>& nod
                    const Request& request, const object::SlotSet& slots, uint64_t timeout_us,
                    cluster::PeerCalls::Done done) {
   if (!node) {
-    return run_for_slots(engine, request, slots,
-                         [done = std::move(done)](std::string_view part) mutable { done(part); });
+    return run_for_settled_slots(
+        engine, request, slots,
+        [done = std::move(done)](std::string_view part) mutable { done(part); });
   }
   ++engine.statistics().forwarded_commands;
   engine.shard_cluster()->calls().call(*node, kSlotService, encode_slot_question(slots, request),
@@ -112,10 +142,10 @@ void serve_slot_questions(ShardEngine& engine, cluster::PeerCalls& calls) {
       return reply(kNotCoordinator);
     }
     ++engine.statistics().peer_commands;
-    run_for_slots(engine, question->request, question->slots,
-                  [reply, slots = question->slots.size()](std::string_view part) {
-                    answer(reply, slots, part);
-                  });
+    run_for_settled_slots(engine, question->request, question->slots,
+                          [reply, slots = question->slots.size()](std::string_view part) {
+                            answer(reply, slots, part);
+                          });
   });
 }
 

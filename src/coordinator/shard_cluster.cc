@@ -4,6 +4,8 @@
 #include <spdlog/spdlog.h>
 #include <utility>
 
+#include "quorate/storage/commit_records.h"
+
 namespace quorate::coordinator {
 namespace {
 
@@ -20,6 +22,13 @@ cluster::PeerLinksSettings with_lane(cluster::PeerLinksSettings settings, cluste
 
 constexpr uint64_t kPromiseTimeoutUs = 2'000'000;
 
+bool is_empty(const storage::ShardStore& store) {
+  for (unsigned db = 0; db < store.shape().databases; ++db) {
+    if (store.keys(static_cast<uint16_t>(db)) != 0) return false;
+  }
+  return true;
+}
+
 }  // namespace
 
 ShardCluster::ShardCluster(Parts parts, Settings settings)
@@ -33,7 +42,10 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
             with_lane(settings.links, cluster::PeerLane::bulk, settings.shard, settings.shards)),
       promises_(SlotPromises::Parts{
           parts.loop, parts.random, [this](const NodeId& node) { tell(node); },
-          [this] { return replicator_.has_delivered(turn_of_loss_, SettledSlots::kPatienceUs); },
+          [this] {
+            return !recovers_transactions() &&
+                   replicator_.has_delivered(turn_of_loss_, SettledSlots::kPatienceUs);
+          },
           settings.shard, settings.shards, [this] { return before_promises_(); }}),
       replicator_(Replicator::Parts{parts.loop, calls_, parts.coordinator, parts.actors,
                                     parts.directory, this},
@@ -86,7 +98,12 @@ SettledSlots::Parts ShardCluster::settling(runtime::Loop& loop) {
             if (settles_) settle(slot, std::move(done));
           },
           [this](const NodeId& node) { tell(node); },
-          [this](uint16_t slot) { return promises_.claim(slot); }};
+          [this](uint16_t slot) { return !recovers_transactions() && promises_.claim(slot); }};
+}
+
+// No slot gets a coordinator before the keys here have the changes of committed transactions.
+bool ShardCluster::recovers_transactions() {
+  return coordinator_.store().commit_records().recovering();
 }
 
 void ShardCluster::ask_for_leases(const NodeId& replica,
@@ -141,7 +158,11 @@ ShardCluster::~ShardCluster() {
 
 void ShardCluster::set_view(std::shared_ptr<const ClusterView> view) {
   const std::shared_ptr<const ClusterView> before = std::exchange(view_, std::move(view));
-  alone_ = view_->alone();
+  const bool was_alone = std::exchange(alone_, view_->alone());
+  if (before != nullptr && was_alone && !alone_ && is_empty(coordinator_.store())) {
+    caught_up_ = false;
+    pages_at_join_ = puller_.pages();
+  }
   admission_.set_view(view_);
   const uint64_t last_turn = replicator_.turn_of_last_change();
   if (before == nullptr || before->ring_digest() != view_->ring_digest()) turn_of_ring_ = last_turn;
@@ -219,11 +240,14 @@ std::optional<NodeId> ShardCluster::route(uint16_t slot, Access access, QuorumCh
   return view_->member(place).id;
 }
 
-// Returning ends once: a member that appears later does not make this node give up its slots.
+// Returning ends once: a member that appears later does not make this node give up its slots. A new
+// node is returning from the first page that it fetches, so that the slots of an empty cluster do
+// not change hands needlessly.
 void ShardCluster::tell_liveness() {
   using cluster::Liveness;
   caught_up_ = caught_up_ || (view_ != nullptr && !catch_up_.behind());
-  Liveness now = caught_up_ ? Liveness::alive : Liveness::returning;
+  const bool lacks_keys = !caught_up_ && pages_at_join_ != puller_.pages();
+  Liveness now = lacks_keys ? Liveness::returning : Liveness::alive;
   if (!coordinator_.store().write_refusal().empty()) now = Liveness::impaired;
   if (std::exchange(liveness_, now) != now && on_liveness_) on_liveness_(now);
 }

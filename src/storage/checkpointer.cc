@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "quorate/runtime/mutants.h"
+#include "quorate/storage/commit_records.h"
 #include "quorate/storage/compressor.h"
 #include "quorate/storage/table_run.h"
 
@@ -132,6 +133,9 @@ void Checkpointer::begin() {
   large_.reset();
   abandoned_.reset();
   batch_ = std::make_shared<CheckpointBatch>();
+  for (auto& [name, value] : store_.commit_records().take_for_checkpoint()) {
+    batch_->meta.push_back({std::move(name), std::move(value), 0});
+  }
   store_.loop_.post([this] { slice(); });
 }
 

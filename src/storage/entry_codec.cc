@@ -144,11 +144,13 @@ size_t encode_record(const Record& record, char* out) {
     case RecordType::part:
     case RecordType::done:
     case RecordType::dropped:
+    case RecordType::commit:
       write_change(writer, record.state);
       if (record.type == RecordType::remove || record.type == RecordType::joined) {
         write_sized(record.key);
       }
-      if (record.type >= RecordType::joined && record.type <= RecordType::clock) {
+      if ((record.type >= RecordType::joined && record.type <= RecordType::clock) ||
+          record.type == RecordType::commit) {
         write_sized(record.context);
       }
       break;
@@ -163,7 +165,7 @@ std::optional<Record> decode_record(std::string_view& bytes) {
   const unsigned before = (first >> kBeforeShift) & kBeforeMask;
   const bool of_element = (first & kOfElement) != 0;
   if (type < static_cast<unsigned>(RecordType::put) ||
-      type > static_cast<unsigned>(RecordType::dropped) || first >= 2 * kOfElement ||
+      type > static_cast<unsigned>(RecordType::commit) || first >= 2 * kOfElement ||
       (of_element && type != static_cast<unsigned>(RecordType::put) &&
        type != static_cast<unsigned>(RecordType::merged))) {
     return std::nullopt;
@@ -205,6 +207,7 @@ std::optional<Record> decode_record(std::string_view& bytes) {
       break;
     case RecordType::flushed:
     case RecordType::clock:
+    case RecordType::commit:
       read_change(in, record.state);
       record.context = in.sized();
       break;

@@ -125,7 +125,7 @@ ParsedSegmentHeader parse_segment_header(std::string_view bytes) {
   }
   const char* at = bytes.data();
   parsed.version = load<uint32_t>(at + segment_field::kVersion);
-  const bool known = parsed.version == kJournalVersion || parsed.version == kPlainRowsVersion ||
+  const bool known = (parsed.version >= kPlainRowsVersion && parsed.version <= kJournalVersion) ||
                      parsed.version == kSpreadDatabasesVersion;
   parsed.state = known ? HeaderState::intact : HeaderState::other_version;
   parsed.header.name.generation = load<uint64_t>(at + segment_field::kGeneration);

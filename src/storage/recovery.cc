@@ -7,6 +7,8 @@
 #include <spdlog/spdlog.h>
 #include <utility>
 
+#include "quorate/storage/commit_records.h"
+
 namespace quorate::storage {
 namespace {
 
@@ -15,7 +17,8 @@ constexpr size_t kRecordsMax = 1u << 18;  // of an operation, decoded at once
 
 class Replay {
  public:
-  Replay(const RecoveryTask& task, RecoveryReport& report) : task_(task), report_(report) {}
+  Replay(const RecoveryTask& task, RecoveryReport& report, CommitRecordRecovery& commits)
+      : task_(task), report_(report), commits_(commits) {}
 
   // Keeps the batch's records until the window is full.
   runtime::Status add(const RecoveredBatch& batch) {
@@ -82,7 +85,9 @@ class Replay {
       while (!rest.empty()) {
         const std::string_view from = rest;
         auto record = decode_record(rest);
-        if (!record || record->slot >= object::kSlots) {
+        const bool is_commit = record && record->type == RecordType::commit;
+        if (is_commit && commits_.replay(batch.shard, record->context)) continue;
+        if (!record || is_commit || record->slot >= object::kSlots) {
           return runtime::fail("the journal of generation " + std::to_string(batch.generation) +
                                ", shard " + std::to_string(batch.shard) +
                                " has a malformed record in the batch at position " +
@@ -179,6 +184,7 @@ class Replay {
 
   const RecoveryTask& task_;
   RecoveryReport& report_;
+  CommitRecordRecovery& commits_;
   std::string bytes_;
   std::vector<Batch> batches_;
   std::vector<std::pair<Record, ShardStore*>> records_;
@@ -211,9 +217,11 @@ runtime::Status load_contexts(RowStore& rows, ShardStore& shard) {
 
 runtime::Result<RecoveryReport> recover(const RecoveryTask& task) {
   RecoveryReport report;
+  CommitRecordRecovery commits;
   {
     auto reading = task.rows.begin_read();
     if (!reading) return std::unexpected(reading.error());
+    if (auto read = commits.read_saved(**reading); !read) return std::unexpected(read.error());
     auto saved = read_saved_slots(**reading);
     if (!saved) return std::unexpected(saved.error());
     for (const SavedSlot& slot : *saved) {
@@ -221,13 +229,14 @@ runtime::Result<RecoveryReport> recover(const RecoveryTask& task) {
       if (!status) return std::unexpected(status.error());
     }
   }
-  Replay replay(task, report);
+  Replay replay(task, report, commits);
   auto survey = read_journals(
       task.files, task.directory, task.generation, task.repair,
       [&](const RecoveredBatch& batch) { return replay.add(batch); }, task.progress);
   if (!survey) return std::unexpected(survey.error());
   if (auto status = replay.end(); !status) return std::unexpected(status.error());
   for (ShardStore* shard : task.shards) {
+    shard->commit_records().restore(commits);
     if (auto status = load_contexts(task.rows, *shard); !status) {
       return std::unexpected(status.error());
     }

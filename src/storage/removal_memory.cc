@@ -7,7 +7,7 @@
 namespace quorate::storage {
 namespace {
 
-constexpr size_t kEntriesPerTurn = 4096;
+constexpr size_t kEntriesForgottenPerTurn = 4096;
 
 }  // namespace
 
@@ -56,7 +56,7 @@ void RemovalMemory::mark(Walk& walk, std::optional<uint64_t> end) {
   uint64_t last = at.hash;
   store_.table_.visit_slot(at.db, at.slot, at.hash, [&](uint64_t hash, Entry* entry) {
     if (end && hash >= *end) return false;
-    if (looked >= kEntriesPerTurn && hash != last) {
+    if (looked >= kEntriesForgottenPerTurn && hash != last) {
       end = hash;
       return false;
     }

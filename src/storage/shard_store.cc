@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "quorate/runtime/mutants.h"
+#include "quorate/storage/commit_records.h"
 #include "quorate/storage/stored_object.h"
 
 #include "storage/checkpointer.h"
@@ -58,6 +59,7 @@ ShardStore::ShardStore(Parts parts, Shape shape, StoreSettings settings)
                                            : std::make_shared<const DictionarySet>()),
       compression_(compressor_ != nullptr ? std::make_unique<CompressionQueue>(*this, *compressor_)
                                           : nullptr),
+      commit_records_(std::make_unique<CommitRecords>(*journal_, shape)),
       checkpointer_(std::make_unique<Checkpointer>(*this, parts.checkpoint_thread)),
       residency_(std::make_unique<Residency>(*this)),
       expiry_cycle_(std::make_unique<ExpiryCycle>(*this)),

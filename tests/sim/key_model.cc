@@ -67,6 +67,7 @@ void apply_change(KeyStates& states, const Change& change) {
     case storage::RecordType::part:
     case storage::RecordType::done:
     case storage::RecordType::dropped:
+    case storage::RecordType::commit:
       std::abort();  // not written by a lone node, or no change
   }
 }
@@ -102,6 +103,7 @@ void KeyModel::apply(unsigned shard, size_t index, const Change& change) {
     case storage::RecordType::part:
     case storage::RecordType::done:
     case storage::RecordType::dropped:
+    case storage::RecordType::commit:
       std::abort();  // not written by a lone node, or no change
   }
 }

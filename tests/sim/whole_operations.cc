@@ -10,6 +10,9 @@ constexpr uint64_t kStepUs = 200;
 constexpr uint64_t kThinkUs = 3'000;
 constexpr uint64_t kUpUs = 1'000'000;
 constexpr uint64_t kRecoveryUs = 15'000'000;
+constexpr uint64_t kBetweenStartsUs = 200'000;
+constexpr uint64_t kSmallJournalBytes = 8 << 10;
+constexpr unsigned kOperationsPerOutage = 90;
 
 const std::string kTransfer =
     "redis.call('HINCRBY', KEYS[1], 'sum', -1) redis.call('HSET', KEYS[1], ARGV[1], 1) "
@@ -17,10 +20,17 @@ const std::string kTransfer =
 
 }  // namespace
 
-WholeOperations::WholeOperations(uint64_t seed)
-    : random_(runtime::make_seeded_random(seed * 17 + 5)),
+WholeOperations::WholeOperations(uint64_t seed, Crashes crashes)
+    : crashes_(crashes),
+      random_(runtime::make_seeded_random(seed * 17 + 5)),
       cluster_(seed, kNodes, {}, {.delay = {0, 3'000}}) {
   cluster_.options().compress_in_some(seed);
+  if (crashes == Crashes::power_cuts) cluster_.options().policy = storage::SyncPolicy::always;
+  // Checkpoints remove the journal segments of open commit records.
+  if (crashes != Crashes::one_node && seed % 2 == 0) {
+    cluster_.options().store.checkpoint_bytes_min = kSmallJournalBytes;
+    cluster_.options().segment_bytes = kSmallJournalBytes;
+  }
 }
 
 std::string WholeOperations::run() {
@@ -131,7 +141,26 @@ void WholeOperations::end(Client& client) {
   }
 }
 
+// Clients are in the middle of transactions, and begin new ones as soon as the last node is up.
+void WholeOperations::crash_all_nodes() {
+  for (unsigned node = 0; node < kNodes; ++node) {
+    cluster_.crash(node);
+    if (crashes_ == Crashes::power_cuts) cluster_.node(node).disk().lose_power();
+  }
+  const auto first = static_cast<unsigned>(below(kNodes));
+  for (unsigned i = 0; i < kNodes; ++i) {
+    cluster_.world().run_for(below(kBetweenStartsUs));
+    cluster_.start((first + i) % kNodes);
+  }
+  for (Client& client : clients_) client = {client.node, cluster_.connect(client.node)};
+}
+
 void WholeOperations::disturb() {
+  if (crashes_ != Crashes::one_node) {
+    if (begun_ / kOperationsPerOutage == outages_) return;
+    ++outages_;
+    return crash_all_nodes();
+  }
   const uint64_t now = cluster_.world().now_us();
   if (now < next_disturbance_us_) return;
   next_disturbance_us_ = now + kUpUs / 2 + below(2 * kUpUs);

@@ -18,7 +18,13 @@ namespace quorate::sim {
 
 class WholeOperations {
  public:
-  explicit WholeOperations(uint64_t seed);
+  enum class Crashes : uint8_t {
+    one_node,
+    all_nodes,   // at the same moment; they start again one by one
+    power_cuts,  // the same, under appendfsync always, and the disks lose what was not synced
+  };
+
+  explicit WholeOperations(uint64_t seed, Crashes crashes = Crashes::one_node);
 
   // What was violated; empty if nothing was.
   std::string run();
@@ -46,16 +52,18 @@ class WholeOperations {
   void begin_transfer(Client& client);
   void end(Client& client);
   void disturb();
+  void crash_all_nodes();
   std::string lost_jobs();
   std::string half_transfers();
 
   static constexpr unsigned kNodes = 3, kClients = 8, kKeys = 6, kJobs = 20, kOperations = 400;
 
+  const Crashes crashes_;
   std::unique_ptr<runtime::Random> random_;
   SimCluster cluster_;
   std::vector<Client> clients_;
   std::vector<Transfer> transfers_;
-  unsigned begun_ = 0, answered_ = 0, uncertain_ = 0;
+  unsigned begun_ = 0, answered_ = 0, uncertain_ = 0, outages_ = 0;
   unsigned down_ = kNodes;  // none
   uint64_t next_disturbance_us_ = 0;
 };

@@ -17,6 +17,16 @@ TEST(WholeOperationsTest, HaveOneOutcomeWhicheverNodeCrashes) {
   }
 }
 
+TEST(WholeOperationsTest, HaveOneOutcomeWhenAllNodesCrashAtOnce) {
+  using Crashes = WholeOperations::Crashes;
+  const Seeds seeds = Seeds::from_environment(32);
+  for (uint64_t seed = seeds.first; seed < seeds.first + seeds.count && !HasFailure(); ++seed) {
+    WholeOperations operations(seed, seed % 4 < 2 ? Crashes::all_nodes : Crashes::power_cuts);
+    EXPECT_EQ(operations.run(), "") << "seed " << seed;
+    EXPECT_GT(operations.answered(), 300U) << "seed " << seed;
+  }
+}
+
 // The conductor is back before any node misses it, and the node with its record crashes next.
 TEST(WholeOperationsTest, AreFinishedSoonAfterAnUnnoticedRestart) {
   EXPECT_EQ(WholeOperations(6).run(), "");

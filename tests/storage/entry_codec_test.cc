@@ -83,6 +83,7 @@ std::vector<Record> records() {
   all.push_back({RecordType::part, Before::unknown, 0, 0, "", operation});
   all.push_back({RecordType::done, Before::unknown, 0, 0, "", operation});
   all.push_back({RecordType::dropped, Before::unknown, 5, 0, "", change});
+  all.push_back({RecordType::commit, Before::unknown, 0, 0, "", {}, "record"});
   return all;
 }
 

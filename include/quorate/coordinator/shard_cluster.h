@@ -87,6 +87,8 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   // Null before the first.
   const std::shared_ptr<const cluster::ClusterView>& view() const { return view_; }
   bool alone() const { return alone_; }
+  // Whether the shard has fetched what the other members had when this node started or joined.
+  bool caught_up() const { return caught_up_; }
 
   // Nothing if a request for the slot runs on this node.
   std::optional<object::NodeId> route(uint16_t slot, Access access, QuorumChoice own = {}) const;
@@ -198,6 +200,7 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   void offer_hints(const cluster::ClusterView* before);
   void serve_promises();
   void tell_liveness();
+  bool recovers_transactions();
   // Other nodes.
   std::vector<object::NodeId> well_among(
       std::span<const cluster::ClusterView::Place> holders) const;
@@ -218,7 +221,9 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   SlotPromises::Withheld before_promises_ = [] { return std::vector<uint16_t>(); };
   const std::function<void(cluster::Liveness)> on_liveness_;
   cluster::Liveness liveness_ = cluster::Liveness::returning;
-  bool caught_up_ = false;  // once, since its start
+  bool caught_up_ = false;
+  std::optional<uint64_t>
+      pages_at_join_;  // SlotPuller::pages() when this empty shard joined others
   bool alone_ = true;
   // The last one changed in under another ring, and before other nodes coordinated slots of this.
   uint64_t turn_of_ring_ = 0, turn_of_loss_ = 0;

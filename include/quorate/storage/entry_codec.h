@@ -36,6 +36,7 @@ enum class RecordType : uint8_t {
   done = 9,
   dropped = 10,  // nothing of the slot is here any more: other nodes hold it; its dot is the last
                  // one that was issued
+  commit = 11,   // the record of a distributed transaction, or its erasure (commit_records.h)
 };
 
 // What a put or a remove replaced, so that recovery need not read the row to count keys.
@@ -54,7 +55,7 @@ struct Record {
   std::string_view key;  // empty for flush
   // put, merged: everything; the others: dot and hlc (flush: one record per slot).
   EntryState state;
-  std::string_view context{};  // merged, joined, flushed: the encoded context or object
+  std::string_view context{};  // merged, joined, flushed, clock, commit: their encoded payload
   // put, merged: what the state is of, if not of the key itself (collection.h).
   std::string_view element{};
   // In recovery: of an operation that took long. Newer changes of the slot, to other keys, may have

@@ -60,6 +60,7 @@
 namespace quorate::storage {
 
 class Checkpointer;
+class CommitRecords;
 class CompressionQueue;
 class Compressor;
 class ExpiryCycle;
@@ -241,6 +242,7 @@ class ShardStore {
   bool tries() const { return trial_ != nullptr; }
   // Makes a change that was tried here or on another node. Twice is once.
   runtime::Status make_tried(const object::Change& change);
+  CommitRecords& commit_records() { return *commit_records_; }
 
   // ---- replication
   // At most once; null, as at first, while there are no replicas. It outlives the store.
@@ -588,6 +590,7 @@ class ShardStore {
   std::shared_ptr<const DictionarySet> dictionaries_;  // with all that entries and rows here need
   std::map<const Entry*, std::string> expanded_;       // by read()
   std::unique_ptr<CompressionQueue> compression_;      // null without a compressor
+  std::unique_ptr<CommitRecords> commit_records_;
   std::unique_ptr<Checkpointer> checkpointer_;
   std::unique_ptr<Residency> residency_;
   std::unique_ptr<ExpiryCycle> expiry_cycle_;

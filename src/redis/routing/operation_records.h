@@ -1,12 +1,18 @@
-// OperationRecords: what operations that other nodes conduct are about to change, in case that
-// these fail in the middle (docs/cluster.md, "Whole operations").
+// OperationRecords: the commit records of distributed transactions, from which any node that has
+// one can complete the transaction (docs/cluster.md, "Whole operations").
 //
-// An operation that changes keys of several nodes takes effect once its changes are recorded on
-// enough nodes. Its conductor then has them made. If it does not say in time that they are, each
-// node with a record has them made. To make a change twice is to make it once.
+// The transaction coordinator has W - 1 other nodes journal a copy of all changes, journals its own
+// record, and then has the changes applied. A node with a copy takes over if the coordinator fails
+// or is late. Applying a change twice has the effect of applying it once.
 //
-//   question = keep u8, operation fixed64, changes (coordinator/values/tried_changes.h)
-//            | forget u8, operation fixed64
+// Invariant: a node journals its record as committed before it applies or sends any of the changes.
+// So after a restart a committed record must be completed, and a mere copy is needed only while the
+// transaction coordinator, which has the deciding record or none, cannot be reached.
+//
+//   request = keep u8, operation fixed64, changes (coordinator/values/tried_changes.h)
+//           | forget u8, operation fixed64
+//           | probe u8, operation fixed64
+//   body of a storage::CommitRecord = id of the transaction coordinator, changes
 //
 // Thread: the shard's.
 #pragma once
@@ -37,14 +43,15 @@ class OperationRecords {
   // REQUIRES: outlived by both.
   void serve(cluster::PeerCalls& calls);
   bool has(uint64_t operation) const { return records_.contains(operation); }
-  // Has the changes made of those whose conductor does not seem well, or is late.
+  // Completes the transactions whose coordinator has failed or is late, and those that recovery
+  // has found. REQUIRES: the shard's cluster has a view.
   void look();
   // Another node, or this one, may come to coordinate a slot: it is to find there what was decided.
   void apply_here();
 
-  // Of an operation that this node conducts: calls `recorded` once as many nodes as a write needs
-  // have the changes, this one included, or no other node can be asked. `first`: those to be asked
-  // first.
+  // Commits a transaction that this node coordinates. Calls `recorded` with the other nodes that
+  // have a copy, once W nodes have journaled the changes or no other node can be asked. The nodes
+  // in `first` are asked first.
   using Recorded = std::move_only_function<void(std::vector<object::NodeId>)>;
   void record(uint64_t operation, const OperationChanges& changes,
               std::vector<object::NodeId> first, Recorded recorded);
@@ -53,22 +60,36 @@ class OperationRecords {
 
  private:
   struct Record {
-    object::NodeId from{};
+    object::NodeId from{};  // the transaction coordinator
     uint64_t since_us = 0;
     OperationChanges changes;
+    bool committed = false;   // in this node's journal
     bool applied = false;     // here
     bool delivering = false;  // by this node
+    bool recovering = false;  // it was found at the start, and the keys here may lack its changes
+    bool probing = false;     // a request to its transaction coordinator is in flight
   };
-  enum Kind : uint8_t { keep = 1, forgotten = 2 };
+  enum Kind : uint8_t { keep = 1, forgotten = 2, probe = 3 };
 
-  bool take(const object::NodeId& from, std::string_view question);
-  void keep_record(uint64_t operation, const object::NodeId& from, OperationChanges changes);
+  bool take(const object::NodeId& from, std::string_view request);
+  Record& keep_record(uint64_t operation, const object::NodeId& from, OperationChanges changes);
+  void journal(uint64_t operation, const Record& record);
+  void commit(uint64_t operation);
+  void when_journaled(runtime::Task task);
+  void erase(uint64_t operation);
+  void apply(const Record& record, runtime::Task applied);
+  void take_over(uint64_t operation);
   void delivered(uint64_t operation, bool uncertain);
   void look_later();
+
+  void restore();
+  void probe_coordinator(uint64_t operation);
+  void end_recovery_if_done();
 
   ShardEngine& engine_;
   boost::unordered_flat_map<uint64_t, Record> records_;  // by operation
   std::unique_ptr<runtime::Timer> timer_;                // while there are any
+  bool restored_ = false;
 };
 
 }  // namespace quorate::redis

@@ -1,0 +1,87 @@
+#!/usr/bin/env python3
+"""All nodes of a cluster end at the same moment, in the middle of transactions over several nodes and shards.
+
+After the restart every transaction has taken effect as a whole or not at all, and every acknowledged one has.
+"""
+
+import contextlib
+import itertools
+import pathlib
+import random
+import signal
+import sys
+import threading
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import compat_case
+import replication_case
+import wire
+
+CLIENTS = 9
+KEYS = 20
+JOBS = list(range(200))
+TRANSACTIONS_PER_ROUND = 150
+
+
+class Outage(replication_case.ReplicationCase):
+    def work(self, node, seed, acknowledged):
+        rng = random.Random(seed)
+        with contextlib.suppress(OSError, wire.ProtocolBroken), node.connect() as connection:
+            for number in itertools.count():
+                source, target = rng.sample(range(KEYS), 2)
+                mark = f"{seed}.{number}".encode()
+                connection.call("LMOVE", f"queue{source}", f"queue{target}", "RIGHT", "LEFT")
+                writes = [("SADD", f"marks{key}", mark) for key in (source, target)]
+                if connection.pipeline([("MULTI",), *writes, ("EXEC",)])[-1] == [1, 1]:
+                    acknowledged.append(mark)
+
+    def read(self, cluster):
+        """The contents of all keys at one moment."""
+        reads = [("LRANGE", f"queue{key}", 0, -1) for key in range(KEYS)]
+        reads += [("SMEMBERS", f"marks{key}") for key in range(KEYS)]
+        replies = []
+        with cluster.connect() as connection:
+
+            def succeeds():
+                replies[:] = connection.pipeline([("MULTI",), *reads, ("EXEC",)])[-1:]
+                return isinstance(replies[0], list)
+
+            self.wait_for("the keys can be read", succeeds)
+        return sum(replies[0][:KEYS], []), sum(replies[0][KEYS:], [])
+
+    def run_rounds(self, signals, **arguments):
+        cluster = self.cluster(**arguments)
+        with cluster.connect() as connection:
+            for job in JOBS:
+                connection.call("RPUSH", f"queue{job % KEYS}", job)
+        acknowledged = []
+        for number, how in enumerate(signals):
+            clients = [
+                threading.Thread(target=self.work, args=(cluster.nodes[i % 3], number * CLIENTS + i, acknowledged))
+                for i in range(CLIENTS)
+            ]
+            wanted = len(acknowledged) + TRANSACTIONS_PER_ROUND
+            for client in clients:
+                client.start()
+            self.wait_for("transactions are acknowledged", lambda: len(acknowledged) >= wanted)
+            for node in cluster.nodes:
+                node.process.send_signal(how)
+            for node in cluster.nodes:
+                node.process.wait()
+            for client in clients:
+                client.join()
+            cluster.start()
+            jobs, marks = self.read(cluster)
+            self.assertEqual(sorted(map(int, jobs)), JOBS)
+            self.assertEqual(len(marks), 2 * len(set(marks)), "a transaction is half done")
+            self.assertLessEqual(set(acknowledged), set(marks))
+
+    def test_one_shard(self):
+        self.run_rounds([signal.SIGKILL] * 3, threads=1, appendfsync="always")
+
+    def test_several_shards(self):
+        self.run_rounds([signal.SIGKILL, signal.SIGTERM, signal.SIGKILL], threads=2)
+
+
+if __name__ == "__main__":
+    compat_case.main()

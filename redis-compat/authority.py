@@ -9,7 +9,7 @@ def openssl(*arguments: str) -> None:
 
 
 class Authority:
-    """Signs certificates, all for 127.0.0.1."""
+    """Signs certificates."""
 
     def __init__(self, folder: pathlib.Path, name: str) -> None:
         self._folder = folder / name
@@ -22,11 +22,11 @@ class Authority:
             *("-out", str(self.certificate)),
         )
 
-    def sign(self, name: str) -> tuple[str, str]:
-        """A new certificate and its key."""
+    def sign(self, name: str, extensions: str = "subjectAltName=IP:127.0.0.1") -> tuple[str, str]:
+        """A new certificate and its key. `extensions` are lines of OpenSSL's configuration."""
         certificate, key, request = (self._folder / f"{name}.{end}" for end in ("crt", "key", "csr"))
         names = self._folder / "names"
-        names.write_text("subjectAltName=IP:127.0.0.1\n")
+        names.write_text(extensions + "\n")
         openssl(
             *("req", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"),
             *("-subj", f"/CN={name}", "-keyout", str(key), "-out", str(request)),

@@ -1,10 +1,12 @@
 #!/usr/bin/env python3
 """quorate-server --import copies all keys of a Redis that cannot be followed, and --compare names the
-keys in which two servers differ."""
+keys in which two servers differ. Exit status 0 means complete, or equal."""
 
+import contextlib
 import pathlib
 import subprocess
 import tempfile
+import threading
 import time
 
 import authority as authority_module
@@ -12,11 +14,42 @@ import compat_case
 import server as server_module
 from replication_case import Load, ReplicationCase, contents_of
 
-CLUSTER_WITHIN_S = 30
+SLOTS = 16384
+LIBRARY = "#!lua name=library\nredis.register_function('one', function() return 1 end)"
 
 
 def url(server, credentials="", database=""):
     return f"redis://{credentials}127.0.0.1:{server.port}{database}"
+
+
+def call(server, *command):
+    with server.connect() as connection:
+        return connection.call(*command)
+
+
+def run_all(server, *commands):
+    with server.connect() as connection:
+        return connection.pipeline(commands)
+
+
+@contextlib.contextmanager
+def repeating(server, *command):
+    """A client sends the command again and again until the end of the block."""
+    ended = threading.Event()
+
+    def repeat():
+        with server.connect() as connection:
+            while not ended.wait(0.001):
+                connection.call(*command)
+
+    call(server, *command)
+    thread = threading.Thread(target=repeat)
+    thread.start()
+    try:
+        yield
+    finally:
+        ended.set()
+        thread.join()
 
 
 class Copying(ReplicationCase):
@@ -33,6 +66,47 @@ class Copying(ReplicationCase):
         status, said = self.run_tool("--import", url(source), url(target), *more)
         self.assertEqual(status, 0, said)
         return said
+
+    def assert_succeeds(self, *arguments):
+        status, said = self.run_tool(*arguments)
+        self.assertEqual(status, 0, said)
+
+    def assert_fails(self, arguments, *reasons):
+        status, said = self.run_tool(*arguments)
+        self.assertEqual(status, 1, said)
+        for reason in reasons:
+            self.assertIn(reason, said)
+
+    def redis_cluster(self, ranges, options=(), one_port=False):
+        """A master for each (first slot, last slot), or without slots for None. With `one_port` each
+        has another loopback address."""
+        nodes = []
+        for number, slots in enumerate(ranges):
+            host = f"127.0.0.{number + 1 if one_port else 1}"
+            bus_port = server_module.free_port()
+            own = [("cluster-enabled", "yes"), ("cluster-port", bus_port), ("cluster-announce-ip", host)]
+            own += [("protected-mode", "no"), *options]
+            node = server_module.Server("redis-server", host=host, options=own)
+            self.addCleanup(node.close)
+            if one_port and nodes:
+                node.port = nodes[0].port
+            nodes.append(node.start())
+            if slots:
+                self.assertEqual(call(node, "CLUSTER", "ADDSLOTSRANGE", *slots), b"OK")
+            call(node, "CLUSTER", "SET-CONFIG-EPOCH", number + 1)
+            for earlier in nodes[:-1]:
+                call(earlier, "CLUSTER", "MEET", host, node.port, bus_port)
+
+        def is_formed(node):
+            members = call(node, "CLUSTER", "NODES").count(b"master")
+            return members == len(nodes) and b"cluster_state:ok" in call(node, "CLUSTER", "INFO")
+
+        self.wait_for("the cluster", lambda: all(map(is_formed, nodes)))
+        return nodes
+
+    def fill_cluster(self, nodes, keys):
+        replies = [run_all(node, *[("SET", f"k{i}", i) for i in range(keys)]) for node in nodes]
+        self.assertEqual(sum(each.count(b"OK") for each in replies), keys)
 
     def contents(self, server):
         with server.connect() as connection:
@@ -81,8 +155,94 @@ class Copying(ReplicationCase):
         expected, found = self.contents(source), self.contents(target)
         self.assertEqual(found.keys(), expected.keys())
         for (database, key), (value, _) in expected.items():
-            if not key.startswith(b"x"):  # pending entries of streams stay behind
-                self.assertEqual(found[database, key][0], value, key)
+            self.assertEqual(found[database, key][0], value, key)
+
+    def test_without_dump_nothing_is_dropped(self):
+        """The source is a Quorate, because fields do not expire in Redis 7.0."""
+        source, target = self.node(), self.node()
+        run_all(
+            source,
+            ("ACL", "SETUSER", "reader", "on", ">p", "~*", "+@all", "-dump"),
+            ("ACL", "SETUSER", "less", "on", ">p", "~*", "+@all", "-dump", "-xinfo", "-hpexpiretime"),
+            ("HSET", "hash", "lasts", 1, "expires", 2),
+            ("HEXPIRE", "hash", 900, "FIELDS", 1, "expires"),
+            ("XGROUP", "CREATE", "empty", "workers", "$", "MKSTREAM"),
+            *[("XADD", "stream", f"{number}-1", "a", number) for number in range(1, 30)],
+            ("XDEL", "stream", "29-1"),
+            ("XGROUP", "CREATE", "stream", "workers", "0"),
+            ("XREADGROUP", "GROUP", "workers", "me", "COUNT", 20, "STREAMS", "stream", ">"),
+        )
+        arguments = ("--import", url(source, "less:p@"), url(target))
+        self.assert_fails(arguments, '"hash" in database 0: HPEXPIRETIME was', "3 keys could not be copied")
+        self.assert_succeeds("--import", url(source, "reader:p@"), url(target))
+        reads = [
+            ("HPEXPIRETIME", "hash", "FIELDS", 2, "lasts", "expires"),
+            ("XINFO", "GROUPS", "empty"),
+            ("XINFO", "STREAM", "stream"),
+            ("XPENDING", "stream", "workers"),
+        ]
+        self.assertEqual(run_all(target, *reads), run_all(source, *reads))
+        self.assert_succeeds("--compare", url(source), url(target))
+
+    def test_functions(self):
+        source, target = self.redis(), self.cluster()
+        call(source, "ACL", "SETUSER", "reader", "on", ">p", "~*", "+@all", "-function")
+        self.assert_succeeds("--import", url(source, "reader:p@"), url(target.nodes[0]))
+        call(source, "FUNCTION", "LOAD", LIBRARY)
+        for action in ("--import", "--compare"):
+            arguments = (action, url(source, "reader:p@"), url(target.nodes[0]))
+            self.assert_fails(arguments, "the functions: ", "FUNCTION LIST was refused: NOPERM")
+        comparison = ("--compare", url(source), url(target.nodes[1]))
+        self.assert_fails(comparison, 'Differs: the function library "library"')
+        self.copy(source, target.nodes[0])
+        self.assertEqual(call(target.nodes[1], "FCALL", "one", 0), 1)
+        self.assert_succeeds(*comparison)
+
+    def test_an_unknown_type_is_named_and_the_rest_goes_on(self):
+        """With DUMP gone and ECHO as TYPE, the type of each key is its name."""
+        config = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory())) / "redis.conf"
+        config.write_text('rename-command DUMP ""\nrename-command TYPE ""\nrename-command ECHO TYPE\n')
+        source, target = self.redis(config_file=config), self.node()
+        run_all(source, ("SET", "vectorset", 1), ("SET", "string", 1))
+        reasons = ('"vectorset" in database 0', "the type vectorset is unknown")
+        self.assert_fails(("--import", url(source), url(target)), *reasons, "1 keys could not be copied")
+        self.assertEqual(call(target, "APPEND", "string", 2), 2)
+        summary = "1 keys differ; 1 keys could not be compared"
+        self.assert_fails(("--compare", url(source), url(target)), *reasons, summary)
+
+    def test_a_user_without_info_and_a_password_alone(self):
+        source, target = self.redis(password="secret"), self.node()
+        call(source, "ACL", "SETUSER", "reader", "on", ">p", "~*", "+@all", "-@dangerous")
+        run_all(source, ("SET", "a", 1), ("SELECT", 15), ("SET", "b", 2))
+        self.assert_succeeds("--import", url(source, "reader:p@"), url(target))
+        self.assertEqual(self.contents(source), self.contents(target))
+        self.assert_succeeds("--compare", url(source, "secret@"), url(target, "needless@"))
+        self.assert_succeeds("--compare", url(source, "reader@"), url(target), "--masterauth", "p")
+
+    def test_a_key_that_is_written_all_the_time(self):
+        source, target = self.redis(), self.node()
+        both = (url(source), url(target))
+        with repeating(source, "INCR", "busy"):
+            self.assert_fails(("--compare", *both), 'Differs: "busy" in database 0')
+            slowly = ("--rate", "1000")  # The writer gets its turn in each pass.
+            run_all(source, *[("SET", f"k{i}", i) for i in range(1100)])
+            self.assert_fails(("--import", *both, *slowly), 'Still being written: "busy"')
+            call(target, "SET", "busy", -1)
+            with repeating(target, "DECR", "busy"):
+                self.assert_fails(("--compare", *both), 'Not compared: "busy"')
+        self.assert_succeeds("--import", *both)
+        self.assert_succeeds("--compare", *both)
+
+    def test_hyperloglogs_are_compared_by_their_registers(self):
+        source, target = self.redis(), self.node()
+        for server in (source, target):
+            run_all(server, ("PFADD", "counted", "a", "b"), ("PFADD", "dense", *range(50)))
+        run_all(source, ("PFCOUNT", "counted"), ("PFDEBUG", "TODENSE", "dense"))
+        for key in ("counted", "dense"):
+            self.assertNotEqual(call(source, "GET", key), call(target, "GET", key))
+        self.assert_succeeds("--compare", url(source), url(target))
+        call(target, "PFADD", "counted", "c")
+        self.assert_fails(("--compare", url(source), url(target)), 'Differs: "counted"', "1 keys differ")
 
     def test_a_source_over_tls(self):
         folder = self.enterContext(tempfile.TemporaryDirectory())
@@ -99,28 +259,81 @@ class Copying(ReplicationCase):
         self.assertEqual(status, 0, said)
         self.assertEqual(self.contents(source), self.contents(target))
 
+    def test_tls_errors_name_their_cause(self):
+        folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        ours, other = (authority_module.Authority(folder, name) for name in ("ours", "other"))
+        certificate, key = ours.sign("redis", "subjectAltName=DNS:localhost")
+        port = server_module.free_port()
+        trusting = ("--tls-ca-cert-file", ours.certificate)
+        files = [("tls-cert-file", certificate), ("tls-key-file", key), ("tls-ca-cert-file", ours.certificate)]
+        self.redis(options=[("tls-port", port), *files])
+        target = self.node()
+        client = ("--tls-client-cert-file", certificate, "--tls-client-key-file", key)
+        distrusting = ("--tls-ca-cert-file", other.certificate, *client)
+        for source, options, reason in [
+            ("rediss://127.0.0.1", (*trusting, *client), "certificate is not valid for 127.0.0.1"),
+            ("rediss://localhost", distrusting, "certificate is refused: self-signed certificate"),
+            ("rediss://localhost", (*distrusting, "--tls-auth-clients", "no"), "certificate is refused"),
+            ("rediss://localhost", trusting, "certificate"),
+            ("redis://localhost", (), "use rediss://"),
+        ]:
+            self.assert_fails(("--import", f"{source}:{port}", url(target), *options), reason)
+        self.assert_succeeds("--import", f"rediss://localhost:{port}", url(target), *trusting, *client)
+
+    def test_the_nodes_of_a_cluster_may_share_a_certificate_for_its_name(self):
+        folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        authority = authority_module.Authority(folder, "authority")
+        certificate, key = authority.sign("redis", "subjectAltName=DNS:localhost")
+        port = server_module.free_port()
+        options = [("tls-port", port), ("tls-cert-file", certificate), ("tls-key-file", key)]
+        options += [("tls-auth-clients", "no"), ("tls-ca-cert-file", authority.certificate), ("tls-cluster", "yes")]
+        self.fill_cluster(self.redis_cluster([(0, SLOTS - 1)], options), 10)
+        target = self.node()
+        trusting = ("--tls-ca-cert-file", authority.certificate)
+        self.assert_succeeds("--import", f"rediss://localhost:{port}", url(target), *trusting)
+        self.assertEqual(call(target, "DBSIZE"), 10)
+
+    def test_a_cluster_that_announces_no_endpoints(self):
+        target = self.node()
+        for one_port, endpoint in [(False, "unknown-endpoint"), (True, "unknown-endpoint"), (True, "hostname")]:
+            options = [("cluster-preferred-endpoint-type", endpoint)]
+            nodes = self.redis_cluster([(0, 8191), (8192, SLOTS - 1)], options, one_port)
+            self.fill_cluster(nodes, 100)
+            call(target, "FLUSHALL")
+            self.copy(nodes[0], target)
+            self.assertEqual(call(target, "DBSIZE"), 100)
+            self.assert_succeeds("--compare", url(nodes[0]), url(target))
+
+    def test_a_slot_that_migrates_to_a_node_without_slots(self):
+        old, new = self.redis_cluster([(0, SLOTS - 1), None])
+        run_all(old, ("SET", "{a}moved", 1), ("SET", "{a}stays", 2))
+        slot = call(old, "CLUSTER", "KEYSLOT", "a")
+        call(new, "CLUSTER", "SETSLOT", slot, "IMPORTING", call(old, "CLUSTER", "MYID"))
+        call(old, "CLUSTER", "SETSLOT", slot, "MIGRATING", call(new, "CLUSTER", "MYID"))
+        self.assertEqual(call(old, "MIGRATE", new.host, new.port, "{a}moved", 0, 30000), b"OK")
+        target = self.node()
+        self.copy(old, target)
+        self.assertEqual(call(target, "MGET", "{a}moved", "{a}stays"), [b"1", b"2"])
+        self.assert_succeeds("--compare", url(old), url(target))
+        call(target, "DEL", "{a}moved")
+        self.assert_fails(("--compare", url(old), url(target)), 'Differs: "{a}moved"')
+
+    def test_a_cluster_whose_slots_change_or_have_no_master(self):
+        (node,) = self.redis_cluster([(0, SLOTS - 1)], [("cluster-require-full-coverage", "no")])
+        self.fill_cluster([node], 2000)
+        target = self.node()
+        command = [compat_case.binary(), "--import", url(node), url(target), "--rate", "1000"]
+        with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as tool:
+            self.wait_for("the first key", lambda: call(target, "DBSIZE") > 0)
+            self.assertEqual(call(node, "CLUSTER", "DELSLOTS", 0), b"OK")
+            said = tool.communicate()[0]
+        self.assertEqual(tool.returncode, 1, said)
+        self.assertIn("slots moved during the scan", said)
+        self.assert_fails(("--import", url(node), url(target)), "1 slots have no master")
+
     def test_a_cluster_is_read_node_by_node(self):
-        options = [("cluster-enabled", "yes"), ("cluster-node-timeout", 2000)]
-        nodes = [self.redis(options=options) for _ in range(3)]
-        for number, node in enumerate(nodes):
-            with node.connect() as connection:
-                first = number * 16384 // 3
-                last = (number + 1) * 16384 // 3 - 1
-                self.assertEqual(connection.call("CLUSTER", "ADDSLOTSRANGE", first, last), b"OK")
-                connection.call("CLUSTER", "SET-CONFIG-EPOCH", number + 1)
-                connection.call("CLUSTER", "MEET", "127.0.0.1", nodes[0].port)
-        deadline = time.monotonic() + CLUSTER_WITHIN_S
-        for node in nodes:
-            with node.connect() as connection:
-                while b"cluster_state:ok" not in connection.call("CLUSTER", "INFO"):
-                    self.assertLess(time.monotonic(), deadline)
-                    time.sleep(0.1)
-        wanted = set()
-        for node in nodes:
-            with node.connect() as connection:
-                replies = connection.pipeline([("SET", f"k{i}", i) for i in range(3000)])
-                wanted |= {i for i, reply in enumerate(replies) if reply == b"OK"}
-        self.assertEqual(len(wanted), 3000)
+        nodes = self.redis_cluster([(n * SLOTS // 3, (n + 1) * SLOTS // 3 - 1) for n in range(3)])
+        self.fill_cluster(nodes, 3000)
         target = self.node()
         self.copy(nodes[0], target)
         with target.connect() as connection:
@@ -131,6 +344,7 @@ class Copying(ReplicationCase):
             connection.call("SET", "only here", 1)
         status, said = self.run_tool("--compare", url(nodes[0]), url(target))
         self.assertIn("10 keys differ", said)
+        self.assert_fails(("--compare", url(target), url(nodes[0])), "10 keys differ")
 
     def test_differences_are_named(self):
         source, target = self.redis(), self.node()
@@ -157,7 +371,7 @@ class Copying(ReplicationCase):
         with target.connect() as connection:
             connection.call("REPLICAOF", "127.0.0.1", source.port)
             time.sleep(7)
-        with Load(source, workers=1):
+        with Load(source, workers=1, pause_s=0.002):
             status, said = self.run_tool("--compare", url(source), url(target))
         self.assertEqual(status, 0, said)
 

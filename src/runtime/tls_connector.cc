@@ -14,22 +14,36 @@ class TlsConnector::Attempt final : public PendingConnection {
         port_(port),
         timeout_us_(timeout_us),
         on_done_(std::move(on_done)) {
-    deadline_ = of_.loop_.start_timer(timeout_us_, 0, [this] { failed(ETIMEDOUT); });
+    deadline_ = of_.loop_.start_timer(timeout_us_, 0, [this] {
+      finish(
+          fail_errno(ETIMEDOUT, stream_ == nullptr
+                                    ? "connecting"
+                                    : "no answer to the TLS handshake; the port may not use TLS"));
+    });
     pending_ = of_.plain_.connect_tcp(host_, port_, timeout_us_, [this](auto stream) {
       if (!stream) return finish(std::move(stream));
       auto session = make_tls_session(of_.context_(), TlsSide::connects);
-      if (of_.checks_host_) expect_host(*session, host_);
-      stream_ = shake_hands(std::move(*stream), std::move(session), of_.loop_, [this](bool shaken) {
-        shaken ? finish(std::move(stream_)) : failed(EPROTO);
-      });
+      if (!of_.trusted_host_.empty()) set_server_name(*session, host_);
+      session_ = session.get();
+      stream_ = shake_hands(
+          std::move(*stream), std::move(session), of_.loop_,
+          [this](const Status& shaken) { shaken ? check_host() : failed(shaken.error()); });
     });
   }
 
  private:
-  void failed(int why) {
-    if (!of_.or_plain_ || why != EPROTO) {
-      return finish(fail_errno(why, "shaking hands"));
+  void check_host() {
+    const std::string& trusted = of_.trusted_host_;
+    if (trusted.empty() || has_certificate_for(*session_, host_) ||
+        has_certificate_for(*session_, trusted)) {
+      return finish(std::move(stream_));
     }
+    finish(fail(std::string(kTlsErrorPrefix) + "the server's certificate is not valid for " +
+                (host_ == trusted ? host_ : host_ + " or " + trusted)));
+  }
+
+  void failed(const Error& why) {
+    if (!of_.or_plain_) return finish(std::unexpected(why));
     pending_ = of_.plain_.connect_tcp(host_, port_, timeout_us_,
                                       [this](auto stream) { finish(std::move(stream)); });
   }
@@ -49,6 +63,7 @@ class TlsConnector::Attempt final : public PendingConnection {
   std::unique_ptr<Timer> deadline_;
   std::unique_ptr<PendingConnection> pending_;
   std::unique_ptr<Stream> stream_;
+  const ssl_st* session_ = nullptr;  // It belongs to stream_.
 };
 
 std::unique_ptr<PendingConnection> TlsConnector::connect_tcp(const std::string& host, uint16_t port,

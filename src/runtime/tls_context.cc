@@ -1,8 +1,10 @@
 #include <algorithm>
 #include <array>
+#include <memory>
 #include <openssl/err.h>
 #include <openssl/pem.h>
 #include <openssl/ssl.h>
+#include <openssl/x509v3.h>
 #include <sstream>
 #include <string>
 #include <string_view>
@@ -15,6 +17,12 @@
 #include "runtime/tls_errors.h"
 
 namespace quorate::runtime {
+
+// They are the same unless there is a client certificate.
+struct TlsContextsBySide {
+  std::shared_ptr<SSL_CTX> accepts, connects;
+};
+
 namespace {
 
 struct Protocol {
@@ -138,23 +146,9 @@ void set_sessions(SSL_CTX* context, const TlsSettings& settings) {
                                  kId.size());
 }
 
-}  // namespace
-
-std::unexpected<Error> fail_tls(const std::string& what) {
-  std::string message = what;
-  // The first one names the cause.
-  if (const auto code = ERR_get_error(); code != 0) {
-    std::array<char, 256> text{};
-    ERR_error_string_n(code, text.data(), text.size());
-    message += std::string(": ") + text.data();
-  }
+Result<std::shared_ptr<SSL_CTX>> make_openssl_context(const TlsSettings& settings) {
   ERR_clear_error();
-  return fail(std::move(message));
-}
-
-Result<TlsContext> make_tls_context(const TlsSettings& settings) {
-  ERR_clear_error();
-  TlsContext context(SSL_CTX_new(TLS_method()), &SSL_CTX_free);
+  std::shared_ptr<SSL_CTX> context(SSL_CTX_new(TLS_method()), &SSL_CTX_free);
   if (context == nullptr) return fail_tls("Failed to create a TLS context");
   SSL_CTX_set_options(context.get(), SSL_OP_NO_COMPRESSION | SSL_OP_NO_RENEGOTIATION |
                                          SSL_OP_IGNORE_UNEXPECTED_EOF);
@@ -175,6 +169,54 @@ Result<TlsContext> make_tls_context(const TlsSettings& settings) {
   return context;
 }
 
+}  // namespace
+
+std::unexpected<Error> fail_tls(const std::string& what) {
+  std::string message = what;
+  // The first one names the cause.
+  if (const auto code = ERR_get_error(); code != 0) {
+    std::array<char, 256> text{};
+    ERR_error_string_n(code, text.data(), text.size());
+    message += std::string(": ") + text.data();
+  }
+  ERR_clear_error();
+  return fail(std::move(message));
+}
+
+std::string session_failure(const ssl_st& session) {
+  const auto code = ERR_get_error();
+  ERR_clear_error();
+  if (code == 0) return {};
+  const std::string prefix(kTlsErrorPrefix);
+  const auto verified = SSL_get_verify_result(&session);
+  if (verified != X509_V_OK && SSL_get_verify_mode(&session) != SSL_VERIFY_NONE) {
+    return prefix + "the peer's certificate is refused: " + X509_verify_cert_error_string(verified);
+  }
+  const char* const text = ERR_reason_error_string(code);
+  const std::string reason = text != nullptr ? text : "code " + std::to_string(code);
+  const int kind = ERR_GET_LIB(code) == ERR_LIB_SSL ? ERR_GET_REASON(code) : 0;
+  if (kind == SSL_R_WRONG_VERSION_NUMBER) return prefix + "the peer does not use TLS: " + reason;
+  if (kind >= SSL_AD_REASON_OFFSET) return prefix + "the peer refuses the connection: " + reason;
+  return prefix + reason;
+}
+
+Result<TlsContext> make_tls_context(const TlsSettings& settings) {
+  const auto accepts = make_openssl_context(settings);
+  if (!accepts) return std::unexpected(accepts.error());
+  TlsContextsBySide contexts{*accepts, *accepts};
+  if (!settings.client_cert_file.empty()) {
+    if (settings.client_key_file.empty()) return fail("No tls-client-key-file configured!");
+    TlsSettings outgoing = settings;
+    outgoing.cert_file = settings.client_cert_file;
+    outgoing.key_file = settings.client_key_file;
+    outgoing.key_pass = settings.client_key_pass;
+    const auto connects = make_openssl_context(outgoing);
+    if (!connects) return std::unexpected(connects.error());
+    contexts.connects = *connects;
+  }
+  return std::make_shared<const TlsContextsBySide>(std::move(contexts));
+}
+
 // ---- files that change
 
 namespace {
@@ -182,8 +224,9 @@ namespace {
 // Something else whenever one of the files is another, or has other contents.
 std::string look_at_files(const TlsSettings& settings) {
   std::string seen;
-  for (const std::string* path : {&settings.cert_file, &settings.key_file, &settings.ca_file,
-                                  &settings.ca_dir, &settings.dh_params_file}) {
+  for (const std::string* path :
+       {&settings.cert_file, &settings.key_file, &settings.client_cert_file,
+        &settings.client_key_file, &settings.ca_file, &settings.ca_dir, &settings.dh_params_file}) {
     struct stat file{};
     if (path->empty() || ::stat(path->c_str(), &file) != 0) file = {};
     for (const auto part :
@@ -219,16 +262,21 @@ const TlsContext& TlsFiles::context(const std::function<void(const Error&)>& why
 void TlsSessionEnd::operator()(ssl_st* session) const { SSL_free(session); }
 
 TlsSession make_tls_session(const TlsContext& context, TlsSide side) {
-  TlsSession session(SSL_new(context.get()));
   const bool accepts = side == TlsSide::accepts;
+  TlsSession session(SSL_new((accepts ? context->accepts : context->connects).get()));
   accepts ? SSL_set_accept_state(session.get()) : SSL_set_connect_state(session.get());
   return session;
 }
 
-void expect_host(ssl_st& session, const std::string& host) {
-  if (is_ip_address(host)) return;
-  SSL_set_tlsext_host_name(&session, host.c_str());
-  SSL_set1_host(&session, host.c_str());
+void set_server_name(ssl_st& session, const std::string& host) {
+  if (!is_ip_address(host)) SSL_set_tlsext_host_name(&session, host.c_str());
+}
+
+bool has_certificate_for(const ssl_st& session, const std::string& host) {
+  X509* const certificate = SSL_get0_peer_certificate(&session);
+  if (certificate == nullptr) return false;
+  if (is_ip_address(host)) return X509_check_ip_asc(certificate, host.c_str(), 0) == 1;
+  return X509_check_host(certificate, host.data(), host.size(), 0, nullptr) == 1;
 }
 
 }  // namespace quorate::runtime

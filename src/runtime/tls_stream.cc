@@ -13,6 +13,8 @@
 
 #include "quorate/runtime/tls.h"
 
+#include "runtime/tls_errors.h"
+
 namespace quorate::runtime {
 namespace {
 
@@ -104,6 +106,18 @@ class TlsStream final : public Stream, private StreamHandler {
     return common_name(SSL_get0_peer_certificate(session_.get()));
   }
 
+  // Empty if TLS has nothing to add to the fact that the stream has ended.
+  std::string failure() const {
+    if (!failure_.empty() || received_) return failure_;
+    if (SSL_is_init_finished(session_.get()) != 1) {
+      return "the peer closed the connection during the TLS handshake; the port may not use TLS";
+    }
+    // With TLS 1.3 a server checks the client's certificate after the client has finished, and its
+    // alert may be lost in the reset of the connection.
+    return "the peer closed the connection after the TLS handshake; it may need a client "
+           "certificate that it trusts";
+  }
+
  private:
   // ---- of the stream below
   std::span<char> read_buffer() override {
@@ -120,7 +134,10 @@ class TlsStream final : public Stream, private StreamHandler {
   }
   void on_closed() override {
     closing_ = true;
-    if (shaken_) return std::exchange(shaken_, nullptr)(false);
+    if (shaken_) {
+      again_.reset();
+      return std::exchange(shaken_, nullptr)(fail(failure()));
+    }
     if (handler_ != nullptr) handler_->on_closed();
   }
 
@@ -135,10 +152,12 @@ class TlsStream final : public Stream, private StreamHandler {
       const int size = SSL_read(session_.get(), space.data(),
                                 static_cast<int>(std::min<size_t>(space.size(), INT_MAX)));
       if (size > 0) {
+        received_ = true;
         handler_->on_read(static_cast<size_t>(size));
         continue;
       }
       const int why = SSL_get_error(session_.get(), size);
+      if (why == SSL_ERROR_SSL) failure_ = session_failure(*session_);
       send_sealed();  // a step of the handshake, or why it ends
       if (why == SSL_ERROR_WANT_READ) break;
       if (why == SSL_ERROR_ZERO_RETURN && handler_->on_end()) return pause_reading();
@@ -153,6 +172,7 @@ class TlsStream final : public Stream, private StreamHandler {
   void go_on_shaking() {
     const int done = SSL_do_handshake(session_.get());
     const int why = SSL_get_error(session_.get(), done);
+    if (why == SSL_ERROR_SSL) failure_ = session_failure(*session_);
     send_sealed();
     if (done != 1 && why != SSL_ERROR_WANT_READ) return close();
     if (done != 1) return;
@@ -160,7 +180,7 @@ class TlsStream final : public Stream, private StreamHandler {
     // Not now: whoever is told may destroy this.
     again_ = loop_.start_timer(0, 0, [this] {
       const auto timer = std::move(again_);
-      std::exchange(shaken_, nullptr)(true);
+      std::exchange(shaken_, nullptr)(Status());
     });
   }
 
@@ -246,9 +266,11 @@ class TlsStream final : public Stream, private StreamHandler {
   std::string late_;       // … and what OpenSSL had to say meanwhile
   size_t sealed_ = 0;      // how many bytes it was, which were not said to be taken
   bool started_ = false, reading_ = false, closing_ = false;
-  TlsShaken shaken_;      // until hands are shaken, if shake() has begun that
-  bool writing_ = false;  // unsent_
-  bool waits_ = false;    // on_drained() is due
+  TlsShaken shaken_;       // until hands are shaken, if shake() has begun that
+  bool writing_ = false;   // unsent_
+  bool waits_ = false;     // on_drained() is due
+  bool received_ = false;  // The handler has been given data.
+  std::string failure_;
   std::unique_ptr<Timer> again_, drained_;
 };
 
@@ -266,6 +288,13 @@ std::string common_name(const x509_st* certificate) {
   std::string name(reinterpret_cast<const char*>(text), static_cast<size_t>(size));
   OPENSSL_free(text);
   return name.contains('\0') ? std::string() : name;
+}
+
+std::string close_reason(const Stream& stream) {
+  const auto* const tls = dynamic_cast<const TlsStream*>(&stream);
+  std::string failure = tls != nullptr ? tls->failure() : std::string();
+  if (failure.empty()) return "the connection has ended";
+  return failure;
 }
 
 std::unique_ptr<Stream> make_tls_stream(std::unique_ptr<Stream> inner, TlsSession session,

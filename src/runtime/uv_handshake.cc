@@ -4,6 +4,7 @@
 #include <cerrno>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
+#include <string>
 #include <unistd.h>
 #include <utility>
 
@@ -63,7 +64,8 @@ class UvHandshake final : public PendingHandshake {
     }
     const int why = SSL_get_error(session_.get(), done);
     if (why != SSL_ERROR_WANT_READ && why != SSL_ERROR_WANT_WRITE) {
-      return finish(fail_tls("the handshake failed"));
+      const std::string cause = session_failure(*session_);
+      return finish(fail(cause.empty() ? "the connection ended during the TLS handshake" : cause));
     }
     uv_poll_start(&poll_->handle, why == SSL_ERROR_WANT_READ ? UV_READABLE : UV_WRITABLE,
                   [](uv_poll_t* handle, int /*status*/, int /*events*/) {

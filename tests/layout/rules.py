@@ -27,7 +27,7 @@ FOLDERS = {
     "coordinator": ("values", "gates", "leadership", "moving", "replication", "reads"),
     "redis": (
         *("resp", "table", "engine", "rdb", "acl", "scripts", "listeners", "routing", "session"),
-        *("copying", "following", "outgoing", "commands", "admin", "watching"),
+        *("following", "outgoing", "commands", "copying", "admin", "watching"),
     ),
     "server": ("config", "process", "membership", "node"),
 }

@@ -3,6 +3,7 @@
 
 #include <gtest/gtest.h>
 #include <string>
+#include <string_view>
 
 namespace quorate::redis {
 namespace {
@@ -21,6 +22,24 @@ TEST(ServerUrl, NamesAServer) {
   EXPECT_EQ(least->db, std::nullopt);
   EXPECT_EQ(parse_server_url("redis://:secret@[::1]:1/")->address(), "[::1]:1");
   EXPECT_EQ(parse_server_url("redis://[::1]")->port, 6379);
+}
+
+TEST(ServerUrl, TakesTheFormsOfRedisCli) {
+  const auto login = [](std::string_view text, std::string_view user = {},
+                        std::string_view password = {}) {
+    const auto url = parse_server_url(text, user, password);
+    return url ? url->user + "/" + url->password : url.error().message;
+  };
+  EXPECT_EQ(login("redis://secret@host"), "/secret");
+  EXPECT_EQ(login("REDIS://:secret@host"), "/secret");
+  EXPECT_EQ(login("valkey://me:@host"), "me/");
+  EXPECT_TRUE(parse_server_url("valkeys://host")->tls);
+  EXPECT_FALSE(parse_server_url("valkey://host")->tls);
+  // With masteruser and masterauth.
+  EXPECT_EQ(login("redis://host", "other", "configured"), "other/configured");
+  EXPECT_EQ(login("redis://me@host", "other", "configured"), "me/configured");
+  EXPECT_EQ(login("redis://me:@host", "other", "configured"), "me/configured");
+  EXPECT_EQ(login("redis://:secret@host", "other", "configured"), "/secret");
 }
 
 TEST(ServerUrl, RefusesWhatIsNone) {

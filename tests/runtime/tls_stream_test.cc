@@ -156,6 +156,11 @@ TEST_F(TlsStreamTest, SaysWhatIsWrongWithItsSettings) {
   EXPECT_TRUE(reason([](auto& of) {
                 of.key_file = of.cert_file;
               }).starts_with("Failed to load private key: "));
+  EXPECT_EQ(reason([](auto& of) { of.client_cert_file = of.cert_file; }),
+            "No tls-client-key-file configured!");
+  EXPECT_TRUE(reason([](auto& of) {
+                of.client_cert_file = of.client_key_file = "/nowhere";
+              }).starts_with("Failed to load certificate: /nowhere"));
   EXPECT_TRUE(reason([](auto& of) { of.ca_file = ""; }).starts_with("Either tls-ca-cert-file or"));
   EXPECT_TRUE(reason([](auto& of) { of.protocols = "TLSv1.4"; }).starts_with("Invalid tls-protoc"));
   EXPECT_TRUE(reason([](auto& of) { of.ciphers = "none"; }).starts_with("Failed to configure ci"));

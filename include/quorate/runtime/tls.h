@@ -12,14 +12,14 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <string_view>
 #include <utility>
 
 #include "quorate/runtime/error.h"
 #include "quorate/runtime/loop.h"
 #include "quorate/runtime/stream.h"
 
-struct ssl_ctx_st;  // OpenSSL's
-struct ssl_st;
+struct ssl_st;  // OpenSSL's
 struct x509_st;
 
 namespace quorate::runtime {
@@ -30,6 +30,8 @@ enum class TlsPeers : uint8_t { no, yes, optional };
 
 struct TlsSettings {
   std::string cert_file, key_file, key_pass, dh_params_file;
+  // For outgoing connections. Without a client_cert_file they use the certificate above.
+  std::string client_cert_file, client_key_file, client_key_pass;
   std::string ca_file, ca_dir;
   TlsPeers peers = TlsPeers::yes;
   // As a client of others alone: it may do without a certificate, and trusts the system's
@@ -45,7 +47,8 @@ struct TlsSettings {
   bool operator==(const TlsSettings&) const = default;
 };
 
-using TlsContext = std::shared_ptr<ssl_ctx_st>;
+struct TlsContextsBySide;
+using TlsContext = std::shared_ptr<const TlsContextsBySide>;
 // Errors name the file or value at fault.
 Result<TlsContext> make_tls_context(const TlsSettings& settings);
 
@@ -80,8 +83,18 @@ inline constexpr char kTlsBegin = 22;
 
 enum class TlsSide : uint8_t { accepts, connects };
 TlsSession make_tls_session(const TlsContext& context, TlsSide side = TlsSide::accepts);
-// The peer is told that name, for which it must have a certificate. An address stands for any.
-void expect_host(ssl_st& session, const std::string& host);
+// Tells the server which name it is reached by (SNI). An IP address is not sent.
+void set_server_name(ssl_st& session, const std::string& host);
+// Whether the peer's certificate is for this host name or IP address. REQUIRES: the handshake has
+// succeeded.
+bool has_certificate_for(const ssl_st& session, const std::string& host);
+
+// Begins the message of an error that needs an operator, such as a certificate that is not
+// trusted. A connection that merely broke has another message.
+inline constexpr std::string_view kTlsErrorPrefix = "TLS error: ";
+
+// Why a stream has ended, with the cause if TLS knows one. Any stream may be given.
+std::string close_reason(const Stream& stream);
 
 // Shakes hands itself if that was not done. REQUIRES: the loop is that of `inner`, and outlives
 // both.
@@ -90,7 +103,7 @@ std::unique_ptr<Stream> make_tls_stream(std::unique_ptr<Stream> inner, TlsSessio
 
 // The same for the side that connects, and shakes hands before anything else: `shaken` is called
 // once, on a later turn, before start() is. If that has failed the stream has ended.
-using TlsShaken = std::move_only_function<void(bool)>;
+using TlsShaken = std::move_only_function<void(Status)>;
 std::unique_ptr<Stream> shake_hands(std::unique_ptr<Stream> inner, TlsSession session, Loop& loop,
                                     TlsShaken shaken);
 

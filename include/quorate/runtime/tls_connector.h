@@ -1,5 +1,9 @@
-// TlsConnector: connections to other nodes over TLS, or to servers that have a certificate for
-// their name (`checks_host`).
+// TlsConnector: outgoing connections over TLS.
+//
+// Without a `trusted_host` any certificate of the authorities is accepted, as between nodes and
+// for replication in Redis. With one, the certificate must be for the host that is connected to or
+// for `trusted_host`: the nodes of a Redis Cluster announce IP addresses, but often share a
+// certificate for the cluster's name.
 //
 // With `or_plain` a node that does not speak TLS is connected to in plain text. Thread: that of the
 // loop.
@@ -19,12 +23,12 @@ class TlsConnector final : public Connector {
  public:
   // REQUIRES: both outlive it, and it all that it connects.
   TlsConnector(Connector& plain, Loop& loop, std::function<TlsContext()> context, bool or_plain,
-               bool checks_host = false)
+               std::string trusted_host = {})
       : plain_(plain),
         loop_(loop),
         context_(std::move(context)),
         or_plain_(or_plain),
-        checks_host_(checks_host) {}
+        trusted_host_(std::move(trusted_host)) {}
 
   std::unique_ptr<PendingConnection> connect_tcp(const std::string& host, uint16_t port,
                                                  uint64_t timeout_us,
@@ -36,7 +40,8 @@ class TlsConnector final : public Connector {
   Connector& plain_;
   Loop& loop_;
   const std::function<TlsContext()> context_;
-  const bool or_plain_, checks_host_;
+  const bool or_plain_;
+  const std::string trusted_host_;
 };
 
 }  // namespace quorate::runtime

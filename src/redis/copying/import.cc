@@ -1,30 +1,30 @@
 // quorate-server --import: see quorate/redis/copying/copying.h.
 #include <algorithm>
 #include <boost/unordered/unordered_flat_map.hpp>
-#include <charconv>
+#include <cstddef>
+#include <cstdint>
+#include <fmt/format.h>
 #include <memory>
-#include <optional>
+#include <string>
+#include <string_view>
 #include <utility>
+#include <vector>
 
 #include "quorate/redis/copying/copying.h"
 #include "quorate/redis/resp/reply_reader.h"
 
 #include "redis/copying/copied_value.h"
+#include "redis/copying/findings.h"
 #include "redis/copying/key_pages.h"
+#include "redis/copying/libraries.h"
+#include "redis/copying/reply_parts.h"
 #include "redis/engine/arguments.h"
 
 namespace quorate::redis {
 namespace {
 
 constexpr uint64_t kProgressUs = 5'000'000;
-constexpr size_t kFailuresNamed = 20;  // of keys that could not be copied
-
-// A key as the source has it.
-struct SourceKey {
-  std::string_view name;
-  std::string payload;
-  uint64_t ttl_ms = 0;  // 0: none
-};
+constexpr unsigned kImportPassesMax = 3;
 
 class Import {
  public:
@@ -33,155 +33,197 @@ class Import {
         began_us_(now_us()),
         progress_(copying.loop.start_timer(kProgressUs, kProgressUs, [this] { say_progress(); })) {}
 
+  // The copy is known to be complete only when a pass finds that nothing has changed.
   runtime::Status run(Work& work) {
-    auto status = copy_all(work);
-    if (status) status = copy_all(work);
-    const auto gone = [this](const auto& of) { return of.second.pass < pass_; };
-    if (status && std::ranges::any_of(copies_, gone)) status = remove_gone(work);
-    if (!status) return status;
+    const auto both = read_topologies(work, copying_);
+    if (!both) return std::unexpected(both.error());
+    while (pass_ < 2 || (pass_ < kImportPassesMax && changed_.count() != 0)) {
+      if (auto status = run_pass(work, *both); !status) return status;
+    }
+    if (auto status = copy_libraries(work, *both); !status) return status;
     report();
-    if (failed_ == 0) return {};
-    return runtime::fail(std::to_string(failed_) + " keys could not be copied");
+    return conclude(copying_, {&failed_, &changed_, &failed_libraries_});
   }
 
  private:
   // What was copied of a key, by the hash of its name.
   struct Copy {
-    uint64_t value = 0;
-    uint64_t expiry_s = 0;
-    unsigned pass = 0;
+    uint64_t payload_hash = 0;  // 0: the target may not have the value
+    uint64_t digest = 0;
+    uint64_t expiry_ms = 0;
+    unsigned pass = 0;  // The last one that found the key at the source.
+  };
+  // A RESTORE that was sent.
+  struct Restore {
+    std::string_view key = {};
+    Copy copy = {};
+    bool is_change = false;  // Otherwise only the order of elements or the like is new.
   };
 
-  runtime::Status copy_all(Work& work) {
+  runtime::Status run_pass(Work& work, const Topologies& both) {
     ++pass_;
     seen_ = 0;
+    failed_.clear();
+    changed_.clear();
     if (pass_ == 2) copying_.say("All keys were read once. What has changed meanwhile follows");
-    return for_each_page(work, copying_, Side::source,
-                         [this](Work& own, Servers& servers, const KeyPage& page) {
-                           return copy(own, servers, page);
-                         });
+    auto status = for_each_page(work, copying_, both, Side::source,
+                                [this](Work& own, Servers& servers, const KeyPage& page) {
+                                  return copy(own, servers, page);
+                                });
+    const auto gone = [this](const auto& of) { return of.second.pass < pass_; };
+    if (!status || std::ranges::none_of(copies_, gone)) return status;
+    status = for_each_page(work, copying_, both, Side::target,
+                           [this](Work& own, Servers& servers, const KeyPage& page) {
+                             return remove_gone(own, servers, page);
+                           });
+    boost::unordered::erase_if(copies_, gone);
+    return status;
   }
 
   runtime::Status copy(Work& work, Servers& servers, const KeyPage& page) {
-    auto keys = read(work, servers.source, page);
-    if (!keys) return std::unexpected(keys.error());
+    const auto values = read_values(work, servers.source, page.db, page.keys);
+    if (!values) return std::unexpected(values.error());
     seen_ += page.keys.size();
-    std::erase_if(*keys, [&](const SourceKey& key) { return is_copied(page.db, key); });
-    if (keys->empty()) return {};
     Questions writes;
-    for (const SourceKey& key : *keys) {
-      writes.add({"RESTORE", key.name, std::to_string(key.ttl_ms), key.payload, "REPLACE"});
-    }
-    const auto replies = servers.target.ask(work, page.db, writes);
-    if (!replies) return std::unexpected(replies.error());
-    for (size_t i = 0; i < keys->size(); ++i) {
-      const std::string_view reply = (*replies)->each[i];
-      if (!is_error(reply)) {
-        ++copied_;
+    std::vector<Restore> restores;
+    for (size_t i = 0; i < page.keys.size(); ++i) {
+      const CopiedValue& value = (*values)[i];
+      if (value.payload.empty() && value.error.empty()) continue;  // gone meanwhile
+      Copy& before = copies_[hash_of(page.keys[i], page.db)];
+      before.pass = pass_;
+      if (!value.error.empty()) {
+        note_failure(page.db, page.keys[i], value.error);
         continue;
       }
-      copies_.erase(hash_of((*keys)[i].name, page.db));
-      note_failure((*keys)[i].name, reason_of(reply));
+      const uint64_t payload_hash = hash_of(value.payload) | 1;
+      const bool same_expiry = is_same_expiry(before.expiry_ms, value.expiry_ms);
+      if (before.payload_hash == payload_hash && same_expiry) continue;
+      const uint64_t digest = digest_of_payload(value.payload).value_or(payload_hash);
+      restores.push_back({page.keys[i],
+                          {payload_hash, digest, value.expiry_ms, pass_},
+                          before.digest != digest || !same_expiry});
+      writes.add({"RESTORE", page.keys[i], std::to_string(ttl_ms_until(value.expiry_ms)),
+                  value.payload, "REPLACE"});
+    }
+    if (restores.empty()) return {};
+    const auto replies = servers.target.ask(work, page.db, writes);
+    if (!replies) return std::unexpected(replies.error());
+    for (size_t i = 0; i < restores.size(); ++i) note(page.db, restores[i], (*replies)->each[i]);
+    return {};
+  }
+
+  void note(unsigned db, const Restore& restore, std::string_view reply) {
+    Copy& copy = copies_[hash_of(restore.key, db)];
+    if (text_in_reply(reply) != "OK") {
+      copy = {.pass = pass_};
+      return note_failure(db, restore.key, failure_of("RESTORE", reply));
+    }
+    ++copied_;
+    if (copy.payload_hash != 0) ++copied_again_;
+    copy = restore.copy;
+    if (restore.is_change && pass_ > 1) note_change(db, restore.key);
+  }
+
+  // Removes the keys that were copied, were not found in this pass, and are gone at the source.
+  runtime::Status remove_gone(Work& work, Servers& servers, const KeyPage& page) {
+    std::vector<std::string_view> missed, gone;
+    Questions questions, removals;
+    for (const std::string& key : page.keys) {
+      const auto copy = copies_.find(hash_of(key, page.db));
+      if (copy == copies_.end() || copy->second.pass == pass_) continue;
+      missed.emplace_back(key);
+      questions.add({"PTTL", key});
+    }
+    if (missed.empty()) return {};
+    const auto ttls = servers.source.ask(work, page.db, questions);
+    if (!ttls) return std::unexpected(ttls.error());
+    for (size_t i = 0; i < missed.size(); ++i) {
+      Copy& copy = copies_[hash_of(missed[i], page.db)];
+      const bool is_gone = integer_in_reply((*ttls)->each[i]) == -2;
+      const bool expired =
+          copy.expiry_ms != 0 && ttl_ms_until(copy.expiry_ms) <= kExpiryToleranceMs;
+      if (!is_gone || !expired) note_change(page.db, missed[i]);
+      if (!is_gone) {
+        copy.pass = pass_;
+        continue;
+      }
+      gone.push_back(missed[i]);
+      removals.add({"DEL", missed[i]});
+    }
+    if (gone.empty()) return {};
+    const auto removed = servers.target.ask(work, page.db, removals);
+    if (!removed) return std::unexpected(removed.error());
+    for (size_t i = 0; i < gone.size(); ++i) {
+      if (integer_in_reply((*removed)->each[i])) {
+        ++removed_;
+        continue;
+      }
+      copies_[hash_of(gone[i], page.db)] = {.pass = pass_};
+      note_failure(page.db, gone[i], failure_of("DEL", (*removed)->each[i]));
     }
     return {};
   }
 
-  runtime::Result<std::vector<SourceKey>> read(Work& work, RemoteServer& source,
-                                               const KeyPage& page) {
-    Questions questions;
-    for (const std::string& key : page.keys) {
-      questions.add({"DUMP", key});
-      questions.add({"PTTL", key});
+  runtime::Status copy_libraries(Work& work, const Topologies& both) {
+    const auto libraries = read_libraries(work, both.source);
+    if (!libraries) {
+      failed_libraries_.add("Not copied: the functions: " + libraries.error().message);
+      return {};
     }
-    const auto replies = source.ask(work, page.db, questions);
-    if (!replies) return std::unexpected(replies.error());
-    std::vector<SourceKey> keys;
-    for (size_t i = 0; i < page.keys.size(); ++i) {
-      const std::string_view dump = (*replies)->each[2 * i], ttl = (*replies)->each[2 * i + 1];
-      int64_t ttl_ms = 0;
-      if (is_error(ttl)) return runtime::fail(std::string(reason_of(ttl)));
-      std::from_chars(ttl.data() + 1, ttl.data() + ttl.size(), ttl_ms);
-      if (dump == "$-1\r\n" || ttl_ms == -2) continue;  // gone meanwhile
-      if (ttl_ms == 0) ttl_ms = 1;                      // in its last millisecond
-      SourceKey key{page.keys[i], {}, static_cast<uint64_t>(std::max<int64_t>(0, ttl_ms))};
-      if (!is_error(dump)) key.payload = ReplyReader(dump).bulk();
-      if (is_error(dump) || !is_readable(key.payload)) {
-        auto plain = read_plainly(work, source, page.db, key.name);
-        if (!plain) {
-          note_failure(key.name, plain.error().message);
-          continue;
-        }
-        if (!*plain) continue;
-        key.payload = **std::move(plain);
+    if (libraries->empty()) return {};
+    Questions loads;
+    for (const auto& [name, code] : *libraries) loads.add({"FUNCTION", "LOAD", "REPLACE", code});
+    for (const ServerUrl& url : both.target.nodes) {
+      RemoteServer node(*copying_.target.connector, url);
+      const auto replies = node.ask(work, 0, loads);
+      if (!replies) return std::unexpected(replies.error());
+      size_t next = 0;
+      for (const auto& [name, code] : *libraries) {
+        const std::string_view reply = (*replies)->each[next++];
+        if (!is_error(reply)) continue;
+        failed_libraries_.add(fmt::format("Not copied: the function library {}: {}",
+                                          redis::quoted(name), reason_of(reply)));
       }
-      keys.push_back(std::move(key));
+      if (failed_libraries_.count() != 0) return {};
     }
-    return keys;
+    copying_.say(fmt::format("{} function libraries were copied", libraries->size()));
+    return {};
   }
 
-  // Whether the target has it already; it will.
-  bool is_copied(unsigned db, const SourceKey& key) {
-    const uint64_t now_s = copying_.loop.clock().wall_ms() / 1000;
-    const uint64_t expiry_s = key.ttl_ms == 0 ? 0 : now_s + key.ttl_ms / 1000;
-    const Copy now{hash_of(key.payload), expiry_s, pass_};
-    const Copy before = std::exchange(copies_[hash_of(key.name, db)], now);
-    const uint64_t moved_s =
-        std::max(before.expiry_s, expiry_s) - std::min(before.expiry_s, expiry_s);
-    return before.pass != 0 && before.value == now.value && moved_s <= 1;
+  void note_failure(unsigned db, std::string_view key, std::string_view reason) {
+    failed_.add(fmt::format("Not copied: {}: {}", name_of_key(db, key), reason));
   }
-
-  // Of what was copied, and was not met in the last pass, what the source has no longer.
-  runtime::Status remove_gone(Work& work) {
-    return for_each_page(
-        work, copying_, Side::target, [this](Work& own, Servers& servers, const KeyPage& page) {
-          KeyPage gone{.db = page.db};
-          for (const std::string& key : page.keys) {
-            const auto copy = copies_.find(hash_of(key, page.db));
-            if (copy != copies_.end() && copy->second.pass < pass_) gone.keys.push_back(key);
-          }
-          return gone.keys.empty() ? runtime::Status() : remove(own, servers, gone);
-        });
-  }
-
-  runtime::Status remove(Work& work, Servers& servers, const KeyPage& page) {
-    Questions questions;
-    for (const std::string& key : page.keys) questions.add({"EXISTS", key});
-    const auto replies = servers.source.ask(work, page.db, questions);
-    if (!replies) return std::unexpected(replies.error());
-    Questions removals;
-    for (size_t i = 0; i < page.keys.size(); ++i) {
-      if ((*replies)->each[i] == ":0\r\n") removals.add({"DEL", page.keys[i]});
-    }
-    if (removals.count() == 0) return {};
-    removed_ += removals.count();
-    const auto removed = servers.target.ask(work, page.db, removals);
-    return removed ? runtime::Status() : std::unexpected(removed.error());
-  }
-
-  // In the first pass it is of no account: the second one tries it again.
-  void note_failure(std::string_view key, std::string_view reason) {
-    if (pass_ == 1) return;
-    if (++failed_ > kFailuresNamed) return;
-    copying_.say("Not copied: " + quoted(key) + ": " + std::string(reason));
+  void note_change(unsigned db, std::string_view key) {
+    changed_.add("Still being written: " + name_of_key(db, key));
   }
 
   void say_progress() {
-    copying_.say("Pass " + std::to_string(pass_) + ": " + std::to_string(seen_) + " keys read, " +
-                 std::to_string(copied_) + " copied in all");
+    copying_.say(fmt::format("Pass {}: {} keys read, {} copied in all", pass_, seen_, copied_));
   }
   void report() {
-    const uint64_t again = copied_ - std::min<uint64_t>(copied_, copies_.size());
-    copying_.say(std::to_string(copies_.size()) + " keys in " +
-                 std::to_string((now_us() - began_us_) / 1'000'000) + " s; of these " +
-                 std::to_string(again) + " had changed and were copied again, " +
-                 std::to_string(removed_) + " had gone and were removed");
+    const auto is_copied = [](const auto& of) { return of.second.payload_hash != 0; };
+    copying_.say(fmt::format(
+        "{} keys in {} s; of these {} had changed and were copied again, {} had gone and were "
+        "removed",
+        std::ranges::count_if(copies_, is_copied), (now_us() - began_us_) / 1'000'000,
+        copied_again_, removed_));
   }
+
   uint64_t now_us() const { return copying_.loop.clock().monotonic_us(); }
+  // As RESTORE takes it: 0 for no expiry, and otherwise at least 1.
+  uint64_t ttl_ms_until(uint64_t expiry_ms) const {
+    const uint64_t now_ms = now_us() / 1000;
+    return expiry_ms == 0 ? 0 : std::max(expiry_ms, now_ms + 1) - now_ms;
+  }
 
   const Copying copying_;
   boost::unordered_flat_map<uint64_t, Copy> copies_;
   unsigned pass_ = 0;
-  uint64_t seen_ = 0, copied_ = 0, removed_ = 0, failed_ = 0;
+  uint64_t seen_ = 0, copied_ = 0, copied_again_ = 0, removed_ = 0;
+  // Of the current pass: the next one tries these keys again.
+  Findings failed_{"keys could not be copied"};
+  Findings changed_{"keys changed during the last pass: stop the writes and import again"};
+  Findings failed_libraries_{"errors in copying functions"};
   const uint64_t began_us_;
   std::unique_ptr<runtime::Timer> progress_;
 };

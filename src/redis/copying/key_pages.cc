@@ -1,7 +1,6 @@
 #include "redis/copying/key_pages.h"
 
 #include <algorithm>
-#include <charconv>
 #include <list>
 #include <memory>
 #include <optional>
@@ -14,40 +13,6 @@ namespace {
 
 constexpr size_t kWorks = 4;
 constexpr std::string_view kKeysAtATime = "512";
-
-runtime::Connector& connector_to(const Copying& copying, const ServerUrl& url) {
-  return url.tls ? copying.tls : copying.plain;
-}
-
-// The numbers behind "db" in INFO keyspace.
-std::vector<unsigned> databases_in(std::string_view info) {
-  std::vector<unsigned> databases;
-  for (size_t at = info.find("\ndb"); at != info.npos; at = info.find("\ndb", at + 1)) {
-    std::from_chars(info.data() + at + 3, info.data() + info.size(), databases.emplace_back());
-  }
-  return databases;
-}
-
-// The masters of a Redis Cluster, from CLUSTER SLOTS: [[from, to, [address, port, …], …], …].
-std::vector<ServerUrl> masters_in(std::string_view reply, const ServerUrl& asked) {
-  std::vector<ServerUrl> masters;
-  ReplyReader slots(reply);
-  for (uint64_t left = slots.number('*'); left > 0 && slots.ok(); --left) {
-    const size_t size = reply_bytes(slots.rest());
-    ReplyReader range(slots.rest().substr(0, size));
-    slots = ReplyReader(slots.rest().substr(size));
-    range.number('*');
-    range.number(':');
-    range.number(':');
-    range.number('*');
-    ServerUrl master = asked;
-    if (const std::string_view host = range.bulk(); !host.empty()) master.host = host;
-    master.port = static_cast<uint16_t>(range.number(':'));
-    const auto known = [&](const ServerUrl& of) { return of.address() == master.address(); };
-    if (range.ok() && std::ranges::none_of(masters, known)) masters.push_back(std::move(master));
-  }
-  return masters;
-}
 
 // What the works of one server share.
 class PageQueue {
@@ -113,36 +78,21 @@ class PageQueue {
   uint64_t free_at_us_ = 0;
 };
 
-runtime::Result<PageQueue> queue_of(Work& work, const Copying& copying, RemoteServer& server) {
-  const std::optional<unsigned> db = copying.source.db;
+runtime::Result<PageQueue> queue_of(Work& work, const Copying& copying, RemoteServer& node) {
+  const std::optional<unsigned> db = copying.source.url.db;
   if (db) return PageQueue({*db}, copying.keys_per_second);
-  const auto info = server.ask(work, 0, {"INFO", "keyspace"});
-  if (!info) return std::unexpected(info.error());
-  if (is_error((*info)->text)) return runtime::fail(std::string(reason_of((*info)->text)));
-  return PageQueue(databases_in((*info)->text), copying.keys_per_second);
+  auto databases = databases_of_node(work, node);
+  if (!databases) return std::unexpected(databases.error());
+  return PageQueue(*std::move(databases), copying.keys_per_second);
 }
 
-// As many keys at a time as make a few megabytes.
-runtime::Status visit_parts(Work& work, Servers& servers, const KeyPage& page,
-                            const VisitPage& visit) {
-  constexpr uint64_t kPartBytes = 4 << 20;
-  for (size_t at = 0; at < page.keys.size();) {
-    const size_t end = std::min(page.keys.size(), at + servers.keys_at_once);
-    const uint64_t before = servers.source.received_bytes();
-    const auto first = page.keys.begin() + static_cast<ptrdiff_t>(at);
-    const auto last = page.keys.begin() + static_cast<ptrdiff_t>(end);
-    if (auto visited = visit(work, servers, {page.db, {first, last}}); !visited) return visited;
-    const uint64_t each = (servers.source.received_bytes() - before) / (end - at) + 1;
-    servers.keys_at_once = std::clamp<uint64_t>(kPartBytes / each, 1, 8 * servers.keys_at_once);
-    at = end;
-  }
-  return {};
-}
-
-runtime::Status visit_server(Work& work, const Copying& copying, Side side,
-                             const VisitPage& visit) {
-  Servers scanned(copying);
-  auto queue = queue_of(work, copying, side == Side::source ? scanned.source : scanned.target);
+runtime::Status visit_node(Work& work, const Copying& copying, const Topologies& both, Side side,
+                           const ServerUrl& node, const VisitPage& visit) {
+  const bool of_source = side == Side::source;
+  const ServerUrl& source = of_source ? node : copying.source.url;
+  const ServerUrl& target = of_source ? copying.target.url : node;
+  RemoteServer scanned(*(of_source ? copying.source : copying.target).connector, node);
+  auto queue = queue_of(work, copying, scanned);
   if (!queue) return std::unexpected(queue.error());
   size_t running = kWorks;
   std::list<Work> works;
@@ -150,8 +100,8 @@ runtime::Status visit_server(Work& work, const Copying& copying, Side side,
     works.emplace_back(
         work.loop(),
         [&](Work& own) {
-          Servers servers(copying);
-          RemoteServer& keys = side == Side::source ? servers.source : servers.target;
+          Servers servers(both, source, target);
+          RemoteServer& keys = of_source ? servers.source : servers.target;
           while (const auto page = queue->next(own, keys)) {
             const runtime::Status visited = visit_parts(own, servers, *page, visit);
             if (!visited && queue->status) queue->status = visited;
@@ -166,35 +116,37 @@ runtime::Status visit_server(Work& work, const Copying& copying, Side side,
   return queue->status;
 }
 
-runtime::Result<std::vector<ServerUrl>> masters_of(Work& work, const Copying& copying) {
-  RemoteServer server(connector_to(copying, copying.source), copying.source);
-  Questions questions;
-  questions.add({"INFO", "cluster"});
-  questions.add({"CLUSTER", "SLOTS"});
-  const auto answers = server.ask(work, 0, questions);
-  if (!answers) return std::unexpected(answers.error());
-  const std::string_view info = (*answers)->each[0], slots = (*answers)->each[1];
-  if (is_error(info)) return runtime::fail(std::string(reason_of(info)));
-  if (info.find("cluster_enabled:1") == info.npos) return std::vector{copying.source};
-  if (is_error(slots)) return runtime::fail(std::string(reason_of(slots)));
-  return masters_in(slots, copying.source);
-}
-
 }  // namespace
 
-Servers::Servers(const Copying& copying)
-    : source(connector_to(copying, copying.source), copying.source),
-      target(connector_to(copying, copying.target), copying.target) {}
+runtime::Result<Topologies> read_topologies(Work& work, const Copying& copying) {
+  auto source = read_topology(work, copying.source);
+  if (!source) return std::unexpected(source.error());
+  auto target = read_topology(work, copying.target);
+  if (!target) return std::unexpected(target.error());
+  return Topologies{*std::move(source), *std::move(target)};
+}
 
-runtime::Status for_each_page(Work& work, const Copying& copying, Side side,
+runtime::Status for_each_page(Work& work, const Copying& copying, const Topologies& both, Side side,
                               const VisitPage& visit) {
-  const auto masters = masters_of(work, copying);
-  if (!masters) return std::unexpected(masters.error());
-  Copying of_one = copying;
-  for (const ServerUrl& master : side == Side::source ? *masters : std::vector{copying.source}) {
-    of_one.source = master;
-    auto visited = visit_server(work, of_one, side, visit);
-    if (!visited) return visited;
+  const Topology& scanned = side == Side::source ? both.source : both.target;
+  for (const ServerUrl& node : scanned.nodes) {
+    if (auto visited = visit_node(work, copying, both, side, node, visit); !visited) return visited;
+  }
+  return check_scan_was_complete(work, scanned);
+}
+
+runtime::Status visit_parts(Work& work, Servers& servers, const KeyPage& page,
+                            const VisitPage& visit) {
+  constexpr uint64_t kPartBytes = 4 << 20;
+  for (size_t at = 0; at < page.keys.size();) {
+    const size_t end = std::min(page.keys.size(), at + servers.keys_at_once);
+    const uint64_t before = servers.source.received_bytes();
+    const auto first = page.keys.begin() + static_cast<ptrdiff_t>(at);
+    const auto last = page.keys.begin() + static_cast<ptrdiff_t>(end);
+    if (auto visited = visit(work, servers, {page.db, {first, last}}); !visited) return visited;
+    const uint64_t each = (servers.source.received_bytes() - before) / (end - at) + 1;
+    servers.keys_at_once = std::clamp<uint64_t>(kPartBytes / each, 1, 8 * servers.keys_at_once);
+    at = end;
   }
   return {};
 }

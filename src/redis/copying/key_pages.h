@@ -1,12 +1,7 @@
 // KeyPages: every key of a server, some at a time, for several works at once.
 //
-//   for_each_page(work, copying, Side::source, [](Work& work, Servers& servers, const KeyPage&
-//   page) {
-//     …  // asks both servers about the keys of the page
-//   });
-//
 // Each work has its own connections. The works together take no more keys a second than they may.
-// A source that is a Redis Cluster is read node by node. Thread: that of the loop.
+// A Redis Cluster is read node by node. Thread: that of the loop.
 #pragma once
 
 #include <cstdint>
@@ -18,6 +13,7 @@
 #include "quorate/redis/copying/copying.h"
 
 #include "redis/copying/remote_server.h"
+#include "redis/copying/topology.h"
 
 namespace quorate::redis {
 
@@ -26,9 +22,20 @@ struct KeyPage {
   std::vector<std::string> keys = {};
 };
 
-// The connections of one work: to both, but to one node of a source that is a Redis Cluster.
+struct Topologies {
+  Topology source, target;
+};
+
+runtime::Result<Topologies> read_topologies(Work& work, const Copying& copying);
+
+// The connections of one work. REQUIRES: the topologies outlive it.
 struct Servers {
-  explicit Servers(const Copying& copying);
+  // To the nodes that the URLs name.
+  explicit Servers(const Topologies& both)
+      : Servers(both, both.source.server.url, both.target.server.url) {}
+  Servers(const Topologies& both, const ServerUrl& source_node, const ServerUrl& target_node)
+      : source(*both.source.server.connector, source_node, both.source.nodes),
+        target(*both.target.server.connector, target_node, both.target.nodes) {}
 
   RemoteServer source, target;
   size_t keys_at_once = 16;  // that are asked for
@@ -38,8 +45,12 @@ enum class Side : uint8_t { source, target };
 
 using VisitPage = std::function<runtime::Status(Work&, Servers&, const KeyPage&)>;
 
-// Returns when all keys were visited that were there all the time, or with the first error.
-runtime::Status for_each_page(Work& work, const Copying& copying, Side side,
+// Succeeds only if every key was visited that was there all the time. A key may be visited twice.
+runtime::Status for_each_page(Work& work, const Copying& copying, const Topologies& both, Side side,
                               const VisitPage& visit);
+
+// Visits the page in parts whose values take a few megabytes.
+runtime::Status visit_parts(Work& work, Servers& servers, const KeyPage& page,
+                            const VisitPage& visit);
 
 }  // namespace quorate::redis

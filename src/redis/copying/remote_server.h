@@ -1,12 +1,11 @@
 // RemoteServer: a connection to a Redis, a Valkey or a Quorate, as one of its clients.
 //
 // It connects when there is something to ask, and asks again after the connection has broken: so
-// only commands may be asked that can be repeated. Where a node of a Redis Cluster names another
-// one, that is asked. Errors: the server cannot be reached at first, or for half a minute later, or
+// only commands may be asked that can be repeated. It follows the MOVED and ASK redirections
+// of a Redis Cluster. Errors: the server cannot be reached at first, or for half a minute later, or
 // does not let this client in. Thread: that of the loop, one Work at a time.
 #pragma once
 
-#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -35,9 +34,12 @@ struct Questions {
   std::vector<size_t> ends = {};  // of each in `text`
 
   size_t count() const { return ends.size(); }
-  void add(std::initializer_list<std::string_view> words) {
+  void add(std::span<const std::string_view> words) {
     append_command(text, words);
     ends.push_back(text.size());
+  }
+  void add(std::initializer_list<std::string_view> words) {
+    add(std::span(words.begin(), words.size()));
   }
   std::string_view each(size_t i) const {
     const size_t begin = i == 0 ? 0 : ends[i - 1];
@@ -50,17 +52,28 @@ struct Answers {
   std::vector<std::string_view> each;  // of `text`
 };
 
+// Says why `reply` is not what `command` should have answered.
+std::string failure_of(std::string_view command, std::string_view reply);
+
+// The node that `sender` calls "host:port". If the host is unknown it is that of the sender.
+ServerUrl url_of_node(const ServerUrl& sender, std::string_view address);
+
 class RemoteServer final : private runtime::StreamHandler {
  public:
-  // REQUIRES: the connector outlives it.
-  RemoteServer(runtime::Connector& connector, ServerUrl url)
-      : connector_(connector), url_(std::move(url)) {}
+  // `nodes` are those of its cluster, for redirections that name no host. REQUIRES: the connector
+  // and the nodes outlive it.
+  RemoteServer(runtime::Connector& connector, ServerUrl url, std::span<const ServerUrl> nodes = {})
+      : connector_(connector), url_(std::move(url)), nodes_(nodes) {}
   ~RemoteServer() override;
   RemoteServer(const RemoteServer&) = delete;
   RemoteServer& operator=(const RemoteServer&) = delete;
 
   const ServerUrl& url() const { return url_; }
   uint64_t received_bytes() const { return received_bytes_; }
+  // The error for a reply that is of no use.
+  std::unexpected<runtime::Error> refusal(std::string_view command, std::string_view reply) const {
+    return runtime::fail(url_.address() + ": " + failure_of(command, reply));
+  }
   // `db`: where the commands are executed.
   runtime::Result<std::unique_ptr<Answers>> ask(Work& work, unsigned db,
                                                 const Questions& questions);
@@ -85,15 +98,20 @@ class RemoteServer final : private runtime::StreamHandler {
   runtime::Status connect(Work& work);
   runtime::Status greet(Work& work);
   runtime::Status exchange(Work& work, const Questions& questions);
-  runtime::Status ask_elsewhere(Work& work, const Questions& questions);
+  runtime::Result<std::unique_ptr<Answers>> ask_here(Work& work, unsigned db,
+                                                     const Questions& questions);
+  runtime::Status follow_redirections(Work& work, unsigned db, const Questions& questions,
+                                      Answers& answers);
+  RemoteServer& node_named_in(std::string_view redirection, size_t attempt);
   void drop();
 
   runtime::Connector& connector_;
   const ServerUrl url_;
+  const std::span<const ServerUrl> nodes_;
   Work* work_ = nullptr;  // that waits for replies
   std::unique_ptr<runtime::Stream> stream_;
-  bool follows_ = true;   // to where another node is named
-  bool reached_ = false;  // once
+  std::string close_reason_;
+  bool reached_ = false;  // It has answered once.
   bool refused_ = false;  // by the server: to ask again is of no use
   unsigned selected_ = 0;
   std::string unsent_;
@@ -101,7 +119,7 @@ class RemoteServer final : private runtime::StreamHandler {
   size_t parsed_ = 0, missing_ = 0;
   uint64_t received_bytes_ = 0;
   std::map<std::string, std::unique_ptr<RemoteServer>, std::less<>> others_;  // by address
-  std::array<char, kReadBytes> read_{};
+  std::vector<char> read_ = std::vector<char>(kReadBytes);  // The stack of a work is small.
 };
 
 }  // namespace quorate::redis

@@ -1,6 +1,9 @@
 #include "quorate/redis/copying/server_url.h"
 
 #include <charconv>
+#include <utility>
+
+#include "quorate/redis/table/command_table.h"
 
 namespace quorate::redis {
 namespace {
@@ -37,13 +40,17 @@ std::string_view cut(std::string_view& rest, size_t end) {
   return before;
 }
 
+// `url` has the user and password of the configuration.
 bool read_user(std::string_view text, ServerUrl& url) {
-  const size_t colon = text.find(':');
-  const auto user = plain(text.substr(0, colon));
-  const auto password = plain(colon == text.npos ? std::string_view() : text.substr(colon + 1));
-  if (!user || !password) return false;
-  url.user = *user;
-  url.password = *password;
+  const bool has_colon = text.contains(':');
+  const bool names_user = has_colon || !url.password.empty();
+  const auto first = plain(has_colon ? cut(text, text.find(':')) : std::exchange(text, {}));
+  const auto second = plain(text);
+  if (!first || !second) return false;
+  const std::string user = names_user ? *first : std::string();
+  const std::string& password = names_user ? *second : *first;
+  if (!user.empty() || !password.empty()) url.user = user;
+  if (!password.empty()) url.password = password;
   return true;
 }
 
@@ -66,17 +73,20 @@ std::string ServerUrl::address() const {
   return (six ? "[" + host + "]" : host) + ":" + std::to_string(port);
 }
 
-runtime::Result<ServerUrl> parse_server_url(std::string_view text) {
+runtime::Result<ServerUrl> parse_server_url(std::string_view text, std::string_view user,
+                                            std::string_view password) {
   const auto bad = [] {
-    return runtime::fail("A server is named as redis://[[user]:password@]host[:port][/db]");
+    return runtime::fail("A server is named as redis://[[user:]password@]host[:port][/db]");
   };
   ServerUrl url;
+  url.user = user;
+  url.password = password;
   std::string_view rest = text;
   const size_t scheme = rest.find("://");
   if (scheme == rest.npos) return bad();
   const std::string_view name = rest.substr(0, scheme);
-  url.tls = name == "rediss";
-  if (!url.tls && name != "redis") return bad();
+  url.tls = same_name(name, "rediss") || same_name(name, "valkeys");
+  if (!url.tls && !same_name(name, "redis") && !same_name(name, "valkey")) return bad();
   rest.remove_prefix(scheme + 3);
   if (const size_t at = rest.rfind('@'); at != rest.npos && !read_user(cut(rest, at), url)) {
     return bad();

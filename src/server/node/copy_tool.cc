@@ -23,14 +23,19 @@ redis::ServerUrl own_server(const Config& config) {
           .tls = tls};
 }
 
-runtime::Result<redis::ServerUrl> server_at(const std::string& url, const std::string& user,
-                                            const std::string& password) {
-  auto server = redis::parse_server_url(url);
-  if (server && server->password.empty()) {
-    server->user = user;
-    server->password = password;
-  }
-  return server;
+// Null for a server without TLS. A server that a URL names must have a trusted certificate for the
+// URL's host. The certificate of this machine's own server need not be for 127.0.0.1.
+runtime::Result<std::unique_ptr<runtime::Connector>> tls_connector_to(const redis::ServerUrl& url,
+                                                                      bool is_own_server,
+                                                                      runtime::TlsSettings settings,
+                                                                      runtime::UvLoop& loop) {
+  if (!url.tls) return nullptr;
+  settings.is_client = true;
+  if (!is_own_server) settings.peers = runtime::TlsPeers::yes;
+  const auto context = runtime::make_tls_context(settings);
+  if (!context) return std::unexpected(context.error());
+  return std::make_unique<runtime::TlsConnector>(
+      loop, loop, [context = *context] { return context; }, false, is_own_server ? "" : url.host);
 }
 
 void say(const std::string& line) {
@@ -42,29 +47,28 @@ void say(const std::string& line) {
 
 runtime::Status run_copy_tool(const CommandLine& command_line) {
   const Config& config = command_line.config;
-  auto source = server_at(command_line.source, config.masteruser, config.masterauth);
+  auto source = redis::parse_server_url(command_line.source, config.masteruser, config.masterauth);
   if (!source) return std::unexpected(source.error());
   auto target = command_line.target.empty()
                     ? own_server(config)
-                    : server_at(command_line.target, "", config.requirepass);
+                    : redis::parse_server_url(command_line.target, "", config.requirepass);
   if (!target) return std::unexpected(target.error());
   if (target->db && target->db != source->db) {
     return runtime::fail("Keys stay in their database: name it in the first URL");
   }
-  runtime::TlsSettings settings = config.tls;
-  settings.is_client = true;
-  runtime::TlsContext context;
-  if (source->tls || target->tls) {
-    auto made = runtime::make_tls_context(settings);
-    if (!made) return std::unexpected(made.error());
-    context = *std::move(made);
-  }
   const auto loop = runtime::UvLoop::make();
-  runtime::TlsConnector tls(*loop, *loop, [&context] { return context; }, false, true);
+  const auto source_tls = tls_connector_to(*source, false, config.tls, *loop);
+  if (!source_tls) return std::unexpected(source_tls.error());
+  const auto target_tls = tls_connector_to(*target, command_line.target.empty(), config.tls, *loop);
+  if (!target_tls) return std::unexpected(target_tls.error());
+  runtime::Connector* const plain = loop.get();
   runtime::Status status;
   const auto run =
       command_line.action == Action::import_keys ? &redis::import_keys : &redis::compare_keys;
-  run({*loop, *loop, tls, *std::move(source), *std::move(target), command_line.keys_per_second,
+  run({*loop,
+       {*source, source->tls ? source_tls->get() : plain},
+       {*target, target->tls ? target_tls->get() : plain},
+       command_line.keys_per_second,
        &say},
       [&](runtime::Status ended) {
         status = std::move(ended);

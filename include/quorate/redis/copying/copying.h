@@ -15,22 +15,26 @@
 
 namespace quorate::redis {
 
+struct ServerAccess {
+  ServerUrl url = {};
+  runtime::Connector* connector = nullptr;  // For this server and the other nodes of its cluster.
+};
+
 struct Copying {
   runtime::Loop& loop;
-  runtime::Connector& plain;
-  runtime::Connector& tls;  // for rediss://
-  ServerUrl source, target;
-  uint64_t keys_per_second = 50'000;
+  ServerAccess source, target;
+  uint64_t keys_per_second = 50'000;  // at least 1
   std::function<void(const std::string& line)> say;
 };
 
 using CopyingDone = std::function<void(runtime::Status)>;
 
-// Makes the source's keys those of the target: those that are there already are overwritten. What
-// has changed while they were copied is copied in a second pass.
+// Copies the source's keys and functions to the target, and overwrites those with the same names.
+// Further passes copy what has changed meanwhile. Succeeds only if everything was copied and the
+// last pass found no change; what is not known to be complete is named.
 void import_keys(const Copying& copying, CopyingDone done);
 
-// Names the keys that differ, also at a second look. Then that is the error.
+// Succeeds only if every key and function library was seen to be equal. The others are named.
 void compare_keys(const Copying& copying, CopyingDone done);
 
 }  // namespace quorate::redis

@@ -1,5 +1,6 @@
-// Where another server is, and the user to log in as: redis://[[user]:password@]host[:port][/db],
-// or rediss:// for TLS. Thread: values.
+// Where another server is, and the user to log in as: redis://[[user:]password@]host[:port][/db],
+// or rediss:// for TLS, as redis-cli reads them. valkey:// and valkeys:// mean the same.
+// Thread: values.
 #pragma once
 
 #include <cstdint>
@@ -21,6 +22,10 @@ struct ServerUrl {
   std::string address() const;  // for people
 };
 
-[[nodiscard]] runtime::Result<ServerUrl> parse_server_url(std::string_view text);
+// The user and password of the configuration are used if the URL has no password. If there is such
+// a password, a single word before the @ names the user.
+[[nodiscard]] runtime::Result<ServerUrl> parse_server_url(std::string_view text,
+                                                          std::string_view user = {},
+                                                          std::string_view password = {});
 
 }  // namespace quorate::redis

@@ -1,0 +1,29 @@
+// Takes apart the RESP2 replies of another server. A reply of an unexpected shape gives an empty
+// result. Results are views of the reply. Thread: values.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string_view>
+#include <vector>
+
+namespace quorate::redis {
+
+inline bool is_array(std::string_view reply) { return reply.starts_with('*'); }
+// Whether the server lacks the command, as opposed to refusing it.
+inline bool is_unknown_command(std::string_view reply) {
+  return reply.starts_with("-ERR unknown command");
+}
+
+// The elements of an array, each a whole reply.
+std::vector<std::string_view> elements_in_reply(std::string_view reply);
+
+// The contents of a bulk string or a simple string.
+std::string_view text_in_reply(std::string_view reply);
+
+std::optional<int64_t> integer_in_reply(std::string_view reply);
+
+// The reply that follows `name` in an array of names and values.
+std::string_view field_in_reply(std::string_view reply, std::string_view name);
+
+}  // namespace quorate::redis

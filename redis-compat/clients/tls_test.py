@@ -16,6 +16,7 @@ import time
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 import authority
 import compat_case
+import replication_case
 import server as server_module
 import wire
 
@@ -266,6 +267,42 @@ class Tls(compat_case.ServerCase):
             self.assertEqual(connection.call("PING"), b"PONG")
         for one in silent:
             one.close()
+
+
+class OutgoingConnections(replication_case.ReplicationCase):
+    """The servers' certificates are not valid for clients, and name no address of theirs."""
+
+    def setUp(self) -> None:
+        self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.authority = authority.Authority(self.folder, "ours")
+        own = self.authority.sign("server", "extendedKeyUsage=serverAuth")
+        self.files = list(zip(FILES, (*own, self.authority.certificate)))
+        certificate, plain_key = self.authority.sign("client", "extendedKeyUsage=clientAuth")
+        key = str(self.folder / "encrypted.key")
+        authority.openssl("pkey", "-in", plain_key, "-aes128", "-passout", "pass:phrase", "-out", key)
+        self.client_files = [
+            ("tls-client-cert-file", certificate),
+            ("tls-client-key-file", key),
+            ("tls-client-key-file-pass", "phrase"),
+        ]
+
+    def test_a_replica_shows_the_client_certificate(self) -> None:
+        port = server_module.free_port()
+        master = self.node(options=[("tls-port", port), *self.files])
+        replica = self.node(options=[("tls-replication", "yes"), *self.files])
+        with master.connect() as there, replica.connect() as here:
+            there.call("SET", "key", "value")
+            here.call("REPLICAOF", "127.0.0.1", port)
+            self.wait_for("the refusal", lambda: "cannot be followed" in replica.log())
+            settings = [word for pair in self.client_files for word in pair]
+            self.assertEqual(here.call("CONFIG", "SET", *settings), b"OK")
+            self.wait_for("the key", lambda: here.call("GET", "key") == b"value")
+
+    def test_nodes_show_the_client_certificate(self) -> None:
+        nodes = self.cluster(options=[("tls-cluster", "yes"), *self.files, *self.client_files])
+        with nodes.connect() as one, nodes.connect() as other:
+            self.assertEqual(one.call("SET", "key", "value"), b"OK")
+            self.assertEqual(other.call("GET", "key"), b"value")
 
 
 if __name__ == "__main__":

@@ -161,9 +161,6 @@ constexpr TextRow kTexts[] = {
     {"cluster-config-file", "", "nodes.conf", kFixed},
     {"cluster-announce-hostname", "", ""},
     {"cluster-announce-human-nodename", "", ""},
-    {"tls-client-cert-file", "", ""},
-    {"tls-client-key-file", "", ""},
-    {"tls-client-key-file-pass", "", "", kMutable | kSensitive},
 };
 
 // The accepted value as CONFIG GET shows it, or the reason against it.

@@ -28,6 +28,12 @@ void add_tls_directives(std::vector<Directive>& table) {
       text("tls-key-file", in_tls(&Settings::key_file), kMutable, "The certificate's key"));
   table.push_back(text("tls-key-file-pass", in_tls(&Settings::key_pass), kMutable | kSensitive,
                        "Password of the key's file"));
+  table.push_back(text("tls-client-cert-file", in_tls(&Settings::client_cert_file), kMutable,
+                       "The certificate for outgoing connections; empty for tls-cert-file"));
+  table.push_back(text("tls-client-key-file", in_tls(&Settings::client_key_file), kMutable,
+                       "The client certificate's key"));
+  table.push_back(text("tls-client-key-file-pass", in_tls(&Settings::client_key_pass),
+                       kMutable | kSensitive, "Password of the client key's file"));
   table.push_back(text("tls-ca-cert-file", in_tls(&Settings::ca_file), kMutable,
                        "Authorities that sign clients' certificates"));
   table.push_back(text("tls-ca-cert-dir", in_tls(&Settings::ca_dir), kMutable,

@@ -29,8 +29,6 @@ constexpr std::string_view kNoAcceptLimit = "new connections are accepted as fas
 constexpr std::string_view kNoShutdownOptions =
     "the signal always acts like SHUTDOWN without options; only 'save' decides whether a dump file "
     "is written";
-constexpr std::string_view kNoClientCertificate =
-    "outgoing TLS connections present tls-cert-file, not a separate client certificate";
 
 constexpr Unprotected kUnprotected[] = {
     {"min-replicas-to-write", kNoMinimumOfReplicas},
@@ -59,8 +57,6 @@ constexpr Unprotected kUnprotected[] = {
     {"oom-score-adj-values", kNoOomScore},
     {"syslog-enabled", "nothing is sent to syslog; the log goes to logfile or standard output"},
     {"loadmodule", "no module is loaded, so its commands, data types and access checks are absent"},
-    {"tls-client-cert-file", kNoClientCertificate},
-    {"tls-client-key-file", kNoClientCertificate},
 };
 
 }  // namespace

@@ -280,6 +280,110 @@ class Follow(ReplicationCase):
             with replica.connect() as connection:
                 self.assertEqual(connection.call("FCALL", "f", 0), b"called")
 
+    def fill(self, master):
+        with master.connect() as connection:
+            connection.pipeline([("SET", f"k{i}", i) for i in range(20)])
+
+    def wait_for_info(self, replica, **expected):
+        """Waits until every node shows these fields in INFO replication."""
+        for node in getattr(replica, "nodes", [replica]):
+            with node.connect() as connection:
+                self.wait_for(expected, lambda of=connection: expected.items() <= info(of).items())
+
+    def test_a_replica_is_followed_in_the_database_that_its_master_has_selected(self):
+        master, middle, node = self.master(), self.master(), self.node()
+        self.follow(middle, master.port)
+        self.wait_for_stream(master)
+        with master.connect() as connection, node.connect() as reader:
+            connection.call("SELECT", 3)
+            connection.call("SET", "n", 1)
+            self.assertEqual(connection.call("WAIT", 1, EQUAL_WITHIN_S * 1000), 1)
+            self.follow(node, middle.port)
+            self.wait_for_info(node, master_link_status="up")
+            connection.call("SET", "new", 1)
+            self.wait_on_each_node(node, 3, "new")
+            self.assertEqual(reader.call("DBSIZE"), 0)
+
+    def test_a_node_of_a_redis_cluster_is_reported_as_one_shard(self):
+        master = self.master(options=[("cluster-enabled", "yes"), ("cluster-port", server_module.free_port())])
+        node = self.node()
+        self.follow(node, master.port)
+        self.wait_for_info(node, master_is_cluster_shard="1")
+        self.assertIn("only the keys of its own slots", node.log())
+        self.follow(node, self.master().port)
+        self.wait_for_info(node, master_link_status="up", master_is_cluster_shard="0")
+
+    def test_failover_swaps_the_roles(self):
+        for replica in (self.node(), self.cluster()):
+            master = self.master()
+            self.fill(master)
+            self.follow(replica, master.port)
+            self.assert_follows(master, replica)
+            with master.connect() as connection:
+                self.assertEqual(connection.call("FAILOVER"), b"OK")
+            self.wait_for_info(replica, role="master")
+            self.assert_old_master_replicates(master, replica)
+
+    def assert_old_master_replicates(self, old, new):
+        self.wait_for_info(old, role="slave", master_link_status="up")
+        with old.connect() as there, new.connect() as here:
+            self.assertEqual(here.call("INCR", "k1"), 2)
+            self.wait_for("the write", lambda: there.call("GET", "k1") == b"2")
+            self.assertEqual((there.call("DBSIZE"), here.call("DBSIZE")), (21, 21))
+
+    def test_any_node_refuses_psync_without_a_link_and_honours_failover(self):
+        master, nodes = self.master(), self.cluster()
+        self.fill(master)
+        self.follow(nodes, master.port)
+        self.assert_follows(master, nodes)
+        with master.connect() as connection:
+            replication_id = info(connection)["master_replid"]
+        other = next(node for node in nodes.nodes if node not in self.followers(nodes))
+        master.kill()
+        self.wait_for_info(nodes, master_link_status="down")
+        for node in nodes.nodes:
+            with node.connect() as connection:
+                self.assertRegex(str(connection.call("PSYNC", "?", -1)), "NOMASTERLINK")
+                self.assertRegex(str(connection.call("SYNC")), "NOMASTERLINK")
+                self.assertRegex(str(connection.call("PSYNC", "a" * 40, 1, "FAILOVER")), "replid must match")
+        with other.connect() as connection:
+            self.assertIn(b"FULLRESYNC", connection.call("PSYNC", replication_id, 1, "FAILOVER"))
+        self.wait_for_info(nodes, role="master")
+        with other.connect() as connection:
+            self.assertRegex(str(connection.call("PSYNC", replication_id, 1, "FAILOVER")), "sent to a master")
+
+    def test_the_master_cannot_replicate_its_replica_before_the_promotion(self):
+        for host in ("127.0.0.1", "localhost"):
+            master, node = self.master(), self.node()
+            self.fill(master)
+            with node.connect() as connection:
+                connection.call("REPLICAOF", host, master.port)
+                self.assert_follows(master, node)
+                self.follow(master, node.port)
+                self.wait_for("refused", lambda of=master: "NOMASTERLINK" in of.log())
+                self.assertEqual(connection.call("REPLICAOF", "NO", "ONE"), b"OK")
+            self.assert_old_master_replicates(master, node)
+
+    def test_replicas_of_a_replica_are_disconnected_while_it_loads(self):
+        first, second, node, last = self.master(), self.master(), self.node(), self.master()
+        self.fill(first)
+        self.follow(node, first.port)
+        self.follow(last, node.port)
+        self.wait_for_info(last, master_link_status="up")
+        with second.connect() as connection, last.connect() as reader:
+            connection.call("SET", "second", 1)
+            self.follow(node, second.port)
+            self.wait_for("the new keys", lambda: reader.call("KEYS", "*") == [b"second"])
+            self.assertNotIn("cmdstat_flushdb", info(reader, "commandstats"))
+
+    def test_a_sentinel_is_told_not_to_promote_unless_a_priority_is_set(self):
+        node = self.node()
+        self.follow(node, self.master().port)
+        self.wait_for_info(node, slave_priority="0", replica_announced="1")
+        with node.connect() as connection:
+            connection.call("CONFIG", "SET", "replica-priority", 50, "replica-announced", "no")
+        self.wait_for_info(node, slave_priority="50", replica_announced="0")
+
 
 if __name__ == "__main__":
     if "--master" in sys.argv:

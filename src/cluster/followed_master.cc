@@ -6,15 +6,23 @@
 namespace quorate::cluster {
 namespace {
 
-constexpr std::string_view kLinkSetting = "replicaof-link";  // the order while it is linked
+// Each of these flags is set while its value is the version of kFollowedSetting, so every REPLICAOF
+// clears them all.
+constexpr std::string_view kLinkSetting = "replicaof-link";
+constexpr std::string_view kShardSetting = "replicaof-shard";
+
+bool is_flag_set(const MemberList& members, std::string_view name, uint64_t order) {
+  const Setting* const flag = members.setting(name);
+  return flag != nullptr && flag->value == std::to_string(order);
+}
+
+}  // namespace
 
 Setting next_setting(const MemberList& members, std::string_view name, std::string value) {
   const Setting* const before = members.setting(name);
   const uint64_t version = before == nullptr ? 1 : before->version + 1;
   return {std::string(name), version, {}, std::move(value)};
 }
-
-}  // namespace
 
 std::optional<FollowedMaster> FollowedMaster::of(const MemberList& members) {
   const Setting* const setting = members.setting(kFollowedSetting);
@@ -27,8 +35,8 @@ std::optional<FollowedMaster> FollowedMaster::of(const MemberList& members) {
     return std::nullopt;
   master.host.assign(end + 1, last);
   master.order = setting->version;
-  const Setting* const link = members.setting(kLinkSetting);
-  master.linked = link != nullptr && link->value == std::to_string(master.order);
+  master.linked = is_flag_set(members, kLinkSetting, master.order);
+  master.is_shard = is_flag_set(members, kShardSetting, master.order);
   return master;
 }
 
@@ -44,6 +52,13 @@ std::vector<Setting> FollowedMaster::link_setting(const MemberList& members, boo
   const auto master = of(members);
   if (!master || master->linked == linked) return {};
   return {next_setting(members, kLinkSetting, linked ? std::to_string(master->order) : "")};
+}
+
+std::vector<Setting> FollowedMaster::shard_setting(const MemberList& members, uint64_t order,
+                                                   bool is_shard) {
+  const auto master = of(members);
+  if (!master || master->order != order || master->is_shard == is_shard) return {};
+  return {next_setting(members, kShardSetting, is_shard ? std::to_string(order) : "")};
 }
 
 }  // namespace quorate::cluster

@@ -43,7 +43,9 @@ class MasterDialogTest : public testing::Test {
     }
     return heard.text;
   }
-  static std::string greeted() { return "+PONG\r\n+OK\r\n+OK\r\n-ERR Unrecognized option\r\n"; }
+  static std::string greeted(const std::string& info = "-NOPERM no permission for INFO\r\n") {
+    return "+PONG\r\n+OK\r\n+OK\r\n-ERR Unrecognized option\r\n" + info;
+  }
 };
 
 TEST_F(MasterDialogTest, IntroducesItselfStepByStep) {
@@ -51,7 +53,7 @@ TEST_F(MasterDialogTest, IntroducesItselfStepByStep) {
   MasterDialog dialog({"me", "secret", 7000}, std::nullopt, heard);
   EXPECT_THAT(dialog.take_output(), HasSubstr("AUTH\r\n$2\r\nme\r\n$6\r\nsecret"));
   const std::vector<std::string> rest{"PING", "listening-port\r\n$4\r\n7000", "psync2", "version",
-                                      "PSYNC\r\n$1\r\n?\r\n$2\r\n-1"};
+                                      "INFO", "PSYNC\r\n$1\r\n?\r\n$2\r\n-1"};
   for (const std::string& next : rest) {
     ASSERT_TRUE(dialog.receive("+OK\r\n"));
     EXPECT_THAT(dialog.take_output(), HasSubstr(next));
@@ -81,6 +83,23 @@ TEST_F(MasterDialogTest, GoesOnBehindAPosition) {
   EXPECT_EQ(hear(greeted() + "+CONTINUE\r\nabc", 1, from), "goes on as a: abc");
   EXPECT_EQ(hear(greeted() + "+CONTINUE " + std::string(40, 'b') + "\r\nabc", 3, from),
             "goes on as b: abc");
+}
+
+TEST_F(MasterDialogTest, RecognisesANodeOfARedisCluster) {
+  const auto is_shard = [](const std::string& info) {
+    Heard heard;
+    MasterDialog dialog({"", "", 6379}, StreamPosition{kId, 99, 0}, heard);
+    const std::string bulk = "$" + std::to_string(info.size()) + "\r\n" + info + "\r\n";
+    for (const char byte : greeted(bulk) + "+CONTINUE\r\n") EXPECT_TRUE(dialog.receive({&byte, 1}));
+    EXPECT_EQ(heard.text, "goes on as a: ");
+    return dialog.master_is_shard();
+  };
+  EXPECT_TRUE(is_shard("# Server\r\nredis_mode:cluster\r\n"));
+  EXPECT_TRUE(is_shard("# Server\r\nserver_mode:cluster\r\n"));
+  EXPECT_FALSE(is_shard("# Server\r\nredis_mode:standalone\r\n"));
+  EXPECT_FALSE(is_shard("quorate_version:0.1.0\r\nredis_mode:cluster\r\n"));
+  EXPECT_FALSE(is_shard(""));
+  EXPECT_THAT(hear(greeted("$99999999\r\n"), 1), HasSubstr("too long"));
 }
 
 TEST_F(MasterDialogTest, SaysWhyTheMasterRefuses) {

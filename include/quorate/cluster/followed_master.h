@@ -22,6 +22,8 @@ struct FollowedMaster {
   // Grows with each REPLICAOF: what was applied under an earlier one says nothing of this.
   uint64_t order = 0;
   bool linked = false;  // its stream comes, to some node
+  // It is a node of a Redis Cluster, so it sends the keys of its own slots only.
+  bool is_shard = false;
 
   // Nothing: the cluster follows none.
   static std::optional<FollowedMaster> of(const MemberList& members);
@@ -30,8 +32,14 @@ struct FollowedMaster {
   static Setting none(const MemberList& members);
   // … and that says whether its stream comes; nothing if all know.
   static std::vector<Setting> link_setting(const MemberList& members, bool linked);
+  // The setting that records is_shard for the master of that order. Empty if nothing changes.
+  static std::vector<Setting> shard_setting(const MemberList& members, uint64_t order,
+                                            bool is_shard);
 
   friend bool operator==(const FollowedMaster&, const FollowedMaster&) = default;
 };
+
+// The setting of that name which supersedes the one in the list.
+Setting next_setting(const MemberList& members, std::string_view name, std::string value);
 
 }  // namespace quorate::cluster

@@ -12,6 +12,7 @@
 #include "quorate/redis/table/command_table.h"
 
 #include "redis/engine/arguments.h"
+#include "redis/following/replica_admission.h"
 #include "redis/outgoing/outgoing_stream.h"
 
 namespace quorate::redis {
@@ -91,29 +92,37 @@ void send_copy_only(CommandContext& context, const std::string& head) {
 
 // ---- a copy and the stream
 
-void join_stream(CommandContext& context, std::string_view replication_id, uint64_t offset) {
-  ClientState& client = *context.client;
+void join_stream(CommandContext& context, std::string_view replication_id, uint64_t offset,
+                 bool failover) {
+  ClientState& client = *context.client;  // `finish` keeps its session alive
+  ShardEngine& home = context.engine;
+  const auto finish = shared_finish(context);
   const std::string_view address = client.peer_address;
   NewReader reader{.client = client.id,
-                   .shard = context.engine.shard(),
+                   .shard = home.shard(),
                    .address = std::string(address.substr(0, address.rfind(':'))),
                    .port = client.listening_port,
                    .replication_id = std::string(replication_id),
                    .offset = offset,
                    .early = replication_id.empty()};
-  reader.answer = [&home = context.engine,
-                   finish = shared_finish(context)](const std::string& text) {
+  reader.answer = [&home, finish](const std::string& text) {
     home.loop().post([finish, text] { (*finish)([&](ReplyWriter& reply) { reply.raw(text); }); });
   };
-  client.replicates = true;
-  client.replies = Replies::none;  // to what it sends from now on
-  ShardEngine& first = context.engine.engine(0);
-  first.loop().post([&first, reader = std::move(reader)] { first.outgoing().join(reader); });
+  SyncRequest request{reader.address, reader.port, reader.replication_id, failover};
+  if (request.ip.starts_with('[')) request.ip = request.ip.substr(1, request.ip.size() - 2);
+  admit_replica(home, request, [&home, &client, reader](const std::string& error) {
+    if (!error.empty()) return reader.answer("-" + error + "\r\n");
+    if (home.client(client.id) == nullptr) return;  // It has disconnected meanwhile.
+    client.replicates = true;
+    client.replies = Replies::none;  // to what it sends from now on
+    ShardEngine& first = home.engine(0);
+    first.loop().post([&first, reader] { first.outgoing().join(reader); });
+  });
 }
 
 void sync_command(CommandContext& context) {
   if (context.client->wants_dump_only) return send_copy_only(context, "");
-  join_stream(context, {}, 0);
+  join_stream(context, {}, 0, false);
 }
 
 void psync_command(CommandContext& context) {
@@ -123,8 +132,10 @@ void psync_command(CommandContext& context) {
   }
   const auto offset = integer_argument(context, 2);
   if (!offset) return;
+  const bool failover = context.args.size() > 3 && same_name(context.args[3], "FAILOVER");
   // It names the first byte that it lacks, and counts from 1.
-  join_stream(context, context.args[1], *offset < 1 ? 0 : static_cast<uint64_t>(*offset - 1));
+  join_stream(context, context.args[1], *offset < 1 ? 0 : static_cast<uint64_t>(*offset - 1),
+              failover);
 }
 
 // ---- the table's entries

@@ -268,7 +268,7 @@ void write_master(const NodeFacts& facts, InfoSection& out) {
   using Link = FollowingFacts::Link;
   const FollowingFacts& following = facts.shards.following;
   const bool elsewhere = following.link == Link::none;
-  const bool up = elsewhere ? facts.view.followed()->linked : following.link == Link::up;
+  const bool up = following.is_link_up(facts.view.followed()->linked);
   const bool syncs = following.link == Link::syncing || following.link == Link::loading;
   out.field("master_host", facts.view.followed()->host);
   out.field("master_port", facts.view.followed()->port);
@@ -288,10 +288,15 @@ void write_master(const NodeFacts& facts, InfoSection& out) {
   if (!up && !elsewhere) {
     out.field("master_link_down_since_seconds", seconds_since(facts, following.down_since_ms));
   }
-  out.field("slave_priority", 100);
+  // A Sentinel promotes no replica of priority 0. The value in the stock redis.conf is no sign that
+  // the operator wants a failover to move the clients to Quorate.
+  constexpr int kStockPriority = 100;
+  const auto priority = facts.settings.replica_priority;
+  out.field("slave_priority", priority == kStockPriority ? 0 : priority);
   out.field("slave_read_only", facts.settings.read_only_replica ? 1 : 0);
-  out.field("replica_announced", 1);
+  out.field("replica_announced", facts.settings.replica_announced ? 1 : 0);
   out.field("master_refused_commands", following.refused_commands);
+  out.field("master_is_cluster_shard", facts.view.followed()->is_shard ? 1 : 0);
 }
 
 std::string_view stage_text(OutgoingFacts::Reader::Stage stage) {

@@ -7,6 +7,7 @@
 
 #include "quorate/redis/engine/shard_engine.h"
 
+#include "redis/engine/ask_control.h"
 #include "redis/engine/own_key.h"
 #include "redis/following/keys_file.h"
 #include "redis/following/master_dialog.h"
@@ -26,6 +27,7 @@ constexpr uint64_t kAcknowledgeUs = 10'000;
 constexpr size_t kReadBytes = size_t{64} << 10;
 // Of the stream and of keys, beyond which the master has to wait.
 constexpr size_t kWaitingBytesMax = size_t{64} << 20, kUnwrittenBytesMax = size_t{8} << 20;
+constexpr uint64_t kLoggedLeftOutMax = 100;  // per REPLICAOF
 constexpr const char* kKeysFile = "replicaof.rdb";
 
 // Removes the server's own key from all databases, once nothing is followed.
@@ -88,7 +90,8 @@ class FollowerOfMaster final : public Follower,
   void open_feed();
   void found(std::optional<StreamPosition> position);
   void connected(runtime::Result<std::unique_ptr<runtime::Stream>> stream);
-  void load_keys(const runtime::Status& written);
+  void report_shard();
+  void load_keys(const runtime::Result<uint64_t>& stream_db);
   void loaded(const runtime::Status& status);
   void applied(uint64_t offset, bool asked);
   void acknowledge();
@@ -180,7 +183,7 @@ void FollowerOfMaster::open_feed() {
   handler.found = [this](auto position) { found(std::move(position)); };
   handler.applied = [this](uint64_t offset, bool asked) { applied(offset, asked); };
   handler.refused = [this](const std::string& why) {
-    if (++facts_.refused_commands <= 100) spdlog::warn("{}", why);
+    if (++facts_.refused_commands <= kLoggedLeftOutMax) spdlog::warn("{}", why);
   };
   handler.failed = [this](const runtime::Error& error) {
     feed_ = nullptr;
@@ -251,7 +254,7 @@ void FollowerOfMaster::tick() {
     return retry("the master says nothing");
   }
   if (facts_.link == Link::up) parts_.tell_link(true);  // they may have missed it
-  if (facts_.link == Link::up || facts_.link == Link::loading) acknowledge();
+  acknowledge();
 }
 
 // Whoever is called by the stream may be in its midst.
@@ -288,11 +291,30 @@ void FollowerOfMaster::retry(const std::string& reason) {
   });
 }
 
+void FollowerOfMaster::report_shard() {
+  const bool is_shard = dialog_->master_is_shard();
+  if (is_shard) {
+    spdlog::warn(
+        "The master {} is a node of a Redis Cluster: only the keys of its own slots are "
+        "replicated. To copy the whole cluster use quorate-server --import",
+        name());
+  }
+  const auto& known = parts_.engine.cluster().view().followed();
+  if (!known || known->is_shard == is_shard) return;
+  change_settings(
+      parts_.engine,
+      [order = master_->order, is_shard](const cluster::MemberList& members) {
+        return cluster::FollowedMaster::shard_setting(members, order, is_shard);
+      },
+      [](const runtime::Status&) {});
+}
+
 // ---- all keys
 
 void FollowerOfMaster::keys_begin(const StreamPosition& behind, std::optional<uint64_t> bytes) {
   spdlog::info("The master {} sends all keys{}", name(),
                bytes ? ", " + std::to_string(*bytes >> 20) + " MiB" : std::string());
+  report_shard();
   position_ = behind;
   facts_.replication_id = behind.replication_id;
   facts_.offset = facts_.read_offset = behind.offset;
@@ -326,14 +348,16 @@ void FollowerOfMaster::let_come() {
 void FollowerOfMaster::keys_end() {
   set_link(Link::loading);
   acknowledge();
-  keys_->finish([this](const runtime::Status& written) { load_keys(written); });
+  keys_->finish([this](const auto& stream_db) { load_keys(stream_db); });
 }
 
-void FollowerOfMaster::load_keys(const runtime::Status& written) {
-  if (!written) {
+void FollowerOfMaster::load_keys(const runtime::Result<uint64_t>& stream_db) {
+  if (!stream_db || *stream_db >= parts_.engine.settings().databases) {
     retry_us_ = std::min(retry_us_ * 2, kRetryMaxUs);
-    return retry("its keys cannot be stored: " + written.error().message);
+    return retry(stream_db ? std::string(kTooFewDatabases)
+                           : "its keys cannot be stored: " + stream_db.error().message);
   }
+  position_->db = static_cast<uint16_t>(*stream_db);
   loading_ = true;
   loaded_for_ = master_->order;
   spdlog::warn("All keys that are here are replaced by those of {}", name());
@@ -362,6 +386,7 @@ void FollowerOfMaster::loaded(const runtime::Status& status) {
 
 void FollowerOfMaster::stream_goes_on(const std::string& replication_id) {
   spdlog::info("The master {} goes on at {}", name(), position_->offset);
+  report_shard();
   position_->replication_id = replication_id;
   facts_.replication_id = replication_id;
   facts_.offset = facts_.read_offset = position_->offset;
@@ -402,7 +427,7 @@ void FollowerOfMaster::applied(uint64_t offset, bool asked) {
 
 // While keys are loaded nothing is here yet: the master only hears that its stream may begin.
 void FollowerOfMaster::acknowledge() {
-  if (dialog_ == nullptr) return;
+  if (dialog_ == nullptr || (facts_.link != Link::up && facts_.link != Link::loading)) return;
   dialog_->acknowledge(facts_.link == Link::loading ? 0 : facts_.offset);
   send();
 }

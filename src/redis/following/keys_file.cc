@@ -3,6 +3,8 @@
 #include <tuple>
 #include <utility>
 
+#include "redis/rdb/rdb_file.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -25,6 +27,13 @@ struct KeysFile::Output {
     }
     if (status) status = file->write_at(bytes, piece);
     bytes += piece.size();
+  }
+
+  runtime::Result<uint64_t> stream_db() const {
+    if (!status) return std::unexpected(status.error());
+    RdbFileReader reader(*file, bytes);
+    std::ignore = reader.next();  // The load reports a file that cannot be read.
+    return reader.stream_db();
   }
 };
 
@@ -58,12 +67,12 @@ void KeysFile::send_piece() {
   });
 }
 
-void KeysFile::finish(std::function<void(const runtime::Status&)> done) {
+void KeysFile::finish(Finished done) {
   send_piece();
   disk_->post([output = output_, done = std::move(done), &loop = loop_,
                alive = std::weak_ptr(alive_)]() mutable {
-    loop.post([alive, done = std::move(done), status = output->status] {
-      if (!alive.expired()) done(status);
+    loop.post([alive, done = std::move(done), stream_db = output->stream_db()] {
+      if (!alive.expired()) done(stream_db);
     });
   });
 }

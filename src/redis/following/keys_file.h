@@ -30,8 +30,10 @@ class KeysFile {
   void leave() { leaves_ = true; }
   void write(std::string_view bytes);
   size_t waiting_bytes() const { return waiting_bytes_; }
-  // `done` is called here once all is written, or that has failed.
-  void finish(std::function<void(const runtime::Status&)> done);
+  // `done` is called on the loop once all is written, with the database in which the master's
+  // stream continues (RdbFileReader::stream_db) or with the error.
+  using Finished = std::function<void(const runtime::Result<uint64_t>& stream_db)>;
+  void finish(Finished done);
 
  private:
   struct Output;  // of the other thread

@@ -54,6 +54,7 @@ MasterDialog::MasterDialog(const Introduction& introduction, std::optional<Strea
   greetings_.push_back(encoded({"REPLCONF", "capa", "eof", "capa", "psync2"}));
   // Without it Valkey 9 leaves out when fields of hashes expire. Redis does not know it.
   greetings_.push_back(encoded({"REPLCONF", "version", "9.0.0"}));
+  greetings_.push_back(encoded({"INFO", "server"}));
   ask_next();
 }
 
@@ -80,6 +81,10 @@ runtime::Status MasterDialog::receive(std::string_view bytes) {
     if (stage_ == Stage::keys_marked) {
       take_marked(bytes);
       return {};
+    }
+    if (stage_ == Stage::info) {
+      take_info(bytes);
+      continue;
     }
     if (stage_ == Stage::keys_counted) {
       const auto size = static_cast<size_t>(std::min<uint64_t>(key_bytes_left_, bytes.size()));
@@ -115,6 +120,7 @@ runtime::Status MasterDialog::take_line(std::string_view line) {
 }
 
 runtime::Status MasterDialog::take_greeting(std::string_view line) {
+  if (greeted_ + 1 == greetings_.size()) return take_info_head(line);
   const bool about_replica = greetings_[greeted_].find("REPLCONF") != std::string::npos;
   const bool refused = line.starts_with('-');
   // Older masters do not know all of REPLCONF, and need not.
@@ -131,6 +137,33 @@ runtime::Status MasterDialog::take_greeting(std::string_view line) {
   ++greeted_;
   ask_next();
   return {};
+}
+
+// A user for replication often lacks the permission for INFO, so any reply will do.
+runtime::Status MasterDialog::take_info_head(std::string_view line) {
+  ++greeted_;
+  const auto bytes = line.starts_with('$') ? number_in(line.substr(1)) : std::nullopt;
+  if (bytes.value_or(0) == 0) {
+    ask_next();
+    return {};
+  }
+  if (*bytes > kInfoBytesMax) return runtime::fail("the master's reply to INFO is too long");
+  info_bytes_ = static_cast<size_t>(*bytes);
+  stage_ = Stage::info;
+  return {};
+}
+
+void MasterDialog::take_info(std::string_view& bytes) {
+  const size_t size = std::min(info_bytes_ - line_.size(), bytes.size());
+  line_ += bytes.substr(0, size);
+  bytes.remove_prefix(size);
+  if (line_.size() < info_bytes_) return;
+  const std::string info = std::exchange(line_, {});
+  // The field is redis_mode or, in Valkey, server_mode. A node of Quorate sends all keys of its
+  // cluster.
+  master_is_shard_ = info.find("_mode:cluster") != std::string::npos &&
+                     info.find("quorate_version:") == std::string::npos;
+  ask_next();
 }
 
 runtime::Status MasterDialog::take_sync_answer(std::string_view line) {

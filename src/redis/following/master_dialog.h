@@ -2,6 +2,7 @@
 //
 //   replica                                master
 //   AUTH, PING, REPLCONF …  ────────────>  <────────────  +OK, +PONG
+//   INFO server             ────────────>  <────────────  its mode, or an error
 //   PSYNC id offset         ────────────>  <────────────  +CONTINUE, the stream
 //                                   or     <────────────  +FULLRESYNC id offset, all keys as an RDB
 //   REPLCONF ACK offset     ────────────>  <────────────  then the stream
@@ -54,15 +55,28 @@ class MasterDialog {
   runtime::Status receive(std::string_view bytes);
   // Once the stream goes on or all keys have come.
   void acknowledge(uint64_t offset);
+  // Whether the master is a node of a Redis Cluster; false if it refuses INFO. Valid from the first
+  // call of the listener.
+  bool master_is_shard() const { return master_is_shard_; }
 
  private:
-  enum class Stage : uint8_t { greeting, asking, keys_head, keys_counted, keys_marked, stream };
+  enum class Stage : uint8_t {
+    greeting,
+    info,
+    asking,
+    keys_head,
+    keys_counted,
+    keys_marked,
+    stream
+  };
 
-  static constexpr size_t kLineBytesMax = 4096;
+  static constexpr size_t kLineBytesMax = 4096, kInfoBytesMax = size_t{64} << 10;
 
   void ask_next();
   runtime::Status take_line(std::string_view line);
   runtime::Status take_greeting(std::string_view line);
+  runtime::Status take_info_head(std::string_view line);
+  void take_info(std::string_view& bytes);
   runtime::Status take_sync_answer(std::string_view line);
   runtime::Status take_keys_head(std::string_view line);
   void take_marked(std::string_view bytes);
@@ -74,7 +88,9 @@ class MasterDialog {
   size_t greeted_ = 0;
   Stage stage_ = Stage::greeting;
   std::string output_;
-  std::string line_;             // the part that has come
+  std::string line_;       // the part that has come
+  size_t info_bytes_ = 0;  // of the reply to INFO
+  bool master_is_shard_ = false;
   StreamPosition behind_keys_;   // where the stream begins
   uint64_t key_bytes_left_ = 0;  // of keys_counted
   std::string mark_;             // … that ends keys_marked

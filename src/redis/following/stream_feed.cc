@@ -10,6 +10,7 @@
 #include "redis/engine/arguments.h"
 #include "redis/engine/own_key.h"
 #include "redis/routing/transaction.h"
+#include "redis/session/propagated_command.h"
 
 namespace quorate::redis {
 namespace {
@@ -90,18 +91,16 @@ StreamFeed::Command StreamFeed::look_at(Args command) {
     if (db && *db >= 0 && *db < static_cast<int64_t>(engine_.settings().databases)) {
       return {.kind = Kind::select, .db = static_cast<uint16_t>(*db)};
     }
-    fail("the master has more databases: set 'databases' to at least its own number");
+    fail(std::string(kTooFewDatabases));
     return {.kind = Kind::silent};
   }
-  if (!known) {
-    handler_.refused("The master has sent the command " + quoted(command[0]) +
-                     ", which this version does not know: it is left out");
-    return {.kind = Kind::silent};
-  }
+  if (!known) return {.kind = Kind::unknown};
   // In a cluster a large value leaves ahead of the rest of its transaction.
   const bool ahead = spec->gives_value && engine_.clustered();
   const bool plain = may_be_queued(*spec) && !is_about_all(*spec) && !ahead;
-  return {.kind = plain ? Kind::plain : Kind::alone, .swaps = same_name(command[0], "SWAPDB")};
+  return {.kind = plain ? Kind::plain : Kind::alone,
+          .swaps = same_name(command[0], "SWAPDB"),
+          .rewritten = client_form_of(command).has_value()};
 }
 
 // ---- requests
@@ -118,8 +117,10 @@ void StreamFeed::make_requests() {
     if (first == Kind::alone) return repeat_alone();
     const size_t count = first == Kind::select ? 1 : together();
     const auto end = commands_.begin() + static_cast<ptrdiff_t>(count);
-    const bool changes = std::any_of(
-        commands_.begin(), end, [](const Command& command) { return command.kind == Kind::plain; });
+    // The position also moves past an unknown command, or a restart would count it again.
+    const bool changes = std::any_of(commands_.begin(), end, [](const Command& command) {
+      return command.kind == Kind::plain || command.kind == Kind::unknown;
+    });
     if (changes) return repeat_together(count);
     pass(count);
   }
@@ -164,7 +165,12 @@ void StreamFeed::repeat_together(size_t count) {
   for (size_t i = 0; i < count; ++i) {
     const Command& command = commands_[i];
     if (command.kind == Kind::plain) {
-      encoded_request(std::string_view(stream_).substr(at, command.bytes));
+      if (command.rewritten) {
+        RequestParser parser;
+        request(*client_form_of(words_at(at, parser)));
+      } else {
+        encoded_request(std::string_view(stream_).substr(at, command.bytes));
+      }
       answers_.push_back(Answer::any);
     }
     at += command.bytes;
@@ -234,7 +240,7 @@ void StreamFeed::replied(std::string_view reply) {
     case Answer::lone:
       if (is_error(reply) && is_passing(reason_of(reply)))
         return fail(std::string(reason_of(reply)));
-      if (is_error(reply)) report(reason_of(reply), 0);
+      if (is_error(reply)) report(reason_of(reply), begin_);
       keep_anew_ = true;
       return pass(std::exchange(repeating_, 0));
   }
@@ -257,9 +263,14 @@ void StreamFeed::take_transaction(std::string_view reply) {
   if (is_error(reply)) return fail(std::string(reason_of(reply)));
   if (reply.starts_with("*-1")) return fail("another node has gone on with the master's stream");
   reply.remove_prefix(reply.find('\n') + 1);
-  for (size_t i = 0; i < repeating_; ++i) {
+  for (size_t i = 0, at = begin_; i < repeating_; at += commands_[i++].bytes) {
+    if (commands_[i].kind == Kind::unknown) {
+      RequestParser parser;
+      handler_.refused("The master has sent the command " + quoted(words_at(at, parser)[0]) +
+                       ", which this version does not know: it is left out");
+    }
     if (commands_[i].kind != Kind::plain) continue;
-    if (is_error(reply)) report(reason_of(reply), i);
+    if (is_error(reply)) report(reason_of(reply), at);
     reply.remove_prefix(reply_bytes(reply));
   }
   kept_ = keeping_;
@@ -267,13 +278,16 @@ void StreamFeed::take_transaction(std::string_view reply) {
   pass(std::exchange(repeating_, 0));
 }
 
-void StreamFeed::report(std::string_view error, size_t command) {
-  size_t at = begin_;
-  for (size_t i = 0; i < command; ++i) at += commands_[i].bytes;
-  RequestParser parser;
+// The command that begins at this offset of stream_. Valid until the parser's next use.
+Args StreamFeed::words_at(size_t at, RequestParser& parser) const {
   parser.limits().bulk_bytes_max = INT64_MAX;
   parser.parse(std::string_view(stream_).substr(at));
-  const Args words = parser.args();
+  return parser.args();
+}
+
+void StreamFeed::report(std::string_view error, size_t at) {
+  RequestParser parser;
+  const Args words = words_at(at, parser);
   handler_.refused("The master's command " + quoted(words[0]) +
                    (words.size() > 1 ? " " + quoted(words[1]) : std::string()) +
                    " was refused here and is left out: " + std::string(error));

@@ -32,6 +32,9 @@
 
 namespace quorate::redis {
 
+inline constexpr std::string_view kTooFewDatabases =
+    "the master has more databases: set 'databases' to at least its own number";
+
 class StreamFeed final : public LocalClient {
  public:
   struct Handler {
@@ -40,8 +43,9 @@ class StreamFeed final : public LocalClient {
     // All before it has taken effect; first of all, the position of begin() is kept. `asked`: the
     // master wants to know that.
     std::function<void(uint64_t offset, bool asked)> applied;
-    std::function<void(const std::string& why)> refused;  // a command, which is left out
-    std::function<void(const runtime::Error&)> failed;    // the last call
+    // A command is left out. Called before applied() reports an offset after that command.
+    std::function<void(const std::string& why)> refused;
+    std::function<void(const runtime::Error&)> failed;  // the last call
   };
 
   // `order`: of the FollowedMaster. For a session of that engine that is Insider::yes.
@@ -62,7 +66,7 @@ class StreamFeed final : public LocalClient {
   void stop();
 
  private:
-  enum class Kind : uint8_t { plain, silent, select, begins, ends, alone };
+  enum class Kind : uint8_t { plain, unknown, silent, select, begins, ends, alone };
   // What a reply is expected to be.
   enum class Answer : uint8_t { any, position, transaction, lone };
   struct Command {
@@ -71,6 +75,7 @@ class StreamFeed final : public LocalClient {
     uint16_t db = 0;           // that it selects
     bool asks_offset = false;  // REPLCONF GETACK
     bool swaps = false;        // SWAPDB
+    bool rewritten = false;    // It is applied as client_form_of() gives it.
   };
 
   void make_requests() override;
@@ -88,7 +93,8 @@ class StreamFeed final : public LocalClient {
   void pass(size_t count);
   void take_position(std::string_view reply);
   void take_transaction(std::string_view reply);
-  void report(std::string_view error, size_t command);
+  Args words_at(size_t at, RequestParser& parser) const;
+  void report(std::string_view error, size_t at);
   void fail(std::string reason);
 
   ShardEngine& engine_;

@@ -177,6 +177,13 @@ void OutgoingStream::take(unsigned shard, size_t source, const ShardChanges::Bat
     spdlog::warn("Some changes could not be heard of: replicas of this node get all keys anew");
     return end();
   }
+  // A flush while the link is down begins a full resynchronisation. Passing it on would leave the
+  // replicas with a part of the keys, and would empty a master that is also our replica.
+  const auto& master = engine_.cluster().view().followed();
+  if (!batch.flushed.empty() && master && !engine_.following().is_link_up(master->linked)) {
+    spdlog::warn("The master's keys are loaded anew: replicas of this node are disconnected");
+    return end();
+  }
   ShardEngine& there = engine_.engine(shard);
   there.loop().post([&there, source, number = number_] {
     const auto& sources = there.outlets().sources;

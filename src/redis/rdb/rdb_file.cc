@@ -146,12 +146,13 @@ void RdbFileReader::skip_own_part(uint8_t part) {
 }
 
 void RdbFileReader::read_fact() {
-  const bool of_moment = input_.string(scratch_) == "ctime";
+  const std::string name(input_.string(scratch_));
   const std::string_view value = input_.string(scratch_);
-  uint64_t moment_s = 0;
+  uint64_t number = 0;
   const char* const end = value.data() + value.size();
-  const bool whole = std::from_chars(value.data(), end, moment_s).ptr == end && !value.empty();
-  if (of_moment && whole) moment_s_ = moment_s;
+  if (value.empty() || std::from_chars(value.data(), end, number).ptr != end) return;
+  if (name == "ctime") moment_s_ = number;
+  if (name == "repl-stream-db") stream_db_ = number;
 }
 
 void RdbFileReader::read_key(uint8_t encoding, RdbKey& key) {

@@ -62,6 +62,9 @@ class RdbFileReader {
   uint64_t bytes_left() const { return input_.remaining(); }
   // When the keys were read, as the file says it before the first one.
   std::optional<uint64_t> moment_s() const { return moment_s_; }
+  // The database that is selected where the replication stream continues after this file. A replica
+  // passes its master's stream on unchanged, so no SELECT repeats it. Valid after the first next().
+  uint64_t stream_db() const { return stream_db_; }
   const Skipped& skipped() const { return skipped_; }
   // The code of the libraries of functions that came since the last call.
   std::vector<std::string> take_libraries() { return std::exchange(libraries_, {}); }
@@ -81,6 +84,7 @@ class RdbFileReader {
   std::optional<RdbEncoding> unread_;  // the value of the last key
   bool at_end_ = false;
   std::optional<uint64_t> moment_s_;
+  uint64_t stream_db_ = 0;
   Skipped skipped_;
   std::vector<std::string> libraries_;
   std::string scratch_;

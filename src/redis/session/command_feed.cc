@@ -8,6 +8,7 @@
 
 #include "redis/engine/arguments.h"
 #include "redis/routing/transaction.h"
+#include "redis/session/propagated_command.h"
 
 namespace quorate::redis {
 namespace {
@@ -53,7 +54,11 @@ void CommandFeed::apply(Args command, std::string_view encoded) {
       ++requests_;
     }
   }
-  encoded.empty() ? request(command) : encoded_request(encoded);
+  if (const auto rewritten = client_form_of(command)) {
+    request(*rewritten);
+  } else {
+    encoded.empty() ? request(command) : encoded_request(encoded);
+  }
   ++requests_;
 }
 

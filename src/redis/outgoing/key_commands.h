@@ -10,11 +10,13 @@
 #include <cstddef>
 #include <initializer_list>
 #include <map>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
 
 #include "quorate/coordinator/values/key_space.h"
+#include "quorate/coordinator/values/stream_ref.h"
 
 #include "redis/resp/command_text.h"
 
@@ -26,6 +28,8 @@ struct KeyChanges {
   bool details = false;  // what an RDB file of version 9 has left out
   // By the id of the element: whether the copy has it. Only looked at for lists and streams.
   std::map<std::string, bool, std::less<>> elements = {};
+  // The head of the copy, if the key is a stream whose head is among these elements.
+  std::optional<coordinator::StreamHead> copy_head = {};
 };
 
 struct KeyCommands {

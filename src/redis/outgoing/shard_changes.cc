@@ -8,6 +8,7 @@
 
 #include "redis/engine/own_key.h"
 #include "redis/outgoing/change_outlets.h"
+#include "redis/outgoing/stream_commands.h"
 
 namespace quorate::redis {
 namespace {
@@ -75,6 +76,10 @@ void ShardChanges::hear(RecordType type, const object::Key& key, std::string_vie
   const auto at = change.elements.lower_bound(element);
   if (at != change.elements.end() && at->first == element) return;
   change.elements.emplace_hint(at, element, ordered && has(key, *entry, element));
+  if (ordered && is_stream_head(element)) {
+    change.copy_head =
+        coordinator::StreamRef(engine_.coordinator().keys(), {key, entry, true}).head();
+  }
 }
 
 ShardChanges::Change& ShardChanges::change_of(const object::Key& key) {

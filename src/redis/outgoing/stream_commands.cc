@@ -1,5 +1,6 @@
 #include "redis/outgoing/stream_commands.h"
 
+#include <algorithm>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -40,16 +41,20 @@ class StreamWriter {
       if (!part || part->kind != Kind::delivery) continue;
       if (!stream_.contains(part->id) && stream_.delivery(part->group, part->id)) return false;
     }
-    return !first_added || stream_.length() - stream_.rank(*first_added) == added;
+    if (!first_added) return true;
+    // XSETID may have lowered the last id, and then the copy would refuse XADD.
+    if (changes.copy_head && *first_added <= changes.copy_head->last_id) return false;
+    return stream_.length() - stream_.rank(*first_added) == added;
   }
 
   void write(const KeyChanges& changes) {
     for (const auto& [id, had] : changes.elements) {
       if (const auto part = part_of(id)) sort_out(*part, had);
     }
+    copy_head_ = changes.copy_head.value_or(StreamHead());
     remove_entries();
     for (const StreamId id : added_) add_entry(id);
-    if (skipped_ || (head_ && added_.empty() && removed_.empty())) write_head();
+    if (skipped_ || (changes.copy_head && head_differs())) write_head();
     for (const auto& [id, had] : changes.elements) {
       if (const auto part = part_of(id)) write_group_part(*part, had);
     }
@@ -71,7 +76,6 @@ class StreamWriter {
   }
 
   void sort_out(const StreamRef::Part& part, bool had) {
-    if (part.kind == Kind::head) head_ = true;
     if (part.kind != Kind::entry) return;
     const bool here = stream_.contains(part.id);
     if (here && !had) added_.push_back(part.id);
@@ -87,6 +91,7 @@ class StreamWriter {
       return;
     }
     for (const StreamId id : removed_) to_.add({"XDEL", name_, stream_id_text(id)});
+    copy_head_.max_deleted_id = std::max(copy_head_.max_deleted_id, removed_.back());
   }
 
   void add_entry(StreamId id) {
@@ -97,6 +102,14 @@ class StreamWriter {
     for (object::ByteReader in(*fields); in.ok() && in.remaining() > 0;)
       words.push_back(in.sized());
     to_.add(words);
+    copy_head_.last_id = id;
+    ++copy_head_.entries_added;
+  }
+
+  bool head_differs() {
+    const StreamHead head = stream_.head();
+    return head.last_id != copy_head_.last_id || head.entries_added != copy_head_.entries_added ||
+           head.max_deleted_id != copy_head_.max_deleted_id;
   }
 
   void write_head() {
@@ -156,7 +169,7 @@ class StreamWriter {
   const std::string_view name_;
   StreamRef stream_;
   std::vector<StreamId> removed_, added_;
-  bool head_ = false;     // has changed
+  StreamHead copy_head_;  // after the commands written so far
   bool skipped_ = false;  // some entries have come and gone
 };
 
@@ -168,6 +181,12 @@ bool write_stream_changes(KeyCommands& to, KeySpace& space, const KeyRef& key,
   if (!writer.can_write(changes)) return false;
   writer.write(changes);
   return true;
+}
+
+bool is_stream_head(std::string_view element) {
+  return element != storage::Collection::kExpiryId &&
+         storage::Collection::type_of(element) == storage::ElementType::stream &&
+         StreamRef::part_of(element.substr(1)).kind == StreamRef::Part::Kind::head;
 }
 
 void write_stream_details(KeyCommands& to, KeySpace& space, const KeyRef& key) {

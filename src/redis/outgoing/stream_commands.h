@@ -15,4 +15,7 @@ bool write_stream_changes(KeyCommands& to, coordinator::KeySpace& space,
 void write_stream_details(KeyCommands& to, coordinator::KeySpace& space,
                           const coordinator::KeyRef& key);
 
+// Whether this id of an element is that of a stream's head, which holds the last id and the counts.
+bool is_stream_head(std::string_view element);
+
 }  // namespace quorate::redis

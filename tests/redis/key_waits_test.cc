@@ -36,5 +36,52 @@ TEST(KeyWaitsOrder, AnElementTakenAtOnceWakesNoSecondWaiterForTheNext) {
   }
 }
 
+// Waiters that pop later, as those of other shards and nodes do.
+class PromisedElements : public testing::Test {
+ protected:
+  using Ids = std::vector<uint64_t>;
+
+  void SetUp() override {
+    for (uint64_t id = 1; id <= 9; ++id) {
+      waits().add(key_, storage::ElementType::list, harness_.now_ms(), id, [this, id] {
+        woken_.push_back(id);
+        return KeyWaits::Took::later;
+      });
+    }
+  }
+  KeyWaits& waits() { return harness_.engine().key_waits(); }
+  void push() { harness_.run({"RPUSH", "queue", "job"}); }
+
+  Ids woken_;
+  CommandHarness harness_;
+  const object::Key key_ = harness_.rig().key("queue");
+};
+
+TEST_F(PromisedElements, EachJobWakesOneWaiterInOrder) {
+  EXPECT_TRUE(waits().remove(key_, 2));
+  EXPECT_FALSE(waits().remove(key_, 2));
+  for (int i = 0; i < 3; ++i) push();
+  EXPECT_EQ(woken_, (Ids{1, 3, 4}));
+  harness_.run({"LPOP", "queue"});
+  EXPECT_EQ(woken_, (Ids{1, 3, 4}));
+  push();
+  EXPECT_EQ(woken_, (Ids{1, 3, 4, 5}));
+}
+
+TEST_F(PromisedElements, GoToTheNextWaiterIfOneDeclinesOrNeverComes) {
+  push();
+  waits().wake(key_);
+  waits().serve();
+  EXPECT_EQ(woken_, (Ids{1, 2}));
+  harness_.advance_ms(300);
+  EXPECT_EQ(woken_, (Ids{1, 2, 3}));
+}
+
+TEST_F(PromisedElements, ARotatedElementWakesTheNextWaiterAtOnce) {
+  push();
+  harness_.run({"LMOVE", "queue", "queue", "LEFT", "RIGHT"});
+  EXPECT_EQ(woken_, (Ids{1, 2}));
+}
+
 }  // namespace
 }  // namespace quorate::redis

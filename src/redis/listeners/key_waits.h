@@ -1,19 +1,27 @@
 // KeyWaits: who waits for keys of this shard to have elements, in the order in which they came.
 //
 // When a command has ended that filled such a key, as many waiters are woken as there are elements.
-// While nobody waits, it costs a command nothing. Thread: the shard's.
+// A waiter of another shard or node pops later; until then one element is promised to it, and wakes
+// nobody else. Promises expire, because such a waiter may never come. The cost of waking or
+// removing a waiter is logarithmic in their number. While nobody waits, it costs a command nothing.
+// Thread: the shard's.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>
+#include <compare>
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <memory>
+#include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
 #include "quorate/coordinator/values/key_space.h"
+#include "quorate/runtime/loop.h"
 
 namespace quorate::redis {
 
@@ -30,7 +38,7 @@ class KeyWaits final : private coordinator::KeyListener {
   // Instead of a type: whoever waits for that is woken by whatever becomes of the key.
   static constexpr auto kAnyChange = storage::ElementType::string;
 
-  KeyWaits(coordinator::KeySpace& space, runtime::Executor& loop) : space_(space), loop_(loop) {}
+  KeyWaits(coordinator::KeySpace& space, runtime::Loop& loop) : space_(space), loop_(loop) {}
 
   // Among those who wait for a key the one with the lowest `since_ms` is first. `id` is new for the
   // key. If the key has elements already, the waiter is woken by the next serve(); not so for a
@@ -39,8 +47,8 @@ class KeyWaits final : private coordinator::KeyListener {
            Wake wake);
   // Whether it still waited.
   bool remove(const object::Key& key, uint64_t id);
-  // As if the key had been changed.
-  void wake(const object::Key& key) { changed(key); }
+  // A waiter that was woken takes nothing: the next serve() wakes another in its place.
+  void wake(const object::Key& key);
   void wake_all();
 
   // Whether serve() has something to do.
@@ -63,28 +71,48 @@ class KeyWaits final : private coordinator::KeyListener {
     bool operator()(const NameView& one, const NameView& other) const { return one == other; }
   };
   struct Waiter {
-    uint64_t id;
-    storage::ElementType type;
+    uint64_t id = 0;
     Wake wake;
   };
-  // By the time since when they wait and their number here.
-  using Place = std::pair<uint64_t, uint64_t>;
+  // The time since when a waiter waits, and its number here.
+  using Order = std::pair<uint64_t, uint64_t>;
+  // Waiters are grouped by type, so that all of a type that the key lacks are skipped at once.
+  struct Place {
+    storage::ElementType type{};
+    Order order;
+    auto operator<=>(const Place&) const = default;
+  };
   using Queue = std::map<Place, Waiter>;
   struct Waited {
     object::Key key;  // without its name
     Queue queue;
+    std::set<std::pair<uint64_t, Place>> by_id;
+    size_t promised = 0;    // elements for waiters that were woken and have yet to pop
+    size_t elements = 0;    // that the key had when it was last served
+    bool modified = false;  // since then
   };
+  using Keys = boost::unordered_flat_map<Name, Waited, NameHash, NameEqual>;
 
   // KeyListener
   void changed(const object::Key& key) override;
   void lost(const object::Key& key, storage::ShardStore::Loss loss) override;
 
+  void mark(const NameView& name);
+  void erase(Keys::iterator at, Place place);
   void serve(const Name& name);
-  size_t elements_for(const Name& name, const Waited& waited, storage::ElementType type);
+  // Returns the key's type if it exists, and updates `elements`.
+  std::optional<storage::ElementType> measure(const Name& name, Waited& waited);
+  static Queue::const_iterator next_waiter(const Waited& waited,
+                                           std::optional<storage::ElementType> type,
+                                           std::optional<Order> after);
+  void promise(const Name& name, Waited& waited);
+  void expire_promises();
 
   coordinator::KeySpace& space_;
-  runtime::Executor& loop_;
-  boost::unordered_flat_map<Name, Waited, NameHash, NameEqual> waited_;
+  runtime::Loop& loop_;
+  Keys waited_;
+  std::vector<Name> promising_;  // keys whose promises the timer ends
+  std::unique_ptr<runtime::Timer> promise_timer_;
   std::vector<Name> changed_;
   size_t waiters_ = 0;
   uint64_t next_number_ = 0;

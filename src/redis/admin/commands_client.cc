@@ -78,13 +78,13 @@ std::string line_of(const ShardEngine& engine, const Session& session, uint64_t 
                    client.topics == nullptr ? 0 : client.topics->of(topic).size());
   }
   fmt::format_to(to,
-                 " multi={} qbuf={} qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0"
+                 " multi={} qbuf={} qbuf-free=0 argv-mem={} multi-mem={} rbs=0"
                  " rbp=0 obl={} oll=0 omem={} tot-mem={}",
                  client.transaction == nullptr
                      ? -1
                      : static_cast<int64_t>(client.transaction->commands.size()),
-                 session.input_bytes(), session.output_bytes(), session.output_bytes(),
-                 session.memory_bytes());
+                 session.input_bytes(), session.argument_bytes(), session.transaction_bytes(),
+                 session.output_bytes(), session.output_bytes(), session.memory_bytes());
   fmt::format_to(to, " events=r cmd={} user={} redir={} resp={} lib-name={} lib-ver={}\n",
                  client.last_command, user_of(client), redirect_of(client), client.protocol,
                  client.library_name, client.library_version);

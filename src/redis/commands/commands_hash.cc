@@ -12,6 +12,7 @@
 #include "redis/engine/arguments.h"
 #include "redis/engine/elements.h"
 #include "redis/engine/read_key.h"
+#include "redis/engine/reply_limit.h"
 #include "redis/table/spec_parts.h"
 
 namespace quorate::redis {
@@ -212,8 +213,12 @@ void hget_command(CommandContext& context) {
 void hmget_command(CommandContext& context) {
   auto hash = read_as<HashRef>(context);
   if (!hash) return;
-  context.reply.array(context.args.size() - 2);
-  for (const std::string_view field : context.args.subspan(2)) reply_field(context, *hash, field);
+  const Args fields = context.args.subspan(2);
+  const auto write = [&](size_t i) { reply_field(context, *hash, fields[i]); };
+  reply_bounded_array(context, fields.size(), write, [&](size_t i) {
+    std::string scratch;
+    return hash->get(fields[i], scratch).value_or("").size();
+  });
 }
 
 void hexists_command(CommandContext& context) {

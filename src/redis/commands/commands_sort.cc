@@ -17,6 +17,7 @@
 
 #include "redis/engine/arguments.h"
 #include "redis/engine/read_key.h"
+#include "redis/engine/reply_limit.h"
 #include "redis/scripts/script_library.h"
 #include "redis/table/spec_parts.h"
 
@@ -207,11 +208,16 @@ void sort_command(CommandContext& context) {
     return context.reply.error("ERR One or more scores can't be converted into double");
   }
   cut_to_limit(*options, elements);
+  // Without GET the reply repeats nothing.
+  const size_t bytes_max = options->get.empty() ? kUnlimitedBytes : reply_bytes_max(context.engine);
   if (options->get.empty()) options->get.emplace_back("#");
   std::vector<Text> values;
+  size_t bytes = 0;
   for (const std::string& element : elements) {
     for (const std::string_view pattern : options->get) {
-      values.push_back(patterns.value(pattern, element));
+      const Text& value = values.emplace_back(patterns.value(pattern, element));
+      bytes += sizeof(Text) + (value ? value->size() : 0);
+      if (bytes > bytes_max) return context.reply.error(kReplyTooLarge);
     }
   }
   if (!patterns.complete()) {

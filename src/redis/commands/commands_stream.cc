@@ -14,6 +14,7 @@
 #include "redis/commands/stream_options.h"
 #include "redis/engine/arguments.h"
 #include "redis/engine/read_key.h"
+#include "redis/engine/reply_limit.h"
 #include "redis/session/stream_read.h"
 #include "redis/table/spec_parts.h"
 
@@ -242,8 +243,13 @@ void xread_command(CommandContext& context) {
     }
   }
   if (found.empty()) return context.reply.null_array();
+  const size_t begin = context.reply.buffer().size();
   context.reply.resp3() ? context.reply.map(found.size()) : context.reply.array(found.size());
   for (size_t i = 0; i < found.size(); ++i) {
+    // One stream may be named many times.
+    if (context.reply.buffer().size() - begin > reply_bytes_max(context.engine)) {
+      return refuse_large_reply(context, begin);
+    }
     if (!context.reply.resp3()) context.reply.array(2);
     context.reply.bulk(context.keys[found[i].key].name);
     uint64_t left =

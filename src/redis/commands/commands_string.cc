@@ -11,6 +11,7 @@
 #include "redis/engine/arguments.h"
 #include "redis/engine/index_range.h"
 #include "redis/engine/read_key.h"
+#include "redis/engine/reply_limit.h"
 #include "redis/engine/set_options.h"
 #include "redis/table/spec_parts.h"
 
@@ -164,12 +165,18 @@ void getex_command(CommandContext& context) {
 }
 
 void mget_command(CommandContext& context) {
-  context.reply.array(context.keys.size());
-  for (size_t i = 0; i < context.keys.size(); ++i) {
+  const auto is_string = [](const KeyRef& key) {
+    return key.exists && key.type() == storage::ElementType::string;
+  };
+  const auto write = [&](size_t i) {
     const KeyRef key = read_key(context, i);
-    const bool string = key.exists && key.type() == storage::ElementType::string;
-    string ? reply_value(context, key) : context.reply.null();
-  }
+    is_string(key) ? reply_value(context, key) : context.reply.null();
+  };
+  reply_bounded_array(context, context.keys.size(), write, [&](size_t i) -> size_t {
+    const KeyRef key = context.space.open(context.keys[i], coordinator::KeySpace::Touch::no);
+    std::string scratch;
+    return is_string(key) ? context.space.text(key, scratch).size() : 0;
+  });
 }
 
 void mset_command(CommandContext& context) {

@@ -6,6 +6,7 @@
 
 #include "redis/engine/arguments.h"
 #include "redis/engine/guest_keys.h"
+#include "redis/engine/reply_limit.h"
 #include "redis/routing/transaction.h"
 #include "redis/table/spec_parts.h"
 
@@ -73,9 +74,15 @@ void dyn_exec_command(CommandContext& context) {
   for (const ExecPlan::Watched& of : plan.watched) {
     if (!is_unchanged(version_of(context, of.key), of.version)) return context.reply.null_array();
   }
+  OutputBuffer& out = context.reply.buffer();
+  const size_t begin = out.size();
   context.reply.array(plan.commands.size());
   for (const Request& command : plan.commands) {
-    context.engine.run(command, context.reply.buffer(), context.client, {});
+    if (out.size() - begin > reply_bytes_max(context.engine) && is_refusable_read(*command.spec)) {
+      context.reply.error(kReplyTooLarge);
+    } else {
+      context.engine.run(command, out, context.client, {});
+    }
   }
 }
 

@@ -1,8 +1,10 @@
 #include "redis/engine/elements.h"
 
 #include <algorithm>
+#include <boost/unordered/unordered_flat_map.hpp>
 #include <boost/unordered/unordered_flat_set.hpp>
 #include <fmt/format.h>
+#include <iterator>
 #include <limits>
 #include <optional>
 #include <utility>
@@ -16,6 +18,7 @@
 
 #include "redis/engine/arguments.h"
 #include "redis/engine/read_key.h"
+#include "redis/engine/reply_limit.h"
 #include "redis/engine/scan_cursor.h"
 
 namespace quorate::redis {
@@ -56,20 +59,53 @@ std::optional<NamedValue> random_element(CommandContext& context, const Collecti
                     std::string(context.space.text(element.state, scratch))};
 }
 
-// The same perhaps several times; fewer only if there is none.
-std::vector<NamedValue> any_elements(CommandContext& context, const CollectionRef& collection,
-                                     uint64_t count) {
+// Random elements that may repeat. Each distinct one is copied once.
+struct RepeatedElements {
+  std::vector<NamedValue> distinct;
+  std::vector<uint32_t> order;  // indexes into `distinct`
+};
+
+// Picks `count` live elements, or none if there is none. Returns nothing if their reply would
+// exceed `bytes_max`.
+std::optional<RepeatedElements> any_elements(CommandContext& context,
+                                             const CollectionRef& collection, uint64_t count,
+                                             bool with_values, size_t bytes_max) {
   constexpr int kMisses = 100;
-  std::vector<NamedValue> found, all;
-  for (int misses = 0; found.size() < count && misses < kMisses;) {
+  constexpr size_t kFramingBytes = 6;  // of an empty bulk string
+  RepeatedElements found;
+  size_t bytes = 0;
+  const auto pick = [&](size_t index) {
+    const NamedValue& element = found.distinct[index];
+    bytes += kFramingBytes + element.name.size() + (with_values ? element.value.size() : 0);
+    found.order.push_back(static_cast<uint32_t>(index));
+  };
+  const auto wants_more = [&] { return found.order.size() < count && bytes <= bytes_max; };
+  boost::unordered_flat_map<std::string, size_t> indexes;
+  for (int misses = 0; wants_more() && misses < kMisses;) {
     auto element = random_element(context, collection);
-    element ? found.push_back(*std::move(element)) : static_cast<void>(++misses);
+    if (!element) {
+      ++misses;
+      continue;
+    }
+    const auto [at, fresh] = indexes.try_emplace(element->name, found.distinct.size());
+    if (fresh) found.distinct.push_back(*std::move(element));
+    pick(at->second);
   }
-  if (found.size() < count) all = all_elements(collection);
-  while (found.size() < count && !all.empty()) {
-    found.push_back(all[context.engine.random().below(all.size())]);
+  const size_t first = found.distinct.size();
+  if (wants_more()) std::ranges::move(all_elements(collection), std::back_inserter(found.distinct));
+  while (wants_more() && found.distinct.size() > first) {
+    pick(first + context.engine.random().below(found.distinct.size() - first));
   }
+  if (bytes > bytes_max) return std::nullopt;
   return found;
+}
+
+// Returns one live element, if there is any.
+std::optional<NamedValue> any_element(CommandContext& context, const CollectionRef& collection) {
+  if (auto element = random_element(context, collection)) return element;
+  const auto found = any_elements(context, collection, 1, false, kUnlimitedBytes);
+  if (!found || found->order.empty()) return std::nullopt;
+  return found->distinct[found->order[0]];
 }
 
 void reply_value(ReplyWriter& reply, ElementType type, std::string_view value) {
@@ -77,14 +113,17 @@ void reply_value(ReplyWriter& reply, ElementType type, std::string_view value) {
   score ? reply.double_(object::score_of(value)) : reply.bulk(value);
 }
 
-void reply_elements(ReplyWriter& reply, ElementType type, const std::vector<NamedValue>& elements,
-                    bool with_values) {
+// `element_at(i)` returns the i-th of `count` elements.
+template <class ElementAt>
+void reply_elements(ReplyWriter& reply, ElementType type, size_t count, bool with_values,
+                    const ElementAt& element_at) {
   const bool nested = with_values && reply.resp3();
-  reply.array(with_values && !nested ? 2 * elements.size() : elements.size());
-  for (const auto& [name, value] : elements) {
+  reply.array(with_values && !nested ? 2 * count : count);
+  for (size_t i = 0; i < count; ++i) {
+    const NamedValue& element = element_at(i);
     if (nested) reply.array(2);
-    reply.bulk(name);
-    if (with_values) reply_value(reply, type, value);
+    reply.bulk(element.name);
+    if (with_values) reply_value(reply, type, element.value);
   }
 }
 
@@ -210,9 +249,8 @@ void reply_random(CommandContext& context, ElementType type, std::string_view wi
   if (args.size() == 2) {
     const auto collection = read_collection(context, type);
     if (!collection) return;
-    const auto found =
-        collection->exists() ? any_elements(context, *collection, 1) : std::vector<NamedValue>();
-    return found.empty() ? context.reply.null() : context.reply.bulk(found[0].name);
+    const auto found = collection->exists() ? any_element(context, *collection) : std::nullopt;
+    return found ? context.reply.bulk(found->name) : context.reply.null();
   }
   if (args.size() > 3 && with.empty()) return context.reply.error(kSyntaxError);
   const auto count = integer_argument(context, 2);
@@ -229,17 +267,18 @@ void reply_random(CommandContext& context, ElementType type, std::string_view wi
   }
   const auto collection = read_collection(context, type);
   if (!collection) return;
-  std::vector<NamedValue> found;
-  if (collection->exists() && *count > 0) {
-    found = random_elements(context, *collection, static_cast<uint64_t>(*count));
+  if (!collection->exists() || *count == 0) return context.reply.array(0);
+  if (*count > 0) {
+    const auto found = random_elements(context, *collection, static_cast<uint64_t>(*count));
+    return reply_elements(context.reply, type, found.size(), with_values,
+                          [&](size_t i) -> const NamedValue& { return found[i]; });
   }
-  if (collection->exists() && *count < -kRepeatedMax) {
-    return context.reply.error(kOutOfRange);
-  }
-  if (collection->exists() && *count < 0) {
-    found = any_elements(context, *collection, static_cast<uint64_t>(-*count));
-  }
-  reply_elements(context.reply, type, found, with_values);
+  if (*count < -kRepeatedMax) return context.reply.error(kOutOfRange);
+  const auto found = any_elements(context, *collection, static_cast<uint64_t>(-*count), with_values,
+                                  reply_bytes_max(context.engine));
+  if (!found) return context.reply.error(kReplyTooLarge);
+  reply_elements(context.reply, type, found->order.size(), with_values,
+                 [&](size_t i) -> const NamedValue& { return found->distinct[found->order[i]]; });
 }
 
 void reply_scan(CommandContext& context, ElementType type) {

@@ -43,6 +43,12 @@ void OutputBuffer::make_room(size_t bytes) {
   resize(std::bit_ceil(std::max({needed, capacity_ + 1, kSmallestBytes})));
 }
 
+bool OutputBuffer::make_room_within_limit(size_t bytes) {
+  overflowed_ = overflowed_ || size() + bytes > size_max_;
+  if (!overflowed_) make_room(bytes);
+  return !overflowed_;
+}
+
 void OutputBuffer::resize(size_t capacity) {
   const size_t used = size();
   if (begin_ > 0) std::memmove(data_, data_ + begin_, used);

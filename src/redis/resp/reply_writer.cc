@@ -17,7 +17,8 @@ void ReplyWriter::double_(double value) {
 }
 
 void ReplyWriter::error(std::string_view text) {
-  char* const to = out_->reserve(text.size() + 3);
+  if (!out_->try_reserve(text.size() + 3)) return;
+  char* const to = out_->end();
   to[0] = '-';
   std::transform(text.begin(), text.end(), to + 1,
                  [](char c) { return c == '\r' || c == '\n' ? ' ' : c; });

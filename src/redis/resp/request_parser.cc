@@ -107,6 +107,7 @@ void RequestParser::reset() {
   consumed_ = 0;
   pieces_.clear();
   error_.clear();
+  trim_storage();
 }
 
 ParseStatus RequestParser::parse(std::string_view input) {

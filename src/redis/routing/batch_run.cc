@@ -8,6 +8,7 @@
 #include "quorate/redis/engine/shard_engine.h"
 #include "quorate/storage/element_prefetch.h"
 
+#include "redis/engine/reply_limit.h"
 #include "redis/routing/peer_requests.h"
 #include "redis/routing/request_checks.h"
 
@@ -48,12 +49,17 @@ void BatchRun::start(runtime::Executor& receiver, runtime::Task ended) {
 
 void BatchRun::start_held(runtime::Executor& receiver, runtime::Task ended) {
   run_held();
-  engine_.coordinator().after_turn(receiver, std::move(ended));
+  engine_.coordinator().after_turn(receiver,
+                                   [self = shared_from_this(), ended = std::move(ended)]() mutable {
+                                     self->charge_.set(0);
+                                     ended();
+                                   });
 }
 
 void BatchRun::run_held() {
   seal();
   extents_.resize(size());
+  parts_ = size();
   for (size_t i = 0; i < size(); ++i) run(i, load_here(request(i)));
 }
 
@@ -132,20 +138,41 @@ bool BatchRun::is_too_much() {
   return too_much_;
 }
 
+template <class Write>
+void BatchRun::write_reply(size_t i, const Write& write) {
+  const size_t begin = replies_.size();
+  // A copy of a remote key is input for another command and never reaches the client.
+  if (charge_.budget() == nullptr || request(i).spec->full_name == "dyn.guest") [[likely]] {
+    write();
+  } else {
+    if (!replies_.write_within(charge_.size_max(begin), write)) {
+      charge_.budget()->exceed();
+      replies_.truncate(begin);
+      ReplyWriter(replies_, request(i).protocol).error(kReplyTooLarge);
+    }
+    charge_.set(replies_.size());
+  }
+  extents_[i].begin = begin;
+  extents_[i].end = replies_.size();
+  if (i < parts_) part_bytes_ += replies_.size() - begin;
+  count_reply_bytes();
+}
+
 void BatchRun::run(size_t i, const runtime::Status& status) {
-  extents_[i].begin = replies_.size();
-  if (status) {
+  write_reply(i, [&] {
+    ReplyWriter reply(replies_, request(i).protocol);
+    if (!status) {
+      // An error with a code comes from reading the disk; any other is the reply's whole text.
+      const runtime::Error& error = status.error();
+      return reply.error(error.code != 0 ? unread_text(error) : error.message);
+    }
+    const bool full = (i < parts_ && part_bytes_ > reply_bytes_max(engine_)) ||
+                      (charge_.budget() != nullptr && charge_.budget()->is_exceeded());
+    if (full && is_refusable_read(*request(i).spec)) return reply.error(kReplyTooLarge);
     std::function<Finish()> deferred;
     if (is_script(i) && !next_of_key_.empty()) deferred = [this, i] { return defer(i); };
     engine_.run(request(i), replies_, nullptr, std::move(deferred));
-  } else {
-    // An error with a code comes from reading the disk; any other is the reply's whole text.
-    const runtime::Error& error = status.error();
-    const std::string text = error.code != 0 ? unread_text(error) : error.message;
-    ReplyWriter(replies_, request(i).protocol).error(text);
-  }
-  extents_[i].end = replies_.size();
-  count_reply_bytes();
+  });
 }
 
 // ---- in a cluster
@@ -183,11 +210,8 @@ bool BatchRun::is_script(size_t i) const {
 Finish BatchRun::defer(size_t i) {
   deferred_ = i;
   return [self = shared_from_this(), i](const std::function<void(ReplyWriter&)>& write) {
-    self->extents_[i].begin = self->replies_.size();
     ReplyWriter reply(self->replies_, self->request(i).protocol);
-    write(reply);
-    self->extents_[i].end = self->replies_.size();
-    self->count_reply_bytes();
+    self->write_reply(i, [&] { write(reply); });
     self->end_chain(i);
   };
 }
@@ -301,6 +325,7 @@ void BatchRun::one_ended() {
   if (--missing_ != 0) return;
   // Kept alive until then: the receiver does not own it, or nothing would end if this never does.
   auto ended = [self = shared_from_this(), ended = std::exchange(ended_, nullptr)]() mutable {
+    self->charge_.set(0);
     ended();
   };
   if (!engine_.clustered()) {

@@ -18,6 +18,7 @@
 #include <memory>
 #include <optional>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "quorate/coordinator/admission.h"
@@ -28,6 +29,7 @@
 #include "quorate/runtime/error.h"
 #include "quorate/runtime/executor.h"
 
+#include "redis/resp/reply_budget.h"
 #include "redis/routing/request_copies.h"
 
 namespace quorate::redis {
@@ -48,6 +50,14 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   ShardEngine& engine() { return engine_; }
   // REQUIRES: one key, or nothing else is added and the node is in a cluster.
   void add(const Request& request) { requests_.add(request); }
+  // Adds a part of a larger request. The replies of such parts, and all replies of a held run, are
+  // limited together by proto-max-bulk-len (reply_limit.h).
+  void add_part(const Request& request) {
+    add(request);
+    parts_ = size();
+  }
+  // Counts the replies against a client's budget until `ended` is called. Null means no limit.
+  void set_budget(std::shared_ptr<ReplyBudget> budget) { charge_.use(std::move(budget)); }
   // A question of another node (peer_requests.h), kept: what add_held() adds views it, keys apart.
   std::string_view hold(std::string_view question) { return requests_.hold(question); }
   void add_held(const Request& request) { requests_.add_held(request); }
@@ -90,6 +100,8 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   void prefetch() const;
   void count_reply_bytes();
   bool is_too_much();
+  template <class Write>
+  void write_reply(size_t i, const Write& write);
   void run_one(size_t i);
   void run(size_t i, const runtime::Status& status);
   void start_in_cluster();
@@ -110,6 +122,9 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   RequestCopies requests_;
   bool sealed_ = false;
   OutputBuffer replies_;
+  ReplyCharge charge_;
+  size_t parts_ = 0;       // the first so many requests are parts of one
+  size_t part_bytes_ = 0;  // of their replies
   std::vector<Reply> extents_;
   std::vector<uint32_t> next_of_key_;  // in a cluster
   size_t deferred_ = kNone;            // the request that has just begun to wait

@@ -359,7 +359,7 @@ void Operation::add(const Request& request, const std::shared_ptr<ReplySink>& si
   if ((is_together(request) && !request.spec->at_home) || !SplitRequest::divides(request)) {
     return add_to(place, request, sink);
   }
-  SplitRequest split(home_.commands(), request, sink);
+  SplitRequest split(home_, request, sink);
   for (size_t i = 0; i < split.size(); ++i) {
     add_to(place_of(request.keys[i]), split.part(i), split.sink(i));
   }
@@ -372,6 +372,7 @@ void Operation::add_to(size_t place, const Request& request, std::shared_ptr<Rep
     ShardEngine& engine =
         cluster_hold_ == nullptr ? home_.engine(static_cast<unsigned>(place)) : home_;
     step.run = std::make_shared<BatchRun>(engine);
+    step.run->set_budget(whole_->budget());
   }
   step.run->add(request);
   step.sinks.push_back(std::move(sink));
@@ -412,6 +413,10 @@ void Operation::run_here(ShardEngine& engine, Step step) {
 void Operation::run_in_cluster(size_t place, Step step) {
   std::shared_ptr<BatchRun> run = step.run;
   GuestKeys* const guests = guests_ != nullptr && missing_guests_ == 0 ? guests_.get() : nullptr;
+  for (size_t i = 0; i < run->size(); ++i) {
+    // If the node fails, the script may be the cause, and would crash the next coordinator too.
+    if (runs_script(*run->request(i).spec)) tries_left_ = 0;
+  }
   cluster_hold_->run(place, std::move(run), guests, [step = std::move(step)] {
     for (size_t i = 0; i < step.sinks.size(); ++i) step.sinks[i]->replied(step.run->reply(i));
   });

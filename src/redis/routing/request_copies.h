@@ -66,6 +66,10 @@ class RequestCopies {
   }
 
   size_t size() const { return items_.size(); }
+  size_t memory_bytes() const {
+    return size_ + args_.size() * sizeof(std::string_view) + keys_.size() * sizeof(object::Key) +
+           items_.size() * sizeof(Item);
+  }
   std::string_view encoded() const { return {bytes_.get(), size_}; }
   const Request& request(size_t i) const { return items_[i].request; }
 

@@ -5,7 +5,10 @@
 #include <string>
 #include <utility>
 
+#include "quorate/redis/engine/shard_engine.h"
 #include "quorate/redis/table/command_table.h"
+
+#include "redis/engine/reply_limit.h"
 
 namespace quorate::redis {
 namespace {
@@ -45,16 +48,17 @@ bool SplitRequest::divides(const Request& request) {
          static_cast<size_t>(spec.first_key) + request.keys.size() * step == request.args.size();
 }
 
-SplitRequest::SplitRequest(const CommandTable& commands, const Request& request,
+SplitRequest::SplitRequest(const ShardEngine& engine, const Request& request,
                            std::shared_ptr<ReplySink> whole)
-    : request_(request),
-      part_spec_(commands.find(Args(&request.spec->per_key, 1))),
-      parts_(std::make_shared<ReplyParts>(
-          request.keys.size(),
-          [how = request.spec->combine, whole = std::move(whole)](const auto& replies) {
-            whole->replied(combined(how, replies));
-          })) {
+    : request_(request), part_spec_(engine.commands().find(Args(&request.spec->per_key, 1))) {
   assert(part_spec_ != nullptr);
+  const Combine how = request.spec->combine;
+  auto budget = whole->budget();
+  parts_ = std::make_shared<ReplyParts>(request.keys.size(),
+                                        [how, whole = std::move(whole)](const auto& replies) {
+                                          whole->replied(combined(how, replies));
+                                        });
+  if (how == Combine::array) parts_->limit(reply_bytes_max(engine), std::move(budget));
 }
 
 Request SplitRequest::part(size_t i) {

@@ -16,6 +16,8 @@
 
 namespace quorate::redis {
 
+class ShardEngine;
+
 class SplitRequest {
  public:
   // Whether the command can be divided, and its arguments are so many for each key; else its
@@ -23,8 +25,7 @@ class SplitRequest {
   static bool divides(const Request& request);
   // `whole` gets the reply. What the request views must stay until the last part() is used.
   // REQUIRES: divides(request).
-  SplitRequest(const CommandTable& commands, const Request& request,
-               std::shared_ptr<ReplySink> whole);
+  SplitRequest(const ShardEngine& engine, const Request& request, std::shared_ptr<ReplySink> whole);
 
   size_t size() const { return request_.keys.size(); }
   // Valid until the next call.

@@ -7,6 +7,7 @@
 #include "quorate/redis/engine/shard_engine.h"
 
 #include "redis/routing/peer_requests.h"
+#include "redis/routing/transaction.h"
 
 namespace quorate::redis {
 namespace {
@@ -21,6 +22,8 @@ constexpr size_t kPlacesAhead = 4;
 constexpr std::string_view kMayBeDone = "-UNCERTAIN ";
 constexpr std::string_view kNoAnswer =
     "-UNCERTAIN the coordinator of the key does not answer; the write may take effect\r\n";
+constexpr std::string_view kNoAnswerToScript =
+    "-UNCERTAIN the coordinator of the key does not answer; the script is not sent again\r\n";
 constexpr std::string_view kUnreachable =
     "-TRYAGAIN the coordinator of the key cannot be reached\r\n";
 
@@ -40,6 +43,7 @@ Destination RoutedBatch::destination_of(ShardEngine& engine, const Request& requ
 void RoutedBatch::send() {
   run_->seal();
   if (to_.node) return send_to_node();
+  run_->set_budget(session_->reply_budget());
   send_to_shard();
 }
 
@@ -76,11 +80,11 @@ void RoutedBatch::ask(std::shared_ptr<RoutedBatch> batch) {
   const std::string_view question = batch->run_->question();
   const object::NodeId node = *batch->to_.node;
   coordinator::ShardCluster& cluster = *batch->run_->engine().shard_cluster();
-  bool only_reads = true, runs_script = false;
+  bool only_reads = true, has_script = false;
   for (size_t i = 0; i < batch->items_.size(); ++i) {
     const Request& request = batch->run_->request(i);
     only_reads = only_reads && access_of(request) == coordinator::Access::read;
-    runs_script = runs_script || request.spec->has(command_flag::kNoMandatoryKeys);
+    has_script = has_script || runs_script(*request.spec);
   }
   auto done = [self = std::move(batch)](cluster::PeerCalls::Answer answer) mutable {
     if (self->to_.shard == self->home_.shard()) return self->answered(answer);
@@ -97,7 +101,7 @@ void RoutedBatch::ask(std::shared_ptr<RoutedBatch> batch) {
     return done(std::unexpected(cluster::CallFailure::not_sent));
   }
   const bool hopeless = only_reads && !cluster.seems_well(node);
-  const uint64_t patience_us = hopeless ? kHopelessUs : runs_script ? kScriptUs : kTimeoutUs;
+  const uint64_t patience_us = hopeless ? kHopelessUs : has_script ? kScriptUs : kTimeoutUs;
   cluster.calls().call(node, kRequestService, question,
                        cluster::Patience::while_healthy(patience_us), std::move(done));
 }
@@ -114,10 +118,12 @@ void RoutedBatch::answered(cluster::PeerCalls::Answer answer) {
   }
   const bool unseen = answer.error() != cluster::CallFailure::no_answer;
   for (size_t i = 0; i < items_.size(); ++i) {
-    if (unseen || access_of(run_->request(i)) == coordinator::Access::read) {
+    const Request& request = run_->request(i);
+    const bool reads = access_of(request) == coordinator::Access::read;
+    if (unseen || (reads && !runs_script(*request.spec))) {
       try_again(i, kUnreachable);
     } else {
-      finish(i, kNoAnswer);
+      finish(i, reads ? kNoAnswerToScript : kNoAnswer);
     }
   }
   send_refused();
@@ -173,7 +179,10 @@ void RoutedBatch::send_again(const std::vector<size_t>& items) {
     const Request& request = run_->request(i);
     // The coordinator answers reads, too, and what is asked of one key stays in order.
     const auto to = destination_of(home_, request, coordinator::Access::change);
-    if (!patient && to.node && !home_.shard_cluster()->seems_well(*to.node)) {
+    const Item& item = items_[i];
+    const bool abandoned =
+        session_->over_limit_ || (item.sink != nullptr && item.sink->is_abandoned());
+    if (abandoned || (!patient && to.node && !home_.shard_cluster()->seems_well(*to.node))) {
       finish(i, kUnreachable);
       continue;
     }
@@ -181,7 +190,6 @@ void RoutedBatch::send_again(const std::vector<size_t>& items) {
     if (at == batches.end()) {
       at = batches.insert(at, std::make_shared<RoutedBatch>(session_, to, deadline_us_, kResendUs));
     }
-    const Item& item = items_[i];
     if (item.place != nullptr) {
       (*at)->add(request, *item.place);
     } else {

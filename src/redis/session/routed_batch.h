@@ -9,7 +9,8 @@
 // is sent where it belongs now, again and again until its deadline, which is put off as long as
 // others of the batch are answered; what one answer refused goes together, so that requests for one
 // key stay in their order. A change that may have arrived is never sent twice: its reply is
-// -UNCERTAIN. Thread: the connection's shard.
+// -UNCERTAIN. The same holds for a read-only script, which may be what crashed the coordinator.
+// Thread: the connection's shard.
 #pragma once
 
 #include <memory>
@@ -53,7 +54,7 @@ class RoutedBatch : public std::enable_shared_from_this<RoutedBatch> {
     items_.push_back({&place, nullptr});
   }
   void add(const Request& request, std::shared_ptr<ReplySink> sink) {
-    run_->add(request);
+    run_->add_part(request);
     items_.push_back({nullptr, std::move(sink)});
   }
   void send();

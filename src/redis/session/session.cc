@@ -98,17 +98,6 @@ void Session::finish() {
   if (!on_end()) close();
 }
 
-size_t Session::memory_bytes() const {
-  return sizeof(Session) + input_.capacity() + out_.capacity() + in_flight_.capacity() +
-         client_.written.memory_bytes();
-}
-
-void Session::update_limits() {
-  parser_.limits().authenticated = client_.authenticated;
-  parser_.limits().bulk_bytes_max =
-      client_.is_insider ? INT64_MAX : engine_.settings().bulk_bytes_max;
-}
-
 void Session::follow_user(bool anew) {
   if (client_.user == nullptr) return;
   const AclUsers& users = engine_.users();
@@ -198,6 +187,7 @@ size_t Session::parse_requests(std::string_view input, RequestBatch& batch) {
 }
 
 size_t Session::run_requests(const RequestBatch& batch, size_t first, size_t end, size_t parsed) {
+  if (over_limit_) return parsed;
   size_t done = first == end ? parsed : 0;
   if (engine_.clustered()) engine_.shard_cluster()->admission().requests_came();
   processing_ = true;
@@ -232,7 +222,8 @@ size_t Session::run_requests(const RequestBatch& batch, size_t first, size_t end
     if (blocked_ || client_.close_after_reply) break;
   }
   processing_ = false;
-  if (done < parsed) parser_.reset();
+  if (over_limit_) discard_output();
+  if (done < parsed || parsed > kWaitingBytesPerTurn) parser_.reset();
   return done;
 }
 
@@ -248,10 +239,7 @@ void Session::finish_read(std::string_view input) {
 }
 
 void Session::end_read() {
-  if (input_end_ > engine_.settings().query_buffer_bytes_max) {
-    send_forwarded();
-    return close();
-  }
+  if (limited_ || input_end_ != 0 || client_.transaction != nullptr) enforce_input_limit();
   if (!may_read()) stream_->pause_reading();
   send_forwarded();
   mark_for_flush();
@@ -427,7 +415,11 @@ void Session::run_here(const Request& request, OutputBuffer& out) {
       return counting_errors(defer(reads ? Messages::behind_reply : Messages::at_once));
     };
   }
-  engine_.run(request, out, &client_, std::move(deferred));
+  if (limited_) [[unlikely]] {
+    run_within_limits(request, out, std::move(deferred));
+  } else {
+    engine_.run(request, out, &client_, std::move(deferred));
+  }
   const bool writes = request.spec->may_write();
   if (writes) client_.written.note_everywhere();  // for when there are other nodes
   if (writes || engine_.coordinator().syncs_always()) {
@@ -465,6 +457,8 @@ void Session::on_closed() {
   engine_.subscriptions().remove_all(client_);
   engine_.tracking().stop(client_);
   routed_.clear();
+  discard_output();
+  count_memory();
   input_ = {};
   input_end_ = 0;
   engine_.forget(client_.id);

@@ -41,6 +41,7 @@ class Session::Place : public ReplySink {
     for (const object::Key& key : keys_) session_->landed(key);
     session_->reply_done(reply_);
   }
+  std::shared_ptr<ReplyBudget> budget() override { return session_->reply_budget(); }
 
  private:
   std::shared_ptr<Session> session_;
@@ -60,6 +61,7 @@ class Session::PlaceOfAll : public ReplySink {
     session_->reply_done(reply_);
     session_->unblock();
   }
+  std::shared_ptr<ReplyBudget> budget() override { return session_->reply_budget(); }
 
  private:
   std::shared_ptr<Session> session_;
@@ -177,7 +179,7 @@ Session::Next Session::send_home(const Request& request) {
 
 // REQUIRES: nothing of an earlier turn is under way.
 void Session::send_parts(const Request& request, std::shared_ptr<ReplySink> whole) {
-  const auto split = std::make_shared<SplitRequest>(engine_.commands(), request, std::move(whole));
+  const auto split = std::make_shared<SplitRequest>(engine_, request, std::move(whole));
   for (size_t i = 0; i < split->size(); ++i) {
     const Request part = split->part(i);
     batch_for(part)->add(part, split->sink(i));

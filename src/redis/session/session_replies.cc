@@ -6,15 +6,7 @@
 #include "quorate/redis/engine/shard_engine.h"
 #include "quorate/redis/session/session.h"
 
-#include "redis/listeners/subscriptions.h"
-
 namespace quorate::redis {
-namespace {
-
-// What a client without a password may leave unread: errors.
-constexpr size_t kStrangerBytesMax = 64 * 1024;
-
-}  // namespace
 
 Finish Session::defer(Messages messages) {
   blocked_ = true;
@@ -27,7 +19,11 @@ Finish Session::defer(Messages messages) {
     OutputBuffer& out = muted ? unheard : place != nullptr ? place->bytes : self->out_;
     ReplyWriter reply(out, self->client_.protocol);
     write(reply);
-    if (place != nullptr) self->reply_done(*place);
+    if (place != nullptr) {
+      self->reply_done(*place);
+    } else if (self->limited_) {
+      self->enforce_hard_limits();
+    }
     self->unblock();
   };
 }
@@ -54,10 +50,11 @@ void Session::unblock() {
 }
 
 void Session::push(std::string_view message) {
-  if (closed_) return;
+  if (closed_ || over_limit_) return;
   const bool muted = std::exchange(muted_, false);
   reply_place().append(message);
   muted_ = muted;
+  enforce_hard_limits();
   mark_for_flush();
 }
 
@@ -81,15 +78,21 @@ Session::PendingReply& Session::new_pending() {
 
 void Session::reply_done(PendingReply& reply) {
   reply.done = true;
-  if (&reply != &pending_.front()) return;
+  if (&reply != &pending_.front()) {
+    count_pending(reply);
+    if (limited_) enforce_hard_limits();
+    return;
+  }
   while (!pending_.empty() && pending_.front().done) {
     if (!pending_.front().muted) {
       out_.append(pending_.front().text);
       out_.append(pending_.front().bytes.view());
     }
+    pending_bytes_ -= pending_.front().counted_bytes;
     pending_.pop_front();
   }
   if (closed_) return;
+  if (limited_) enforce_hard_limits();
   mark_for_flush();
   if (pending_.empty() && !processing_) drain_pending();
 }
@@ -117,7 +120,7 @@ void Session::mark_for_flush() {
 }
 
 void Session::flush() {
-  if (closed_) return;
+  if (closed_ || over_limit_) return;
   if (writing_) return enforce_output_limit();
   if (answerable_at_ > engine_.coordinator().answerable()) return mark_for_flush();
   if (out_.empty() && more_ && !more_(out_)) more_ = nullptr;
@@ -137,6 +140,7 @@ void Session::flush() {
     stream_->write(in_flight_.view());
     return enforce_output_limit();
   }
+  if (counted_bytes_ != 0) count_memory();
   // One piece in a turn: other clients have theirs in between.
   if (more_) engine_.loop().post([self = shared_from_this()] { self->mark_for_flush(); });
   if (client_.close_after_reply && pending_.empty() && !blocked_) stream_->close();
@@ -145,23 +149,6 @@ void Session::flush() {
 void Session::send_from(std::move_only_function<bool(OutputBuffer&)> more) {
   more_ = std::move(more);
   mark_for_flush();
-}
-
-void Session::enforce_output_limit() {
-  if (client_.replicates) return;  // Readers look at that
-  const OutputLimit& limit =
-      is_subscriber(client_) ? engine_.settings().subscriber_output : engine_.settings().output;
-  const size_t bytes = output_bytes();
-  if (!client_.was_known && !client_.is_insider && bytes > kStrangerBytesMax) return close();
-  const uint64_t now = engine_.loop().clock().monotonic_us();
-  if (limit.soft_bytes == 0 || bytes <= limit.soft_bytes) {
-    over_soft_limit_since_us_ = 0;
-  } else if (over_soft_limit_since_us_ == 0) {
-    over_soft_limit_since_us_ = now;
-  }
-  const bool too_long =
-      over_soft_limit_since_us_ != 0 && now - over_soft_limit_since_us_ > limit.soft_s * 1'000'000;
-  if (too_long || (limit.hard_bytes != 0 && bytes > limit.hard_bytes)) close();
 }
 
 void Session::on_drained() {

@@ -12,6 +12,7 @@
 
 #include "redis/acl/acl_users.h"
 #include "redis/engine/arguments.h"
+#include "redis/engine/reply_limit.h"
 #include "redis/listeners/key_waits.h"
 #include "redis/listeners/peer_key_waits.h"
 #include "redis/listeners/tracking.h"
@@ -162,6 +163,9 @@ class Session::Taking : public std::enable_shared_from_this<Taking> {
     trying_ = true;
     const auto replies = std::make_shared<ReplyParts>(
         next.size(), [self = shared_from_this(), next](const auto& of) { self->tried(next, of); });
+    // What a pop or a consumer group has delivered cannot be refused any more.
+    replies->limit(spec().may_write() ? kUnlimitedBytes : reply_bytes_max(engine_),
+                   session_.reply_budget());
     for (size_t at = 0; at < next.size(); ++at) {
       const size_t i = next[at];
       if (patience_ms_ && of_streams() && !tries_[i].waits_at) wait_for(i);

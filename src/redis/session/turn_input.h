@@ -17,6 +17,7 @@
 #include "quorate/storage/shard_store.h"
 
 #include "redis/engine/request_batch.h"
+#include "redis/session/client_memory.h"
 
 namespace quorate::redis {
 
@@ -39,6 +40,9 @@ class TurnInput {
   // elements.
   void prefetch_entries();
 
+  // The memory of the same connections.
+  ClientMemory& client_memory() { return client_memory_; }
+
  private:
   struct Part {
     Session* session;
@@ -54,6 +58,7 @@ class TurnInput {
   storage::ElementPrefetch elements_;
   std::vector<Part> parts_;
   bool running_ = false;
+  ClientMemory client_memory_;
 };
 
 }  // namespace quorate::redis

@@ -16,6 +16,7 @@
 #include <cstdint>
 #include <cstring>
 #include <string_view>
+#include <utility>
 
 namespace quorate::redis {
 
@@ -33,20 +34,39 @@ class OutputBuffer {
   ~OutputBuffer();
 
   // Room for at least `bytes` behind the end; commit() says how much of it was written.
+  // REQUIRES: not called inside write_within().
   char* reserve(size_t bytes) {
     if (capacity_ - end_ < bytes) [[unlikely]] {
       make_room(bytes);
     }
-    return data_ + end_;
+    return end();
   }
+  // Like reserve(), but returns false if the limit of write_within() forbids growing.
+  bool try_reserve(size_t bytes) {
+    if (capacity_ - end_ >= bytes) [[likely]]
+      return true;
+    return make_room_within_limit(bytes);
+  }
+  char* end() { return data_ + end_; }
   void commit(size_t bytes) {
     assert(bytes <= capacity_ - end_);
     end_ += bytes;
   }
   void append(std::string_view bytes) {
-    if (bytes.empty()) return;
-    std::memcpy(reserve(bytes.size()), bytes.data(), bytes.size());
+    if (bytes.empty() || !try_reserve(bytes.size())) return;
+    std::memcpy(end(), bytes.data(), bytes.size());
     end_ += bytes.size();
+  }
+
+  // Calls `write` and drops whatever would make the buffer allocate for more than `size_max` bytes.
+  // Returns false if the limit was exceeded; what `write` appended is then incomplete.
+  template <class Write>
+  bool write_within(size_t size_max, const Write& write) {
+    const size_t outer_size_max = std::exchange(size_max_, size_max);
+    const bool outer_overflowed = std::exchange(overflowed_, false);
+    write();
+    size_max_ = outer_size_max;
+    return !std::exchange(overflowed_, outer_overflowed) && size() <= size_max;
   }
 
   const char* data() const { return data_ + begin_; }
@@ -78,6 +98,7 @@ class OutputBuffer {
 
  private:
   void make_room(size_t bytes);
+  bool make_room_within_limit(size_t bytes);
   void resize(size_t capacity);
   void drained() {
     if (capacity_ > kKeptBytes) [[unlikely]] {
@@ -91,8 +112,10 @@ class OutputBuffer {
   size_t capacity_ = 0;
   size_t begin_ = 0;
   size_t end_ = 0;
-  size_t peak_ = 0;  // largest end_ of the drains counted in small_drains_
+  size_t peak_ = 0;             // largest end_ of the drains counted in small_drains_
+  size_t size_max_ = SIZE_MAX;  // set by write_within()
   uint32_t small_drains_ = 0;
+  bool overflowed_ = false;
 };
 
 }  // namespace quorate::redis

@@ -52,7 +52,8 @@ class ReplyWriter {
 
   void integer(int64_t value) {
     if (value >= 0 && value < 10) {
-      char* const to = out_->reserve(4);
+      if (!out_->try_reserve(4)) return;
+      char* const to = out_->end();
       to[0] = ':';
       to[1] = static_cast<char>('0' + value);
       to[2] = '\r';
@@ -64,7 +65,8 @@ class ReplyWriter {
   }
 
   void bulk(std::string_view bytes) {
-    char* const begin = out_->reserve(kHeaderBytesMax + bytes.size() + 2);
+    if (!out_->try_reserve(kHeaderBytesMax + bytes.size() + 2)) return;
+    char* const begin = out_->end();
     char* to = put_header(begin, '$', static_cast<int64_t>(bytes.size()));
     if (!bytes.empty()) std::memcpy(to, bytes.data(), bytes.size());
     to += bytes.size();
@@ -129,12 +131,14 @@ class ReplyWriter {
   }
 
   void header(char type, int64_t value) {
-    char* const begin = out_->reserve(kHeaderBytesMax);
+    if (!out_->try_reserve(kHeaderBytesMax)) return;
+    char* const begin = out_->end();
     out_->commit(static_cast<size_t>(put_header(begin, type, value) - begin));
   }
 
   void line(char type, std::string_view text) {
-    char* const begin = out_->reserve(text.size() + 3);
+    if (!out_->try_reserve(text.size() + 3)) return;
+    char* const begin = out_->end();
     begin[0] = type;
     if (!text.empty()) std::memcpy(begin + 1, text.data(), text.size());
     begin[1 + text.size()] = '\r';

@@ -60,9 +60,14 @@ class RequestParser {
   // After `incomplete`: the whole request has at least this many bytes; 0 if unknown.
   size_t needed() const;
 
+  // The memory that the arguments of an incomplete request take, in addition to the input.
+  size_t argument_bytes() const {
+    return stage_ == Stage::start ? 0 : pieces_.size() * (sizeof(Piece) + sizeof(std::string_view));
+  }
+
   std::string_view error() const { return error_; }
 
-  // Forgets a request begun, and any error.
+  // Forgets a request begun, and any error, and frees the storage of a large request.
   void reset();
 
   // May be changed between requests.

@@ -29,7 +29,9 @@
 
 namespace quorate::redis {
 
+class ClientMemory;
 class DatabaseMove;
+class ReplyBudget;
 class RoutedBatch;
 struct Destination;
 class ReplySink;
@@ -50,7 +52,10 @@ class Session : public runtime::StreamHandler, public std::enable_shared_from_th
   ClientState& client() { return client_; }
   const ClientState& client() const { return client_; }
   size_t input_bytes() const { return input_.size(); }
-  size_t output_bytes() const { return out_.size() + in_flight_.size(); }
+  size_t output_bytes() const { return out_.size() + in_flight_.size() + pending_bytes_; }
+  size_t argument_bytes() const { return parser_.argument_bytes(); }
+  size_t transaction_bytes() const;
+  // What counts against maxmemory-clients.
   size_t memory_bytes() const;
   // Whether its command waits for an element to take, or for replicas.
   bool waits() const { return taking_ != nullptr || client_.unblock; }
@@ -67,7 +72,8 @@ class Session : public runtime::StreamHandler, public std::enable_shared_from_th
   // Behind what was answered the client gets what `more` adds to the buffer, as soon as it has
   // taken all before; until that returns false.
   void send_from(std::move_only_function<bool(OutputBuffer&)> more);
-  // Closes the connection if its output is over the client-output-buffer-limit.
+  // Closes the connection if it is over client-output-buffer-limit, and the largest ones of the
+  // shard while they are over maxmemory-clients.
   void enforce_output_limit();
 
   // StreamHandler
@@ -78,6 +84,7 @@ class Session : public runtime::StreamHandler, public std::enable_shared_from_th
   void on_closed() override;
 
  private:
+  friend class ClientMemory;
   friend class ShardEngine;
   friend class RoutedBatch;
   friend class TurnInput;
@@ -87,6 +94,7 @@ class Session : public runtime::StreamHandler, public std::enable_shared_from_th
     std::string text;          // that came whole; most take no allocation
     OutputBuffer bytes;        // what follows it, or is being written
     size_t request_bytes = 0;  // in flight_bytes_
+    size_t counted_bytes = 0;  // in pending_bytes_
     bool done = false;
     bool in_flight = false;  // its key is in flights_
     bool muted = false;      // goes nowhere
@@ -175,8 +183,24 @@ class Session : public runtime::StreamHandler, public std::enable_shared_from_th
   void end_if_idle();
   void flush();
   void mark_for_flush();
-  void update_limits();
   void log_in_by_certificate();
+
+  enum class Limit : uint8_t { query_buffer, output_buffer, client_memory };
+  void update_limits();
+  // Both return kUnlimitedBytes if the limit does not apply to this client.
+  size_t output_bytes_max() const;
+  size_t memory_bytes_max() const;
+  // Returns null if the client has no limits.
+  std::shared_ptr<ReplyBudget> reply_budget();
+  void run_within_limits(const Request& request, OutputBuffer& out,
+                         std::function<Finish()> deferred);
+  void enforce_input_limit();
+  void enforce_hard_limits();
+  void count_pending(PendingReply& reply);
+  void count_memory();
+  void release_idle_memory();
+  void disconnect(Limit exceeded);
+  void discard_output();
 
   ShardEngine& engine_;
   std::unique_ptr<runtime::Stream> stream_;
@@ -205,7 +229,12 @@ class Session : public runtime::StreamHandler, public std::enable_shared_from_th
   size_t flight_bytes_ = 0;     // of the arguments of requests of one key that are not answered yet
   uint64_t answerable_at_ = 0;  // journal position that out_ speaks of
   uint64_t over_soft_limit_since_us_ = 0;
-  bool blocked_ = false;  // a deferred or exclusive command is under way, or a write is held up
+  size_t pending_bytes_ = 0;  // of the replies in pending_
+  size_t counted_bytes_ = 0;  // in the shard's ClientMemory
+  std::shared_ptr<ReplyBudget> budget_;
+  bool limited_ = false;     // a hard limit is configured, and is checked after every reply
+  bool over_limit_ = false;  // the connection is being closed for exceeding a limit
+  bool blocked_ = false;     // a deferred or exclusive command is under way, or a write is held up
   bool processing_ = false;
   bool shown_ = false;    // the next request, by MONITOR
   bool muted_ = false;    // the client wants no reply to the request that runs

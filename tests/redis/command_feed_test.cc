@@ -204,6 +204,13 @@ TEST_P(FileLoad, RepeatsBaseAndIncrements) {
   EXPECT_THAT(run({"GET", "text"}), HasSubstr("xxxy\r\n"));
 }
 
+TEST_P(FileLoad, AppliesTrimmingAsRedisWritesIt) {
+  EXPECT_EQ(
+      load_files({encoded({{"XADD", "s", "MAXLEN", "=", "1", "LIMIT", "9", "1-1", "a", "b"}})}),
+      "");
+  EXPECT_EQ(run({"XLEN", "s"}), integer(1));
+}
+
 TEST_P(FileLoad, ReadsAnRdbAtTheHeadOfAFile) {
   EXPECT_EQ(load_files({from_hex(kRedisFile) + encoded({{"SELECT", "3"},
                                                         {"RPUSH", "numbers", "4"},

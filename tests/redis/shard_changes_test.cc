@@ -69,8 +69,11 @@ class Changes : public testing::TestWithParam<uint64_t> {
       return all;
     }
     if (type == "+none\r\n") return type;
-    return whole({"XRANGE", key, "-", "+"}) + server.run({"XINFO", "GROUPS", key}) +
-           server.run({"XPENDING", key, "g"});
+    const std::string info = server.run({"XINFO", "STREAM", key});
+    const size_t head = info.find("last-generated-id");
+    return whole({"XRANGE", key, "-", "+"}) +
+           info.substr(head, info.find("recorded-first-entry-id") - head) +
+           server.run({"XINFO", "GROUPS", key}) + server.run({"XPENDING", key, "g"});
   }
 
   void expect_same(const std::string& key, const std::string& what) {
@@ -118,6 +121,9 @@ class RandomCommands {
         {"stream", {"XADD", "stream", "MAXLEN", "45", id, some, other}},
         {"stream", {"XADD", "stream", id, some, other}},
         {"stream", {"XDEL", "stream", earlier}},
+        {"stream", {"XDEL", "stream", std::to_string(id_ - 1) + "-1"}},
+        {"stream", {"XSETID", "stream", id}},
+        {"stream", {"XSETID", "stream", std::to_string(id_ + 9) + "-1"}},
         {"stream", {"XREADGROUP", "GROUP", "g", number(3), "COUNT", "2", "STREAMS", "stream", ">"}},
         {"stream", {"XACK", "stream", "g", earlier}},
         {"stream", {"XGROUP", "DELCONSUMER", "stream", "g", number(3)}},

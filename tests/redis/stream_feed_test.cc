@@ -131,5 +131,30 @@ TEST_P(StreamFeedTest, LeavesOutWhatItDoesNotKnow) {
   EXPECT_EQ(run({"GET", "n"}), "$1\r\n1\r\n");
 }
 
+TEST_P(StreamFeedTest, DoesNotLeaveOutTheSameCommandAgainAfterARestart) {
+  Heard heard, again;
+  StreamFeed& feed = open(heard);
+  feed.begin(kBegin);
+  repeat(feed, heard, {{"JSON.SET", "j", "$", "1"}});
+  EXPECT_THAT(heard.refused, HasSubstr("JSON.SET"));
+  feed.stop();
+  open(again).stop();
+  ASSERT_TRUE(again.found);
+  EXPECT_EQ(again.found->offset, kBegin.offset + sent_);
+}
+
+TEST_P(StreamFeedTest, AppliesTrimmingAsAMasterPropagatesIt) {
+  Heard heard;
+  StreamFeed& feed = open(heard);
+  feed.begin(kBegin);
+  repeat(feed, heard,
+         {{"XADD", "s", "1-1", "a", "b"},
+          {"XADD", "s", "MAXLEN", "=", "2", "LIMIT", "1", "2-1", "a", "b"},
+          {"XADD", "s", "MAXLEN", "=", "3", "LIMIT", "1", "3-1", "a", "b"},
+          {"XTRIM", "s", "MINID", "=", "3-1", "LIMIT", "1"}});
+  EXPECT_EQ(heard.failed + heard.refused, "");
+  EXPECT_EQ(run({"XLEN", "s"}), ":1\r\n");
+}
+
 }  // namespace
 }  // namespace quorate::redis

@@ -294,6 +294,7 @@ class OutgoingConnections(replication_case.ReplicationCase):
             there.call("SET", "key", "value")
             here.call("REPLICAOF", "127.0.0.1", port)
             self.wait_for("the refusal", lambda: "cannot be followed" in replica.log())
+            self.assertRegex(replica.log(), "cannot be followed.*certificate")
             settings = [word for pair in self.client_files for word in pair]
             self.assertEqual(here.call("CONFIG", "SET", *settings), b"OK")
             self.wait_for("the key", lambda: here.call("GET", "key") == b"value")

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "quorate/redis/engine/shard_engine.h"
+#include "quorate/runtime/tls.h"
 
 #include "redis/engine/ask_control.h"
 #include "redis/engine/own_key.h"
@@ -72,7 +73,9 @@ class FollowerOfMaster final : public Follower,
   std::span<char> read_buffer() override { return read_; }
   void on_read(size_t size) override;
   void on_drained() override;
-  void on_closed() override { retry("the connection has ended"); }
+  void on_closed() override {
+    retry(stream_ != nullptr ? runtime::close_reason(*stream_) : "the connection has ended");
+  }
 
   // MasterDialog::Listener
   void keys_begin(const StreamPosition& behind, std::optional<uint64_t> bytes) override;

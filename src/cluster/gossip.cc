@@ -198,7 +198,9 @@ void GossipOfMembers::hear_member(const Member& record) {
   if (record.id == self_ && record.belongs()) {
     // Someone has an older life's or a foreign record of this node: ours must be above it.
     if (known == nullptr || record.version < known->version) return;
-    Member own = *known;
+    // If it started from an older copy of its directory, it may have joined or moved since.
+    const bool moved = record.version > known->version && record.status == MemberStatus::normal;
+    Member own = moved ? placed_as(*known, record) : *known;
     own.version = record.version + 1;
     return announce(own);
   }

@@ -92,6 +92,13 @@ Member Member::decode(object::ByteReader& in) {
   return member;
 }
 
+Member placed_as(const Member& member, const Member& other) {
+  Member placed = other;
+  placed.epoch = member.epoch;
+  placed.address = member.address;
+  return placed;
+}
+
 void Setting::encode(object::ByteWriter& out) const {
   out.byte(kSettingFormat);
   out.sized(name);

@@ -91,6 +91,16 @@ bool NodeIdentity::begin_life(bool store_known) {
   return fresh;
 }
 
+void NodeIdentity::begin_member_life(runtime::Random& random) {
+  // Above the epochs that a lone node counts through, and within a client's signed 32 bits.
+  constexpr uint32_t kEpochMin = 1 << 20, kEpochs = 2'000'000'000;
+  if (!runtime::mutant(runtime::Mutant::member_counts_epochs)) {
+    while (actors.find(actor())) epoch = kEpochMin + static_cast<uint32_t>(random.below(kEpochs));
+    clean = true;  // no dot was issued under this epoch
+  }
+  begin_life(true);
+}
+
 std::string NodeIdentity::encode() const {
   std::string actor_bytes;
   actors.encode(actor_bytes);

@@ -215,6 +215,14 @@ runtime::Result<ChangeReader> ChangeReader::open(std::string_view batch) {
 }
 
 runtime::Result<bool> ChangeReader::next(std::span<const ActorId> handles, Change& change) {
+  auto more = next_untranslated(handles, change);
+  if (!more || !*more || !is_translated(change.kind) || translate(handles, change)) return more;
+  rest_ = {};
+  return runtime::fail("changes: malformed change");
+}
+
+runtime::Result<bool> ChangeReader::next_untranslated(std::span<const ActorId> handles,
+                                                      Change& change) {
   assert(handles.size() == actors_.size());
   change = {};
   if (rest_.empty()) return false;
@@ -230,7 +238,7 @@ runtime::Result<bool> ChangeReader::next(std::span<const ActorId> handles, Chang
     change.superseded = superseded_;
   }
   read_body(in, change);
-  if (!in.ok() || (is_translated(change.kind) && !translate(handles, change))) {
+  if (!in.ok()) {
     rest_ = {};
     return runtime::fail("changes: malformed change");
   }

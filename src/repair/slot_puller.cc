@@ -2,10 +2,13 @@
 
 #include <algorithm>
 #include <optional>
+#include <spdlog/spdlog.h>
 #include <string>
 #include <utility>
 
 #include "quorate/repair/slot_source.h"
+#include "quorate/repair/stale_keys.h"
+#include "quorate/runtime/mutants.h"
 
 namespace quorate::repair {
 
@@ -34,7 +37,9 @@ struct SlotPuller::Pull {
   uint64_t walk = 0;      // as in FetchQuestion
   uint64_t dropped = 0;   // slots when it began
   Cursor next;
+  object::CausalContext asked_with;  // the own clock in the first request
   object::CausalContext covers;
+  std::shared_ptr<StaleKeys> stale;  // null: the source does not send all of its keys
   bool damaged = false;
   bool whole = false;
 };
@@ -168,6 +173,7 @@ void SlotPuller::fetch(const PullRef& pull) {
   question.from = pull->next;
   if (pull->walk == 0) {
     if (!pull->whole) question.clock = parts_.store.clocks().clock(pull->slot);
+    pull->asked_with = question.clock;
     pull->dropped = parts_.store.dropped_slots();
   }
   parts_.bulk.call(pull->from, SlotSource::kService, encode_fetch(question, parts_.actors),
@@ -200,12 +206,22 @@ void SlotPuller::intern_covered(const PullRef& pull, FetchAnswer page, std::stri
     pull->covers = translated(page.covers, all);
     pull->walk = page.walk;
     pull->next = {};
+    // A page of recent changes covers only dots that were missing. A whole pull mends lost rows,
+    // so there an absent key proves nothing.
+    const bool recent =
+        !pull->asked_with.empty() && pull->covers.without(pull->asked_with) == pull->covers;
+    pull->stale = recent || pull->whole
+                      ? nullptr
+                      : std::make_shared<StaleKeys>(parts_, pull->slot, pull->from, pull->covers);
     apply(pull, page, changes);
   });
 }
 
 void SlotPuller::apply(const PullRef& pull, const FetchAnswer& page, std::string_view changes) {
   pull->damaged = pull->damaged || page.damaged;
+  if (pull->stale != nullptr && !pull->stale->note(changes)) {
+    return end_fetch(pull, runtime::fail("the other replica's changes cannot be read"));
+  }
   parts_.access.apply(
       pull->from, changes,
       [this, pull, last = page.last, next = page.next](ReplicaAccess::Applied result) {
@@ -228,6 +244,26 @@ void SlotPuller::applied(const PullRef& pull, bool last, Cursor next) {
   if (pull->damaged) {
     return end_fetch(pull, runtime::fail("the other replica cannot read all of the slot"));
   }
+  // A source drops a slot only when this replica covers its clock. So if this one does not, the
+  // source has had the slot all the time, and the keys that it did not send are removed.
+  const bool behind = !parts_.store.clocks().covers(pull->slot, pull->covers);
+  const bool check = behind && !runtime::mutant(runtime::Mutant::stale_keys_kept);
+  check && pull->stale != nullptr ? remove_stale_keys(pull) : adopt_clock(pull);
+}
+
+void SlotPuller::remove_stale_keys(const PullRef& pull) {
+  std::exchange(pull->stale, nullptr)->remove([this, pull](const runtime::Result<size_t>& removed) {
+    if (!removed) return end_fetch(pull, std::unexpected(removed.error()));
+    if (*removed != 0 && !std::exchange(found_stale_keys_, true)) {
+      spdlog::warn(
+          "This node has keys that the cluster removed long ago, as after a start from an older "
+          "copy of its data directory. It removes them while it catches up");
+    }
+    adopt_clock(pull);
+  });
+}
+
+void SlotPuller::adopt_clock(const PullRef& pull) {
   if (pull->dropped != parts_.store.dropped_slots()) {  // what has come may be gone
     return end_fetch(pull, runtime::fail("a slot was dropped meanwhile"));
   }

@@ -152,7 +152,7 @@ class SlotSource::Page : public std::enable_shared_from_this<Page> {
 
   void next_place() {
     for (; place_ < places_.size(); ++place_) {
-      if (full()) return walk_instead();
+      if (full() || reaped_) return walk_instead();
       const RecentDots::Place& place = places_[place_];
       if (store().table().has_database(place.db) &&
           store().table().counts(place.db, slot_).cold != 0) {
@@ -160,6 +160,7 @@ class SlotSource::Page : public std::enable_shared_from_this<Page> {
       }
       add_place();
     }
+    if (reaped_) return walk_instead();
     ++source_.statistics_.recent_pages;
     answer_.last = true;
     finish();
@@ -183,11 +184,13 @@ class SlotSource::Page : public std::enable_shared_from_this<Page> {
   void add_place() {
     const RecentDots::Place& place = places_[place_];
     if (!store().table().has_database(place.db)) return;
+    const size_t keys_before = keys_;
     store().table().visit_slot(place.db, slot_, place.hash, [&](uint64_t hash, const auto* entry) {
       if (hash != place.hash) return false;
       add_state({entry->key(), hash, slot_, place.db});
       return true;
     });
+    reaped_ = keys_ == keys_before && !answer_.damaged;
   }
 
   void walk_instead() {
@@ -227,6 +230,8 @@ class SlotSource::Page : public std::enable_shared_from_this<Page> {
   object::ChangeWriter states_;
   std::string scratch_, changes_;
   size_t keys_ = 0;
+  // A recent change is of a key that is gone. Only a walk tells the asker so (StaleKeys).
+  bool reaped_ = false;
 };
 
 void SlotSource::fetch(std::string_view body, cluster::PeerCalls::Reply reply) {

@@ -14,6 +14,7 @@
 #include "redis/reply_text.h"
 #include "sim/cluster_history.h"
 #include "sim/power_loss_history.h"
+#include "sim/restored_member.h"
 #include "sim/rival_coordinators.h"
 #include "sim/seeds.h"
 #include "sim/whole_operations.h"
@@ -166,6 +167,21 @@ constexpr int kCaught = 42, kSanitizerFailed = 1;
   ::_exit(0);
 }
 
+// A member starts from an older copy of its directory.
+[[noreturn]] void restore_a_member(Mutant mutant, Seeds seeds) {
+  runtime::selected_mutant = mutant;
+  spdlog::set_level(spdlog::level::off);
+  for (uint64_t seed = seeds.first; seed < seeds.first + seeds.count; ++seed) {
+    const std::string violation =
+        restore_members(seed, seed % 2 == 0 ? Restored::crashed : Restored::cold);
+    if (violation.empty()) continue;
+    std::fprintf(stderr, "seed %llu: %s\n", static_cast<unsigned long long>(seed),
+                 violation.c_str());
+    ::_exit(kCaught);
+  }
+  ::_exit(0);
+}
+
 using RunHistories = void (*)(Mutant, Seeds);
 
 // The status with which a process that runs histories ends.
@@ -236,6 +252,12 @@ TEST(Mutants, AcceptedTornTailIsCaught) {
 }
 TEST(Mutants, EpochKeptAfterUncleanStopIsCaught) {
   expect_caught(Mutant::epoch_kept, run_histories, 8);
+}
+TEST(Mutants, CountedEpochsOfARestoredMemberAreCaught) {
+  expect_caught(Mutant::member_counts_epochs, restore_a_member, 3);
+}
+TEST(Mutants, StaleKeysOfARestoredMemberAreCaught) {
+  expect_caught(Mutant::stale_keys_kept, restore_a_member, 1);
 }
 TEST(Mutants, ClockSavedWithoutItsRowsIsCaught) {
   expect_caught(Mutant::clock_without_rows, run_histories, 27);

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <cstdlib>
 #include <filesystem>
+#include <fstream>
+#include <sstream>
 #include <utility>
 
 namespace quorate::sim {
@@ -12,6 +14,7 @@ constexpr uint64_t kStopDeadlineUs = 10'000'000;
 constexpr uint64_t kStopStepUs = 10'000;
 constexpr uint64_t kMapBytes = 64ull << 20;
 constexpr std::string_view kStoreIdRecord = "store-id";
+constexpr const char* kRowsFile = "/data.mdb";
 
 std::string make_directory_in_memory() {
   std::string pattern =
@@ -75,6 +78,27 @@ void SimNode::lose_power() {
   disk_.lose_power();
 }
 
+SimNode::Snapshot SimNode::snapshot() {
+  Snapshot copy;
+  for (const std::string& name : disk_.list(directory_).value_or(std::vector<std::string>())) {
+    const std::string path = directory_ + "/" + name;
+    if (auto bytes = disk_.contents(path)) copy.files[path] = *std::move(bytes);
+  }
+  std::ostringstream rows;
+  rows << std::ifstream(rows_directory_ + kRowsFile, std::ios::binary).rdbuf();
+  copy.rows = rows.str();
+  return copy;
+}
+
+void SimNode::restore(const Snapshot& copy) {
+  for (const std::string& name : disk_.list(directory_).value_or(std::vector<std::string>())) {
+    (void)disk_.remove(directory_ + "/" + name);
+  }
+  (void)disk_.sync_directory(directory_);
+  for (const auto& [path, bytes] : copy.files) disk_.put(path, bytes);
+  std::ofstream(rows_directory_ + kRowsFile, std::ios::binary | std::ios::trunc) << copy.rows;
+}
+
 runtime::Status SimNode::start(const Options& options, JournalObserver::OnChange on_change) {
   ++lives_;
   auto opened = open(options);
@@ -129,7 +153,11 @@ runtime::Status SimNode::open_identity() {
   const bool found = loaded->has_value();
   if (!found && *store_id) return runtime::fail("the rows are there, the identity is not");
   identity_ = found ? std::move(**loaded) : cluster::NodeIdentity::make(*random_);
-  identity_.begin_life(!found || *store_id == identity_.store_id);
+  if (found && network_ != nullptr) {
+    identity_.begin_member_life(*random_);
+  } else {
+    identity_.begin_life(!found || *store_id == identity_.store_id);
+  }
   if (auto saved = cluster::save_identity(disk_, path, identity_); !saved) return saved;
   if (*store_id == identity_.store_id) return {};
   auto writing = rows_->begin_write();

@@ -8,6 +8,7 @@
 // simulator's one. The world outlives it.
 #pragma once
 
+#include <map>
 #include <memory>
 #include <string>
 #include <vector>
@@ -84,6 +85,15 @@ class SimNode : private coordinator::ActorDirectory {
   void lose_power();
   // As SIGTERM does. False if the journal could not be made durable: then it was no clean stop.
   bool stop_cleanly();
+
+  // A copy of the data directory at one moment, as a snapshot of the volume is.
+  struct Snapshot {
+    std::map<std::string, std::string> files;  // by path
+    std::string rows;
+  };
+  Snapshot snapshot();
+  // REQUIRES: the node is down.
+  void restore(const Snapshot& copy);
 
   // A new connection to a shard, with the bytes its client sends from the beginning.
   std::shared_ptr<redis::Wire> connect(unsigned shard);

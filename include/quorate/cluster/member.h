@@ -74,6 +74,9 @@ struct Member {
   static Member decode(object::ByteReader& in);
 };
 
+// `member` with the stage and the place on the ring of `other`.
+Member placed_as(const Member& member, const Member& other);
+
 struct Setting {
   static constexpr size_t kNameBytesMax = 255;
   static constexpr size_t kValueBytesMax = 1 << 20;

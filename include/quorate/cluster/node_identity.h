@@ -4,7 +4,8 @@
 // rewritten, synced, before anything is served: the start counter names the journal's generation,
 // and the clean-stop mark is consumed. A node whose last life did not end cleanly, or whose row
 // store is not the one it knows (lost, foreign, restored), takes a new epoch, so that no dot is
-// ever issued twice. The table of actors gives dots in storage their meaning; handles in it never
+// ever issued twice. A member of a cluster takes a random epoch at every start: its directory may
+// be an older copy, which cannot know which dots the other members have from it. The table of actors gives dots in storage their meaning; handles in it never
 // change. Errors: a damaged or foreign file is refused with a reason, never guessed at. Thread: the
 // control thread. See docs/merging.md.
 #pragma once
@@ -35,6 +36,8 @@ struct NodeIdentity {
   // Begins a new life. `store_known`: the row store is the one of this identity. Returns whether
   // the epoch is a new one.
   bool begin_life(bool store_known);
+  // The same for a member of a cluster, under a random epoch that this identity never had.
+  void begin_member_life(runtime::Random& random);
   object::Actor actor() const { return {node, epoch}; }
 
   std::string encode() const;

@@ -135,6 +135,10 @@ class ChangeReader {
   // The next change, in handles of the own table: `handles[i]` is that of actors()[i]. False at the
   // end. What `change` views is valid until the next call. REQUIRES: handles are distinct.
   [[nodiscard]] runtime::Result<bool> next(std::span<const ActorId> handles, Change& change);
+  // The same at less cost, for a caller that needs only kind, database and key: the payload is
+  // neither checked nor translated.
+  [[nodiscard]] runtime::Result<bool> next_untranslated(std::span<const ActorId> handles,
+                                                        Change& change);
 
  private:
   explicit ChangeReader(std::string_view rest) : rest_(rest) {}

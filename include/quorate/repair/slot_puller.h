@@ -68,6 +68,8 @@ class SlotPuller {
   void intern_covered(const PullRef& pull, FetchAnswer page, std::string changes);
   void apply(const PullRef& pull, const FetchAnswer& page, std::string_view changes);
   void applied(const PullRef& pull, bool last, Cursor next);
+  void remove_stale_keys(const PullRef& pull);
+  void adopt_clock(const PullRef& pull);
   void fetch_later(const PullRef& pull, const char* why);
   void end_fetch(const PullRef& pull, runtime::Status status);
   void finish(const PullRef& pull, runtime::Status status);
@@ -78,6 +80,7 @@ class SlotPuller {
   std::bitset<object::kSlots> hurried_;  // since no pull was open
   unsigned fetching_ = 0;
   bool starting_ = false;
+  bool found_stale_keys_ = false;
   std::vector<PullRef> broken_;  // fetches that go on when the timer says so
   std::unique_ptr<runtime::Timer> retry_;
   uint64_t pages_ = 0, open_ = 0;

@@ -2,9 +2,9 @@
 // clock may join this one (docs/merging.md, "When a clock may join").
 //
 // Asked to fetch a slot, it looks what the missing dots are of. If all are known (RecentDots) and
-// the keys fit one page, that page is their states. Otherwise it is a walk: the slot's clock is
-// noted, then the states of all keys follow in the order of storage, page by page as the asker
-// asks, tombstones included, and at last what flushes of the slot cover.
+// the keys still exist and fit one page, that page is their states. Otherwise it is a walk: the
+// slot's clock is noted, then the states of all keys follow in the order of storage, page by page
+// as the asker asks, tombstones included, and at last what flushes of the slot cover.
 //
 // Nothing leaves before the journal has it, and a page not before the connection has taken those
 // before it. Nothing else is remembered of the asking node: it paces, and goes on after a break

@@ -27,6 +27,8 @@ enum class Mutant : uint8_t {
   lease_for_ever,        // a coordinator reads by itself although its leases have ended
   copied_when_given_up,  // a write that ran out of time is answered as if it had its copies
   operation_untried,     // what an operation does on one node stays, whatever becomes of the rest
+  member_counts_epochs,  // a member chooses its epoch as a lone node does
+  stale_keys_kept,       // a replica adopts a clock, and keeps keys that the source has removed
   // No mistake, but rare luck: what must hold of keys with equal hashes is seen only with many.
   hashes_collide,
 };

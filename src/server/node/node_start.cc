@@ -97,7 +97,13 @@ runtime::Status NodeImpl::open_identity() {
   const auto spread = storage::has_spread_databases(*files_, directory_);
   if (!spread) return std::unexpected(spread.error());
   const bool unclean = !identity_.clean;
-  if (identity_.begin_life(store_known && !*spread) && store_known && unclean) {
+  const auto members = cluster::load_members(*files_, path("members"));
+  if (!members) return std::unexpected(members.error());
+  const bool member = (*members && (*members)->size() > 1) || !start_.config.cluster_seeds.empty();
+  if (identity_found_ && member) {
+    identity_.begin_member_life(*random_);
+    if (unclean) spdlog::info("The last stop was not a clean one");
+  } else if (identity_.begin_life(store_known && !*spread) && store_known && unclean) {
     spdlog::info("The last stop was not a clean one: taking epoch {}", identity_.epoch);
   }
   if (auto saved = cluster::save_identity(*files_, path("node.identity"), identity_); !saved) {

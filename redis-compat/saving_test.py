@@ -201,6 +201,63 @@ class Saving(unittest.TestCase):
         for connection in connections:
             self.check_restored(connection)
 
+    def wait_until(self, holds):
+        deadline = time.monotonic() + WITHIN_S
+        while not holds():
+            self.assertLess(time.monotonic(), deadline)
+            time.sleep(0.005)
+
+    def check_interrupted(self, node):
+        self.wait_until(lambda: node.info("progress")["readiness"] == "load_interrupted")
+        with node.connect() as connection:
+            for command in (["GET", "a"], ["SET", "a", 2], ["DBSIZE"]):
+                self.assertIn("LOADING a load was interrupted", connection.call(*command))
+            self.assertIn("could not be saved", connection.call("SAVE"))
+
+    def test_a_restore_that_fails_half_way_is_not_served_until_it_is_accepted(self):
+        server, connection = self.start()
+        self.assertIn("No load was interrupted", connection.call("DYN.LOAD", "ACCEPT", "PARTIAL"))
+        self.assertIn("syntax error", connection.call("DYN.LOAD", "a.rdb", "b.rdb"))
+        # Each library is valid by itself, but the second cannot be loaded beside the first.
+        dump = b"REDIS0010\x00\x01a\x011"
+        for name in (b"l", b"m"):
+            code = b"#!lua name=" + name + b"\nredis.register_function('f', function() end)"
+            dump += b"\xf5" + bytes([len(code)]) + code
+        dump += b"\xff" + bytes(8)
+        pathlib.Path(server.directory, "half.rdb").write_bytes(dump)
+        self.assertIn("Can't load", connection.call("DYN.LOAD", "half.rdb"))
+        self.check_interrupted(server)
+        server.kill()
+        connection = self.enterContext(server.start().connect())
+        self.check_interrupted(server)
+        self.assertEqual(connection.call("DYN.LOAD", "ACCEPT", "PARTIAL"), b"OK")
+        self.assertEqual(connection.call("KEYS", "*"), [b"a"])
+
+    def test_no_node_serves_a_restore_whose_node_was_killed(self):
+        nodes = self.enterContext(cluster.Cluster(compat_case.binary()))
+        first, second, third = nodes.nodes
+        with server_module.Server("redis-server") as redis, redis.connect() as there:
+            there.call("DEBUG", "POPULATE", 200_000)
+            there.call("SAVE")
+            shutil.copy(pathlib.Path(redis.directory, "dump.rdb"), f"{first.directory}/big.rdb")
+        with second.connect() as connection:
+            self.backup(connection, second.directory)
+        with first.connect() as connection:
+            connection.send_raw(wire.encode("DYN.LOAD", "big.rdb"))
+            for node in (second, third):
+                self.wait_until(lambda node=node: node.info("progress")["readiness"] == "loading")
+            first.kill()
+        self.check_interrupted(second)
+        third.kill()
+        for node in (third, first):
+            self.check_interrupted(node.start())
+        nodes.wait_until_agreed()
+        with second.connect() as connection:
+            self.assertEqual(connection.call("DYN.LOAD", "monday.rdb"), b"OK")
+        for node in nodes.nodes:
+            with node.connect() as connection:
+                self.check_restored(connection)
+
 
 if __name__ == "__main__":
     compat_case.main()

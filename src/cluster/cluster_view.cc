@@ -84,6 +84,7 @@ std::shared_ptr<const ClusterView> ClusterView::make(const Source& source,
   view->version_ = previous == nullptr ? 1 : previous->version_ + 1;
   view->self_id_ = source.self;
   view->yet_to_join_ = source.yet_to_join;
+  view->seed_conflict_ = source.seed_conflict;
   view->configured_ = quorum_of(source.members);
   view->conflict_policies_ =
       std::make_shared<const ConflictPolicies>(ConflictPolicies::of(source.members));
@@ -95,6 +96,7 @@ std::shared_ptr<const ClusterView> ClusterView::make(const Source& source,
   }
   view->databases_ = DatabaseMap::of(source.members);
   view->followed_ = FollowedMaster::of(source.members);
+  view->load_ = LoadState::of(source.members);
   view->make_rings(source, previous);
   for (Node& node : view->members_) node.tls_port = tls_port_of(source.members, node.id);
   const unsigned replicas = std::max(view->ring_->replicas(), 1U);
@@ -110,6 +112,12 @@ std::shared_ptr<const ClusterView> ClusterView::make(
   ++view->version_;
   view->take_liveness(liveness);
   return view;
+}
+
+bool ClusterView::load_interrupted() const {
+  if (!load_) return false;
+  const Place loader = find(load_->loader);
+  return load_->failed || loader == kNobody || !member(loader).healthy();
 }
 
 void ClusterView::make_rings(const Source& source, const ClusterView* previous) {

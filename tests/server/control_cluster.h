@@ -5,6 +5,7 @@
 #pragma once
 
 #include <algorithm>
+#include <functional>
 #include <gtest/gtest.h>
 #include <map>
 #include <memory>
@@ -44,6 +45,7 @@ class ControlCluster {
       EXPECT_GT(changed->version(), view ? view->version() : 0);
       view = std::move(changed);
       ++views;
+      if (on_view) on_view();
     }
 
     void left() override { has_left = true; }
@@ -54,6 +56,7 @@ class ControlCluster {
     std::string password;
     std::shared_ptr<const cluster::ClusterView> view;
     unsigned views = 0;
+    std::function<void()> on_view;
   };
   struct Node {
     std::unique_ptr<sim::SimFileSystem> files;

@@ -23,6 +23,7 @@
 #include "quorate/cluster/database_map.h"
 #include "quorate/cluster/followed_master.h"
 #include "quorate/cluster/gossip.h"
+#include "quorate/cluster/load_state.h"
 #include "quorate/cluster/member_list.h"
 #include "quorate/cluster/ring.h"
 #include "quorate/cluster/shared_texts.h"
@@ -75,6 +76,7 @@ class ClusterView {
     object::NodeId self;
     std::function<Liveness(const object::NodeId&)> liveness;
     bool yet_to_join = false;
+    bool seed_conflict = false;
   };
 
   // `previous` is the view before this one, or null.
@@ -99,6 +101,8 @@ class ClusterView {
   bool alone() const { return members_.size() == 1 && self_ == 0; }
   // This node was told to join others and has not done so: it serves no data.
   bool yet_to_join() const { return yet_to_join_; }
+  // A seed holds the data of another cluster of the same name, which may be the right one.
+  bool seed_conflict() const { return seed_conflict_; }
   size_t healthy_members() const { return healthy_; }
 
   // By which reads and coordination go.
@@ -125,6 +129,10 @@ class ClusterView {
   const DatabaseMap& databases() const { return databases_; }
   // The Redis that the cluster replicates, if it does.
   const std::optional<FollowedMaster>& followed() const { return followed_; }
+  // The load that has begun to replace all keys and has not finished. No data is served meanwhile.
+  const std::optional<LoadState>& load() const { return load_; }
+  // Whether there is such a load, and it has failed or its node is not healthy.
+  bool load_interrupted() const;
 
   // Places of members, in order of preference, whatever their liveness.
   std::span<const Place> preference_list(uint16_t slot) const {
@@ -186,6 +194,7 @@ class ClusterView {
   object::NodeId self_id_{};
   Place self_ = kNobody;
   bool yet_to_join_ = false;
+  bool seed_conflict_ = false;
   std::vector<Node> members_;
   size_t healthy_ = 0;
   std::shared_ptr<const Ring> ring_;
@@ -197,6 +206,7 @@ class ClusterView {
   std::shared_ptr<const SharedTexts> libraries_, users_;
   DatabaseMap databases_;
   std::optional<FollowedMaster> followed_;
+  std::optional<LoadState> load_;
   std::array<Place, object::kSlots> coordinators_{};
   std::array<uint8_t, object::kSlots> healthy_replicas_{};
   std::vector<Place> stand_ins_;  // N of each slot, kNobody behind the last; empty: none has any

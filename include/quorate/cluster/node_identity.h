@@ -5,9 +5,10 @@
 // and the clean-stop mark is consumed. A node whose last life did not end cleanly, or whose row
 // store is not the one it knows (lost, foreign, restored), takes a new epoch, so that no dot is
 // ever issued twice. A member of a cluster takes a random epoch at every start: its directory may
-// be an older copy, which cannot know which dots the other members have from it. The table of actors gives dots in storage their meaning; handles in it never
-// change. Errors: a damaged or foreign file is refused with a reason, never guessed at. Thread: the
-// control thread. See docs/merging.md.
+// be an older copy, which cannot know which dots the other members have from it. The table of
+// actors gives dots in storage their meaning; handles in it never change. Errors: a damaged or
+// foreign file is refused with a reason, never guessed at. Thread: the control thread. See
+// docs/merging.md.
 #pragma once
 
 #include <cstdint>

@@ -90,7 +90,30 @@ void save_command(CommandContext& context) {
   });
 }
 
+void accept_partial_load(CommandContext& context) {
+  const Args args = context.args;
+  if (args.size() != 3 || !same_name(args[1], "ACCEPT") || !same_name(args[2], "PARTIAL")) {
+    return context.reply.error(kSyntaxError);
+  }
+  const cluster::ClusterView& view = context.engine.cluster().view();
+  if (!view.load_interrupted()) return context.reply.error("ERR No load was interrupted");
+  change_settings(
+      context.engine,
+      [load = view.load(), self = view.self_id()](const cluster::MemberList& members) {
+        std::vector<cluster::Setting> ended;  // unless another load has begun meanwhile
+        const auto now = cluster::LoadState::of(members);
+        if (now && (now->failed || now == load)) {
+          ended.push_back(cluster::LoadState::none(members, self));
+        }
+        return ended;
+      },
+      [finish = context.defer()](const auto& status) mutable {
+        finish([&](ReplyWriter& reply) { reply_status(reply, status); });
+      });
+}
+
 void dyn_load_command(CommandContext& context) {
+  if (context.args.size() > 2) return accept_partial_load(context);
   const std::string_view file = context.args[1];
   if (file.empty() || file.find('/') != std::string_view::npos) {
     return context.reply.error("ERR a file of the data directory is named without a path");
@@ -270,8 +293,9 @@ constexpr CommandSpec kServerServerCommands[] = {
 };
 
 constexpr CommandSpec kServerDynamoCommands[] = {
-    CommandSpec("dyn.load", 2, kAdmin | kNoScript | kNoMulti, {}, &dyn_load_command, "file:string",
-                "0.1.0", "O(N) where N is the number of keys",
+    CommandSpec("dyn.load", -2, kAdmin | kNoScript | kNoMulti, {}, &dyn_load_command,
+                "what<file:string|accept-partial(ACCEPT PARTIAL)>", "0.1.0",
+                "O(N) where N is the number of keys",
                 "Replaces all keys and functions by those of an RDB file in the data directory."),
 };
 

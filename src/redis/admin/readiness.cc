@@ -21,7 +21,9 @@ bool reaches_a_quorum(const cluster::ClusterView& view) {
 std::string_view readiness_of(const ShardEngine& engine) {
   const cluster::ClusterView& view = engine.cluster().view();
   if (view.yet_to_join()) return "joining";
+  if (view.load_interrupted()) return "load_interrupted";
   if (engine.loading()) return "loading";
+  if (view.seed_conflict()) return "conflict";
   if (view.self() == cluster::ClusterView::kNobody) return "leaving";
   const cluster::ClusterView::Node& self = view.member(view.self());
   if (self.status < cluster::MemberStatus::normal) return "joining";

@@ -11,7 +11,8 @@ class ShardEngine;
 
 inline constexpr std::string_view kReady = "ready";
 
-// kReady, or why not: loading, joining, leaving, returning, impaired or cut_off.
+// kReady, or why not: loading, load_interrupted, conflict, joining, leaving, returning, impaired or
+// cut_off.
 std::string_view readiness_of(const ShardEngine& engine);
 
 }  // namespace quorate::redis

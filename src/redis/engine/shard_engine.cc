@@ -113,6 +113,7 @@ void ShardEngine::set_cluster(std::shared_ptr<const ClusterReplies> cluster) {
   const auto before = std::exchange(cluster_, std::move(cluster));
   if (before != nullptr) tell_of_new_master(*this, before->view());
   yet_to_join_ = cluster_->view().yet_to_join();
+  fenced_ = cluster_->view().load().has_value();
   take_databases(cluster_->view().databases());
   const bool followed_before = std::exchange(follows_, cluster_->view().followed().has_value());
   if (follows_ && !followed_before) loop_.post([this] { end_waits(); });

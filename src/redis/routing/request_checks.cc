@@ -99,7 +99,12 @@ bool check_request(const Request& request, const ClientState& client, ShardEngin
   if (engine.is_read_only() && spec->has(command_flag::kWrite) && !client.is_insider) {
     return refuse(std::string(kReadOnlyReplica));
   }
-  if (engine.refuses_as_loading(*spec, client.id)) {
+  if (engine.refuses_as_loading(*spec, client.id, client.is_insider && !client.sees_stored)) {
+    if (engine.cluster().view().load_interrupted()) {
+      return refuse(
+          "LOADING a load was interrupted and keys are missing: repeat it with DYN.LOAD, or keep "
+          "what is there with DYN.LOAD ACCEPT PARTIAL");
+    }
     return refuse("LOADING Redis is loading the dataset in memory");
   }
   return true;

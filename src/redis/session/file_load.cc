@@ -63,6 +63,7 @@ class FileCommands final : public CommandSource {
       : files_(std::move(files)),
         engine_(engine),
         followed_(engine.cluster().view().followed()),
+        fence_(engine.cluster().view().load()),
         keeps_due_(files_.append_only || followed_),
         clock_(clock),
         loaded_(std::move(loaded)),
@@ -92,6 +93,7 @@ class FileCommands final : public CommandSource {
   SourceFiles files_;
   const ShardEngine& engine_;
   const std::optional<cluster::FollowedMaster> followed_;  // whose keys these are
+  const std::optional<cluster::LoadState> fence_;
   const bool keeps_due_;
   const runtime::Clock& clock_;
   const std::shared_ptr<LoadedFiles> loaded_;
@@ -116,6 +118,9 @@ bool FileCommands::is_followed_no_longer() const {
 
 runtime::Result<CommandSource::Next> FileCommands::next(CommandFeed& feed) {
   if (is_followed_no_longer()) return runtime::fail("it is no longer this node that follows");
+  if (engine_.cluster().view().load() != fence_) {
+    return runtime::fail("another node has taken over meanwhile");
+  }
   if (std::exchange(files_.begun, false)) remove_begun(feed);
   if (at_ == files_.files.size()) return Next::end;
   if (!dump_ && !commands_) open(feed);

@@ -14,6 +14,7 @@
 #include "server/membership/move_wait.h"
 #include "server/membership/own_record.h"
 #include "server/membership/proving_nodes.h"
+#include "server/membership/seed_conflict.h"
 #include "server/process/log_limiter.h"
 
 namespace quorate::server {
@@ -28,8 +29,6 @@ using object::NodeId;
 
 constexpr uint64_t kConnectAgainUs = 1'000'000;  // at most, to an unreachable node
 constexpr uint64_t kFarewellUs = 2'000'000;      // for the news to spread that this node leaves
-// Of the setting that a node announces because it holds data: above all that empty ones agree upon.
-constexpr uint64_t kFixedKeyVersion = 1 << 20;
 // Of a record that says its node was forgotten: above what that node, cut off, makes of its own.
 constexpr uint64_t kForgottenLead = 1 << 20;
 constexpr unsigned kLifeBits = 32, kRestartBits = 16;
@@ -139,10 +138,7 @@ class ClusterControlImpl final : public ClusterControl,
   // Whether the key is not to be changed any more: here or somewhere in the cluster there is data.
   // What was agreed upon among nodes that hold nothing can still change when they meet others.
   bool key_is_fixed() { return agreed_for_good() || holds_data(); }
-  bool agreed_for_good() const {
-    const cluster::Setting* const setting = members().setting(kClusterKeySetting);
-    return setting != nullptr && setting->version >= kFixedKeyVersion;
-  }
+  bool agreed_for_good() const { return has_fixed_key(members()); }
   void fix_key();
   void agree_on_key();
   void introduce(const NodeId& node);
@@ -152,6 +148,7 @@ class ClusterControlImpl final : public ClusterControl,
   void draw_key() { (void)parts_.host.adopt_cluster_key(key_ = parts_.random.next(), true); }
   void go_alone();
   bool may_serve() const;
+  void watch_seeds();
 
   Parts parts_;
   const Settings settings_;
@@ -161,12 +158,14 @@ class ClusterControlImpl final : public ClusterControl,
   Meetings meetings_;
   LogLimiter refusals_{parts_.loop};
   ProvingNodes proving_;
-  std::set<NodeId> met_;  // to be listened to although they are no members yet
+  SeedConflict conflict_;
+  std::set<NodeId> empty_peers_;  // whose cluster held no data when they last connected
+  std::set<NodeId> met_;          // to be listened to although they are no members yet
   std::pair<NodeId, cluster::NodeAddress> refused_;  // the last one, yet to be told
   NodeId to_reach_{};                                // … or to show that it can be reached
   std::unique_ptr<cluster::Gossip> gossip_;
-  uint64_t restarts_ = 0;       // of gossip
-  bool address_shown_ = false;  // by a connection of this life, if it is no loopback
+  uint64_t restarts_ = 0;  // of gossip
+  OwnAddress address_;
   bool started_ = false, was_alone_ = true, leaving_ = false, told_to_leave_ = false;
   bool yet_to_join_ = false, list_changed_ = false, liveness_changed_ = false;
   bool expelled_ = false;  // and may not serve what it has, since its clients look for the others
@@ -231,10 +230,8 @@ void ClusterControlImpl::start() {
 
 // A node that meets this one must learn the key that it cannot change.
 void ClusterControlImpl::fix_key() {
-  if (agreed_for_good() || !holds_data()) return;
-  cluster::Setting fixed = cluster_key_setting(key_, settings_.node);
-  fixed.version = kFixedKeyVersion;
-  gossip_->announce(fixed);
+  if (!agreed_for_good() && holds_data())
+    gossip_->announce(fixed_key_setting(key_, settings_.node));
 }
 
 // Among members that all hold nothing the one with the lowest id says which key it shall be.
@@ -273,30 +270,26 @@ bool ClusterControlImpl::admits(const NodeId& stranger, std::span<const Member> 
     links_.send(stranger, kMeetMessage, {});
     return false;
   }
-  const auto [news, news_to_them, here] = compare_holders(members(), theirs);
+  const Holders holders = compare_holders(members(), theirs);
+  const auto& [news, news_to_them, here] = holders;
   // If no member here holds slots, this node has been told to join, and hears of the cluster now.
   if (here == 0 || news.empty() || here + news.size() <= quorum_of(members()).replicas) return true;
-  const bool they_can = news_to_them.empty() || news == std::vector{stranger};
-  const bool we_can = news_to_them == std::vector{settings_.node};
-  if (!they_can && !we_can && key_is_fixed()) {
+  const Joiner joiner = who_joins(holders, settings_.node, stranger, key_is_fixed(),
+                                  !empty_peers_.contains(stranger));
+  if (joiner == Joiner::nobody) {
     refuse(stranger, theirs,
            "both are clusters, and would have more members than there are copies of a key: only "
            "single nodes can join then");
     return false;
   }
-  // If both or neither could, the fewer, else those with the higher id: nodes that are installed
-  // together may meet in any order.
-  const bool we_do = they_can != we_can ? we_can
-                                        : std::pair(news_to_them.size(), news.front()) <
-                                              std::pair(news.size(), news_to_them.front());
-  if (!we_do) {
+  if (joiner == Joiner::they) {
     refused_ = {stranger, record->address};
     links_.send(stranger, kJoinFirst, encode_nodes(news));
     return false;
   }
   const auto joining = let_join(news_to_them);
   if (!joining) refuse(stranger, theirs, joining.error().message);
-  return joining && we_can;  // else those meet again
+  return joining && joiner == Joiner::this_node;  // else those meet again
 }
 
 // Members of this node's cluster are to join another one, which has enough copies: tells them.
@@ -345,20 +338,12 @@ runtime::Status ClusterControlImpl::judge(const PeerHello& peer) {
 }
 
 void ClusterControlImpl::on_proved(const PeerHello& peer, const std::string& local_address) {
+  empty_peers_.erase(peer.node);
+  if (peer.cluster_key_digest == 0) empty_peers_.insert(peer.node);
   proving_.note(peer);
   note_proofs();
   if (!settings_.address.ip.empty()) return;
-  const std::string ip = ip_of(local_address);
-  const std::string& known = own().address.ip;
-  if (ip.empty() || (is_loopback(ip) && !known.empty())) return;
-  // What an earlier life was reached at may be another's by now.
-  const bool stands = std::exchange(address_shown_, true) && !is_loopback(known);
-  if (stands || ip == known) return;
-  spdlog::info("Other nodes reach this one at {}", ip);
-  Member changed = own();
-  ++changed.version;
-  changed.address.ip = ip;
-  gossip_->announce(changed);
+  if (const auto changed = address_.learn(own(), local_address)) gossip_->announce(*changed);
 }
 
 void ClusterControlImpl::join() {
@@ -552,7 +537,18 @@ void ClusterControlImpl::liveness_changed(const NodeId& member, Liveness livenes
 bool ClusterControlImpl::may_serve() const {
   const bool joined = members().size() > 1;
   const bool agreed = !joined || members().setting(kClusterKeySetting) != nullptr;
-  return agreed && (joined || !expelled_) && !meetings_.may_lead_to_a_cluster(joined);
+  using Joined = Meetings::Joined;
+  const Joined others = agreed_for_good() ? Joined::nodes_with_data : Joined::empty_nodes;
+  return agreed && (joined || !expelled_) &&
+         !meetings_.may_lead_to_a_cluster(joined ? others : Joined::nobody);
+}
+
+void ClusterControlImpl::watch_seeds() {
+  if (!started_ || yet_to_join_ || leaving_ || settings_.seeds.empty()) return;
+  const SeedConflict::Situation now{members(), meetings_.seed_states(),  settings_.node,
+                                    key_,      view_->healthy_members(), !key_is_fixed()};
+  for (const auto& mark : SeedConflict::new_marks(now)) gossip_->announce(mark);
+  if (conflict_.update(now)) list_changed_ = true;
 }
 
 void ClusterControlImpl::end_turn() {
@@ -560,6 +556,7 @@ void ClusterControlImpl::end_turn() {
     yet_to_join_ = false;
     list_changed_ = true;
   }
+  watch_seeds();
   // A removed node publishes what it is on its own, in a moment.
   const bool removed = !belongs(settings_.node);
   // That it was removed its next life must know.
@@ -569,8 +566,8 @@ void ClusterControlImpl::end_turn() {
     if (keeps && (view_->alone())) file_.keep(members(), true);
     list_changed_ = liveness_changed_ = false;
     introduce_links();
-    view_ = cluster::ClusterView::make({members(), settings_.node, liveness(), yet_to_join_},
-                                       view_.get());
+    view_ = cluster::ClusterView::make(
+        {members(), settings_.node, liveness(), yet_to_join_, conflict_.active()}, view_.get());
     parts_.host.view_changed(view_);
   } else if (started_ && std::exchange(liveness_changed_, false)) {
     view_ = cluster::ClusterView::make(liveness(), *view_);

@@ -51,10 +51,15 @@ bool gives_way(const MemberList& members, const Member& own) {
 
 // Of a member that joins.
 void take_or_give_back_tokens(const MemberList& members, Member& own) {
+  // All members were told to join another cluster. If they took slots from each other meanwhile,
+  // they would enter that cluster as holders of keys that they never pulled.
+  const bool all_join = !any_member(
+      members, [](const Member& member) { return member.status != MemberStatus::joining; });
   if (!own.tokens.empty()) {
-    if (gives_way(members, own)) own = joining_record(own);
+    if (all_join || gives_way(members, own)) own = joining_record(own);
     return;
   }
+  if (all_join) return;
   const auto is_other = [&](const Member& member) {
     return member.id != own.id && is_on_its_way(member);
   };
@@ -116,6 +121,24 @@ Holders compare_holders(const MemberList& ours, std::span<const Member> theirs) 
     if (at == theirs.end() || !holds_slots(*at)) of.news_to_them.push_back(id);
   }
   return of;
+}
+
+Joiner who_joins(const Holders& holders, const NodeId& self, const NodeId& stranger,
+                 bool we_hold_data, bool they_hold_data) {
+  const auto& [news, news_to_them, here] = holders;
+  const bool they_can = news_to_them.empty() || news == std::vector{stranger};
+  const bool we_can = news_to_them == std::vector{self};
+  if (they_can != we_can) return we_can ? Joiner::this_node : Joiner::they;
+  if (!we_can && (we_hold_data || they_hold_data)) {
+    if (!we_hold_data) return Joiner::our_members;
+    return they_hold_data ? Joiner::nobody : Joiner::they;
+  }
+  // The fewer, else those with the higher id: nodes that are installed together may meet in any
+  // order.
+  const bool we_do =
+      std::pair(news_to_them.size(), news.front()) < std::pair(news.size(), news_to_them.front());
+  if (!we_do) return Joiner::they;
+  return we_can ? Joiner::this_node : Joiner::our_members;
 }
 
 Member joining_record(Member own) {

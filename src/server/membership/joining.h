@@ -42,6 +42,11 @@ struct Holders {
   size_t here = 0;                           // of ours
 };
 Holders compare_holders(const cluster::MemberList& ours, std::span<const cluster::Member> theirs);
+// Which side joins in stages when two lists together have more holders than copies of a key. Only
+// a single node can, or nodes of a cluster without data. REQUIRES: `holders.news` is not empty.
+enum class Joiner : uint8_t { nobody, they, this_node, our_members };
+Joiner who_joins(const Holders& holders, const object::NodeId& self, const object::NodeId& stranger,
+                 bool we_hold_data, bool they_hold_data);
 
 // The member whose coming or going this node conducts: as a rule itself.
 const cluster::Member& conducted_by(const cluster::MemberList& members, const object::NodeId& self);

@@ -7,6 +7,8 @@
 
 #include "quorate/runtime/connector.h"
 
+#include "server/membership/own_record.h"
+
 namespace quorate::server {
 namespace {
 
@@ -14,15 +16,18 @@ using object::NodeId;
 
 constexpr uint64_t kMeetingPatienceUs = 15'000'000;  // of CLUSTER MEET, as Redis's node timeout
 constexpr uint64_t kRetryUs = 1'000'000;
-constexpr unsigned kRetryDoublingsMax = 5;  // seeds: up to every 32 s
+constexpr unsigned kRetryDoublingsMax = 2;  // seeds: up to every 4 s
 constexpr unsigned kEndsOfName = 10;        // of a seed that is a name: attempts that met somebody
 constexpr uint64_t kAnswerUs = 1'000'000;   // for the exchange of lists
 
 }  // namespace
 
+std::string Meetings::Meeting::address() const {
+  return fmt::format("{}:{}", whom.host, whom.peer_port);
+}
+
 std::string Meetings::Meeting::name() const {
-  return fmt::format("{} {}:{}", kind == Kind::seed ? "Seed" : "CLUSTER MEET", whom.host,
-                     whom.peer_port);
+  return (kind == Kind::seed ? "Seed " : "CLUSTER MEET ") + address();
 }
 
 uint64_t Meetings::add(Kind kind, const ClusterSeed& whom) {
@@ -31,17 +36,27 @@ uint64_t Meetings::add(Kind kind, const ClusterSeed& whom) {
   meeting.kind = kind;
   meeting.whom = whom;
   meeting.give_up_us = now_us() + (kind == Kind::seed ? kSeedPatienceUs : kMeetingPatienceUs);
+  if (kind == Kind::seed) seeds_.emplace(meeting.address(), SeedState::unmet);
   return id;
 }
 
-bool Meetings::may_lead_to_a_cluster(bool joined) const {
+bool Meetings::may_lead_to_a_cluster(Joined joined) const {
   return std::ranges::any_of(meetings_, [&](const auto& entry) {
     const Meeting& meeting = entry.second;
-    const bool met = meeting.reached && parts_.is_member(*meeting.reached);
-    if (meeting.kind != Kind::seed || met) return false;
-    if (joined) return meeting.failures == 0 && meeting.ends == 0;
-    return meeting.answered || now_us() < meeting.give_up_us;
+    if (meeting.kind != Kind::seed || has_met(meeting)) return false;
+    const bool in_time = now_us() < meeting.give_up_us;
+    if (joined == Joined::nobody) return meeting.answered || in_time;
+    const bool waits = joined == Joined::empty_nodes && in_time;
+    return meeting.ends == 0 && (meeting.failures == 0 || waits);
   });
+}
+
+Meetings::SeedStates Meetings::seed_states() const {
+  SeedStates states = seeds_;
+  for (const auto& [id, meeting] : meetings_) {
+    if (meeting.kind == Kind::seed && has_met(meeting)) states[meeting.address()] = SeedState::met;
+  }
+  return states;
 }
 
 void Meetings::attempt(uint64_t id) {
@@ -59,6 +74,9 @@ void Meetings::reached(uint64_t id, runtime::Result<NodeId> met) {
     const std::string& reason = met.error().message;
     // Who takes the connection and says nothing may refuse nodes of other machines.
     meeting.answered = !reason.starts_with("connecting");
+    if (meeting.kind == Kind::seed && meeting.ends == 0 && reason.ends_with(kOtherClustersData)) {
+      seeds_[meeting.address()] = SeedState::foreign;
+    }
     return failed(id, reason, reason.starts_with(cluster::kRefusedPrefix));
   }
   if (*met == parts_.self) {
@@ -81,6 +99,7 @@ void Meetings::check(uint64_t id, const NodeId& node) {
 // A name may stand for all nodes of a cluster, and each attempt has reached one of them.
 void Meetings::ended(uint64_t id) {
   Meeting& meeting = meetings_.at(id);
+  if (meeting.kind == Kind::seed) seeds_[meeting.address()] = SeedState::met;
   const bool others = meeting.kind == Kind::seed && !runtime::is_ip_address(meeting.whom.host);
   if (!others || ++meeting.ends == kEndsOfName) {
     meetings_.erase(id);
@@ -109,7 +128,9 @@ void Meetings::failed(uint64_t id, const std::string& reason, bool for_good) {
   meeting.answered = meeting.answered || for_good || meeting.reached.has_value();
   meeting.reached.reset();
   if (meeting.failures == 0) spdlog::warn("{} has not worked yet: {}", meeting.name(), reason);
-  const unsigned doublings = seed ? std::min(meeting.failures, kRetryDoublingsMax) : 0;
+  // While clients may wait for the seed, it is tried each second.
+  const bool late = now_us() >= meeting.give_up_us;
+  const unsigned doublings = late ? std::min(meeting.failures, kRetryDoublingsMax) : 0;
   ++meeting.failures;
   meeting.timer = parts_.loop.start_timer(kRetryUs << doublings, 0, [this, id] { attempt(id); });
 }

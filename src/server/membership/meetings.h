@@ -23,6 +23,12 @@ class Meetings {
  public:
   enum class Kind : uint8_t { command, seed };
   static constexpr uint64_t kSeedPatienceUs = 30'000'000;
+  enum class SeedState : uint8_t {
+    unmet,
+    foreign,  // when it last answered, it held the data of another cluster
+    met,      // it is or was a member, or is this node
+  };
+  using SeedStates = std::map<std::string, SeedState>;  // by "host:port"
   struct Parts {
     runtime::Loop& loop;
     ClusterHost& host;
@@ -42,8 +48,11 @@ class Meetings {
   void refused(const object::NodeId& node, const std::string& reason);
   // Whether a seed may lead this node to a cluster, so that an empty one does not serve clients
   // yet: one that answers and is no member may, and for kSeedPatienceUs one that does not answer.
-  // Of a node that has joined others, only a seed whose first attempt has not ended.
-  bool may_lead_to_a_cluster(bool joined) const;
+  // A node that has joined others waits for kSeedPatienceUs at most while they are all empty, and
+  // only for the first attempt at each seed once they hold data.
+  enum class Joined : uint8_t { nobody, empty_nodes, nodes_with_data };
+  bool may_lead_to_a_cluster(Joined joined) const;
+  SeedStates seed_states() const;
 
  private:
   struct Meeting {
@@ -55,10 +64,14 @@ class Meetings {
     uint64_t give_up_us = 0;
     std::unique_ptr<runtime::Timer> timer;
 
+    std::string address() const;
     std::string name() const;
   };
 
   uint64_t now_us() const { return parts_.loop.clock().monotonic_us(); }
+  bool has_met(const Meeting& meeting) const {
+    return meeting.reached && parts_.is_member(*meeting.reached);
+  }
   void reached(uint64_t id, runtime::Result<object::NodeId> met);
   void check(uint64_t id, const object::NodeId& node);
   void ended(uint64_t id);
@@ -66,6 +79,7 @@ class Meetings {
 
   Parts parts_;
   std::map<uint64_t, Meeting> meetings_;
+  SeedStates seeds_;
   uint64_t begun_ = 0;
 };
 

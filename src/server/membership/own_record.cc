@@ -10,6 +10,7 @@
 #include "quorate/runtime/connector.h"
 
 #include "server/membership/joining.h"
+#include "server/membership/seed_conflict.h"
 
 namespace quorate::server {
 namespace {
@@ -19,6 +20,7 @@ using cluster::MemberList;
 using cluster::MemberStatus;
 
 constexpr int kKeyBase = 16;
+constexpr uint64_t kFixedKeyVersion = 1 << 20;
 
 // All but tokens and version.
 Member record_of(const ClusterControlSettings& settings, const Member& before) {
@@ -40,6 +42,17 @@ cluster::Setting cluster_key_setting(uint64_t key, const object::NodeId& writer)
   return {std::string(kClusterKeySetting), 1, writer, fmt::format("{:016x}", key)};
 }
 
+cluster::Setting fixed_key_setting(uint64_t key, const object::NodeId& writer) {
+  cluster::Setting fixed = cluster_key_setting(key, writer);
+  fixed.version = kFixedKeyVersion;
+  return fixed;
+}
+
+bool has_fixed_key(const MemberList& members) {
+  const cluster::Setting* const setting = members.setting(kClusterKeySetting);
+  return setting != nullptr && setting->version >= kFixedKeyVersion;
+}
+
 std::optional<uint64_t> cluster_key_of(const cluster::Setting& setting) {
   const std::string& text = setting.value;
   uint64_t key = 0;
@@ -59,8 +72,10 @@ MemberList list_alone(const ClusterControlSettings& settings, const MemberList* 
   list.merge(own);
   if (list_before != nullptr) {
     copy_texts(*list_before, list, cluster::TextKind::function_library);
+    copy_seed_marks(*list_before, list);
     copy_texts(*list_before, list, cluster::TextKind::user, cluster::kClusterTextVersion);
-    for (const std::string_view name : {cluster::kDatabasesSetting, cluster::kFollowedSetting}) {
+    for (const std::string_view name :
+         {cluster::kDatabasesSetting, cluster::kFollowedSetting, cluster::kLoadSetting}) {
       const cluster::Setting* const kept = list_before->setting(name);
       if (kept != nullptr) list.merge(*kept);
     }
@@ -124,7 +139,7 @@ Member record_elsewhere(const ClusterControlSettings& settings, const Member& ow
 bool has_settings_of_data(const MemberList& members) {
   return cluster::knows_functions(members) ||
          members.setting(cluster::kDatabasesSetting) != nullptr ||
-         members.setting(cluster::kFollowedSetting) != nullptr;
+         members.setting(cluster::kFollowedSetting) != nullptr || cluster::LoadState::of(members);
 }
 
 bool is_first(const MemberList& members, const object::NodeId& self) {
@@ -193,9 +208,7 @@ runtime::Status objection_to(const cluster::PeerHello& peer, const cluster::Peer
   }
   const bool both_fixed = peer.cluster_key_digest != 0 && own.cluster_key_digest != 0;
   if (both_fixed && peer.cluster_key_digest != own.cluster_key_digest) {
-    return runtime::fail(
-        "both sides hold data or are clusters already, each of its own: only a node that never "
-        "held data can join");
+    return runtime::fail(kOtherClustersData);
   }
   return {};
 }
@@ -208,5 +221,18 @@ std::string ip_of(std::string_view address) {
 }
 
 bool is_loopback(std::string_view ip) { return ip.starts_with("127.") || ip == "::1"; }
+
+std::optional<Member> OwnAddress::learn(Member own, std::string_view local_address) {
+  const std::string ip = ip_of(local_address);
+  const std::string& known = own.address.ip;
+  if (ip.empty() || (is_loopback(ip) && !known.empty())) return std::nullopt;
+  // An address from before the start may belong to another node by now.
+  const bool stands = std::exchange(shown_, true) && !is_loopback(known);
+  if (stands || ip == known) return std::nullopt;
+  spdlog::info("Other nodes reach this one at {}", ip);
+  ++own.version;
+  own.address.ip = ip;
+  return own;
+}
 
 }  // namespace quorate::server

@@ -1,7 +1,7 @@
 // What a node says of itself in the member list: at its start, when it moves and when it is alone
 // again.
 //
-// Thread: pure functions.
+// Thread: pure functions, and values.
 #pragma once
 
 #include <optional>
@@ -18,6 +18,9 @@ namespace quorate::server {
 
 inline constexpr std::string_view kClusterKeySetting = "cluster-key";
 cluster::Setting cluster_key_setting(uint64_t key, const object::NodeId& writer);
+// The same from a node that holds data. It outranks every key that empty nodes agree upon.
+cluster::Setting fixed_key_setting(uint64_t key, const object::NodeId& writer);
+bool has_fixed_key(const cluster::MemberList& members);
 // Nothing if it is malformed.
 std::optional<uint64_t> cluster_key_of(const cluster::Setting& setting);
 
@@ -61,11 +64,24 @@ void warn_of_differences(const ClusterControlSettings& settings,
 cluster::PeerHello hello_of(const ClusterControlSettings& settings,
                             const cluster::NodeAddress& address);
 
+inline constexpr const char* kOtherClustersData =
+    "both sides hold data or are clusters already, each of its own: only a node that never held "
+    "data can join";
 // Why two nodes cannot be of one cluster, from what they say of themselves.
 runtime::Status objection_to(const cluster::PeerHello& peer, const cluster::PeerHello& own);
 
 // "10.0.0.1" of "10.0.0.1:6379", "::1" of "[::1]:6379"; empty if it is no address of IP.
 std::string ip_of(std::string_view address);
 bool is_loopback(std::string_view ip);
+
+// The address of a node that announces none is the one that its connections show.
+class OwnAddress {
+ public:
+  // The changed record, if a connection with this local address shows a new one.
+  std::optional<cluster::Member> learn(cluster::Member own, std::string_view local_address);
+
+ private:
+  bool shown_ = false;  // by a connection since the start
+};
 
 }  // namespace quorate::server

@@ -34,6 +34,12 @@ runtime::Result<bool> DumpLoad::is_due(const Config& config, bool empty, bool jo
   return !found_.paths.empty();
 }
 
+runtime::Status DumpLoad::forget_begun() {
+  if (!files_.exists(mark())) return {};
+  const auto removed = files_.remove(mark());
+  return removed ? files_.sync_directory(directory_) : removed;
+}
+
 // That DYN.LOAD has begun to load: no Redis has left it.
 void DumpLoad::look_for_backup() {
   const std::string named = runtime::read_file(files_, mark()).value_or("");
@@ -97,6 +103,7 @@ void DumpLoad::replace(const std::string& name, const Shards& shards, uint64_t c
 }
 
 void DumpLoad::replace_by_checked(uint64_t client_id) {
+  if (leaves_) return;
   start(*shards_, client_id, [this, ended = std::move(ended_)](runtime::Status status) mutable {
     if (!status && leaves_) return;  // the file and its mark stay for the next start
     // Another start must not undo what clients write from now on.
@@ -113,11 +120,21 @@ void DumpLoad::start(const Shards& shards, uint64_t client_id,
   if (!files) return finish(std::unexpected(files.error()));
   spdlog::info("Loading '{}', {} MiB", fmt::join(found_.paths, "', '"), files->bytes() >> 20);
   if (!found_.left.empty()) spdlog::info("'{}' is there, too, and not loaded", found_.left);
+  const std::string& last = found_.paths.back();
+  fence_.raise(last.substr(last.rfind('/') + 1),
+               [this, client_id, files = *std::move(files)](const runtime::Status& raised) mutable {
+                 if (leaves_) return;
+                 raised ? run(client_id, std::move(files)) : finish(raised);
+               });
+}
+
+void DumpLoad::run(uint64_t client_id, redis::SourceFiles files) {
+  const Shards& shards = *shards_;
   for (const auto& shard : shards) {
     shard->loop().post([&engine = shard->engine(), client_id] { engine.set_loader(client_id); });
   }
   ShardThread& first = *shards[0];
-  first.loop().post([this, &first, client_id, files = *std::move(files)]() mutable {
+  first.loop().post([this, &first, client_id, files = std::move(files)]() mutable {
     redis::LoadHandler handler;
     handler.progress = [this, bytes = files.bytes()](uint64_t left) {
       loading_.reach(bytes - left, bytes);
@@ -159,14 +176,13 @@ void DumpLoad::sync() {
 }
 
 void DumpLoad::synced() {
-  if (!marks_) return finish({});
-  auto removed = files_.remove(mark());
-  if (removed) removed = files_.sync_directory(directory_);
-  finish(removed);
+  fence_.lower(
+      [this](const runtime::Status& lowered) { finish(lowered ? forget_begun() : lowered); });
 }
 
 void DumpLoad::finish(const runtime::Status& status) {
   if (status) return ended_({});
+  fence_.abandon();
   ended_(runtime::fail("Can't load what a Redis has left: " + status.error().message));
 }
 

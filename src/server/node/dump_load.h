@@ -2,8 +2,8 @@
 // one a backup in place of its own keys, when DYN.LOAD says so.
 //
 // Until all is there, and on disk, clients are told -LOADING. A mark in the directory names the
-// file of a load that has begun: if the node ends meanwhile the next start begins anew. Thread:
-// control.
+// file of a load that has begun: if a lone node ends meanwhile the next start begins anew. The
+// LoadFence covers the other members, and a load that fails. Thread: control.
 #pragma once
 
 #include <functional>
@@ -15,6 +15,7 @@
 #include "quorate/runtime/files.h"
 #include "quorate/server/config/config.h"
 
+#include "server/membership/load_fence.h"
 #include "server/node/loading.h"
 #include "server/node/redis_files.h"
 #include "server/node/shard_thread.h"
@@ -25,13 +26,19 @@ class DumpLoad {
  public:
   using Shards = std::vector<std::unique_ptr<ShardThread>>;
 
-  DumpLoad(runtime::Executor& control, Loading& loading, runtime::FileSystem& files,
-           std::string directory)
-      : control_(control), loading_(loading), files_(files), directory_(std::move(directory)) {}
+  DumpLoad(runtime::Executor& control, Loading& loading, LoadFence& fence,
+           runtime::FileSystem& files, std::string directory)
+      : control_(control),
+        loading_(loading),
+        fence_(fence),
+        files_(files),
+        directory_(std::move(directory)) {}
 
   // Whether there is something to load, for a node that holds nothing or has begun. The error: a
   // load has begun, and its files are gone, or what there is cannot be read.
   runtime::Result<bool> is_due(const Config& config, bool empty, bool joins);
+  // A member does not begin anew by itself: the operator may have repeated the load elsewhere.
+  runtime::Status forget_begun();
   // Warns if a node that holds data finds files that are newer than its last clean stop.
   void look_for_newer(const Config& config, uint64_t stopped_ms) const;
   // Begins a load, as that client. REQUIRES: is_due(); the shards run, and outlive this.
@@ -50,6 +57,7 @@ class DumpLoad {
   void look_for_backup();
   runtime::Result<std::vector<std::string>> check(unsigned databases) const;
   void replace_by_checked(uint64_t client_id);
+  void run(uint64_t client_id, redis::SourceFiles files);
   void loaded(const runtime::Result<redis::LoadedFiles>& result);
   void sync();
   void synced();
@@ -57,6 +65,7 @@ class DumpLoad {
 
   runtime::Executor& control_;
   Loading& loading_;
+  LoadFence& fence_;
   runtime::FileSystem& files_;
   std::string directory_;
   RedisFiles found_;

@@ -16,6 +16,7 @@ namespace {
 
 constexpr uint64_t kSaveCheckUs = 1'000'000;
 constexpr std::string_view kCopyFile = "replica.rdb";
+constexpr const char* kKeysAreMissing = "a load is under way or was interrupted";
 
 }  // namespace
 
@@ -34,7 +35,7 @@ void NodeImpl::load_dump(const std::string& name,
   if (loading().began_ms != 0) return ended(runtime::fail("Keys are being loaded already"));
   if (dump().began_ms != 0) return ended(runtime::fail("Background save already in progress"));
   loading_.begin();
-  dump_load_ = std::make_unique<DumpLoad>(*loop_, loading_, *files_, directory_);
+  dump_load_ = std::make_unique<DumpLoad>(*loop_, loading_, *load_fence_, *files_, directory_);
   const bool alone = cluster_->members().size() == 1;
   dump_load_->replace(name, shards_, next_client_++, alone,
                       [this, ended = std::move(ended)](runtime::Status status) mutable {
@@ -46,6 +47,11 @@ void NodeImpl::load_dump(const std::string& name,
 
 bool NodeImpl::save_dump(std::move_only_function<void(runtime::Status)> ended) {
   if (dump().began_ms != 0 || stopping_) return false;
+  if (keys_are_missing()) {
+    spdlog::warn("The keys are not saved: {}", kKeysAreMissing);
+    ended(runtime::fail(kKeysAreMissing));
+    return true;
+  }
   save_tried_ms_ = clock_->wall_ms();
   dump_save_.start(*shards_[0], next_client_++, changes(), directory_,
                    config_.current()->dbfilename, redis::DumpFor::tool,
@@ -58,6 +64,7 @@ bool NodeImpl::save_dump(std::move_only_function<void(runtime::Status)> ended) {
 
 void NodeImpl::make_dump(redis::DumpFor whom, DumpMade made) {
   if (stopping_) return made(runtime::fail("the node is stopping"));
+  if (keys_are_missing()) return made(runtime::fail(kKeysAreMissing));
   if (copy_save_.facts(0).began_ms != 0) {  // it may lack what the client has written
     copies_wanted_.emplace_back(
         [this, whom, made = std::move(made)]() mutable { make_dump(whom, std::move(made)); });
@@ -93,7 +100,7 @@ void NodeImpl::save_if_due() {
   const redis::DumpFacts last = dump();
   const uint64_t now_ms = clock_->wall_ms();
   const bool failed = last.failed && now_ms < save_tried_ms_ + kRetryMs;
-  if (last.began_ms != 0 || failed || loading().began_ms != 0) return;
+  if (last.began_ms != 0 || failed || keys_are_missing()) return;
   const uint64_t since_ms = now_ms - std::max(last.saved_ms, facts_.started_ms);
   for (const SavePoint& point : config_.current()->save) {
     if (last.changes < point.changes || since_ms < point.after_s * 1000ull) continue;
@@ -110,7 +117,7 @@ bool NodeImpl::saves_at_end() const {
 
 // A client that writes from now on is not answered: the file has all that was.
 void NodeImpl::save_and_shutdown(std::move_only_function<void()> refused) {
-  if (loading().began_ms != 0) return stop();  // a file with some keys would replace that with all
+  if (keys_are_missing()) return stop();  // a file with some keys would replace that with all
   if (dump().began_ms != 0) {
     after_save_.emplace_back(
         [this, refused = std::move(refused)]() mutable { save_and_shutdown(std::move(refused)); });
@@ -139,7 +146,10 @@ void NodeImpl::view_changed(std::shared_ptr<const cluster::ClusterView> view) {
   auto replies = std::make_shared<const redis::ClusterReplies>(std::move(view));
   tell_proof();
   for (auto& shard : shards_) shard->set_view(replies);
-  loop_->post([this] { tell_tls_port(); });
+  loop_->post([this] {
+    tell_tls_port();
+    load_fence_->view_changed();
+  });
 }
 
 // What is not accepted yet is tried again with the next view.

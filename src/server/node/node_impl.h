@@ -18,6 +18,7 @@
 #include "quorate/server/node/node.h"
 #include "quorate/storage/recovery.h"
 
+#include "server/membership/load_fence.h"
 #include "server/membership/peer_door.h"
 #include "server/node/dump_load.h"
 #include "server/node/dump_save.h"
@@ -121,6 +122,8 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   runtime::Status look_for_dump();
   runtime::Status listen_for_nodes();
   void load_found_dump();
+  // Whether a load, on any node, has left only some of the keys so far.
+  bool keys_are_missing() const { return loading().began_ms != 0 || cluster_->view()->load(); }
   bool anything_written() const;
   void shard_looked(uint64_t id, bool written);
   void watch_first_checkpoints();
@@ -170,6 +173,7 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   std::shared_ptr<NodeTls> node_tls_;                  // null: nodes talk in plain text
   std::unique_ptr<runtime::Connector> tls_connector_;  // to them; null: the loop's own
   std::unique_ptr<ClusterControl> cluster_;
+  std::unique_ptr<LoadFence> load_fence_;
   redis::ServerFacts facts_;
   std::unique_ptr<storage::RowStore> rows_;
   std::unique_ptr<storage::ColdReader> cold_reader_;

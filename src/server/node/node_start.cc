@@ -241,6 +241,7 @@ runtime::Status NodeImpl::open_cluster() {
                                       std::move(settings));
   if (!control) return std::unexpected(control.error());
   cluster_ = std::move(*control);
+  load_fence_ = std::make_unique<LoadFence>(*loop_, *cluster_, identity_.node);
   loop_->set_turn_end([this] { cluster_->end_turn(); });
   door_ = std::make_unique<PeerDoor>(
       *loop_, node_tls_,
@@ -351,7 +352,14 @@ void NodeImpl::watch_first_checkpoints() {
 
 runtime::Status NodeImpl::look_for_dump() {
   const bool joins = cluster_->members().size() > 1 || !start_.config.cluster_seeds.empty();
-  dump_load_ = std::make_unique<DumpLoad>(*loop_, loading_, *files_, directory_);
+  dump_load_ = std::make_unique<DumpLoad>(*loop_, loading_, *load_fence_, *files_, directory_);
+  const cluster::MemberList& members = cluster_->members();
+  const bool fenced_member =
+      members.size() > 1 && members.setting(cluster::kLoadSetting) != nullptr;
+  const bool nothing_loaded = joins && !holds_data_ && !cluster_->view()->load();
+  if (fenced_member || nothing_loaded) {
+    if (auto forgotten = dump_load_->forget_begun(); !forgotten) return forgotten;
+  }
   const auto due = dump_load_->is_due(start_.config, !holds_data_, joins);
   if (!due) return std::unexpected(due.error());
   if (!*due && holds_data_) dump_load_->look_for_newer(start_.config, stopped_ms_);

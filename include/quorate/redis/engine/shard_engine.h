@@ -119,11 +119,12 @@ class ShardEngine {
     set_loader(UINT64_MAX);
   }
   void end_recovery() { recovering_ = false; }
-  bool loading() const { return yet_to_join_ || loader_ != 0; }
+  bool loading() const { return yet_to_join_ || fenced_ || loader_ != 0; }
   // Whether the client is told so instead. A node that has yet to join answers what needs no data.
-  bool refuses_as_loading(const CommandSpec& spec, uint64_t client_id) const {
+  // So does every node during a load, except to the internal client that follows a master.
+  bool refuses_as_loading(const CommandSpec& spec, uint64_t client_id, bool follower) const {
     if (!loading() || loader_ == client_id) return false;
-    const bool no_data = yet_to_join_ || recovering_;
+    const bool no_data = yet_to_join_ || recovering_ || (fenced_ && !follower);
     return (loader_ != 0 && !spec.has(command_flag::kLoading)) || (no_data && spec.uses_data());
   }
   // A script runs for long: few commands are served. `killer`: the one that ends it; empty: none
@@ -281,6 +282,7 @@ class ShardEngine {
   std::shared_ptr<const ClusterReplies> cluster_;
   cluster::DatabaseMap databases_;
   bool yet_to_join_ = false;  // as it says
+  bool fenced_ = false;       // ClusterView::load()
   uint64_t loader_ = 0;
   bool recovering_ = false;
   bool follows_ = false;

@@ -9,7 +9,8 @@
 //
 // A node that holds nothing and has seeds serves no data (ClusterView::yet_to_join()) before it has
 // joined them, or knows that there is none to join: each seed is this node itself, or none could
-// be reached for Meetings::kSeedPatienceUs.
+// be reached for Meetings::kSeedPatienceUs. Empty nodes that have met each other wait as long for
+// the remaining seeds. SeedConflict reports such a seed if it comes later with data.
 //
 // As long as there are no more members than copies each holds everything, and a joining node is
 // `normal` at once. A further one joins in stages (docs/cluster.md), and must be empty. It

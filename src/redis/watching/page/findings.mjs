@@ -12,6 +12,8 @@ const UNWELL = {
 
 const NOT_READY = {
   loading: 'It loads its keys; clients are told LOADING.',
+  load_interrupted: 'A load was interrupted, so keys are missing; clients are told LOADING. Repeat it with DYN.LOAD.',
+  conflict: 'A seed holds the data of another cluster of the same name. The log says what to do.',
   joining: 'It joins its cluster.',
   leaving: 'It leaves its cluster.',
   returning: 'It catches up with the other nodes.',

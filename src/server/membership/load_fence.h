@@ -1,0 +1,59 @@
+// LoadFence: keeps all members from serving data while this node loads a file, and after a load
+// that did not finish.
+//
+// The fence is the cluster's LoadState (cluster/load_state.h). raise() and lower() wait until every
+// healthy member has acknowledged the change, for kAcknowledgeTimeoutUs at most, because older
+// releases never do. A fence that a failure or a crash leaves behind stays until another load has
+// finished or the operator accepts the partial data. Thread: the control thread.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "quorate/runtime/loop.h"
+#include "quorate/server/membership/cluster_control.h"
+
+namespace quorate::server {
+
+class LoadFence {
+ public:
+  static constexpr uint64_t kAcknowledgeTimeoutUs = 5'000'000;
+  using Done = std::move_only_function<void(runtime::Status)>;
+
+  // REQUIRES: both outlive this.
+  LoadFence(runtime::Loop& loop, ClusterControl& control, const object::NodeId& self)
+      : loop_(loop), control_(control), self_(self) {}
+
+  // Before the first key is removed. Fails if another node is loading, or a slot has no quorum.
+  void raise(const std::string& file, Done done);
+  // After the last key is stored. Fails if the fence is no longer this node's.
+  void lower(Done done);
+  // The load has failed: the fence stays, and says so.
+  void abandon();
+  // To be called after each view was published, in a task of its own.
+  void view_changed();
+
+ private:
+  bool is_own(const std::optional<cluster::LoadState>& load) const {
+    return load && load->loader == self_ && !load->failed;
+  }
+  runtime::Status check_cluster() const;
+  void await_members(Done done);
+  bool acknowledged_by_all() const;
+  void end_wait();
+  void record_what_is_due();
+
+  runtime::Loop& loop_;
+  ClusterControl& control_;
+  const object::NodeId self_;
+  bool loading_ = false;    // between raise() and lower() or abandon()
+  bool recording_ = false;  // a change of settings is being saved
+  bool reported_ = false;   // the interruption is in the log
+  Done waiting_;
+  std::unique_ptr<runtime::Timer> timeout_;
+};
+
+}  // namespace quorate::server

@@ -1,0 +1,49 @@
+// SeedConflict: detects that the seeds of a node belong to two clusters which both hold data.
+//
+// Empty nodes form a new cluster when a seed does not answer in time. That seed may have the only
+// surviving disk. The new cluster therefore marks the seed in its settings, so the mark is on the
+// disk of every member. A node is in conflict, and not ready, in two cases:
+//
+// - The cluster was formed without a seed that later answered with the data of another cluster.
+// - More of its seeds hold the data of another cluster than its own cluster has healthy members.
+//
+// A foreign node at the address of a former member is neither, so a healthy cluster stays ready.
+// The conflict ends when the seed has become a member, or is no longer in `cluster-seeds`. Thread:
+// the control thread. See docs/running-a-cluster.md.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "quorate/cluster/member_list.h"
+
+#include "server/membership/meetings.h"
+
+namespace quorate::server {
+
+class SeedConflict {
+ public:
+  struct Situation {
+    const cluster::MemberList& members;
+    Meetings::SeedStates seeds;
+    object::NodeId self{};
+    uint64_t cluster_key = 0;
+    size_t healthy_members = 0;
+    bool forming = false;  // this node serves clients, and its cluster holds no data yet
+  };
+
+  // The marks that this node has to announce.
+  static std::vector<cluster::Setting> new_marks(const Situation& now);
+  // Returns whether active() has changed, and logs it if so.
+  bool update(const Situation& now);
+  bool active() const { return active_; }
+
+ private:
+  bool active_ = false;
+};
+
+void copy_seed_marks(const cluster::MemberList& from, cluster::MemberList& to);
+
+}  // namespace quorate::server

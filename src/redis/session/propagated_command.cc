@@ -7,13 +7,13 @@
 namespace quorate::redis {
 namespace {
 
-struct Option {
+struct PropagatedOption {
   size_t words = 0;  // 0: there is no known option at this place
   bool dropped = false;
 };
 
 // An option of XADD or XTRIM.
-Option stream_option_at(Args rest) {
+PropagatedOption stream_option_at(Args rest) {
   const std::string_view name = rest[0];
   if (same_name(name, "MAXLEN") || same_name(name, "MINID")) {
     const bool signed_threshold = rest.size() > 1 && (rest[1] == "=" || rest[1] == "~");
@@ -31,7 +31,7 @@ Option stream_option_at(Args rest) {
 }
 
 // An option of SET, or the number after one. A master passes on only a SET whose condition held.
-Option set_option_at(Args rest) {
+PropagatedOption set_option_at(Args rest) {
   for (const std::string_view condition : {"IFEQ", "IFNE", "IFDEQ", "IFDNE"}) {
     if (same_name(rest[0], condition)) return {.words = 2, .dropped = true};
   }
@@ -39,11 +39,11 @@ Option set_option_at(Args rest) {
 }
 
 std::optional<std::vector<std::string_view>> drop_options(Args command, size_t first_option,
-                                                          Option (*option_at)(Args)) {
+                                                          PropagatedOption (*option_at)(Args)) {
   std::vector<std::string_view> words;
   size_t copied = 0;  // Words before this index are in `words`, or were dropped.
   for (size_t at = first_option; at < command.size();) {
-    const Option option = option_at(command.subspan(at));
+    const PropagatedOption option = option_at(command.subspan(at));
     if (option.words == 0 || at + option.words > command.size()) break;
     if (option.dropped) {
       const Args kept = command.subspan(copied, at - copied);

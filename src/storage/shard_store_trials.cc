@@ -31,7 +31,6 @@ void ShardStore::lend(const object::Key& key, OwnedEntry entry, const object::Ca
   const bool visible = is_visible(entry.get());
   count_change(key, before, visible, visible ? entry->expiry_ms() : 0);
   Entry* const lent = exchange(key, before, entry.release());
-  trial_->note_lent(key);
   clocks_.join(key.slot, dots);
   mark_dirty(counts(key), lent);
 }

@@ -23,7 +23,7 @@ Trial::Undo& Trial::undo(const object::Key& key) {
 }
 
 void Trial::note_replaced(const object::Key& key, OwnedEntry before, bool was_dirty) {
-  if (is_lent(key)) return;
+  if (!replaced_.insert(key.hash + key.db).second) return;
   Undo& undo = this->undo(key);
   undo.entry = std::move(before);
   undo.was_dirty = was_dirty;
@@ -31,7 +31,7 @@ void Trial::note_replaced(const object::Key& key, OwnedEntry before, bool was_di
 
 void Trial::note_element(const object::Key& key, const Entry& entry, std::string_view id,
                          const EntryState* before) {
-  if (is_lent(key)) return;
+  if (replaced_.contains(key.hash + key.db)) return;
   Undo& undo = this->undo(key);
   undo.of_element = true;
   undo.id = id;
@@ -43,13 +43,8 @@ void Trial::note_element(const object::Key& key, const Entry& entry, std::string
   undo.state = *before;
 }
 
-void Trial::note_lent(const object::Key& key) {
-  undo_.back().was_lent = true;
-  lent_.insert(key.hash + key.db);
-}
-
 void Trial::take_back() {
-  lent_.clear();
+  replaced_.clear();
   for (Undo& undo : std::views::reverse(undo_)) take_back(undo);
   undo_.clear();
   for (const auto& [slot, mark] : clocks_) store_.clocks_.take_back(slot, mark);
@@ -64,13 +59,11 @@ void Trial::take_back(Undo& of) {
   const bool visible = is_visible(before);
   store_.count_change(key, now, visible, visible ? before->expiry_ms() : 0);
   if (now->dirty()) store_.unmark_dirty(slot, now);
-  if (before == nullptr) return store_.table_.erase(key, now);
-  Entry* const restored = of.entry.release();
-  if (of.was_lent) {
-    observer_.given_back(key, store_.table_.exchange(key, now, restored));
-  } else {
-    store_.table_.replace(key, now, restored);
-  }
+  // The table gives an entry away only in exchange for another.
+  Entry* const restored =
+      before != nullptr ? of.entry.release() : Entry::make(key.name, EntryState{Form::tombstone});
+  observer_.given_back(key, store_.table_.exchange(key, now, restored));
+  if (before == nullptr) return store_.table_.erase(key, restored);
   if (of.was_dirty) store_.mark_dirty(slot, restored);
 }
 

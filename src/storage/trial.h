@@ -5,8 +5,9 @@
 // no checkpoint. An observer keeps the changes, for ShardStore::make_tried() to make them once it
 // is decided. Their dots were issued and are nobody else's; no clock covers them until then.
 //
-// An entry that is replaced is kept as it is. Of a collection that is changed in place, the
-// elements as they were are kept. Thread: the shard's.
+// An entry that is replaced is kept as it is, and what the key has become goes to the observer at
+// the end. Of a collection that is changed in place, the elements as they were are kept. Thread:
+// the shard's.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>
@@ -31,15 +32,12 @@ class Trial {
   // REQUIRES: called before the key is looked at, whenever it is.
   void use(const object::Key& key);
   // Each is called before or after the store has changed the key so. The key's entry is new.
-  void note_new(const object::Key& key) { undo(key); }
+  void note_new(const object::Key& key) { note_replaced(key, nullptr, false); }
   // It is no longer `before`.
   void note_replaced(const object::Key& key, OwnedEntry before, bool was_dirty);
   // That element of the entry's collection is about to change from `before`, null if it is new.
   void note_element(const object::Key& key, const Entry& entry, std::string_view id,
                     const EntryState* before);
-
-  // The entry that has just replaced the key's is the observer's: what changes it needs no undoing.
-  void note_lent(const object::Key& key);
 
   void take_back();
 
@@ -49,7 +47,7 @@ class Trial {
     uint64_t hash = 0;
     uint16_t slot = 0, db = 0;
     OwnedEntry entry = nullptr;  // that was replaced
-    bool was_dirty = false, was_lent = false;
+    bool was_dirty = false;
     bool of_element = false;
     std::string id, payload;
     EntryState state{Form::tombstone};  // of the element
@@ -57,7 +55,6 @@ class Trial {
   };
 
   Undo& undo(const object::Key& key);
-  bool is_lent(const object::Key& key) const { return lent_.contains(key.hash + key.db); }
   void take_back(Undo& of);
   void take_back_element(const object::Key& key, const Undo& of);
 
@@ -65,7 +62,8 @@ class Trial {
   TrialObserver& observer_;
   boost::unordered_flat_map<uint16_t, SlotClocks::Mark> clocks_;  // of the slots that are used
   std::vector<Undo> undo_;
-  boost::unordered_flat_set<uint64_t> lent_;  // keys, by hash and database
+  // Keys whose entry was replaced, by hash and database. Their later changes need no undo record.
+  boost::unordered_flat_set<uint64_t> replaced_;
 };
 
 }  // namespace quorate::storage

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cassert>
+#include <map>
 #include <utility>
 
 namespace quorate::coordinator {
@@ -28,11 +29,13 @@ void TriedChanges::used(const object::Key& key) {
   const auto at = keys_.find(key.hash + key.db);
   if (at == keys_.end() || std::exchange(at->second.trial, trials_) == trials_) return;
   OfKey& of = at->second;
-  if (of.kept != nullptr) return store_.lend(key, std::move(of.kept), of.dots);
+  if (of.kept != nullptr) return lend_kept(key, std::move(of.kept));
   of.applied += of.changes.size();
+  resume_work_ += of.changes.size();
   const storage::Entry* const entry = store_.find(key);
   const storage::Collection* const elements = entry == nullptr ? nullptr : entry->collection();
   if (elements != nullptr && of.applied > elements->tree().size()) {
+    resume_work_ += elements->tree().size();
     store_.lend(key, nullptr, {});
   }
   for (const size_t i : of.changes) {
@@ -42,36 +45,51 @@ void TriedChanges::used(const object::Key& key) {
   }
 }
 
+void TriedChanges::lend_kept(const object::Key& key, storage::OwnedEntry entry) {
+  OfSlot& slot = slots_[key.slot];
+  if (std::exchange(slot.trial, trials_) == trials_) return store_.lend(key, std::move(entry), {});
+  resume_work_ += slot.dots.runs().size();
+  store_.lend(key, std::move(entry), slot.dots);
+}
+
 void TriedChanges::changed(const object::Change& change) {
   const uint64_t hash = object::key_hash(change.key, store_.shape().hash_seed);
   OfKey& key = keys_[hash + change.db];
   key.changes.push_back(changes_.size());
   key.trial = trials_;
-  if (change.kind <= object::ChangeKind::remove) {
-    key.dots.add(change.dot);
-  } else if (const auto delta = object::delta_of(change)) {
-    key.dots.join(delta->dots);
-  }
   changes_.emplace_back(change);
 }
 
 void TriedChanges::given_back(const object::Key& key, storage::OwnedEntry entry) {
-  keys_[key.hash + key.db].kept = std::move(entry);
+  const auto at = keys_.find(key.hash + key.db);
+  if (at == keys_.end() || at->second.trial != trials_) return;  // it has none of the changes
+  OfKey& of = at->second;
+  of.kept = std::move(entry);
+  newly_kept_.insert(newly_kept_.end(), of.changes.begin(), of.changes.end());
+  of.changes.clear();
+}
+
+void TriedChanges::end() {
+  store_.end_trial();
+  std::ranges::sort(newly_kept_);  // in this order each dot extends a run, or follows the last
+  std::map<uint16_t, object::CausalContext> by_slot;
+  for (const size_t i : newly_kept_) {
+    const object::Change& change = changes_[i].change;
+    by_slot[change.slot].add(change.dot);
+  }
+  for (const auto& [slot, dots] : by_slot) slots_[slot].dots.join(dots);
+  newly_kept_.clear();
 }
 
 std::vector<SlotChanges> TriedChanges::take_new() {
+  std::map<uint16_t, std::vector<size_t>> by_slot;
+  for (size_t i = taken_; i < changes_.size(); ++i) by_slot[changes_[i].change.slot].push_back(i);
   std::vector<SlotChanges> taken;
-  for (size_t i = taken_; i < changes_.size(); ++i) {
-    const uint16_t slot = changes_[i].change.slot;
-    if (std::ranges::find(taken, slot, &SlotChanges::slot) == taken.end())
-      taken.push_back({slot, {}});
-  }
-  for (SlotChanges& of : taken) {
+  for (const auto& [slot, places] : by_slot) {
     object::ChangeWriter writer(actors_);
-    for (size_t i = taken_; i < changes_.size(); ++i) {
-      if (changes_[i].change.slot == of.slot) writer.add(changes_[i].change);
-    }
-    writer.finish(of.batch);
+    for (const size_t i : places) writer.add(changes_[i].change);
+    taken.push_back({slot, {}});
+    writer.finish(taken.back().batch);
   }
   taken_ = changes_.size();
   return taken;
@@ -80,6 +98,7 @@ std::vector<SlotChanges> TriedChanges::take_new() {
 void TriedChanges::clear() {
   changes_.clear();
   keys_.clear();
+  slots_.clear();
   taken_ = 0;
 }
 

@@ -1,6 +1,7 @@
 #include "redis/routing/change_making.h"
 
 #include <algorithm>
+#include <set>
 #include <utility>
 
 #include "quorate/coordinator/shard_cluster.h"
@@ -34,6 +35,7 @@ runtime::Status ChangeMaking::decode(std::span<const object::ActorId> handles) {
   std::vector<object::ActorId> all;
   all.reserve(actors_.size());
   for (const size_t actor : actors_) all.push_back(handles[actor]);
+  std::set<std::pair<uint16_t, std::string_view>> known;  // keys, by database and name
   size_t first = 0;
   for (const coordinator::SlotChanges& of : slots_) {
     auto reader = object::ChangeReader::open(of.batch);
@@ -50,10 +52,7 @@ runtime::Status ChangeMaking::decode(std::span<const object::ActorId> handles) {
       }
       const std::string_view name = changes_.emplace_back(change).key;
       const object::Key key{name, object::key_hash(name, shape.hash_seed), change.slot, change.db};
-      const bool known = std::ranges::any_of(keys_, [&](const object::Key& other) {
-        return other.hash == key.hash && other.db == key.db && other.name == name;
-      });
-      if (!known) keys_.push_back(key);
+      if (known.emplace(key.db, name).second) keys_.push_back(key);
     }
   }
   return {};

@@ -5,6 +5,11 @@
 //   …         its commands run
 //   end()     the keys are as they are for all others
 //
+// A script has a trial for each of its time slices, and for each call to another node. So the work
+// to resume a key must not grow with the number of its changes: the entry that a trial has made is
+// kept for the next one. Only a collection that was changed in place has its changes replayed,
+// until that has cost more than a copy, which is then kept.
+//
 // Thread: the shard's; begin() and end() in one turn.
 #pragma once
 
@@ -43,24 +48,31 @@ class TriedChanges final : private storage::TrialObserver {
     ++trials_;
     store_.begin_trial(*this);
   }
-  void end() { store_.end_trial(); }
+  void end();
   bool empty() const { return changes_.empty(); }
   // Those that came since it was called last.
   std::vector<SlotChanges> take_new();
   // They were made.
   void clear();
+  // What resuming keys has cost in all trials: changes replayed, elements copied, and runs of dots
+  // added to slot clocks.
+  uint64_t resume_work() const { return resume_work_; }
 
  private:
-  // Changes of a key, by their places. Applied in each trial that uses it, until this has cost more
-  // than a copy does: then what the key has become is kept from one trial to the next.
   struct OfKey {
-    std::vector<size_t> changes;
-    uint64_t trial = 0;    // that used it last
-    uint64_t applied = 0;  // changes, in all trials
-    object::CausalContext dots;
+    std::vector<size_t> changes;  // places of those that `kept` lacks
+    uint64_t trial = 0;           // that used it last
+    uint64_t applied = 0;         // changes, in all trials
     storage::OwnedEntry kept = nullptr;
   };
+  // The dots of all kept entries of a slot. Those of one key alone would have a gap wherever
+  // another key was changed.
+  struct OfSlot {
+    object::CausalContext dots;
+    uint64_t trial = 0;  // that added them to the slot clock last
+  };
 
+  void lend_kept(const object::Key& key, storage::OwnedEntry entry);
   void changed(const object::Change& change) override;
   void used(const object::Key& key) override;
   void given_back(const object::Key& key, storage::OwnedEntry entry) override;
@@ -69,8 +81,10 @@ class TriedChanges final : private storage::TrialObserver {
   const object::ActorTable& actors_;
   std::deque<object::KeptChange> changes_;
   boost::unordered_flat_map<uint64_t, OfKey> keys_;  // by their hash and database
-  uint64_t trials_ = 0;
-  size_t taken_ = 0;  // of them
+  boost::unordered_flat_map<uint16_t, OfSlot> slots_;
+  std::vector<size_t> newly_kept_;  // places of changes, while a trial ends
+  uint64_t trials_ = 0, resume_work_ = 0;
+  size_t taken_ = 0;  // of the changes
 };
 
 }  // namespace quorate::coordinator

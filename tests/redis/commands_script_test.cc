@@ -5,6 +5,7 @@
 
 #include "redis/command_harness.h"
 #include "redis/reply_text.h"
+#include "redis/scripts/script_library.h"
 
 namespace quorate::redis {
 namespace {
@@ -241,6 +242,48 @@ TEST_P(ScriptCommands, CannotChangeWhatOthersCall) {
   EXPECT_EQ(run({"EVAL", "return string.format('%d', 1)", "0"}), bulk("1"));
   EXPECT_EQ(run({"EVAL", "local n = 0 for _ in pairs(redis) do n = n + 1 end return n > 9", "0"}),
             integer(1));
+}
+
+TEST_P(ScriptCommands, EndAtTheMemoryLimit) {
+  EXPECT_EQ(run({"EVAL", "return #string.rep('a', 2^30)", "0"}),
+            error("ERR the script's memory exceeds the limit of 512 MiB"));
+  EXPECT_EQ(run({"EVAL", "return #string.rep('a', 2^20)", "0"}), integer(1 << 20));
+}
+
+TEST_P(ScriptCommands, CannotMultiplyAStringBeyondTheLimit) {
+  const std::string many =
+      "local text, all = string.rep('a', 100000), {} for i = 1, ARGV[1] do all[i] = text end ";
+  EXPECT_EQ(run({"EVAL", many + "return all", "0", "6000"}),
+            error("ERR the script's reply exceeds the limit of 512 MiB"));
+  EXPECT_EQ(run({"EVAL", many + "return all", "0", "200"}).size(),
+            6 + 200 * bulk(std::string(100'000, 'a')).size());
+  EXPECT_EQ(run({"EVAL", many + "return redis.pcall('RPUSH', 'l', unpack(all))", "0", "6000"}),
+            error("ERR the arguments of the command exceed the script's memory limit"));
+  EXPECT_EQ(run({"EXISTS", "l"}), integer(0));
+}
+
+TEST_P(ScriptCommands, AreEvictedUnlessLoadedOrInUse) {
+  const auto digest = [](const std::string& text) { return ScriptLibrary::digest_of(text); };
+  for (const char* const text : {"return 'old'", "return 'hot'", "return 'loaded'"}) {
+    run({"EVAL", text, "0"});
+  }
+  run({"SCRIPT", "LOAD", "return 'loaded'"});
+  for (int i = 0; i < 600; ++i) {
+    ASSERT_EQ(run({"EVAL", "return " + std::to_string(i), "0"}), integer(i));
+    if (i % 100 != 0) continue;
+    ASSERT_EQ(run({"EVALSHA", digest("return 'hot'"), "0"}), bulk("hot"));
+  }
+  harness_.settle();
+  for (unsigned shard = 0; shard < GetParam(); ++shard) {
+    EXPECT_EQ(harness_.connect(shard)->run({"SCRIPT", "EXISTS", digest("return 'old'"),
+                                            digest("return 'hot'"), digest("return 'loaded'"),
+                                            digest("return 100"), digest("return 101")}),
+              array({integer(0), integer(1), integer(1), integer(0), integer(1)}));
+  }
+  EXPECT_TRUE(run({"INFO", "memory"}).contains("number_of_cached_scripts:501\r\n"));
+  EXPECT_TRUE(run({"INFO", "stats"}).contains("evicted_scripts:102\r\n"));
+  EXPECT_EQ(run({"CONFIG", "RESETSTAT"}), kOk);
+  EXPECT_TRUE(run({"INFO", "stats"}).contains("evicted_scripts:0\r\n"));
 }
 
 TEST_P(ScriptCommands, DoNotWaitForReplicas) {

@@ -2,6 +2,7 @@
 #include <gtest/gtest.h>
 
 #include "redis/reply_text.h"
+#include "redis/scripts/script_library.h"
 #include "sim/sim_cluster.h"
 
 namespace quorate::sim {
@@ -204,6 +205,27 @@ TEST_F(ClusterOperations, RunScriptsThatANodeHasForgotten) {
   expect(1, {"EVALSHA", digest, "1", keys_[2]}, integer(1));
   expect(1, {"EVALSHA", std::string(40, 'f'), "0"},
          redis::error("NOSCRIPT No matching script. Please use EVAL."));
+}
+
+TEST_F(ClusterOperations, EvictScriptsOfEvalOnAllNodes) {
+  const auto client = cluster_.connect(0);
+  SimNode::send(*client, redis::encode_request({"CLIENT", "NO-TOUCH", "ON"}) +
+                             redis::encode_request({"SCRIPT", "LOAD", "return 'loaded'"}));
+  cluster_.world().run_for(1'000'000);
+  const auto digest = [](const char* text) { return redis::ScriptLibrary::digest_of(text); };
+  expect(1, {"EVAL", "return 'old'", "0"}, bulk("old"));
+  expect(1, {"EVAL", "return 'hot'", "0"}, bulk("hot"));
+  for (int i = 0; i < 520; ++i) {
+    expect(0, {"EVAL", "return " + std::to_string(i), "0"}, integer(i));
+    if (i % 100 == 0) expect(2, {"EVALSHA", digest("return 'hot'"), "0"}, bulk("hot"));
+  }
+  cluster_.world().run_for(1'000'000);
+  for (unsigned node = 0; node < 3; ++node) {
+    expect(node,
+           {"SCRIPT", "EXISTS", digest("return 'old'"), digest("return 'hot'"),
+            digest("return 'loaded'"), digest("return 519")},
+           array({integer(0), integer(1), integer(1), integer(1)}));
+  }
 }
 
 TEST_F(ClusterOperations, RunScriptsThatDeclareNoneOfTheirKeys) {

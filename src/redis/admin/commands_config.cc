@@ -16,6 +16,7 @@
 #include "redis/engine/arguments.h"
 #include "redis/engine/ask_control.h"
 #include "redis/engine/help.h"
+#include "redis/scripts/script_library.h"
 #include "redis/table/spec_parts.h"
 
 namespace quorate::redis {
@@ -115,7 +116,10 @@ void config_set_command(CommandContext& context) {
 }
 
 void config_resetstat_command(CommandContext& context) {
-  do_on_all_shards(context, [](ShardEngine& engine) { engine.reset_statistics(); });
+  do_on_all_shards(context, [](ShardEngine& engine) {
+    engine.reset_statistics();
+    engine.scripts().reset_statistics();
+  });
 }
 
 void config_rewrite_command(CommandContext& context) {

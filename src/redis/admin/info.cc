@@ -130,6 +130,7 @@ ShardFacts shard_facts(ShardEngine& engine) {
   facts.lua_bytes = engine.scripts().memory_bytes();
   facts.script_bytes = engine.scripts().text_bytes();
   facts.scripts = engine.scripts().size();
+  facts.evicted_scripts = engine.scripts().evicted();
   for (const auto& [name, library] : engine.functions().all()) {
     facts.library_bytes += library->code.size();
   }

@@ -48,7 +48,7 @@ struct ShardFacts {
   uint64_t input_bytes_max = 0, output_bytes_max = 0, client_bytes = 0;  // of the clients' buffers
   uint64_t lua_bytes = 0, script_bytes = 0, library_bytes = 0;
   // Every shard knows all of them.
-  uint64_t scripts = 0, functions = 0, libraries = 0;
+  uint64_t scripts = 0, evicted_scripts = 0, functions = 0, libraries = 0;
   uint64_t channels = 0, patterns = 0, shard_channels = 0;
   uint64_t blocked_clients = 0;  // that wait for an element
   uint64_t tracking_clients = 0, tracked_keys = 0, tracked_readers = 0, tracked_prefixes = 0;

@@ -222,6 +222,7 @@ void write_stats(const NodeFacts& facts, InfoSection& out) {
   out.ratio("expired_stale_perc", 0);
   out.field("expired_time_cap_reached_count", 0);
   out.field("evicted_keys", store.evicted_keys);
+  out.field("evicted_scripts", facts.shards.evicted_scripts);
   out.field("evicted_clients", 0);
   out.field("keyspace_hits", engine.keyspace_hits);
   out.field("keyspace_misses", engine.keyspace_misses);

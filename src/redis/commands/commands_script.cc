@@ -43,14 +43,24 @@ constexpr std::array<std::string_view, 14> kScriptHelp{
     "    Return the text of a script in the script cache.",
 };
 
-// Lets all other shards of the cluster know a script that has come with EVAL.
-void share(ShardEngine& engine, const std::string& text) {
+using Keep = ScriptLibrary::Keep;
+
+// Notes a call of a script and, if need be, lets all other shards of the cluster know it. Between
+// nodes, SCRIPT LOAD with no_touch brings a script that may be evicted; older releases keep it.
+void note_script_call(ShardEngine& engine, Script& script) {
+  if (!engine.scripts().note_call(script)) return;
   for (unsigned i = 0; i < engine.shards(); ++i) {
     ShardEngine& there = engine.engine(i);
-    if (&there != &engine) there.loop().post([&there, text] { there.scripts().learn(text); });
+    if (&there == &engine) continue;
+    there.loop().post(
+        [&there, text = script.text] { there.scripts().learn(text, Keep::until_evicted); });
   }
-  const std::string_view load[] = {"script", "load", text};
-  tell_other_nodes(engine, load);
+  const std::string_view load[] = {"script", "load", script.text};
+  Request request;
+  request.spec = engine.commands().find(load);
+  request.args = load;
+  request.no_touch = true;
+  ask_other_nodes(engine, request, nullptr);
 }
 
 bool checks_key_count(CommandContext& context, std::string_view error = kNotAnInteger) {
@@ -81,7 +91,7 @@ void run_elsewhere(CommandContext& context, ShardEngine& there, const Script& sc
     // EVAL has the text, whatever SCRIPT FLUSH does.
     const std::string_view text = copies->request(0).args[1];
     if (here == nullptr && !is_function && ScriptLibrary::digest_of(text) == name) {
-      here = there.scripts().add(text).value_or(nullptr);
+      here = there.scripts().add(text, Keep::until_evicted).value_or(nullptr);
     }
     if (here == nullptr) {
       return home.loop().post([ended = std::move(ended), is_function]() mutable {
@@ -128,7 +138,7 @@ void run_script(CommandContext& context, const std::shared_ptr<Script>& script) 
 }
 
 // A node that has started anew knows no scripts, while its clients were told by others that they
-// are loaded.
+// are loaded. What it fetches may be evicted: those that have loaded it keep it.
 void run_script_of_others(CommandContext& context) {
   ShardEngine& engine = context.engine;
   if (!engine.clustered() || !context.make_deferred) return context.reply.error(kNoSuchScript);
@@ -146,7 +156,8 @@ void run_script_of_others(CommandContext& context) {
                     for (const std::string_view reply : replies) {
                       ReplyReader reader(reply);
                       const std::string_view text = reader.bulk();
-                      if (reader.ok()) script = engine.scripts().add(text).value_or(nullptr);
+                      if (reader.ok())
+                        script = engine.scripts().add(text, Keep::until_evicted).value_or(nullptr);
                     }
                     const std::string_view refusal =
                         script == nullptr ? kNoSuchScript : refusal_of(engine, *script, read_only);
@@ -179,23 +190,25 @@ void do_everywhere(CommandContext& context, std::function<void(ShardEngine&)> wo
         });
   };
   if (context.slots != nullptr) return here({});
-  ask_other_nodes(context.engine, context.request(), std::move(here));
+  Request request = context.request();
+  request.no_touch = false;  // whatever CLIENT NO-TOUCH says: see note_script_call()
+  ask_other_nodes(context.engine, request, std::move(here));
 }
 
 void eval_command(CommandContext& context) {  // and EVAL_RO
   if (!checks_key_count(context)) return;
-  ScriptLibrary& scripts = context.engine.scripts();
-  const size_t known = scripts.size();
-  const auto script = scripts.add(context.args[1]);
+  const auto script = context.engine.scripts().add(context.args[1], Keep::until_evicted);
   if (!script) return context.reply.error(script.error().message);
-  if (scripts.size() != known) share(context.engine, (*script)->text);
+  note_script_call(context.engine, **script);
   run_script(context, *script);
 }
 
 void evalsha_command(CommandContext& context) {  // and EVALSHA_RO
   if (!checks_key_count(context)) return;
   const std::shared_ptr<Script> script = context.engine.scripts().find(context.args[1]);
-  script == nullptr ? run_script_of_others(context) : run_script(context, script);
+  if (script == nullptr) return run_script_of_others(context);
+  note_script_call(context.engine, *script);
+  run_script(context, script);
 }
 
 void fcall_command(CommandContext& context) {  // and FCALL_RO
@@ -213,11 +226,14 @@ void script_debug_command(CommandContext& context) {
 }
 
 void script_load_command(CommandContext& context) {
-  const auto script = context.engine.scripts().add(context.args[2]);
+  const bool by_node = context.slots != nullptr;
+  const Keep keep = by_node && context.no_touch ? Keep::until_evicted : Keep::until_flushed;
+  const auto script = context.engine.scripts().add(context.args[2], keep);
   if (!script) return context.reply.error(script.error().message);
   const std::string& digest = (*script)->name;
   do_everywhere(
-      context, [text = (*script)->text](ShardEngine& engine) { engine.scripts().learn(text); },
+      context,
+      [text = (*script)->text, keep](ShardEngine& engine) { engine.scripts().learn(text, keep); },
       "$" + std::to_string(digest.size()) + "\r\n" + digest + "\r\n");
 }
 

@@ -12,38 +12,45 @@ namespace {
 
 // ---- loading
 
-// Code, as lua_load() reads it. Nothing checks what was compiled before, so it could do anything:
-// what begins as such code does gets a space in front, and is a text that is no Lua.
+// Code, as lua_load() reads it.
 struct Source {
-  std::string_view next = {};
-  bool asks = false;  // the function at the first place for more
+  std::string_view text = {};
+  bool asks = false;  // the reader function at the first place gives the text
   bool begun = false;
 };
 
-std::string_view ask_for_more(lua_State* lua) {
-  constexpr int kKept = 3;  // the place where the last piece stays
-  luaL_checkstack(lua, 2, "too many nested functions");
-  lua_pushvalue(lua, 1);
-  lua_call(lua, 0, 1);
-  if (lua_isnil(lua, -1)) {
+// All that the reader function gives. It stays on the stack.
+std::string_view read_code(lua_State* lua) {
+  LuaText code(lua);
+  while (code.view().size() <= kCodeBytesMax) {
+    lua_pushvalue(lua, 1);
+    lua_call(lua, 0, 1);
+    if (lua_isnil(lua, -1)) break;
+    if (lua_isstring(lua, -1) == 0) luaL_error(lua, "reader function must return a string");
+    const std::string_view piece = lua_text(lua, -1);
+    if (piece.empty()) break;
+    code.append(piece);
     lua_pop(lua, 1);
-    return {};
   }
-  if (lua_isstring(lua, -1) == 0) luaL_error(lua, "reader function must return a string");
-  lua_replace(lua, kKept);
-  return lua_text(lua, kKept);
+  return code.view();
 }
 
+// lua_load() looks at the first byte before it starts the parser, and the whole text is read then.
+// So no script runs, and can start the collector, while the parser does (CVE-2025-49844).
 const char* read_piece(lua_State* lua, void* of, size_t* size) {
   Source& source = *static_cast<Source*>(of);
-  std::string_view piece = std::exchange(source.next, {});
-  if (piece.empty() && source.asks) piece = ask_for_more(lua);
-  if (!std::exchange(source.begun, true) && piece.starts_with(LUA_SIGNATURE[0])) {
-    source.next = piece;
-    piece = " ";
+  if (!std::exchange(source.begun, true)) {
+    if (source.asks) source.text = read_code(lua);
+    if (source.text.size() > kCodeBytesMax) luaL_error(lua, "the code is longer than 128 MiB");
+    // Nothing checks precompiled code, so it could do anything. With a space in front it is a text
+    // that is no Lua.
+    if (source.text.starts_with(LUA_SIGNATURE[0])) {
+      *size = 1;
+      return " ";
+    }
   }
-  *size = piece.size();
-  return piece.data();
+  *size = source.text.size();
+  return std::exchange(source.text, {}).data();
 }
 
 // The function; or nil, and the error.
@@ -57,7 +64,7 @@ int loaded(lua_State* lua, int status) {
 int load(lua_State* lua) {
   luaL_checktype(lua, 1, LUA_TFUNCTION);
   const char* const name = luaL_optstring(lua, 2, "=(load)");
-  lua_settop(lua, 3);
+  lua_settop(lua, 2);
   Source source{.asks = true};
   return loaded(lua, lua_load(lua, &read_piece, &source, name));
 }
@@ -132,7 +139,7 @@ int seed_generator(lua_State* lua) {
 }  // namespace
 
 int load_text(lua_State* lua, std::string_view text, const char* name) {
-  Source source{.next = text};
+  Source source{.text = text};
   return lua_load(lua, &read_piece, &source, name);
 }
 

@@ -6,8 +6,10 @@
 // of the struct library of Redis 7.2.
 #pragma once
 
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
 #include <lua.hpp>
-#include <string>
 #include <string_view>
 
 namespace quorate::redis {
@@ -21,10 +23,21 @@ int open_struct(lua_State* lua);
 
 // Replaces functions of Lua (lua_base.cc). `seed`: of math.random().
 void replace_base(lua_State* lua, uint64_t seed);
-// As luaL_loadbuffer(), but takes no code that was compiled before.
+// Replaces the functions that match patterns, and string.rep (lua_strings.cc).
+void replace_strings(lua_State* lua);
+// Puts checks in front of other functions of Lua and bitop (lua_guards.cc).
+void install_guards(lua_State* lua);
+// The field of the registry with the table whose keys are the tables that no script may change.
+inline constexpr const char* kReadonlyTables = "quorate.readonly";
+// The lexer counts the length of a long bracket in an int (CVE-2025-46819).
+inline constexpr size_t kCodeBytesMax = size_t{128} << 20;
+// As luaL_loadbuffer(), but takes neither precompiled code nor more than kCodeBytesMax.
 int load_text(lua_State* lua, std::string_view text, const char* name);
 // The mask of the hook of a script that has to end, whatever it catches.
 inline constexpr int kEndsAnyway = LUA_MASKLINE;
+// Does what the instruction hook does: lets the server serve others if the script has run for long,
+// and raises an error if the script has to end. Other scripts may run before it returns.
+void poll_server(lua_State* lua);
 
 // The string or number at that place, which stays there.
 inline std::string_view lua_text(lua_State* lua, int at) {
@@ -43,29 +56,61 @@ inline void set_text(lua_State* lua, const char* field, std::string_view text) {
   lua_setfield(lua, -2, field);
 }
 
-// A result that a library builds. It lives on the stack of Lua, so that an error there leaves
-// nothing behind.
+// Counts the steps of a library function that may run for long, and polls the server in between.
+class LuaWork {
+ public:
+  explicit LuaWork(lua_State* lua) : lua_(lua) {}
+
+  void add(size_t steps) {
+    steps_ += steps;
+    if (steps_ < kStepsPerPoll) [[likely]]
+      return;
+    steps_ = 0;
+    poll_server(lua_);
+  }
+
+ private:
+  static constexpr size_t kStepsPerPoll = 10'000;
+
+  lua_State* lua_;
+  size_t steps_ = 0;
+};
+
+// A string that a library builds. It lives in Lua's heap, so the memory limit applies to it and an
+// error leaves nothing behind. Appending may raise an error, and polls the server.
 class LuaText {
  public:
   // Pushes one value, which must stay at its place while this is used.
   explicit LuaText(lua_State* lua)
-      : text_(new(lua_newuserdata(lua, sizeof(std::string))) std::string) {
-    if (luaL_newmetatable(lua, "quorate.text") != 0) {
-      lua_pushcfunction(lua, &destroy);
-      lua_setfield(lua, -2, "__gc");
-    }
-    lua_setmetatable(lua, -2);
+      : lua_(lua),
+        data_(static_cast<char*>(lua_newuserdata(lua, kFirstBytes))),
+        place_(lua_gettop(lua)),
+        work_(lua) {}
+
+  void append(std::string_view text) {
+    work_.add(1);
+    if (text.size() > capacity_ - size_) grow(size_ + text.size());
+    size_ += text.copy(data_ + size_, text.size());
   }
-  std::string& operator*() const { return *text_; }
-  std::string* operator->() const { return text_; }
+  void push_back(char byte) { append({&byte, 1}); }
+  std::string_view view() const { return {data_, size_}; }
 
  private:
-  static int destroy(lua_State* lua) {
-    static_cast<std::string*>(lua_touserdata(lua, 1))->~basic_string();
-    return 0;
+  static constexpr size_t kFirstBytes = 128;
+
+  void grow(size_t bytes) {
+    capacity_ = std::max(bytes, 2 * capacity_);
+    auto* const larger = static_cast<char*>(lua_newuserdata(lua_, capacity_));
+    view().copy(larger, size_);
+    data_ = larger;
+    lua_replace(lua_, place_);
   }
 
-  std::string* text_;
+  lua_State* lua_;
+  char* data_;
+  int place_;
+  size_t size_ = 0, capacity_ = kFirstBytes;
+  LuaWork work_;
 };
 
 }  // namespace quorate::redis

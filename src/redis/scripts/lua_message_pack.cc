@@ -12,6 +12,8 @@ namespace {
 
 // Tables within tables beyond which nil is written.
 constexpr int kDepthMax = 16;
+// Tables within tables that are read. Each takes some of the C stack.
+constexpr int kUnpackDepthMax = 1000;
 
 constexpr uint8_t kNil = 0xc0, kFalse = 0xc2, kTrue = 0xc3;
 constexpr uint8_t kBinary8 = 0xc4, kBinary16 = 0xc5, kBinary32 = 0xc6;
@@ -24,7 +26,7 @@ constexpr uint8_t kShortMap = 0x80, kShortArray = 0x90, kShortText = 0xa0, kNega
 
 // ---- packing
 
-void put(std::string& out, uint8_t type, uint64_t value, size_t bytes) {
+void put(LuaText& out, uint8_t type, uint64_t value, size_t bytes) {
   out.push_back(static_cast<char>(type));
   for (size_t left = bytes; left > 0; --left) {
     out.push_back(static_cast<char>(value >> (8 * (left - 1))));
@@ -32,13 +34,13 @@ void put(std::string& out, uint8_t type, uint64_t value, size_t bytes) {
 }
 
 // A length behind the smallest type that has room for it; type8 is 0 if there is none of one byte.
-void put_length(std::string& out, size_t length, uint8_t type8, uint8_t type16) {
+void put_length(LuaText& out, size_t length, uint8_t type8, uint8_t type16) {
   if (type8 != 0 && length <= UINT8_MAX) return put(out, type8, length, 1);
   if (length <= UINT16_MAX) return put(out, type16, length, 2);
   put(out, static_cast<uint8_t>(type16 + 1), length, 4);
 }
 
-void pack_integer(std::string& out, int64_t value) {
+void pack_integer(LuaText& out, int64_t value) {
   constexpr int64_t kNegativeMin = -32, kPositiveMax = 127;
   const auto bits = static_cast<uint64_t>(value);
   if (value >= kNegativeMin && value <= kPositiveMax)
@@ -54,7 +56,7 @@ void pack_integer(std::string& out, int64_t value) {
   put(out, type, bits, bytes);
 }
 
-void pack_number(std::string& out, double value) {
+void pack_number(LuaText& out, double value) {
   constexpr double kBeyond = 9223372036854775808.0;
   if (value == std::floor(value) && value >= -kBeyond && value < kBeyond) {
     return pack_integer(out, static_cast<int64_t>(value));
@@ -66,13 +68,13 @@ void pack_number(std::string& out, double value) {
   put(out, kDouble, std::bit_cast<uint64_t>(value), sizeof(value));
 }
 
-void pack_text(std::string& out, std::string_view text) {
+void pack_text(LuaText& out, std::string_view text) {
   if (text.size() < 32) {
     out.push_back(static_cast<char>(kShortText | text.size()));
   } else {
     put_length(out, text.size(), kText8, kText16);
   }
-  out += text;
+  out.append(text);
 }
 
 // The number of elements if the keys are 1, 2, …; the number of entries otherwise.
@@ -94,9 +96,9 @@ Shape shape_of(lua_State* lua) {
   return shape;
 }
 
-void pack_value(lua_State* lua, std::string& out, int depth);
+void pack_value(lua_State* lua, LuaText& out, int depth);
 
-void pack_table(lua_State* lua, std::string& out, int depth) {
+void pack_table(lua_State* lua, LuaText& out, int depth) {
   luaL_checkstack(lua, 2 * kTablePlaces, "too many tables within tables");
   const Shape shape = shape_of(lua);
   const uint8_t short_type = shape.is_array ? kShortArray : kShortMap;
@@ -118,7 +120,7 @@ void pack_table(lua_State* lua, std::string& out, int depth) {
 }
 
 // Takes the value from the stack.
-void pack_value(lua_State* lua, std::string& out, int depth) {
+void pack_value(lua_State* lua, LuaText& out, int depth) {
   const int type = lua_type(lua, -1);
   if (type == LUA_TSTRING) {
     pack_text(out, lua_text(lua, -1));
@@ -137,12 +139,12 @@ void pack_value(lua_State* lua, std::string& out, int depth) {
 int pack(lua_State* lua) {
   const int values = lua_gettop(lua);
   if (values == 0) return luaL_argerror(lua, 0, "MessagePack pack needs input.");
-  const LuaText out(lua);
+  LuaText out(lua);
   for (int i = 1; i <= values; ++i) {
     lua_pushvalue(lua, i);
-    pack_value(lua, *out, 0);
+    pack_value(lua, out, 0);
   }
-  push_text(lua, *out);
+  push_text(lua, out.view());
   return 1;
 }
 
@@ -153,6 +155,7 @@ struct Input {
   enum class Fault : uint8_t { none, missing, bad };
   std::string_view rest;
   Fault fault = Fault::none;
+  int depth = 0;  // of the value that is being read
 
   std::string_view take(uint64_t size) {
     if (size > rest.size()) {
@@ -168,10 +171,16 @@ struct Input {
 
 void unpack_value(lua_State* lua, Input& in);
 
+void unpack_element(lua_State* lua, Input& in) {
+  if (++in.depth > kUnpackDepthMax) luaL_error(lua, "too many tables within tables");
+  unpack_value(lua, in);
+  --in.depth;
+}
+
 void unpack_array(lua_State* lua, Input& in, uint64_t size) {
   lua_newtable(lua);
   for (uint64_t i = 1; i <= size && in.fault == Input::Fault::none; ++i) {
-    unpack_value(lua, in);
+    unpack_element(lua, in);
     lua_rawseti(lua, -2, static_cast<int>(i));
   }
 }
@@ -179,8 +188,8 @@ void unpack_array(lua_State* lua, Input& in, uint64_t size) {
 void unpack_map(lua_State* lua, Input& in, uint64_t size) {
   lua_newtable(lua);
   for (; size > 0; --size) {
-    unpack_value(lua, in);
-    unpack_value(lua, in);
+    unpack_element(lua, in);
+    unpack_element(lua, in);
     if (in.fault != Input::Fault::none) return lua_pop(lua, 2);
     lua_rawset(lua, -3);  // which refuses nil and NaN
   }

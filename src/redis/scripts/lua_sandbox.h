@@ -16,7 +16,7 @@ local error, getinfo, next, rawget, rawset, setmetatable, getmetatable, tostring
   error, debug.getinfo, next, rawget, rawset, setmetatable, getmetatable, tostring, type
 
 -- A view of a table through which nothing can be changed. The table itself is never given away.
-local inner_of = setmetatable({}, {__mode = 'k'})
+local inner_of = setmetatable(native.readonly, {__mode = 'k'})
 local readonly_text = 'Attempt to modify a readonly table'
 local function refuse() error(readonly_text, 2) end
 local no_metatable = setmetatable({}, {__newindex = refuse, __metatable = false})

@@ -18,9 +18,10 @@ extern "C" {
 namespace quorate::redis {
 namespace {
 
-constexpr int kInstructionsPerLook = 100'000;
-// Of C. Lua allows 200 calls from C within each other, and some of them keep 9 KB.
-constexpr size_t kStackBytes = size_t{4} << 20;
+constexpr int kInstructionsPerLook = 1000;
+// Of C. Lua allows 200 calls from C within each other, and some of them keep 9 KB. The innermost
+// may match a pattern or read nested JSON.
+constexpr size_t kStackBytes = size_t{8} << 20;
 constexpr size_t kIdleMax = 16;
 const char kStateKey = 0;  // its address
 
@@ -106,12 +107,12 @@ int log_message(lua_State* lua) {
   }
   const auto level = lua_tointeger(lua, 1);
   if (level < 0 || level > 3) return raise(lua, "ERR Invalid log level.");
-  const LuaText text(lua);
+  LuaText text(lua);
   for (int i = 2; i <= values; ++i) {
-    if (i > 2) *text += ' ';
-    if (lua_isstring(lua, i) != 0) *text += lua_text(lua, i);
+    if (i > 2) text.push_back(' ');
+    if (lua_isstring(lua, i) != 0) text.append(lua_text(lua, i));
   }
-  spdlog::log(kLevels[level], "Script: {}", *text);
+  spdlog::log(kLevels[level], "Script: {}", text.view());
   return 0;
 }
 
@@ -196,11 +197,19 @@ void push_natives(lua_State* lua, const std::string& version) {
     lua_setfield(lua, -2, library.name);
   }
   lua_setfield(lua, -2, "libraries");
+  lua_newtable(lua);
+  lua_pushvalue(lua, -1);
+  lua_setfield(lua, LUA_REGISTRYINDEX, kReadonlyTables);
+  lua_setfield(lua, -2, "readonly");
 }
 
 // ---- scripts that run long
 
-void look_at(lua_State* lua, lua_Debug* /*place*/) {
+void look_at(lua_State* lua, lua_Debug* /*place*/) { poll_server(lua); }
+
+}  // namespace
+
+void poll_server(lua_State* lua) {
   const char* const why = state_of(lua).server().look();
   if (why == nullptr) return;
   // A script that catches this meets it again in its next line.
@@ -208,15 +217,16 @@ void look_at(lua_State* lua, lua_Debug* /*place*/) {
   raise(lua, why);
 }
 
-}  // namespace
-
-LuaState::LuaState(const std::string& redis_version, uint64_t seed) : lua_(luaL_newstate()) {
+LuaState::LuaState(const std::string& redis_version, uint64_t seed)
+    : lua_(luaL_newstate()), heap_(lua_) {
   for (const lua_CFunction open : {&luaopen_base, &luaopen_table, &luaopen_string, &luaopen_math,
                                    &luaopen_bit, &luaopen_debug}) {
     lua_pushcfunction(lua_, open);
     lua_call(lua_, 0, 0);
   }
   replace_base(lua_, seed);
+  replace_strings(lua_);
+  install_guards(lua_);
   lua_pushlightuserdata(lua_, const_cast<char*>(&kStateKey));
   lua_pushlightuserdata(lua_, this);
   lua_rawset(lua_, LUA_REGISTRYINDEX);
@@ -241,35 +251,47 @@ LuaState::LuaState(const std::string& redis_version, uint64_t seed) : lua_(luaL_
 
 LuaState::~LuaState() {
   idle_.clear();
+  // In the middle of a cycle, lua_close() may free what a finalizer needs (CVE-2024-46981).
+  lua_gc(lua_, LUA_GCCOLLECT, 0);
   lua_close(lua_);
 }
 
-runtime::Result<int> LuaState::compile(std::string_view text) {
-  if (load_text(lua_, text, "@user_script") == 0) return luaL_ref(lua_, LUA_REGISTRYINDEX);
+runtime::Result<int> LuaState::compile_chunk(std::string_view text, const char* name) {
+  heap_.set_enforced(true);
+  const int status = load_text(lua_, text, name);
+  heap_.set_enforced(false);
+  if (status == 0) return luaL_ref(lua_, LUA_REGISTRYINDEX);
   std::string problem(lua_text(lua_, -1));
   lua_pop(lua_, 1);
+  relieve_heap();
   return runtime::fail(std::move(problem));
+}
+
+// What a script has left must not make the next one fail. It may have put it into its arguments.
+void LuaState::relieve_heap() {
+  if (!heap_.under_pressure()) return;
+  for (const char* const name : {"KEYS", "ARGV"}) set_arguments(name, {});
+  heap_.collect();
 }
 
 runtime::Result<std::vector<LuaState::Function>> LuaState::load_library(std::string_view text,
                                                                         ScriptServer& server) {
-  if (load_text(lua_, text, "@user_function") != 0) {
-    std::string problem = "ERR Error compiling function: " + std::string(lua_text(lua_, -1));
-    lua_pop(lua_, 1);
-    return runtime::fail(std::move(problem));
-  }
-  const int library = luaL_ref(lua_, LUA_REGISTRYINDEX);
+  const auto library = compile_chunk(text, "@user_function");
+  if (!library) return runtime::fail("ERR Error compiling function: " + library.error().message);
   std::unique_ptr<Thread> thread = begin(load_);
-  lua_rawgeti(thread->lua, LUA_REGISTRYINDEX, library);
-  forget(library);
+  lua_rawgeti(thread->lua, LUA_REGISTRYINDEX, *library);
+  forget(*library);
   resume(*thread, server);
   std::string problem;
   if (thread->status != 0) {
-    if (lua_istable(thread->lua, -1)) lua_getfield(thread->lua, -1, "err");
+    if (lua_istable(thread->lua, -1)) {
+      lua_pushliteral(thread->lua, "err");
+      lua_rawget(thread->lua, -2);
+    }
     problem = lua_text(thread->lua, -1);
   }
-  end(std::move(thread));
   std::vector<Function> functions = take_functions();
+  end(std::move(thread));
   if (problem.empty()) return functions;
   for (const Function& function : functions) forget(function.reference);
   return runtime::fail("ERR Error registering functions: " + problem);
@@ -322,18 +344,21 @@ std::unique_ptr<LuaState::Thread> LuaState::begin(int function) {
 bool LuaState::resume(Thread& thread, ScriptServer& server) {
   server_ = &server;
   running_ = &thread;
+  heap_.set_enforced(true);
   thread.ended = thread.fiber.resume();
+  heap_.set_enforced(false);
   return thread.ended;
 }
 
 void LuaState::end(std::unique_ptr<Thread> thread) {
-  if (thread->ended && idle_.size() < kIdleMax) {
+  if (thread->ended && idle_.size() < kIdleMax && !heap_.under_pressure()) {
     lua_settop(thread->lua, 0);
     return idle_.push_back(std::move(thread));
   }
   const int reference = thread->reference;
   thread.reset();
   forget(reference);
+  relieve_heap();
 }
 
 void LuaState::push_array(lua_State* lua, Args values) {

@@ -17,6 +17,8 @@
 #include "quorate/runtime/error.h"
 #include "quorate/runtime/fiber.h"
 
+#include "redis/scripts/lua_heap.h"
+
 namespace quorate::redis {
 
 // The server as a running script sees it. Its functions are called from Lua: they may raise no
@@ -54,7 +56,9 @@ class LuaState {
   LuaState& operator=(const LuaState&) = delete;
 
   // A reference to a function that does what `text` says. The error is Lua's.
-  runtime::Result<int> compile(std::string_view text);
+  runtime::Result<int> compile(std::string_view text) {
+    return compile_chunk(text, "@user_script");
+  }
   void forget(int reference) { luaL_unref(lua_, LUA_REGISTRYINDEX, reference); }
 
   // What a library has registered.
@@ -82,13 +86,17 @@ class LuaState {
   int take_arguments(const char* name);
   void put_arguments(const char* name, int reference);
 
-  size_t memory_bytes() const { return static_cast<size_t>(lua_gc(lua_, LUA_GCCOUNT, 0)) * 1024; }
+  // The limit of the heap applies while code is compiled or runs.
+  LuaHeap& heap() { return heap_; }
   ScriptServer& server() { return *server_; }
 
  private:
   std::vector<Function> take_functions();
+  runtime::Result<int> compile_chunk(std::string_view text, const char* name);
+  void relieve_heap();
 
   lua_State* lua_;
+  LuaHeap heap_;
   int globals_ = LUA_NOREF;                      // the table behind what scripts see
   int describe_ = LUA_NOREF;                     // makes errors of what went wrong
   int load_ = LUA_NOREF, end_load_ = LUA_NOREF;  // lua_library.h

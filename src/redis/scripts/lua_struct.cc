@@ -25,7 +25,7 @@ struct Format {
   bool little = true;
 };
 
-struct Option {
+struct StructOption {
   char name = 0;
   size_t bytes = 0;    // 0: it is up to the value
   size_t padding = 0;  // before it
@@ -96,9 +96,9 @@ bool apply_control(lua_State* lua, Format& format, char name) {
 }
 
 // The next value of the format; its name is 0 at the end. `at`: how many bytes stand before it.
-Option next_option(lua_State* lua, Format& format, size_t at) {
+StructOption next_option(lua_State* lua, Format& format, size_t at) {
   while (*format.next != 0) {
-    Option option{.name = *format.next++};
+    StructOption option{.name = *format.next++};
     option.bytes = bytes_of(lua, format, option.name);
     const bool known = option.bytes != 0 || option.name == 's' || option.name == 'c';
     if (!known && apply_control(lua, format, option.name)) continue;
@@ -121,19 +121,20 @@ uint64_t bits_of(double number) {
   return number >= -kHalf ? static_cast<uint64_t>(static_cast<int64_t>(number)) : uint64_t{1} << 63;
 }
 
-void put_integer(std::string& out, uint64_t value, size_t bytes, bool little) {
-  const size_t own = std::min(bytes, sizeof(value));
-  if (little) append_little_endian(out, value, own);
-  out.append(bytes - own, '\0');
-  if (!little) append_big_endian(out, value, own);
+// Bytes beyond the eighth are zero.
+void put_integer(LuaText& out, uint64_t value, size_t bytes, bool little) {
+  for (size_t i = 0; i < bytes; ++i) {
+    const size_t byte = little ? i : bytes - 1 - i;
+    out.push_back(byte < sizeof(value) ? static_cast<char>(value >> (8 * byte)) : '\0');
+  }
 }
 
-void pack_text_value(lua_State* lua, std::string& out, const Option& option, int value) {
+void pack_text_value(lua_State* lua, LuaText& out, const StructOption& option, int value) {
   size_t size = 0;
   const char* const text = luaL_checklstring(lua, value, &size);
   const size_t wanted = option.bytes == 0 ? size : option.bytes;
   luaL_argcheck(lua, size >= wanted, value, "string too short");
-  out.append(text, wanted);
+  out.append({text, wanted});
   if (option.name == 's') out.push_back('\0');
 }
 
@@ -142,29 +143,29 @@ int pack_struct(lua_State* lua) {
   int value = 2;
   lua_settop(lua, std::max(lua_gettop(lua), 1));
   const int values = lua_gettop(lua);
-  const LuaText out(lua);
-  for (Option option = next_option(lua, format, 0); option.name != 0;
-       option = next_option(lua, format, out->size())) {
-    out->append(option.padding, '\0');
+  LuaText out(lua);
+  for (StructOption option = next_option(lua, format, 0); option.name != 0;
+       option = next_option(lua, format, out.view().size())) {
+    put_integer(out, 0, option.padding, true);
     if (option.name == 'x') {
-      out->push_back('\0');
+      out.push_back('\0');
       continue;
     }
     luaL_argcheck(lua, value <= values, value, "no value for the format");
     if (option.name == 's' || option.name == 'c') {
-      pack_text_value(lua, *out, option, value);
+      pack_text_value(lua, out, option, value);
     } else if (option.name == 'f') {
       const auto number = static_cast<float>(luaL_checknumber(lua, value));
-      put_integer(*out, std::bit_cast<uint32_t>(number), sizeof(number), format.little);
+      put_integer(out, std::bit_cast<uint32_t>(number), sizeof(number), format.little);
     } else if (option.name == 'd') {
-      put_integer(*out, std::bit_cast<uint64_t>(luaL_checknumber(lua, value)), sizeof(double),
+      put_integer(out, std::bit_cast<uint64_t>(luaL_checknumber(lua, value)), sizeof(double),
                   format.little);
     } else {
-      put_integer(*out, bits_of(luaL_checknumber(lua, value)), option.bytes, format.little);
+      put_integer(out, bits_of(luaL_checknumber(lua, value)), option.bytes, format.little);
     }
     ++value;
   }
-  push_text(lua, *out);
+  push_text(lua, out.view());
   return 1;
 }
 
@@ -213,7 +214,7 @@ int unpack_struct(lua_State* lua) {
   luaL_argcheck(lua, first > 0, 3, "offset must be 1 or greater");
   size_t at = static_cast<size_t>(first) - 1;
   lua_settop(lua, kArguments);
-  for (Option option = next_option(lua, format, at); option.name != 0;
+  for (StructOption option = next_option(lua, format, at); option.name != 0;
        option = next_option(lua, format, at)) {
     at += option.padding;
     luaL_argcheck(lua, at <= size && option.bytes <= size - at, 2, "data string too short");
@@ -241,7 +242,7 @@ int unpack_struct(lua_State* lua) {
 int size_struct(lua_State* lua) {
   Format format(luaL_checkstring(lua, 1));
   size_t at = 0;
-  for (Option option = next_option(lua, format, at); option.name != 0;
+  for (StructOption option = next_option(lua, format, at); option.name != 0;
        option = next_option(lua, format, at)) {
     luaL_argcheck(lua, option.bytes != 0, 1,
                   option.name == 's' ? "variable-size format" : "variable-length format");

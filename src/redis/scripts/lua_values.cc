@@ -1,5 +1,6 @@
 #include "redis/scripts/lua_values.h"
 
+#include <algorithm>
 #include <charconv>
 #include <cstdint>
 #include <limits>
@@ -81,6 +82,26 @@ void push_double(lua_State* lua, std::string_view text) {
 
 // ---- values as replies
 
+// A reply that is being written.
+struct LuaReply {
+  ReplyWriter& reply;
+  bool resp3 = false;
+  size_t limit_bytes = 0;
+  bool keeps = true;         // false: the reply is only measured
+  size_t counted_bytes = 0;  // besides those in the buffer
+
+  void count_value() {
+    constexpr size_t kValueBytes = 32;  // bounds the time for many short values
+    counted_bytes += kValueBytes;
+    if (keeps) return;
+    counted_bytes += reply.buffer().size();
+    reply.buffer().clear();
+  }
+  bool is_too_large() const { return counted_bytes + reply.buffer().size() > limit_bytes; }
+};
+
+void write_value(lua_State* lua, LuaReply& out);
+
 // Pushes a field of the table at the top, by no metatable's help; false, with nothing pushed, if it
 // is of another type.
 bool push_own(lua_State* lua, const char* field, int type) {
@@ -112,22 +133,24 @@ size_t count_entries(lua_State* lua) {
   return entries;
 }
 
-void write_map(lua_State* lua, ReplyWriter& reply, bool resp3) {
-  reply.map(count_entries(lua));
+void write_map(lua_State* lua, LuaReply& out) {
+  out.reply.map(count_entries(lua));
   for (lua_pushnil(lua); lua_next(lua, -2) != 0; lua_pop(lua, 1)) {
     lua_pushvalue(lua, -2);
-    write_value(lua, reply, resp3);
+    write_value(lua, out);
     lua_pop(lua, 1);
-    write_value(lua, reply, resp3);
+    write_value(lua, out);
+    if (out.is_too_large()) return lua_pop(lua, 2);
   }
 }
 
-void write_set(lua_State* lua, ReplyWriter& reply, bool resp3) {
-  reply.set(count_entries(lua));
+void write_set(lua_State* lua, LuaReply& out) {
+  out.reply.set(count_entries(lua));
   for (lua_pushnil(lua); lua_next(lua, -2) != 0; lua_pop(lua, 1)) {
     lua_pushvalue(lua, -2);
-    write_value(lua, reply, resp3);
+    write_value(lua, out);
     lua_pop(lua, 1);
+    if (out.is_too_large()) return lua_pop(lua, 2);
   }
 }
 
@@ -142,22 +165,23 @@ void write_verbatim(lua_State* lua, ReplyWriter& reply) {
 }
 
 // Up to the first nil.
-void write_array(lua_State* lua, ReplyWriter& reply, bool resp3) {
+void write_array(lua_State* lua, LuaReply& out) {
   int elements = 0;
   for (bool more = true; more; lua_pop(lua, 1)) {
     lua_rawgeti(lua, -1, elements + 1);
     more = !lua_isnil(lua, -1);
     if (more) ++elements;
   }
-  reply.array(static_cast<size_t>(elements));
-  for (int i = 1; i <= elements; ++i) {
+  out.reply.array(static_cast<size_t>(elements));
+  for (int i = 1; i <= elements && !out.is_too_large(); ++i) {
     lua_rawgeti(lua, -1, i);
-    write_value(lua, reply, resp3);
+    write_value(lua, out);
     lua_pop(lua, 1);
   }
 }
 
-void write_table(lua_State* lua, ReplyWriter& reply, bool resp3) {
+void write_table(lua_State* lua, LuaReply& out) {
+  ReplyWriter& reply = out.reply;
   if (push_own(lua, "err", LUA_TSTRING)) {
     reply.error(lua_text(lua, -1));
   } else if (push_own(lua, "ok", LUA_TSTRING)) {
@@ -165,17 +189,37 @@ void write_table(lua_State* lua, ReplyWriter& reply, bool resp3) {
   } else if (push_own(lua, "double", LUA_TNUMBER)) {
     reply.double_(lua_tonumber(lua, -1));
   } else if (push_own(lua, "map", LUA_TTABLE)) {
-    write_map(lua, reply, resp3);
+    write_map(lua, out);
   } else if (push_own(lua, "set", LUA_TTABLE)) {
-    write_set(lua, reply, resp3);
+    write_set(lua, out);
   } else if (push_own(lua, "big_number", LUA_TSTRING)) {
     reply.big_number(without_line_ends(lua_text(lua, -1)));
   } else if (push_own(lua, "verbatim_string", LUA_TTABLE)) {
     write_verbatim(lua, reply);
   } else {
-    return write_array(lua, reply, resp3);
+    return write_array(lua, out);
   }
   lua_pop(lua, 1);
+}
+
+void write_value(lua_State* lua, LuaReply& out) {
+  out.count_value();
+  if (out.is_too_large()) return;
+  ReplyWriter& reply = out.reply;
+  if (lua_checkstack(lua, kPlaces) == 0) return reply.error("ERR reached lua stack limit");
+  switch (lua_type(lua, -1)) {
+    case LUA_TSTRING:
+      return reply.bulk(lua_text(lua, -1));
+    case LUA_TNUMBER:
+      return reply.integer(integer_of(lua_tonumber(lua, -1)));
+    case LUA_TBOOLEAN:
+      if (out.resp3) return reply.boolean(lua_toboolean(lua, -1) != 0);
+      return lua_toboolean(lua, -1) != 0 ? reply.integer(1) : reply.null();
+    case LUA_TTABLE:
+      return write_table(lua, out);
+    default:
+      return reply.null();
+  }
 }
 
 }  // namespace
@@ -211,21 +255,18 @@ void push_reply(lua_State* lua, std::string_view& bytes) {
   push_array(lua, bytes, size);
 }
 
-void write_value(lua_State* lua, ReplyWriter& reply, bool resp3) {
-  if (lua_checkstack(lua, kPlaces) == 0) return reply.error("ERR reached lua stack limit");
-  switch (lua_type(lua, -1)) {
-    case LUA_TSTRING:
-      return reply.bulk(lua_text(lua, -1));
-    case LUA_TNUMBER:
-      return reply.integer(integer_of(lua_tonumber(lua, -1)));
-    case LUA_TBOOLEAN:
-      if (resp3) return reply.boolean(lua_toboolean(lua, -1) != 0);
-      return lua_toboolean(lua, -1) != 0 ? reply.integer(1) : reply.null();
-    case LUA_TTABLE:
-      return write_table(lua, reply, resp3);
-    default:
-      return reply.null();
-  }
+// A large reply is measured before it is kept, so that a refusal takes little memory.
+bool write_result(lua_State* lua, ReplyWriter& reply, bool resp3, size_t limit_bytes) {
+  constexpr size_t kUnmeasuredBytesMax = size_t{16} << 20;
+  const auto write = [&](size_t most_bytes, bool keeps) {
+    LuaReply out{.reply = reply, .resp3 = resp3, .limit_bytes = most_bytes, .keeps = keeps};
+    write_value(lua, out);
+    const bool fits = !out.is_too_large();
+    if (!fits || !keeps) reply.buffer().clear();
+    return fits;
+  };
+  return write(std::min(limit_bytes, kUnmeasuredBytesMax), true) ||
+         (write(limit_bytes, false) && write(limit_bytes, true));
 }
 
 }  // namespace quorate::redis

@@ -4,6 +4,7 @@
 // conversion.
 #pragma once
 
+#include <cstddef>
 #include <lua.hpp>
 #include <string_view>
 
@@ -15,7 +16,10 @@ namespace quorate::redis {
 // raise an error of Lua.
 void push_reply(lua_State* lua, std::string_view& bytes);
 
-// Writes the value at the top of the stack. `resp3`: as the script chose by redis.setresp().
-void write_value(lua_State* lua, ReplyWriter& reply, bool resp3);
+// Writes the value at the top of the stack. `resp3`: as the script chose by redis.setresp(). Tables
+// can refer to one value many times, so a small heap can hold an enormous reply: if it is beyond
+// `limit_bytes`, with 32 bytes added for each value, nothing is written and the result is false.
+// REQUIRES: the buffer of `reply` is empty.
+bool write_result(lua_State* lua, ReplyWriter& reply, bool resp3, size_t limit_bytes);
 
 }  // namespace quorate::redis

@@ -74,9 +74,16 @@ std::shared_ptr<Script> ScriptLibrary::find(std::string_view digest) const {
   return at == scripts_.end() ? nullptr : at->second;
 }
 
-runtime::Result<std::shared_ptr<Script>> ScriptLibrary::add(std::string_view text) {
+runtime::Result<std::shared_ptr<Script>> ScriptLibrary::add(std::string_view text, Keep keep) {
   std::string digest = digest_of(text);
-  if (const auto known = scripts_.find(digest); known != scripts_.end()) return known->second;
+  if (const auto known = scripts_.find(digest); known != scripts_.end()) {
+    auto& place = known->second->lru_place;
+    if (place && keep == Keep::until_flushed) {
+      lru_.erase(*place);
+      place.reset();
+    }
+    return known->second;
+  }
   const auto shebang = parse_shebang(text);
   if (!shebang) return std::unexpected(shebang.error());
   // Its line end stays, so that lines keep their numbers.
@@ -90,10 +97,40 @@ runtime::Result<std::shared_ptr<Script>> ScriptLibrary::add(std::string_view tex
   script->flags = shebang->flags;
   text_bytes_ += text.size();
   scripts_.emplace(std::move(digest), script);
+  if (keep == Keep::until_evicted) {
+    if (lru_.size() == kEvictableMax) evict_oldest();
+    script->lru_place = lru_.insert(lru_.end(), script.get());
+    ++evictable_added_;
+  }
   return script;
 }
 
+void ScriptLibrary::evict_oldest() {
+  const auto oldest = scripts_.find(lru_.front()->name);
+  lru_.pop_front();
+  text_bytes_ -= oldest->second->text.size();
+  scripts_.erase(oldest);
+  ++evicted_;
+}
+
+void ScriptLibrary::learn(std::string_view text, Keep keep) {
+  const auto script = add(text, keep);
+  if (!script) return;
+  (*script)->shared_at = evictable_added_;
+  note_call(**script);
+}
+
+bool ScriptLibrary::note_call(Script& script) {
+  constexpr uint64_t kAddedPerSharing = kEvictableMax / 10;
+  if (!script.lru_place) return false;
+  lru_.splice(lru_.end(), lru_, *script.lru_place);
+  if (script.shared_at && evictable_added_ - *script.shared_at < kAddedPerSharing) return false;
+  script.shared_at = evictable_added_;
+  return true;
+}
+
 void ScriptLibrary::clear() {
+  lru_.clear();
   scripts_.clear();
   text_bytes_ = 0;
 }

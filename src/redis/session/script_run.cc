@@ -34,6 +34,8 @@ constexpr const char* kNotAtHand =
 constexpr const char* kCannotWait = "ERR the script cannot wait for this command here";
 constexpr const char* kTooLong =
     "ERR the script ran for longer than busy-reply-threshold where nobody can be told so";
+constexpr const char* kArgumentsTooLarge =
+    "ERR the arguments of the command exceed the script's memory limit";
 constexpr const char* kKilled = "ERR Script killed by user with SCRIPT KILL...";
 
 void push_error(lua_State* lua, std::string_view text) {
@@ -70,6 +72,10 @@ void ScriptRun::drop_thread() {
 bool ScriptRun::start(const Request& request, bool read_only) {
   request_ = request;
   read_only_ = read_only || script_->has(script_flag::kNoWrites);
+  if (engine_.clustered()) {
+    for (const object::Key& key : request.keys) declared_.emplace_back(key.slot, key.db, key.hash);
+    std::ranges::sort(declared_);
+  }
   if (request.hold != nullptr) {
     is_held_ = has_turn_ = true;
     cluster_hold_ = *request.hold;
@@ -105,6 +111,9 @@ void ScriptRun::begin() {
   const bool must_be_heard = engine_.clustered() && may_wait_;
   slice_end_us_ =
       began_us_ + (must_be_heard ? std::min(kFirstSliceUs, busy_after_us()) : busy_after_us());
+  // An operator who allows larger values also allows the scripts that handle them.
+  const auto bulk_bytes_max = static_cast<size_t>(engine_.settings().bulk_bytes_max);
+  lua_->heap().set_limit(std::max(LuaHeap::kDefaultLimitBytes, bulk_bytes_max));
   thread_ = lua_->begin(script_->function);
   const Args args = request_.args.subspan(kKeyCount + 1);
   const Args keys = args.first(request_.keys.size()), others = args.subspan(keys.size());
@@ -145,7 +154,13 @@ void ScriptRun::write_reply() {
   lua_State* const lua = thread_->lua;
   reply_.clear();
   ReplyWriter reply(reply_, request_.protocol);
-  if (thread_->status == 0) return write_value(lua, reply, protocol_ == 3);
+  const size_t limit_bytes = lua_->heap().limit_bytes();
+  if (thread_->status == 0 && write_result(lua, reply, protocol_ == 3, limit_bytes)) return;
+  if (thread_->status == 0 || thread_->status == LUA_ERRMEM) {
+    return reply.error(std::string("ERR the script's ") +
+                       (thread_->status == 0 ? "reply" : "memory") + " exceeds the limit of " +
+                       std::to_string(limit_bytes >> 20) + " MiB");
+  }
   if (!lua_istable(lua, -1)) {
     return reply.error("ERR Error running script " + script_->name + ", " +
                        std::string(lua_text(lua, -1)));
@@ -373,14 +388,17 @@ const char* ScriptRun::take_arguments(lua_State* lua) {
     return "ERR Please specify at least one argument for this redis lib call";
   }
   args_.clear();
+  size_t bytes = 0;
   for (int i = 1; i <= lua_gettop(lua); ++i) {
     if (lua_type(lua, i) == LUA_TNUMBER) spell_number(lua, i);
     if (lua_type(lua, i) != LUA_TSTRING) {
       return "ERR Lua redis lib command arguments must be strings or integers";
     }
     args_.push_back(lua_text(lua, i));
+    bytes += args_.back().size();
   }
-  return nullptr;
+  // One string can be passed thousands of times.
+  return bytes > lua_->heap().limit_bytes() ? kArgumentsTooLarge : nullptr;
 }
 
 // Null if the script may call it.
@@ -418,9 +436,7 @@ const char* ScriptRun::bring_keys(const CommandSpec& spec) {
 }
 
 bool ScriptRun::is_declared(const object::Key& key) const {
-  return std::ranges::any_of(request_.keys, [&](const object::Key& declared) {
-    return declared.hash == key.hash && declared.db == key.db && declared.name == key.name;
-  });
+  return std::ranges::binary_search(declared_, DeclaredKey{key.slot, key.db, key.hash});
 }
 
 bool ScriptRun::is_at_hand(const object::Key& key) const {
@@ -457,8 +473,8 @@ bool ScriptRun::must_hold_for(const CommandSpec& spec) const {
 void ScriptRun::note_reach(const object::Key& key) {
   const bool lives_with_all = key.db != 0 && key.db == request_.db;
   if (roams_ || !engine_.clustered() || lives_with_all) return;
-  const auto lives_with = [&](const object::Key& declared) { return declared.slot == key.slot; };
-  roams_ = std::ranges::none_of(request_.keys, lives_with);
+  const auto slot_of = [](const DeclaredKey& declared) { return std::get<0>(declared); };
+  roams_ = !std::ranges::binary_search(declared_, key.slot, {}, slot_of);
 }
 
 Request ScriptRun::request_for(const CommandSpec& spec) const {

@@ -21,6 +21,7 @@
 #include <functional>
 #include <memory>
 #include <string_view>
+#include <tuple>
 #include <vector>
 
 #include "quorate/coordinator/gates/slot_hold.h"
@@ -64,6 +65,8 @@ class ScriptRun final : public ScriptServer, public std::enable_shared_from_this
   uint64_t began_us() const { return began_us_; }
 
  private:
+  using DeclaredKey = std::tuple<uint16_t, uint16_t, uint64_t>;  // slot, database, hash
+
   enum class Wait : uint8_t {
     none,
     answer,  // of a command on this shard
@@ -116,8 +119,9 @@ class ScriptRun final : public ScriptServer, public std::enable_shared_from_this
   const bool may_wait_;
   bool is_held_ = false;  // by the transaction
   bool read_only_ = false;
-  Request request_;       // views the caller's, or copies_
-  RequestCopies copies_;  // made when the script waits
+  Request request_;                    // views the caller's, or copies_
+  RequestCopies copies_;               // made when the script waits
+  std::vector<DeclaredKey> declared_;  // sorted; only in a cluster
   std::unique_ptr<LuaState::Thread> thread_;
   int keys_ = LUA_NOREF, arguments_ = LUA_NOREF;  // KEYS and ARGV while the script waits
   std::shared_ptr<coordinator::SlotHold> hold_;   // on a lone node

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <cstdlib>
 
+#include "quorate/runtime/process.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -47,6 +49,7 @@ void LuaHeap::collect() {
   } while (bytes_ + limit_bytes_ / 512 < before);
   lua_gc(lua_, LUA_GCSETSTEPMUL, kIncrementalSteps);
   under_pressure_ = false;
+  runtime::release_free_memory();  // or the next such script would take as much again
 }
 
 // Halfway to the limit, but not so soon that a full heap is collected all the time.

@@ -34,7 +34,7 @@ class LuaHeap {
 
   // Whether the heap has come near its limit since the last call of collect().
   bool under_pressure() const { return under_pressure_; }
-  // Frees all garbage. REQUIRES: the limit is not enforced.
+  // Frees all garbage, and returns it to the system. REQUIRES: the limit is not enforced.
   void collect();
 
  private:

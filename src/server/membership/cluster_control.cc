@@ -6,6 +6,8 @@
 #include <spdlog/spdlog.h>
 #include <utility>
 
+#include "quorate/runtime/tls.h"
+
 #include "server/membership/gossip_lane.h"
 #include "server/membership/joining.h"
 #include "server/membership/link_facts.h"
@@ -480,7 +482,8 @@ void ClusterControlImpl::take_message(const NodeId& from, uint8_t type, std::str
 
 void ClusterControlImpl::on_down(const NodeId& node, const std::string& reason) {
   gossip_->doubt(node);
-  const bool refused = reason.starts_with(cluster::kRefusedPrefix);
+  const bool refused =
+      reason.starts_with(cluster::kRefusedPrefix) || reason.starts_with(runtime::kTlsErrorPrefix);
   if (!refused) spdlog::debug("No connection to node {}: {}", name_of(node), reason);
   if (refused && refusals_.is_news(name_of(node) + reason)) {
     spdlog::warn("Node {}: {}", name_of(node), reason);

@@ -350,25 +350,25 @@ runtime::Status Admission::has_all_keys(const object::SlotSet& slots, QuorumChoi
   if (closed_ || !view_->self_coordinates(slots)) {
     return runtime::fail("TRYAGAIN this node does not coordinate all of the slots");
   }
-  if (view_->alone()) return {};
+  if (view_->alone() || runtime::mutant(runtime::Mutant::unsettled_slots_read)) return {};
   look_for_pause();
   object::SlotSet unsettled = slots;
   unsettled.remove(parts_.settled.all());
   const unsigned needed = own.in(view_->quorum()).read;
   runtime::Status status;
-  bool settles = false;
+  bool waits = false;
   unsettled.for_each([&](uint16_t slot) {
     if (!status || !parts_.coordinator.store().shape().owns(slot)) return;
     const unsigned healthy = view_->healthy_replicas(slot);
     if (healthy >= view_->quorum().read) {
-      settles = true;
+      waits = parts_.settles;
     } else if (healthy < needed) {
       status = runtime::fail(fmt::format(
           "NOQUORUM {} of {} replicas of slot {} can be reached, {} are needed to read it", healthy,
           view_->preference_list(slot).size(), slot, needed));
     }
   });
-  return status && settles ? runtime::fail(std::string(kUnsettled)) : status;
+  return status && waits ? runtime::fail(std::string(kUnsettled)) : status;
 }
 
 runtime::Status Admission::may_change(const object::SlotSet& slots) const {

@@ -68,7 +68,7 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
           },
           settings.shard, settings.shards),
       admission_({parts.coordinator, replicator_, reads_, promises_, settled_, leases_, catch_up_,
-                  puller_}),
+                  puller_, settles_}),
       transfer_(SlotTransfer::Parts{parts.loop, calls_, puller_,
                                     [this] { return replicator_.has_delivered(turn_of_ring_); },
                                     std::move(settings.on_transferred)},

@@ -13,6 +13,7 @@
 #include "history/linearizability.h"
 #include "redis/reply_text.h"
 #include "sim/cluster_history.h"
+#include "sim/dump_after_join.h"
 #include "sim/power_loss_history.h"
 #include "sim/restored_member.h"
 #include "sim/rival_coordinators.h"
@@ -153,12 +154,13 @@ constexpr int kCaught = 42, kSanitizerFailed = 1;
   ::_exit(0);
 }
 
-// Operations over several nodes, whose nodes crash.
-[[noreturn]] void crash_under_operations(Mutant mutant, Seeds seeds) {
+// Runs a history, which returns what it found violated, with each seed.
+template <std::string (*History)(uint64_t seed)>
+[[noreturn]] void run_each(Mutant mutant, Seeds seeds) {
   runtime::selected_mutant = mutant;
   spdlog::set_level(spdlog::level::off);
   for (uint64_t seed = seeds.first; seed < seeds.first + seeds.count; ++seed) {
-    const std::string violation = WholeOperations(seed).run();
+    const std::string violation = History(seed);
     if (violation.empty()) continue;
     std::fprintf(stderr, "seed %llu: %s\n", static_cast<unsigned long long>(seed),
                  violation.c_str());
@@ -167,19 +169,12 @@ constexpr int kCaught = 42, kSanitizerFailed = 1;
   ::_exit(0);
 }
 
-// A member starts from an older copy of its directory.
-[[noreturn]] void restore_a_member(Mutant mutant, Seeds seeds) {
-  runtime::selected_mutant = mutant;
-  spdlog::set_level(spdlog::level::off);
-  for (uint64_t seed = seeds.first; seed < seeds.first + seeds.count; ++seed) {
-    const std::string violation =
-        restore_members(seed, seed % 2 == 0 ? Restored::crashed : Restored::cold);
-    if (violation.empty()) continue;
-    std::fprintf(stderr, "seed %llu: %s\n", static_cast<unsigned long long>(seed),
-                 violation.c_str());
-    ::_exit(kCaught);
-  }
-  ::_exit(0);
+std::string restore_a_member(uint64_t seed) {
+  return restore_members(seed, seed % 2 == 0 ? Restored::crashed : Restored::cold);
+}
+std::string crash_one_node(uint64_t seed) { return WholeOperations(seed).run(); }
+std::string crash_all_nodes(uint64_t seed) {
+  return WholeOperations(seed, WholeOperations::Crashes::all_nodes).run();
 }
 
 using RunHistories = void (*)(Mutant, Seeds);
@@ -227,7 +222,13 @@ TEST(Mutants, BlindCoordinatorIsCaught) {
   expect_caught(Mutant::blind_coordinator, change_by_rivals, 1);
 }
 TEST(Mutants, UntriedOperationsAreCaught) {
-  expect_caught(Mutant::operation_untried, crash_under_operations, 1);
+  expect_caught(Mutant::operation_untried, run_each<crash_one_node>, 1);
+}
+TEST(Mutants, LostCommitRecordsAreCaught) {
+  expect_caught(Mutant::commit_records_lost, run_each<crash_all_nodes>, 1);
+}
+TEST(Mutants, DumpOfUnsettledSlotsIsCaught) {
+  expect_caught(Mutant::unsettled_slots_read, run_each<dump_after_join>, 1);
 }
 TEST(Mutants, UnaskedPromisesAreCaught) {
   expect_caught(Mutant::promises_unasked, change_by_rivals, 2);
@@ -254,10 +255,10 @@ TEST(Mutants, EpochKeptAfterUncleanStopIsCaught) {
   expect_caught(Mutant::epoch_kept, run_histories, 8);
 }
 TEST(Mutants, CountedEpochsOfARestoredMemberAreCaught) {
-  expect_caught(Mutant::member_counts_epochs, restore_a_member, 3);
+  expect_caught(Mutant::member_counts_epochs, run_each<restore_a_member>, 3);
 }
 TEST(Mutants, StaleKeysOfARestoredMemberAreCaught) {
-  expect_caught(Mutant::stale_keys_kept, restore_a_member, 1);
+  expect_caught(Mutant::stale_keys_kept, run_each<restore_a_member>, 1);
 }
 TEST(Mutants, ClockSavedWithoutItsRowsIsCaught) {
   expect_caught(Mutant::clock_without_rows, run_histories, 27);

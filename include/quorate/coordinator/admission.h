@@ -57,6 +57,7 @@ class Admission {
     SlotLeases& leases;
     const CatchUp& catch_up;
     repair::SlotPuller& puller;
+    bool settles = true;  // ShardCluster::Settings::settles
   };
 
   // REQUIRES: the parts outlive it.

@@ -29,6 +29,8 @@ enum class Mutant : uint8_t {
   operation_untried,     // what an operation does on one node stays, whatever becomes of the rest
   member_counts_epochs,  // a member chooses its epoch as a lone node does
   stale_keys_kept,       // a replica adopts a clock, and keeps keys that the source has removed
+  commit_records_lost,   // recovery forgets the transactions that were committed and not completed
+  unsettled_slots_read,  // commands about all keys run on slots that may lack acknowledged keys
   // No mistake, but rare luck: what must hold of keys with equal hashes is seen only with many.
   hashes_collide,
 };

@@ -18,7 +18,7 @@ bool reaches_a_quorum(const cluster::ClusterView& view) {
 
 }  // namespace
 
-std::string_view readiness_of(const ShardEngine& engine) {
+std::string_view readiness_of(ShardEngine& engine) {
   const cluster::ClusterView& view = engine.cluster().view();
   if (view.yet_to_join()) return "joining";
   if (view.load_interrupted()) return "load_interrupted";
@@ -29,6 +29,7 @@ std::string_view readiness_of(const ShardEngine& engine) {
   if (self.status < cluster::MemberStatus::normal) return "joining";
   if (self.status > cluster::MemberStatus::normal) return "leaving";
   if (!view.self_is_alive()) return liveness_text(self.liveness);
+  if (engine.clustered() && !engine.shard_cluster()->caught_up()) return "joining";
   return reaches_a_quorum(view) ? kReady : "cut_off";
 }
 

@@ -13,6 +13,6 @@ inline constexpr std::string_view kReady = "ready";
 
 // kReady, or why not: loading, load_interrupted, conflict, joining, leaving, returning, impaired or
 // cut_off.
-std::string_view readiness_of(const ShardEngine& engine);
+std::string_view readiness_of(ShardEngine& engine);
 
 }  // namespace quorate::redis

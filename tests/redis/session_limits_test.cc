@@ -54,7 +54,8 @@ class ClientLimits : public testing::TestWithParam<unsigned> {
     return largest;
   }
   bool has_evicted(size_t clients) {
-    return harness_.engine().statistics().evicted_clients == clients;
+    return harness_.run({"INFO", "stats"})
+        .contains("evicted_clients:" + std::to_string(clients) + "\r\n");
   }
 
   CommandHarness harness_{coordinator::ShardRigOptions{.shards = 2}};

@@ -37,6 +37,7 @@ void add_statistics(EngineStatistics& to, const EngineStatistics& from) {
   to.reads += from.reads;
   to.writes += from.writes;
   to.error_replies += from.error_replies;
+  to.evicted_clients += from.evicted_clients;
   to.siblings_made += from.siblings_made;
   to.siblings_refused += from.siblings_refused;
   to.commands_per_s += from.commands_per_s;

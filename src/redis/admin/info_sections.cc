@@ -223,7 +223,7 @@ void write_stats(const NodeFacts& facts, InfoSection& out) {
   out.field("expired_time_cap_reached_count", 0);
   out.field("evicted_keys", store.evicted_keys);
   out.field("evicted_scripts", facts.shards.evicted_scripts);
-  out.field("evicted_clients", 0);
+  out.field("evicted_clients", engine.evicted_clients);
   out.field("keyspace_hits", engine.keyspace_hits);
   out.field("keyspace_misses", engine.keyspace_misses);
   out.field("pubsub_channels", facts.shards.channels);

@@ -304,6 +304,32 @@ class Follow(ReplicationCase):
             self.wait_on_each_node(node, 3, "new")
             self.assertEqual(reader.call("DBSIZE"), 0)
 
+    def test_what_is_left_out_is_counted_on_every_node_until_it_is_reset(self):
+        config = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory())) / "redis.conf"
+        config.write_text("rename-command APPEND JSON.APPEND\n")  # It stands for a module's command.
+        for replica in (self.node(), self.cluster()):
+            master = self.master(config_file=config)
+            self.follow(replica, master.port)
+            self.wait_for_stream(master)
+            with master.connect() as connection:
+                connection.pipeline([("JSON.APPEND", "j", i) for i in range(3)])
+                connection.call("XADD", "s", "MAXLEN", "~", 9, "LIMIT", 9, "*", "is", "applied")
+                self.wait_for_info(replica, left_out_commands="3", master_refused_commands="3")
+                self.assertEqual(connection.call("FAILOVER"), b"OK")
+                self.wait_for("aborted", lambda of=connection: info(of)["master_failover_state"] == "no-failover")
+                self.assertEqual((info(connection)["role"], connection.call("GET", "j")), ("master", b"012"))
+            with replica.connect() as connection:
+                self.assertEqual(connection.call("REPLICAOF", "NO", "ONE"), b"OK")
+            self.wait_for_info(replica, role="master")
+            replica.kill()
+            replica.start()
+            self.wait_for_info(replica, left_out_commands="3", left_out_keys="0")
+            with replica.connect() as connection:
+                self.assertEqual(connection.call("XLEN", "s"), 1)
+                self.assertRegex(str(connection.call("DYN.LEFTOUT", "CLEAR")), "syntax error")
+                self.assertEqual(connection.call("DYN.LEFTOUT", "RESET"), b"OK")
+            self.wait_for_info(replica, left_out_commands="0")
+
     def test_a_node_of_a_redis_cluster_is_reported_as_one_shard(self):
         master = self.master(options=[("cluster-enabled", "yes"), ("cluster-port", server_module.free_port())])
         node = self.node()
@@ -383,6 +409,24 @@ class Follow(ReplicationCase):
         with node.connect() as connection:
             connection.call("CONFIG", "SET", "replica-priority", 50, "replica-announced", "no")
         self.wait_for_info(node, slave_priority="50", replica_announced="0")
+
+    def test_no_node_lets_a_sentinel_undo_a_promotion_after_a_write(self):
+        master, nodes = self.master(), self.cluster()
+        self.follow(nodes, master.port)
+        self.wait_for_info(nodes, master_link_status="up")
+        with nodes.connect() as connection:
+            connection.call("REPLICAOF", "NO", "ONE")
+            self.assertEqual(connection.call("SET", "order", "paid"), b"OK")
+        # Outside EXEC the probe has no effect, and it shows when the node has heard of the write.
+        probe = [("MULTI",), ("SLAVEOF", "127.0.0.1", master.port), ("DISCARD",)]
+        for node in nodes.nodes:
+            with node.connect() as sentinel, node.connect() as client:
+                sentinel.call("CLIENT", "SETNAME", "sentinel-0123abcd-cmd")
+                self.wait_for("refused", lambda of=sentinel: "is refused" in str(of.pipeline(probe)[1]))
+                replies = sentinel.pipeline([*probe[:2], ("CLIENT", "KILL", "TYPE", "normal"), ("EXEC",)])
+                self.assertRegex(str(replies[-1]), "EXECABORT")
+                self.assertEqual(client.call("GET", "order"), b"paid")
+            self.assertIn("SENTINEL REMOVE", node.log())
 
 
 if __name__ == "__main__":

@@ -63,6 +63,18 @@ def metrics(node):
     return {series: float(value) for series, value in (of.rsplit(" ", 1) for of in lines if of[0] != "#")}
 
 
+def findings(node):
+    """The headlines that the page makes of the node's metrics."""
+    page = (HERE.parent / "src" / "redis" / "watching" / "page").as_uri()
+    script = f"""import {{ readFileSync }} from 'node:fs';
+        import {{ Interval, Metrics }} from '{page}/figures.mjs';
+        import {{ findings }} from '{page}/findings.mjs';
+        const now = new Metrics(readFileSync(0, 'utf8'));
+        for (const [, what] of findings(new Interval(now, now), [now], [])) console.log(what);"""
+    command = ["node", "--input-type=module", "--eval", script]
+    return subprocess.check_output(command, input=get(node, "/metrics")[1], text=True).splitlines()
+
+
 def wait_until(holds):
     deadline = time.monotonic() + WITHIN_S
     while not (found := holds()):
@@ -132,6 +144,19 @@ class Metrics(unittest.TestCase):
         self.assertEqual(now["redis_connected_slaves"], 1)
         self.assertGreater(now["redis_evicted_keys_total"], 1000)
         self.assertEqual(now["redis_evicted_keys_total"] + now['redis_db_keys{db="db0"}'], 2000)
+
+    def test_and_the_page_tell_of_what_replication_has_left_out(self):
+        config = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory())) / "redis.conf"
+        config.write_text("rename-command APPEND JSON.APPEND\nrepl-diskless-sync-delay 0\n")
+        master = server_module.Server("redis-server", config_file=config)
+        with master, lone_node() as replica, master.connect() as client, replica.connect() as other:
+            other.call("REPLICAOF", master.host, master.port)
+            wait_until(lambda: metrics(replica).get("redis_master_link_up"))
+            self.assertEqual(findings(replica), ["All is well."])
+            client.call("JSON.APPEND", "k", "v")
+            wait_until(lambda: metrics(replica)["quorate_left_out_commands"] == 1)
+            other.call("REPLICAOF", "NO", "ONE")
+            self.assertEqual(findings(replica), ["Data of another server was left out (commands: 1, keys: 0)."])
 
     def test_please_promtool_whatever_errors_scripts_make_up(self):
         with three_nodes() as nodes, nodes.nodes[0].connect() as client:

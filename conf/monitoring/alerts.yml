@@ -31,6 +31,10 @@ groups:
         expr: increase(quorate_damaged_rows_total[10m]) > 0
         labels: {severity: critical}
         annotations: {summary: "The disk of {{ $labels.instance }} has lost or changed data."}
+      - alert: QuorateDataLeftOut
+        expr: quorate_left_out_commands + quorate_left_out_keys > 0
+        labels: {severity: critical}
+        annotations: {summary: "{{ $labels.instance }} lacks {{ $value }} commands or keys of the server that it replicated or loaded."}
       - alert: QuorateUncertainWrites
         expr: rate(quorate_quorum_writes_uncertain_total[2m]) > 0
         for: 5m

@@ -96,6 +96,8 @@ std::shared_ptr<const ClusterView> ClusterView::make(const Source& source,
   }
   view->databases_ = DatabaseMap::of(source.members);
   view->followed_ = FollowedMaster::of(source.members);
+  view->promotion_ = promotion_of(source.members);
+  view->left_out_ = LeftOut::of(source.members);
   view->load_ = LoadState::of(source.members);
   view->make_rings(source, previous);
   for (Node& node : view->members_) node.tls_port = tls_port_of(source.members, node.id);

@@ -10,6 +10,7 @@ namespace {
 // clears them all.
 constexpr std::string_view kLinkSetting = "replicaof-link";
 constexpr std::string_view kShardSetting = "replicaof-shard";
+constexpr std::string_view kWrittenSetting = "replicaof-written";
 
 bool is_flag_set(const MemberList& members, std::string_view name, uint64_t order) {
   const Setting* const flag = members.setting(name);
@@ -59,6 +60,19 @@ std::vector<Setting> FollowedMaster::shard_setting(const MemberList& members, ui
   const auto master = of(members);
   if (!master || master->order != order || master->is_shard == is_shard) return {};
   return {next_setting(members, kShardSetting, is_shard ? std::to_string(order) : "")};
+}
+
+Promotion promotion_of(const MemberList& members) {
+  const Setting* const followed = members.setting(kFollowedSetting);
+  if (followed == nullptr || FollowedMaster::of(members)) return Promotion::none;
+  const bool written = is_flag_set(members, kWrittenSetting, followed->version);
+  return written ? Promotion::written : Promotion::unwritten;
+}
+
+std::vector<Setting> written_setting(const MemberList& members) {
+  if (promotion_of(members) != Promotion::unwritten) return {};
+  const uint64_t order = members.setting(kFollowedSetting)->version;
+  return {next_setting(members, kWrittenSetting, std::to_string(order))};
 }
 
 }  // namespace quorate::cluster

@@ -211,6 +211,21 @@ TEST_P(FileLoad, AppliesTrimmingAsRedisWritesIt) {
   EXPECT_EQ(run({"XLEN", "s"}), integer(1));
 }
 
+TEST_P(FileLoad, CountsWhatItLeavesOutUntilTheNextLoad) {
+  const auto counts = [](int64_t commands, int64_t keys) {
+    return array({bulk("commands"), integer(commands), bulk("keys"), integer(keys)});
+  };
+  const std::string module_key = from_hex("07016d8100000000000000ff00");
+  const std::string dump = "REDIS0009" + module_key + module_key + from_hex("ff0000000000000000");
+  EXPECT_EQ(load_files({dump + encoded({{"EVAL", "return redis.call('NO')", "0"}})}), "");
+  harness_.restart();
+  EXPECT_EQ(run({"DYN.LEFTOUT"}), counts(1, 2));
+  EXPECT_THAT(run({"INFO", "replication"}),
+              HasSubstr("left_out_commands:1\r\nleft_out_keys:2\r\n"));
+  EXPECT_EQ(load_files({from_hex(kRedisFile)}, false), "");
+  EXPECT_EQ(run({"DYN.LEFTOUT"}), counts(0, 0));
+}
+
 TEST_P(FileLoad, ReadsAnRdbAtTheHeadOfAFile) {
   EXPECT_EQ(load_files({from_hex(kRedisFile) + encoded({{"SELECT", "3"},
                                                         {"RPUSH", "numbers", "4"},

@@ -23,6 +23,7 @@
 #include "quorate/cluster/database_map.h"
 #include "quorate/cluster/followed_master.h"
 #include "quorate/cluster/gossip.h"
+#include "quorate/cluster/left_out.h"
 #include "quorate/cluster/load_state.h"
 #include "quorate/cluster/member_list.h"
 #include "quorate/cluster/ring.h"
@@ -129,6 +130,8 @@ class ClusterView {
   const DatabaseMap& databases() const { return databases_; }
   // The Redis that the cluster replicates, if it does.
   const std::optional<FollowedMaster>& followed() const { return followed_; }
+  Promotion promotion() const { return promotion_; }
+  const LeftOut& left_out() const { return left_out_; }
   // The load that has begun to replace all keys and has not finished. No data is served meanwhile.
   const std::optional<LoadState>& load() const { return load_; }
   // Whether there is such a load, and it has failed or its node is not healthy.
@@ -206,6 +209,8 @@ class ClusterView {
   std::shared_ptr<const SharedTexts> libraries_, users_;
   DatabaseMap databases_;
   std::optional<FollowedMaster> followed_;
+  Promotion promotion_ = Promotion::none;
+  LeftOut left_out_;
   std::optional<LoadState> load_;
   std::array<Place, object::kSlots> coordinators_{};
   std::array<uint8_t, object::kSlots> healthy_replicas_{};

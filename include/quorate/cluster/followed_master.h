@@ -39,6 +39,14 @@ struct FollowedMaster {
   friend bool operator==(const FollowedMaster&, const FollowedMaster&) = default;
 };
 
+// Whether the cluster has stopped following a master, and whether it has taken writes since. Those
+// writes would be lost if it became a replica again.
+enum class Promotion : uint8_t { none, unwritten, written };
+
+Promotion promotion_of(const MemberList& members);
+// The setting that turns Promotion::unwritten into Promotion::written. Empty in the other states.
+std::vector<Setting> written_setting(const MemberList& members);
+
 // The setting of that name which supersedes the one in the list.
 Setting next_setting(const MemberList& members, std::string_view name, std::string value);
 

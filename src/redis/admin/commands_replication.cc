@@ -1,16 +1,21 @@
-// REPLICAOF and ROLE: the Redis that the cluster follows. Source: Redis 7.2 replication.c.
+// REPLICAOF, ROLE and DYN.LEFTOUT: the Redis that the cluster follows. Source: Redis 7.2
+// replication.c.
 #include <algorithm>
 #include <cctype>
 #include <charconv>
+#include <memory>
 #include <string>
 #include <utility>
+#include <vector>
 
+#include "quorate/cluster/left_out.h"
 #include "quorate/object/codec.h"
 #include "quorate/redis/engine/shard_engine.h"
 #include "quorate/redis/table/command_table.h"
 
 #include "redis/engine/arguments.h"
 #include "redis/engine/ask_control.h"
+#include "redis/engine/promotion.h"
 #include "redis/outgoing/outgoing_stream.h"
 #include "redis/table/spec_parts.h"
 
@@ -26,11 +31,32 @@ bool is_host(std::string_view text) {
   return !text.empty() && text.size() <= kHostBytesMax && std::ranges::all_of(text, fits);
 }
 
-void change_master(CommandContext& context, SettingsChange change) {
+void change_and_reply(CommandContext& context, SettingsChange change) {
   change_settings(context.engine, std::move(change),
                   [finish = context.defer()](const auto& status) mutable {
                     finish([&](ReplyWriter& reply) { reply_status(reply, status); });
                   });
+}
+
+// The promotion is checked on the control thread, which has by then recorded every write that this
+// node has acknowledged.
+void follow(CommandContext& context, const std::string& host, uint16_t port) {
+  const ClientState* const client = context.client;  // `finish` keeps its session alive
+  const bool by_sentinel =
+      client != nullptr && is_demotion_by_sentinel(*client, context.spec, context.args);
+  const auto refused = std::make_shared<bool>(false);
+  change_settings(
+      context.engine,
+      [host, port, by_sentinel, refused](const cluster::MemberList& members) {
+        *refused = by_sentinel && promotion_of(members) == cluster::Promotion::written;
+        if (*refused) return std::vector<cluster::Setting>();
+        return std::vector{FollowedMaster::setting(members, host, port)};
+      },
+      [client, refused, finish = context.defer()](const runtime::Status& status) mutable {
+        finish([&](ReplyWriter& reply) {
+          *refused ? reply.error(refuse_demotion(*client)) : reply_status(reply, status);
+        });
+      });
 }
 
 void replicaof_command(CommandContext& context) {
@@ -38,7 +64,7 @@ void replicaof_command(CommandContext& context) {
   const auto& followed = context.engine.cluster().view().followed();
   if (same_name(host, "NO") && same_name(context.args[2], "ONE")) {
     if (!followed) return context.reply.ok();
-    return change_master(context, [](const cluster::MemberList& members) {
+    return change_and_reply(context, [](const cluster::MemberList& members) {
       return std::vector{FollowedMaster::none(members)};
     });
   }
@@ -50,10 +76,22 @@ void replicaof_command(CommandContext& context) {
   if (followed && followed->host == host && followed->port == *port) {
     return context.reply.simple("OK Already connected to specified master");
   }
-  change_master(context, [host = std::string(host),
-                          port = static_cast<uint16_t>(*port)](const cluster::MemberList& members) {
-    return std::vector{FollowedMaster::setting(members, host, port)};
-  });
+  follow(context, std::string(host), static_cast<uint16_t>(*port));
+}
+
+void dyn_leftout_command(CommandContext& context) {
+  if (context.args.size() == 2 && same_name(context.args[1], "RESET")) {
+    return change_and_reply(context, [](const cluster::MemberList& members) {
+      return std::vector{cluster::LeftOut().setting(members)};
+    });
+  }
+  if (context.args.size() != 1) return context.reply.error(kSyntaxError);
+  const cluster::LeftOut& counts = context.engine.cluster().view().left_out();
+  context.reply.map(2);
+  context.reply.bulk("commands");
+  context.reply.integer(static_cast<int64_t>(counts.commands));
+  context.reply.bulk("keys");
+  context.reply.integer(static_cast<int64_t>(counts.keys));
 }
 
 std::string_view state_text(const FollowedMaster& master, FollowingFacts::Link link) {
@@ -136,10 +174,18 @@ constexpr CommandSpec kReplicationCommands[] = {
                  .replaced_by = "`REPLICAOF`"}),
 };
 
+constexpr CommandSpec kLeftOutCommands[] = {
+    CommandSpec("dyn.leftout", -1, kAdmin | kNoScript | kStale | command_flag::kNoMulti, {},
+                &dyn_leftout_command, "RESET?", "0.2.0", "O(1)",
+                "Returns or resets the counts of what replication and loading have left out.",
+                {.tips = kNondeterministicTips}),
+};
+
 }  // namespace
 
 void register_replication_commands(CommandTable& table) {
   table.add("server", 0, kReplicationCommands);
+  table.add("dynamo", 0, kLeftOutCommands);
 }
 
 }  // namespace quorate::redis

@@ -296,7 +296,7 @@ void write_master(const NodeFacts& facts, InfoSection& out) {
   out.field("slave_priority", priority == kStockPriority ? 0 : priority);
   out.field("slave_read_only", facts.settings.read_only_replica ? 1 : 0);
   out.field("replica_announced", facts.settings.replica_announced ? 1 : 0);
-  out.field("master_refused_commands", following.refused_commands);
+  out.field("master_refused_commands", facts.view.left_out().total());
   out.field("master_is_cluster_shard", facts.view.followed()->is_shard ? 1 : 0);
 }
 
@@ -333,6 +333,8 @@ void write_replication(const NodeFacts& facts, InfoSection& out) {
   out.field("repl_backlog_size", facts.settings.replication_backlog_bytes);
   out.field("repl_backlog_first_byte_offset", sends ? outgoing.first_offset + 1 : 0);
   out.field("repl_backlog_histlen", outgoing.offset - outgoing.first_offset);
+  out.field("left_out_commands", facts.view.left_out().commands);
+  out.field("left_out_keys", facts.view.left_out().keys);
 }
 
 void write_cpu(const NodeFacts& facts, InfoSection& out) {

@@ -11,6 +11,8 @@
 #include "redis/commands/key_events.h"
 #include "redis/engine/database_move.h"
 #include "redis/engine/guest_keys.h"
+#include "redis/engine/own_key.h"
+#include "redis/engine/promotion.h"
 #include "redis/engine/sentinel.h"
 #include "redis/listeners/key_waits.h"
 #include "redis/listeners/moving.h"
@@ -116,7 +118,11 @@ void ShardEngine::set_cluster(std::shared_ptr<const ClusterReplies> cluster) {
   fenced_ = cluster_->view().load().has_value();
   take_databases(cluster_->view().databases());
   const bool followed_before = std::exchange(follows_, cluster_->view().followed().has_value());
-  if (follows_ && !followed_before) loop_.post([this] { end_waits(); });
+  if (follows_ && !followed_before) {
+    written_ = false;
+    loop_.post([this] { end_waits(); });
+  }
+  update_role();
   note_refusal();
   keep_keys();
   functions_->take(cluster_->view().function_libraries());
@@ -124,6 +130,24 @@ void ShardEngine::set_cluster(std::shared_ptr<const ClusterReplies> cluster) {
   if (outgoing_ != nullptr) outgoing_->cluster_changed();
   // When the shard's cluster has the view, too.
   if (shard_cluster_ != nullptr) loop_.post([this] { follow_waits(); });
+}
+
+void ShardEngine::update_role() {
+  const bool promoted = cluster_->view().promotion() == cluster::Promotion::unwritten;
+  if (promoted && written_) record_first_write(*this);
+  role_sees_requests_ = follows_ || (promoted && !written_);
+}
+
+void ShardEngine::note_request_for_role(const Request& request) {
+  const bool writes = request.spec->has(command_flag::kWrite);
+  // To the master an expired key is still there, also where its commands read on the way.
+  if (follows_) store().hide_due(!writes && !request.may_exceed_memory);
+  // A client's write may arrive from a node that has heard of the promotion before this one.
+  const bool of_follower = follows_ ? request.may_exceed_memory
+                                    : request.keys.size() == 1 && request.keys[0].name == kOwnKey;
+  if (!writes || of_follower) return;
+  written_ = true;
+  update_role();
 }
 
 // What a client takes is the master's now.
@@ -300,9 +324,8 @@ void ShardEngine::run(const Request& request, OutputBuffer& out, ClientState* cl
   const uint64_t began_us = weight == 0 ? 0 : times_->now_us();
   ++running_;
   store().forget_expanded();
-  if (follows_) [[unlikely]]
-    // To the master it is still there, also where its commands read on the way.
-    store().hide_due(!spec.has(command_flag::kWrite) && !request.may_exceed_memory);
+  if (role_sees_requests_) [[unlikely]]
+    note_request_for_role(request);
   if (key_events_->follows_absence()) [[unlikely]] {
     key_events_->run(context);
   } else {

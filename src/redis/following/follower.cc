@@ -11,6 +11,7 @@
 #include "redis/engine/ask_control.h"
 #include "redis/engine/own_key.h"
 #include "redis/following/keys_file.h"
+#include "redis/following/left_out_counter.h"
 #include "redis/following/master_dialog.h"
 #include "redis/following/stream_feed.h"
 #include "redis/session/local_client.h"
@@ -112,6 +113,8 @@ class FollowerOfMaster final : public Follower,
   FollowingFacts facts_;
   runtime::Progress receiving_{parts_.engine.loop().clock(), "Receiving the master's keys",
                                "bytes"};
+  LeftOutCounter left_out_{parts_.engine, [this] { acknowledge(); }};
+  uint64_t logged_left_out_ = 0;
   StreamFeed* feed_ = nullptr;  // its session owns it
   uint64_t clients_ = 0;
   std::unique_ptr<runtime::PendingConnection> connecting_;
@@ -169,6 +172,7 @@ void FollowerOfMaster::stop() {
   }
   drop_link();
   facts_ = {};
+  logged_left_out_ = 0;
 }
 
 void FollowerOfMaster::set_link(Link link) {
@@ -186,7 +190,8 @@ void FollowerOfMaster::open_feed() {
   handler.found = [this](auto position) { found(std::move(position)); };
   handler.applied = [this](uint64_t offset, bool asked) { applied(offset, asked); };
   handler.refused = [this](const std::string& why) {
-    if (++facts_.refused_commands <= kLoggedLeftOutMax) spdlog::warn("{}", why);
+    if (++logged_left_out_ <= kLoggedLeftOutMax) spdlog::warn("{}", why);
+    left_out_.count();
   };
   handler.failed = [this](const runtime::Error& error) {
     feed_ = nullptr;
@@ -361,6 +366,7 @@ void FollowerOfMaster::load_keys(const runtime::Result<uint64_t>& stream_db) {
                            : "its keys cannot be stored: " + stream_db.error().message);
   }
   position_->db = static_cast<uint16_t>(*stream_db);
+  left_out_.save();  // Saved after the load, these would be added to the count of the new keys.
   loading_ = true;
   loaded_for_ = master_->order;
   spdlog::warn("All keys that are here are replaced by those of {}", name());
@@ -431,6 +437,8 @@ void FollowerOfMaster::applied(uint64_t offset, bool asked) {
 // While keys are loaded nothing is here yet: the master only hears that its stream may begin.
 void FollowerOfMaster::acknowledge() {
   if (dialog_ == nullptr || (facts_.link != Link::up && facts_.link != Link::loading)) return;
+  // Whoever sees at the master that the replica has caught up must also see what was left out.
+  if (left_out_.is_unreported()) return;
   dialog_->acknowledge(facts_.link == Link::loading ? 0 : facts_.offset);
   send();
 }

@@ -74,6 +74,14 @@ void fail_over(ShardEngine& engine, const SyncRequest& request,
   if (!position || position->replication_id != request.replication_id) {
     return done("ERR PSYNC FAILOVER replid must match my replid.");
   }
+  // The old master replaces its keys by ours, so it would lose what was left out here.
+  if (const uint64_t left_out = engine.cluster().view().left_out().total(); left_out != 0) {
+    spdlog::warn(
+        "FAILOVER is refused, because {} commands or keys of the master were left out. To accept "
+        "their loss: DYN.LEFTOUT RESET",
+        left_out);
+    return done("ERR PSYNC FAILOVER is refused: commands or keys of the master were left out");
+  }
   change_settings(
       engine,
       [](const cluster::MemberList& members) { return std::vector{FollowedMaster::none(members)}; },

@@ -96,6 +96,7 @@ void CommandFeed::refused(std::string_view error) {
   text += " was refused: " + std::string(error);
   if (spec == nullptr || !runs_script(*spec)) return end(runtime::fail(text));
   spdlog::warn("{}", text);
+  source_->script_failed();
 }
 
 void CommandFeed::end(runtime::Status status) {

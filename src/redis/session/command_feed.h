@@ -5,8 +5,8 @@
 // Commands go the way of a client's (redis/session/local_client.h), so to whatever shards and
 // nodes. They may do what clients may not: they exceed memory, and a transaction may select
 // databases and use all keys, also in a cluster; there it is applied in parts, before and after
-// that command. Errors: a refused command ends the feed, unless it is a script: that has failed
-// there, too. Thread: that of the loop.
+// that command. Errors: a refused command ends the feed, unless it is a script: that may have
+// failed there, too. Thread: that of the loop.
 #pragma once
 
 #include <deque>
@@ -31,6 +31,8 @@ class CommandSource {
   virtual ~CommandSource() = default;
   // Applies what comes next, some commands or none.
   virtual runtime::Result<Next> next(CommandFeed& feed) = 0;
+  // A script that it applied has failed, so some of the script's writes may be missing.
+  virtual void script_failed() {}
 };
 
 class CommandFeed final : public LocalClient {

@@ -7,10 +7,12 @@
 #include <string_view>
 #include <utility>
 
+#include "quorate/cluster/left_out.h"
 #include "quorate/redis/engine/shard_engine.h"
 #include "quorate/redis/table/command_table.h"
 
 #include "redis/engine/arguments.h"
+#include "redis/engine/ask_control.h"
 #include "redis/engine/own_key.h"
 #include "redis/rdb/aof_file.h"
 #include "redis/rdb/dump_payload.h"
@@ -71,6 +73,7 @@ class FileCommands final : public CommandSource {
         bytes_left_(files_.bytes()) {}
 
   runtime::Result<Next> next(CommandFeed& feed) override;
+  void script_failed() override { ++loaded_->failed_scripts; }
 
  private:
   const SourceFile& file() const { return files_.files[at_]; }
@@ -274,6 +277,16 @@ runtime::Status FileCommands::end_commands() {
   return {};
 }
 
+// The load has replaced all keys, so its counts replace those of the cluster.
+void save_left_out(ShardEngine& engine, const LoadedFiles& loaded, SettingsChanged done) {
+  const cluster::LeftOut counts{.commands = loaded.failed_scripts, .keys = loaded.module_keys};
+  if (counts == engine.cluster().view().left_out()) return done({});
+  change_settings(
+      engine,
+      [counts](const cluster::MemberList& members) { return std::vector{counts.setting(members)}; },
+      std::move(done));
+}
+
 }  // namespace
 
 std::optional<uint64_t> dump_moment_s(runtime::File& file) {
@@ -313,9 +326,12 @@ std::unique_ptr<runtime::Stream> make_file_loader(ShardEngine& engine, SourceFil
                                                loaded, std::move(handler.progress));
   return std::make_unique<CommandFeed>(
       engine, std::move(source),
-      [loaded, ended = std::move(handler.ended)](const runtime::Status& status) mutable {
+      [&engine, loaded, ended = std::move(handler.ended)](const runtime::Status& status) mutable {
         if (!status) return ended(std::unexpected(status.error()));
-        ended(*loaded);
+        save_left_out(engine, *loaded,
+                      [loaded, ended = std::move(ended)](const runtime::Status& saved) mutable {
+                        saved ? ended(*loaded) : ended(std::unexpected(saved.error()));
+                      });
       });
 }
 

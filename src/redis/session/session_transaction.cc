@@ -9,6 +9,7 @@
 #include "redis/acl/acl_users.h"
 #include "redis/engine/arguments.h"
 #include "redis/engine/database_move.h"
+#include "redis/engine/promotion.h"
 #include "redis/listeners/tracking.h"
 #include "redis/routing/request_checks.h"
 #include "redis/routing/transaction.h"
@@ -57,6 +58,11 @@ Session::Next Session::run_in_transaction(const Request& request) {
   } else if (!may_be_queued(*request.spec)) {
     transaction.failed = true;
     reply.error("ERR Command not allowed inside a transaction");
+  } else if (engine_.cluster().view().promotion() == cluster::Promotion::written &&
+             is_demotion_by_sentinel(client_, *request.spec, request.args)) {
+    // Refused already here, because the rest of a Sentinel's transaction disconnects all clients.
+    transaction.failed = true;
+    reply.error(refuse_demotion(client_));
   } else if (request.spec->has(command_flag::kWrite) && !engine_.clustered() &&
              engine_.refuses(request, reply)) {
     transaction.failed = true;

@@ -56,6 +56,11 @@ constexpr Metric kMetrics[] = {
     {"redis_cpu_user_seconds_total", "used_cpu_user", "Processor time in the program."},
     // What no Redis has.
     {"quorate_ready", "readiness", "1 if /readyz says yes."},
+    {"quorate_left_out_commands", "left_out_commands",
+     "Commands of a replicated or loaded server that could not be applied."},
+    {"quorate_left_out_keys", "left_out_keys", "Keys of modules that could not be loaded."},
+    {"quorate_master_is_cluster_shard", "master_is_cluster_shard",
+     "1 if the followed server holds only some slots of a Redis Cluster."},
     {"quorate_compressed_values", "compressed_values", "Values in memory that are compressed."},
     {"quorate_compression_saved_bytes", "compression_saved_memory", "Memory that they save."},
     {"quorate_compression_waiting_values", "compression_waiting_values",

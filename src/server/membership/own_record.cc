@@ -74,8 +74,8 @@ MemberList list_alone(const ClusterControlSettings& settings, const MemberList* 
     copy_texts(*list_before, list, cluster::TextKind::function_library);
     copy_seed_marks(*list_before, list);
     copy_texts(*list_before, list, cluster::TextKind::user, cluster::kClusterTextVersion);
-    for (const std::string_view name :
-         {cluster::kDatabasesSetting, cluster::kFollowedSetting, cluster::kLoadSetting}) {
+    for (const std::string_view name : {cluster::kDatabasesSetting, cluster::kFollowedSetting,
+                                        cluster::kLoadSetting, cluster::kLeftOutSetting}) {
       const cluster::Setting* const kept = list_before->setting(name);
       if (kept != nullptr) list.merge(*kept);
     }

@@ -21,7 +21,6 @@ struct FollowingFacts {
   uint64_t down_since_ms = 0;
   uint64_t sync_bytes = 0, sync_bytes_all = 0;  // of the keys that come; 0: their size is unknown
   runtime::ProgressFacts receiving = {};        // of these keys
-  uint64_t refused_commands = 0;                // of the stream, which this node does not know
 
   // `linked`: cluster::FollowedMaster::linked, which counts if another node follows the master.
   bool is_link_up(bool linked) const { return link == Link::none ? linked : link == Link::up; }

@@ -254,6 +254,8 @@ class ShardEngine {
   void end_waits();
   void measure_rates();
   bool refuses(const Request& request, ReplyWriter& reply);
+  void note_request_for_role(const Request& request);
+  void update_role();
   // A command has changed keys that have listeners.
   void tell_of_changes(const Request& request);
   // For sessions.
@@ -286,6 +288,9 @@ class ShardEngine {
   uint64_t loader_ = 0;
   bool recovering_ = false;
   bool follows_ = false;
+  // Whether a client may have written here since the cluster last began to follow a master.
+  bool written_ = true;
+  bool role_sees_requests_ = false;  // as a replica, and from a promotion until the first write
   const FollowingFacts* following_ = nullptr;
   std::string_view killer_;
   bool refuses_some_ = false;  // for one of these

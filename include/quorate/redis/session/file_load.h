@@ -43,6 +43,7 @@ struct LoadedFiles {
   uint64_t keys = 0;         // restored from a dump, or from one at the head of a file
   uint64_t commands = 0;     // applied
   uint64_t module_keys = 0;  // which cannot be taken over
+  uint64_t failed_scripts = 0;
 };
 
 // When the keys of a dump were read, if it says so.
@@ -59,6 +60,7 @@ struct LoadHandler {
   std::move_only_function<void(runtime::Result<LoadedFiles>)> ended;
 };
 
+// A load that succeeds has saved what it left out (cluster/left_out.h) when it ends.
 std::unique_ptr<runtime::Stream> make_file_loader(ShardEngine& engine, SourceFiles files,
                                                   LoadHandler handler);
 

@@ -44,6 +44,14 @@ function* ofNode(interval) {
   if (now.all('redis_master_link_up').some((of) => of.value === 0)) {
     yield ['warning', 'The stream of the followed server does not come.', 'The log says why.'];
   }
+  const [commands, keys] = [now.sum('quorate_left_out_commands'), now.sum('quorate_left_out_keys')];
+  if (commands + keys > 0) {
+    yield ['bad', `Data of another server was left out (commands: ${count(commands)}, keys: ${count(keys)}).`,
+      'The log of the node that replicated or loaded it says which. DYN.LEFTOUT RESET accepts the loss.'];
+  }
+  if (now.sum('quorate_master_is_cluster_shard') > 0) {
+    yield ['warning', 'The followed server is a node of a Redis Cluster.', 'Only the keys of its own slots are replicated.'];
+  }
   if (interval.increase('redis_rejected_connections_total') > 0) {
     yield ['warning', 'Connections are refused.', 'There are more than maxclients, or protected mode keeps them out.'];
   }

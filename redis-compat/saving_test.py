@@ -252,6 +252,8 @@ class Saving(unittest.TestCase):
         for node in (third, first):
             self.check_interrupted(node.start())
         nodes.wait_until_agreed()
+        # The first node is back, and the others hear by gossip that its load no longer runs.
+        self.check_interrupted(second)
         with second.connect() as connection:
             self.assertEqual(connection.call("DYN.LOAD", "monday.rdb"), b"OK")
         for node in nodes.nodes:

@@ -179,6 +179,17 @@ TEST_P(ClientLimits, RepliesThatRepeatValuesAreRefusedAboveTheBulkLimit) {
   EXPECT_TRUE(harness_.run({"HRANDFIELD", hash, "-12"}).starts_with("*12\r\n"));
 }
 
+TEST_P(ClientLimits, ARemoteKeyIsNotCopiedWithoutBound) {
+  const std::string local = harness_.rig().name_on(1 - GetParam(), 0), remote = other_key(1);
+  harness_.run({"SADD", local, "member"});
+  harness_.run({"SADD", remote, value_, "member"});
+  settings_.bulk_bytes_max = kLimitBytes;
+  apply();
+  EXPECT_EQ(harness_.run(repeating({"SINTER", local}, remote, 5)), "*1\r\n" + bulk("member"));
+  EXPECT_THAT(harness_.run(repeating({"SINTER", local}, remote, 50)),
+              testing::StartsWith("-ERR the keys that the command repeats"));
+}
+
 TEST_P(ClientLimits, ATransactionRefusesReadsAboveTheBulkLimitAndStillWrites) {
   settings_.bulk_bytes_max = kLimitBytes;
   apply();

@@ -2,17 +2,41 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <map>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "quorate/redis/engine/shard_engine.h"
 
+#include "redis/engine/reply_limit.h"
 #include "redis/routing/gathered_request.h"
 #include "redis/routing/request_checks.h"
 #include "redis/routing/split_request.h"
 #include "redis/routing/taking_part.h"
 
 namespace quorate::redis {
+namespace {
+
+constexpr std::string_view kRepeatedKeysTooLarge =
+    "-ERR the keys that the command repeats are larger than proto-max-bulk-len\r\n";
+
+// Groups the positions of the command's remote keys, so that each key is fetched once.
+std::vector<std::vector<size_t>> remote_positions(const Request& command, const GuestKeys& guests) {
+  std::vector<std::vector<size_t>> groups;
+  std::map<std::pair<uint16_t, std::vector<std::string_view>>, size_t> group_of_request;
+  for (size_t i = 0; i < command.keys.size(); ++i) {
+    if (!guests.away(i)) continue;
+    const object::Key& key = command.keys[i];
+    const auto [at, fresh] =
+        group_of_request.try_emplace({key.db, guests.question(i, key.name)}, groups.size());
+    if (fresh) groups.emplace_back();
+    groups[at->second].push_back(i);
+  }
+  return groups;
+}
+
+}  // namespace
 
 void Operation::start(ShardEngine& home, const Request& request, std::shared_ptr<ReplySink> whole,
                       bool any_keys) {
@@ -254,23 +278,32 @@ void Operation::bring_guests(std::string part) {
   guests_ = std::make_unique<GuestKeys>(
       command, [this](const auto& key) { return place_of(key); }, std::move(part));
   missing_guests_ = 1;
-  for (size_t i = 0; i < command.keys.size(); ++i) {
-    if (!guests_->away(i)) continue;
+  repeated_guest_bytes_ = 0;
+  for (std::vector<size_t>& positions : remote_positions(command, *guests_)) {
     ++missing_guests_;
-    const object::Key& key = command.keys[i];
-    const std::vector<std::string_view> args = guests_->question(i, key.name);
+    const object::Key& key = command.keys[positions[0]];
+    const std::vector<std::string_view> args = guests_->question(positions[0], key.name);
     Request copy = command;
     copy.spec = home_.commands().find(args);
     copy.args = args;
     copy.keys = {&key, 1};
     copy.db = key.db;
-    const auto came = [self = shared_from_this(), i](const auto& replies) {
-      self->guests_->accept(i, replies[0]);
-      if (--self->missing_guests_ == 0) self->run_with_guests();
-    };
+    const auto came = [self = shared_from_this(), positions = std::move(positions)](
+                          const auto& replies) { self->accept_guest(positions, replies[0]); };
     add_to(place_of(key), copy, std::make_shared<ReplyParts>(1, came)->sink(0));
   }
   run();
+  if (--missing_guests_ == 0) run_with_guests();
+}
+
+// Each position gets a copy of its own, so a short command could multiply a large value.
+void Operation::accept_guest(std::span<const size_t> positions, std::string_view reply) {
+  repeated_guest_bytes_ += (positions.size() - 1) * reply.size();
+  if (repeated_guest_bytes_ > reply_bytes_max(home_)) {
+    guests_->accept(positions[0], kRepeatedKeysTooLarge);
+  } else {
+    for (const size_t position : positions) guests_->accept(position, reply);
+  }
   if (--missing_guests_ == 0) run_with_guests();
 }
 

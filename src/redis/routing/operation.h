@@ -11,6 +11,7 @@
 #pragma once
 
 #include <memory>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -65,6 +66,7 @@ class Operation : public std::enable_shared_from_this<Operation> {
   void run_at_home();
   void follow(const DatabaseMove& move);
   void bring_guests(std::string part);
+  void accept_guest(std::span<const size_t> positions, std::string_view reply);
   void run_with_guests();
   void run_for_guests(size_t command, std::string_view reply);
   void keep_keys();
@@ -99,6 +101,7 @@ class Operation : public std::enable_shared_from_this<Operation> {
   bool as_array_ = false;              // the replies
   std::unique_ptr<GuestKeys> guests_;  // of commands_[next_]
   size_t missing_guests_ = 0;
+  size_t repeated_guest_bytes_ = 0;
   StreamReplies streams_;  // that it has read so far
 };
 

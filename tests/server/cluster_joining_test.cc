@@ -194,11 +194,23 @@ TEST_P(ClusterJoiningTest, TwoClustersThatAreTooManyTogetherStayTwo) {
   cluster_.meet(1, 2);
   cluster_.meet(3, 4);
   run_for_s(10);
+  for (unsigned node = 1; node <= 4; ++node) cluster_.node(node).host.data = true;
   cluster_.meet(2, 3);
   run_for_s(20);
   for (unsigned node = 1; node <= 4; ++node) {
     EXPECT_EQ(cluster_.view(node).members().size(), 2U) << node << cluster_.log();
   }
+}
+
+TEST_P(ClusterJoiningTest, TwoEmptyClustersBecomeOneInStages) {
+  start({1, 2, 3, 4});
+  cluster_.meet(1, 2);
+  cluster_.meet(3, 4);
+  run_for_s(10);
+  cluster_.meet(2, 3);
+  run_for_s(30);
+  EXPECT_TRUE(cluster_.agree(4)) << cluster_.log();
+  EXPECT_EQ(cluster_.view(1).ring().members().size(), 4U);
 }
 
 }  // namespace

@@ -252,7 +252,12 @@ void SlotPuller::applied(const PullRef& pull, bool last, Cursor next) {
 }
 
 void SlotPuller::remove_stale_keys(const PullRef& pull) {
-  std::exchange(pull->stale, nullptr)->remove([this, pull](const runtime::Result<size_t>& removed) {
+  std::vector<NodeId> witnesses;
+  for (const auto& [id, peer] : peers_) {
+    if (id != pull->from && peer.reachable) witnesses.push_back(id);
+  }
+  const auto stale = std::exchange(pull->stale, nullptr);
+  stale->remove(std::move(witnesses), [this, pull](const runtime::Result<size_t>& removed) {
     if (!removed) return end_fetch(pull, std::unexpected(removed.error()));
     if (*removed != 0 && !std::exchange(found_stale_keys_, true)) {
       spdlog::warn(

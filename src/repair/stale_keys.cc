@@ -5,11 +5,13 @@
 #include <vector>
 
 #include "quorate/object/key.h"
+#include "quorate/repair/slot_source.h"
 
 namespace quorate::repair {
 namespace {
 
 constexpr size_t kKeysScannedPerTurn = 1024;
+constexpr uint64_t kWitnessTimeoutUs = 20'000'000;
 
 // A collision can only keep a stale key, never remove a live one.
 uint64_t hash_in_database(uint16_t db, uint64_t key_hash) {
@@ -26,24 +28,60 @@ StaleKeys::StaleKeys(const RepairParts& parts, uint16_t slot, const object::Node
       covers_(std::move(covers)),
       removals_(parts.actors) {}
 
-bool StaleKeys::note(std::string_view changes) {
+bool StaleKeys::note(std::string_view changes, Keys which) {
   if (changes.empty()) return true;
   auto reader = object::ChangeReader::open(changes);
   if (!reader) return false;
   std::vector<object::ActorId> indices(reader->actors().size());
   for (size_t i = 0; i < indices.size(); ++i) indices[i] = static_cast<object::ActorId>(i);
+  const auto handles = handles_of(reader->actors(), parts_.actors);
   object::Change change;
   while (true) {
     const auto more = reader->next_untranslated(indices, change);
     if (!more || !*more) return more.has_value();
     if (object::is_flush(change.kind)) continue;
+    if (which == Keys::live_and_covered) {
+      const auto actor = handles[static_cast<size_t>(change.dot.actor)];
+      if (!actor || !covers_.covers(object::Dot{*actor, change.dot.n})) continue;
+      const auto state = object::delta_of(change);
+      if (!state || state->change.is_tombstone()) continue;
+    }
     const uint64_t hash = object::key_hash(change.key, parts_.store.shape().hash_seed);
     sent_.insert(hash_in_database(change.db, hash));
   }
 }
 
-void StaleKeys::remove(Done done) {
+void StaleKeys::remove(std::vector<object::NodeId> witnesses, Done done) {
+  witnesses_ = std::move(witnesses);
   done_ = std::move(done);
+  load_next();
+}
+
+// With an empty clock, the request fetches all keys of the slot. They are noted, and not applied.
+void StaleKeys::ask_witness(const FetchQuestion& request) {
+  parts_.bulk.call(witnesses_.back(), SlotSource::kService, encode_fetch(request, parts_.actors),
+                   cluster::Patience::while_healthy(kWitnessTimeoutUs),
+                   [self = shared_from_this(), first_page = request.walk == 0](auto response) {
+                     self->witness_responded(first_page, response);
+                   });
+}
+
+// A replica that lacks changes of the source may be an older copy itself, and is no witness.
+void StaleKeys::witness_responded(bool first_page, cluster::PeerCalls::Answer response) {
+  const auto page = response ? decode_page(*response) : std::nullopt;
+  const bool counts =
+      page && page->walk != 0 &&
+      (!first_page ||
+       translated(page->covers, handles_of(page->actors, parts_.actors)).covers(covers_));
+  if (counts && note(page->changes, Keys::live_and_covered) && !page->last) {
+    FetchQuestion next;
+    next.slot = slot_;
+    next.walk = page->walk;
+    next.from = page->next;
+    return ask_witness(next);
+  }
+  witnesses_.pop_back();
+  at_ = {};
   load_next();
 }
 
@@ -109,6 +147,12 @@ void StaleKeys::add_removal(const object::Key& key) {
 void StaleKeys::apply_removals() {
   std::string batch;
   removals_.finish(batch);
+  if (!witnesses_.empty()) {  // the scan begins again after this one has responded
+    removed_ = 0;
+    FetchQuestion first;
+    first.slot = slot_;
+    return ask_witness(first);
+  }
   parts_.access.apply(source_, batch, [self = shared_from_this()](ReplicaAccess::Applied result) {
     if (result != ReplicaAccess::Applied::yes) {
       return std::exchange(self->done_, nullptr)(runtime::fail("stale keys cannot be removed now"));

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "quorate/runtime/crc32c.h"
+#include "quorate/storage/stored_object.h"
 
 #include "redis/command_harness.h"
 #include "redis/reply_text.h"
@@ -269,6 +270,31 @@ TEST_F(SilentDamage, IsMendedByTheNextRead) {
       }
     }
   }
+}
+
+// The replica that catches up must not take the key for one whose tombstone was reaped.
+TEST_F(SilentDamage, DoesNotSpreadToAReplicaThatCatchesUp) {
+  const std::string name = "{slot}key";
+  const unsigned damaged = 0, away = 1, intact = 2;
+  ASSERT_NO_FATAL_FAILURE(start(3));
+  ASSERT_EQ(cluster_->run(0, {"SET", name, "value"}), redis::kOk);
+  checkpoint(damaged);
+  cluster_->crash(away);
+  pass(2 * kSecond);
+  ASSERT_EQ(cluster_->run(intact, {"SET", "{slot}missed", "v"}), redis::kOk);
+  pass(kSecond);
+  // After a restart the intact node has no queued change for the replica either.
+  cluster_->crash(intact);
+  ASSERT_NO_FATAL_FAILURE(cluster_->start(intact));
+  ASSERT_NO_FATAL_FAILURE(change_row(damaged, name, std::nullopt));
+  cluster_->options().store.memory_bytes_max = 0;
+  cluster_->set_delay(intact, {50'000, 50'000});  // the damaged node responds first
+  ASSERT_NO_FATAL_FAILURE(cluster_->start(away));
+  pass(15 * kSecond);
+  ASSERT_TRUE(storage::is_visible(cluster_->node(away).find("{slot}missed")));
+  EXPECT_TRUE(storage::is_visible(cluster_->node(away).find(name)));
+  EXPECT_EQ(cluster_->run(intact, {"DYN.QUORUM", "R", "3"}), redis::kOk);
+  EXPECT_EQ(cluster_->run(intact, {"GET", name}), redis::bulk("value"));
 }
 
 // A field was written where the hash was lost.

@@ -255,18 +255,25 @@ TEST(Gossip, WhoMissedARefutationHearsItFromTheMemberItself) {
   EXPECT_EQ(cluster.seen_as(4, Liveness::alive), 4U);
 }
 
-TEST(Gossip, ARecordFromAnEarlierLifeDoesNotOverrideTheOwn) {
+// The node may have started from an older copy of its directory, and the data lies where the newer
+// record has put it.
+TEST(Gossip, ARecordFromAnEarlierLifeGivesThePlaceButNotTheAddressOrEpoch) {
   GossipCluster cluster(3, true, 9);
   cluster.start_all();
   cluster.world().run_for(5 * kSecond);
-  Member foreign = *cluster.gossip(0).members().find(GossipCluster::id(1));
+  const Member own = *cluster.gossip(0).members().find(GossipCluster::id(1));
+  Member foreign = own;
   foreign.version += 10;
   foreign.weight = 9;
+  ++foreign.epoch;
+  ++foreign.address.port;
   cluster.gossip(0).announce(foreign);
   cluster.world().run_for(5 * kSecond);
-  EXPECT_EQ(cluster.gossip(1).members().find(GossipCluster::id(1))->weight, 1U);
   EXPECT_TRUE(cluster.lists_equal());
-  EXPECT_EQ(cluster.gossip(2).members().find(GossipCluster::id(1))->weight, 1U);
+  const Member& agreed = *cluster.gossip(2).members().find(GossipCluster::id(1));
+  EXPECT_EQ(agreed.weight, 9U);
+  EXPECT_EQ(agreed.epoch, own.epoch);
+  EXPECT_EQ(agreed.address.port, own.address.port);
 }
 
 // Nodes that take `extra` longer for all they send and hear, and one after the other that does

@@ -163,8 +163,8 @@ TEST_F(LuaSandbox, EndsAScriptAtTheMemoryLimit) {
            "struct.pack(('s'):rep(1000), unpack(t))",
            "redis.log(redis.LOG_DEBUG, unpack(t))",
            "return select(2, load(function() return s end))",
-           "while true do ARGV[#ARGV + 1] = coroutine.wrap(function() coroutine.yield() end) "
-           "ARGV[#ARGV](unpack(t)) end",
+           ("while true do ARGV[#ARGV + 1] = coroutine.wrap(function() coroutine.yield() end) "
+            "ARGV[#ARGV](unpack(t)) end"),
        }) {
     expect(many + script, "not enough memory");
     EXPECT_LT(rig_.state().heap().bytes(), LuaRig::kHeapBytes / 2) << script;

@@ -437,7 +437,7 @@ void FollowerOfMaster::applied(uint64_t offset, bool asked) {
 // While keys are loaded nothing is here yet: the master only hears that its stream may begin.
 void FollowerOfMaster::acknowledge() {
   if (dialog_ == nullptr || (facts_.link != Link::up && facts_.link != Link::loading)) return;
-  // Whoever sees at the master that the replica has caught up must also see what was left out.
+  // An operator who sees at the master that the replica has caught up must also see the losses.
   if (left_out_.is_unreported()) return;
   dialog_->acknowledge(facts_.link == Link::loading ? 0 : facts_.offset);
   send();

@@ -45,13 +45,14 @@ int find_plain(lua_State* lua, std::string_view subject, size_t from, std::strin
 }
 
 // string.find returns the positions of the match before its captures; string.match does not.
-template <bool kPositions>
+template <bool WithPositions>
 int search_string(lua_State* lua) {
   const std::string_view subject = string_argument(lua, 1);
   const std::string_view text = string_argument(lua, 2);
   const size_t from = first_offset(lua, subject);
   const char* const items = lua_tostring(lua, 2);
-  if (kPositions && (lua_toboolean(lua, 4) != 0 || std::strpbrk(items, "^$*+?.([%-") == nullptr)) {
+  if (WithPositions &&
+      (lua_toboolean(lua, 4) != 0 || std::strpbrk(items, "^$*+?.([%-") == nullptr)) {
     return find_plain(lua, subject, from, text);
   }
   const bool anchored = text.starts_with('^');
@@ -59,7 +60,7 @@ int search_string(lua_State* lua) {
   for (size_t begin = from; begin <= (anchored ? from : subject.size()); ++begin) {
     const size_t end = pattern.match_at(begin);
     if (end == LuaPattern::kNoMatch) continue;
-    if (!kPositions) return pattern.push_captures();
+    if (!WithPositions) return pattern.push_captures();
     push_offset(lua, begin + 1);
     push_offset(lua, end);
     return 2 + (pattern.has_captures() ? pattern.push_captures() : 0);

@@ -37,6 +37,11 @@ def write(connection, batches, value_of, name_of=key_name):
         connection.send_raw(
             b"".join(set_request(name_of(number), value_of(number)) for number in numbers)
         )
-        replies = connection.read_exactly(5 * len(numbers))
-        if replies != b"+OK\r\n" * len(numbers):
-            raise wire.ProtocolBroken(f"SET answered {replies[:200]!r}")
+        expect_ok(connection, len(numbers))
+
+
+def expect_ok(connection, count):
+    """Reads the replies to `count` SETs."""
+    replies = connection.read_exactly(5 * count)
+    if replies != b"+OK\r\n" * count:
+        raise wire.ProtocolBroken(f"SET answered {replies[:200]!r}")

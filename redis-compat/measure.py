@@ -145,16 +145,21 @@ def requests_for(server, case, arguments, pinned=True):
     return max(20_000, int(probe.requests_per_s * arguments.seconds / 10_000 + 0.5) * 10_000)
 
 
+def turns(names, rounds):
+    """(round, name) for every name in every round. The order is reversed in every other round."""
+    for number in range(rounds):
+        for name in list(names) if number % 2 == 0 else reversed(list(names)):
+            yield number, name
+
+
 def in_turns(servers, case, arguments, pinned=True, cases=None):
     """Samples per server name, taken pair by pair, each server first in every other pair. `cases`
     may say another case for each name; as many requests as `case` needs."""
     requests = requests_for(servers[YARDSTICK], case, arguments, pinned)
     samples = {name: [] for name in servers}
-    for number in range(arguments.rounds):
-        order = list(servers) if number % 2 == 0 else list(reversed(servers))
-        for name in order:
-            of = cases[name] if cases else case
-            samples[name].append(benchmark(servers[name], of, requests, arguments, pinned))
+    for _, name in turns(servers, arguments.rounds):
+        of = cases[name] if cases else case
+        samples[name].append(benchmark(servers[name], of, requests, arguments, pinned))
     return samples
 
 

@@ -13,6 +13,7 @@ differently are translated here and nowhere else.
 """
 
 import argparse
+import contextlib
 import os
 import pathlib
 import random
@@ -263,6 +264,32 @@ class Server:
                 if line.startswith("Anonymous:"):
                     return int(line.split()[1]) * 1024
         raise ServerFailed("no Anonymous line in smaps_rollup")
+
+    def written_bytes(self):
+        """What the process and its ended children gave to write calls, and what they made dirty in
+        the page cache, which counts whole pages."""
+        with open(f"/proc/{self.process.pid}/io", encoding="ascii") as io:
+            fields = dict(line.split(": ") for line in io)
+        return int(fields["wchar"]), int(fields["write_bytes"]) - int(fields["cancelled_write_bytes"])
+
+    def disk_bytes(self):
+        """The space that the files in its directory take."""
+        total = 0
+        for folder, _, names in os.walk(self.directory):
+            for name in names:
+                with contextlib.suppress(FileNotFoundError):
+                    total += os.stat(os.path.join(folder, name)).st_blocks * 512
+        return total
+
+    def tcp_ports(self):
+        """The local ports of its IPv4 sockets, listening or connected."""
+        files = set()
+        for descriptor in pathlib.Path(f"/proc/{self.process.pid}/fd").iterdir():
+            with contextlib.suppress(FileNotFoundError):
+                files.add(os.readlink(descriptor))
+        with open(f"/proc/{self.process.pid}/net/tcp", encoding="ascii") as table:
+            rows = [line.split() for line in table][1:]
+        return {int(row[1].split(":")[1], 16) for row in rows if f"socket:[{row[9]}]" in files}
 
     def info(self, section):
         """The fields of an INFO section as a dict of strings."""

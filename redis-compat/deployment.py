@@ -1,0 +1,93 @@
+"""Servers that are measured as one: a lone server, a Quorate cluster, or a Redis with replicas.
+
+A Deployment can stand where measure.py expects a Server. Clients connect to its first node, and its
+CPU time is that of all its processes.
+"""
+
+import argparse
+import contextlib
+import time
+from collections.abc import Callable, Sequence
+
+import cluster as cluster_module
+import measure
+import server as server_module
+import wire
+from server import Server
+from slow_links import SlowLinks
+
+Options = Sequence[tuple[str, object]]
+HEALTHY_WITHIN_S = 120
+
+
+class Deployment:
+    """Running servers. The first one is the primary if they are Redis or Valkey."""
+
+    def __init__(self, nodes: Sequence[Server]) -> None:
+        self.nodes = nodes
+        self.port = nodes[0].port
+        self.connect = nodes[0].connect
+        self.redis = nodes[0].redis
+
+    def cpu_s(self) -> float:
+        return sum(node.cpu_s() for node in self.nodes)
+
+    def writable_nodes(self) -> Sequence[Server]:
+        return self.nodes[:1] if self.redis else self.nodes
+
+    def healthy(self) -> bool:
+        """Whether every replica is in sync, or every member sees all members alive."""
+        try:
+            if self.redis:
+                return all(node.info("replication")["master_link_status"] == "up" for node in self.nodes[1:])
+            return len(self.nodes) == 1 or all(self._sees_all_alive(node) for node in self.nodes)
+        except OSError:
+            return False
+
+    def wait_until_healthy(self) -> None:
+        deadline = time.monotonic() + HEALTHY_WITHIN_S
+        while not self.healthy():
+            if time.monotonic() > deadline:
+                raise server_module.ServerFailed(f"not all nodes are healthy:\n{self.nodes[-1].log_tail()}")
+            time.sleep(0.1)
+
+    def _sees_all_alive(self, node: Server) -> bool:
+        with node.connect(timeout_s=5) as connection:
+            members = connection.call("DYN.MEMBERS")
+        if isinstance(members, wire.ReplyError):
+            return False
+        return sum(b"alive" in member and b"normal" in member for member in members) == len(self.nodes)
+
+
+def start(
+    stack: contextlib.ExitStack, binary: str, nodes: int, options: Options, links: SlowLinks | None = None
+) -> Deployment:
+    """Starts `nodes` processes, which `stack` ends. All traffic between them goes through `links`."""
+    if nodes > 1 and not server_module.redis_version(binary):
+        servers = stack.enter_context(cluster_module.Cluster(binary, nodes, options, links)).nodes
+    else:
+        servers = [stack.enter_context(Server(binary, options=options))]
+        for _ in range(nodes - 1):
+            port = links.add(servers[0].port) if links else servers[0].port
+            replica = Server(binary, options=[*options, ("replicaof", f"127.0.0.1 {port}")])
+            servers.append(stack.enter_context(replica))
+    deployment = Deployment(servers)
+    deployment.wait_until_healthy()
+    return deployment
+
+
+def starters(arguments: argparse.Namespace, options: Options = ()) -> dict[str, Callable[..., Deployment]]:
+    """start() for each peer and for the server under test, with binary and options filled in. The keys are
+    the names that measure.py expects: the first peer is the yardstick, and the subject comes last."""
+
+    def starter(binary: str, own: list[str]) -> Callable[..., Deployment]:
+        merged = [*options, *server_module.parse_options(own)]
+        return lambda stack, nodes, links=None: start(stack, binary, nodes, merged, links)
+
+    names = [measure.YARDSTICK, *(f"peer {number}" for number in range(1, len(arguments.peer)))]
+    peers = {name: starter(binary, arguments.peer_option) for name, (_, binary) in zip(names, arguments.peer)}
+    return {**peers, measure.SUBJECT: starter(arguments.server, arguments.option)}
+
+
+def cache_options(arguments: argparse.Namespace) -> Options:
+    return [("maxmemory", f"{arguments.maxmemory_mb}mb"), ("maxmemory-policy", "allkeys-lru")]

@@ -31,6 +31,7 @@ enum class Mutant : uint8_t {
   stale_keys_kept,       // a replica adopts a clock, and keeps keys that the source has removed
   commit_records_lost,   // recovery forgets the transactions that were committed and not completed
   unsettled_slots_read,  // commands about all keys run on slots that may lack acknowledged keys
+  reads_unvalidated,     // MGET and EXISTS do not check that their keys have stayed as they were
   // No mistake, but rare luck: what must hold of keys with equal hashes is seen only with many.
   hashes_collide,
 };

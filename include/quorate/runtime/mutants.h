@@ -20,18 +20,20 @@ enum class Mutant : uint8_t {
   rows_ahead_trusted,    // what a record replaced is believed of rows that may be newer
   shared_row_unread,     // hashes collide, and a key is put beside others without their row
   // Of clusters.
-  write_back_removed,    // a read answers although another replica lacks what it found
-  reply_before_copies,   // replies do not wait for other replicas
-  blind_coordinator,     // a coordinator takes every slot for settled
-  promises_unasked,      // copies count although another node may have changed the slot
-  lease_for_ever,        // a coordinator reads by itself although its leases have ended
-  copied_when_given_up,  // a write that ran out of time is answered as if it had its copies
-  operation_untried,     // what an operation does on one node stays, whatever becomes of the rest
-  member_counts_epochs,  // a member chooses its epoch as a lone node does
-  stale_keys_kept,       // a replica adopts a clock, and keeps keys that the source has removed
-  commit_records_lost,   // recovery forgets the transactions that were committed and not completed
-  unsettled_slots_read,  // commands about all keys run on slots that may lack acknowledged keys
-  reads_unvalidated,     // MGET and EXISTS do not check that their keys have stayed as they were
+  write_back_removed,     // a read answers although another replica lacks what it found
+  reply_before_copies,    // replies do not wait for other replicas
+  blind_coordinator,      // a coordinator takes every slot for settled
+  promises_unasked,       // copies count although another node may have changed the slot
+  lease_for_ever,         // a coordinator reads by itself although its leases have ended
+  copied_when_given_up,   // a write that ran out of time is answered as if it had its copies
+  operation_untried,      // what an operation does on one node stays, whatever becomes of the rest
+  member_counts_epochs,   // a member chooses its epoch as a lone node does
+  stale_keys_kept,        // a replica adopts a clock, and keeps keys that the source has removed
+  late_changes_ignored,   // a key with an equal digest is left out although it changes afterwards
+  digests_despite_ahead,  // digests are compared although a key has seen ahead of its slot clock
+  commit_records_lost,    // recovery forgets the transactions that were committed and not completed
+  unsettled_slots_read,   // commands about all keys run on slots that may lack acknowledged keys
+  reads_unvalidated,      // MGET and EXISTS do not check that their keys have stayed as they were
   // No mistake, but rare luck: what must hold of keys with equal hashes is seen only with many.
   hashes_collide,
 };

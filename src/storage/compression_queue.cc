@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <boost/container/static_vector.hpp>
+#include <numeric>
 #include <utility>
 
 #include "storage/checkpointer.h"
@@ -22,6 +23,8 @@ constexpr size_t kStalePlacesMax = 65'536;
 // Of the memory limit. Plain values that are left behind keep their pages from other sizes, so
 // there must never be many.
 constexpr uint64_t kHurriedDivisor = 4;
+// Writers are not throttled while less than this part of the keys waits.
+constexpr size_t kBehindDivisor = 64;
 constexpr size_t kCellsPerTurn = 1024;
 constexpr uint64_t kTickUsMin = 1000;
 
@@ -42,7 +45,9 @@ RowKey CompressionQueue::Lane::take() {
 void CompressionQueue::Lane::tick() { due = std::exchange(due_next, places.size()); }
 
 CompressionQueue::CompressionQueue(ShardStore& store, Compressor& compressor)
-    : store_(store), compressor_(compressor) {}
+    : store_(store),
+      compressor_(compressor),
+      compressing_(store.settings_.compression.on && !store.settings_.compression.automatic) {}
 
 void CompressionQueue::start() {
   started_ = true;
@@ -50,6 +55,28 @@ void CompressionQueue::start() {
                     [this](auto all) { store_.dictionaries_ = std::move(all); }},
                    store_.shape().shards);
   store_.loop_.post([] {});  // a turn, for what recovery has stored
+}
+
+uint64_t CompressionQueue::node_bytes() const {
+  if (store_.node_bytes_ == nullptr) return store_.memory_bytes() * store_.shape().shards;
+  return store_.node_bytes_->load(std::memory_order_relaxed);
+}
+
+bool CompressionQueue::should_compress() {
+  const StoreSettings& settings = store_.settings_;
+  if (!settings.compression.on || !settings.compression.automatic) return settings.compression.on;
+  const unsigned shards = store_.shape().shards;
+  const auto saved_bytes = static_cast<int64_t>(store_.table_.tally().saved_bytes);
+  pressure_.update(node_bytes(), static_cast<uint64_t>(std::max<int64_t>(saved_bytes, 0)) * shards,
+                   settings.memory_bytes_max * shards, settings.compression.usable_memory_bytes);
+  if (!pressure_.is_short()) return false;
+  const uint64_t now_us = store_.loop_.clock().monotonic_us();
+  if (turnover_.is_due(now_us)) {
+    const auto& keys = store_.key_counts_;
+    turnover_.update(now_us, std::accumulate(keys.begin(), keys.end(), uint64_t{0}),
+                     store_.created_keys());
+  }
+  return !turnover_.is_fast();
 }
 
 bool CompressionQueue::is_candidate(const Entry& entry) const {
@@ -62,14 +89,15 @@ bool CompressionQueue::is_candidate(const Entry& entry) const {
   }
   const size_t bytes = entry.payload().size();
   if (entry.packed()) return bytes <= PackedCollection::kBytesMax;
-  if (entry.form() != Form::raw) return false;
+  if (!compressing_ || entry.form() != Form::raw) return false;
   return (bytes >= CompressionSettings::kBytesMin || settings.everything) &&
          bytes <= CompressedValue::kPlainBytesMax;
 }
 
 bool CompressionQueue::is_hurried() const {
   const uint64_t limit = store_.memory_bytes_max();
-  return (limit != 0 && store_.memory_bytes() > limit / kHurriedDivisor) ||
+  return (store_.settings_.compression.automatic && pressure_.is_urgent()) ||
+         (limit != 0 && store_.memory_bytes() > limit / kHurriedDivisor) ||
          fresh_.places.size() > store_.table_.size() + kStalePlacesMax;
 }
 
@@ -87,7 +115,9 @@ void CompressionQueue::add(Lane& lane, const RowKey& place, Entry* entry) {
 
 void CompressionQueue::note_stored(const object::Key& key, Entry* entry) {
   if (entry->queued()) return entry->set_used(true);
-  if (is_candidate(*entry)) add(fresh_, {key.slot, key.db, key.hash}, entry);
+  if (!is_candidate(*entry)) return;
+  add(fresh_, {key.slot, key.db, key.hash}, entry);
+  throttle_.note_queued();
 }
 
 void CompressionQueue::note_expanded(const object::Key& key) {
@@ -99,14 +129,20 @@ void CompressionQueue::note_flushed(uint16_t db) {
 }
 
 void CompressionQueue::end_turn() {
-  const CompressionSettings& settings = store_.settings_.compression;
-  if (!settings.on) unseen_from_ = RowKey{static_cast<uint16_t>(store_.shape().shard), 0, 0};
+  compressing_ = should_compress();
+  if (!compressing_) unseen_from_ = RowKey{static_cast<uint16_t>(store_.shape().shard), 0, 0};
   if (!started_) return;
   for (const uint16_t db : flushed_) compressor_.flushed(db);
   flushed_.clear();
   for (const RowKey& place : read_often_) expand_for_good(place);
   read_often_.clear();
-  if (settings.on && unseen_from_) look_at_stored();
+  if (compressing_ && unseen_from_) look_at_stored();
+  send_due();
+  throttle_writers();
+}
+
+void CompressionQueue::send_due() {
+  const CompressionSettings& settings = store_.settings_.compression;
   if (fresh_.places.empty() && in_use_.places.empty()) return timer_.reset();
   if (timer_ == nullptr || timer_ms_ != settings.delay_ms) {
     timer_ms_ = settings.delay_ms;
@@ -121,7 +157,28 @@ void CompressionQueue::end_turn() {
   if (fresh_.due < kValuesPerBatch && fresh_.places.size() >= kValuesPerBatch && is_hurried()) {
     fresh_.due = fresh_.places.size();
   }
-  if (fresh_.due + in_use_.due != 0 && batches_ < kBatchesMax) send_some();
+  // A turn may bring more values than one batch takes.
+  for (unsigned room = kBatchesMax - batches_; room > 0 && fresh_.due + in_use_.due != 0; --room) {
+    send_some();
+  }
+}
+
+void CompressionQueue::throttle_writers() {
+  const StoreSettings& settings = store_.settings_;
+  if (!compressing_ && !throttle_.pauses_writers()) return;
+  const uint64_t max_bytes = settings.memory_bytes_max * store_.shape().shards;
+  const bool is_cache = settings.eviction.policy != EvictionPolicy::noeviction &&
+                        settings.disk_bytes_max == 0 && max_bytes != 0;
+  const bool behind = settings.compression.automatic && is_cache && batches_ != 0 &&
+                      fresh_.places.size() > store_.table_.size() / kBehindDivisor &&
+                      node_bytes() > max_bytes - max_bytes / 4 && !store_.checkpoint_failing();
+  throttle_.update(store_.loop_.clock().monotonic_us(), behind);
+  if (!throttle_.pauses_writers()) {
+    pause_timer_.reset();
+  } else if (pause_timer_ == nullptr) {
+    // A turn that ends the pause, should no batch come back.
+    pause_timer_ = store_.loop_.start_timer(WriteThrottle::kPauseUsMax, kTickUsMin, [] {});
+  }
 }
 
 void CompressionQueue::send_some() {
@@ -134,6 +191,7 @@ void CompressionQueue::send_some() {
     }
     if (places.empty()) break;
     taken += places.size();
+    throttle_.note_dequeued(places.size());
     store_.prefetch(0, places.size(), ShardStore::For::look_up,
                     [&](size_t i) { return key_at(places[i]); });
     for (const RowKey& place : places) {
@@ -154,7 +212,9 @@ void CompressionQueue::take(const RowKey& place, Entry* entry, CompressionBatch&
   if (!may_replace(place.slot, *entry)) return add(in_use_, place, entry);
   entry->set_queued(false);  // so other places that name the key are stale
   if (entry->form() == Form::collection) entry = pack(place, entry);
-  if (entry == nullptr) return;
+  if (entry == nullptr || !compressing_) return;
+  const bool automatic = store_.settings_.compression.automatic;
+  if (automatic && !backoff_.should_try(entry->payload().size())) return;
   batch.values.push_back(
       {place, entry->form(), batch.input.size(), entry->key().size(), entry->payload().size()});
   batch.input.append(entry->key()).append(entry->payload());
@@ -180,6 +240,7 @@ Entry* CompressionQueue::pack(const RowKey& place, Entry* entry) {
 
 void CompressionQueue::replace_all(const CompressionBatch& batch) {
   --batches_;
+  throttle_.note_batch_done();
   with_compressor_ -= batch.values.size();
   store_.dictionaries_ = batch.dictionaries;
   for (size_t i = 0; i < batch.values.size(); ++i) {
@@ -199,6 +260,7 @@ void CompressionQueue::replace(const CompressionBatch& batch,
   // Each read pays for it: an eighth less at least.
   const size_t bytes = entry->memory_bytes_with(value.payload_bytes);
   const bool shrinks = bytes <= entry->memory_bytes() - entry->memory_bytes() / 8;
+  backoff_.note_result(value.plain_bytes, shrinks);
   if (!shrinks && !store_.settings_.compression.everything) return;
   if (!entry->dirty()) store_.checkpointer_->note_compressed(value.plain_bytes);
   EntryState state = entry->state();

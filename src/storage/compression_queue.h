@@ -6,7 +6,8 @@
 //                                         ^──────────────────────────────────┘
 //
 // A value waits in a lane for one to two delays; when memory is short fresh ones do not wait. A
-// small collection is packed first, and a very small one is made terse instead of being sent.
+// small collection is packed first, and a very small one is made terse instead of being sent. Under
+// `value-compression auto` only collections are queued, and nothing is sent, until memory is short.
 // Invariant: an entry that is marked as queued is in a lane. A lane names places, not entries, so
 // keys come and go without a word. Thread: the shard's. See docs/compression.md.
 #pragma once
@@ -22,6 +23,8 @@
 #include "quorate/storage/compressor.h"
 #include "quorate/storage/shard_store.h"
 
+#include "storage/auto_compression.h"
+
 namespace quorate::storage {
 
 class CompressionQueue {
@@ -36,6 +39,8 @@ class CompressionQueue {
   void note_expanded(const object::Key& key);
   void note_flushed(uint16_t db);
   void end_turn();
+  // Whether clients should not write until the compressor has made progress.
+  bool pauses_writers() const { return throttle_.pauses_writers(); }
 
   size_t size() const { return fresh_.places.size() + in_use_.places.size() + with_compressor_; }
   size_t memory_bytes() const { return size() * sizeof(RowKey); }
@@ -48,6 +53,10 @@ class CompressionQueue {
     void tick();
   };
 
+  uint64_t node_bytes() const;
+  bool should_compress();
+  void send_due();
+  void throttle_writers();
   bool is_candidate(const Entry& entry) const;
   bool is_hurried() const;
   bool may_replace(uint16_t slot, const Entry& entry) const;
@@ -66,13 +75,19 @@ class CompressionQueue {
   std::unique_ptr<runtime::Timer> timer_;  // while a lane has a place
   uint64_t timer_ms_ = 0;
   bool started_ = false;
-  unsigned batches_ = 0;        // with the compressor
-  size_t with_compressor_ = 0;  // values
+  bool compressing_ = false;  // as of the last turn
+  MemoryPressure pressure_;
+  KeyTurnover turnover_;
+  AttemptBackoff backoff_;
+  WriteThrottle throttle_;
+  std::unique_ptr<runtime::Timer> pause_timer_;  // while writers are paused
+  unsigned batches_ = 0;                         // with the compressor
+  size_t with_compressor_ = 0;                   // values
   unsigned expansions_ = 0;
   std::vector<RowKey> read_often_;  // in this turn
   std::vector<uint16_t> flushed_;   // databases, in this turn
   std::string packed_, terse_;      // scratch
-  // Where the values go on that were stored while compression was off.
+  // Where the values go on that were stored while nothing was compressed.
   std::optional<RowKey> unseen_from_;
 };
 

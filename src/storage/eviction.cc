@@ -13,6 +13,23 @@ constexpr uint32_t kClockStepS = 60;
 
 uint32_t minutes(uint64_t now_ms) { return static_cast<uint32_t>(now_ms / 60'000) & 0xffffu; }
 
+// How many uses it takes on average to increment the counter.
+uint64_t lfu_uses_per_step(const EvictionSettings& settings, uint32_t counter) {
+  const uint64_t above = counter > kLfuInitial ? counter - kLfuInitial : 0;
+  return above * settings.lfu_log_factor + 1;
+}
+
+// A key that was never used after its creation ages twice as fast: most such keys of a cache are
+// never read. The reference bit orders keys that were used in the same second, which matters when
+// the whole cache turns over in a few.
+uint64_t lru_score(Entry& entry, uint64_t now_ms) {
+  const uint64_t idle = idle_s(entry.access(), now_ms);
+  const uint64_t age = entry.reused() ? idle : 2 * idle + 1;
+  const bool referenced = entry.referenced();
+  entry.set_referenced(false);
+  return 2 * age + (referenced ? 0 : 1);
+}
+
 }  // namespace
 
 std::optional<EvictionPolicy> eviction_policy_of(std::string_view redis_name) {
@@ -55,19 +72,36 @@ uint32_t next_access(const EvictionSettings& settings, uint32_t access, uint64_t
                      runtime::Random& random) {
   if (!settings.uses_lfu()) return static_cast<uint32_t>(now_ms / 1000);
   uint32_t counter = lfu_counter(settings, access, now_ms);
-  if (counter < 255) {
-    const uint64_t above = counter > kLfuInitial ? counter - kLfuInitial : 0;
-    if (random.below(above * settings.lfu_log_factor + 1) == 0) ++counter;
-  }
+  if (counter < UINT8_MAX && random.below(lfu_uses_per_step(settings, counter)) == 0) ++counter;
   return minutes(now_ms) << kCounterBits | counter;
 }
 
-uint64_t eviction_score(const EvictionSettings& settings, const Entry& entry, uint64_t now_ms,
+uint64_t lfu_uses_between(const EvictionSettings& settings, uint32_t before, uint32_t after,
+                          uint64_t now_ms) {
+  const uint8_t counter = lfu_counter(settings, before, now_ms);
+  return lfu_counter(settings, after, now_ms) > counter ? lfu_uses_per_step(settings, counter) : 0;
+}
+
+void add_reported_uses(const EvictionSettings& settings, Entry& entry, uint64_t uses,
+                       uint64_t now_ms, runtime::Random& random) {
+  entry.set_referenced(true);
+  entry.set_reused(true);
+  if (!settings.uses_lfu()) return entry.set_access(initial_access(settings, now_ms));
+  uint32_t counter = lfu_counter(settings, entry.access(), now_ms);
+  while (uses != 0 && counter < UINT8_MAX) {
+    const uint64_t step = lfu_uses_per_step(settings, counter);
+    if (random.below(step) < uses) ++counter;
+    uses -= std::min(uses, step);
+  }
+  entry.set_access(minutes(now_ms) << kCounterBits | counter);
+}
+
+uint64_t eviction_score(const EvictionSettings& settings, Entry& entry, uint64_t now_ms,
                         runtime::Random& random) {
   switch (settings.policy) {
     case EvictionPolicy::allkeys_lru:
     case EvictionPolicy::volatile_lru:
-      return idle_s(entry.access(), now_ms);
+      return lru_score(entry, now_ms);
     case EvictionPolicy::allkeys_lfu:
     case EvictionPolicy::volatile_lfu:
       return 255u - lfu_counter(settings, entry.access(), now_ms);

@@ -78,6 +78,15 @@ runtime::Status ShardStore::load_here(const object::Key& key) {
   return find(key) == nullptr && needs_load(key) ? residency_->load_here(key) : runtime::Status();
 }
 
+void ShardStore::touch(const object::Key& key, Entry* entry) {
+  entry->set_referenced(true);
+  entry->set_reused(true);
+  entry->set_used(true);
+  const uint32_t before = entry->access();
+  entry->set_access(next_access(settings_.eviction, before, now_ms(), random_));
+  if (use_observer_ != nullptr) use_observer_->used(key, before, entry->access());
+}
+
 EntryState ShardStore::next_state(const object::Key& key, const Entry* before, const Value& value) {
   EntryState state;
   state.form = value.form;
@@ -196,7 +205,7 @@ Entry* ShardStore::store(const object::Key& key, Entry* before, const EntryState
   return entry;
 }
 
-void ShardStore::count_change(const object::Key& key, const Entry* before, bool visible,
+void ShardStore::count_change(const object::Key& key, Entry* before, bool visible,
                               uint64_t expiry_ms) {
   SlotCounts& slot = counts(key);
   const bool was_visible = is_visible(before);
@@ -204,6 +213,12 @@ void ShardStore::count_change(const object::Key& key, const Entry* before, bool 
   if (was_visible == visible) return;
   slot.live += was_visible ? UINT32_MAX : 1;  // one less, modulo 2^32
   key_counts_[key.db] += was_visible ? UINT64_MAX : 1;
+  if (!visible || trial_ != nullptr) return;
+  ++created_keys_;
+  if (before == nullptr) return;
+  // The new key takes these over from the tombstone, which has those of the removed key.
+  before->set_access(initial_access(settings_.eviction, now_ms()));
+  before->set_reused(false);
 }
 
 Entry* ShardStore::make_entry(std::string_view name, const EntryState& state) const {
@@ -238,6 +253,7 @@ Entry* ShardStore::exchange(const object::Key& key, Entry* before, Entry* after)
     return after;
   }
   after->set_access(before->access());
+  after->set_reused(before->reused());
   after->set_stored(before->stored());
   after->set_row_expires(before->row_expires());
   after->set_row_tombstone(before->row_tombstone());
@@ -416,6 +432,7 @@ bool ShardStore::checkpoint_running() const { return checkpointer_->running(); }
 bool ShardStore::checkpoint_failing() const { return checkpointer_->failing(); }
 
 bool ShardStore::backlogged() const {
+  if (compression_ != nullptr && compression_->pauses_writers()) return true;
   const uint64_t limit = memory_bytes_max();
   return limit != 0 && dirty_bytes_ > limit / kBacklogDivisor;
 }

@@ -285,5 +285,94 @@ TEST_F(Compression, AValueWhoseDictionaryIsLostIsUnreadable) {
   EXPECT_TRUE(node_.run(0, {"GET", "sess:499"}).starts_with("-ERR the key could not be read"));
 }
 
+class AutoCompression : public Compression {
+ protected:
+  void SetUp() override {
+    settings().compression = {.on = true, .automatic = true, .usable_memory_bytes = 1U << 30};
+    node_.options().policy = storage::SyncPolicy::everysec;
+    node_.options().segment_bytes = 4 << 20;
+    node_.start();
+  }
+
+  storage::StoreSettings& settings() { return node_.options().store; }
+  void make_cache(uint64_t bytes) {
+    settings().memory_bytes_max = bytes;
+    settings().eviction.policy = storage::EvictionPolicy::allkeys_lru;
+    node_.apply_options();
+  }
+  // Writes new keys as fast as the node takes them.
+  void load(unsigned keys, std::string (*value)(runtime::Random&)) {
+    for (unsigned written = 0; written < keys; written += kSessions) {
+      redis::Words words{"MSET"};
+      for (unsigned i = 0; i < kSessions; ++i) {
+        words.insert(words.end(), {"sess:" + std::to_string(loaded_++), value(*random_)});
+      }
+      ASSERT_EQ(node_.run(0, words), kOk);
+    }
+  }
+
+  unsigned loaded_ = 0;
+};
+
+TEST_F(AutoCompression, OnlyPacksTinyCollectionsWhileMemoryIsFree) {
+  write_sessions();
+  EXPECT_EQ(statistics().waiting_values, 0U);
+  node_.run(0, {"HSET", "tiny", "a", "1"});
+  node_.run(0, {"HSET", "small", "a", std::string(300, 'x')});
+  node_.pass(2 * kRestUs);
+  EXPECT_TRUE(node_.find("tiny")->compressed());
+  EXPECT_EQ(statistics().values, 1U);
+  EXPECT_EQ(statistics().waiting_values, 0U);
+  EXPECT_EQ(statistics().dictionaries, 0U);
+}
+
+TEST_F(AutoCompression, FollowsTheMemoryOfTheMachine) {
+  write_sessions();
+  settings().compression.usable_memory_bytes = node_.store().memory_bytes() * 3 / 2;
+  node_.apply_options();
+  node_.pass(kSecondUs);
+  EXPECT_GT(statistics().values, kSessions / 2) << "only less than a batch waits for the delay";
+  node_.pass(kRestUs);
+  EXPECT_EQ(statistics().values, kSessions);
+  node_.checkpoint();
+  settings().compression.usable_memory_bytes = 1U << 30;
+  restart();
+  write_sessions(0, "more:");
+  node_.pass(kRestUs);
+  EXPECT_EQ(statistics().values, kSessions);
+  expect_values();
+}
+
+// In the simulator a client writes many times faster than the compressor works.
+TEST_F(AutoCompression, WinsAgainstEvictionDuringAFastLoad) {
+  constexpr unsigned kKeys = 45'000;  // 11 MiB if they stay plain
+  make_cache(8 << 20);
+  load(kKeys, storage::sample_session);
+  EXPECT_EQ(node_.store().keys(0), kKeys);
+}
+
+TEST_F(AutoCompression, StopsWhileKeysAreEvictedWithinSeconds) {
+  make_cache(4 << 20);
+  for (int tenth = 0; tenth < 50; ++tenth) {
+    load(2 * kSessions, storage::sample_session);
+    node_.pass(kSecondUs / 10);
+  }
+  EXPECT_EQ(statistics().waiting_values, 0U);
+  EXPECT_LT(statistics().values, node_.store().keys(0) / 10);
+  node_.pass(3 * kSecondUs);
+  EXPECT_GT(statistics().values, node_.store().keys(0) * 9 / 10);
+}
+
+TEST_F(AutoCompression, SkipsValuesOfASizeThatDoesNotShrink) {
+  make_cache(8 << 20);
+  load(15'000, storage::sample_noise);
+  node_.pass(kRestUs);
+  EXPECT_EQ(statistics().values, 0U);
+  load(5000, storage::sample_session);
+  node_.pass(kRestUs);
+  EXPECT_LT(statistics().values, 4950U) << "those before the first successful probe are skipped";
+  EXPECT_GT(statistics().values, 3000U);
+}
+
 }  // namespace
 }  // namespace quorate::sim

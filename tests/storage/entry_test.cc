@@ -99,10 +99,12 @@ TEST(Entry, TakesMoreRoomOnlyForWhatItsHeaderCannotHold) {
 
 TEST(Entry, MarksAndGenerationDoNotDisturbEachOther) {
   const OwnedEntry entry = make("k", raw_state("v"));
-  entry->set_generation(Entry::kGenerations + 5);
+  entry->set_generation(Entry::kGenerations + 2);
+  EXPECT_FALSE(entry->reused());
+  entry->set_reused(true);
   entry->set_dirty(true);
   entry->set_referenced(true);
-  EXPECT_EQ(entry->generation(), 5u);
+  EXPECT_EQ(entry->generation(), 2u);
   EXPECT_TRUE(entry->dirty() && entry->referenced());
   EXPECT_FALSE(entry->stored());
   entry->set_stored(true);
@@ -113,7 +115,7 @@ TEST(Entry, MarksAndGenerationDoNotDisturbEachOther) {
   EXPECT_TRUE(entry->stored() && entry->referenced());
   EXPECT_EQ(entry->generation(), Entry::kGenerations - 1);
   entry->set_generation(0);
-  EXPECT_TRUE(entry->row_expires());
+  EXPECT_TRUE(entry->row_expires() && entry->reused());
   EXPECT_EQ(entry->dot(), kDotOfEntries);
 }
 

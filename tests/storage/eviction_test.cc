@@ -35,7 +35,51 @@ TEST(Eviction, LruPrefersTheLongestUnused) {
   const auto used_since = entry_with(initial_access(lru, now_ms));
   EXPECT_GT(eviction_score(lru, *fresh, now_ms, *random),
             eviction_score(lru, *used_since, now_ms, *random));
-  EXPECT_EQ(eviction_score(lru, *fresh, kNow_ms - 2000, *random), 0U) << "in the same moment";
+  EXPECT_EQ(idle_s(fresh->access(), kNow_ms - 2000), 0U) << "in the same moment";
+}
+
+TEST(Eviction, LruAgesAKeyThatWasNeverUsedAgainTwiceAsFast) {
+  const EvictionSettings lru{EvictionPolicy::allkeys_lru, 5, 10, 1};
+  const auto random = runtime::make_seeded_random(1);
+  const auto score = [&](uint64_t idle_minutes, bool reused) {
+    const auto entry = entry_with(initial_access(lru, kNow_ms - idle_minutes * kMinute_ms));
+    entry->set_reused(reused);
+    return eviction_score(lru, *entry, kNow_ms, *random);
+  };
+  EXPECT_GT(score(10, false), score(19, true));
+  EXPECT_LT(score(10, false), score(21, true));
+}
+
+TEST(Eviction, LruOrdersUsesWithinOneSecond) {
+  const EvictionSettings lru{EvictionPolicy::allkeys_lru, 5, 10, 1};
+  const auto random = runtime::make_seeded_random(1);
+  const auto earlier = entry_with(0);
+  const auto later = entry_with(0);
+  add_reported_uses(lru, *earlier, 0, kNow_ms, *random);
+  eviction_score(lru, *earlier, kNow_ms + 100, *random);
+  add_reported_uses(lru, *later, 0, kNow_ms + 200, *random);
+  EXPECT_GT(eviction_score(lru, *earlier, kNow_ms + 300, *random),
+            eviction_score(lru, *later, kNow_ms + 300, *random));
+}
+
+TEST(Eviction, ReportedUsesMoveAnLfuCounterAsLocalOnesDo) {
+  const EvictionSettings lfu{EvictionPolicy::allkeys_lfu, 5, 10, 1};
+  const auto random = runtime::make_seeded_random(1);
+  uint32_t access = initial_access(lfu, kNow_ms);
+  const auto replica = entry_with(access);
+  for (int batch = 0; batch < 10; ++batch) {
+    uint64_t uses = 0;
+    for (int i = 0; i < 1000; ++i) {
+      const uint32_t before = access;
+      access = next_access(lfu, before, kNow_ms, *random);
+      uses += lfu_uses_between(lfu, before, access, kNow_ms);
+    }
+    add_reported_uses(lfu, *replica, uses, kNow_ms, *random);
+    EXPECT_EQ(replica->access(), access);
+  }
+  EXPECT_GT(lfu_counter(lfu, access, kNow_ms), 30);
+  add_reported_uses(lfu, *replica, UINT64_MAX, kNow_ms, *random);
+  EXPECT_EQ(lfu_counter(lfu, replica->access(), kNow_ms), 255);
 }
 
 TEST(Eviction, TtlPrefersTheSoonestExpiry) {

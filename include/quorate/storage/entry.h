@@ -141,13 +141,16 @@ class [[gnu::packed, gnu::aligned(4)]] Entry {
   void set_row_expires(bool on) { set_mark(kRowExpires, on); }
   // The clock hand's second-chance bit, set by every access.
   void set_referenced(bool on) { set_mark(kReferenced, on); }
+  // Whether the key was used, on any node, after the command that created it.
+  bool reused() const { return (marks_ & kReused) != 0; }
+  void set_reused(bool on) { set_mark(kReused, on); }
   // Whether it waits to be compressed (CompressionQueue), and has been used since it began to.
   bool queued() const { return queued_ != 0; }
   void set_queued(bool on) { queued_ = on; }
   bool used() const { return used_ != 0; }
   void set_used(bool on) { used_ = on; }
   // Which checkpoint last wrote it, modulo kGenerations: not evictable while that one is under way.
-  static constexpr unsigned kGenerations = 8;
+  static constexpr unsigned kGenerations = 4;
   unsigned generation() const { return uint32_t{marks_} >> kGenerationShift; }
   void set_generation(unsigned generation) {
     marks_ =
@@ -168,8 +171,8 @@ class [[gnu::packed, gnu::aligned(4)]] Entry {
 
  private:
   static constexpr uint8_t kDirty = 1, kStored = 2, kReferenced = 4, kRowExpires = 8;
-  static constexpr uint8_t kRowTombstone = 16, kMarks = 31;
-  static constexpr unsigned kGenerationShift = 5;
+  static constexpr uint8_t kRowTombstone = 16, kReused = 32, kMarks = 63;
+  static constexpr unsigned kGenerationShift = 6;
   void set_mark(uint8_t mark, bool on) {
     marks_ = static_cast<uint8_t>(on ? marks_ | mark : marks_ & ~mark);
   }

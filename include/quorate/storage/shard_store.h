@@ -163,12 +163,9 @@ class ShardStore {
   // What Collection::encode() wrote; empty if it is malformed.
   std::unique_ptr<Collection> unpack(std::string_view encoded) const;
   // Marks a use for eviction.
-  void touch(Entry* entry) {
-    entry->set_referenced(true);
-    entry->set_used(true);
-    const EvictionSettings& eviction = settings_.eviction;
-    entry->set_access(next_access(eviction, entry->access(), now_ms(), random_));
-  }
+  void touch(const object::Key& key, Entry* entry);
+  // Null, as at first, while no other node needs to know of uses.
+  void set_use_observer(UseObserver* observer) { use_observer_ = observer; }
 
   // ---- changing. REQUIRES everywhere: `before` is what find() gives, and !is_cold(key) if that is
   // null.
@@ -375,7 +372,7 @@ class ShardStore {
   void on_synced(std::function<void()> callback) { on_synced_ = std::move(callback); }
   bool checkpoint_running() const;
   bool checkpoint_failing() const;  // the one under way is being retried
-  // Dirty data has reached its limit: clients should not write until this is false again.
+  // Checkpoints or compression are behind: clients should not write until this is false again.
   bool backlogged() const;
   // Writes must be refused with this reason; empty when they are welcome.
   const std::string& write_refusal() const;
@@ -385,6 +382,7 @@ class ShardStore {
   // ---- looking around
   // Keys a client can see, expired but not yet removed ones included.
   uint64_t keys(uint16_t db) const { return key_counts_[db]; }
+  uint64_t created_keys() const { return created_keys_; }  // since the start, by any node
   uint64_t volatile_keys(uint16_t db) const { return volatile_counts_[db]; }
   // Whether anything of the slot is here, tombstones included.
   bool has_keys(uint16_t slot) const { return count_keys(slot) != 0; }
@@ -461,7 +459,7 @@ class ShardStore {
   Entry* store(const object::Key& key, Entry* before, const EntryState& state);
   Entry* store(Spot& at, const EntryState& state);
   Entry* store_element(Spot& at, const EntryState& state);
-  void count_change(const object::Key& key, const Entry* before, bool visible, uint64_t expiry_ms);
+  void count_change(const object::Key& key, Entry* before, bool visible, uint64_t expiry_ms);
   void drop(const object::Key& key, Entry* before, const EntryState& state);
   void flush_at_once(const object::Key& place, const EntryState& state);
   void flush_slot(uint16_t db, uint16_t slot);
@@ -545,6 +543,7 @@ class ShardStore {
   bool replicated_ = false;  // there is an observer, or tombstones are kept
   bool keeps_tombstones_ = false;
   ChangeObserver* observer_ = nullptr;
+  UseObserver* use_observer_ = nullptr;
   std::function<bool(uint16_t, Removal)> removable_;
   // What flushes of a (slot, db) cover: while there are replicas, and until the slot clock says it.
   struct Flushes {
@@ -568,6 +567,7 @@ class ShardStore {
   std::vector<object::Dot> superseded_;
   std::vector<uint64_t> key_counts_, volatile_counts_;
   std::atomic<uint64_t> changes_{0};  // which only this shard's thread writes
+  uint64_t created_keys_ = 0;
   uint64_t dirty_bytes_ = 0;
   uint64_t cold_rows_ = 0;
   uint64_t disk_bytes_used_ = 0;  // the whole node's, as of the last commit of a checkpoint here

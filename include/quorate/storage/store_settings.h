@@ -27,8 +27,10 @@ struct StoreShape {
 struct CompressionSettings {
   static constexpr size_t kBytesMin = 64;  // of a value that may shrink
   bool on = false;
-  uint64_t delay_ms = 10'000;  // for which a value is not used before it is compressed
-  bool everything = false;     // for tests: also short values, and those that grow by it
+  uint64_t delay_ms = 10'000;        // for which a value is not used before it is compressed
+  bool everything = false;           // for tests: also short values, and those that grow by it
+  bool automatic = false;            // only while memory is short, and only where it pays
+  uint64_t usable_memory_bytes = 0;  // of the container or machine; 0: unknown
 };
 
 // May change while the shard runs; sizes are this shard's share.

@@ -28,7 +28,7 @@ KeyRef KeySpace::open(const object::Key& key, Touch touch) {
   if (ref.entry == nullptr) return ref;
   if (ref.entry->live_at(due_ms())) [[likely]] {
     ref.exists = true;
-    if (touch == Touch::yes) store_.touch(ref.entry);
+    if (touch == Touch::yes) store_.touch(key, ref.entry);
     if (ref.entry->form() == Form::collection) refresh(ref, store_.expire_some(key, ref.entry));
     return ref;
   }

@@ -216,6 +216,31 @@ TEST_P(TrackingCommands, ForgetKeysBeyondTheLimitAndSaySo) {
   EXPECT_EQ(info("tracking_total_keys"), "tracking_total_keys:0");
 }
 
+TEST_P(TrackingCommands, ForgetWhatATransactionReadsOnlyAfterItsReply) {
+  EngineSettings settings;
+  settings.tracked_keys_max = 1;
+  harness_.apply(settings);
+  const auto client = track({});
+  for (const Words& command : {Words{"MULTI"}, {"GET", "k0"}, {"GET", "k1"}}) client->run(command);
+  EXPECT_EQ(client->run({"EXEC"}), "*2\r\n_\r\n_\r\n");
+  EXPECT_EQ(received(*client).size(), invalidation({"k0"}).size());
+}
+
+// The client caches the reply, so an invalidation that came before it does not count.
+TEST_P(TrackingCommands, InvalidateABlockedReadAgainAfterItsReply) {
+  const auto client = track({"OPTIN"});
+  run({"XADD", "k0", "1-0", "f", "v"});
+  client->run({"CLIENT", "CACHING", "YES"});
+  client->send(Words{"XREAD", "BLOCK", "0", "STREAMS", "k0", "1-0"});
+  harness_.settle();
+  run({"XDEL", "k0", "1-0"});
+  EXPECT_EQ(received(*client), invalidation({"k0"}));
+  run({"XADD", "k0", "2-0", "f", "v"});
+  EXPECT_TRUE(client->reply().contains("2-0"));
+  run({"XADD", "k0", "3-0", "f", "v"});
+  EXPECT_EQ(received(*client), invalidation({"k0"}));
+}
+
 TEST_P(TrackingCommands, EndWithResetAndOff) {
   const auto client = track({});
   client->run({"GET", "k0"});

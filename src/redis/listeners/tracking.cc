@@ -99,6 +99,12 @@ void Tracking::remember(const ClientState& client, const Request& request) {
   forget_surplus();
 }
 
+void Tracking::replied_late(const ClientState& client, const Request& request,
+                            uint64_t invalidations_before) {
+  if (request.spec->may_write() || invalidations_of(client) == invalidations_before) return;
+  for (const object::Key& key : request.keys) tell(client.id, {&key.name, 1});
+}
+
 // In a cluster the change may be heard of after the reply to who made it. So it is told already
 // now, behind the reply: by then the client has what it has read before in its cache.
 void Tracking::invalidate_own(const ClientState& client, const Request& request) {
@@ -179,6 +185,7 @@ void Tracking::invalidate_all() {
 void Tracking::tell(uint64_t client, Names names) {
   const ClientState* const state = find(client);
   if (state == nullptr) return;
+  ++state->tracking->invalidations;
   const uint64_t to = state->tracking->redirect;
   if (to == 0) return push_invalidation(engine_, *state, names, false);
   ShardEngine& there = engine_.engine(state->tracking->redirect_home);

@@ -35,12 +35,17 @@ struct ClientTracking {
   bool broken = false;         // the client that it redirects to has gone
   uint64_t redirect = 0;       // the client that is told instead; 0: this one
   unsigned redirect_home = 0;  // its shard
+  uint64_t invalidations = 0;  // messages sent so far
   std::set<std::string, std::less<>> prefixes;
 };
 
 // The client that is told instead of this one, as CLIENT GETREDIR answers; -1 without tracking.
 inline int64_t redirect_of(const ClientState& client) {
   return client.tracking == nullptr ? -1 : static_cast<int64_t>(client.tracking->redirect);
+}
+
+inline uint64_t invalidations_of(const ClientState& client) {
+  return client.tracking == nullptr ? 0 : client.tracking->invalidations;
 }
 
 class Tracking {
@@ -53,8 +58,14 @@ class Tracking {
 
   // A tracking client's request has been sent.
   void sent(ClientState& client, const Request& request);
-  // The same for each command of a transaction, when EXEC sends it, and for one that has waited.
+  // The same for each command of a transaction. REQUIRES: the reply to EXEC has its place in the
+  // client's output, because this may send invalidations, which must follow that reply.
   void remember(const ClientState& client, const Request& request);
+  // A blocking command has been answered. Invalidations do not wait for such a reply, so if the
+  // client was sent any since it had `invalidations_before`, the keys of a read are invalidated
+  // now.
+  void replied_late(const ClientState& client, const Request& request,
+                    uint64_t invalidations_before);
 
   void invalidate(const ChangedKeys& changed);
   // Forgets keys beyond tracking-table-max-keys.

@@ -329,9 +329,8 @@ class Session::Taking : public std::enable_shared_from_this<Taking> {
     Finish finish = std::move(finish_);
     drop();
     session_.taking_ = nullptr;
-    ClientState& client = session_.client_;
-    if (client.tracking != nullptr) engine_.tracking().remember(client, request());
     finish([&](ReplyWriter& writer) { writer.raw(text); });
+    engine_.tracking().replied_late(session_.client_, request(), invalidations_before_);
   }
 
   Session& session_;  // which finish_ keeps
@@ -339,6 +338,7 @@ class Session::Taking : public std::enable_shared_from_this<Taking> {
   RequestCopies copies_;
   Finish finish_;  // null when it has ended
   uint64_t since_ms_ = 0;
+  const uint64_t invalidations_before_ = invalidations_of(session_.client_);
   std::optional<uint64_t> patience_ms_;  // nothing: it does not wait; 0: for ever
   bool may_wait_ = false;                // it could at first
   std::vector<Try> tries_;               // by key

@@ -87,10 +87,6 @@ Session::Next Session::run_transaction(const Request& request) {
     end_transaction("EXECABORT Transaction discarded because of: " + denial);
     return Next::go_on;
   }
-  const RequestCopies& commands = client_.transaction->commands;
-  for (size_t i = 0; client_.tracking != nullptr && i < commands.size(); ++i) {
-    engine_.tracking().remember(client_, commands.request(i));
-  }
   const ExecRequest whole(client_, request, engine_);
   if (!may_go_on(whole.may_write())) return Next::stop;
   // Scripts may use any keys. In a cluster those of another database than the first are together,
@@ -102,6 +98,10 @@ Session::Next Session::run_transaction(const Request& request) {
     run_over_shards(whole.request(), roams || !engine_.clustered());
   } else if (run_admitted(whole.request()) == Next::stop) {
     return Next::stop;
+  }
+  const RequestCopies& commands = client_.transaction->commands;
+  for (size_t i = 0; client_.tracking != nullptr && i < commands.size(); ++i) {
+    engine_.tracking().remember(client_, commands.request(i));
   }
   end_transaction({});
   return Next::go_on;

@@ -77,7 +77,7 @@ def page(ours, theirs, version):
         "",
         f"{done} of the {total} commands of Redis {version} are here, with all their options:"
         " what is listed as here",
-        "answers as Redis 7.2 does (`redis-compat/replies` compares), what is missing is answered"
+        "answers as Redis 7.4 does (`redis-compat/replies` compares), what is missing is answered"
         " as an unknown command,",
         "what is refused with an error that says why it has no meaning here.",
         "",

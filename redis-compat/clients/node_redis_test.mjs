@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { createRequire } from "node:module";
 import { after, before, beforeEach, describe, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 
 const require = createRequire(process.env.QUORATE_TEST_MODULES + "/");
 const { createClient } = require("redis");
@@ -67,3 +68,45 @@ for (const RESP of [2, 3]) {
     });
   });
 }
+
+describe("the client-side cache of node-redis", () => {
+  // In a cluster, the writer is connected to another node than the reader.
+  const lastNode = process.env.QUORATE_TEST_NODES?.split(" ").at(-1);
+  const keys = Array.from({ length: 12 }, (_, i) => `cached:${i}`);
+  let reader, writer;
+  before(async () => {
+    reader = await createClient({ url, RESP: 3, clientSideCache: { ttl: 0 } }).connect();
+    writer = await createClient({ url: lastNode ? `redis://${lastNode}` : url }).connect();
+  });
+  after(() => Promise.all([reader.close(), writer.close()]));
+
+  async function becomes(key, expected) {
+    const deadline = Date.now() + 30_000;
+    while (await reader.get(key) !== expected && Date.now() < deadline) await sleep(10);
+    assert.equal(await reader.get(key), expected);
+  }
+
+  test("answers a repeated read", async () => {
+    const hits = reader.clientSideCache.stats().hitCount;
+    for (let i = 0; i < 10; i++) assert.equal(await reader.get("never written"), null);
+    assert.ok(reader.clientSideCache.stats().hitCount > hits);
+  });
+
+  test("drops what another client changes or flushes", async () => {
+    for (const key of keys) {
+      assert.equal(await reader.get(key), null);
+      await writer.set(key, "new");
+      await becomes(key, "new");
+    }
+    await writer.flushAll();
+    for (const key of keys) await becomes(key, null);
+  });
+
+  test("drops what its own transaction changes", async () => {
+    for (const key of keys) {
+      assert.equal(await reader.get(`own ${key}`), null);
+      assert.deepEqual(await reader.multi().get(`own ${key}`).incr(`own ${key}`).exec(), [null, 1]);
+      await becomes(`own ${key}`, "1");
+    }
+  });
+});

@@ -94,6 +94,26 @@ TEST_P(ClientCommands, PauseRefusesWhatMakesNoSense) {
 
 // ---- CLIENT REPLY
 
+TEST_P(ClientCommands, KillWithMaxageSparesYoungerClients) {
+  const auto older = connect();
+  older->run({"PING"});
+  harness_.advance_ms(10'000);
+  const auto younger = connect();
+  younger->run({"PING"});
+  EXPECT_EQ(run({"CLIENT", "KILL", "MAXAGE", "9223372036854775807"}), integer(0));
+  EXPECT_EQ(run({"CLIENT", "KILL", "MAXAGE", "11"}), integer(0));
+  EXPECT_EQ(run({"CLIENT", "KILL", "MAXAGE", "10", "TYPE", "pubsub"}), integer(0));
+  EXPECT_EQ(run({"CLIENT", "KILL", "MAXAGE", "10"}), integer(1));
+  harness_.settle();
+  EXPECT_TRUE(older->ended());
+  EXPECT_FALSE(younger->ended());
+}
+
+TEST_P(ClientCommands, ListShowsWatchedKeys) {
+  run({"WATCH", "a", "b"});
+  EXPECT_THAT(run({"CLIENT", "LIST"}), HasSubstr(" multi=-1 watch=2 "));
+}
+
 TEST_P(ClientCommands, ListShowsTransactions) {
   const auto client = connect();
   client->run({"MULTI"});

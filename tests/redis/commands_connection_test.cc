@@ -89,6 +89,14 @@ TEST_F(ConnectionCommands, HelloTellsAndChangesTheProtocol) {
   EXPECT_EQ(run({"GET", "none"}), kNull);
 }
 
+TEST_F(ConnectionCommands, HelloReportsTheAvailabilityZoneIfThereIsOne) {
+  EngineSettings settings;
+  settings.availability_zone = "eu-1a";
+  harness_.apply(settings);
+  EXPECT_EQ(run({"HELLO", "3"}), "%8" + hello(3, harness_.connection().id()).substr(2) +
+                                     bulk("availability_zone") + bulk("eu-1a"));
+}
+
 TEST_F(ConnectionCommands, HelloOptions) {
   const uint64_t id = harness_.connection().id();
   EXPECT_EQ(run({"HELLO", "2", "SETNAME", "me"}), hello(2, id));
@@ -240,12 +248,13 @@ TEST_F(ConnectionCommands, ClientInfoDescribesTheConnection) {
   harness_.advance_ms(5'000);
   run({"CLIENT", "SETNAME", "me"});
   run({"SELECT", "2"});
-  EXPECT_THAT(run({"CLIENT", "INFO"}),
-              MatchesRegex(
-                  "\\$[0-9]+\r\nid=1 addr=127.0.0.1:50000 laddr=127.0.0.1:6379 fd=-1 name=me age=5 "
-                  "idle=0 flags=N db=2 sub=0 psub=0 ssub=0 multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 "
-                  "multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=[0-9]+ events=r "
-                  "cmd=client.info user=default redir=-1 resp=2 lib-name= lib-ver=\n\r\n"));
+  EXPECT_THAT(
+      run({"CLIENT", "INFO"}),
+      MatchesRegex(
+          "\\$[0-9]+\r\nid=1 addr=127.0.0.1:50000 laddr=127.0.0.1:6379 fd=-1 name=me age=5 "
+          "idle=0 flags=N db=2 sub=0 psub=0 ssub=0 multi=-1 watch=0 qbuf=0 qbuf-free=0 argv-mem=0 "
+          "multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=[0-9]+ events=r "
+          "cmd=client.info user=default redir=-1 resp=2 lib-name= lib-ver=\n\r\n"));
   run({"HELLO", "3"});
   EXPECT_THAT(run({"CLIENT", "INFO"}), MatchesRegex("=[0-9]+\r\ntxt:id=1 .* resp=3 .*\n\r\n"));
 }

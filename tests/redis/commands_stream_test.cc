@@ -71,6 +71,20 @@ TEST_P(StreamCommands, WhoWaitsIsToldOfWhatComes) {
   EXPECT_EQ(other_->received(), read) << "nobody waits any more";
 }
 
+TEST_P(StreamCommands, PlusReadsTheLastEntryOrWaitsForOne) {
+  other_->send(Words{"XREAD", "BLOCK", "0", "STREAMS", "t", "s", "+", "+"});
+  harness_.settle();
+  EXPECT_EQ(other_->received(), "");
+  add("0-1");
+  EXPECT_EQ(other_->reply(), of_stream("s", entry("0-1", "f", "0-1")));
+  add("2-0");
+  add("3-0");
+  const Words read{"XREAD", "COUNT", "5", "BLOCK", "0", "STREAMS", "s", "+"};
+  EXPECT_EQ(other_->run(read), of_stream("s", entry("3-0", "f", "3-0")));
+  run({"XDEL", "s", "3-0"});
+  EXPECT_EQ(other_->run(read), of_stream("s", entry("2-0", "f", "2-0")));
+}
+
 TEST_P(StreamCommands, WaitingEndsWithItsTime) {
   ASSERT_EQ(run({"XGROUP", "CREATE", "s", "g", "$", "MKSTREAM"}), kOk);
   other_->send(Words{"XREAD", "BLOCK", "50", "STREAMS", "s", "$"});

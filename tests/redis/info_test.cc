@@ -108,6 +108,28 @@ TEST_P(Info, MemoryAndClientsAreTheProcesss) {
   EXPECT_EQ(field("maxclients"), "100");
 }
 
+TEST_P(Info, TheAvailabilityZoneIsReportedAlsoIfItIsEmpty) {
+  EXPECT_EQ(field("availability_zone"), "");
+  EngineSettings settings;
+  settings.availability_zone = "eu-1a";
+  harness_.apply(settings);
+  EXPECT_EQ(field("availability_zone"), "eu-1a");
+}
+
+TEST_P(Info, SubscribersAndWatchersAreCounted) {
+  const auto subscriber = harness_.connect(GetParam() - 1);
+  const auto watcher = harness_.connect();
+  subscriber->run({"SUBSCRIBE", "news"});
+  watcher->run({"WATCH", "a", "b", "c"});
+  run({"WATCH", "a"});
+  EXPECT_EQ(field("pubsub_clients"), "1");
+  EXPECT_EQ(field("watching_clients"), "2");
+  EXPECT_EQ(field("total_watched_keys"), "3");
+  watcher->run({"UNWATCH"});
+  EXPECT_EQ(field("watching_clients"), "1");
+  EXPECT_EQ(field("total_watched_keys"), "1");
+}
+
 TEST_P(Info, KeyspaceCountsKeysOfAllShards) {
   for (int i = 0; i < 20; ++i) run({"SET", "key" + std::to_string(i), "v"});
   for (int i = 0; i < 5; ++i) run({"EXPIRE", "key" + std::to_string(i), "100"});

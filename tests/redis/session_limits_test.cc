@@ -76,6 +76,7 @@ TEST_P(ClientLimits, APipelineStopsAtTheOutputLimit) {
   const std::string built = harness_.run({"COMMANDLOG", "LEN", "large-reply"});
   EXPECT_LE(ReplyReader(built).number(':'), 9 + 11U);
   EXPECT_TRUE(has_evicted(0));
+  EXPECT_TRUE(harness_.run({"INFO"}).contains("client_output_buffer_limit_disconnections:1\r\n"));
 }
 
 TEST_P(ClientLimits, OneReplyStopsGrowingAtTheOutputLimit) {
@@ -132,6 +133,7 @@ TEST_P(ClientLimits, QueuedCommandsAndUnfinishedRequestsCount) {
   apply();
   EXPECT_TRUE(stalled_after(queued)->ended());
   EXPECT_FALSE(stalled_after(pipeline_of({"SET", key_, value_}, 12))->ended());
+  EXPECT_TRUE(harness_.run({"INFO"}).contains("client_query_buffer_limit_disconnections:1\r\n"));
   settings_ = {};
   settings_.client_memory_bytes_max = 2 * kLimitBytes;
   apply();

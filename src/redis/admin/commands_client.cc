@@ -78,13 +78,14 @@ std::string line_of(const ShardEngine& engine, const Session& session, uint64_t 
                    client.topics == nullptr ? 0 : client.topics->of(topic).size());
   }
   fmt::format_to(to,
-                 " multi={} qbuf={} qbuf-free=0 argv-mem={} multi-mem={} rbs=0"
+                 " multi={} watch={} qbuf={} qbuf-free=0 argv-mem={} multi-mem={} rbs=0"
                  " rbp=0 obl={} oll=0 omem={} tot-mem={}",
                  client.transaction == nullptr
                      ? -1
                      : static_cast<int64_t>(client.transaction->commands.size()),
-                 session.input_bytes(), session.argument_bytes(), session.transaction_bytes(),
-                 session.output_bytes(), session.output_bytes(), session.memory_bytes());
+                 client.watched.size(), session.input_bytes(), session.argument_bytes(),
+                 session.transaction_bytes(), session.output_bytes(), session.output_bytes(),
+                 session.memory_bytes());
   fmt::format_to(to, " events=r cmd={} user={} redir={} resp={} lib-name={} lib-ver={}\n",
                  client.last_command, user_of(client), redirect_of(client), client.protocol,
                  client.library_name, client.library_version);
@@ -179,9 +180,12 @@ struct Victims {
   std::optional<ClientType> type;
   std::string address, local_address, user;  // empty: any
   bool spares_caller = true;
+  uint64_t now_ms = 0;
+  uint64_t age_s = 0;  // MAXAGE: clients that are younger are spared
 
   bool has(const ClientState& client, uint64_t caller) const {
     if (spares_caller && client.id == caller) return false;
+    if ((now_ms - std::min(now_ms, client.connected_ms)) / 1000 < age_s) return false;
     const ClientType of = type_of(client);
     return (!id || *id == client.id) && (!type || *type == of) &&
            (address.empty() || address == client.peer_address) &&
@@ -197,6 +201,11 @@ std::optional<std::string> add_filter(const AclUsers& users, Victims& victims,
     const auto id = object::parse_integer(value);
     if (!id || *id < 1) return "ERR client-id should be greater than 0";
     victims.id = static_cast<uint64_t>(*id);
+  } else if (same_name(name, "MAXAGE")) {
+    const auto age_s = object::parse_integer(value);
+    if (!age_s) return "ERR maxage is not an integer or out of range";
+    if (*age_s < 1) return "ERR maxage should be greater than 0";
+    victims.age_s = static_cast<uint64_t>(*age_s);
   } else if (same_name(name, "TYPE")) {
     victims.type = client_type(value);
     if (!victims.type) return "ERR Unknown client type '" + std::string(value) + "'";
@@ -236,7 +245,7 @@ void set_flag(CommandContext& context, bool& flag) {
   context.reply.ok();
 }
 
-constexpr std::array<std::string_view, 54> kClientHelp{
+constexpr std::array<std::string_view, 56> kClientHelp{
     "CLIENT <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
     "CACHING (YES|NO)",
     "    Enable/disable tracking of the keys for next command in OPTIN/OPTOUT modes.",
@@ -260,6 +269,8 @@ constexpr std::array<std::string_view, 54> kClientHelp{
     "      Kill connections by type.",
     "    * ID <client-id>, USER <username>, SKIPME (YES|NO)",
     "      Kill by id; by user; spare the current connection (default: yes).",
+    "    * MAXAGE <seconds>",
+    "      Kill connections that are at least this old.",
     "LIST [options ...]",
     "    Return information about client connections. Options:",
     "    * TYPE (NORMAL|MASTER|REPLICA|PUBSUB)",
@@ -321,6 +332,7 @@ void client_kill_command(CommandContext& context) {
   const Args args = context.args;
   const bool by_address = args.size() == 3;
   Victims victims;
+  victims.now_ms = context.now_ms();
   if (by_address) {
     victims.address = args[2];
     victims.spares_caller = false;
@@ -462,6 +474,8 @@ constexpr HistoryEntry kClientListHistory[] = {
      "Added `argv-mem`, `tot-mem`, `laddr` and `redir` fields and the optional `ID` filter."},
     {"7.0.0", "Added `resp`, `multi-mem`, `rbs` and `rbp` fields."},
     {"7.0.3", "Added `ssub` field."},
+    {"7.2.0", "Added `lib-name` and `lib-ver` fields."},
+    {"7.4.0", "Added `watch` field."},
 };
 
 constexpr HistoryEntry kClientKillHistory[] = {
@@ -471,6 +485,7 @@ constexpr HistoryEntry kClientKillHistory[] = {
     {"5.0.0",
      "Replaced `slave` `TYPE` with `replica`. `slave` still supported for backward compatibility."},
     {"6.2.0", "`LADDR` option."},
+    {"7.4.0", "`MAXAGE` option."},
 };
 
 constexpr CommandSpec kClientSubcommands[] = {
@@ -489,7 +504,8 @@ constexpr CommandSpec kClientSubcommands[] = {
     CommandSpec("kill", -3, kAdmin | kNoScript | kLoading | kStale, {}, &client_kill_command,
                 "filter<old-format/ip:port|new-format<ID=client-id:integer?|"
                 "TYPE=client-type<NORMAL|MASTER|SLAVE|REPLICA|PUBSUB>?|USER=username?|"
-                "ADDR=addr/ip:port?|LADDR=laddr/ip:port?|SKIPME=skipme<YES|NO>?>+>",
+                "ADDR=addr/ip:port?|LADDR=laddr/ip:port?|SKIPME=skipme<YES|NO>?|"
+                "MAXAGE=maxage:integer?@7.4.0>+>",
                 "2.4.0", "O(N) where N is the number of client connections",
                 "Terminates open connections.", {.history = kClientKillHistory}),
     CommandSpec(

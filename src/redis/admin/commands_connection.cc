@@ -75,7 +75,8 @@ std::string_view mode_for(const CommandContext& context) {
 void reply_hello(CommandContext& context) {
   const ClientState& client = *context.client;
   ReplyWriter reply(context.reply.buffer(), client.protocol);
-  reply.map(7);
+  const std::string& zone = context.engine.settings().availability_zone;
+  reply.map(zone.empty() ? 7 : 8);
   reply.bulk("server");
   reply.bulk("redis");
   reply.bulk("version");
@@ -90,6 +91,9 @@ void reply_hello(CommandContext& context) {
   reply.bulk(context.engine.follows() ? "replica" : "master");
   reply.bulk("modules");
   reply.array(0);
+  if (zone.empty()) return;
+  reply.bulk("availability_zone");
+  reply.bulk(zone);
 }
 
 void ping_command(CommandContext& context) {

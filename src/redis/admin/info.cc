@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <memory>
+#include <set>
+#include <string_view>
 #include <utility>
 
 #include "quorate/coordinator/shard_cluster.h"
@@ -38,6 +40,8 @@ void add_statistics(EngineStatistics& to, const EngineStatistics& from) {
   to.writes += from.writes;
   to.error_replies += from.error_replies;
   to.evicted_clients += from.evicted_clients;
+  to.query_buffer_disconnections += from.query_buffer_disconnections;
+  to.output_buffer_disconnections += from.output_buffer_disconnections;
   to.siblings_made += from.siblings_made;
   to.siblings_refused += from.siblings_refused;
   to.commands_per_s += from.commands_per_s;
@@ -88,12 +92,18 @@ void count_all_keys(const storage::ShardStore& store, ShardFacts& facts) {
 }
 
 void count_client_buffers(const ShardEngine& engine, ShardFacts& facts) {
+  std::set<std::pair<uint16_t, std::string_view>> watched;
   for (const auto& [id, session] : engine.sessions()) {
     facts.input_bytes_max = std::max<uint64_t>(facts.input_bytes_max, session->input_bytes());
     facts.output_bytes_max = std::max<uint64_t>(facts.output_bytes_max, session->output_bytes());
     facts.client_bytes += session->memory_bytes();
     facts.blocked_clients += session->waits() ? 1 : 0;
+    const ClientState& client = session->client();
+    facts.pubsub_clients += client.topics != nullptr ? 1 : 0;
+    facts.watching_clients += client.watched.empty() ? 0 : 1;
+    for (const WatchedKey& key : client.watched) watched.emplace(key.db, key.name);
   }
+  facts.watched_keys = watched.size();
   facts.blocked_clients += engine.held_clients();
 }
 
@@ -174,6 +184,9 @@ void ShardFacts::add(const ShardFacts& other) {
   output_bytes_max = std::max(output_bytes_max, other.output_bytes_max);
   client_bytes += other.client_bytes;
   blocked_clients += other.blocked_clients;
+  pubsub_clients += other.pubsub_clients;
+  watching_clients += other.watching_clients;
+  watched_keys += other.watched_keys;
   tracking_clients += other.tracking_clients;
   tracked_keys += other.tracked_keys;
   tracked_readers += other.tracked_readers;

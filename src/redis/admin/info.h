@@ -51,6 +51,8 @@ struct ShardFacts {
   uint64_t scripts = 0, evicted_scripts = 0, functions = 0, libraries = 0;
   uint64_t channels = 0, patterns = 0, shard_channels = 0;
   uint64_t blocked_clients = 0;  // that wait for an element
+  uint64_t pubsub_clients = 0, watching_clients = 0;
+  uint64_t watched_keys = 0;  // a key counts once for each shard whose clients watch it
   uint64_t tracking_clients = 0, tracked_keys = 0, tracked_readers = 0, tracked_prefixes = 0;
   bool checkpoint_running = false, checkpoint_failing = false;
   bool writes_refused = false;

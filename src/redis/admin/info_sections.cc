@@ -54,6 +54,7 @@ void write_server(const NodeFacts& facts, InfoSection& out) {
   out.field("executable", server.executable);
   out.field("config_file", server.config_file);
   out.field("io_threads_active", 0);
+  out.field("availability_zone", facts.settings.availability_zone);
 }
 
 void write_clients(const NodeFacts& facts, InfoSection& out) {
@@ -64,6 +65,9 @@ void write_clients(const NodeFacts& facts, InfoSection& out) {
   out.field("client_recent_max_output_buffer", facts.shards.output_bytes_max);
   out.field("blocked_clients", facts.shards.blocked_clients);
   out.field("tracking_clients", facts.shards.tracking_clients);
+  out.field("pubsub_clients", facts.shards.pubsub_clients);
+  out.field("watching_clients", facts.shards.watching_clients);
+  out.field("total_watched_keys", facts.shards.watched_keys);
   constexpr std::array<std::string_view, 3> kNone{"clients_in_timeout_table", "total_blocking_keys",
                                                   "total_blocking_keys_on_nokey"};
   out.none(kNone);
@@ -239,6 +243,8 @@ void write_stats(const NodeFacts& facts, InfoSection& out) {
   out.field("total_error_replies", engine.error_replies);
   out.field("total_reads_processed", engine.reads);
   out.field("total_writes_processed", engine.writes);
+  out.field("client_query_buffer_limit_disconnections", engine.query_buffer_disconnections);
+  out.field("client_output_buffer_limit_disconnections", engine.output_buffer_disconnections);
   constexpr std::array<std::string_view, 14> kNotHere{"active_defrag_hits",
                                                       "active_defrag_misses",
                                                       "active_defrag_key_hits",

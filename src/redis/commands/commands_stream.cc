@@ -213,6 +213,20 @@ void xsetid_command(CommandContext& context) {
   context.reply.ok();
 }
 
+// The id after which XREAD reads if the argument is `text`. Empty if that is no id.
+std::optional<StreamId> xread_position(const StreamRef& stream, std::string_view text) {
+  if (text != "$" && text != "+") return parse_stream_id(text);
+  StreamId position = StreamId::last();
+  if (text == "$") return position;
+  // The stream's last id may be that of a deleted entry. No entry has the id 0-0.
+  stream.visit_entries({}, StreamId::last(), StreamRef::Way::back,
+                       [&](StreamId newest, std::string_view /*fields*/) {
+                         position = newest.previous().value_or(StreamId{});
+                         return false;
+                       });
+  return position;
+}
+
 // Of the streams that have entries behind the ids. Waiting is up to the session.
 void xread_command(CommandContext& context) {
   const Args args = context.args;
@@ -234,7 +248,7 @@ void xread_command(CommandContext& context) {
     auto stream = read_as<StreamRef>(context, i);
     if (!stream) return;
     if (text == kLastStreamId) return context.reply.simple(stream_id_text(stream->head().last_id));
-    const auto id = text == "$" ? StreamId::last() : parse_stream_id(text);
+    const auto id = xread_position(*stream, text);
     if (!id) return context.reply.error(kBadStreamId);
     const auto next = id->next();
     if (next && stream->exists() && stream->rank(*next) < stream->length()) {

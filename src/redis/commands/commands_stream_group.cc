@@ -177,11 +177,13 @@ std::optional<GroupIds> group_ids(CommandContext& context, const StreamReadOptio
   GroupIds result;
   for (size_t i = 0; i < options.keys; ++i) {
     const std::string_view text = context.args[options.first_key + options.keys + i];
-    if (text == "$") {
-      context.reply.error(
-          "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the "
-          "history of this consumer by specifying a proper ID, or use the > ID to get new "
-          "messages. The $ ID would just return an empty result set.");
+    if (text == "$" || text == "+") {
+      const std::string id = "The " + std::string(text) + " ID";
+      context.reply.error("ERR " + id +
+                          " is meaningless in the context of XREADGROUP: you want to read the "
+                          "history of this consumer by specifying a proper ID, or use the > ID to "
+                          "get new messages. " +
+                          id + " would just return an empty result set.");
       return std::nullopt;
     }
     const auto stream = open_as<StreamRef>(context, i);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <ctime>
 #include <spdlog/spdlog.h>
 #include <utility>
 
@@ -184,9 +185,25 @@ void push_redis(lua_State* lua, const std::string& version) {
   lua_setfield(lua, -2, "REDIS_VERSION_NUM");
 }
 
+// The CPU time of the process, in seconds.
+int os_clock(lua_State* lua) {
+  lua_pushnumber(lua, static_cast<lua_Number>(std::clock()) / CLOCKS_PER_SEC);
+  return 1;
+}
+
+// Of Lua's os library, scripts get only clock().
+int open_os(lua_State* lua) {
+  lua_newtable(lua);
+  lua_pushcfunction(lua, &os_clock);
+  lua_setfield(lua, -2, "clock");
+  return 1;
+}
+
 void push_natives(lua_State* lua, const std::string& version) {
-  constexpr luaL_Reg kLibraries[] = {
-      {"cjson", &open_json}, {"cmsgpack", &open_message_pack}, {"struct", &open_struct}};
+  constexpr luaL_Reg kLibraries[] = {{"cjson", &open_json},
+                                     {"cmsgpack", &open_message_pack},
+                                     {"os", &open_os},
+                                     {"struct", &open_struct}};
   lua_newtable(lua);
   push_redis(lua, version);
   lua_setfield(lua, -2, "redis");

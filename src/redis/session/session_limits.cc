@@ -144,10 +144,14 @@ void Session::release_idle_memory() {
 void Session::disconnect(Limit exceeded) {
   if (closed_ || std::exchange(over_limit_, true)) return;
   const char* directive = "client-output-buffer-limit";
-  if (exceeded == Limit::query_buffer) directive = "client-query-buffer-limit";
-  if (exceeded == Limit::client_memory) {
+  if (exceeded == Limit::query_buffer) {
+    directive = "client-query-buffer-limit";
+    ++engine_.statistics().query_buffer_disconnections;
+  } else if (exceeded == Limit::client_memory) {
     directive = "maxmemory-clients";
     ++engine_.statistics().evicted_clients;
+  } else {
+    ++engine_.statistics().output_buffer_disconnections;
   }
   spdlog::warn("Client {} at {} is disconnected because it exceeds {}", client_.id,
                client_.peer_address, directive);

@@ -91,6 +91,16 @@ Directive name(std::string_view of, std::string Config::* field, size_t bytes_ma
   return directive;
 }
 
+// The name is printed as a line of INFO.
+runtime::Status set_availability_zone(Config& config, Words words) {
+  constexpr size_t kBytesMax = cluster::Member::kNameBytesMax;
+  if (words[0].size() > kBytesMax || words[0].find_first_of("\r\n") != std::string_view::npos) {
+    return runtime::fail(fmt::format("argument must be one line of at most {} bytes", kBytesMax));
+  }
+  config.availability_zone = std::string(words[0]);
+  return {};
+}
+
 }  // namespace
 
 void add_cluster_directives(std::vector<Directive>& table) {
@@ -122,6 +132,10 @@ void add_cluster_directives(std::vector<Directive>& table) {
                        "Only nodes that know it join"));
   table.push_back(name("zone", &C::zone, cluster::Member::kNameBytesMax,
                        "What fails together; copies are kept in different zones"));
+  table.push_back({"availability-zone", "", "text", kMutable,
+                   "The zone that INFO and HELLO report; empty for that of zone",
+                   set_availability_zone,
+                   [](const Config& config) { return config.availability_zone; }});
   table.push_back(integer("weight", &C::weight, 1, cluster::Member::kWeightMax, 0,
                           "The node's share of the data, relative to the others'"));
   table.push_back(integer("replicas", &C::replicas, 1, kReplicasMax, 0, "Copies of each key: N"));

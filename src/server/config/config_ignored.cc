@@ -25,6 +25,7 @@ constexpr YesNoRow kYesNo[] = {
     {"always-show-logo", "", "no", kFixed},
     {"set-proc-title", "", "yes", kFixed},
     {"syslog-enabled", "", "no", kFixed},
+    {"hide-user-data-from-log", "", "no"},
     {"crash-log-enabled", "", "yes"},
     {"crash-memcheck-enabled", "", "yes"},
     {"use-exit-on-panic", "", "no", kMutable | kHidden},

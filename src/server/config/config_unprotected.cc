@@ -56,6 +56,7 @@ constexpr Unprotected kUnprotected[] = {
     {"oom-score-adj", kNoOomScore},
     {"oom-score-adj-values", kNoOomScore},
     {"syslog-enabled", "nothing is sent to syslog; the log goes to logfile or standard output"},
+    {"hide-user-data-from-log", "log messages are not redacted"},
     {"loadmodule", "no module is loaded, so its commands, data types and access checks are absent"},
 };
 

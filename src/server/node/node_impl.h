@@ -31,7 +31,7 @@
 
 namespace quorate::server {
 
-inline constexpr const char* kRedisVersion = "7.2.4";
+inline constexpr const char* kRedisVersion = "7.4.0";
 // In the directory of a node that has ended by DYN.LEAVE: other nodes have all that is there.
 inline constexpr const char* kLeftFile = "left";
 

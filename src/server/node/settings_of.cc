@@ -64,6 +64,8 @@ redis::EngineSettings engine_settings(const Config& config) {
   settings.databases = config.databases;
   settings.sentinel_port = config.sentinel_port;
   settings.sentinel_master = config.sentinel_master;
+  settings.availability_zone =
+      config.availability_zone.empty() ? config.zone : config.availability_zone;
   settings.idle_timeout_s = config.timeout_s;
   settings.query_buffer_bytes_max = config.client_query_buffer_limit_bytes;
   settings.bulk_bytes_max = static_cast<int64_t>(config.proto_max_bulk_len_bytes);

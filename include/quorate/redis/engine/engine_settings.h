@@ -22,6 +22,7 @@ struct EngineSettings {
   unsigned databases = 16;
   uint16_t sentinel_port = 0;  // 0: none
   std::string sentinel_master;
+  std::string availability_zone;  // for INFO and HELLO; empty: none
   uint64_t idle_timeout_s = 0;
   uint64_t query_buffer_bytes_max = 1ull << 30;
   int64_t bulk_bytes_max = 512ll << 20;

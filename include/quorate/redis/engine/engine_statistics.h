@@ -19,7 +19,8 @@ struct EngineStatistics {
   uint64_t input_bytes = 0, output_bytes = 0;
   uint64_t reads = 0, writes = 0;  // of connections
   uint64_t error_replies = 0;
-  uint64_t evicted_clients = 0;                      // by maxmemory-clients
+  uint64_t evicted_clients = 0;  // by maxmemory-clients
+  uint64_t query_buffer_disconnections = 0, output_buffer_disconnections = 0;
   uint64_t siblings_made = 0, siblings_refused = 0;  // DYN.PUTs that left some; beyond siblings-max
   uint64_t commands_per_s = 0, input_bytes_per_s = 0, output_bytes_per_s = 0;  // of the last second
   // By CommandSpec::id.

@@ -181,6 +181,7 @@ struct Config {
   std::vector<std::string> cluster_seeds;  // "host:port" or "host:port@bus-port"
   std::string cluster_name, cluster_secret;
   std::string zone;
+  std::string availability_zone;  // empty: the same as `zone`
   uint32_t weight = 1;
   uint32_t replicas = 3, read_quorum = 2, write_quorum = 2;
   uint32_t siblings_max = 64;

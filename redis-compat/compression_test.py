@@ -39,6 +39,11 @@ def sessions(count):
     }
 
 
+def options_for(compression):
+    """None stands for the default."""
+    return [AT_ONCE] + ([("value-compression", compression)] if compression else [])
+
+
 def nodes_of(server):
     return getattr(server, "nodes", [server])
 
@@ -85,7 +90,7 @@ class RestingCommands(random_test.Commands):
 
 class OneNode(unittest.TestCase):
     def start(self, compression):
-        options = [AT_ONCE, ("value-compression", compression)]
+        options = options_for(compression)
         return self.enterContext(
             server_module.Server(compat_case.binary(), threads=2, options=options)
         )
@@ -143,6 +148,21 @@ class OneNode(unittest.TestCase):
             server.kill()
             server.start()
 
+    def test_the_default_compresses_when_memory_gets_short(self):
+        server = self.start(None)
+        values = sessions(SESSIONS)
+        with server.connect() as connection:
+            self.assertIn(b"auto", connection.call("CONFIG", "GET", "value-compression"))
+            connection.pipeline([("SET", key, value) for key, value in values.items()])
+        rest(server)
+        for node in nodes_of(server):
+            self.assertEqual(int(node.info("memory")["compressed_values"]), 0)
+        for node in nodes_of(server):
+            with node.connect() as connection:
+                connection.call("CONFIG", "SET", "maxmemory", "6mb")
+        wait_for(server, "compressed_values", lambda count: count > SESSIONS * 0.8)
+        self.check(server, values)
+
     def test_bad_settings_are_refused(self):
         with self.start("yes").connect() as connection:
             before = connection.call("CONFIG", "GET", "value-compression*")
@@ -185,7 +205,7 @@ class OneNode(unittest.TestCase):
 
 class ThreeNodes(OneNode):
     def start(self, compression):
-        options = [AT_ONCE, ("value-compression", compression)]
+        options = options_for(compression)
         return self.enterContext(cluster_module.Cluster(compat_case.binary(), 3, options=options))
 
 

@@ -373,8 +373,9 @@ void add_memory(Table& table) {
                           "Keys compared for one eviction"));
   table.push_back(memory("max-disk", &C::max_disk_bytes, 0, kMemoryMax, kMutable,
                          "Disk space for the data; 0 for no limit"));
-  table.push_back(choice("value-compression", &C::value_compression, {"no", "yes", "always"},
-                         kMutable, "Compress values that are not in use"));
+  table.push_back(choice("value-compression", &C::value_compression,
+                         {"no", "yes", "always", "auto"}, kMutable,
+                         "Compress values that are not in use; auto: when memory is short"));
   table.push_back(integer("value-compression-delay", &C::value_compression_delay_s, 0, kIntMax,
                           kMutable, "Seconds without use before a value is compressed"));
   table.push_back(integer("lfu-log-factor", &C::lfu_log_factor, 0, kIntMax, kMutable,

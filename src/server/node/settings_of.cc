@@ -5,6 +5,7 @@
 
 #include "quorate/redis/acl/acl_text.h"
 #include "quorate/runtime/connector.h"
+#include "quorate/runtime/memory_limit.h"
 
 #include "server/config/config_values.h"
 #include "server/membership/own_record.h"
@@ -116,6 +117,8 @@ storage::StoreSettings store_settings(const Config& config, unsigned shards) {
   settings.eviction.lfu_decay_minutes = config.lfu_decay_time_min;
   settings.compression.on = config.value_compression != ValueCompression::no;
   settings.compression.everything = config.value_compression == ValueCompression::always;
+  settings.compression.automatic = config.value_compression == ValueCompression::automatic;
+  settings.compression.usable_memory_bytes = runtime::usable_memory();
   settings.compression.delay_ms = uint64_t{config.value_compression_delay_s} * 1000;
   settings.checkpoint_growth_percent = config.auto_aof_rewrite_percentage;
   settings.checkpoint_bytes_min = config.auto_aof_rewrite_min_size_bytes;

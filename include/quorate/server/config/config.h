@@ -33,7 +33,7 @@ namespace quorate::server {
 
 // The order of each enumeration's values is that of the words in config_directives.cc.
 enum class LogLevel : uint8_t { debug, verbose, notice, warning, nothing };
-enum class ValueCompression : uint8_t { no, yes, always };
+enum class ValueCompression : uint8_t { no, yes, always, automatic };
 enum class AppendFsync : uint8_t { everysec, always, no };
 enum class DebugCommand : uint8_t { no, yes, local };
 enum class TlsCluster : uint8_t { no, yes, prefer };  // the last: where both sides can
@@ -121,7 +121,7 @@ struct Config {
   MaxmemoryPolicy maxmemory_policy = MaxmemoryPolicy::noeviction;
   uint32_t maxmemory_samples = 5;
   uint64_t max_disk_bytes = 0;  // 0: no limit
-  ValueCompression value_compression = ValueCompression::yes;
+  ValueCompression value_compression = ValueCompression::automatic;
   uint32_t value_compression_delay_s = 10;
   uint32_t lfu_log_factor = 10;
   uint32_t lfu_decay_time_min = 1;

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "quorate/runtime/mutants.h"
+#include "quorate/storage/cache_budget.h"
 #include "quorate/storage/commit_records.h"
 #include "quorate/storage/stored_object.h"
 
@@ -434,7 +435,9 @@ bool ShardStore::checkpoint_failing() const { return checkpointer_->failing(); }
 bool ShardStore::backlogged() const {
   if (compression_ != nullptr && compression_->pauses_writers()) return true;
   const uint64_t limit = memory_bytes_max();
-  return limit != 0 && dirty_bytes_ > limit / kBacklogDivisor;
+  if (limit == 0 || dirty_bytes_ <= limit / kBacklogDivisor) return false;
+  // A cache can evict a dirty key as well as a clean one.
+  return !is_cache(settings_) || CacheBudget(*this).is_exhausted();
 }
 
 uint64_t ShardStore::checkpoint_dirty_bytes() const {

@@ -3,13 +3,16 @@
 hiredis 0.14).
 
 Checks the types that RESP3 adds and that only they are used after HELLO 3, and back after HELLO 2.
+Checks also that an invalidation follows the reply that it makes stale.
 """
 
 import pathlib
+import select
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 import compat_case
+import server as server_module
 import wire
 
 
@@ -88,6 +91,44 @@ class Resp3(compat_case.ServerCase):
         with self.server.connect(protocol=3) as other:
             self.assertIsNone(other.call("GET", "none"))
             self.assertEqual(self.raw("GET", "none"), b"$-1\r\n")
+
+    def test_an_invalidation_follows_the_reply_to_exec(self):
+        self.connection.call("HELLO", "3")
+        self.connection.call("CLIENT", "TRACKING", "ON")
+        for key in (b"k%d" % i for i in range(9)):
+            replies = self.connection.pipeline([("MULTI",), ("GET", key), ("INCR", key), ("EXEC",)])
+            self.assertEqual(replies[-1], [None, 1])
+            self.assertEqual(self.connection.read(), [b"invalidate", [key]])
+
+    def test_an_invalidation_during_xread_is_repeated_after_the_reply(self):
+        if self.server.redis:
+            self.skipTest("Redis reads and replies at once, so it has nothing to repeat")
+        invalidation = [b"invalidate", [b"s"]]
+        self.connection.call("XADD", "s", "1-0", "f", "v")
+        with self.server.connect(protocol=3) as reader:
+            reader.call("CLIENT", "TRACKING", "ON")
+            reader.send("XREAD", "BLOCK", "0", "STREAMS", "s", "1-0")
+            while True:  # until the request has arrived, and so its key is tracked
+                self.connection.call("PEXPIRE", "s", "1000000")
+                if select.select([reader.socket], [], [], 0.1)[0]:
+                    break
+            self.assertEqual(reader.read(), invalidation)
+            self.connection.call("XADD", "s", "2-0", "f", "v")
+            self.assertEqual(reader.read(), {b"s": [[b"2-0", [b"f", b"v"]]]})
+            self.assertEqual(reader.read(), invalidation)
+
+    def test_hello_and_info_report_the_availability_zone(self):
+        if self.server.redis:
+            self.skipTest("Redis has no zones")
+        with server_module.Server(compat_case.binary(), options=[("zone", "rack-1")]) as server:
+            with server.connect(protocol=3) as connection:
+                self.assertEqual(connection.call("HELLO")[b"availability_zone"], b"rack-1")
+                self.assertEqual(connection.call("CONFIG", "SET", "availability-zone", "eu"), b"OK")
+                for refused in ("two\r\nlines", "z" * 256):
+                    reply = connection.call("CONFIG", "SET", "availability-zone", refused)
+                    self.assertIn("must be one line of at most 255 bytes", reply)
+                self.assertEqual(connection.call("HELLO")[b"availability_zone"], b"eu")
+                self.assertEqual(server.info("server")["availability_zone"], "eu")
 
 
 if __name__ == "__main__":

@@ -68,18 +68,25 @@ void Admission::end_turn() {
 
 bool Admission::has_everything(const object::Key& key, Certainty wanted) const {
   const uint16_t slot = key.slot;
-  if (!view_->self_coordinates(slot)) return false;
+  if (!view_->self_coordinates(slot)) {
+    return wanted != Certainty::to_change && parts_.replica_reads.leases().may_read(key, now_us());
+  }
+  if (parts_.replica_reads.grants().fenced()) return false;
   if (wanted == Certainty::to_change) {
     return parts_.settled.settled(slot) && view_->stand_ins(key).empty();
   }
-  if (now_us_ == 0) now_us_ = parts_.coordinator.loop().clock().latest_us();
-  if (!parts_.leases.hold(slot, now_us_) || !lease_counts(key)) return false;
+  if (!parts_.leases.hold(slot, now_us()) || !lease_counts(key)) return false;
   const Replicator& replicator = parts_.replicator;
   const bool copied = !replicator.is_under_way(slot) && parts_.reads.two_are_enough(slot) &&
                       replicator.has_delivered_earlier_lives();
   // A collection that keeps changing may be the same on no two replicas.
   return copied || (wanted == Certainty::to_read && is_collection(key) &&
                     !replicator.has_too_few_copies(slot));
+}
+
+uint64_t Admission::now_us() const {
+  if (now_us_ == 0) now_us_ = parts_.coordinator.loop().clock().latest_us();
+  return now_us_;
 }
 
 // A lease only says that no other node changes the slot.
@@ -189,6 +196,7 @@ bool Admission::look_at_key(const TicketRef& ticket, Progress& at) {
   const object::Key& key = at.key;
   ticket->status = refusal(*ticket, key);
   if (!ticket->status) return false;
+  if (parts_.replica_reads.grants().fenced()) return await_revocation(ticket, at);
   if (at.loaded ? parts_.coordinator.gates().taken(key) : !parts_.coordinator.ready({&key, 1})) {
     return await_load(ticket, at);
   }
@@ -207,6 +215,13 @@ bool Admission::look_at_key(const TicketRef& ticket, Progress& at) {
   }
   hurry(key.slot);
   return await_read(ticket, at);
+}
+
+bool Admission::await_revocation(const TicketRef& ticket, Progress& at) {
+  ++ticket->waits;
+  at.loaded = false;
+  parts_.replica_reads.grants().after_holders(0, [this, ticket] { resume(ticket); });
+  return true;
 }
 
 bool Admission::await_load(const TicketRef& ticket, Progress& at) {
@@ -242,8 +257,20 @@ bool Admission::await_read(const TicketRef& ticket, Progress& at) {
         runtime::fail("TRYAGAIN the clock of the key's coordinator says whether it expired");
     return false;
   }
+  if (!stands_in && belongs_to_coordinator(*ticket, key)) {
+    ticket->status = runtime::fail("TRYAGAIN only the coordinator can answer for the key now");
+    return false;
+  }
   const unsigned read = read_quorum(*ticket, at);
   return (read > 1 && await_lease(ticket, at)) || await_quorum(ticket, at, read);
+}
+
+// A quorum read would merge changes into the slot, which ends the read lease on it. Replicas may
+// never agree on a collection that keeps changing.
+bool Admission::belongs_to_coordinator(const Ticket& ticket, const object::Key& key) const {
+  const ReadLeases& leases = parts_.replica_reads.leases();
+  return leases.usable() && ticket.own.empty() && !view_->self_coordinates(key.slot) &&
+         (leases.has_lease_from_coordinator(key.slot) || is_collection(key));
 }
 
 // Only for a collection, which replicas may never agree on while it changes.

@@ -43,7 +43,7 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
       promises_(SlotPromises::Parts{
           parts.loop, parts.random, [this](const NodeId& node) { tell(node); },
           [this] {
-            return !recovers_transactions() &&
+            return !recovers_transactions() && !replica_reads_.grants().fenced() &&
                    replicator_.has_delivered(turn_of_loss_, SettledSlots::kPatienceUs);
           },
           settings.shard, settings.shards, [this] { return before_promises_(); }}),
@@ -67,10 +67,15 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
             ask_for_leases(replica, question, std::move(done));
           },
           settings.shard, settings.shards),
-      admission_({parts.coordinator, replicator_, reads_, promises_, settled_, leases_, catch_up_,
-                  puller_, settles_}),
+      replica_reads_({parts.loop, parts.random, calls_, parts.coordinator.store(), parts.actors,
+                      replicator_, puller_, catch_up_, promises_, settled_}),
+      admission_({parts.coordinator, replicator_, reads_, promises_, settled_, leases_,
+                  replica_reads_, catch_up_, puller_, settles_}),
       transfer_(SlotTransfer::Parts{parts.loop, calls_, puller_,
-                                    [this] { return replicator_.has_delivered(turn_of_ring_); },
+                                    [this] {
+                                      return replicator_.has_delivered(turn_of_ring_) &&
+                                             !replica_reads_.grants().fenced();
+                                    },
                                     std::move(settings.on_transferred)},
                 settings.shard, settings.shards),
       removals_(
@@ -182,6 +187,7 @@ void ShardCluster::set_view(std::shared_ptr<const ClusterView> view) {
   if (before != nullptr) follow_health(*before);
   settled_.set_view(view_);
   leases_.set_view(view_);
+  replica_reads_.set_view(view_);
   offer_hints(before.get());
   transfer_.set_view(view_);
   removals_.set_view(view_);
@@ -240,6 +246,16 @@ std::optional<NodeId> ShardCluster::route(uint16_t slot, Access access, QuorumCh
   return view_->member(place).id;
 }
 
+// Only the key's own shard knows its leases. It refuses the read if it cannot answer it.
+bool ShardCluster::prefers_replica(const object::Key& key, bool reads_string,
+                                   QuorumChoice own) const {
+  const ReadLeases& leases = replica_reads_.leases();
+  if (!leases.usable() || !own.empty()) return reads_string;
+  if (!coordinator_.store().shape().owns(key.slot)) return true;
+  return admission_.has_everything(key, Admission::Certainty::to_read) ||
+         (reads_string && !leases.has_lease_from_coordinator(key.slot));
+}
+
 // Returning ends once: a member that appears later does not make this node give up its slots. A new
 // node is returning from the first page that it fetches, so that the slots of an empty cluster do
 // not change hands needlessly.
@@ -255,6 +271,7 @@ void ShardCluster::tell_liveness() {
 void ShardCluster::end_turn() {
   admission_.end_turn();
   tell_liveness();
+  replica_reads_.end_turn();
   if (alone_) return;
   reads_.end_turn();
   puller_.end_turn();
@@ -343,6 +360,8 @@ ClusterFacts ShardCluster::facts() const {
   facts.catching_up = catch_up_.progress();
   facts.repair = comparison_.progress();
   facts.settled_slots = settled_.count();
+  facts.read_lease_slots = replica_reads_.leases().held_slots();
+  facts.read_lease_revocations = replica_reads_.grants().revocations();
   facts.slots_to_take = transfer_.progress().slots;
   facts.slots_taken = transfer_.progress().pulled;
   for (unsigned slot = 0; slot < object::kSlots; ++slot) {

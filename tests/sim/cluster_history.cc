@@ -88,11 +88,14 @@ ClusterHistory::ClusterHistory(uint64_t seed, ClusterHistoryOptions options)
   cluster_.options().policy = options_.policy;
   cluster_.options().tls = options_.tls;
   cluster_.options().compress_in_some(seed);
+  for (unsigned i = 0; options_.mostly_reads && i < cluster_.size(); ++i) {
+    if (below(2) == 0) cluster_.world().speed_up_clock(cluster_.node(i).number());
+  }
 }
 
 void ClusterHistory::run() {
   ASSERT_NO_FATAL_FAILURE(cluster_.start());
-  cluster_.world().run_for(kDisturbanceUs);
+  cluster_.world().run_for(options_.mostly_reads ? 2 * kDisturbanceUs : kDisturbanceUs);
   for (unsigned i = 0; i < options_.clients; ++i) {
     clients_.push_back({i % options_.nodes, cluster_.connect(i % options_.nodes), {}, 0});
   }
@@ -163,6 +166,7 @@ void ClusterHistory::begin(unsigned number) {
   operation.client = number;
   operation.key = "key-" + std::to_string(below(options_.keys));
   operation.kind = kKinds[below(options_.partitions ? kBlind : kKinds.size())];
+  if (options_.mostly_reads && below(3) != 0) operation.kind = Kind::get;
   if (options_.hashes && operation.kind == Kind::append) operation.kind = Kind::incr;
   if (history::has_argument(operation.kind)) operation.argument = std::to_string(++values_);
   operation.invoked = cluster_.world().now_us();

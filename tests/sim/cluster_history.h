@@ -35,6 +35,8 @@ struct ClusterHistoryOptions {
   unsigned joins = 0;  // so many nodes join, one after the other
   // The keys of the history are the fields of one hash, which so comes and goes with the last one.
   bool hashes = false;
+  // Three operations of four are reads, so that replicas hold read leases. Clocks run 1 % apart.
+  bool mostly_reads = false;
 };
 
 class ClusterHistory {

@@ -91,10 +91,15 @@ uint64_t SimLoop::TurnClock::wall_ms() const {
   return static_cast<uint64_t>(wall + loop_.world_.wall_offset_ms(loop_.node_));
 }
 
-uint64_t SimLoop::TurnClock::monotonic_us() const { return loop_.world_.now_us(); }
+uint64_t SimLoop::TurnClock::monotonic_us() const {
+  return loop_.world_.now_us() * loop_.clock_percent_ / 100;
+}
 
 SimLoop::SimLoop(SimWorld& world, NodeId node, Delay wakeup)
-    : world_(world), node_(node), wakeup_(wakeup) {
+    : world_(world),
+      node_(node),
+      wakeup_(wakeup),
+      clock_percent_(world.fast_nodes_.contains(node) ? 101 : 100) {
   world_.loops_.insert(this);
 }
 
@@ -180,8 +185,9 @@ std::unique_ptr<runtime::Timer> SimLoop::start_timer(uint64_t delay_us, uint64_t
                                                      runtime::Task task) {
   const uint64_t id = timers_started_++;
   if (state_) {
-    const uint64_t due_us = world_.now_us() + delay_us;
-    state_->timers[id] = {due_us, repeat_us, std::make_shared<runtime::Task>(std::move(task))};
+    const uint64_t due_us = world_.now_us() + world_us(delay_us);
+    state_->timers[id] = {due_us, world_us(repeat_us),
+                          std::make_shared<runtime::Task>(std::move(task))};
     schedule_turn(due_us + world_.draw(wakeup_));
   }
   return std::make_unique<SimTimer>(std::weak_ptr(state_), id);

@@ -61,6 +61,8 @@ class SimWorld {
   // Wall clocks of the node's loops show virtual time + kWallEpochMs + this.
   void set_wall_offset_ms(NodeId node, int64_t offset_ms) { wall_offsets_ms_[node] = offset_ms; }
   int64_t wall_offset_ms(NodeId node) const;
+  // The monotonic clocks and timers of loops that the node makes from now on run 1 % fast.
+  void speed_up_clock(NodeId node) { fast_nodes_.insert(node); }
 
   // Both run events in order. run_until(time): all up to and including that time, and then it is
   // that time.
@@ -92,6 +94,7 @@ class SimWorld {
   uint64_t sequence_ = 0;
   std::map<std::pair<uint64_t, uint64_t>, Event> events_;  // by (time, sequence)
   std::map<NodeId, int64_t> wall_offsets_ms_;
+  std::set<NodeId> fast_nodes_;
   std::set<SimLoop*> loops_;
   std::set<SimWorker*> workers_;
 };
@@ -151,11 +154,15 @@ class SimLoop final : public runtime::Loop {
   void run_turn();
   void run_due_timers();
   void schedule_next_timer();
+  uint64_t world_us(uint64_t own_us) const {
+    return (own_us * 100 + clock_percent_ - 1) / clock_percent_;
+  }
   void stop();
 
   SimWorld& world_;
   const NodeId node_;
   const Delay wakeup_;
+  const uint64_t clock_percent_;  // of the world's rate
   TurnClock clock_{*this};
   std::shared_ptr<State> state_ = std::make_shared<State>();
   uint64_t still_until_us_ = 0;

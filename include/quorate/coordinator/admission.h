@@ -4,6 +4,7 @@
 //
 //   replicas do not keep up (changes)           wait for room, in the order of arrival
 //   another node coordinates, too few replicas  refuse
+//   read leases are being revoked               wait until they have ended
 //   the key is on disk or behind a gate         load it
 //   the slot is not promised (changes)          wait for the promises
 //   this node may lack something of the key     read it from a quorum
@@ -26,6 +27,7 @@
 #include "quorate/coordinator/leadership/slot_leases.h"
 #include "quorate/coordinator/leadership/slot_promises.h"
 #include "quorate/coordinator/reads/quorum_reads.h"
+#include "quorate/coordinator/reads/replica_reads.h"
 #include "quorate/coordinator/replication/catch_up.h"
 #include "quorate/coordinator/replication/replicator.h"
 #include "quorate/object/slot_set.h"
@@ -42,7 +44,8 @@ class Admission {
     change,
     read_and_change,
   };
-  // How sure this node must be that it has every acknowledged change. Each includes those before.
+  // How sure this node must be that it has every acknowledged change. At the coordinator each
+  // includes those before. A read lease gives another replica the last two.
   enum class Certainty : uint8_t {
     to_change,  // the slot is settled
     to_read,    // and leased; of a collection the reply must still wait, if shows_uncopied()
@@ -55,6 +58,7 @@ class Admission {
     const SlotPromises& promises;
     SettledSlots& settled;
     SlotLeases& leases;
+    ReplicaReads& replica_reads;
     const CatchUp& catch_up;
     repair::SlotPuller& puller;
     bool settles = true;  // ShardCluster::Settings::settles
@@ -111,6 +115,7 @@ class Admission {
   void finish(Ticket& ticket);
   // Each returns whether the ticket waits now.
   bool look_at_key(const TicketRef& ticket, Progress& at);
+  bool await_revocation(const TicketRef& ticket, Progress& at);
   bool await_load(const TicketRef& ticket, Progress& at);
   bool await_promise(const TicketRef& ticket, Progress& at);
   bool await_read(const TicketRef& ticket, Progress& at);
@@ -121,6 +126,8 @@ class Admission {
   runtime::Status enough_replicas(uint16_t slot, unsigned write, std::string_view of) const;
   bool has_stand_ins(const Ticket& ticket, const object::Key& key) const;
   unsigned read_quorum(const Ticket& ticket, const Progress& at) const;
+  uint64_t now_us() const;
+  bool belongs_to_coordinator(const Ticket& ticket, const object::Key& key) const;
   bool lease_counts(const object::Key& key) const;
   bool is_collection(const object::Key& key) const;
   bool has_expired(const object::Key& key) const;

@@ -26,6 +26,7 @@
 #include "quorate/coordinator/moving/slot_sweep.h"
 #include "quorate/coordinator/moving/slot_transfer.h"
 #include "quorate/coordinator/reads/quorum_reads.h"
+#include "quorate/coordinator/reads/replica_reads.h"
 #include "quorate/coordinator/replication/catch_up.h"
 #include "quorate/coordinator/replication/copy_waits.h"
 #include "quorate/coordinator/replication/replicator.h"
@@ -75,6 +76,7 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   void leave(std::function<void()> heard) {
     admission_.close();
     leases_.give_up();
+    replica_reads_.set_enabled(false);
     calls_.take_leave(std::move(heard));
   }
   // Nothing comes from others any more.
@@ -95,6 +97,9 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   // The same for a request about one key, which may have stand-ins (ClusterView::stand_ins).
   std::optional<object::NodeId> route(const object::Key& key, Access access,
                                       QuorumChoice own) const;
+  // Whether a read of the key should be tried at this node, if it is a replica, before the
+  // coordinator. Without a read lease only strings are worth comparing with a quorum.
+  bool prefers_replica(const object::Key& key, bool reads_string, QuorumChoice own) const;
   bool seems_well(const object::NodeId& node) const {
     const cluster::ClusterView::Place place = view_->find(node);
     return place != cluster::ClusterView::kNobody && view_->member(place).healthy();
@@ -127,6 +132,7 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   Replicator& replicator() { return replicator_; }
   const Replicator& replicator() const { return replicator_; }
   QuorumReads& reads() { return reads_; }
+  ReplicaReads& replica_reads() { return replica_reads_; }
   CopyWaits& copy_waits() { return copy_waits_; }
   const SettledSlots& settled() const { return settled_; }
   const SlotTransfer& transfer() const { return transfer_; }
@@ -165,6 +171,7 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   void on_up(const object::NodeId& node) override {
     replicator_.on_up(node);
     settled_.doubt(node);
+    replica_reads_.grants().on_connected(node);
   }
   void on_down(const object::NodeId& node, const std::string& reason) override {
     // Nothing else shows that it has begun another life: nothing goes over a link of bulk
@@ -242,6 +249,7 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   const bool settles_;
   SettledSlots settled_;
   SlotLeases leases_;
+  ReplicaReads replica_reads_;
   Admission admission_;
   SlotTransfer transfer_;
   SlotSweep removals_;

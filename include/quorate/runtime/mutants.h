@@ -34,6 +34,16 @@ enum class Mutant : uint8_t {
   commit_records_lost,    // recovery forgets the transactions that were committed and not completed
   unsettled_slots_read,   // commands about all keys run on slots that may lack acknowledged keys
   reads_unvalidated,      // MGET and EXISTS do not check that their keys have stayed as they were
+  // Of read leases.
+  commit_without_holders,       // a write does not wait for the holders
+  pending_key_read,             // a holder returns a change that has not committed
+  read_lease_for_ever,          // a holder reads after its lease has expired
+  lease_without_clocks,         // a holder does not compare its slot clock with the coordinator's
+  grantor_merges_silently,      // a coordinator merges another node's change, and revokes nothing
+  holder_merges_silently,       // a holder merges another node's change, and keeps the slot
+  grants_forgotten_by_restart,  // a coordinator ignores the leases of its previous incarnation
+  quorum_read_outruns_holders,  // a quorum read returns a change that a holder lacks
+  transaction_unannounced,      // holders learn of a transaction only from its changes
   // No mistake, but rare luck: what must hold of keys with equal hashes is seen only with many.
   hashes_collide,
 };

@@ -4,6 +4,7 @@
 #include <boost/container/small_vector.hpp>
 #include <utility>
 
+#include "quorate/coordinator/reads/read_grants.h"
 #include "quorate/object/codec.h"
 #include "quorate/object/object.h"
 #include "quorate/runtime/mutants.h"
@@ -299,7 +300,7 @@ void QuorumReads::compare_again(const NodeId& from, const CheckRef& check, uint6
         check->differed = true;
         const bool spared = runtime::mutant(runtime::Mutant::write_back_removed);
         const uint64_t ours = digest_of(check->key);
-        if (spared || ours == theirs) return even_out(check);
+        if (spared || ours == theirs) return even_out(check, ours);
         // One of them has nothing of the key, even now that each has told the other of its flushes:
         // a tombstone that is not needed any more there, or a row that a disk has lost.
         const bool missing = theirs == 0;
@@ -311,15 +312,15 @@ void QuorumReads::compare_again(const NodeId& from, const CheckRef& check, uint6
         const bool shown = storage::is_visible(parts_.coordinator.store().find(check->key));
         std::string scratch, body;
         const auto state = state_of(check->key, scratch);
-        if (!state) return even_out(check);
+        if (!state) return even_out(check, ours);
         object::ChangeWriter writer(parts_.actors);
         writer.add(*state);
         writer.finish(body);
         ++statistics_.repaired_there;
-        parts_.replicator.push(from, body, [this, check, missing, shown](bool applied) {
+        parts_.replicator.push(from, body, [this, check, missing, shown, ours](bool applied) {
           if (!applied) return no_answer(check);
           if (missing && shown) return restart(check);
-          even_out(check);
+          even_out(check, ours);
         });
       });
 }
@@ -335,13 +336,13 @@ std::optional<object::Change> QuorumReads::state_of(const object::Key& key,
 
 // The one that differed has what is here. Enough, if only one was to be asked and W is two; else
 // all are asked again.
-void QuorumReads::even_out(const CheckRef& check) {
+void QuorumReads::even_out(const CheckRef& check, uint64_t digest) {
   if (!check->done) return;
-  parts_.coordinator.when_ready(check->key, [this, check](const runtime::Status& status) {
+  parts_.coordinator.when_ready(check->key, [this, check, digest](const runtime::Status& status) {
     if (!status) return fail(check);
     const bool enough =
         check->missing == 1 && check->quorum <= 2 && two_are_enough(check->key.slot);
-    if (enough) check->digest = digest_of(check->key);
+    if (enough) check->digest = digest;
     if (enough) return one_agrees(check);
     restart(check);
   });
@@ -383,12 +384,26 @@ void QuorumReads::agreed(const CheckRef& check) {
 // What has come meanwhile was made here, and will be answered for when it has its copies, or is
 // where it came from as well: two have it.
 void QuorumReads::agreed_and_ready(const CheckRef& check) {
-  const bool may_be_elsewhere = !two_are_enough(check->key.slot);
-  if (may_be_elsewhere && digest_of(check->key) != check->digest) {
+  if (digest_of(check->key) == check->digest) return finish(check, {});
+  if (!two_are_enough(check->key.slot)) {
     check->differed = true;
     return restart(check);
   }
-  finish(check, {});
+  if (!holder_may_lack(check->key)) return finish(check, {});
+  if (view_->self_coordinates(check->key.slot)) return restart(check);
+  finish(check, runtime::fail("TRYAGAIN the key has changed while its replicas were compared"));
+}
+
+// Whether the last change of the key may be unknown to the holder of a read lease. A reply waits
+// for the holders only if this node made the change.
+bool QuorumReads::holder_may_lack(const object::Key& key) const {
+  if (!allows_read_leases(*view_) || view_->conflict_policies().sloppy(key.name) ||
+      runtime::mutant(runtime::Mutant::quorum_read_outruns_holders)) {
+    return false;
+  }
+  const storage::ShardStore& store = parts_.coordinator.store();
+  const storage::Entry* const entry = store.find(key);
+  return entry == nullptr || entry->dot().actor != store.shape().actor;
 }
 
 void QuorumReads::fail(const CheckRef& check) {
@@ -467,7 +482,15 @@ class QuorumReads::Serving : public std::enable_shared_from_this<Serving> {
   void one_done() {
     if (--missing_ != 0 || failed_) return;
     // "The same" is a promise to have it.
-    reads_.parts_.coordinator.after_journal([self = shared_from_this()] { self->answer(); });
+    reads_.parts_.coordinator.after_journal([self = shared_from_this()] { self->await_holders(); });
+  }
+  // The asker may return what it learns here, so no holder of a read lease may lack it.
+  void await_holders() {
+    if (runtime::mutant(runtime::Mutant::quorum_read_outruns_holders)) return answer();
+    std::vector<uint16_t> slots;
+    slots.reserve(questions_.size());
+    for (const Question& question : questions_) slots.push_back(question.key.slot);
+    reads_.parts_.replicator.after_holders(slots, [self = shared_from_this()] { self->answer(); });
   }
   void answer() {
     std::string body;

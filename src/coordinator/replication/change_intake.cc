@@ -208,8 +208,9 @@ void ChangeIntake::take(const ChangeSender& from, std::string_view batch, Done d
 
 runtime::Status ChangeIntake::apply(const ChangeSender& from, const object::Change& change,
                                     uint64_t hash, bool all_loaded) {
+  const uint64_t position = store().journal().end_position();
   auto status = store().apply(change, all_loaded);
-  if (status) heard_(change, hash, from);
+  if (status) heard_(change, hash, from, store().journal().end_position() != position);
   return status;
 }
 

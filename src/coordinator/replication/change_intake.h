@@ -23,8 +23,8 @@ class ChangeIntake {
  public:
   using Applied = repair::ReplicaAccess::Applied;
   using Done = std::move_only_function<void(Applied)>;
-  using Heard =
-      std::function<void(const object::Change&, uint64_t key_hash, const ChangeSender& from)>;
+  using Heard = std::function<void(const object::Change&, uint64_t key_hash,
+                                   const ChangeSender& from, bool is_new)>;
 
   // `heard` is told of every change that was applied, also those that changed nothing, and who sent
   // it. The parts outlive this; nobody may have given promises.

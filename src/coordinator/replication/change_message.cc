@@ -3,16 +3,26 @@
 #include "quorate/object/key.h"
 
 namespace quorate::coordinator {
+namespace {
+
+constexpr uint64_t kCopyFlag = 1, kStampFlag = 2;
+
+}  // namespace
 
 void encode_head(const ChangeMessage& message, std::string& bytes) {
   object::ByteWriter out(bytes);
   out.varint(message.promise);
   out.varint(message.relied.size());
   for (const uint16_t slot : message.relied) out.varint(slot);
-  out.varint(message.is_copy ? 1 : 0);
+  out.varint((message.is_copy ? kCopyFlag : 0) | (message.stamp.term != 0 ? kStampFlag : 0));
   if (message.is_copy) {
     out.fixed64(1);
     out.varint(0);
+  }
+  if (message.stamp.term != 0) {
+    out.varint(message.stamp.term);
+    out.varint(message.stamp.sequence);
+    out.varint(message.stamp.committed);
   }
   out.sized({});
 }
@@ -26,11 +36,13 @@ std::optional<ChangeMessage> decode_message(std::string_view bytes) {
     if (slot >= object::kSlots) in.reject();
     message.relied.push_back(static_cast<uint16_t>(slot));
   }
-  message.is_copy = in.varint() != 0;
+  const uint64_t flags = in.varint();
+  message.is_copy = (flags & kCopyFlag) != 0;
   if (message.is_copy) {
     in.fixed64();
     in.varint();
   }
+  if ((flags & kStampFlag) != 0) message.stamp = {in.varint(), in.varint(), in.varint()};
   message.has_answers = !in.sized().empty();
   if (!in.ok()) return std::nullopt;
   message.batch = bytes.substr(bytes.size() - in.remaining());

@@ -1,7 +1,8 @@
 // A message of changes between replicas: what stands before the batch (object/change.h).
 //
-//   message = promise varint, relied varint, slot varint …, copy, answers sized, batch
-//   copy    = 0, or 1, fixed64, varint, if it may count as one of a write quorum
+//   message = promise varint, relied varint, slot varint …, flags, copy, stamp, answers sized,
+//   batch copy    = fixed64, varint; present with flag 1: the message may count in a write quorum
+//   stamp   = term, sequence, committed, all varints; present with flag 2, for a read lease holder
 //
 // Releases up to 0.1 number their messages in `copy`, and send answers to questions of the receiver
 // along, which they give themselves if they are told `unanswered`. Thread: any.
@@ -13,6 +14,7 @@
 #include <string_view>
 #include <vector>
 
+#include "quorate/coordinator/replication/read_lease_observer.h"
 #include "quorate/object/codec.h"
 
 namespace quorate::coordinator {
@@ -23,6 +25,7 @@ struct ChangeMessage {
   bool is_copy = false;          // of a change that the sender makes now; else it repairs
   bool has_answers = false;      // of an older release
   std::string_view batch;
+  LeaseStamp stamp = {};
 };
 
 // All but the batch, which is to be appended.

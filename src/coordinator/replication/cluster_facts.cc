@@ -15,6 +15,8 @@ void ClusterFacts::add(const ClusterFacts& other) {
   uncertain_writes += other.uncertain_writes;
   coordinated_slots += other.coordinated_slots;
   settled_slots += other.settled_slots;
+  read_lease_slots += other.read_lease_slots;
+  read_lease_revocations += other.read_lease_revocations;
   slots_to_take += other.slots_to_take;
   slots_taken += other.slots_taken;
   compared.add(other.compared);

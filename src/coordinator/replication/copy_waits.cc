@@ -30,9 +30,9 @@ CopyWaits::CopyWaits(runtime::Loop& loop, cluster::PeerCalls& calls, Replicator&
 CopyWaits::~CopyWaits() { replicator_.on_acknowledged(nullptr); }
 
 bool CopyWaits::reached(const Needs& needs, uint64_t turn) const {
-  return std::ranges::all_of(needs, [&](const Need& need) {
-    return need.copies == 0 || replicator_.copies(need.slot, turn) >= need.copies;
-  });
+  return replicator_.holders_have(turn) && std::ranges::all_of(needs, [&](const Need& need) {
+           return need.copies == 0 || replicator_.copies(need.slot, turn) >= need.copies;
+         });
 }
 
 void CopyWaits::wait(Needs needs, uint64_t turn, uint64_t timeout_us, Done done) {

@@ -49,6 +49,11 @@ void ReplicationWindow::missed(Peer peer) {
   }
 }
 
+void ReplicationWindow::set_limit(uint64_t turn) {
+  limit_ = turn;
+  decide();
+}
+
 void ReplicationWindow::expire(uint64_t now_us) {
   for (Turn& turn : turns_) {
     if (turn.groups.empty() || turn.deadline_us > now_us) continue;
@@ -106,7 +111,7 @@ bool ReplicationWindow::given_up(uint64_t after, uint64_t end) const {
 }
 
 void ReplicationWindow::decide() {
-  while (!turns_.empty() && turns_.front().groups.empty()) {
+  while (!turns_.empty() && turns_.front().groups.empty() && first_ < limit_) {
     begin_ = turns_.front().end;
     turns_.pop_front();
     ++first_;

@@ -33,13 +33,16 @@ size_t weight_of(size_t message_bytes) {
 Replicator::Replicator(Parts parts, ReplicatorSettings settings)
     : parts_(parts),
       settings_(settings),
-      intake_(std::make_unique<ChangeIntake>(
-          parts.coordinator, parts.directory, parts.promises,
-          [this](const object::Change& change, uint64_t hash, const ChangeSender& from) {
-            ++statistics_.changes_applied;
-            recent_.add(change, hash);
-            if (parts_.promises != nullptr) parts_.promises->applied(change, from);
-          })),
+      intake_(std::make_unique<ChangeIntake>(parts.coordinator, parts.directory, parts.promises,
+                                             [this](const object::Change& change, uint64_t hash,
+                                                    const ChangeSender& from, bool is_new) {
+                                               ++statistics_.changes_applied;
+                                               recent_.add(change, hash);
+                                               if (parts_.promises != nullptr)
+                                                 parts_.promises->applied(change, from);
+                                               if (leases_ != nullptr)
+                                                 leases_->applied(change, hash, from, is_new);
+                                             })),
       memory_(std::make_unique<MessageMemory>()) {
   parts_.calls.serve(
       kService, [this](const NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply) {
@@ -148,6 +151,7 @@ void Replicator::end_turn(uint64_t position) {
   const uint64_t now = parts_.loop.clock().monotonic_us();
   // A reply that waits for a turn waits for those before it, too.
   turn_deadline_us_ = std::max(turn_deadline_us_, now + write_timeout_us());
+  limit_window();
   const uint64_t turn = window_.open(position, groups, turn_deadline_us_);
   opened_us_.push_back(now);
   note_decided();
@@ -171,7 +175,7 @@ void Replicator::send(PeerIndex index, uint64_t turn) {
   const bool counts = !relies || promise != 0;
   if (!counts) window_.refused(index, turn);
   const uint64_t now = parts_.loop.clock().monotonic_us();
-  Sent sent{turn, now, promise, begin_message(peer, promise, counts), false, false};
+  Sent sent{turn, now, promise, begin_message(peer, turn, promise, counts)};
   peer.changes.finish(sent.body);
   memory_->fit(sent.body);
   if (peer.silent) return memory_->give_back(std::move(sent.body));
@@ -187,10 +191,11 @@ void Replicator::send(PeerIndex index, uint64_t turn) {
 }
 
 // What precedes the batch.
-std::string Replicator::begin_message(Peer& peer, uint64_t promise, bool counts) {
+std::string Replicator::begin_message(Peer& peer, uint64_t turn, uint64_t promise, bool counts) {
   ChangeMessage message;
   message.promise = promise;
   message.is_copy = counts;
+  if (peer.holds_lease) message.stamp = leases_->stamp(peer.id, turn);
   if (promise != 0) message.relied.swap(peer.relied);
   std::string body = memory_->take();
   encode_head(message, body);
@@ -235,6 +240,13 @@ void Replicator::answered(PeerIndex index, uint64_t turn, cluster::PeerCalls::An
 void Replicator::acknowledged(PeerIndex index, Sent& sent) {
   Peer& peer = *peers_[index];
   sent.acknowledged = true;
+  peer.acknowledged_us = parts_.loop.clock().monotonic_us();
+  peer.lag.acknowledged(sent.overtaken_us, peer.acknowledged_us);
+  for (const auto& other : peers_) {
+    const auto same = std::ranges::lower_bound(other->sent, sent.turn, {}, &Sent::turn);
+    if (same == other->sent.end() || same->turn != sent.turn || same->overtaken_us != 0) continue;
+    same->overtaken_us = peer.acknowledged_us;
+  }
   const uint64_t first = peer.sent.front().turn;
   uint64_t up_to = 0;
   while (!peer.sent.empty() && peer.sent.front().acknowledged) {
@@ -244,8 +256,8 @@ void Replicator::acknowledged(PeerIndex index, Sent& sent) {
     memory_->give_back(std::move(peer.sent.front().body));
     peer.sent.pop_front();
   }
-  peer.acknowledged_us = parts_.loop.clock().monotonic_us();
   if (up_to == 0) return;
+  if (peer.holds_lease) limit_window();
   window_.acknowledged(index, up_to);
   if (heard_) heard_(first, peer.sent.empty() ? UINT64_MAX : peer.sent.front().turn);
   release_decided();
@@ -361,6 +373,45 @@ void Replicator::ask_again(PeerIndex index) {
     ask(index, sent);
     if (peers_[index]->retry != nullptr) return;  // it cannot be reached
   }
+}
+
+// ---- holders of read leases
+
+void Replicator::set_lease_holder(const NodeId& node, bool holds) {
+  peers_[peer_index(node)]->holds_lease = holds;
+  limit_window();
+  if (holds) return;
+  if (heard_) heard_(0, UINT64_MAX);
+  release_decided();
+}
+
+void Replicator::limit_window() {
+  uint64_t limit = UINT64_MAX;
+  for (const auto& peer : peers_) {
+    if (!peer->holds_lease) continue;
+    if (peer->has_missed_turns()) limit = 1;
+    if (!peer->sent.empty()) limit = std::min(limit, peer->sent.front().turn);
+    if (!peer->changes.empty()) limit = std::min(limit, window_.last_turn() + 1);
+  }
+  window_.set_limit(limit);
+}
+
+void Replicator::after_holders(std::span<const uint16_t> slots, runtime::Task task) {
+  if (leases_ == nullptr) return task();
+  uint64_t turn = 0;
+  for (const uint16_t slot : slots) turn = std::max(turn, turn_of_slot_[slot]);
+  leases_->after_holders(std::min(turn, window_.last_turn()), std::move(task));
+}
+
+bool Replicator::keeps_up(const NodeId& node) const {
+  const auto at = std::ranges::find_if(peers_, [&](const auto& peer) { return peer->id == node; });
+  if (at == peers_.end() || (*at)->has_missed_turns()) return false;
+  const Peer& peer = **at;
+  const uint64_t now = parts_.loop.clock().monotonic_us();
+  if (peer.sent.empty()) return !peer.lag.is_slow(0, now);
+  // Its lease must end before the oldest write times out.
+  return now < peer.sent.front().since_us + settings_.write_timeout_us / 2 &&
+         !peer.lag.is_slow(peer.sent.front().overtaken_us, now);
 }
 
 // ---- replicas that fall behind, and come back
@@ -483,17 +534,23 @@ void Replicator::serve(const NodeId& from, std::string_view body, cluster::PeerC
   };
   auto message = decode_message(body);
   if (!message) return answer(Verdict::malformed);
+  if (leases_ != nullptr) leases_->received(from, message->stamp);
   intake_->take(
-      {from, !message->is_copy}, message->batch,
+      {from, !message->is_copy, message->stamp}, message->batch,
       [this, from, answer, promise = message->promise, relied = std::move(message->relied),
-       has_answers = message->has_answers](Applied applied) {
+       has_answers = message->has_answers, is_copy = message->is_copy](Applied applied) {
         if (applied == Applied::malformed) return answer(Verdict::malformed);
         if (applied == Applied::later) return answer(Verdict::later);
         // Now: in the time it took to load a key, another one may have been promised it.
         const bool kept = promise == 0 || (parts_.promises != nullptr &&
                                            parts_.promises->kept(from, promise, relied));
-        if (!kept) return answer(Verdict::unpromised);
-        answer(has_answers ? Verdict::unanswered : Verdict::applied);
+        const Verdict verdict = !kept         ? Verdict::unpromised
+                                : has_answers ? Verdict::unanswered
+                                              : Verdict::applied;
+        if (leases_ == nullptr) return answer(verdict);
+        // A read repair may return a change of this node that has not committed.
+        const uint64_t turn = is_copy ? 0 : window_.last_turn();
+        leases_->after_holders(turn, [answer, verdict] { answer(verdict); });
       });
 }
 

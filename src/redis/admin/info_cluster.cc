@@ -32,6 +32,8 @@ void write_quorum(const NodeFacts& facts, InfoSection& out) {
   out.field("slots_without_quorum", without_quorum);
   out.field("coordinated_slots", cluster.coordinated_slots);
   out.field("settled_slots", cluster.settled_slots);
+  out.field("read_lease_slots", cluster.read_lease_slots);
+  out.field("read_lease_revocations", cluster.read_lease_revocations);
   out.field("joining_slots", cluster.slots_to_take);
   out.field("joining_slots_taken", cluster.slots_taken);
   out.field("compared_slots", cluster.compared.slots);

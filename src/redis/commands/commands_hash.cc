@@ -442,7 +442,7 @@ constexpr CommandSpec kHashCommands[] = {
                 "value if the field doesn't exist."),
     CommandSpec("hkeys", 2, kReadonly, kKeyRead, &hkeys_command, "key", "2.0.0",
                 "O(N) where N is the size of the hash.", "Returns all fields in a hash.",
-                {.tips = kNondeterministicOrderTips}),
+                {.tips = kNondeterministicOrderTips, .on_coordinator = true}),
     CommandSpec("hlen", 2, kReadonly | kFast, kKeyExamined, &hlen_command, "key", "2.0.0", "O(1)",
                 "Returns the number of fields in a hash."),
     CommandSpec("hmget", -3, kReadonly | kFast, kKeyRead, &hmget_command, "key field*", "2.0.0",
@@ -487,7 +487,8 @@ constexpr CommandSpec kHashCommands[] = {
         "key cursor:integer MATCH=pattern:pattern? COUNT=count:integer? NOVALUES?@7.4.0", "2.8.0",
         "O(1) for every call. O(N) for a complete iteration, including enough command calls for "
         "the cursor to return back to 0. N is the number of elements inside the collection.",
-        "Iterates over fields and values of a hash.", {.tips = kNondeterministicTips}),
+        "Iterates over fields and values of a hash.",
+        {.tips = kNondeterministicTips, .on_coordinator = true}),
     CommandSpec("hset", -4, kWrite | kDenyOom | kFast, kKeyUpdated, &hset_command,
                 "key data(field value)*", "2.0.0",
                 "O(1) for each field/value pair added, so O(N) to add N field/value pairs when the "
@@ -512,7 +513,7 @@ constexpr CommandSpec kHashCommands[] = {
                 "Returns the TTL in seconds of a hash field.", {.tips = kNondeterministicTips}),
     CommandSpec("hvals", 2, kReadonly, kKeyRead, &hvals_command, "key", "2.0.0",
                 "O(N) where N is the size of the hash.", "Returns all values in a hash.",
-                {.tips = kNondeterministicOrderTips}),
+                {.tips = kNondeterministicOrderTips, .on_coordinator = true}),
 };
 
 }  // namespace

@@ -301,7 +301,7 @@ constexpr CommandSpec kSetCommands[] = {
         "key cursor:integer MATCH=pattern:pattern? COUNT=count:integer?", "2.8.0",
         "O(1) for every call. O(N) for a complete iteration, including enough command calls for "
         "the cursor to return back to 0. N is the number of elements inside the collection.",
-        "Iterates over members of a set.", {.tips = kNondeterministicTips}),
+        "Iterates over members of a set.", {.tips = kNondeterministicTips, .on_coordinator = true}),
     CommandSpec("sunion", -2, kReadonly, kKeysRead, &sunion_command, "key*", "1.0.0",
                 "O(N) where N is the total number of elements in all given sets.",
                 "Returns the union of multiple sets.", {.tips = kNondeterministicOrderTips}),

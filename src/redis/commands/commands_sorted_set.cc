@@ -343,7 +343,8 @@ constexpr CommandSpec kSortedSetCommands[] = {
         "key cursor:integer MATCH=pattern:pattern? COUNT=count:integer?", "2.8.0",
         "O(1) for every call. O(N) for a complete iteration, including enough command calls for "
         "the cursor to return back to 0. N is the number of elements inside the collection.",
-        "Iterates over members and scores of a sorted set.", {.tips = kNondeterministicTips}),
+        "Iterates over members and scores of a sorted set.",
+        {.tips = kNondeterministicTips, .on_coordinator = true}),
     CommandSpec("zscore", 3, kReadonly | kFast, kKeyRead, &zscore_command, "key member", "1.2.0",
                 "O(1)", "Returns the score of a member in a sorted set."),
 };

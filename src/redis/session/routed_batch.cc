@@ -32,10 +32,15 @@ constexpr std::string_view kUnreachable =
 Destination RoutedBatch::destination_of(ShardEngine& engine, const Request& request,
                                         coordinator::Access access) {
   const object::Key& key = request.keys[0];
-  // A collection is read where it changes (coordinator::Admission); a command that takes any type
-  // may meet one.
-  const CommandSpec& spec = *request.spec;
-  if (spec.group != "string" && spec.group != "dynamo") access = coordinator::Access::change;
+  if (access == coordinator::Access::read) {
+    // A command that takes any type may meet a collection.
+    const CommandSpec& spec = *request.spec;
+    const bool reads_string = spec.group == "string" || spec.group == "dynamo";
+    if (spec.on_coordinator || spec.has(command_flag::kNoMandatoryKeys) ||
+        !engine.shard_cluster()->prefers_replica(key, reads_string, request.quorums)) {
+      access = coordinator::Access::change;
+    }
+  }
   return {engine.shard_cluster()->route(key, access, request.quorums),
           engine.coordinator().shard_of(key.slot)};
 }

@@ -152,8 +152,10 @@ void Session::on_read(size_t size) {
 // read elsewhere.
 bool Session::may_run_here(const CommandSpec& spec, const object::Key& key) const {
   if (engine_.shards() != 1 && !engine_.store().shape().owns(key.slot)) return false;
-  return !engine_.clustered() ||
-         (!spec.may_write() && engine_.shard_cluster()->view()->self_coordinates(key.slot));
+  if (!engine_.clustered()) return true;
+  coordinator::ShardCluster& cluster = *engine_.shard_cluster();
+  return !spec.may_write() &&
+         (cluster.replica_reads().leases().usable() || cluster.view()->self_coordinates(key.slot));
 }
 
 size_t Session::parse_requests(std::string_view input, RequestBatch& batch) {

@@ -112,12 +112,12 @@ void Session::run_over_shards(const Request& request, bool any_keys) {
   Operation::start(engine_, request, std::move(place), any_keys);
 }
 
-// What only reads keys that this shard leads, as on a lone node; unless something for them is under
-// way.
+// A read runs as on a lone node if this shard coordinates its keys or holds read leases on them,
+// and none of them has a write in flight.
 bool Session::reads_here(const Request& request) const {
   const CommandSpec& spec = *request.spec;
   if (spec.may_write() || spec.quorums != nullptr || !request.quorums.empty() ||
-      spec.has(command_flag::kNoMandatoryKeys)) {
+      spec.has(command_flag::kNoMandatoryKeys) || spec.on_coordinator) {
     return false;
   }
   const bool free = flights_.empty() || std::ranges::none_of(request.keys, [this](const auto& key) {

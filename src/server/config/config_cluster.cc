@@ -143,6 +143,8 @@ void add_cluster_directives(std::vector<Directive>& table) {
       integer("read-quorum", &C::read_quorum, 1, kReplicasMax, 0, "Copies that answer a read: R"));
   table.push_back(integer("write-quorum", &C::write_quorum, 1, kReplicasMax, 0,
                           "Copies that confirm a write: W"));
+  table.push_back(yes_no("read-leases", &C::read_leases, kMutable,
+                         "Replicas answer reads from their own memory, and writes wait for them"));
   table.push_back(integer("siblings-max", &C::siblings_max, 1, kSiblingsMax, kMutable,
                           "Siblings of a key beyond which DYN.PUT is refused"));
   table.push_back({"conflict-policy", "", "prefix siblings|lww|sloppy|sloppy-lww …",

@@ -40,7 +40,10 @@ runtime::Result<std::unique_ptr<ShardThread>> ShardThread::make(
       redis::ShardEngine::Parts{*shard->loop_, *shard->random_, *shard->coordinator_,
                                 shared.commands, shared.control},
       shape.shard, engine_settings(config));
-  if (shared.peers) shard->join_peers(shared, shape);
+  if (shared.peers) {
+    shard->join_peers(shared, shape);
+    shard->cluster_->replica_reads().set_enabled(config.read_leases);
+  }
   if (shape.shard == 0) shard->make_follower(shared, journal_options.directory);
   if (shape.shard == 0 && config.http_port != 0)
     shard->site_ = redis::HttpSite::make(*shard->engine_);
@@ -160,9 +163,10 @@ void ShardThread::set_proof(const cluster::PeerProof& proof) {
 
 void ShardThread::apply(const Config& config, unsigned shards) {
   loop_->post([this, engine = engine_settings(config), store = store_settings(config, shards),
-               policy = sync_policy(config), follower = follower_settings(config),
-               tls = config.tls] {
+               policy = sync_policy(config), follower = follower_settings(config), tls = config.tls,
+               read_leases = config.read_leases] {
     engine_->apply(engine);
+    if (cluster_ != nullptr) cluster_->replica_reads().set_enabled(read_leases);
     tls_ = tls;
     if (follower_ != nullptr) follower_->apply(follower);
     store_->settings() = store;

@@ -94,6 +94,9 @@ class SlotPromises {
     return !may && is_of_rival(change, from, repairs) && !claim(change.slot);
   }
 
+  bool is_promised_to(uint16_t slot, const object::NodeId& node) const {
+    return to_[slot] != kNobody && parties_[to_[slot]].id == node && numbers_[slot] != kVoid;
+  }
   // Whether all of the slots are promised to the node since the promise of that number or before.
   bool kept(const object::NodeId& to, uint64_t number, std::span<const uint16_t> slots) const;
   // This node has changed something of the slot: it alone coordinates it now.

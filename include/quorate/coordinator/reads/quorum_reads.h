@@ -108,7 +108,8 @@ class QuorumReads {
   void answered(Batch& batch, cluster::PeerCalls::Answer answer);
   void compare_again(const object::NodeId& from, const CheckRef& check, uint64_t theirs);
   std::optional<object::Change> state_of(const object::Key& key, std::string& scratch) const;
-  void even_out(const CheckRef& check);
+  void even_out(const CheckRef& check, uint64_t digest);
+  bool holder_may_lack(const object::Key& key) const;
   void restart(const CheckRef& check);
   void restart_later(const CheckRef& check);
   void no_answer(const CheckRef& check);

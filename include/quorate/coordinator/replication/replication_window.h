@@ -45,6 +45,10 @@ class ReplicationWindow {
   // The peer was not sent everything of the turns that are open: what it acknowledges later says
   // nothing of them.
   void missed(Peer peer);
+  // This turn and later ones stay open, even if they have their copies or were given up, until the
+  // limit is raised. Holders of read leases lack them.
+  void set_limit(uint64_t turn);
+  uint64_t limit() const { return limit_; }
   // Gives up the turns whose deadline has passed.
   void expire(uint64_t now_us);
 
@@ -84,10 +88,11 @@ class ReplicationWindow {
   void give_up(Turn& turn);
   void decide();
 
-  std::deque<Turn> turns_;              // the first is not decided
-  uint64_t first_ = 1;                  // its number
-  uint64_t begin_ = 0;                  // where it begins
-  uint64_t end_ = 0;                    // of the last turn opened
+  std::deque<Turn> turns_;  // the first is not decided
+  uint64_t first_ = 1;      // its number
+  uint64_t begin_ = 0;      // where it begins
+  uint64_t end_ = 0;        // of the last turn opened
+  uint64_t limit_ = UINT64_MAX;
   std::vector<uint64_t> acknowledged_;  // by peer
   std::vector<bool> down_;              // by peer
   std::deque<Range> given_up_;

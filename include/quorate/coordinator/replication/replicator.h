@@ -14,6 +14,7 @@
 // Thread: the shard's. Units: bytes, microseconds.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <deque>
 #include <functional>
@@ -29,6 +30,8 @@
 #include "quorate/coordinator/gates/shard_coordinator.h"
 #include "quorate/coordinator/replication/cluster_facts.h"
 #include "quorate/coordinator/replication/latency_histogram.h"
+#include "quorate/coordinator/replication/read_lease_observer.h"
+#include "quorate/coordinator/replication/replica_lag.h"
 #include "quorate/coordinator/replication/replica_map.h"
 #include "quorate/coordinator/replication/replication_window.h"
 #include "quorate/object/change.h"
@@ -59,11 +62,6 @@ class ActorDirectory {
   // the new ones have been persisted. An error says that they could not be.
   using Done = repair::ReplicaAccess::Interned;
   virtual void intern(std::vector<object::Actor> actors, Done done) = 0;
-};
-
-struct ChangeSender {
-  object::NodeId node{};
-  bool repairs = false;  // it brings this node up to others; else it has made the change now
 };
 
 // The promises between this node and other replicas (slot_promises.h, settled_slots.h), as
@@ -127,6 +125,21 @@ class Replicator final : public storage::ChangeObserver,
   bool is_under_way(uint16_t slot) const { return turn_of_slot_[slot] >= window_.first_open(); }
   bool has_too_few_copies(uint16_t slot) const { return turn_of_slot_[slot] == kTooFewCopies; }
   uint64_t changes_made() const { return statistics_.changes_sent; }
+
+  // REQUIRES: the observer outlives all messages.
+  void set_lease_observer(ReadLeaseObserver& observer) { leases_ = &observer; }
+  // No turn is decided before every holder of a read lease has acknowledged it.
+  void set_lease_holder(const object::NodeId& node, bool holds);
+  bool holders_have(uint64_t turn) const { return turn < window_.limit(); }
+  // The last turn that is decided and at all holders.
+  uint64_t last_committed_turn() const {
+    return std::min(window_.first_open(), window_.limit()) - 1;
+  }
+  // Runs `task` once no holder lacks anything that is here of the slots. REQUIRES: their changes
+  // have been sent.
+  void after_holders(std::span<const uint16_t> slots, runtime::Task task);
+  // Whether the node has missed no turn, and acknowledges about as quickly as the others.
+  bool keeps_up(const object::NodeId& node) const;
 
   // storage::ChangeObserver
   void changed(const object::Change& change) override;
@@ -208,6 +221,7 @@ class Replicator final : public storage::ChangeObserver,
     std::string body;
     bool asked = false;  // and an answer may come
     bool acknowledged = false;
+    uint64_t overtaken_us = 0;  // when another replica acknowledged the turn; 0: none has
   };
   struct Peer {
     Peer(const object::NodeId& node, const object::ActorTable& actors)
@@ -219,6 +233,8 @@ class Replicator final : public storage::ChangeObserver,
     size_t sent_bytes = 0, sent_weight = 0;
     uint64_t acknowledged_us = 0;  // something, last
     bool down = false;
+    bool holds_lease = false;
+    ReplicaLag lag;
     bool behind = false;
     bool silent = false;     // behind, and told nothing
     bool offered = false;    // offer(), and it has not caught up since
@@ -234,6 +250,7 @@ class Replicator final : public storage::ChangeObserver,
       const bool waits = !sent.empty() && sent.front().turn <= turn;
       return !waits && (turn < missed_from || turn > missed_to);
     }
+    bool has_missed_turns() const { return silent || missed_from <= missed_to; }
   };
 
   uint16_t widest_group(uint16_t slot) const {
@@ -241,7 +258,8 @@ class Replicator final : public storage::ChangeObserver,
   }
   ReplicationWindow::Peer peer_index(const object::NodeId& node);
   void serve(const object::NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply);
-  std::string begin_message(Peer& peer, uint64_t promise, bool counts);
+  std::string begin_message(Peer& peer, uint64_t turn, uint64_t promise, bool counts);
+  void limit_window();
   void add_quorums(uint16_t number, std::vector<ReplicationWindow::Group>& quorums) const;
   uint64_t write_timeout_us() const;
   void send(ReplicationWindow::Peer index, uint64_t turn);
@@ -281,6 +299,7 @@ class Replicator final : public storage::ChangeObserver,
   mutable uint64_t given_up_delivered_ = 0;               // the last such turn
   mutable bool earlier_lives_delivered_ = false;          // to all replicas
   unsigned needed_max_ = kWriteQuorumOfCluster - 1;
+  ReadLeaseObserver* leases_ = nullptr;
   Heard heard_;
   std::function<void()> room_told_;
   mutable bool room_asked_for_ = false;  // has_room() was false

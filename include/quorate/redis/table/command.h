@@ -198,6 +198,9 @@ struct CommandOptions {
   Gather gather = Gather::none;
   // Uses the client's state: never runs where the connection is not.
   bool at_home = false;
+  // Its reply differs between replicas (cursors, the order of fields, usage counts), so in a
+  // cluster only the key's coordinator runs it.
+  bool on_coordinator = false;
   // Not about keys, but about what all nodes of a cluster must do or know (node_requests.h).
   bool everywhere = false;
 };

@@ -184,6 +184,7 @@ struct Config {
   std::string availability_zone;  // empty: the same as `zone`
   uint32_t weight = 1;
   uint32_t replicas = 3, read_quorum = 2, write_quorum = 2;
+  bool read_leases = true;
   uint32_t siblings_max = 64;
   std::vector<cluster::ConflictRule> conflict_rules;
 

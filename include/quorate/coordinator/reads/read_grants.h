@@ -1,0 +1,150 @@
+// ReadGrants: the coordinator's side of read leases (docs/cluster.md, "Read leases").
+//
+// Invariant: while a replica holds a lease on a slot, this node reveals no state of the slot that
+// the holder lacks, unless the holder knows that the key is pending.
+// - Own changes commit only when every holder has applied them (Replicator::set_lease_holder).
+// - Keys that a distributed transaction will change are announced first.
+// - Any other change of the slot revokes the leases, and this node is fenced() until they end.
+//
+// Turns and announcements are numbered in one sequence, and holders are told up to which number
+// everything has committed. A term identifies one uninterrupted lease; it ends when it expires, or
+// when the holder confirms that it has given it up. Thread: the shard's. Units: microseconds.
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <map>
+#include <memory>
+#include <set>
+#include <span>
+#include <string_view>
+#include <vector>
+
+#include "quorate/cluster/cluster_view.h"
+#include "quorate/cluster/peer_calls.h"
+#include "quorate/coordinator/leadership/settled_slots.h"
+#include "quorate/coordinator/replication/catch_up.h"
+#include "quorate/coordinator/replication/replicator.h"
+#include "quorate/object/key.h"
+#include "quorate/object/slot_set.h"
+#include "quorate/repair/slot_puller.h"
+#include "quorate/runtime/loop.h"
+#include "quorate/runtime/random.h"
+#include "quorate/storage/shard_store.h"
+
+namespace quorate::coordinator {
+
+struct LeaseRequest;
+
+// This is the longest that a holder which has stopped can delay writes.
+inline constexpr uint64_t kReadLeaseUs = 400'000;
+
+// The protocol relies on every quorum containing the coordinator or the holder, and on a change
+// being durable once both have it. So it needs W = 2 of at most three replicas, and one ring.
+inline bool allows_read_leases(const cluster::ClusterView& view) {
+  const cluster::Quorum& quorum = view.quorum();
+  return view.configured().replicas <= 3 && quorum.write == 2 && quorum.read >= 2 &&
+         view.mover() == cluster::ClusterView::kNobody;
+}
+
+// What both sides of the protocol use. All of it outlives them.
+struct ReadLeaseParts {
+  runtime::Loop& loop;
+  runtime::Random& random;
+  cluster::PeerCalls& calls;
+  const storage::ShardStore& store;
+  const object::ActorTable& actors;
+  Replicator& replicator;
+  repair::SlotPuller& puller;
+  const CatchUp& catch_up;
+  const SlotPromises& promises;
+  const SettledSlots& settled;
+};
+
+class ReadGrants {
+ public:
+  // Serves lease requests from now on.
+  explicit ReadGrants(const ReadLeaseParts& parts);
+  ReadGrants(const ReadGrants&) = delete;
+  ReadGrants& operator=(const ReadGrants&) = delete;
+
+  // The first view fences the node, because its previous incarnation may have granted leases.
+  void set_view(std::shared_ptr<const cluster::ClusterView> view);
+  void set_enabled(bool enabled);
+  // The node may run another release than before.
+  void on_connected(const object::NodeId& node);
+  // REQUIRES: called after the turn's changes were sent.
+  void end_turn();
+
+  // The slot has changed other than by a turn of this node.
+  void merged(uint16_t slot);
+  // While this is true a holder may lack something that is here. The node must then run no command,
+  // give no promise, and acknowledge nothing.
+  bool fenced() const { return fenced_; }
+  // Runs `task` when the node is not fenced and all holders have the turn; at once if that is so.
+  void after_holders(uint64_t turn, runtime::Task task);
+
+  // Makes keys pending at all holders, present and future, until end_announcement() was called with
+  // the returned number and the changes made up to then have committed. `done` may run at once.
+  uint64_t announce(std::span<const object::Key> keys, runtime::Task done);
+  void end_announcement(uint64_t number);
+
+  // For the message that carries the turn to a holder.
+  LeaseStamp stamp(const object::NodeId& holder, uint64_t turn);
+
+  size_t holders() const { return holders_.size(); }
+  uint64_t revocations() const { return revocations_; }
+
+ private:
+  struct Holder {
+    uint64_t term = 0;
+    object::SlotSet slots;
+    bool revoked = false;              // and it has not confirmed that yet
+    uint64_t told = 0;                 // the highest committed number that it was sent
+    std::set<uint64_t> announcements;  // that it has not confirmed
+    std::unique_ptr<runtime::Timer> expiry, retry;
+  };
+  struct Announcement {
+    uint64_t turn = 0;                // the last one before it
+    uint64_t last_turn = UINT64_MAX;  // that may change its keys; unknown until it ends
+  };
+  struct Waiter {
+    uint64_t turn = 0, announcement = 0;
+    runtime::Task task;
+  };
+
+  void serve(const object::NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply);
+  bool may_grant(const object::NodeId& to, const LeaseRequest& request) const;
+  object::SlotSet grantable(const object::NodeId& to, object::SlotSet slots) const;
+  void pull(const object::NodeId& from, const object::SlotSet& slots);
+  Holder& extend(const object::NodeId& node);
+  void revoke(const object::NodeId& node);
+  void revoke_all();
+  void fence();
+  void send_revocation(const object::NodeId& node, uint64_t term);
+  void note_release(const object::NodeId& node, const cluster::PeerCalls::Answer& answer);
+  // Null unless the node holds a lease of that term.
+  Holder* find(const object::NodeId& node, uint64_t term);
+  void end_term(const object::NodeId& node);
+  uint64_t announced() const { return retired_ + announcements_.size(); }
+  uint64_t committed();
+  void tell_commit();
+  bool must_wait(const Waiter& waiter) const;
+  void wait(Waiter waiter);
+
+  const ReadLeaseParts parts_;
+  std::shared_ptr<const cluster::ClusterView> view_;
+  bool enabled_ = true;
+  bool fenced_ = false;
+  uint64_t last_term_;
+  std::map<object::NodeId, Holder> holders_;
+  std::set<object::NodeId> older_;  // run a release without read leases
+  object::SlotSet pulling_;
+  std::deque<Announcement> announcements_;  // the first has not committed
+  uint64_t retired_ = 0;                    // announcements before it
+  std::vector<Waiter> waiters_;
+  std::unique_ptr<runtime::Timer> commit_timer_;
+  uint64_t revocations_ = 0;
+};
+
+}  // namespace quorate::coordinator

@@ -1,0 +1,82 @@
+// ReadLeases: the replica's side of read leases (docs/cluster.md, "Read leases").
+//
+// A replica that serves reads asks each coordinator for a lease, and renews it ten times a second.
+// Invariant: a slot is held only while it equals the coordinator's copy, apart from pending keys.
+// - A granted slot is held once the grant's sequence number has committed and the clocks agree.
+// - A key is pending from a change or an announcement until the coordinator reports its commit.
+// - A slot is dropped when it changes in any other way, or gets another coordinator.
+//
+// Thread: the shard's. Units: microseconds.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string_view>
+#include <vector>
+
+#include "quorate/cluster/cluster_view.h"
+#include "quorate/coordinator/reads/read_grants.h"
+#include "quorate/object/change.h"
+#include "quorate/object/key.h"
+#include "quorate/object/slot_set.h"
+
+namespace quorate::coordinator {
+
+struct LeaseResponse;
+
+class ReadLeases {
+ public:
+  // Serves the notices of coordinators from now on.
+  explicit ReadLeases(const ReadLeaseParts& parts);
+  ~ReadLeases();
+  ReadLeases(const ReadLeases&) = delete;
+  ReadLeases& operator=(const ReadLeases&) = delete;
+
+  void set_view(std::shared_ptr<const cluster::ClusterView> view);
+  // Disabling gives all leases back, so that no write waits for them to expire.
+  void set_enabled(bool enabled);
+  void end_turn();
+
+  // Whether this node may ask for leases at all.
+  bool usable() const { return usable_; }
+  // Whether the local copy of the key is the latest committed one. If there is no lease yet, one is
+  // requested. REQUIRES: the key is of this shard; `now_us` is not before the client's request
+  // came.
+  bool may_read(const object::Key& key, uint64_t now_us);
+  // Whether the slot's coordinator has granted a lease that is still valid, on any of its slots.
+  bool has_lease_from_coordinator(uint16_t slot) const;
+
+  // A message of changes has come from a coordinator.
+  void received(const object::NodeId& from, const LeaseStamp& stamp);
+  // Makes the key pending, if the change belongs to a lease's stream. Returns whether it does.
+  bool note_change(const object::Change& change, uint64_t key_hash, const ChangeSender& from);
+  // The slot has changed in any other way.
+  void merged(uint16_t slot);
+
+  // The number of slots that may be read now.
+  size_t held_slots() const;
+
+ private:
+  struct Lease;
+
+  Lease* lease_for(uint16_t slot) const;
+  Lease* find(const object::NodeId& grantor, uint64_t term) const;
+  void serve(const object::NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply);
+  void request(Lease& lease);
+  void granted(Lease& lease, uint64_t asked_us, LeaseResponse response);
+  void commit(Lease& lease, uint64_t sequence);
+  void verify_new_slots(Lease& lease);
+  void release(Lease& lease);
+  bool expires_soon(const object::Key& key) const;
+
+  const ReadLeaseParts parts_;
+  std::shared_ptr<const cluster::ClusterView> view_;
+  bool enabled_ = true, usable_ = false;
+  std::map<object::NodeId, std::unique_ptr<Lease>> leases_;  // by grantor; never erased
+  std::vector<Lease*> by_place_;                             // null for this node
+  object::SlotSet pulling_;
+};
+
+}  // namespace quorate::coordinator

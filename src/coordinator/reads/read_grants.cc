@@ -1,0 +1,292 @@
+#include "quorate/coordinator/reads/read_grants.h"
+
+#include <algorithm>
+#include <cassert>
+#include <utility>
+
+#include "quorate/runtime/mutants.h"
+
+#include "coordinator/reads/read_lease_messages.h"
+
+namespace quorate::coordinator {
+namespace {
+
+using cluster::ClusterView;
+using object::NodeId;
+using runtime::Mutant;
+
+// The next message of changes carries the commit for free. If none follows, a notice does.
+constexpr uint64_t kCommitNoticeUs = 1'000;
+constexpr uint64_t kRevokeAgainUs = 20'000;
+
+}  // namespace
+
+// Terms start at a random number, so that those of an earlier incarnation never match.
+ReadGrants::ReadGrants(const ReadLeaseParts& parts)
+    : parts_(parts), last_term_(parts.random.next() >> 1) {
+  parts_.calls.serve(kReadLeaseService,
+                     [this](const NodeId& from, std::string_view body,
+                            cluster::PeerCalls::Reply reply) { serve(from, body, reply); });
+}
+
+void ReadGrants::set_view(std::shared_ptr<const ClusterView> view) {
+  const auto before = std::exchange(view_, std::move(view));
+  if (before == nullptr) {
+    if (runtime::mutant(Mutant::grants_forgotten_by_restart)) return;
+    for (const ClusterView::Node& node : view_->members()) {
+      if (node.id != view_->self_id()) extend(node.id);
+    }
+    return fence();
+  }
+  const auto loses_slots = [this](const auto& holder) {
+    return !view_->self_coordinates(holder.second.slots);
+  };
+  const bool same_quorums =
+      allows_read_leases(*view_) && view_->ring_digest() == before->ring_digest();
+  if (!same_quorums || std::ranges::any_of(holders_, loses_slots)) fence();
+}
+
+void ReadGrants::set_enabled(bool enabled) {
+  enabled_ = enabled;
+  if (!enabled) revoke_all();
+}
+
+// A quorum read on an older release may return a value that has not committed.
+void ReadGrants::on_connected(const NodeId& node) {
+  parts_.calls.call(
+      node, kLeaseNoticeService, encode(LeaseNotice{}), kReadLeaseUs * 100,
+      [this, node](cluster::PeerCalls::Answer answer) { note_release(node, answer); });
+}
+
+void ReadGrants::note_release(const NodeId& node, const cluster::PeerCalls::Answer& answer) {
+  if (answer) {
+    older_.erase(node);
+  } else if (answer.error() == cluster::CallFailure::unknown_service) {
+    older_.insert(node);
+    fence();
+  }
+}
+
+// ---- granting
+
+void ReadGrants::serve(const NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply) {
+  const auto request = decode_lease_request(body);
+  if (!request) return;
+  LeaseResponse response;
+  if (find(from, request->released_term) != nullptr) end_term(from);
+  if (request->released_term != 0) return reply(encode(response));
+  if (!may_grant(from, *request)) {
+    revoke(from);
+    return reply(encode(response));
+  }
+  pull(from, grantable(from, request->differing));
+  Holder& holder = extend(from);
+  const object::ActorId actor = parts_.store.shape().actor;
+  grantable(from, request->wanted).for_each([&](uint16_t slot) {
+    const object::CausalContext clock = parts_.store.clocks().clock(slot);
+    const object::Dot last{actor, clock.last(actor)};
+    response.slots.push_back({slot, last.n, clock_digest(clock, last, parts_.actors)});
+    holder.slots.add(slot);
+  });
+  response.term = holder.term;
+  response.sequence = parts_.replicator.turn_of_last_change() + announced();
+  response.committed = holder.told = committed();
+  response.actor = *parts_.actors.actor(actor);
+  reply(encode(response));
+}
+
+bool ReadGrants::may_grant(const NodeId& to, const LeaseRequest& request) const {
+  if (!enabled_ || fenced_ || view_ == nullptr || !allows_read_leases(*view_)) return false;
+  const auto is_member = [this](const NodeId& node) {
+    return view_->find(node) != ClusterView::kNobody;
+  };
+  const auto holder = holders_.find(to);
+  return request.ring_digest == view_->ring_digest() && is_member(to) &&
+         view_->member(view_->find(to)).healthy() && std::ranges::none_of(older_, is_member) &&
+         (holder == holders_.end() || !holder->second.revoked) && !parts_.catch_up.behind() &&
+         parts_.replicator.keeps_up(to);
+}
+
+object::SlotSet ReadGrants::grantable(const NodeId& to, object::SlotSet slots) const {
+  slots.keep(parts_.settled.all());
+  slots.remove(pulling_);
+  const ClusterView::Place place = view_->find(to);
+  object::SlotSet shared;
+  slots.for_each([&](uint16_t slot) {
+    if (view_->holds(slot, place) && !parts_.store.is_damaged(slot)) shared.add(slot);
+  });
+  return shared;
+}
+
+// The replica has changes that this node lacks, such as the last ones of a failed coordinator.
+void ReadGrants::pull(const NodeId& from, const object::SlotSet& slots) {
+  pulling_.add(slots);
+  slots.for_each([&](uint16_t slot) {
+    parts_.puller.pull(slot, from, [this, slot](const runtime::Status&) { pulling_.remove(slot); });
+  });
+}
+
+ReadGrants::Holder& ReadGrants::extend(const NodeId& node) {
+  Holder& holder = holders_[node];
+  if (holder.term == 0) {
+    holder.term = ++last_term_;
+    if (!runtime::mutant(Mutant::commit_without_holders)) {
+      parts_.replicator.set_lease_holder(node, true);
+    }
+  }
+  // Timers count from the start of the turn, which may have begun before the holder asked.
+  const runtime::Clock& clock = parts_.loop.clock();
+  const uint64_t late_us = clock.latest_us() - clock.monotonic_us();
+  holder.expiry = parts_.loop.start_timer(kReadLeaseUs + late_us, 0, [this, node] {
+    const auto timer = std::move(holders_.at(node).expiry);
+    end_term(node);
+  });
+  return holder;
+}
+
+ReadGrants::Holder* ReadGrants::find(const NodeId& node, uint64_t term) {
+  const auto at = holders_.find(node);
+  return at != holders_.end() && at->second.term == term ? &at->second : nullptr;
+}
+
+void ReadGrants::end_term(const NodeId& node) {
+  holders_.erase(node);
+  if (holders_.empty()) fenced_ = false;
+  parts_.replicator.set_lease_holder(node, false);
+}
+
+// ---- revoking
+
+void ReadGrants::merged(uint16_t slot) {
+  if (fenced_ || runtime::mutant(Mutant::grantor_merges_silently)) return;
+  const auto has_slot = [slot](const auto& holder) { return holder.second.slots.contains(slot); };
+  if (std::ranges::any_of(holders_, has_slot)) fence();
+}
+
+void ReadGrants::fence() {
+  fenced_ = !holders_.empty();
+  revoke_all();
+}
+
+void ReadGrants::revoke_all() {
+  for (const auto& [node, holder] : holders_) revoke(node);
+}
+
+void ReadGrants::revoke(const NodeId& node) {
+  const auto at = holders_.find(node);
+  if (at == holders_.end() || std::exchange(at->second.revoked, true)) return;
+  if (!at->second.slots.empty()) ++revocations_;
+  send_revocation(node, at->second.term);
+}
+
+// A call that fails at once leaves the holder in place, so callers may iterate over the holders.
+void ReadGrants::send_revocation(const NodeId& node, uint64_t term) {
+  auto done = [this, node, term](cluster::PeerCalls::Answer answer) {
+    note_release(node, answer);
+    Holder* const holder = find(node, term);
+    if (holder == nullptr) return;
+    if (answer || answer.error() == cluster::CallFailure::unknown_service) return end_term(node);
+    holder->retry = parts_.loop.start_timer(kRevokeAgainUs, 0, [this, holder, node, term] {
+      const auto timer = std::move(holder->retry);
+      send_revocation(node, term);
+    });
+  };
+  parts_.calls.call(node, kLeaseNoticeService, encode(LeaseNotice{LeaseNotice::Kind::revoke}),
+                    kReadLeaseUs, std::move(done));
+}
+
+// ---- commits
+
+uint64_t ReadGrants::announce(std::span<const object::Key> keys, runtime::Task done) {
+  const uint64_t turn = parts_.replicator.window().last_turn();
+  announcements_.push_back({turn});
+  const uint64_t number = announced();
+  for (auto& [node, holder] : holders_) {
+    LeaseNotice notice{LeaseNotice::Kind::announce, holder.term, turn + number};
+    for (const object::Key& key : keys) {
+      if (holder.slots.contains(key.slot)) notice.keys.push_back(key.name);
+    }
+    if (notice.keys.empty() || runtime::mutant(Mutant::transaction_unannounced)) continue;
+    holder.announcements.insert(number);
+    parts_.calls.call(node, kLeaseNoticeService, encode(notice), kReadLeaseUs,
+                      [this, node, number, term = holder.term](cluster::PeerCalls::Answer answer) {
+                        Holder* const asked = find(node, term);
+                        if (asked == nullptr) return;
+                        if (!answer) return revoke(node);
+                        asked->announcements.erase(number);
+                      });
+  }
+  wait({0, number, std::move(done)});
+  return number;
+}
+
+void ReadGrants::end_announcement(uint64_t number) {
+  assert(number > retired_ && number <= announced());
+  announcements_[number - retired_ - 1].last_turn = parts_.replicator.turn_of_last_change();
+}
+
+// Turn t has the number t + the count of announcements before it. The a-th announcement has the
+// number a + the last turn before it.
+uint64_t ReadGrants::committed() {
+  const uint64_t turn = parts_.replicator.last_committed_turn();
+  for (; !announcements_.empty() && announcements_.front().last_turn <= turn; ++retired_) {
+    announcements_.pop_front();
+  }
+  return retired_ + (announcements_.empty() ? turn : std::min(turn, announcements_.front().turn));
+}
+
+// A revoked holder may lack merged changes, so it learns of no further commit.
+LeaseStamp ReadGrants::stamp(const NodeId& holder, uint64_t turn) {
+  Holder& to = holders_.at(holder);
+  if (!to.revoked) to.told = committed();
+  return {to.term, turn + announced(), to.told};
+}
+
+void ReadGrants::tell_commit() {
+  const uint64_t sequence = committed();
+  for (auto& [node, holder] : holders_) {
+    if (holder.revoked || holder.told >= sequence) continue;
+    holder.told = sequence;
+    parts_.calls.call(node, kLeaseNoticeService,
+                      encode(LeaseNotice{LeaseNotice::Kind::commit, holder.term, sequence}),
+                      kReadLeaseUs, [](const auto&) {});
+  }
+}
+
+void ReadGrants::end_turn() {
+  const uint64_t sequence = committed();
+  const auto is_untold = [sequence](const auto& holder) {
+    return !holder.second.revoked && holder.second.told < sequence;
+  };
+  if (commit_timer_ == nullptr && std::ranges::any_of(holders_, is_untold)) {
+    commit_timer_ = parts_.loop.start_timer(kCommitNoticeUs, 0, [this] {
+      const auto timer = std::move(commit_timer_);
+      tell_commit();
+    });
+  }
+  std::erase_if(waiters_, [this](Waiter& waiter) {
+    if (must_wait(waiter)) return false;
+    parts_.loop.post(std::move(waiter.task));
+    return true;
+  });
+}
+
+// ---- waiting for holders
+
+void ReadGrants::after_holders(uint64_t turn, runtime::Task task) {
+  wait({turn, 0, std::move(task)});
+}
+
+void ReadGrants::wait(Waiter waiter) {
+  if (!must_wait(waiter)) return waiter.task();
+  waiters_.push_back(std::move(waiter));
+}
+
+bool ReadGrants::must_wait(const Waiter& waiter) const {
+  return fenced_ || !parts_.replicator.holders_have(waiter.turn) ||
+         std::ranges::any_of(holders_, [&](const auto& holder) {
+           return holder.second.announcements.contains(waiter.announcement);
+         });
+}
+
+}  // namespace quorate::coordinator

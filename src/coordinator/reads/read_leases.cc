@@ -1,0 +1,272 @@
+#include "quorate/coordinator/reads/read_leases.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "quorate/runtime/mutants.h"
+
+#include "coordinator/reads/read_lease_messages.h"
+
+namespace quorate::coordinator {
+namespace {
+
+constexpr uint64_t kReadLeaseRenewalUs = 100'000;
+// The holder counts from its request and the coordinator from its grant. Their clocks may run at
+// rates that are 1 % apart.
+constexpr uint64_t kReadLeaseUsableUs = kReadLeaseUs / 100 * 98;
+// A lease makes writes wait for this replica, so it is not renewed this long after the last read.
+constexpr uint64_t kReadLeaseIdleUs = 5'000'000;
+// Keys share these cells by their hashes. A collision only sends a read to the coordinator.
+constexpr size_t kPendingCells = 16'384;
+
+}  // namespace
+
+struct ReadLeases::Lease {
+  void mark_pending(uint64_t key_hash, uint64_t sequence) {
+    uint64_t& cell = pending[key_hash % kPendingCells];
+    cell = std::max(cell, sequence);
+    last_pending = std::max(last_pending, sequence);
+  }
+  bool is_pending(uint64_t key_hash) const {
+    return last_pending > committed && pending[key_hash % kPendingCells] > committed;
+  }
+  // The response to a request that is in flight is ignored, too.
+  void drop() {
+    term = until_us = 0;
+    held = requested = {};
+    grant.reset();
+    ++drops;
+  }
+
+  uint64_t term = 0;  // 0: there is no lease
+  uint64_t until_us = 0;
+  uint64_t committed = 0, last_pending = 0;  // sequence numbers
+  std::vector<uint64_t> pending;             // the sequence number that a key waits for
+  bool was_read = false;                     // since the last end of a turn
+  object::SlotSet held;
+
+  object::NodeId grantor{};
+  object::SlotSet eligible;            // the grantor coordinates them, and this shard is a replica
+  object::SlotSet requested;           // and neither verified nor merged into since
+  object::SlotSet differing;           // to be reported
+  std::optional<LeaseResponse> grant;  // of `requested`, until its sequence number commits
+  bool asking = false;
+  uint64_t drops = 0;
+  uint64_t next_request_us = 0, wanted_until_us = 0;
+};
+
+ReadLeases::ReadLeases(const ReadLeaseParts& parts) : parts_(parts) {
+  parts_.calls.serve(kLeaseNoticeService,
+                     [this](const object::NodeId& from, std::string_view body,
+                            cluster::PeerCalls::Reply reply) { serve(from, body, reply); });
+}
+
+ReadLeases::~ReadLeases() = default;
+
+void ReadLeases::set_view(std::shared_ptr<const cluster::ClusterView> view) {
+  const auto before = std::exchange(view_, std::move(view));
+  usable_ = enabled_ && allows_read_leases(*view_) && view_->self_is_alive();
+  by_place_.assign(view_->members().size(), nullptr);
+  for (auto& [grantor, lease] : leases_) lease->eligible = {};
+  const storage::ShardStore::Shape& shape = parts_.store.shape();
+  for (unsigned number = shape.shard; usable_ && number < object::kSlots; number += shape.shards) {
+    const auto slot = static_cast<uint16_t>(number);
+    if (view_->self_coordinates(slot) || !view_->holds(slot, view_->self())) continue;
+    const cluster::ClusterView::Place place = view_->coordinator(slot);
+    if (by_place_[place] == nullptr) {
+      auto& lease = leases_[view_->member(place).id];
+      if (lease == nullptr) lease = std::make_unique<Lease>();
+      lease->grantor = view_->member(place).id;
+      by_place_[place] = lease.get();
+    }
+    by_place_[place]->eligible.add(slot);
+  }
+  const bool new_ring = before != nullptr && before->ring_digest() != view_->ring_digest();
+  for (auto& [grantor, lease] : leases_) {
+    if (new_ring || lease->eligible.empty()) release(*lease);
+    lease->held.keep(lease->eligible);
+    lease->requested.keep(lease->eligible);
+  }
+}
+
+void ReadLeases::set_enabled(bool enabled) {
+  if (std::exchange(enabled_, enabled) != enabled && view_ != nullptr) set_view(view_);
+}
+
+ReadLeases::Lease* ReadLeases::lease_for(uint16_t slot) const {
+  const cluster::ClusterView::Place place = usable_ ? view_->coordinator(slot) : UINT16_MAX;
+  return place < by_place_.size() ? by_place_[place] : nullptr;
+}
+
+ReadLeases::Lease* ReadLeases::find(const object::NodeId& grantor, uint64_t term) const {
+  const auto at = leases_.find(grantor);
+  return term != 0 && at != leases_.end() && at->second->term == term ? at->second.get() : nullptr;
+}
+
+// ---- reading
+
+bool ReadLeases::may_read(const object::Key& key, uint64_t now_us) {
+  Lease* const lease = lease_for(key.slot);
+  if (lease == nullptr) return false;
+  lease->was_read = true;
+  return (now_us < lease->until_us || runtime::mutant(runtime::Mutant::read_lease_for_ever)) &&
+         lease->held.contains(key.slot) &&
+         (!lease->is_pending(key.hash) || runtime::mutant(runtime::Mutant::pending_key_read)) &&
+         !parts_.store.is_damaged(key.slot) && !expires_soon(key) &&
+         !view_->conflict_policies().sloppy(key.name);
+}
+
+// Only the coordinator's clock decides whether a key or a field has expired.
+bool ReadLeases::expires_soon(const object::Key& key) const {
+  const storage::Entry* const entry = parts_.store.find(key);
+  if (!storage::is_visible(entry)) return false;
+  const storage::Collection* const elements = entry->collection();
+  if (entry->expiry_ms() == 0 && elements == nullptr) return false;
+  const uint64_t soon_ms = parts_.store.now_ms() + kReadLeaseUs / 1000;
+  return !entry->live_at(soon_ms) || (elements != nullptr && elements->next_expiry_ms() <= soon_ms);
+}
+
+bool ReadLeases::has_lease_from_coordinator(uint16_t slot) const {
+  const Lease* const lease = lease_for(slot);
+  return lease != nullptr && parts_.loop.clock().monotonic_us() < lease->until_us;
+}
+
+size_t ReadLeases::held_slots() const {
+  size_t slots = 0;
+  for (const auto& [grantor, lease] : leases_) {
+    if (parts_.loop.clock().monotonic_us() < lease->until_us) slots += lease->held.size();
+  }
+  return slots;
+}
+
+// ---- asking
+
+void ReadLeases::end_turn() {
+  const uint64_t now = parts_.loop.clock().monotonic_us();
+  for (Lease* const lease : by_place_) {
+    if (lease == nullptr) continue;
+    if (std::exchange(lease->was_read, false)) lease->wanted_until_us = now + kReadLeaseIdleUs;
+    const bool due = now >= lease->next_request_us && now < lease->wanted_until_us;
+    if (due && !lease->asking && !parts_.catch_up.behind()) request(*lease);
+  }
+}
+
+void ReadLeases::request(Lease& lease) {
+  LeaseRequest request{view_->ring_digest(), 0, {}, std::exchange(lease.differing, {})};
+  if (!lease.grant) {
+    request.wanted = lease.eligible;
+    request.wanted.remove(lease.held);
+    request.wanted.remove(pulling_);
+    lease.requested = request.wanted;
+  }
+  const uint64_t now = parts_.loop.clock().monotonic_us();
+  lease.next_request_us = now + kReadLeaseRenewalUs;
+  lease.asking = true;
+  parts_.calls.call(lease.grantor, kReadLeaseService, encode(request), kReadLeaseUs,
+                    [this, &lease, now, drops = lease.drops](cluster::PeerCalls::Answer answer) {
+                      lease.asking = false;
+                      auto response = answer ? decode_lease_response(*answer) : std::nullopt;
+                      if (response && drops == lease.drops) {
+                        granted(lease, now, std::move(*response));
+                      }
+                    });
+}
+
+void ReadLeases::granted(Lease& lease, uint64_t asked_us, LeaseResponse response) {
+  if (response.term == 0) return lease.drop();
+  if (std::exchange(lease.term, response.term) != response.term) {
+    // Writes did not wait for this replica between the two terms.
+    lease.held = {};
+    lease.grant.reset();
+    lease.committed = lease.last_pending = 0;
+    lease.pending.assign(kPendingCells, 0);
+  }
+  lease.until_us = asked_us + kReadLeaseUsableUs;
+  const uint64_t committed = response.committed;
+  if (!response.slots.empty()) lease.grant = std::move(response);
+  commit(lease, committed);
+}
+
+void ReadLeases::release(Lease& lease) {
+  const uint64_t term = lease.term;
+  const bool valid = parts_.loop.clock().monotonic_us() < lease.until_us;
+  lease.drop();
+  if (!valid) return;
+  parts_.calls.call(lease.grantor, kReadLeaseService, encode(LeaseRequest{0, term, {}, {}}),
+                    kReadLeaseUs, [](const auto&) {});
+}
+
+// ---- following the coordinator
+
+void ReadLeases::commit(Lease& lease, uint64_t sequence) {
+  lease.committed = std::max(lease.committed, sequence);
+  if (lease.grant && lease.committed >= lease.grant->sequence) verify_new_slots(lease);
+}
+
+// A slot that is promised to another node may be read there under that node's lease.
+void ReadLeases::verify_new_slots(Lease& lease) {
+  const std::optional<LeaseResponse> grant = std::exchange(lease.grant, std::nullopt);
+  if (!grant) return;
+  const object::ActorId actor =
+      parts_.actors.find(grant->actor).value_or(object::ActorId{UINT32_MAX});
+  for (const GrantedSlot& granted : grant->slots) {
+    const uint16_t slot = granted.slot;
+    if (!lease.requested.contains(slot) || !parts_.promises.is_promised_to(slot, lease.grantor)) {
+      continue;
+    }
+    lease.requested.remove(slot);
+    const uint64_t digest =
+        clock_digest(parts_.store.clocks().clock(slot), {actor, granted.last_dot}, parts_.actors);
+    if (digest == granted.digest || runtime::mutant(runtime::Mutant::lease_without_clocks)) {
+      lease.held.add(slot);
+      continue;
+    }
+    lease.differing.add(slot);
+    pulling_.add(slot);
+    parts_.puller.pull(slot, lease.grantor,
+                       [this, slot](const runtime::Status&) { pulling_.remove(slot); });
+  }
+}
+
+void ReadLeases::serve(const object::NodeId& from, std::string_view body,
+                       cluster::PeerCalls::Reply reply) {
+  const auto notice = decode_lease_notice(body);
+  if (!notice) return;
+  Lease* const lease = find(from, notice->term);
+  if (notice->kind == LeaseNotice::Kind::commit) {
+    if (lease != nullptr) commit(*lease, notice->sequence);
+  } else if (notice->kind == LeaseNotice::Kind::announce && lease != nullptr) {
+    const uint64_t seed = parts_.store.shape().hash_seed;
+    for (const std::string_view key : notice->keys) {
+      lease->mark_pending(object::key_hash(key, seed), notice->sequence);
+    }
+  } else if (const auto at = leases_.find(from); at != leases_.end()) {
+    at->second->drop();  // revoked, or an announcement has overtaken the grant of its term
+  }
+  reply({});
+}
+
+void ReadLeases::received(const object::NodeId& from, const LeaseStamp& stamp) {
+  if (Lease* const lease = find(from, stamp.term)) commit(*lease, stamp.committed);
+}
+
+bool ReadLeases::note_change(const object::Change& change, uint64_t key_hash,
+                             const ChangeSender& from) {
+  Lease* const lease = from.stamp.term == 0 ? nullptr : lease_for(change.slot);
+  if (lease == nullptr || lease->term != from.stamp.term) return false;
+  if (object::is_flush(change.kind)) {
+    merged(change.slot);  // it changes keys that it does not name
+  } else {
+    lease->mark_pending(key_hash, from.stamp.sequence);
+  }
+  return true;
+}
+
+void ReadLeases::merged(uint16_t slot) {
+  Lease* const lease = lease_for(slot);
+  if (lease == nullptr || runtime::mutant(runtime::Mutant::holder_merges_silently)) return;
+  lease->held.remove(slot);
+  lease->requested.remove(slot);
+}
+
+}  // namespace quorate::coordinator

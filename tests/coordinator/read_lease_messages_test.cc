@@ -1,0 +1,50 @@
+#include "coordinator/reads/read_lease_messages.h"
+
+#include <gtest/gtest.h>
+
+namespace quorate::coordinator {
+namespace {
+
+TEST(ReadLeaseMessages, RequestsSurviveEncodingAndRejectTruncation) {
+  LeaseRequest request{7, 9, {}, {}};
+  request.wanted.add(16383);
+  request.differing.add(5);
+  const std::string bytes = encode(request);
+  EXPECT_EQ(encode(decode_lease_request(bytes).value_or(LeaseRequest{})), bytes);
+  for (size_t size = 0; size < bytes.size(); ++size) {
+    EXPECT_FALSE(decode_lease_request(bytes.substr(0, size))) << size;
+  }
+}
+
+TEST(ReadLeaseMessages, ResponsesRejectSlotsOutOfRange) {
+  LeaseResponse response{1, 2, 3, {{4}, 5}, {{16383, 6, 7}}};
+  const std::string bytes = encode(response);
+  EXPECT_EQ(encode(decode_lease_response(bytes).value_or(LeaseResponse{})), bytes);
+  response.slots.push_back({16384, 0, 0});
+  EXPECT_FALSE(decode_lease_response(encode(response)));
+}
+
+TEST(ReadLeaseMessages, NoticesRejectUnknownKinds) {
+  std::string bytes = encode(LeaseNotice{LeaseNotice::Kind::announce, 1, 2, {"a", ""}});
+  EXPECT_EQ(encode(decode_lease_notice(bytes).value_or(LeaseNotice{})), bytes);
+  bytes[0] = 3;
+  EXPECT_FALSE(decode_lease_notice(bytes));
+}
+
+TEST(ReadLeaseMessages, ClockDigestsIgnoreHandlesAndLaterDotsOfTheCoordinator) {
+  const object::Actor coordinator{{1}, 1}, other{{2}, 1};
+  object::ActorTable here, there;
+  const object::ActorId own = here.intern(coordinator), other_here = here.intern(other);
+  const object::ActorId other_there = there.intern(other), foreign = there.intern(coordinator);
+  const uint64_t digest = clock_digest({{own, 1}, {own, 2}, {other_here, 1}}, {own, 2}, here);
+
+  object::CausalContext replica = {{foreign, 1}, {other_there, 1}};
+  EXPECT_NE(clock_digest(replica, {foreign, 2}, there), digest) << "it lacks a change";
+  for (const uint64_t number : {2, 3, 5}) replica.add({foreign, number});
+  EXPECT_EQ(clock_digest(replica, {foreign, 2}, there), digest);
+  replica.add({other_there, 2});
+  EXPECT_NE(clock_digest(replica, {foreign, 2}, there), digest) << "it has a change more";
+}
+
+}  // namespace
+}  // namespace quorate::coordinator

@@ -59,6 +59,7 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
       catch_up_(CatchUp::Parts{parts.loop, calls_, puller_}, settings.shard, settings.shards),
       reads_(QuorumReads::Parts{calls_, parts.coordinator, replicator_, parts.actors, catch_up_},
              settings.reads),
+      uses_(parts.loop, parts.random, calls_, parts.coordinator.store()),
       settles_(settings.settles),
       settled_(settling(parts.loop), settings.shard, settings.shards),
       leases_(
@@ -174,6 +175,7 @@ void ShardCluster::set_view(std::shared_ptr<const ClusterView> view) {
   if (before != nullptr && loses_slots(*before)) turn_of_loss_ = last_turn;
   replicator_.set_map(ReplicaMap::of(view_));
   reads_.set_view(view_);
+  uses_.set_view(view_);
   puller_.set_reachable([this](const NodeId& node) { return seems_there(node); });
   catch_up_.set_view(view_);
   comparison_.set_view(view_);

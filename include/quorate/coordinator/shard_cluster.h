@@ -27,6 +27,7 @@
 #include "quorate/coordinator/moving/slot_transfer.h"
 #include "quorate/coordinator/reads/quorum_reads.h"
 #include "quorate/coordinator/reads/replica_reads.h"
+#include "quorate/coordinator/reads/use_reports.h"
 #include "quorate/coordinator/replication/catch_up.h"
 #include "quorate/coordinator/replication/copy_waits.h"
 #include "quorate/coordinator/replication/replicator.h"
@@ -246,6 +247,7 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   repair::SlotComparison comparison_;
   CatchUp catch_up_;
   QuorumReads reads_;
+  UseReports uses_;
   const bool settles_;
   SettledSlots settled_;
   SlotLeases leases_;

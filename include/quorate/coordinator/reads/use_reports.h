@@ -1,0 +1,78 @@
+// UseReports: tells the other replicas of a key that it was used here, so that LRU and LFU
+// eviction, OBJECT IDLETIME and OBJECT FREQ count the commands at all nodes.
+//
+// Only a key's coordinator evicts it, but all replicas get the reports: any of them may be the
+// coordinator after a failover. A report is a hint, and a lost one is not sent
+// again. Older releases answer that they do not know the service.
+//
+//     request = (db varint, key sized, uses varint) …          response: empty
+//
+// `uses` is what the LFU counter has grown by, as a number of uses. Thread: the shard's. See
+// docs/storage.md, "Eviction in a cluster".
+#pragma once
+
+#include <boost/unordered/unordered_flat_map.hpp>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "quorate/cluster/cluster_view.h"
+#include "quorate/cluster/peer_calls.h"
+#include "quorate/runtime/loop.h"
+#include "quorate/runtime/random.h"
+#include "quorate/storage/shard_store.h"
+
+namespace quorate::coordinator {
+
+class UseReports final : private storage::UseObserver {
+ public:
+  static constexpr uint8_t kService = 39;
+  // A batch is sent this long after its first use, and has each key once.
+  static constexpr uint64_t kBatchUs = 50'000;
+  // So many keys of a batch are reported at once; others only once per period.
+  static constexpr size_t kPromptKeys = 512;
+  // Longer keys are not reported.
+  static constexpr size_t kKeyBytesMax = size_t{64} << 10;
+
+  // REQUIRES: all outlive it.
+  UseReports(runtime::Loop& loop, runtime::Random& random, cluster::PeerCalls& calls,
+             storage::ShardStore& store);
+  ~UseReports() override;
+  UseReports(const UseReports&) = delete;
+  UseReports& operator=(const UseReports&) = delete;
+
+  void set_view(std::shared_ptr<const cluster::ClusterView> view);
+
+ private:
+  struct Use {
+    size_t name_offset = 0, name_bytes = 0;  // in names_
+    uint64_t uses = 0;
+    uint16_t slot = 0, db = 0;
+  };
+
+  // storage::UseObserver
+  void used(const object::Key& key, uint32_t access_before, uint32_t access_after) override;
+
+  bool evicts_by_lru() const;
+  void add(const object::Key& key, uint64_t uses);
+  void send_batch();
+  void receive(std::string_view request);
+
+  runtime::Loop& loop_;
+  runtime::Random& random_;
+  cluster::PeerCalls& calls_;
+  storage::ShardStore& store_;
+  const storage::StoreSettings& settings_;
+  std::shared_ptr<const cluster::ClusterView> view_;
+  std::vector<Use> batch_;
+  std::string names_;
+  boost::unordered_flat_map<uint64_t, size_t> indexes_;  // in batch_, by hash and database
+  size_t prompt_keys_ = kPromptKeys;
+  uint64_t created_keys_ = 0;  // of the store, when the last batch was sent
+  std::unique_ptr<runtime::Timer> timer_;
+};
+
+}  // namespace quorate::coordinator

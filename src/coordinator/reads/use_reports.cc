@@ -1,0 +1,124 @@
+#include "quorate/coordinator/reads/use_reports.h"
+
+#include <utility>
+
+#include "quorate/object/codec.h"
+#include "quorate/storage/eviction.h"
+
+namespace quorate::coordinator {
+namespace {
+
+// Periods of 4 and 64 seconds. Without LRU eviction only OBJECT IDLETIME shows the time of a use.
+constexpr unsigned kLruPeriodBits = 2, kIdlePeriodBits = 6;
+// The faster a cache turns over, the sooner its coordinators must know of a use. A report costs
+// about a fiftieth of a replicated write.
+constexpr size_t kPromptKeysPerCreatedKey = 8;
+constexpr size_t kUseBatchBytesMax = size_t{4} << 20;
+constexpr size_t kUseRequestBytes = size_t{32} << 10;
+constexpr uint64_t kUseTimeoutUs = 1'000'000;
+
+}  // namespace
+
+UseReports::UseReports(runtime::Loop& loop, runtime::Random& random, cluster::PeerCalls& calls,
+                       storage::ShardStore& store)
+    : loop_(loop), random_(random), calls_(calls), store_(store), settings_(store.settings()) {
+  calls_.serve(kService, [this](const object::NodeId&, std::string_view request,
+                                cluster::PeerCalls::Reply reply) {
+    receive(request);
+    reply({});
+  });
+}
+
+UseReports::~UseReports() { store_.set_use_observer(nullptr); }
+
+void UseReports::set_view(std::shared_ptr<const cluster::ClusterView> view) {
+  view_ = std::move(view);
+  const bool has_replicas = !view_->alone() && view_->quorum().replicas > 1;
+  store_.set_use_observer(has_replicas ? this : nullptr);
+}
+
+bool UseReports::evicts_by_lru() const {
+  return settings_.eviction.uses_lru() &&
+         (settings_.memory_bytes_max != 0 || settings_.disk_bytes_max != 0);
+}
+
+// The entry itself says whether the key was used earlier in the period, so that most reads end here
+// after a few comparisons.
+void UseReports::used(const object::Key& key, uint32_t access_before, uint32_t access_after) {
+  const storage::EvictionSettings& eviction = settings_.eviction;
+  const bool lru = evicts_by_lru();
+  if (access_before == access_after && !lru) return;
+  if (eviction.uses_lfu()) {
+    return add(key,
+               storage::lfu_uses_between(eviction, access_before, access_after, store_.now_ms()));
+  }
+  // The periods of different keys begin at different seconds, which spreads their reports.
+  const unsigned bits = lru ? kLruPeriodBits : kIdlePeriodBits;
+  const uint64_t phase = key.hash & UINT8_MAX;
+  const bool new_period = (access_before + phase) >> bits != (access_after + phase) >> bits;
+  if (new_period || batch_.size() < prompt_keys_) add(key, 0);
+}
+
+void UseReports::add(const object::Key& key, uint64_t uses) {
+  if (key.name.size() > kKeyBytesMax || names_.size() > kUseBatchBytesMax) return;
+  if (batch_.empty()) timer_ = loop_.start_timer(kBatchUs, 0, [this] { send_batch(); });
+  const auto [at, is_new] = indexes_.try_emplace(key.hash + key.db, batch_.size());
+  if (is_new) {
+    batch_.push_back({names_.size(), key.name.size(), 0, key.slot, key.db});
+    names_.append(key.name);
+  }
+  batch_[at->second].uses += uses;
+}
+
+void UseReports::send_batch() {
+  using Place = cluster::ClusterView::Place;
+  std::vector<std::string> requests(view_->members().size());
+  const auto send = [&](size_t place) {
+    calls_.call(view_->members()[place].id, kService, std::exchange(requests[place], {}),
+                cluster::Patience::while_healthy(kUseTimeoutUs), [](const auto&) {});
+  };
+  for (const Use& use : batch_) {
+    for (const Place place : view_->replicas(use.slot)) {
+      if (place == view_->self() || !view_->member(place).healthy()) continue;
+      object::ByteWriter out(requests[place]);
+      out.varint(use.db);
+      out.sized(std::string_view(names_).substr(use.name_offset, use.name_bytes));
+      out.varint(use.uses);
+      if (requests[place].size() >= kUseRequestBytes) send(place);
+    }
+  }
+  for (size_t place = 0; place < requests.size(); ++place) {
+    if (!requests[place].empty()) send(place);
+  }
+  batch_.clear();
+  names_.clear();
+  indexes_.clear();
+  const uint64_t created =
+      store_.created_keys() - std::exchange(created_keys_, store_.created_keys());
+  prompt_keys_ = kPromptKeys + (evicts_by_lru() ? kPromptKeysPerCreatedKey * created : 0);
+}
+
+// Keys that are not in memory are skipped, and so is the rest of a malformed request.
+void UseReports::receive(std::string_view request) {
+  const storage::StoreShape& shape = store_.shape();
+  std::vector<std::pair<object::Key, uint64_t>> reports;
+  for (object::ByteReader in(request); in.remaining() != 0;) {
+    const uint64_t db = in.varint();
+    const std::string_view name = in.sized();
+    const uint64_t uses = in.varint();
+    if (!in.ok() || db >= shape.databases) continue;
+    const auto key = object::Key::of(name, static_cast<uint16_t>(db), shape.hash_seed);
+    if (shape.owns(key.slot)) reports.emplace_back(key, uses);
+  }
+  const uint64_t now_ms = store_.now_ms();
+  for (size_t i = 0; i < reports.size(); ++i) {
+    store_.prefetch_ahead(i, reports.size(), storage::ShardStore::For::look_up,
+                          [&](size_t of) { return reports[of].first; });
+    const auto& [key, uses] = reports[i];
+    if (storage::Entry* const entry = store_.find(key)) {
+      storage::add_reported_uses(settings_.eviction, *entry, uses, now_ms, random_);
+    }
+  }
+}
+
+}  // namespace quorate::coordinator

@@ -106,7 +106,8 @@ class Resp3(compat_case.ServerCase):
         invalidation = [b"invalidate", [b"s"]]
         self.connection.call("XADD", "s", "1-0", "f", "v")
         with self.server.connect(protocol=3) as reader:
-            reader.call("CLIENT", "TRACKING", "ON")
+            reader.call("CLIENT", "TRACKING", "ON", "OPTIN")
+            reader.call("CLIENT", "CACHING", "YES")
             reader.send("XREAD", "BLOCK", "0", "STREAMS", "s", "1-0")
             while True:  # until the request has arrived, and so its key is tracked
                 self.connection.call("PEXPIRE", "s", "1000000")

@@ -1,0 +1,100 @@
+#!/usr/bin/env python3
+"""The client-side cache of redis-py, which refuses servers that report a version below 7.4.
+
+Debian 12's redis-py has no such cache. So this program installs a newer one from conda-forge, once,
+into the user's cache directory, and runs again with it. It is skipped where micromamba is missing.
+"""
+
+import os
+import pathlib
+import shutil
+import subprocess
+import sys
+import time
+from collections.abc import Callable
+from typing import Any
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
+import compat_case
+
+SKIPPED = 77
+INVALIDATED_WITHIN_S = 30
+KEYS = [f"key:{number}" for number in range(12)]  # enough for every node to coordinate some
+
+
+def run_with_newer_redis_py() -> None:
+    """Returns only in the Python that has it."""
+    cache = pathlib.Path(os.environ.get("XDG_CACHE_HOME", pathlib.Path.home() / ".cache"))
+    prefix = cache / "quorate-redis-py"
+    if pathlib.Path(sys.prefix).resolve() == prefix.resolve():
+        return
+    python = prefix / "bin" / "python"
+    if not python.exists():
+        if shutil.which("micromamba") is None:
+            print("skipped: micromamba is missing, so there is no redis-py with a client-side cache")
+            sys.exit(SKIPPED)
+        create = ["micromamba", "create", "-q", "-y", "-p", str(prefix), "--override-channels", "-c", "conda-forge"]
+        subprocess.run([*create, "redis-py>=5.1"], check=True)
+    os.execv(python, [str(python), *sys.argv])
+
+
+class ClientSideCache(compat_case.ServerCase):
+    """In a cluster, the reader and the writer are connected to different nodes."""
+
+    def setUp(self) -> None:
+        import redis
+        from redis.cache import CacheConfig
+
+        super().setUp()
+        self.node = self.server.one_node()
+        self.reader: Any = redis.Redis(self.node.host, self.node.port, protocol=3, cache_config=CacheConfig())
+        self.addCleanup(self.reader.close)
+        self.writer = self.server.connect()
+        self.addCleanup(self.writer.close)
+
+    def assert_becomes(self, read: Callable[[], object], expected: object) -> None:
+        deadline = time.monotonic() + INVALIDATED_WITHIN_S
+        while read() != expected and time.monotonic() < deadline:
+            time.sleep(0.01)
+        self.assertEqual(read(), expected)
+
+    def test_a_repeated_read_does_not_reach_the_server(self) -> None:
+        self.writer.call("SET", "key", "value")
+        self.assertEqual(self.reader.get("key"), b"value")
+        before = int(self.node.info("stats")["total_commands_processed"])
+        for _ in range(100):
+            self.assertEqual(self.reader.get("key"), b"value")
+        self.assertLess(int(self.node.info("stats")["total_commands_processed"]), before + 50)
+
+    def test_a_change_by_another_client_is_seen(self) -> None:
+        # redis-py does not cache the absence of a key, so the first round only creates the keys.
+        for value in (b"first", b"second", b"third"):
+            for key in KEYS:
+                self.assertNotEqual(self.reader.get(key), value)
+                self.writer.call("SET", key, value)
+                self.assert_becomes(lambda: self.reader.get(key), value)
+
+    def test_its_own_transaction_is_seen(self) -> None:
+        for key in KEYS:
+            self.writer.call("SET", key, 0)
+            self.assertEqual(self.reader.get(key), b"0")
+            self.assertEqual(self.reader.pipeline().get(key).incr(key).execute(), [b"0", 1])
+            self.assert_becomes(lambda: self.reader.get(key), b"1")
+
+    def test_expiry_is_seen(self) -> None:
+        self.writer.call("HSET", "hash", "field", "value")
+        self.assertEqual(self.reader.hgetall("hash"), {b"field": b"value"})
+        self.writer.call("PEXPIRE", "hash", 500)
+        self.reader.hgetall("hash")  # PEXPIRE has invalidated the key, so this caches it again.
+        self.assert_becomes(lambda: self.reader.hgetall("hash"), {})
+
+    def test_a_flush_is_seen(self) -> None:
+        self.writer.call("SET", "key", "value")
+        self.assertEqual(self.reader.get("key"), b"value")
+        self.writer.call("FLUSHALL")
+        self.assert_becomes(lambda: self.reader.get("key"), None)
+
+
+if __name__ == "__main__":
+    run_with_newer_redis_py()
+    compat_case.main()

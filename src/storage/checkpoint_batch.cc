@@ -1,5 +1,7 @@
 #include "storage/checkpoint_batch.h"
 
+#include <algorithm>
+
 #include "quorate/runtime/process.h"
 
 namespace quorate::storage {
@@ -7,12 +9,15 @@ namespace {
 
 // LMDB copies each page it changes into memory until the commit, and keeps that memory: small
 // transactions keep the process small (docs/performance.md has the measurement).
-constexpr uint64_t kTransactionBytes = 8ull << 20;
+constexpr uint64_t kTransactionBytesMin = 1ull << 20, kTransactionBytesMax = 8ull << 20;
 // What a batch keeps for the next one.
 constexpr uint64_t kCapacityBytesMax = 16ull << 20;
 constexpr uint64_t kStaleRowsPerCall = 4096;
 
 }  // namespace
+
+CheckpointBatch::CheckpointBatch(uint64_t full_bytes)
+    : transaction_bytes(std::clamp(2 * full_bytes, kTransactionBytesMin, kTransactionBytesMax)) {}
 
 void CheckpointBatch::clear() {
   bytes.clear();
@@ -50,7 +55,7 @@ runtime::Status CheckpointBatch::write(RowStore& store) {
   while (record < meta.size()) {
     auto transaction = store.begin_write();
     if (!transaction) return std::unexpected(transaction.error());
-    while (record < meta.size() && (*transaction)->dirty_bytes() < kTransactionBytes) {
+    while (record < meta.size() && (*transaction)->dirty_bytes() < transaction_bytes) {
       const size_t rows_end = meta[record].rows_end;
       if (auto status = write_rows(**transaction, row, stale_done, rows_end); !status)
         return status;

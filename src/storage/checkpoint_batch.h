@@ -31,6 +31,10 @@ struct CheckpointBatch {
     uint16_t slot = 0, db = 0;
     std::string key;
   };
+  // `full_bytes`: at which size it is written.
+  explicit CheckpointBatch(uint64_t full_bytes);
+
+  const uint64_t transaction_bytes;  // of dirty pages
   RowBytes bytes;
   std::vector<Row> rows;
   std::vector<Meta> meta;

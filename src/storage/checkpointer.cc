@@ -1,10 +1,12 @@
 #include "storage/checkpointer.h"
 
+#include <algorithm>
 #include <boost/container/static_vector.hpp>
 #include <spdlog/spdlog.h>
 #include <utility>
 
 #include "quorate/runtime/mutants.h"
+#include "quorate/storage/cache_budget.h"
 #include "quorate/storage/commit_records.h"
 #include "quorate/storage/compressor.h"
 #include "quorate/storage/table_run.h"
@@ -67,7 +69,27 @@ bool Checkpointer::due() const {
   const bool rested = store_.loop_.clock().monotonic_us() >= started_us_ + kRetryUs;
   if (disk_max != 0 && store_.disk_bytes_used_ > disk_max && written != 0 && rested) return true;
   return std::max(written, compressed_bytes_) >= store_.checkpoint_journal_bytes() ||
-         store_.dirty_bytes() >= store_.checkpoint_dirty_bytes();
+         has_too_much_dirty() ||
+         (is_cache(store_.settings_) &&
+          new_tombstone_bytes() > CacheBudget(store_).tombstones_per_checkpoint());
+}
+
+uint64_t Checkpointer::new_tombstone_bytes() const {
+  const uint64_t bytes = store_.table_.tally().tombstone_bytes;
+  return bytes - std::min(bytes, saved_tombstone_bytes_);
+}
+
+void Checkpointer::note_released(const Entry& tombstone) {
+  saved_tombstone_bytes_ -= std::min(saved_tombstone_bytes_, tombstone.memory_bytes());
+}
+
+// Dirty entries cannot be demoted. That does not matter to a cache that has no need to demote, and
+// the later it saves a key, the more likely the key is gone by then.
+bool Checkpointer::has_too_much_dirty() const {
+  if (store_.dirty_bytes() < store_.checkpoint_dirty_bytes()) return false;
+  if (!is_cache(store_.settings_)) return true;
+  const CacheBudget budget(store_);
+  return budget.keys_overflow() || budget.is_exhausted();
 }
 
 void Checkpointer::start(std::function<void()> done) {
@@ -83,6 +105,7 @@ void Checkpointer::start(std::function<void()> done) {
 }
 
 void Checkpointer::end_turn() {
+  saved_tombstone_bytes_ = std::min(saved_tombstone_bytes_, store_.table_.tally().tombstone_bytes);
   if (due()) return begin();
   if (pause_ != nullptr && !ahead()) end_rest();
 }
@@ -94,8 +117,11 @@ void Checkpointer::end_rest() {
 }
 
 bool Checkpointer::hurried() const {
-  return hurry_ || store_.dirty_bytes() >= store_.checkpoint_dirty_bytes() ||
-         !store_.journal().accepts_writes();  // until segments go
+  if (is_cache(store_.settings_) &&
+      new_tombstone_bytes() > CacheBudget(store_).tombstone_allowance()) {
+    return true;
+  }
+  return hurry_ || has_too_much_dirty() || !store_.journal().accepts_writes();  // until segments go
 }
 
 // How long after its begin the checkpoint may be where it is, if nothing is written meanwhile.
@@ -132,16 +158,24 @@ void Checkpointer::begin() {
   clock_.clear();
   large_.reset();
   abandoned_.reset();
-  batch_ = std::make_shared<CheckpointBatch>();
+  batch_ = std::make_shared<CheckpointBatch>(batch_bytes());
   for (auto& [name, value] : store_.commit_records().take_for_checkpoint()) {
     batch_->meta.push_back({std::move(name), std::move(value), 0});
   }
   store_.loop_.post([this] { slice(); });
 }
 
+// The keys of a cache take all of its limit. A batch, and LMDB's copy of it, come on top.
+uint64_t Checkpointer::batch_bytes() const {
+  constexpr uint64_t kOfCacheDivisor = 128, kOfCacheMin = 512u << 10;
+  const uint64_t bytes = store_.checkpoint_batch_bytes();
+  if (!is_cache(store_.settings_)) return bytes;
+  return std::min(bytes, std::max(store_.memory_bytes_max() / kOfCacheDivisor, kOfCacheMin));
+}
+
 bool Checkpointer::full() const {
   const bool copying = large_ && large_->elements != nullptr;
-  return !copying && batch_->memory_bytes() >= store_.checkpoint_batch_bytes();
+  return !copying && batch_->memory_bytes() >= batch_bytes();
 }
 
 void Checkpointer::slice() {
@@ -270,8 +304,7 @@ bool Checkpointer::walk_database(uint16_t slot, uint16_t db, size_t& budget) {
     if (!group.empty() && hash != group_hash) {
       if (!take_group(slot, db, group_hash, group)) return false;
       group.clear();
-      if ((budget == 0 && !whole_) ||
-          batch_->memory_bytes() >= store_.checkpoint_batch_bytes() + kWholeSlotBytes) {
+      if ((budget == 0 && !whole_) || batch_->memory_bytes() >= batch_bytes() + kWholeSlotBytes) {
         hash_ = hash;
         return false;
       }
@@ -526,6 +559,7 @@ void Checkpointer::finish() {
   running_ = false;
   batch_.reset();
   memory_bytes_ = 0;
+  saved_tombstone_bytes_ = store_.table_.tally().tombstone_bytes;
   StoreStatistics& statistics = store_.statistics_;
   ++statistics.checkpoints_completed;
   statistics.checkpoint_us_last = store_.loop_.clock().monotonic_us() - started_us_;

@@ -38,6 +38,8 @@ class Checkpointer {
   void end_turn();
   // A clean value of so many bytes was compressed: as much is to be gained as by its record.
   void note_compressed(size_t plain_bytes) { compressed_bytes_ += plain_bytes; }
+  // A clean tombstone leaves memory, or needs no more than a checkpoint to do so.
+  void note_released(const Entry& tombstone);
   bool running() const { return running_; }
   bool failing() const { return failing_; }
   const std::string& refusal() const { return refusal_; }  // why writes are refused if it fails
@@ -58,7 +60,10 @@ class Checkpointer {
     std::string next = {};                 // element to be copied
   };
 
+  uint64_t new_tombstone_bytes() const;
+  bool has_too_much_dirty() const;
   void begin();
+  uint64_t batch_bytes() const;
   bool full() const;
   void slice();
   void wait_for_slot();
@@ -102,6 +107,7 @@ class Checkpointer {
   unsigned generation_ = 0;
   uint64_t journal_start_ = 0;     // where the journal was when the walk, or the last one, began
   uint64_t compressed_bytes_ = 0;  // since then
+  uint64_t saved_tombstone_bytes_ = 0;  // that another checkpoint would not free
   uint64_t started_us_ = 0;
   uint64_t memory_bytes_ = 0;
   unsigned committed_slot_ = 0;

@@ -1,15 +1,16 @@
 // RemovalMemory: which tombstones must stay, and which may go although there are replicas.
 //
 // A tombstone is there for replicas that have not heard of the removal. Once all have, what is
-// absent is known to be removed by the slot's clock alone. Tombstones that may go are marked dirty,
-// wherever they are, and the next checkpoint erases them. Thread: the shard's.
+// absent is known to be removed by the slot's clock alone. A tombstone that may go is erased at
+// once if its key has no row. Otherwise it is marked dirty, and the next checkpoint erases both.
+// Thread: the shard's.
 #pragma once
 
-#include <boost/unordered/unordered_flat_map.hpp>
 #include <cstddef>
 #include <cstdint>
-#include <memory>
 #include <optional>
+#include <utility>
+#include <vector>
 
 #include "quorate/object/causal_context.h"
 #include "quorate/storage/row_store.h"
@@ -24,21 +25,25 @@ class RemovalMemory {
   // See ShardStore::forget_removals().
   void let_go(uint16_t slot, const object::CausalContext& had_by_all, ShardStore::Forgotten done);
   // The slot is no longer held here.
-  void forget(uint16_t slot) { had_by_all_.erase(slot); }
+  void forget(uint16_t slot);
   bool must_stay(uint16_t slot, const EntryState& tombstone) const;
 
  private:
+  size_t index_of(uint16_t slot) const { return slot / store_.shape().shards; }
   bool all_had(uint16_t slot, object::Dot dot) const;
   struct Walk {
     RowKey at;
     size_t kept = 0;
     ShardStore::Forgotten done;
   };
-  void go_on(const std::shared_ptr<Walk>& walk);
-  void mark(Walk& walk, std::optional<uint64_t> end);
+  void go_on(Walk walk);
+  void go_on_later(Walk walk);
+  void load(Walk walk);
+  void release(Walk& walk, std::optional<uint64_t> end, size_t& budget);
 
   ShardStore& store_;
-  boost::unordered_flat_map<uint16_t, object::CausalContext> had_by_all_;
+  std::vector<object::CausalContext> had_by_all_;         // by slot; empty until the first sweep
+  std::vector<std::pair<uint64_t, Entry*>> without_row_;  // scratch
 };
 
 }  // namespace quorate::storage

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "quorate/runtime/mutants.h"
+#include "quorate/storage/cache_budget.h"
 #include "quorate/storage/dictionaries.h"
 
 #include "storage/checkpointer.h"
@@ -28,15 +29,14 @@ constexpr size_t kCellsPerLook = 32;
 constexpr size_t kEvictedPerTurn = 64;  // for the disk, whose use is known only later
 constexpr uint64_t kEvictionUs = 4000;
 constexpr size_t kEvictedPerLook = 16;
-constexpr uint64_t kEarlyDivisor = 16;
-constexpr uint64_t kShareUs = 100'000;
 // After so many entries one candidate is enough: few keys may have an expiry.
 constexpr size_t kCellsPerVictim = 512;
 constexpr size_t kLoadedPerTurn = 256;
 constexpr size_t kWarmRows = 512;
 constexpr size_t kWarmBytes = 256u << 10;
-// LMDB's dirty pages, the checkpoint's batch and the allocator's slack are not the table's: leave
-// them room.
+constexpr uint64_t kWarmAgainUs = 1'000'000;
+// LMDB's dirty pages, the checkpoint's batch and the allocator's slack are not the table's: a store
+// that is no cache leaves them room.
 constexpr uint64_t kReserveDivisor = 8;
 constexpr uint64_t kReserveMax = 48ull << 20;
 constexpr uint64_t kDiskReliefDivisor = 20;
@@ -49,7 +49,7 @@ runtime::Status unreadable(uint16_t slot, const char* how) {
 }  // namespace
 
 Residency::Residency(ShardStore& store) : store_(store) {
-  hand_.slot = victims_from_.slot = static_cast<uint16_t>(store.shape().shard);
+  hand_.slot = victims_from_.slot = warm_from_.slot = static_cast<uint16_t>(store.shape().shard);
 }
 
 void Residency::load(const object::Key& key, Done done) {
@@ -250,14 +250,21 @@ void Residency::end_turn() {
       out_of_memory_ = true;
     }
   }
-  const bool cache = evicts_for_memory();
-  if (over_limit() && (!cache || store_.keeps_tombstones_)) demote_some();
-  if (cache) evict_some();
+  if (must_demote()) demote_some();
+  const uint64_t created =
+      store_.created_keys() - std::exchange(created_keys_, store_.created_keys());
+  if (!is_cache(store_.settings_)) return;
+  evict_some(created);
+  // Every miss in a slot with cold rows would wait for the disk, and cold keys are never evicted.
+  if (store_.cold_rows_ != 0 && store_.loop_.clock().monotonic_us() >= warm_again_us_) {
+    start_warming();
+  }
 }
 
 // Disk use is known anew only when a checkpoint has erased rows, so evict what the last figure asks
 // for, once.
 void Residency::relieve_disk() {
+  list_databases();
   const uint64_t checkpoints = store_.statistics_.checkpoints_completed;
   if (relief_checkpoint_ != checkpoints) {
     relief_checkpoint_ = checkpoints;
@@ -282,22 +289,22 @@ uint64_t Residency::memory_limit() const {
   return limit - std::min(kReserveMax / store_.shape().shards, limit / kReserveDivisor);
 }
 
-bool Residency::over_limit() const {
+// A lone cache has no use for the disk: it can evict every key, and its tombstones are not saved.
+bool Residency::must_demote() const {
+  if (is_cache(store_.settings_)) {
+    return store_.keeps_tombstones_ && CacheBudget(store_).overflows();
+  }
   return store_.memory_bytes_max() != 0 && store_.memory_bytes() > memory_limit();
 }
 
-bool Residency::evicts_for_memory() const {
-  return store_.settings_.disk_bytes_max == 0 &&
-         store_.settings_.eviction.policy != EvictionPolicy::noeviction;
+// A cache evicts its keys instead, unless their coordinator is another node that fails to.
+bool Residency::demotes_keys(uint16_t slot) const {
+  if (!is_cache(store_.settings_)) return true;
+  return !store_.may_evict(slot) && CacheBudget(store_).keys_overflow();
 }
 
 bool Residency::demotable(const Entry* entry, uint16_t db, uint16_t slot) const {
   const bool clean = !entry->dirty() || runtime::mutant(runtime::Mutant::dirty_entry_demoted);
-  // A cache does not keep on disk what left memory, except that it is gone. What another node is to
-  // evict must stay somewhere if it does not.
-  const bool cached = evicts_for_memory() && (store_.may_evict(slot) ||
-                                              store_.memory_bytes() <= store_.memory_bytes_max());
-  if (cached && entry->form() != Form::tombstone) return false;
   const bool row_says_it = entry->form() != Form::tombstone || entry->row_tombstone();
   if (!clean || !entry->stored() || !row_says_it) return false;
   // A flush must not make it forgotten.
@@ -306,7 +313,7 @@ bool Residency::demotable(const Entry* entry, uint16_t db, uint16_t slot) const 
 }
 
 void Residency::demote_some() {
-  const auto& shape = store_.shape();
+  list_databases();
   const uint64_t now = store_.loop_.clock().monotonic_us();
   const uint64_t checkpoints = store_.statistics_.checkpoints_completed;
   if (now < nothing_until_us_ && checkpoints == nothing_since_) return;
@@ -314,7 +321,7 @@ void Residency::demote_some() {
   const uint64_t began_us = store_.loop_.turn_us();
   hand_until_us_ = began_us + kDemotionUs;
   const size_t before = store_.statistics_.demoted_keys;
-  const unsigned places = shape.slots() * shape.databases;
+  const unsigned places = count_places();
   unsigned place = 0;
   for (may_demote_ = false; place < places && budget > 0; ++place) {
     if (!demote_slot(hand_.db, hand_.slot, budget)) break;
@@ -326,7 +333,7 @@ void Residency::demote_some() {
     nothing_until_us_ = now + kRestPerLook * (store_.loop_.turn_us() - began_us);
   }
   // Go on in another turn, unless all that is left must wait for a checkpoint.
-  if (store_.statistics_.demoted_keys != before && over_limit()) store_.loop_.post([] {});
+  if (store_.statistics_.demoted_keys != before && must_demote()) store_.loop_.post([] {});
 }
 
 // Returns false when the budget ended within the slot.
@@ -334,6 +341,8 @@ bool Residency::demote_slot(uint16_t db, uint16_t slot, size_t& budget) {
   if (!store_.table_.has_database(db)) return true;
   SlotCounts& counts = store_.table_.counts(db, slot);
   if (counts.resident == 0 || store_.stays(slot)) return true;
+  const bool tombstones_only = !demotes_keys(slot);
+  if (tombstones_only && counts.tombstones_on_disk == 0) return true;
   victims_.clear();
   uint64_t group_hash = 0;
   size_t group_begin = 0;
@@ -356,7 +365,9 @@ bool Residency::demote_slot(uint16_t db, uint16_t slot, size_t& budget) {
         }
         if (budget > 0) --budget;
         if (budget % kCellsPerLook == 0 && store_.loop_.turn_us() > hand_until_us_) budget = 0;
-        if (entry->referenced() || !demotable(entry, db, slot)) {
+        if (tombstones_only && entry->form() != Form::tombstone) {
+          group_stays = true;
+        } else if (entry->referenced() || !demotable(entry, db, slot)) {
           may_demote_ = may_demote_ || entry->referenced();
           entry->set_referenced(false);
           group_stays = true;
@@ -370,6 +381,7 @@ bool Residency::demote_slot(uint16_t db, uint16_t slot, size_t& budget) {
   for (const auto& [hash, entry] : victims_) {
     const uint64_t expiry_ms = entry->expiry_ms();
     if (expiry_ms != 0) store_.expiry_cycle_->note_demoted(slot, db, expiry_ms);
+    if (entry->form() == Form::tombstone) store_.checkpointer_->note_released(*entry);
     store_.table_.erase({entry->key(), hash, slot, db}, entry);
   }
   counts.cold += static_cast<uint32_t>(victims_.size());
@@ -378,57 +390,33 @@ bool Residency::demote_slot(uint16_t db, uint16_t slot, size_t& budget) {
   return complete;
 }
 
-// Small keys free nothing before a checkpoint has taken their tombstones: to evict more of them
-// instead would empty the cache. Nodes of a cluster evict what they lead, for all: the first one
-// that is full would lose all of that. So those who have more than their share begin earlier.
 bool Residency::has_too_much() const {
-  const uint64_t limit = memory_limit();
-  const uint64_t all = store_.memory_bytes();
-  const uint64_t leaving =
-      store_.table_.tally().tombstone_bytes + store_.checkpointer_->memory_bytes();
-  const uint64_t bytes = all - std::min(all, leaving);
-  return bytes > limit || (above_share_ > 0 && bytes > limit - limit / kEarlyDivisor);
+  const CacheBudget budget(store_);
+  return budget.is_full() || (share_.is_exceeded() && budget.is_nearly_full());
 }
 
-// By how much what this node leads exceeds its part of the slots.
-void Residency::look_at_share() {
-  const uint64_t now = store_.loop_.clock().monotonic_us();
-  if (!store_.keeps_tombstones_ || now < share_until_us_) return;
-  share_until_us_ = now + kShareUs;
-  uint64_t places = 0, own_places = 0, bytes = 0, own_bytes = 0;
-  RowKey at{static_cast<uint16_t>(store_.shape().shard), 0, 0};
-  for (unsigned left = store_.shape().slots() * store_.shape().databases; left > 0; --left) {
-    const SlotCounts& counts = std::as_const(store_.table_).counts(at.db, at.slot);
-    if (counts.resident != 0) {
-      const bool own = store_.may_evict(at.slot);
-      ++places;
-      bytes += counts.entry_bytes;
-      own_places += own ? 1 : 0;
-      own_bytes += own ? counts.entry_bytes : 0;
-    }
-    at = behind(at);
+// It may exceed its time to evict as many keys as the turn has created, or it would fall behind.
+void Residency::evict_some(uint64_t created) {
+  if (!CacheBudget(store_).is_nearly_full()) return;
+  if (store_.keeps_tombstones_) {
+    share_.update(store_, store_.loop_.clock().monotonic_us());
+    // A search for a victim would pass through all slots, in every turn.
+    if (share_.is_empty() && !CacheBudget(store_).keys_overflow()) return;
   }
-  const uint64_t share = places == 0 ? 0 : bytes / places * own_places;
-  above_share_ = own_bytes - std::min(own_bytes, share);
-}
-
-void Residency::evict_some() {
-  if (store_.memory_bytes_max() == 0) return;
-  if (over_limit()) {
-    look_at_share();
-    if (store_.dirty_bytes() > memory_limit() / kEarlyDivisor) store_.checkpoint(nullptr);
-  }
+  list_databases();
   const uint64_t until_us = store_.loop_.turn_us() + kEvictionUs;
   for (size_t i = 1; has_too_much(); ++i) {
     const Evicted evicted = evict_one();
     if (evicted != Evicted::one) {
-      // The reserve is for what only a checkpoint can free: until it is used up nobody is refused.
+      // In a cluster the other coordinators may still make room.
+      const CacheBudget budget(store_);
       const bool none = evicted == Evicted::none || none_left_;
-      out_of_memory_ = none && store_.memory_bytes() > store_.memory_bytes_max();
+      out_of_memory_ =
+          none && (store_.keeps_tombstones_ ? budget.keys_overflow() : budget.keys_exceed_limit());
       if (evicted == Evicted::later) store_.loop_.post([] {});
       return;
     }
-    if (i % kEvictedPerLook != 0 || store_.loop_.turn_us() < until_us) continue;
+    if (i < created || i % kEvictedPerLook != 0 || store_.loop_.turn_us() < until_us) continue;
     return store_.loop_.post([] {});  // another turn, to go on
   }
 }
@@ -467,7 +455,7 @@ Residency::Evicted Residency::evict_one() {
     }
     return true;
   };
-  const unsigned places = store_.shape().slots() * store_.shape().databases;
+  const unsigned places = count_places();
   // The first place is visited twice: its keys before the hand come last.
   for (unsigned place = 0; place <= places; ++place) {
     const RowKey& at = victims_from_;
@@ -490,7 +478,7 @@ Residency::Evicted Residency::evict_one() {
   barren_ = barren_us_ = 0;
   none_left_ = false;
   if (store_.hear_loss_) store_.hear_loss_(best.key, ShardStore::Loss::evicted);
-  above_share_ -= std::min(above_share_, best.entry->memory_bytes());
+  share_.note_evicted(best.entry->memory_bytes());
   store_.remove(best.key, best.entry);
   ++store_.statistics_.evicted_keys;
   return Evicted::one;
@@ -505,40 +493,75 @@ bool Residency::has_victims(uint16_t db, uint16_t slot) const {
   return counts.resident != 0 && (volatile_only ? counts.volatile_keys : counts.live) != 0;
 }
 
-// The beginning of the next database of the slot or, behind the last one, of the next slot.
+// Database 0 and those that have been used, in each slot.
+unsigned Residency::count_places() const {
+  return store_.shape().slots() * (1 + static_cast<unsigned>(databases_.size()));
+}
+
+// The beginning of the slot's next database in use or, behind the last one, of the next slot.
 RowKey Residency::behind(const RowKey& place) const {
   const auto& shape = store_.shape();
-  if (place.db + 1u < shape.databases) return {place.slot, static_cast<uint16_t>(place.db + 1), 0};
+  const auto next = std::ranges::upper_bound(databases_, place.db);
+  if (next != databases_.end()) return {place.slot, *next, 0};
   const unsigned slot = place.slot + shape.shards;
   return {static_cast<uint16_t>(slot < object::kSlots ? slot : shape.shard), 0, 0};
 }
 
+void Residency::list_databases() {
+  databases_.clear();
+  for (unsigned number = 1; number < store_.shape().databases; ++number) {
+    const auto db = static_cast<uint16_t>(number);
+    if (store_.table_.has_database(db)) databases_.push_back(db);
+  }
+}
+
 void Residency::start_warming() {
-  if (store_.cold_rows_ == 0 || warming_) return;
+  if (warming_) return;
   warming_ = true;
-  warm_from_ = {static_cast<uint16_t>(store_.shape().shard), 0, 0};
   warm();
+}
+
+void Residency::end_warming() {
+  warming_ = false;
+  warm_again_us_ = store_.loop_.clock().monotonic_us() + kWarmAgainUs;
+}
+
+bool Residency::has_free_memory() const {
+  return store_.memory_bytes_max() == 0 || store_.memory_bytes() <= memory_limit() / 10 * 9;
+}
+
+// A store with many times more on disk than in memory was filled under other settings. It must not
+// lose all that because a cache policy is set before `max-disk` is.
+bool Residency::evicts_to_warm() const {
+  constexpr uint64_t kColdPerResidentMax = 2;
+  return is_cache(store_.settings_) && !CacheBudget(store_).is_too_full_to_warm() &&
+         store_.cold_rows_ <= kColdPerResidentMax * store_.table_.size();
+}
+
+// Without free memory only keys are loaded that eviction can make room for.
+bool Residency::is_to_be_warmed(uint16_t db, uint16_t slot, bool free_memory) const {
+  const SlotCounts& counts = std::as_const(store_.table_).counts(db, slot);
+  if (counts.cold == 0 || (warmed_once_ && store_.is_damaged(slot))) return false;
+  return free_memory || !store_.settings_.eviction.volatile_only() ||
+         counts.volatile_keys == counts.live;
 }
 
 // Reads one stretch of a slot after the other while memory has room for it.
 void Residency::warm() {
   const auto& shape = store_.shape();
-  const uint64_t limit = store_.memory_bytes_max();
-  if (limit != 0 && store_.memory_bytes() > memory_limit() / 10 * 9) {
-    warming_ = false;
-    return;
-  }
+  const bool free_memory = has_free_memory();
+  if (store_.cold_rows_ == 0 || (!free_memory && !evicts_to_warm())) return end_warming();
   while (warm_from_.slot < object::kSlots &&
-         (!store_.table_.has_database(warm_from_.db) ||
-          store_.table_.counts(warm_from_.db, warm_from_.slot).cold == 0)) {
+         !is_to_be_warmed(warm_from_.db, warm_from_.slot, free_memory)) {
     warm_from_.hash = 0;
     if (++warm_from_.db < shape.databases) continue;
     warm_from_.db = 0;
     warm_from_.slot = static_cast<uint16_t>(warm_from_.slot + shape.shards);
   }
   if (warm_from_.slot >= object::kSlots) {
-    warming_ = false;
-    return;
+    warm_from_ = {static_cast<uint16_t>(shape.shard), 0, 0};
+    warmed_once_ = true;
+    return end_warming();
   }
   store_.cold_reader_.scan(
       warm_from_, kWarmRows, kWarmBytes, store_.loop_,

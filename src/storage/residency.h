@@ -2,7 +2,8 @@
 //
 // Loads cold keys when a command needs them, demotes clean entries under memory pressure (a clock
 // hand with a second chance), really evicts where a cache policy says so, and warms memory after a
-// start while there is room. Work per turn is bounded. Thread: the shard's. See docs/storage.md.
+// start while there is room; a cache warms whenever it has cold rows. Work per turn is bounded.
+// Thread: the shard's. See docs/storage.md.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>
@@ -13,6 +14,8 @@
 #include <vector>
 
 #include "quorate/storage/shard_store.h"
+
+#include "storage/coordinator_share.h"
 
 namespace quorate::storage {
 
@@ -53,15 +56,14 @@ class Residency {
   void admit(const RowKey& at, std::vector<OwnedEntry> entries);
   void admit(const object::Key& key, OwnedEntry entry);
   ColdReader::Prepare unpacking();
-  bool over_limit() const;
+  bool must_demote() const;
   uint64_t memory_limit() const;
   void demote_some();
   bool demote_slot(uint16_t db, uint16_t slot, size_t& budget);
-  bool evicts_for_memory() const;
+  bool demotes_keys(uint16_t slot) const;
   bool demotable(const Entry* entry, uint16_t db, uint16_t slot) const;
   bool has_too_much() const;
-  void look_at_share();
-  void evict_some();
+  void evict_some(uint64_t created);
   enum class Evicted : uint8_t {
     one,
     none,   // the policy admits none
@@ -70,8 +72,14 @@ class Residency {
   Evicted evict_one();
   uint64_t candidates() const;
   bool has_victims(uint16_t db, uint16_t slot) const;
+  void list_databases();
+  unsigned count_places() const;
   RowKey behind(const RowKey& place) const;
   void relieve_disk();
+  void end_warming();
+  bool has_free_memory() const;
+  bool evicts_to_warm() const;
+  bool is_to_be_warmed(uint16_t db, uint16_t slot, bool free_memory) const;
   void warm();
 
   ShardStore& store_;
@@ -87,6 +95,7 @@ class Residency {
   struct Unpacking;
   std::shared_ptr<const Unpacking> unpacking_;
   bool out_of_memory_ = false;
+  std::vector<uint16_t> databases_;  // in use, other than 0, as list_databases() found them
 
   uint64_t relief_checkpoint_ = UINT64_MAX;
   uint64_t relief_bytes_ = 0;
@@ -102,8 +111,8 @@ class Residency {
   uint64_t barren_us_ = 0;  // what that took
   // It looks again then, or when there are others.
   uint64_t barren_until_us_ = 0, barren_candidates_ = 0;
-  size_t above_share_ = 0;
-  uint64_t share_until_us_ = 0;  // when that is looked at again
+  CoordinatorShare share_;
+  uint64_t created_keys_ = 0;  // of the store, at the end of the last turn
 
   RowKey hand_;                 // the next to be demoted
   uint64_t hand_until_us_ = 0;  // of the turn
@@ -113,6 +122,8 @@ class Residency {
 
   // Warming.
   bool warming_ = false;
+  bool warmed_once_ = false;
+  uint64_t warm_again_us_ = UINT64_MAX;  // not during recovery
   RowKey warm_from_;
 };
 

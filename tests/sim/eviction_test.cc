@@ -59,7 +59,7 @@ TEST_P(FullCache, RefusesNoWriteAlone) {
   EXPECT_EQ(fill(world, *wire), "");
   const storage::ShardStore& store = *node.shards()[0].store;
   EXPECT_GT(store.statistics().evicted_keys, 1000);
-  EXPECT_LT(store.memory_bytes(), kMemoryBytes * 5 / 4);
+  EXPECT_LT(store.table().memory_bytes(), kMemoryBytes * 11 / 10);
 }
 
 INSTANTIATE_TEST_SUITE_P(Policies, FullCache,
@@ -91,7 +91,7 @@ TEST_P(SmallKeys, FillTheCacheAllTheTime) {
     return wire->to_client;
   };
   ASSERT_EQ(send(redis::encode_request({"SELECT", database}), 1), redis::kOk);
-  constexpr int kAtLeast = 100'000;  // there is room for 150,000
+  constexpr int kAtLeast = 100'000;  // there is room for 170,000 or more
   constexpr int kRounds = 45, kKeysPerRound = 5000;
   int key = 0, most = 0;
   for (int round = 0; round < kRounds; ++round) {
@@ -105,7 +105,9 @@ TEST_P(SmallKeys, FillTheCacheAllTheTime) {
     most = std::max(most, now);
     ASSERT_GE(now, std::min(key, kAtLeast)) << "after " << key;
   }
-  EXPECT_LT(most, key / 4 * 3) << "it was never full";
+  constexpr uint64_t kBytesPerKey = 40;  // an entry and its cell
+  static_assert(uint64_t{kRounds} * kKeysPerRound * kBytesPerKey > 2 * kMemoryBytes);
+  EXPECT_LT(static_cast<uint64_t>(most) * kBytesPerKey, 2 * kMemoryBytes);
 }
 
 INSTANTIATE_TEST_SUITE_P(Nodes, SmallKeys,

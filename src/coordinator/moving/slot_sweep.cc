@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "quorate/repair/slot_source.h"
+#include "quorate/storage/cache_budget.h"
 
 namespace quorate::coordinator {
 namespace {
@@ -13,8 +14,13 @@ using cluster::ClusterView;
 using cluster::PeerCalls;
 
 constexpr uint64_t kTimeoutUs = 5'000'000;
-// Fewer tombstones, or less than one in so many rows, are not worth the reading.
-constexpr uint64_t kTombstonesMin = 16, kRowsPerTombstone = 4;
+constexpr uint64_t kCacheTickUs = 100'000;
+constexpr unsigned kCacheTicksPerPass = SlotSweep::kEveryUs / kCacheTickUs;  // at most
+// A cache passes through its slots once in so many changes as its limit has KiB. Half of them leave
+// a tombstone of about 64 bytes, so these take 3 % of the limit.
+constexpr uint64_t kCacheBytesPerChange = 1024;
+constexpr size_t kSweptSlotsPerTurn = 64;
+constexpr uint64_t kSweepTurnUs = 1000;
 
 struct Said {
   std::vector<repair::Compared> slots;
@@ -47,13 +53,18 @@ SlotSweep::SlotSweep(runtime::Loop& loop, PeerCalls& calls, storage::ShardStore&
       actors_(actors),
       offer_(std::move(offer)),
       renew_(std::move(renew)),
+      regular_{store.shape().shard},
+      cache_{store.shape().shard},
       swept_(store.shape().slots()),
-      next_slot_(store.shape().shard),
       timer_(loop.start_timer(kEveryUs, kEveryUs, [this] { look(); })) {}
 
 void SlotSweep::set_view(std::shared_ptr<const ClusterView> view) {
-  if (view_ == nullptr || view_->ring_digest() != view->ring_digest()) noted_.clear();
+  if (view_ == nullptr || view_->ring_digest() != view->ring_digest()) {
+    regular_.noted.clear();
+    cache_.noted.clear();
+  }
   view_ = std::move(view);
+  follow_settings();
 }
 
 bool SlotSweep::all_well() const {
@@ -68,54 +79,99 @@ void SlotSweep::look() {
   for (const auto& [slot, lost] : std::vector(store_.damaged().begin(), store_.damaged().end())) {
     if (lost && view_ != nullptr && held_here(slot)) renew_(slot);
   }
-  std::vector<repair::SlotClock> noted = std::exchange(noted_, {});
-  if (!all_well() || !round_.expired()) return;
-  if (!noted.empty()) ask(std::move(noted));
+  follow_settings();
+  if (!all_well() || !regular_.round.expired()) return regular_.noted.clear();
+  if (!regular_.noted.empty()) ask(regular_);
   note_slots();
   const auto is_damaged = [this](const auto& of) { return store_.is_damaged(of.slot); };
-  const bool urgent = std::ranges::any_of(noted_, is_damaged);
-  if (urgent && round_.expired()) ask(std::exchange(noted_, {}));
+  const bool urgent = std::ranges::any_of(regular_.noted, is_damaged);
+  if (urgent && regular_.round.expired()) ask(regular_);
+}
+
+uint16_t SlotSweep::take_slot(Series& series) const {
+  const auto slot = static_cast<uint16_t>(series.next_slot);
+  series.next_slot += store_.shape().shards;
+  if (series.next_slot >= object::kSlots) series.next_slot = store_.shape().shard;
+  return slot;
 }
 
 void SlotSweep::note_slots() {
-  const auto& shape = store_.shape();
-  for (unsigned looked = 0; looked < shape.slots() && noted_.size() < repair::kComparedSlotsMax;
-       ++looked) {
-    const auto slot = static_cast<uint16_t>(next_slot_);
-    next_slot_ += shape.shards;
-    if (next_slot_ >= object::kSlots) next_slot_ = shape.shard;
+  constexpr Threshold kWorthReading{.tombstones = 16, .entries_per_tombstone = 4};
+  auto& noted = regular_.noted;
+  for (unsigned left = store_.shape().slots(); left > 0 && noted.size() < repair::kComparedSlotsMax;
+       --left) {
+    const uint16_t slot = take_slot(regular_);
     const storage::SlotClocks& clocks = store_.clocks();
-    const bool wanted = held_here(slot) ? has_tombstones(slot)
+    const bool wanted = held_here(slot) ? has_tombstones(slot, kWorthReading)
                                         : store_.has_keys(slot) || !clocks.clock(slot).empty();
-    if (wanted || store_.is_damaged(slot)) noted_.push_back({slot, clocks.clock(slot)});
+    if (wanted || store_.is_damaged(slot)) noted.push_back({slot, clocks.clock(slot)});
   }
-  std::ranges::sort(noted_, {}, &repair::SlotClock::slot);
 }
 
-// Whether it has enough of them that may be able to go.
-bool SlotSweep::has_tombstones(uint16_t slot) {
-  const auto& shape = store_.shape();
-  uint64_t rows = 0, tombstones = 0;
-  for (unsigned db = 0; db < shape.databases; ++db) {
-    if (!store_.table().has_database(static_cast<uint16_t>(db))) continue;
-    const storage::SlotCounts& counts = store_.table().counts(static_cast<uint16_t>(db), slot);
-    rows += counts.on_disk;
-    tombstones += counts.tombstones_on_disk;
+void SlotSweep::follow_settings() {
+  if (view_ == nullptr || view_->alone() || !storage::is_cache(store_.settings())) {
+    cache_.noted.clear();
+    cache_timer_.reset();
+  } else if (cache_timer_ == nullptr) {
+    cache_timer_ = loop_.start_timer(kCacheTickUs, kCacheTickUs, [this] { look_at_cache(); });
   }
-  Swept& last = swept_[slot / shape.shards];
-  last.kept = std::min(last.kept, tombstones);
-  if (tombstones - last.kept < std::max(kTombstonesMin, rows / kRowsPerTombstone)) return false;
+}
+
+void SlotSweep::look_at_cache() {
+  const uint64_t slots = store_.shape().slots();
+  const uint64_t changes = store_.changes() - std::exchange(cache_changes_, store_.changes());
+  const uint64_t changes_per_pass = store_.memory_bytes_max() / kCacheBytesPerChange + 1;
+  cache_slots_due_ += slots / kCacheTicksPerPass + 1 + changes * slots / changes_per_pass;
+  cache_slots_due_ = std::min(cache_slots_due_, slots);
+  if (!all_well()) return cache_.noted.clear();
+  if (!cache_.noted.empty()) {
+    if (++cache_waited_ticks_ < cache_delay_ticks_ || !cache_.round.expired()) return;
+    ask(cache_);
+  }
+  // Each round makes the other members sync their journals, so rounds are few and large.
+  if (cache_slots_due_ >= std::min(slots, repair::kComparedSlotsMax)) note_cache_slots();
+}
+
+void SlotSweep::note_cache_slots() {
+  constexpr Threshold kWorthWalking{.tombstones = 1, .entries_per_tombstone = 64};
+  for (; cache_slots_due_ > 0 && cache_.noted.size() < repair::kComparedSlotsMax;
+       --cache_slots_due_) {
+    const uint16_t slot = take_slot(cache_);
+    if (held_here(slot) && !store_.is_damaged(slot) && has_tombstones(slot, kWorthWalking)) {
+      cache_.noted.push_back({slot, store_.clocks().clock(slot)});
+    }
+  }
+  cache_waited_ticks_ = 0;
+}
+
+// Whether it has enough of them that no round has dealt with.
+bool SlotSweep::has_tombstones(uint16_t slot, Threshold threshold) const {
+  const auto& shape = store_.shape();
+  uint64_t entries = 0, live = 0;
+  for (unsigned db = 0; db < shape.databases; ++db) {
+    const storage::SlotCounts& counts = store_.table().counts(static_cast<uint16_t>(db), slot);
+    entries += counts.resident + counts.cold;
+    live += counts.live;
+  }
+  const Swept& last = swept_[slot / shape.shards];
+  const auto checkpoints = static_cast<uint32_t>(store_.statistics().checkpoints_completed);
+  const uint64_t kept = last.checkpoints == checkpoints ? last.kept : 0;
+  const uint64_t enough = std::max(threshold.tombstones, entries / threshold.entries_per_tombstone);
+  if (entries < live + kept + enough) return false;
   // Else the next checkpoint erases what could go.
   return dots_in(store_.clocks().clock(slot)) != last.dots;
 }
 
-void SlotSweep::ask(std::vector<repair::SlotClock> slots) {
+void SlotSweep::ask(Series& series) {
+  std::vector<repair::SlotClock> slots = std::exchange(series.noted, {});
+  std::ranges::sort(slots, {}, &repair::SlotClock::slot);
   for (repair::SlotClock& of : slots) {
     if (store_.is_damaged(of.slot)) of.clock = store_.clocks().clock(of.slot);  // it must be exact
   }
   const std::string question = encode_compare(slots, actors_, repair::Lacking::asked);
   const auto round = std::make_shared<Round>();
-  round_ = round;
+  series.round = round;
+  round->of_cache = &series == &cache_;
   round->ring_digest = view_->ring_digest();
   round->may_go.assign(slots.size(), true);
   round->slots = std::move(slots);
@@ -136,6 +192,7 @@ void SlotSweep::answered(const std::shared_ptr<Round>& of, ClusterView::Place me
   if (round.ring_digest != view_->ring_digest()) return;
   const auto said_all = answer ? decode_answer(*answer, round.slots.size()) : std::nullopt;
   bool lacks_hints = false;
+  size_t lacking = 0;
   for (size_t i = 0; i < round.slots.size(); ++i) {
     const uint16_t slot = round.slots[i].slot;
     const Compared said = said_all ? said_all->slots[i] : Compared::more;
@@ -143,12 +200,19 @@ void SlotSweep::answered(const std::shared_ptr<Round>& of, ClusterView::Place me
     const bool harmless = !holds && (said == Compared::nothing || !held_here(slot));
     round.may_go[i] = round.may_go[i] && (said == Compared::covered || harmless);
     lacks_hints = lacks_hints || (holds && !held_here(slot) && said != Compared::covered);
+    lacking += holds && said != Compared::covered ? 1 : 0;
   }
+  round.too_early = round.too_early || (said_all && 2 * lacking > round.slots.size());
   if (said_all) keep_what_is_late(round, said_all->ahead);
   if (said_all && lacks_hints && view_->conflict_policies().any_sloppy()) {
     offer_(view_->member(member).id);
   }
-  if (--round.missing == 0) let_go(of, 0);
+  if (--round.missing != 0) return;
+  if (round.of_cache) {
+    const unsigned ticks = round.too_early ? 2 * cache_delay_ticks_ : cache_delay_ticks_ / 2;
+    cache_delay_ticks_ = std::clamp(ticks, 1U, kCacheTicksPerPass);
+  }
+  let_go_in_new_turn(of);
 }
 
 // A change that was made without knowledge of a removal may still need its tombstone (counter.h).
@@ -163,15 +227,20 @@ void SlotSweep::keep_what_is_late(Round& round, const repair::CompareQuestion& a
   }
 }
 
+void SlotSweep::let_go_in_new_turn(const std::shared_ptr<Round>& round) {
+  loop_.post([this, round] {
+    round->turn_slots = kSweptSlotsPerTurn;
+    round->turn_until_us = loop_.turn_us() + kSweepTurnUs;
+    let_go(round);
+  });
+}
+
 // One slot after the other.
-void SlotSweep::let_go(const std::shared_ptr<Round>& round, size_t next) {
-  while (next < round->slots.size() && !round->may_go[next]) ++next;
+void SlotSweep::let_go(const std::shared_ptr<Round>& round) {
+  while (round->next < round->slots.size() && !round->may_go[round->next]) ++round->next;
   const bool changed = round->ring_digest != view_->ring_digest() || !all_well();
-  if (next == round->slots.size() || changed) return;
-  const repair::SlotClock& of = round->slots[next];
-  const auto go_on = [this, round, next] {
-    loop_.post([this, round, next] { let_go(round, next + 1); });
-  };
+  if (round->next == round->slots.size() || changed) return;
+  const repair::SlotClock& of = round->slots[round->next++];
   const bool damaged = store_.is_damaged(of.slot);
   if (damaged || !held_here(of.slot)) {
     const bool same = store_.clocks().clock(of.slot) == of.clock;
@@ -181,11 +250,14 @@ void SlotSweep::let_go(const std::shared_ptr<Round>& round, size_t next) {
       store_.drop_slot(of.slot);
       store_.mended(of.slot);
     }
-    return go_on();
+    return let_go_in_new_turn(round);
   }
-  store_.forget_removals(of.slot, of.clock, [this, &of, go_on](size_t kept) {
-    swept_[of.slot / store_.shape().shards] = {dots_in(of.clock), kept};
-    go_on();
+  store_.forget_removals(of.slot, of.clock, [this, &of, round](size_t kept) {
+    swept_[of.slot / store_.shape().shards] = {
+        dots_in(of.clock), static_cast<uint32_t>(kept),
+        static_cast<uint32_t>(store_.statistics().checkpoints_completed)};
+    const bool turn_is_over = --round->turn_slots == 0 || loop_.turn_us() > round->turn_until_us;
+    turn_is_over ? let_go_in_new_turn(round) : let_go(round);
   });
 }
 

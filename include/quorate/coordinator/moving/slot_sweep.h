@@ -3,6 +3,9 @@
 //
 // Of each it first asks whether the other members have on disk all that the slot's clock here says.
 // All members must be well: one that is away may still have what was removed, or need what is here.
+//
+// A cache removes a key for each one that it stores, and keeps the tombstones in memory. So it has
+// a second series of rounds, for tombstones only, whose pace follows the rate of changes.
 // Thread: the shard's.
 #pragma once
 
@@ -38,18 +41,38 @@ class SlotSweep {
     uint64_t ring_digest = 0;
     std::vector<bool> may_go;  // by slot
     size_t missing = 0;        // answers
+    bool of_cache = false;
+    bool too_early = false;      // a replica did not have the changes of most slots yet
+    size_t next = 0;             // slot to be let go
+    size_t turn_slots = 0;       // that may still be let go in this turn, …
+    uint64_t turn_until_us = 0;  // … and until when
+  };
+  // Rounds that follow one another through the slots.
+  struct Series {
+    unsigned next_slot = 0;
+    std::vector<repair::SlotClock> noted = {};  // for the next round
+    std::weak_ptr<Round> round = {};            // the last one
+  };
+  // Fewer tombstones, or fewer than one in so many entries, are not worth a walk of their slot.
+  struct Threshold {
+    uint64_t tombstones = 0, entries_per_tombstone = 0;
   };
 
   bool all_well() const;
   bool held_here(uint16_t slot) const { return view_->holds(slot, view_->self()); }
   void look();
   void note_slots();
-  void ask(std::vector<repair::SlotClock> slots);
-  bool has_tombstones(uint16_t slot);
+  void follow_settings();
+  void look_at_cache();
+  void note_cache_slots();
+  uint16_t take_slot(Series& series) const;
+  void ask(Series& series);
+  bool has_tombstones(uint16_t slot, Threshold threshold) const;
   void answered(const std::shared_ptr<Round>& round, cluster::ClusterView::Place member,
                 const cluster::PeerCalls::Answer& answer);
   void keep_what_is_late(Round& round, const repair::CompareQuestion& ahead);
-  void let_go(const std::shared_ptr<Round>& round, size_t next);
+  void let_go_in_new_turn(const std::shared_ptr<Round>& round);
+  void let_go(const std::shared_ptr<Round>& round);
 
   runtime::Loop& loop_;
   cluster::PeerCalls& calls_;
@@ -58,15 +81,18 @@ class SlotSweep {
   const std::function<void(const object::NodeId&)> offer_;
   const std::function<void(uint16_t slot)> renew_;
   std::shared_ptr<const cluster::ClusterView> view_;
-  std::vector<repair::SlotClock> noted_;
-  std::weak_ptr<Round> round_;  // the last one
+  Series regular_, cache_;
+  uint64_t cache_changes_ = 0;    // of the store, at the last tick
+  uint64_t cache_slots_due_ = 0;  // to be looked at
+  // Between noting a round's clocks and asking for them, so that the replicas have the changes.
+  unsigned cache_delay_ticks_ = 1, cache_waited_ticks_ = 0;
   struct Swept {
-    uint64_t dots = 0;  // in the clock that all had
-    uint64_t kept = 0;  // tombstones that could not go
+    uint64_t dots = 0;         // in the clock that all had
+    uint32_t kept = 0;         // tombstones that could not go yet, …
+    uint32_t checkpoints = 0;  // … until another checkpoint has completed
   };
   std::vector<Swept> swept_;  // by slot
-  unsigned next_slot_;
-  std::unique_ptr<runtime::Timer> timer_;
+  std::unique_ptr<runtime::Timer> timer_, cache_timer_;
 };
 
 }  // namespace quorate::coordinator

@@ -192,7 +192,10 @@ class UvLoopImpl final : public UvLoop {
     uv_check_init(&loop_, &check_);
     uv_check_start(&check_, [](uv_check_t* h) {
       auto* self = static_cast<UvLoopImpl*>(h->data);
-      if (std::exchange(self->posted_here_, false)) self->drain();
+      // What the second poll has posted belongs to this turn, like what the first one has.
+      const bool posted_in_turn =
+          self->polled_again_ && uv_is_active(reinterpret_cast<uv_handle_t*>(&self->idle_)) != 0;
+      if (std::exchange(self->posted_here_, false) || posted_in_turn) self->drain();
       if (self->polls_again()) return;
       self->end_turn();
     });

@@ -102,7 +102,10 @@ std::vector<std::string> events_of_two_sockets(bool gathering) {
   loop->set_gathering(gathering);
   HeardSocket caused(*loop, [&] {
     events.emplace_back("caused");
-    loop->stop();
+    loop->post([&] {
+      events.emplace_back("posted");
+      loop->stop();
+    });
   });
   HeardSocket cause(*loop, [&] {
     events.emplace_back("cause");
@@ -119,9 +122,9 @@ TEST(UvLoop, GathersWhatArrivesWhileItHandlesAPoll) {
   ASSERT_GE(plain.size(), 4U);
   EXPECT_EQ(plain[1], "end") << "each poll is a turn";
   const auto gathered = events_of_two_sockets(true);
-  ASSERT_GE(gathered.size(), 3U);
-  EXPECT_EQ(std::vector(gathered.begin(), gathered.begin() + 3),
-            (std::vector<std::string>{"cause", "caused", "end"}));
+  ASSERT_GE(gathered.size(), 4U);
+  EXPECT_EQ(std::vector(gathered.begin(), gathered.begin() + 4),
+            (std::vector<std::string>{"cause", "caused", "posted", "end"}));
 }
 
 TEST(UvLoop, TimersRepeatUntilDestroyed) {

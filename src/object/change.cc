@@ -6,7 +6,6 @@
 //            slot, context
 #include "quorate/object/change.h"
 
-#include <array>
 #include <cassert>
 #include <optional>
 
@@ -27,19 +26,8 @@ constexpr uint8_t kChangeHasElement = 0x40;
 constexpr uint8_t kChangeBits =
     kChangeKindMask | kChangeHasExpiry | kChangeHasSuperseded | kChangeHasElement;
 constexpr std::size_t kMinDotBytes = 2;
-// Kind, db, actor, n, hlc, expiry and the key's size, each at its longest.
-constexpr std::size_t kHeadBytesMax = 1 + 8 + 5 * 10;
-
-char* put_varint(char* out, uint64_t value) {
-  for (; value >= 0x80; value >>= 7) *out++ = static_cast<char>(value | 0x80);
-  *out++ = static_cast<char>(value);
-  return out;
-}
-
-char* put_fixed64(char* out, uint64_t value) {
-  for (int shift = 0; shift < 64; shift += 8) *out++ = static_cast<char>(value >> shift);
-  return out;
-}
+// Kind, hlc, and db, actor, n, expiry, three sizes and a count, each at its longest.
+constexpr std::size_t kHeadBytesMax = 1 + 8 + 8 * PlaceWriter::kVarintBytesMax;
 
 bool is_translated(ChangeKind kind) { return kind >= ChangeKind::delta; }
 
@@ -138,33 +126,40 @@ uint64_t ChangeWriter::index_of(ActorId actor) {
 }
 
 void ChangeWriter::add(const Change& change) {
-  std::array<char, kHeadBytesMax> head{};
   unsigned kind = static_cast<uint8_t>(change.kind);
   if (change.expiry_ms != 0) kind |= kChangeHasExpiry;
   if (!change.superseded.empty()) kind |= kChangeHasSuperseded;
   if (!change.element.empty()) kind |= kChangeHasElement;
-  char* end = head.data();
-  *end++ = static_cast<char>(kind);
-  end = put_varint(end, change.db);
-  end = put_varint(end, index_of(change.dot.actor));
-  end = put_varint(end, change.dot.n);
-  end = put_fixed64(end, change.hlc);
-  if (change.expiry_ms != 0) end = put_varint(end, change.expiry_ms);
-  end = put_varint(end, change.key.size());
-  body_.append(head.data(), static_cast<std::size_t>(end - head.data()));
-  body_.append(change.key);
-  ByteWriter out(body_);
-  if (!change.element.empty()) out.sized(change.element);
-  if (!change.superseded.empty()) {
-    out.varint(change.superseded.size());
-    for (const Dot dot : change.superseded) {
-      out.varint(index_of(dot.actor));
-      out.varint(dot.n);
-    }
-  }
+  const bool is_raw = change.kind == ChangeKind::raw;
+  const std::size_t begin = body_.size();
+  const std::size_t bytes_max = kHeadBytesMax + change.key.size() + change.element.size() +
+                                change.superseded.size() * 2 * PlaceWriter::kVarintBytesMax +
+                                (is_raw ? change.payload.size() : 0);
+  body_.resize_and_overwrite(begin + bytes_max, [&](char* body, std::size_t /*size*/) {
+    PlaceWriter out(body + begin);
+    const auto sized = [&out](std::string_view bytes) {
+      out.varint(bytes.size());
+      out.raw(bytes);
+    };
+    const auto dot = [&](Dot of) {
+      out.varint(index_of(of.actor));
+      out.varint(of.n);
+    };
+    out.byte(static_cast<uint8_t>(kind));
+    out.varint(change.db);
+    dot(change.dot);
+    for (int shift = 0; shift < 64; shift += 8) out.byte(static_cast<uint8_t>(change.hlc >> shift));
+    if (change.expiry_ms != 0) out.varint(change.expiry_ms);
+    sized(change.key);
+    if (!change.element.empty()) sized(change.element);
+    if (!change.superseded.empty()) out.varint(change.superseded.size());
+    for (const Dot superseded : change.superseded) dot(superseded);
+    if (is_raw) sized(change.payload);
+    return static_cast<std::size_t>(out.end() - body);
+  });
   if (is_translated(change.kind)) return add_translated(change);
-  if (change.kind == ChangeKind::raw) out.sized(change.payload);
   if (change.kind == ChangeKind::counter) {
+    ByteWriter out(body_);
     out.signed128(change.total);
     out.varint(change.since);
   }

@@ -10,18 +10,24 @@ void RecentDots::add(const object::Change& change, uint64_t hash) {
   if (added_ == UINT32_MAX) {
     entries_.clear();
     last_.clear();
-    added_ = 0;
+    added_ = linked_ = 0;
   }
-  last_.resize(object::kSlots);
-  Entry entry;
+  const size_t place = ++added_ % capacity_;
+  if (place >= entries_.size()) entries_.resize(place + 1);
+  Entry& entry = entries_[place];
   entry.dot = change.dot;
   entry.slot = change.slot;
   entry.flush = object::is_flush(change.kind);
   entry.place = {change.db, entry.flush ? 0 : hash};
-  entry.before = std::exchange(last_[change.slot], ++added_);
-  const size_t place = added_ % capacity_;
-  if (place >= entries_.size()) entries_.resize(place + 1);
-  entries_[place] = entry;
+}
+
+void RecentDots::link() const {
+  last_.resize(object::kSlots);
+  if (added_ - linked_ > capacity_) linked_ = added_ - static_cast<uint32_t>(capacity_);
+  while (linked_ != added_) {
+    const Entry& entry = entries_[++linked_ % capacity_];
+    entry.before = std::exchange(last_[entry.slot], linked_);
+  }
 }
 
 std::optional<std::vector<RecentDots::Place>> RecentDots::find(
@@ -33,8 +39,8 @@ std::optional<std::vector<RecentDots::Place>> RecentDots::find(
   if (wanted > entries_.size()) return std::nullopt;
   object::CausalContext found;
   std::vector<Place> places;
-  const uint32_t last = last_.empty() ? 0 : last_[slot];
-  for (const Entry* entry = find(last); entry != nullptr; entry = find(entry->before)) {
+  link();
+  for (const Entry* entry = find(last_[slot]); entry != nullptr; entry = find(entry->before)) {
     if (!dots.covers(entry->dot)) continue;
     found.add(entry->dot);
     if (!entry->flush) places.push_back(entry->place);

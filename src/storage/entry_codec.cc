@@ -26,8 +26,10 @@ void write_change(PlaceWriter& out, const EntryState& state) {
 }
 
 // Up to the payload.
-void write_head(PlaceWriter& out, std::string_view key, const EntryState& state,
+void write_head(PlaceWriter& to, std::string_view key, const EntryState& state,
                 size_t payload_bytes) {
+  // A local writer stays in a register; the caller's would be reloaded after every byte.
+  PlaceWriter out = to;
   out.byte(static_cast<uint8_t>(state.form));
   out.byte((state.expiry_ms != 0 ? kHasExpiry : 0) | (state.compressed ? kCompressed : 0));
   write_change(out, state);
@@ -35,6 +37,7 @@ void write_head(PlaceWriter& out, std::string_view key, const EntryState& state,
   out.varint(key.size());
   out.raw(key);
   out.varint(payload_bytes);
+  to = out;
 }
 
 void write_entry(PlaceWriter& out, std::string_view key, const EntryState& state) {

@@ -52,6 +52,22 @@ TEST(RecentDots, SaysNothingOfWhatItDoesNotKnow) {
   EXPECT_FALSE(recent.find(kSlot, object::CausalContext::up_to({kActor, 1u << 30})));
 }
 
+TEST(RecentDots, FindsTheLatestHoweverManyWereAddedSinceTheLastSearch) {
+  RecentDots recent(4);
+  uint64_t n = 0;
+  for (const int added : {2, 1, 3, 4, 5, 1, 11}) {
+    for (int i = 0; i < added; ++i) {
+      const std::string key = std::to_string(++n);
+      recent.add(change(key, n), hash_of(key));
+      recent.add(change(key, n, kSlot + 1), hash_of(key));
+    }
+    const auto places = recent.find(kSlot, dots({n - 1, n}));
+    ASSERT_TRUE(places) << n;
+    EXPECT_EQ(places->size(), 2U) << n;
+    EXPECT_FALSE(n > 2 && recent.find(kSlot, dots({n - 2}))) << n;
+  }
+}
+
 TEST(RecentDots, AFlushIsKnownAndHasNoKey) {
   RecentDots recent;
   object::Change flush = change("", 1);

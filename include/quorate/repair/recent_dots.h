@@ -42,7 +42,7 @@ class RecentDots {
     Place place;
     uint16_t slot = 0;
     bool flush = false;
-    uint32_t before = 0;  // the number of the slot's entry before this one
+    mutable uint32_t before = 0;  // the number of the slot's entry before this one, once linked
   };
 
   const Entry* find(uint32_t number) const {  // null: forgotten
@@ -50,10 +50,15 @@ class RecentDots {
     return known ? &entries_[number % capacity_] : nullptr;
   }
 
+  // Links the entries that were added since the last call to the others of their slots. This is
+  // left to find(), which is rare, because it would cost every change a cache miss.
+  void link() const;
+
   const size_t capacity_;
-  std::vector<Entry> entries_;  // by number, a ring once it is full
-  std::vector<uint32_t> last_;  // by slot: the number of its last entry
-  uint32_t added_ = 0;          // the last number
+  std::vector<Entry> entries_;          // by number, a ring once it is full
+  mutable std::vector<uint32_t> last_;  // by slot: the number of its last linked entry
+  uint32_t added_ = 0;                  // the last number
+  mutable uint32_t linked_ = 0;         // the last number that link() has seen
 };
 
 }  // namespace quorate::repair

@@ -94,7 +94,7 @@ ShardEngine::~ShardEngine() {
 
 void ShardEngine::set_shard_cluster(coordinator::ShardCluster* cluster) {
   shard_cluster_ = cluster;
-  serve_peer_requests(*this, shard_cluster_->calls());
+  serve_peer_requests(*this, turn_input_->routed(), shard_cluster_->calls());
   serve_slot_questions(*this, shard_cluster_->calls());
   serve_node_questions(*this, shard_cluster_->calls());
   tracking_feed_->serve(shard_cluster_->calls());
@@ -399,6 +399,7 @@ void ShardEngine::flush_at_turn_end(const std::shared_ptr<Session>& session) {
 
 void ShardEngine::end_turn() {
   turn_input_->run();
+  turn_input_->routed().start();
   tracking_feed_->end_turn();
   if (!recovering_) end_turn_of_store();
   if (to_flush_.empty()) return;

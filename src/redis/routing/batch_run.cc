@@ -25,26 +25,47 @@ constexpr uint64_t kOwnQuorumUs = 2'000'000;
 // answer may be more than its link takes.
 constexpr size_t kAnswersBytesMax = size_t{32} << 20;
 
+struct KeyInGroup {
+  const object::Key* key = nullptr;
+  BatchRun::Group group = 0;
+};
+
 struct ByKey {
-  using is_avalanching = void;
-  size_t operator()(const object::Key* key) const { return key->hash + key->db; }
-  bool operator()(const object::Key* one, const object::Key* other) const {
-    return one->hash == other->hash && one->db == other->db && one->name == other->name;
+  size_t operator()(const KeyInGroup& of) const { return of.key->hash + of.key->db + of.group; }
+  bool operator()(const KeyInGroup& one, const KeyInGroup& other) const {
+    return one.group == other.group && one.key->hash == other.key->hash &&
+           one.key->db == other.key->db && one.key->name == other.key->name;
   }
 };
 
 }  // namespace
 
-void BatchRun::start(runtime::Executor& receiver, runtime::Task ended) {
+void BatchRun::reserve(size_t requests, size_t bytes) {
+  requests_.reserve(requests, bytes);
+  states_.reserve(requests);
+  groups_.reserve(requests);
+}
+
+BatchRun::Group BatchRun::add_group() {
+  groups_.emplace_back();
+  return static_cast<Group>(groups_.size() - 1);
+}
+
+void BatchRun::start() {
   seal();
-  receiver_ = &receiver;
-  ended_ = std::move(ended);
-  extents_.resize(size());
-  missing_ = size();
+  if (receiver_ == nullptr) receiver_ = &engine_.loop();
+  for (const RequestState& state : states_) ++groups_[state.group].missing;
   begin_ = engine_.store().journal().end_position();
   prefetch();
-  if (engine_.clustered()) return start_in_cluster();
-  for (size_t i = 0; i < size(); ++i) run_one(i);
+  in_cluster_ = engine_.clustered();
+  starting_ = true;
+  if (in_cluster_) {
+    start_in_cluster();
+  } else {
+    for (size_t i = 0; i < size(); ++i) run_one(i);
+  }
+  starting_ = false;
+  if (std::ranges::any_of(groups_, &GroupState::ran_at_once)) await_commit(kNone);
 }
 
 void BatchRun::start_held(runtime::Executor& receiver, runtime::Task ended) {
@@ -58,14 +79,12 @@ void BatchRun::start_held(runtime::Executor& receiver, runtime::Task ended) {
 
 void BatchRun::run_held() {
   seal();
-  extents_.resize(size());
   parts_ = size();
   for (size_t i = 0; i < size(); ++i) run(i, load_here(request(i)));
 }
 
 void BatchRun::take_replies(object::ByteReader& in) {
-  extents_.resize(size());
-  for (Reply& reply : extents_) {
+  for (RequestState& reply : states_) {
     reply.begin = replies_.size();
     replies_.append(in.sized());
     reply.end = replies_.size();
@@ -74,7 +93,7 @@ void BatchRun::take_replies(object::ByteReader& in) {
 
 void BatchRun::take_error(std::string_view text) {
   ReplyWriter(replies_, 2).error(text);
-  extents_.assign(size(), {.end = replies_.size()});
+  states_.assign(size(), {.end = replies_.size()});
 }
 
 // Of an operation that names its keys only now; of others they are in memory.
@@ -106,12 +125,12 @@ void BatchRun::prefetch() const {
 void BatchRun::run_one(size_t i) {
   if (engine_.coordinator().ready(request(i).keys)) {
     run(i, {});
-    return one_ended();
+    return one_ended(i);
   }
   engine_.coordinator().when_ready(request(i).keys[0],
                                    [self = shared_from_this(), i](const runtime::Status& status) {
                                      self->run(i, status);
-                                     self->one_ended();
+                                     self->one_ended(i);
                                    });
 }
 
@@ -126,16 +145,16 @@ void BatchRun::set_asker(const object::NodeId& asker) {
 
 void BatchRun::count_reply_bytes() {
   if (!asker_) return;
-  *peer_reply_bytes_ += replies_.size() - counted_bytes_;
-  counted_bytes_ = replies_.size();
+  const size_t unsent_bytes = replies_.size() - sent_bytes_;
+  *peer_reply_bytes_ += unsent_bytes - std::exchange(counted_bytes_, unsent_bytes);
 }
 
 // Once it was, it stays so: what follows on the same key must not run before what was refused.
-bool BatchRun::is_too_much() {
-  if (!asker_ || too_much_) return too_much_;
+bool BatchRun::is_too_much(GroupState& group) {
+  if (!asker_ || group.too_much) return group.too_much;
   const auto& links = engine_.shard_cluster()->calls().links();
-  too_much_ = *peer_reply_bytes_ + links.queued_bytes(*asker_) > kAnswersBytesMax;
-  return too_much_;
+  group.too_much = *peer_reply_bytes_ + links.queued_bytes(*asker_) > kAnswersBytesMax;
+  return group.too_much;
 }
 
 template <class Write>
@@ -152,8 +171,8 @@ void BatchRun::write_reply(size_t i, const Write& write) {
     }
     charge_.set(replies_.size());
   }
-  extents_[i].begin = begin;
-  extents_[i].end = replies_.size();
+  states_[i].begin = begin;
+  states_[i].end = replies_.size();
   if (i < parts_) part_bytes_ += replies_.size() - begin;
   count_reply_bytes();
 }
@@ -170,7 +189,7 @@ void BatchRun::run(size_t i, const runtime::Status& status) {
                       (charge_.budget() != nullptr && charge_.budget()->is_exceeded());
     if (full && is_refusable_read(*request(i).spec)) return reply.error(kReplyTooLarge);
     std::function<Finish()> deferred;
-    if (is_script(i) && !next_of_key_.empty()) deferred = [this, i] { return defer(i); };
+    if (is_script(i) && in_cluster_) deferred = [this, i] { return defer(i); };
     engine_.run(request(i), replies_, nullptr, std::move(deferred));
   });
 }
@@ -181,21 +200,22 @@ void BatchRun::start_in_cluster() {
   engine_.shard_cluster()->admission().requests_came();
   decided_ = std::min(engine_.store().journal().written_position(),
                       engine_.shard_cluster()->replicator().decided());
-  next_of_key_.assign(size(), kNone);
-  if (size() == 1) return start_chain(0);
-  std::vector<uint32_t> firsts;
-  firsts.reserve(size());
-  boost::unordered_flat_map<const object::Key*, uint32_t, ByKey, ByKey> lasts;
-  lasts.reserve(size());
-  for (uint32_t i = 0; i < size(); ++i) {
-    const auto [at, fresh] = lasts.try_emplace(request(i).keys.data(), i);
-    if (fresh) {
-      firsts.push_back(i);
-    } else {
-      next_of_key_[std::exchange(at->second, i)] = i;
-    }
+  link_requests_of_keys();
+  for (size_t i = 0; i < size(); ++i) {
+    if (!states_[i].follows) start_chain(i);
   }
-  for (const uint32_t first : firsts) start_chain(first);
+}
+
+void BatchRun::link_requests_of_keys() {
+  boost::unordered_flat_map<KeyInGroup, uint32_t, ByKey, ByKey> lasts;
+  for (uint32_t i = 0; i < size(); ++i) {
+    const Group group = states_[i].group;
+    if (groups_[group].missing == 1) continue;
+    if (lasts.empty()) lasts.reserve(size());
+    const auto [at, fresh] = lasts.try_emplace({request(i).keys.data(), group}, i);
+    states_[i].follows = !fresh;
+    if (!fresh) states_[std::exchange(at->second, i)].next_of_key = i;
+  }
 }
 
 bool BatchRun::in_chain(size_t i, size_t first) const {
@@ -218,11 +238,11 @@ Finish BatchRun::defer(size_t i) {
 
 void BatchRun::start_chain(size_t first) {
   bool changes = false;
-  for (size_t i = first; in_chain(i, first); i = next_of_key_[i]) {
+  for (size_t i = first; in_chain(i, first); i = next_of_key(i)) {
     changes = changes || access_of(request(i)) == coordinator::Access::change;
   }
-  for (size_t i = first; changes && in_chain(i, first); i = next_of_key_[i]) {
-    extents_[i].of_change = true;
+  for (size_t i = first; changes && in_chain(i, first); i = next_of_key(i)) {
+    states_[i].of_change = true;
   }
   coordinator::ShardCluster& cluster = *engine_.shard_cluster();
   const std::span<const object::Key> keys = request(first).keys;
@@ -259,30 +279,30 @@ void BatchRun::run_chain(size_t first, const runtime::Status& status, Need admit
   coordinator::ShardCluster& cluster = *engine_.shard_cluster();
   const coordinator::Admission& admission = cluster.admission();
   const std::span<const object::Key> keys = request(first).keys;
-  const bool open = std::ranges::any_of(
-      keys, [&](const object::Key& key) { return admission.shows_uncopied(key); });
   const uint64_t changes = cluster.replicator().changes_made();
   const size_t written = replies_.size();
-  for (size_t i = first; in_chain(i, first); i = next_of_key_[i]) {
-    if (is_too_much()) {
+  for (size_t i = first; in_chain(i, first); i = next_of_key(i)) {
+    if (is_too_much(groups_[states_[i].group])) {
       run(i, runtime::fail(std::string(kTooMuch)));
     } else {
       has_own_quorum(i) && status ? run_with_own_quorum(i) : run(i, status);
     }
   }
   if (std::exchange(deferred_, kNone) != kNone) return;
-  const bool only_read = cluster.replicator().changes_made() == changes;
+  if (cluster.replicator().changes_made() != changes) return end_chain(first);
   const auto is_unproved = [&](const object::Key& key) {
     return admission.has_everything(key, Certainty::to_change) &&
            !admission.has_everything(key, Certainty::to_read);
   };
-  if (only_read && status && admitted == Need::change && std::ranges::any_of(keys, is_unproved)) {
+  if (status && admitted == Need::change && std::ranges::any_of(keys, is_unproved)) {
     replies_.truncate(written);
     count_reply_bytes();
     return await_admission(first, Need::read_and_change);
   }
-  for (size_t i = first; open && only_read && in_chain(i, first); i = next_of_key_[i]) {
-    extents_[i].saw_open = true;
+  const bool open = std::ranges::any_of(
+      keys, [&](const object::Key& key) { return admission.shows_uncopied(key); });
+  for (size_t i = first; open && in_chain(i, first); i = next_of_key(i)) {
+    states_[i].saw_open = true;
   }
   end_chain(first);
 }
@@ -290,9 +310,8 @@ void BatchRun::run_chain(size_t first, const runtime::Status& status, Need admit
 void BatchRun::end_chain(size_t first) {
   size_t i = first;
   do {
-    const size_t next = next_of_key_[i];
-    one_ended();
-    i = next;
+    one_ended(i);
+    i = next_of_key(i);
   } while (in_chain(i, first));
   if (i != kNone) start_chain(i);
 }
@@ -310,60 +329,88 @@ void BatchRun::run_with_own_quorum(size_t i) {
   cluster.replicator().lower_write_quorum(coordinator::Replicator::kWriteQuorumOfCluster);
   if (deferred_ != kNone) return;                            // it goes on with those of the cluster
   if (engine_.store().journal().end_position() != before) {  // else it has only read
-    turn_ = cluster.replicator().turn_of_last_change();
+    std::unique_ptr<OwnQuorums>& own = groups_[states_[i].group].own;
+    if (own == nullptr) own = std::make_unique<OwnQuorums>();
+    own->turn = cluster.replicator().turn_of_last_change();
     for (const object::Key& key : request(i).keys) {
-      needs_.push_back({key.slot, write - 1});
-      changed_by_.push_back(static_cast<uint32_t>(i));
+      own->needs.push_back({key.slot, write - 1});
+      own->changed_by.push_back(static_cast<uint32_t>(i));
     }
-    extents_[i].needs_less = write < cluster.view()->quorum().write;
+    states_[i].needs_less = write < cluster.view()->quorum().write;
   }
 }
 
 // ---- the end
 
-void BatchRun::one_ended() {
-  if (--missing_ != 0) return;
-  // Kept alive until then: the receiver does not own it, or nothing would end if this never does.
-  auto ended = [self = shared_from_this(), ended = std::exchange(ended_, nullptr)]() mutable {
-    self->charge_.set(0);
-    ended();
+void BatchRun::one_ended(size_t i) {
+  const RequestState& state = states_[i];
+  GroupState& group = groups_[state.group];
+  group.reply_bytes += state.end - state.begin;
+  group.all_need_less = group.all_need_less && state.needs_less;
+  if (--group.missing != 0) return;
+  group.ran_at_once = starting_ && group.own == nullptr;
+  if (!group.ran_at_once) await_commit(state.group);
+}
+
+// The waiting task keeps the run alive: the receiver does not own it, or nothing would end if the
+// run never does.
+void BatchRun::await_commit(Group group) {
+  coordinator::ShardCoordinator& coordinator = engine_.coordinator();
+  auto task = [self = shared_from_this(), group, end = engine_.store().journal().end_position()] {
+    if (group != kNone) return self->committed(group, end);
+    for (Group each = 0; each < self->groups_.size(); ++each) {
+      if (self->groups_[each].ran_at_once) self->committed(each, end);
+    }
   };
-  if (!engine_.clustered()) {
-    return engine_.coordinator().after_turn(*receiver_, std::move(ended));
+  if (!in_cluster_) return coordinator.after_turn(*receiver_, std::move(task));
+  if (group != kNone && groups_[group].all_need_less) {
+    return coordinator.after_journal(std::move(task));
   }
-  end_in_cluster(std::move(ended));
+  coordinator.after_turn(engine_.loop(), std::move(task));
 }
 
-void BatchRun::end_in_cluster(runtime::Task ended) {
-  const uint64_t end = engine_.store().journal().end_position();
-  auto answer = [this, ended = std::move(ended), end]() mutable {
-    const auto& window = engine_.shard_cluster()->replicator().window();
-    uncertain_ = window.given_up(begin_, end);
-    seen_uncertain_ = window.given_up(decided_, end);
-    if (!needs_.empty()) return wait_for_own_quorums(std::move(ended));
-    receiver_->post(std::move(ended));
-  };
-  const bool all_need_less = std::ranges::all_of(extents_, &Reply::needs_less);
-  if (all_need_less) return engine_.coordinator().after_journal(std::move(answer));
-  engine_.coordinator().after_turn(engine_.loop(), std::move(answer));
+// In a cluster the commit may also have timed out.
+void BatchRun::committed(Group group, uint64_t end) {
+  if (!in_cluster_) return end_group(group);
+  GroupState& state = groups_[group];
+  const auto& window = engine_.shard_cluster()->replicator().window();
+  state.uncertain = window.given_up(begin_, end);
+  state.seen_uncertain = window.given_up(decided_, end);
+  if (state.own != nullptr) return await_own_quorums(group);
+  receiver_ == &engine_.loop() ? end_group(group) : post_end(group);
 }
 
-void BatchRun::wait_for_own_quorums(runtime::Task ended) {
+void BatchRun::await_own_quorums(Group group) {
   coordinator::CopyWaits& waits = engine_.shard_cluster()->copy_waits();
-  waits.wait(needs_, turn_, kOwnQuorumUs,
-             [this, &waits, ended = std::move(ended)](bool reached) mutable {
-               for (size_t i = 0; !reached && i < needs_.size(); ++i) {
-                 if (!waits.reached({needs_[i]}, turn_)) extents_[changed_by_[i]].uncertain = true;
+  const OwnQuorums& own = *groups_[group].own;
+  waits.wait(own.needs, own.turn, kOwnQuorumUs,
+             [self = shared_from_this(), &waits, &own, group](bool reached) {
+               for (size_t i = 0; !reached && i < own.needs.size(); ++i) {
+                 if (waits.reached({own.needs[i]}, own.turn)) continue;
+                 self->states_[own.changed_by[i]].uncertain = true;
                }
-               receiver_->post(std::move(ended));
+               self->post_end(group);
              });
 }
 
+void BatchRun::post_end(Group group) {
+  receiver_->post([self = shared_from_this(), group] { self->end_group(group); });
+}
+
+// On the receiver's thread, where the callback and what it owns are destroyed, too.
+void BatchRun::end_group(Group group) {
+  charge_.set(0);
+  std::exchange(groups_[group].ended, nullptr)();
+  sent_bytes_ += groups_[group].reply_bytes;
+  count_reply_bytes();
+}
+
 std::string_view BatchRun::reply(size_t i) const {
-  const Reply& reply = extents_[i];
+  const RequestState& reply = states_[i];
+  const GroupState& group = groups_[reply.group];
   const auto bytes = replies_.view().substr(reply.begin, reply.end - reply.begin);
-  const bool of_cluster = uncertain_ && reply.of_change && !reply.needs_less;
-  const bool uncertain = of_cluster || reply.uncertain || (seen_uncertain_ && reply.saw_open);
+  const bool of_cluster = group.uncertain && reply.of_change && !reply.needs_less;
+  const bool uncertain = of_cluster || reply.uncertain || (group.seen_uncertain && reply.saw_open);
   if (!uncertain || bytes.starts_with('-')) return bytes;
   const bool changes = access_of(request(i)) == coordinator::Access::change;
   return changes ? kUncertain : kUncertainRead;

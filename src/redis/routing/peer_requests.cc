@@ -1,64 +1,73 @@
 #include "redis/routing/peer_requests.h"
 
 #include <algorithm>
-#include <boost/container/small_vector.hpp>
+#include <string>
 #include <vector>
 
 #include "quorate/object/codec.h"
 #include "quorate/redis/engine/shard_engine.h"
 
 #include "redis/routing/request_codec.h"
+#include "redis/routing/turn_batches.h"
 
 namespace quorate::redis {
+namespace {
 
-size_t decode_peer_request(object::ByteReader& in, BatchRun& run,
-                           std::vector<std::string_view>& args, GuestKeys* guests) {
-  ShardEngine& engine = run.engine();
-  auto request = decode_request(in, engine, args);
-  if (!request) return 0;
-  const bool data = request->spec->uses_data() && !request->spec->at_home;
-  const bool any_keys = guests != nullptr || request->spec->has(command_flag::kNoMandatoryKeys);
-  KeyIndexes indexes;
-  if (!data || !keys_of(*request->spec, args, indexes) || indexes.empty()) return 0;
-  boost::container::small_vector<object::Key, 1> keys;
-  for (size_t i = 0; i < indexes.size(); ++i) {
-    keys.push_back(engine.key_at(*request->spec, args, indexes, i, request->db));
-    if (!any_keys && !engine.store().shape().owns(keys.back().slot)) return 0;
-  }
-  request->keys = keys;
-  request->guests = guests;
-  run.add_held(*request);
-  return keys.size();
-}
+// The memory for decoding a request with more arguments is not kept.
+constexpr size_t kKeptArgumentsMax = 1024;
 
-bool decode_requests(std::string_view question, BatchRun& run) {
+// Adds the requests of a question to the last group of `run`. Returns false if it is malformed.
+bool decode_peer_requests(std::string_view question, BatchRun& run,
+                          std::vector<std::string_view>& args) {
   object::ByteReader in(run.hold(question));
-  std::vector<std::string_view> args;
-  size_t keys_max = 0;
-  while (in.ok() && in.remaining() > 0) {
+  size_t requests = 0, keys_max = 0;
+  for (; in.ok() && in.remaining() > 0; ++requests) {
     const size_t keys = decode_peer_request(in, run, args, nullptr);
     if (keys == 0) return false;
     keys_max = std::max(keys_max, keys);
   }
   // One over several keys comes alone.
-  return in.ok() && run.size() > 0 && (keys_max == 1 || run.size() == 1);
+  return in.ok() && requests > 0 && (keys_max == 1 || requests == 1);
 }
 
-std::string encode_replies(const BatchRun& run) {
+std::string encode_replies(const BatchRun& run, size_t first, size_t end) {
   std::string answer;
   object::ByteWriter writer(answer);
-  for (size_t i = 0; i < run.size(); ++i) writer.sized(run.reply(i));
+  for (size_t i = first; i < end; ++i) writer.sized(run.reply(i));
   return answer;
 }
 
-void serve_peer_requests(ShardEngine& engine, cluster::PeerCalls& calls) {
-  calls.serve(kRequestService, [&engine](const object::NodeId& from, std::string_view question,
-                                         cluster::PeerCalls::Reply reply) {
-    const auto run = std::make_shared<BatchRun>(engine);
-    if (!decode_requests(question, *run)) return;
-    engine.statistics().peer_commands += run->size();
-    run->set_asker(from);
-    run->start(engine.loop(), [run = run.get(), reply] { reply(encode_replies(*run)); });
+}  // namespace
+
+size_t decode_peer_request(object::ByteReader& in, BatchRun& run,
+                           std::vector<std::string_view>& args, GuestKeys* guests) {
+  ShardEngine& engine = run.engine();
+  DecodedKeys keys;
+  auto request = decode_keyed_request(in, engine, args, keys);
+  if (!request) return 0;
+  const bool any_keys = guests != nullptr || request->spec->has(command_flag::kNoMandatoryKeys);
+  const auto is_here = [&](const object::Key& key) {
+    return engine.store().shape().owns(key.slot);
+  };
+  if (!any_keys && !std::ranges::all_of(request->keys, is_here)) return 0;
+  request->guests = guests;
+  run.add_held(*request);
+  return request->keys.size();
+}
+
+void serve_peer_requests(ShardEngine& engine, TurnBatches& batches, cluster::PeerCalls& calls) {
+  calls.serve(kRequestService, [&engine, &batches, args = std::vector<std::string_view>()](
+                                   const object::NodeId& from, std::string_view question,
+                                   cluster::PeerCalls::Reply reply) mutable {
+    BatchRun& run = *batches.open(engine, from);
+    const size_t first = run.size();
+    const BatchRun::Group group = run.add_group();
+    const bool decoded = decode_peer_requests(question, run, args);
+    if (args.capacity() > kKeptArgumentsMax) args = std::vector<std::string_view>();
+    if (!decoded) return run.truncate(first);
+    engine.statistics().peer_commands += run.size() - first;
+    run.on_ended(
+        group, [&run, first, end = run.size(), reply] { reply(encode_replies(run, first, end)); });
   });
 }
 

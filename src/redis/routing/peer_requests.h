@@ -11,7 +11,6 @@
 // and it is not answered. Thread: the shard's.
 #pragma once
 
-#include <string>
 #include <string_view>
 #include <vector>
 
@@ -23,22 +22,21 @@
 namespace quorate::redis {
 
 class ShardEngine;
+class TurnBatches;
 
 // The service of cluster::PeerCalls that runs requests.
 inline constexpr uint8_t kRequestService = 3;
 
 inline constexpr std::string_view kTryAgain = "-TRYAGAIN ";
 
-// Adds a request to `run` and returns how many keys it has; 0 if it is malformed. `args`: scratch.
-// All keys are of this shard, but for those of a script, which looks for them itself, and guests.
+// Adds a request to the last group of `run` and returns how many keys it has; 0 if it is malformed.
+// `args` is scratch memory. All keys are of this shard, but for those of a script, which looks for
+// them itself, and guests.
 size_t decode_peer_request(object::ByteReader& in, BatchRun& run,
                            std::vector<std::string_view>& args, GuestKeys* guests);
-// Adds the requests of a question to `run`. False if it is malformed; `run` is not to be started.
-bool decode_requests(std::string_view question, BatchRun& run);
-// The answer. REQUIRES: all have run.
-std::string encode_replies(const BatchRun& run);
 
-// Serves the requests of other nodes.
-void serve_peer_requests(ShardEngine& engine, cluster::PeerCalls& calls);
+// Serves the requests of other nodes: each question becomes a group in a run of `batches`.
+// REQUIRES: the engine and `batches` live as long as questions come.
+void serve_peer_requests(ShardEngine& engine, TurnBatches& batches, cluster::PeerCalls& calls);
 
 }  // namespace quorate::redis

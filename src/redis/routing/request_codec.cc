@@ -48,15 +48,19 @@ void encode_request_head(const Request& request, object::PlaceWriter& out) {
   out.varint(request.args.size());
 }
 
+void encode_request(const Request& request, object::PlaceWriter& out) {
+  encode_request_head(request, out);
+  for (const std::string_view arg : request.args) {
+    out.varint(arg.size());
+    out.raw(arg);
+  }
+}
+
 void encode_request(const Request& request, std::string& out) {
   const size_t begin = out.size();
   out.resize(begin + request_bytes_max(request));
   object::PlaceWriter writer(out.data() + begin);
-  encode_request_head(request, writer);
-  for (const std::string_view arg : request.args) {
-    writer.varint(arg.size());
-    writer.raw(arg);
-  }
+  encode_request(request, writer);
   out.resize(static_cast<size_t>(writer.end() - out.data()));
 }
 
@@ -86,6 +90,25 @@ std::optional<Request> decode_request(object::ByteReader& in, ShardEngine& engin
                      request.spec->arity_fits(args.size());
   if (!known) return std::nullopt;
   request.by_insider = request.spec->full_name == "dyn.dump";  // of a save
+  return request;
+}
+
+std::optional<Request> decode_keyed_request(object::ByteReader& in, ShardEngine& engine,
+                                            std::vector<std::string_view>& args,
+                                            DecodedKeys& keys) {
+  auto request = decode_request(in, engine, args);
+  KeyIndexes indexes;
+  const bool keyed = request && request->spec->uses_data() && !request->spec->at_home &&
+                     keys_of(*request->spec, args, indexes) && !indexes.empty();
+  if (!keyed) {
+    request.reset();
+    return request;
+  }
+  keys.clear();
+  for (size_t i = 0; i < indexes.size(); ++i) {
+    keys.push_back(engine.key_at(*request->spec, args, indexes, i, request->db));
+  }
+  request->keys = keys;
   return request;
 }
 

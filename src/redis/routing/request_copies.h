@@ -37,12 +37,20 @@ class RequestCopies {
     add_item(request, first_arg);
   }
 
-  // Encoded requests; returns where they are now. REQUIRES: nothing was added.
+  // Allocates for so many requests with one key and few arguments, of so many bytes in all.
+  void reserve(size_t requests, size_t bytes) {
+    items_.reserve(requests);
+    keys_.reserve(requests);
+    args_.reserve(requests * 3);
+    make_room(bytes);
+  }
+
+  // Appends encoded requests, and returns where they are until the next call.
   std::string_view hold(std::string_view encoded) {
     make_room(encoded.size());
-    object::PlaceWriter(bytes_.get()).raw(encoded);
-    size_ = encoded.size();
-    return this->encoded();
+    object::PlaceWriter(bytes_.get() + size_).raw(encoded);
+    size_ += encoded.size();
+    return this->encoded().substr(size_ - encoded.size());
   }
   // REQUIRES: its arguments view what is held.
   void add_held(const Request& request) {
@@ -50,6 +58,9 @@ class RequestCopies {
     args_.insert(args_.end(), request.args.begin(), request.args.end());
     add_item(request, first_arg);
   }
+
+  // Forgets all but the first `size` requests. REQUIRES: encoded() is not sent afterwards.
+  void truncate(size_t size) { items_.resize(size); }
 
   // Nothing may be added after it.
   void seal() {
@@ -76,7 +87,7 @@ class RequestCopies {
  private:
   struct Item {
     Request request;
-    size_t first_arg, first_key;
+    size_t first_arg = 0, first_key = 0;
   };
   // Growing from nothing would take most of the allocations of a short pipeline.
   static constexpr size_t kRequests = 8;

@@ -3,7 +3,9 @@
 // request.
 //
 // One message goes each way, whatever the number of requests. The replies come together when the
-// last request has run, no earlier than the journal and the copies allow.
+// last request has run, no earlier than the journal and the copies allow. Requests for another node
+// are kept only as the bytes of that message. Those for the connection's own shard usually become a
+// group in a run that all its connections share (TurnBatches).
 //
 // What comes back as refused, because the cluster has changed meanwhile, or certainly never arrived
 // is sent where it belongs now, again and again until its deadline, which is put off as long as
@@ -13,6 +15,8 @@
 // Thread: the connection's shard.
 #pragma once
 
+#include <boost/container/small_vector.hpp>
+#include <cstdint>
 #include <memory>
 #include <string_view>
 #include <vector>
@@ -28,7 +32,7 @@
 
 namespace quorate::redis {
 
-class RoutedBatch : public std::enable_shared_from_this<RoutedBatch> {
+class RoutedBatch {
  public:
   static constexpr uint64_t kTimeoutUs = 5'000'000;
 
@@ -39,61 +43,65 @@ class RoutedBatch : public std::enable_shared_from_this<RoutedBatch> {
   // The session's WrittenSlots are told of changes that were made, or may have been, and by whom.
   // What is refused is sent again after a pause.
   RoutedBatch(std::shared_ptr<Session> session, const Destination& to, uint64_t deadline_us,
-              uint64_t pause_us = 0)
-      : home_(session->engine_),
-        session_(std::move(session)),
-        to_(to),
-        deadline_us_(deadline_us),
-        pause_us_(pause_us),
-        run_(std::make_shared<BatchRun>(home_.engine(to.shard))) {}
+              uint64_t pause_us = 0);
 
   const Destination& destination() const { return to_; }
   // The reply goes to its place in the session.
-  void add(const Request& request, Session::PendingReply& place) {
-    run_->add(request);
-    items_.push_back({&place, nullptr});
-  }
+  void add(const Request& request, Session::PendingReply& place) { add(request, &place, nullptr); }
   void add(const Request& request, std::shared_ptr<ReplySink> sink) {
-    run_->add_part(request);
-    items_.push_back({nullptr, std::move(sink)});
+    add(request, nullptr, std::move(sink));
   }
-  void send();
+  // REQUIRES: something was added, in this turn.
+  static void send(std::shared_ptr<RoutedBatch> batch);
 
  private:
-  // One of both.
+  // What is needed of a request when its reply comes.
   struct Item {
-    Session::PendingReply* place = nullptr;
+    Session::PendingReply* place = nullptr;  // null if there is a sink
     std::shared_ptr<ReplySink> sink;
+    size_t position = 0;  // its index in the run, or its offset in question_
+    uint64_t hash = 0;    // of its first key, as slot and db
+    uint16_t slot = 0, db = 0;
+    bool changes = false;
+    bool runs_script = false;
+    bool has_any_keys = false;  // it may use keys that it does not name
   };
-
   // To be sent again, or answered with what refused it.
   struct Refused {
     size_t item = 0;
     std::string_view reply;
   };
+  struct Retry;
 
-  void send_to_shard();
-  void send_to_node();
+  // A short pipeline of small values fits into the object itself.
+  static constexpr size_t kInlineItems = 8, kInlineBytes = 1024;
+
+  void add(const Request& request, Session::PendingReply* place, std::shared_ptr<ReplySink> sink);
+  void choose_run(bool has_sink);
+  static void start_run(std::shared_ptr<RoutedBatch> batch);
   static void ask(std::shared_ptr<RoutedBatch> batch);
+  void ran(const BatchRun& run);
   void answered(cluster::PeerCalls::Answer answer);
-  // The place of a reply was made a round trip ago.
-  void prefetch_place(size_t i) const {
-    if (i < items_.size()) __builtin_prefetch(items_[i].place);
-  }
+  void prefetch_places() const;
   void replied(size_t i, std::string_view reply);
-  void finish(size_t i, std::string_view reply);
-  void try_again(size_t i, std::string_view reply);
-  void send_refused();
-  void send_again(const std::vector<size_t>& items);
+  void finish(const Item& item, std::string_view reply);
+  static void deliver(Session& session, const Item& item, std::string_view reply);
+  // `run` is null if the requests went to another node.
+  void send_refused(const BatchRun* run);
+  bool copy_request(const Item& item, const BatchRun* run, RequestCopies& copies);
+  static void send_again(Retry& retry);
 
   ShardEngine& home_;
   const std::shared_ptr<Session> session_;
   const Destination to_;
-  uint64_t deadline_us_;
+  const uint64_t deadline_us_;
   const uint64_t pause_us_;
-  std::shared_ptr<BatchRun> run_;  // not while it runs; of another node only the requests
-  std::vector<Item> items_;
-  std::vector<Refused> refused_;  // while an answer is looked at
+  std::shared_ptr<BatchRun> run_;  // for a shard of this node, until it is sent
+  BatchRun::Group group_ = BatchRun::kSoleGroup;
+  std::vector<uint16_t> other_slots_;  // of a request with several keys
+  std::vector<Refused> refused_;       // while an answer is looked at
+  boost::container::small_vector<Item, kInlineItems> items_;
+  boost::container::small_vector<char, kInlineBytes> question_;  // for another node
 };
 
 }  // namespace quorate::redis

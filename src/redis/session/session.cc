@@ -242,7 +242,10 @@ void Session::finish_read(std::string_view input) {
 
 void Session::end_read() {
   if (limited_ || input_end_ != 0 || client_.transaction != nullptr) enforce_input_limit();
-  if (!may_read()) stream_->pause_reading();
+  if (!may_read()) {
+    paused_ = true;
+    stream_->pause_reading();
+  }
   send_forwarded();
   mark_for_flush();
 }
@@ -435,9 +438,9 @@ void Session::run_here(const Request& request, OutputBuffer& out) {
 void Session::send_within(const Request& request, unsigned shard) {
   if (request.spec->may_write()) client_.written.note_everywhere();
   if (shard == engine_.shard()) {
-    const auto batch = std::make_shared<RoutedBatch>(shared_from_this(), Destination{{}, shard}, 0);
+    auto batch = std::make_shared<RoutedBatch>(shared_from_this(), Destination{{}, shard}, 0);
     batch->add(request, new_pending());
-    return batch->send();
+    return RoutedBatch::send(std::move(batch));
   }
   routed_[batch_to({{}, shard})]->add(request, new_pending());
   ++engine_.statistics_.forwarded_commands;
@@ -446,8 +449,13 @@ void Session::send_within(const Request& request, unsigned shard) {
 void Session::send_forwarded() {
   if (routed_.empty()) return;
   ++flight_turn_;
-  for (const auto& batch : std::exchange(routed_, {})) batch->send();
+  auto batches = std::exchange(routed_, {});
+  for (auto& batch : batches) RoutedBatch::send(std::move(batch));
+  batches.clear();
+  if (routed_.empty()) routed_ = std::move(batches);  // its memory is used again
 }
+
+TurnBatches& Session::turn_batches() { return engine_.turn_input().routed(); }
 
 void Session::on_closed() {
   // A turn of two polls may have a read of the first when the connection ends between them.

@@ -94,7 +94,8 @@ void Session::reply_done(PendingReply& reply) {
   if (closed_) return;
   if (limited_) enforce_hard_limits();
   mark_for_flush();
-  if (pending_.empty() && !processing_) drain_pending();
+  const bool waited = input_end_ != 0 || paused_ || ending_;
+  if (waited && pending_.empty() && !processing_) drain_pending();
 }
 
 // Runs input that was waiting, in a turn of its own: whoever calls may be in the middle of another
@@ -108,7 +109,9 @@ void Session::drain_pending() {
     self->send_forwarded();
     self->mark_for_flush();
     if (self->ending_) return self->end_if_idle();
-    if (self->may_read()) self->stream_->resume_reading();
+    if (!self->may_read()) return;
+    self->paused_ = false;
+    self->stream_->resume_reading();
   });
 }
 

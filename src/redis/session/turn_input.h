@@ -17,6 +17,7 @@
 #include "quorate/storage/shard_store.h"
 
 #include "redis/engine/request_batch.h"
+#include "redis/routing/turn_batches.h"
 #include "redis/session/client_memory.h"
 
 namespace quorate::redis {
@@ -40,6 +41,9 @@ class TurnInput {
   // elements.
   void prefetch_entries();
 
+  // Requests that were routed to this shard in this turn.
+  TurnBatches& routed() { return routed_; }
+
   // The memory of the same connections.
   ClientMemory& client_memory() { return client_memory_; }
 
@@ -59,6 +63,7 @@ class TurnInput {
   std::vector<Part> parts_;
   bool running_ = false;
   ClientMemory client_memory_;
+  TurnBatches routed_;
 };
 
 }  // namespace quorate::redis

@@ -36,6 +36,7 @@ class RoutedBatch;
 struct Destination;
 class ReplySink;
 class RequestBatch;
+class TurnBatches;
 class TurnInput;
 
 class Session : public runtime::StreamHandler, public std::enable_shared_from_this<Session> {
@@ -132,6 +133,7 @@ class Session : public runtime::StreamHandler, public std::enable_shared_from_th
   void run_over_shards(const Request& request, bool any_keys = false);
   void send_within(const Request& request, unsigned shard);
   void send_forwarded();
+  TurnBatches& turn_batches();
   void protocol_error(std::string_view text);
 
   // The users have changed. What the client may no longer do ends.
@@ -212,6 +214,7 @@ class Session : public runtime::StreamHandler, public std::enable_shared_from_th
   bool gathered_ = false;     // TurnInput holds the last read
   bool late_ = false;         // what waits can run, in a later turn
   bool draining_ = false;     // that turn will come
+  bool paused_ = false;       // the stream is not read until drain_pending()
   bool ending_ = false;       // nothing more will be run that comes
   OutputBuffer out_, in_flight_;
   PendingReplies pending_;

@@ -1,0 +1,34 @@
+// TurnBatches: the routed requests that a shard received in one turn, from its own connections and
+// from other nodes.
+//
+// They are collected in a few shared BatchRuns, one group per sender, and start at the end of the
+// turn. So memory is allocated and the commit is awaited once per run instead of once per
+// connection, and the cache misses of different connections overlap. Runs are kept small, because a
+// group that has to wait keeps the memory of its whole run. Thread: the shard's.
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "quorate/object/dot.h"
+
+namespace quorate::redis {
+
+class BatchRun;
+class ShardEngine;
+
+class TurnBatches {
+ public:
+  // Returns the run to which the caller adds its group. `asker` is the node that sent the requests,
+  // or nothing for a connection of this shard.
+  const std::shared_ptr<BatchRun>& open(ShardEngine& engine,
+                                        const std::optional<object::NodeId>& asker);
+  // Starts all runs, in the order in which they were opened. REQUIRES: their groups are complete.
+  void start();
+
+ private:
+  std::vector<std::shared_ptr<BatchRun>> runs_;
+};
+
+}  // namespace quorate::redis

@@ -120,7 +120,7 @@ constexpr CommandSpec kTransactionCommands[] = {
     CommandSpec("dyn.version", 2, command_flag::kReadonly | kNoScript, kKeyExamined,
                 &dyn_version_command, "key", "0.1.0", "O(1)",
                 "Returns a number that changes with the key. Sent by WATCH.",
-                {.doc_flags = doc_flag::kSyscmd}),
+                {.doc_flags = doc_flag::kSyscmd, .on_coordinator = true}),
     CommandSpec("exec", 1, kNoScript | kLoading | kStale | kSkipSlowlog, {}, &exec_command, "",
                 "1.2.0", "Depends on commands in the transaction",
                 "Executes all commands in a transaction."),

@@ -65,6 +65,8 @@ compat_test(kill 300 history/kill_test.py --rounds 6)
 compat_test(stop 300 history/stop_test.py)
 compat_test(transfer 300 history/transfer_test.py)
 compat_test(order 300 history/order_test.py --seconds 3)
+compat_test(cluster_order 300 history/order_test.py --nodes 3 --seconds 2 --connections 4
+  --maxmemory 16mb --cold-mb 24)
 compat_test(linearize 300 history/linearize_test.py --checker $<TARGET_FILE:history_check>)
 # The same, and what only several nodes can do.
 compat_test(cluster_linearize 300 history/linearize_test.py --checker $<TARGET_FILE:history_check>

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Order per connection and atomicity of MSET, with two shard threads, many connections and deep
-pipelines.
+pipelines. With --nodes the connections go to all nodes of a cluster.
 
 Order: each connection sends pipelines of SET, INCR, APPEND, DEL, GET and MGET on keys of its own,
 which lie on both threads; every reply must be the one that the commands before it imply. All
@@ -21,6 +21,7 @@ import threading
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import cluster
 import server as server_module
 import wire
 
@@ -192,14 +193,9 @@ class Phase:
 
 
 def run_phase(arguments, phase):
-    """One server, both tests at once. Returns the number of violations."""
+    """One server or cluster, both tests at once. Returns the number of violations."""
     violations = Violations()
-    with server_module.Server(
-        arguments.server,
-        threads=arguments.threads,
-        maxmemory=phase.maxmemory,
-        options=server_module.parse_options(arguments.option),
-    ) as server:
+    with cluster.start_server(arguments, maxmemory=phase.maxmemory) as server:
         with server.connect(timeout_s=120) as connection:
             for number in range(phase.groups):
                 filler = b"0:%b" % (b"g" * phase.value_bytes)
@@ -217,7 +213,8 @@ def run_phase(arguments, phase):
             violations,
         )
         elapsed_s = time.monotonic() - started
-        anonymous_mb = server.anonymous_bytes() / 1e6 if server.running() else 0
+        node = server.nodes[0] if arguments.nodes > 1 else server
+        anonymous_mb = node.anonymous_bytes() / 1e6 if node.running() else 0
         if not server.running():
             violations.add(f"the server ended:\n{server.log_tail()}")
     done = ", ".join(f"{count} {what}" for what, count in sorted(counts.items()))
@@ -236,8 +233,8 @@ def main():
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    server_module.add_server_arguments(parser)
-    parser.add_argument("--threads", type=int, default=2)
+    cluster.add_cluster_arguments(parser)
+    parser.set_defaults(threads=2)
     parser.add_argument(
         "--connections", type=int, default=8, help="of each kind: order, MSET, MGET"
     )

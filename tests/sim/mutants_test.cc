@@ -14,6 +14,7 @@
 #include "redis/reply_text.h"
 #include "sim/cluster_history.h"
 #include "sim/dump_after_join.h"
+#include "sim/key_group_history.h"
 #include "sim/power_loss_history.h"
 #include "sim/restored_member.h"
 #include "sim/rival_coordinators.h"
@@ -172,6 +173,7 @@ template <std::string (*History)(uint64_t seed)>
 std::string restore_a_member(uint64_t seed) {
   return restore_members(seed, seed % 2 == 0 ? Restored::crashed : Restored::cold);
 }
+std::string use_key_groups(uint64_t seed) { return KeyGroupHistory(seed, {}).run(); }
 std::string crash_one_node(uint64_t seed) { return WholeOperations(seed).run(); }
 std::string crash_all_nodes(uint64_t seed) {
   return WholeOperations(seed, WholeOperations::Crashes::all_nodes).run();
@@ -223,6 +225,9 @@ TEST(Mutants, BlindCoordinatorIsCaught) {
 }
 TEST(Mutants, UntriedOperationsAreCaught) {
   expect_caught(Mutant::operation_untried, run_each<crash_one_node>, 1);
+}
+TEST(Mutants, UnvalidatedReadsAreCaught) {
+  expect_caught(Mutant::reads_unvalidated, run_each<use_key_groups>, 1);
 }
 TEST(Mutants, LostCommitRecordsAreCaught) {
   expect_caught(Mutant::commit_records_lost, run_each<crash_all_nodes>, 1);

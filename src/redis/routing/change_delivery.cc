@@ -7,6 +7,7 @@
 #include "quorate/redis/engine/shard_engine.h"
 
 #include "redis/routing/held_parts.h"
+#include "redis/routing/step_requests.h"
 
 namespace quorate::redis {
 namespace {
@@ -37,17 +38,17 @@ void ChangeDelivery::send(std::vector<Load> loads) {
   missing_ += loads.size() + 1;
   for (Load& load : loads) {
     std::string step =
-        HeldParts::making(operation_, load.changes, then_ == Then::ends ? HeldParts::kEnds : 0);
+        commit_step(operation_, load.changes, then_ == Then::ends ? HeldParts::kEnds : 0);
     const Destination to = load.to;
-    HeldParts::ask(home_, to, std::move(step),
-                   [self = shared_from_this(),
-                    load = std::move(load)](const HeldParts::Answer& answer) mutable {
-                     using Outcome = HeldParts::Outcome;
-                     if (answer.outcome == Outcome::refused)
-                       self->refused(std::move(load), answer.unanswered);
-                     self->uncertain_ = self->uncertain_ || answer.outcome == Outcome::uncertain;
-                     if (--self->missing_ == 0) self->tell(self->uncertain_);
-                   });
+    send_step(home_, to, std::move(step),
+              [self = shared_from_this(),
+               load = std::move(load)](const HeldParts::Answer& answer) mutable {
+                using Outcome = HeldParts::Outcome;
+                if (answer.outcome == Outcome::refused)
+                  self->refused(std::move(load), answer.unanswered);
+                self->uncertain_ = self->uncertain_ || answer.outcome == Outcome::uncertain;
+                if (--self->missing_ == 0) self->tell(self->uncertain_);
+              });
   }
   if (--missing_ == 0) tell(uncertain_);
 }

@@ -10,10 +10,14 @@
 #include "quorate/redis/engine/shard_engine.h"
 #include "quorate/runtime/mutants.h"
 
+#include "redis/routing/request_codec.h"
+#include "redis/routing/step_requests.h"
+
 namespace quorate::redis {
 namespace {
 
 constexpr uint64_t kHoldUs = 5'000'000;
+constexpr uint64_t kContendedHoldUs = 30'000'000;
 constexpr uint64_t kHoldAgainUs = 5'000;  // and up to four times as long
 constexpr uint64_t kHoldRenewalUs = 1'000'000;
 
@@ -27,8 +31,11 @@ ClusterHold::ClusterHold(ShardEngine& home, std::span<const object::Key> keys, b
 
 void ClusterHold::take(Taken taken) {
   taken_ = std::move(taken);
-  deadline_us_ = home_.loop().clock().monotonic_us() + kHoldUs;
+  const uint64_t now = home_.loop().clock().monotonic_us();
+  deadline_us_ = now + kHoldUs;
+  contention_deadline_us_ = now + kContendedHoldUs;
   begin();
+  in_turn_ || places_.size() < 2 ? take_in_order() : take_all();
 }
 
 size_t ClusterHold::place_of(uint16_t slot) {
@@ -49,14 +56,68 @@ bool ClusterHold::is_here(const object::Key& key) const {
   return !place.node && place.shard == home_.shard() && home_.held_parts().holds(id_, key);
 }
 
+bool ClusterHold::has_one_place() {
+  find_places();
+  return places_.size() == 1;
+}
+
+void ClusterHold::run_in_one_step(const Request& request, Ran ran) {
+  id_ = home_.held_parts().next_operation();
+  std::string step = head(0, HeldParts::kEnds, {});
+  encode_request(request, step);
+  send(0, std::move(step),
+       [self = shared_from_this(), ran = std::move(ran)](const Answer& answer) mutable {
+         if (answer.outcome == Outcome::refused) {
+           self->give_up([](Outcome) {});
+           return ran(answer.lost ? Outcome::uncertain : Outcome::refused, {});
+         }
+         object::ByteReader in(answer.body);
+         const std::string_view reply = in.sized();
+         ran(reply.empty() ? Outcome::uncertain : answer.outcome, reply);
+       });
+}
+
 // ---- taking
 
+void ClusterHold::find_places() {
+  if (!places_.empty()) return;
+  if (in_turn_) place_of(0);
+  for (const object::Key& key : keys_) {
+    const size_t place = place_of(key.slot);
+    places_[place].keys.push_back(key);
+  }
+}
+
 void ClusterHold::begin() {
-  id_ = HeldParts::next_operation(home_);
-  places_.clear();
-  place_of_slot_.clear();
+  if (id_ != 0) {
+    refused_ = lost_ = false;
+    places_.clear();
+    place_of_slot_.clear();
+  }
+  id_ = home_.held_parts().next_operation();
+  find_places();
+  renewal_ = home_.loop().start_timer(kHoldRenewalUs, kHoldRenewalUs, [this] { renew(); });
+}
+
+// The requests do not go with the locks. A conflict would then abort parts that were prepared, and
+// each of those leaves a gap in a slot clock and has published its keyspace events.
+void ClusterHold::take_all() {
+  missing_ = places_.size();
+  for (size_t place = 0; place < places_.size(); ++place) {
+    lock(place, HeldParts::kYields, [self = shared_from_this()](const Answer& answer) {
+      self->refused_ = self->refused_ || answer.outcome != Outcome::done;
+      if (--self->missing_ != 0) return;
+      if (!self->refused_) return std::exchange(self->taken_, nullptr)({}, self);
+      self->give_up([self](Outcome) {
+        self->begin();
+        self->take_in_order();
+      });
+    });
+  }
+}
+
+void ClusterHold::take_in_order() {
   const size_t turns = in_turn_ ? place_of(0) : SIZE_MAX;
-  for (const object::Key& key : keys_) place_of(key.slot);
   const object::NodeId& self = home_.shard_cluster()->view()->self_id();
   const auto number = [&](size_t place) {
     const Destination& at = places_[place].at;
@@ -65,37 +126,42 @@ void ClusterHold::begin() {
   order_.resize(places_.size());
   std::iota(order_.begin(), order_.end(), size_t{0});
   std::ranges::sort(order_, {}, number);
-  renewal_ = home_.loop().start_timer(kHoldRenewalUs, kHoldRenewalUs, [this] { renew(); });
   take_next(0);
 }
 
 void ClusterHold::take_next(size_t next) {
   if (next == order_.size()) return std::exchange(taken_, nullptr)({}, shared_from_this());
-  const size_t place = order_[next];
-  std::vector<object::Key> keys;
-  std::ranges::copy_if(keys_, std::back_inserter(keys),
-                       [&](const object::Key& key) { return place_of(key.slot) == place; });
-  const bool turns = in_turn_ && next == 0;
-  const uint8_t flags = turns ? HeldParts::kTakesTurn : in_turn_ ? HeldParts::kInTurn : 0;
-  send(place, head(place, flags | HeldParts::kTries, keys),
-       [self = shared_from_this(), next, place](const Answer& answer) {
-         if (answer.outcome != Outcome::done) return self->give_way(answer.body);
+  uint8_t flags = contended_ ? HeldParts::kYields | HeldParts::kInTurn : 0;
+  if (in_turn_) flags = next == 0 ? HeldParts::kTakesTurn : HeldParts::kInTurn;
+  lock(order_[next], flags, [self = shared_from_this(), next](const Answer& answer) {
+    answer.outcome == Outcome::done ? self->take_next(next + 1) : self->give_way(answer.body);
+  });
+}
+
+void ClusterHold::lock(size_t place, uint8_t flags, HeldParts::Answered answered) {
+  send(place, head(place, flags | HeldParts::kTries, places_[place].keys),
+       [this, place, answered = std::move(answered)](const Answer& answer) mutable {
          object::ByteReader in(answer.body);
-         if (answer.tried) self->note_changes(place, in);
-         self->take_next(next + 1);
+         if (answer.tried) note_changes(place, in);
+         answered(answer);
        });
 }
 
 // Nothing was done yet: others go first.
 void ClusterHold::give_way(const std::string& why) {
-  end([self = shared_from_this(), why](Outcome) {
+  give_up([self = shared_from_this(), why](Outcome) {
+    const uint64_t now = self->home_.loop().clock().monotonic_us();
+    if (self->is_final_ && why == HeldParts::kHeldByOthers) {
+      self->contended_ = true;
+      self->deadline_us_ = std::min(now + kHoldUs, self->contention_deadline_us_);
+    }
     const uint64_t pause_us = kHoldAgainUs + self->home_.random().below(3 * kHoldAgainUs);
-    if (self->home_.loop().clock().monotonic_us() + pause_us > self->deadline_us_) {
+    if (now + pause_us > self->deadline_us_ || (self->is_final_ && self->is_final_(why))) {
       return std::exchange(self->taken_, nullptr)(runtime::fail(why), self);
     }
     self->home_.run_after(pause_us, [self] {
-      self->refused_ = self->lost_ = false;
       self->begin();
+      self->take_in_order();
     });
   });
 }
@@ -118,7 +184,7 @@ std::string ClusterHold::head(size_t place, uint8_t flags,
 
 void ClusterHold::send(size_t place, std::string step, HeldParts::Answered answered) {
   places_[place].asked = true;
-  HeldParts::ask(home_, places_[place].at, std::move(step), std::move(answered));
+  send_step(home_, places_[place].at, std::move(step), std::move(answered));
 }
 
 void ClusterHold::note_changes(size_t place, object::ByteReader& in) {
@@ -200,14 +266,13 @@ bool ClusterHold::is_overtaken() const {
 void ClusterHold::make_at_one_place(Ended ended) {
   const auto place = std::ranges::find_if(places_, &Place::has_changes);
   const uint8_t flags = HeldParts::kEnds | HeldParts::kIfHeld;
-  HeldParts::ask(
-      home_, place->at, HeldParts::making(id_, std::exchange(place->changes, {}), flags),
-      [self = shared_from_this(), ended = std::move(ended)](const Answer& answer) mutable {
-        self->renewal_ = nullptr;
-        // The place may still hold the keys.
-        if (answer.outcome == Outcome::refused) self->release(Which::all, [](Outcome) {});
-        ended(answer.lost ? Outcome::uncertain : answer.outcome);
-      });
+  send_step(home_, place->at, commit_step(id_, std::exchange(place->changes, {}), flags),
+            [self = shared_from_this(), ended = std::move(ended)](const Answer& answer) mutable {
+              self->renewal_ = nullptr;
+              // The place may still hold the keys.
+              if (answer.outcome == Outcome::refused) self->release(Which::all, [](Outcome) {});
+              ended(answer.lost ? Outcome::uncertain : answer.outcome);
+            });
 }
 
 // The changes are recorded first: from then on they take effect, whichever node fails.
@@ -288,13 +353,20 @@ void ClusterHold::release(Which which, Ended ended) {
     renewal_ = nullptr;
     for (Place& place : places_) place.changes.clear();
   }
+  // The responses cannot change the outcome of an abort, and one of the nodes may be unreachable.
+  const bool aborts = refused_ && !changed_;
   for (size_t place = 0; place < places_.size(); ++place) {
     if (!places_[place].asked || places_[place].has_changes()) continue;
-    ++ending->missing;
-    send(place, head(place, HeldParts::kEnds, {}), one_ended);
+    if (aborts) {
+      send(place, head(place, HeldParts::kEnds, {}), [](const Answer&) {});
+    } else {
+      ++ending->missing;
+      send(place, head(place, HeldParts::kEnds, {}), one_ended);
+    }
     places_[place].asked = false;
   }
-  one_ended({Outcome::done, {}});
+  if (!aborts) return one_ended({Outcome::done, {}});
+  home_.loop().post([one_ended] { one_ended({Outcome::done, {}}); });
 }
 
 }  // namespace quorate::redis

@@ -1,9 +1,10 @@
 // ClusterHold: keys of any nodes of a cluster, held for one operation.
 //
-// take() asks the shards that coordinate the keys one after the other, in an order that is the same
-// on all nodes, so that operations do not wait for each other in a circle. If one refuses, because
-// others hold them for long or it is not certain to coordinate them, all are released and it
-// begins anew, for five seconds at most. run() then sends requests to where their keys are held;
+// take() first asks all shards that coordinate the keys at once, and none of them waits for a lock.
+// After a conflict it asks them one after the other, in an order that is the same on all nodes, so
+// that operations do not wait for each other in a circle. If one refuses, because others hold them
+// for long or it is not certain to coordinate them, all are released and it begins anew, for five
+// seconds at most. run() then sends requests to where their keys are held;
 // one that brings another key holds that, too. They are only tried there: end() has what they
 // changed made, all or nothing, and releases everything (docs/cluster.md, "Whole operations").
 //
@@ -12,7 +13,7 @@
 // held_parts.h for what the other side does, and docs/cluster.md.
 #pragma once
 
-#include <boost/container/flat_map.hpp>
+#include <boost/unordered/unordered_flat_map.hpp>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -45,6 +46,17 @@ class ClusterHold : public std::enable_shared_from_this<ClusterHold> {
   // `in_turn`: of a script that may use other keys than these.
   ClusterHold(ShardEngine& home, std::span<const object::Key> keys, bool in_turn);
 
+  // Whether one shard of one node coordinates all keys.
+  bool has_one_place();
+  // Instead of all that follows: that shard locks the keys, runs the request and unlocks them.
+  // `refused` means that nothing was done. REQUIRES: has_one_place().
+  using Ran = std::move_only_function<void(Outcome outcome, std::string_view reply)>;
+  void run_in_one_step(const Request& request, Ran ran);
+
+  // Before take(): it then waits longer for keys that others have locked, 30 s in all, and fails as
+  // soon as `is_final` says so of a refusal.
+  using IsFinal = std::move_only_function<bool(std::string_view refusal)>;
+  void outlast_contention(IsFinal is_final) { is_final_ = std::move(is_final); }
   // The error is the text of a reply; then nothing is held. What the keys view must stay until
   // then.
   void take(Taken taken);
@@ -77,6 +89,8 @@ class ClusterHold : public std::enable_shared_from_this<ClusterHold> {
     refused_ = true;
     end(std::move(ended));
   }
+  // Whether a place has refused a step, or has not responded.
+  bool was_refused() const { return refused_; }
   // Something was changed on this shard, without run().
   void note_change() { changed_ = true; }
 
@@ -85,12 +99,18 @@ class ClusterHold : public std::enable_shared_from_this<ClusterHold> {
   struct Place {
     Destination at;
     bool asked = false;
-    bool tries = false;             // it is known to; an older node does not
-    OperationChanges changes = {};  // that it has tried
+    bool tries = false;                  // it is known to; an older node does not
+    std::vector<object::Key> keys = {};  // that take() locks there
+    OperationChanges changes = {};       // that it has tried
     bool has_changes() const { return !changes.empty(); }
   };
 
+  void find_places();
   void begin();
+  void take_all();
+  void take_in_order();
+  // REQUIRES: `answered` owns this.
+  void lock(size_t place, uint8_t flags, HeldParts::Answered answered);
   void take_next(size_t next);
   void give_way(const std::string& why);
   void renew();
@@ -108,9 +128,12 @@ class ClusterHold : public std::enable_shared_from_this<ClusterHold> {
   const std::span<const object::Key> keys_;
   const bool in_turn_;
   uint64_t id_ = 0;
-  uint64_t deadline_us_ = 0;
+  uint64_t deadline_us_ = 0, contention_deadline_us_ = 0;
+  IsFinal is_final_;        // null unless it outlasts contention
+  bool contended_ = false;  // it has waited for a lock in vain
+  size_t missing_ = 0;      // responses to take_all()
   std::vector<Place> places_;
-  boost::container::flat_map<uint16_t, size_t> place_of_slot_;
+  boost::unordered_flat_map<uint16_t, size_t> place_of_slot_;
   std::vector<size_t> order_;  // of places to take
   Taken taken_;
   std::unique_ptr<runtime::Timer> renewal_;

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <boost/unordered/unordered_flat_set.hpp>
 #include <iterator>
+#include <ranges>
+#include <span>
 #include <spdlog/spdlog.h>
 #include <string>
 #include <utility>
@@ -15,6 +17,8 @@
 #include "redis/routing/batch_run.h"
 #include "redis/routing/change_making.h"
 #include "redis/routing/peer_requests.h"
+#include "redis/routing/request_checks.h"
+#include "redis/routing/versioned_reads.h"
 
 namespace quorate::redis {
 namespace {
@@ -23,13 +27,9 @@ namespace {
 constexpr uint16_t kTurnGate = object::kSlots;
 constexpr uint64_t kWaitInTurnUs = 2'000'000;
 constexpr uint64_t kSilenceLookUs = 500'000;
-constexpr uint64_t kStepAnswerUs = 5'000'000;
 
-constexpr std::string_view kHeldByOthers = "TRYAGAIN other operations hold the keys";
 constexpr std::string_view kMalformed = "ERR this node cannot read what is to be done to the keys";
 constexpr std::string_view kHeldNoLonger = "TRYAGAIN the keys are not held any more";
-constexpr const char* kNodeUnreachable =
-    "TRYAGAIN a node that coordinates some of the keys cannot be reached";
 constexpr std::string_view kNotCertain = "TRYAGAIN the coordinator of the keys has just changed";
 
 }  // namespace
@@ -40,7 +40,7 @@ struct HeldParts::Part {
   std::vector<uint16_t> slots;               // of them
   bool in_turn = false;
   bool arrived = false;
-  bool acquires = false;  // a step does; it releases them if the part has ended meanwhile
+  bool acquires = false;  // a step does; it releases the rest if the part has ended meanwhile
   bool ended = false;
   bool names_life = false;  // by its number; an older conductor's are random
   bool changed = false;     // something, which was not only tried
@@ -124,19 +124,21 @@ class HeldParts::Step : public std::enable_shared_from_this<Step> {
                          [&](const object::Key& key) { return !part_->holds(key); });
     const bool takes_turn = has(kTakesTurn) && !part_->in_turn;
     if (fresh_.empty() && !takes_turn) return run();
-    if (part_->acquires) return refuse(kHeldByOthers);
+    if (part_->acquires || (yields() && is_contended())) return refuse(kHeldByOthers);
     part_->acquires = waits_ = true;
+    std::ranges::sort(fresh_, {}, &object::Key::slot);
+    earlier_slots_ = part_->slots.size();
     arrive(takes_turn);
-    if (waits_) {
-      engine_.run_after(has(kTakesTurn) || has(kInTurn) ? kWaitInTurnUs : kWaitUs,
-                        [self = weak_from_this()] {
-                          const auto step = self.lock();
-                          if (step != nullptr && step->waits_) step->refuse(kHeldByOthers);
-                        });
+    if (!waits_) return;
+    registered_ = yields();
+    for (size_t i = 0; registered_ && i < fresh_.size(); ++i) {
+      parts_.yielding_[coordinator::SlotGates::id_of(fresh_[i])] = weak_from_this();
     }
+    watch_wait();
   }
 
   void refuse(std::string_view text) {
+    stop_waiting();
     if (!done_) return;
     std::string answer(1, static_cast<char>(Outcome::refused));
     answer += text;
@@ -150,6 +152,30 @@ class HeldParts::Step : public std::enable_shared_from_this<Step> {
   bool has(uint8_t flag) const { return (flags_ & flag) != 0; }
   bool is_here(const object::Key& key) const { return engine_.store().shape().owns(key.slot); }
   coordinator::SlotGates& gates() { return engine_.coordinator().gates(); }
+
+  bool yields() const { return has(kTries) && has(kYields) && !has(kInTurn); }
+  bool is_contended() {
+    return std::ranges::any_of(std::span(fresh_).subspan(locked_), [&](const object::Key& key) {
+      return gates().taken(key) || parts_.yielding_.contains(coordinator::SlotGates::id_of(key));
+    });
+  }
+  // The timeout ends deadlocks. It spares a step that is busy loading many cold keys.
+  void watch_wait() {
+    uint64_t timeout_us = has(kTakesTurn) || has(kInTurn) ? kWaitInTurnUs : kWaitUs;
+    if (has(kTries) && has(kYields) && has(kInTurn)) timeout_us /= 2;
+    engine_.run_after(timeout_us, [self = weak_from_this(), waiting = waiting_keys_] {
+      const auto step = self.lock();
+      if (step == nullptr || !step->waits_) return;
+      const bool advances = step->waiting_keys_ != 0 && step->waiting_keys_ < waiting;
+      advances ? step->watch_wait() : step->refuse(kHeldByOthers);
+    });
+  }
+  void stop_waiting() {
+    waits_ = false;
+    if (!std::exchange(registered_, false)) return;
+    for (const object::Key& key : fresh_)
+      parts_.yielding_.erase(coordinator::SlotGates::id_of(key));
+  }
 
   void arrive(bool takes_turn) {
     auto arrived = [self = shared_from_this(), takes_turn] {
@@ -170,40 +196,68 @@ class HeldParts::Step : public std::enable_shared_from_this<Step> {
     if (is_over()) return;
     waiting_keys_ = 1;
     const auto admitted = [self = shared_from_this()](const runtime::Status& status) {
-      if (!status) self->refuse(status.error().message);
-      if (--self->waiting_keys_ == 0) self->next_slot();
+      if (!status) {
+        const runtime::Error& error = status.error();
+        self->refuse(error.code != 0 ? unread_text(error) : error.message);
+      }
+      if (--self->waiting_keys_ == 0) self->lock_slots();
     };
+    // An MSET that is not only prepared reads nothing, and its copies show that the promises held.
+    const bool blind = !has(kTries) && has(kEnds) && run_->size() == 1 &&
+                       run_->request(0).spec->full_name == "mset";
     admission().requests_came();
     for (const object::Key& key : fresh_) {
+      const bool passes =
+          admission().pass(key, Need::change, {}) &&
+          (blind || admission().has_everything(key, coordinator::Admission::Certainty::to_read));
+      if (passes) continue;
       ++waiting_keys_;
-      admission().admit({&key, 1}, Need::read_and_change, {}, admitted);
+      admission().admit({&key, 1}, blind ? Need::change : Need::read_and_change, {}, admitted);
     }
     admitted({});
   }
-  void next_slot() {
-    if (is_over()) return;
-    if (fresh_.empty()) return load();
-    const uint16_t slot = std::ranges::min(fresh_, {}, &object::Key::slot).slot;
-    gates().acquire(slot, fresh_, [self = shared_from_this(), slot] {
-      self->hold_keys(slot);
-      self->next_slot();
-    });
-  }
-  // REQUIRES: the slot is this step's alone.
-  void hold_keys(uint16_t slot) {
-    coordinator::SlotGates::KeyIds keys;
-    for (const object::Key& key : fresh_) {
-      const uint64_t id = coordinator::SlotGates::id_of(key);
-      if (key.slot == slot && part_->keys.insert(id).second) keys.push_back(id);
+  // In the order of the slots. There may be thousands, so a lock that is granted at once continues
+  // this loop instead of calling it again.
+  void lock_slots() {
+    while (!is_over()) {
+      const auto rest = std::span(fresh_).subspan(locked_);
+      if (rest.empty()) return load();
+      const uint16_t slot = rest.front().slot;
+      const std::span keys(rest.begin(),
+                           std::ranges::upper_bound(rest, slot, {}, &object::Key::slot));
+      if (engine_.coordinator().ready(keys)) {
+        lock(keys);
+        continue;
+      }
+      in_loop_ = true;
+      gates().acquire(slot, keys, [self = shared_from_this(), keys, slot] {
+        self->lock(keys);
+        self->gates().release(slot);
+        if (!std::exchange(self->in_loop_, false)) self->lock_slots();
+      });
+      if (std::exchange(in_loop_, false)) return;
     }
-    std::erase_if(fresh_, [slot](const object::Key& key) { return key.slot == slot; });
-    gates().keep(keys);
-    gates().release(slot);
-    if (std::ranges::find(part_->slots, slot) != part_->slots.end()) return;
+  }
+  // REQUIRES: the keys are of one slot, and no other command uses them.
+  void lock(std::span<const object::Key> keys) {
+    locked_ += keys.size();
+    ids_.clear();
+    for (const object::Key& key : keys) {
+      const uint64_t id = coordinator::SlotGates::id_of(key);
+      if (part_->keys.insert(id).second) ids_.push_back(id);
+      const auto other = parts_.yielding_.find(id);
+      const auto step = other == parts_.yielding_.end() ? nullptr : other->second.lock();
+      if (step != nullptr && step.get() != this) step->refuse(kHeldByOthers);
+    }
+    gates().keep(ids_);
+    const uint16_t slot = keys.front().slot;
+    const auto earlier = part_->slots | std::views::take(earlier_slots_);
+    if (std::ranges::find(earlier, slot) != earlier.end()) return;
     engine_.store().keep(slot);
     part_->slots.push_back(slot);
   }
   void load() {
+    stop_waiting();
     waiting_keys_ = 1;
     const auto loaded = [self = shared_from_this()](const runtime::Status& status) {
       if (!status) self->refuse("ERR " + status.error().message);
@@ -229,7 +283,6 @@ class HeldParts::Step : public std::enable_shared_from_this<Step> {
   }
 
   void run() {
-    waits_ = false;
     coordinator::ShardCluster& cluster = *engine_.shard_cluster();
     // Whether what was only read was still so. Of changes their copies tell.
     const bool must_lead = !keys_.empty() || (has(kEnds) && !part_->changed);
@@ -247,16 +300,20 @@ class HeldParts::Step : public std::enable_shared_from_this<Step> {
       run_->run_held();
       part_->changed = part_->changed || cluster.replicator().changes_made() != changes;
     }
-    if (!has(kEnds)) {
-      auto done = [self = shared_from_this()] { self->finish(Outcome::done); };
-      // Of a value in parts no more than one is on its way to the replicas: what others write goes
-      // behind it.
-      const bool in_parts = guests_ != nullptr && guests_->wants_more();
-      return in_parts ? engine_.coordinator().after_turn(engine_.loop(), std::move(done))
-                      : engine_.coordinator().after_journal(std::move(done));
-    }
+    if (!has(kEnds)) return respond_and_keep_locks();
     parts_.end(operation_);
     finish_with_copies(part_->begin);
+  }
+
+  // Responds to every step after which the part goes on. If the step has prepared changes, they are
+  // of keys_.
+  void respond_and_keep_locks() {
+    auto done = [self = shared_from_this()] { self->finish(Outcome::done); };
+    // Of a value in parts no more than one is on its way to the replicas: what others write goes
+    // behind it.
+    const bool in_parts = guests_ != nullptr && guests_->wants_more();
+    in_parts ? engine_.coordinator().after_turn(engine_.loop(), std::move(done))
+             : engine_.coordinator().after_journal(std::move(done));
   }
 
   // Changes that were tried: here, if the keys are still held, or as any others.
@@ -317,70 +374,27 @@ class HeldParts::Step : public std::enable_shared_from_this<Step> {
   Done done_;  // null: it was answered
   uint64_t operation_ = 0;
   uint8_t flags_ = 0;
-  std::vector<object::Key> keys_, fresh_;  // all; those whose slots are not held yet
+  std::vector<object::Key> keys_, fresh_;  // all; those that the part lacked, by slot
   std::unique_ptr<GuestKeys> guests_;
   std::shared_ptr<ChangeMaking> making_;
   std::shared_ptr<Part> part_;
   size_t waiting_keys_ = 0;
-  bool waits_ = false;  // for slots
+  size_t locked_ = 0;                   // of fresh_
+  size_t earlier_slots_ = 0;            // of the part's, from earlier steps
+  coordinator::SlotGates::KeyIds ids_;  // scratch
+  bool waits_ = false;                  // for admission or for locks
+  bool registered_ = false;             // in yielding_
+  bool in_loop_ = false;                // lock_slots() is asking for a slot
 };
 
 HeldParts::~HeldParts() = default;
 
 // ---- at the conductor
 
-uint64_t HeldParts::next_operation(ShardEngine& home) {
-  const uint64_t life = std::hash<std::string_view>()(home.control().facts().run_id);
-  return (life << 32) | (home.random().next() & UINT32_MAX);
-}
-
-std::string HeldParts::making(uint64_t operation, const OperationChanges& changes, uint8_t flags) {
-  std::string step;
-  object::ByteWriter out(step);
-  out.fixed64(operation);
-  out.byte(kMakes | flags);
-  out.varint(0);
-  coordinator::encode_changes(changes, out);
-  return step;
-}
-
-// Every shard has its own way to the same shard of another node. What is kept there owns nothing of
-// this one but through the answer, which comes home.
-void HeldParts::ask(ShardEngine& home, const Destination& to, std::string step, Answered answered) {
-  ShardEngine& there = home.engine(to.shard);
-  auto come_home = [&home = home.loop(), answered = std::move(answered)](Answer answer) mutable {
-    home.post([answered = std::move(answered), answer = std::move(answer)]() mutable {
-      answered(answer);
-    });
-  };
-  const auto read = [](std::string_view bytes) {
-    if (bytes.empty()) return Answer{};
-    const auto outcome = static_cast<uint8_t>(bytes.front());
-    return Answer{.outcome = static_cast<Outcome>(outcome & ~kTried),
-                  .body = std::string(bytes.substr(1)),
-                  .tried = (outcome & kTried) != 0};
-  };
-  auto ask = [&there, to, read, step = std::move(step),
-              come_home = std::move(come_home)]() mutable {
-    if (!to.node) {
-      return there.held_parts().take(
-          there.shard_cluster()->view()->self_id(), step,
-          [read, come_home = std::move(come_home)](std::string_view answer) mutable {
-            come_home(read(answer));
-          });
-    }
-    there.shard_cluster()->calls().call(
-        *to.node, kService, step, cluster::Patience::while_healthy(kStepAnswerUs),
-        [read, come_home = std::move(come_home)](cluster::PeerCalls::Answer answer) mutable {
-          if (answer) return come_home(read(*answer));
-          const bool lost = answer.error() == cluster::CallFailure::no_answer;
-          come_home({.outcome = Outcome::refused,
-                     .body = kNodeUnreachable,
-                     .lost = lost,
-                     .unanswered = true});
-        });
-  };
-  &there == &home ? ask() : there.loop().post(std::move(ask));
+// The lower half counts: at thousands of operations a second random numbers would collide.
+uint64_t HeldParts::next_operation() {
+  const uint64_t life = std::hash<std::string_view>()(engine_.control().facts().run_id);
+  return (life << 32) | (engine_.coordinator().next_operation() & UINT32_MAX);
 }
 
 // ---- at a coordinator
@@ -389,6 +403,7 @@ void HeldParts::serve(cluster::PeerCalls& calls) {
   calls.serve(kService, [this](const object::NodeId& from, std::string_view step,
                                cluster::PeerCalls::Reply reply) { take(from, step, reply); });
   records_.serve(calls);
+  serve_versioned_reads(engine_, calls);
 }
 
 bool HeldParts::holds(uint64_t operation, const object::Key& key) const {
@@ -407,15 +422,20 @@ void HeldParts::end(uint64_t operation) {
   const std::shared_ptr<Part> part = at->second;
   parts_.erase(at);
   part->ended = true;
-  if (!part->acquires) release(*part);
+  part->acquires ? unlock_keys(*part) : release(*part);
   engine_.end_if_finished();
 }
 
-void HeldParts::release(Part& part) {
-  coordinator::SlotGates& gates = engine_.coordinator().gates();
+void HeldParts::unlock_keys(Part& part) {
   for (const uint16_t slot : std::exchange(part.slots, {})) engine_.store().let_go(slot);
-  gates.let_go({part.keys.begin(), part.keys.end()});
+  const coordinator::SlotGates::KeyIds keys(part.keys.begin(), part.keys.end());
   part.keys.clear();
+  engine_.coordinator().gates().let_go(keys);
+}
+
+void HeldParts::release(Part& part) {
+  unlock_keys(part);
+  coordinator::SlotGates& gates = engine_.coordinator().gates();
   if (std::exchange(part.in_turn, false)) gates.release(kTurnGate);
   if (std::exchange(part.arrived, false)) gates.depart();
 }
@@ -435,6 +455,7 @@ OperationChanges HeldParts::end_trial(uint64_t operation) {
 }
 
 void HeldParts::end_earlier_lives(const object::NodeId& node, uint64_t operation) {
+  if (std::exchange(lives_[node], operation >> 32) == operation >> 32) return;
   std::vector<uint64_t> earlier;
   for (const auto& [of, part] : parts_) {
     const bool earlier_life = part->names_life && of >> 32 != operation >> 32;

@@ -33,7 +33,6 @@
 #include "quorate/object/key.h"
 #include "quorate/runtime/loop.h"
 
-#include "redis/routing/destination.h"
 #include "redis/routing/operation_records.h"
 
 namespace quorate::redis {
@@ -50,6 +49,9 @@ class HeldParts {
   // record have them made first.
   static constexpr uint64_t kRecordedUs = 300'000;
 
+  // The refusal of a step that has not got a lock.
+  static constexpr std::string_view kHeldByOthers = "TRYAGAIN other operations hold the keys";
+
   // Flags of a step.
   static constexpr uint8_t kEnds = 1;  // the part, when the requests have run
   // Scripts that find out which keys they use while they run take turns: the shard of slot 0 gives
@@ -61,6 +63,9 @@ class HeldParts {
   // With kMakes: the changes are not decided, but only made if their keys are still held and led
   // here. An older release sets it in other steps, for what is so anyway.
   static constexpr uint8_t kIfHeld = 32;
+  // With kTries: the step does not wait for a lock. With kInTurn, too, it waits half as long as a
+  // script, so that it is the one to end a deadlock. An older release ignores this flag.
+  static constexpr uint8_t kYields = 32;
   static constexpr uint8_t kTries = 64;   // the requests; else what they change stays
   static constexpr uint8_t kMakes = 128;  // changes that were tried
   // Of a step that ends the part `uncertain` says that too few replicas may have its changes.
@@ -77,16 +82,11 @@ class HeldParts {
   };
   using Answered = std::move_only_function<void(const Answer&)>;
 
-  // Numbers an operation: the upper half names the life of this node.
-  static uint64_t next_operation(ShardEngine& home);
-  // Sends a step to where it belongs. The answer comes to `home`.
-  static void ask(ShardEngine& home, const Destination& to, std::string step, Answered answered);
-  // The step that makes these changes.
-  static std::string making(uint64_t operation, const OperationChanges& changes, uint8_t flags);
-
   explicit HeldParts(ShardEngine& engine) : engine_(engine), records_(engine) {}
   ~HeldParts();
 
+  // Numbers an operation that begins on this shard: the upper half names the life of this node.
+  uint64_t next_operation();
   // Takes the steps of other nodes. REQUIRES: outlived by both.
   void serve(cluster::PeerCalls& calls);
   // Other nodes begin nothing more here.
@@ -114,6 +114,7 @@ class HeldParts {
   bool is_overtaken(const Part& part) const;
   void end_overtaken_parts();
   void end_earlier_lives(const object::NodeId& node, uint64_t operation);
+  void unlock_keys(Part& part);
   void release(Part& part);
   void watch();
 
@@ -121,6 +122,11 @@ class HeldParts {
   OperationRecords records_;
   boost::unordered_flat_map<uint64_t, std::shared_ptr<Part>> parts_;  // by operation
   std::unique_ptr<runtime::Timer> timer_;                             // while there are any
+  // Steps that must not wait for a lock and are still being admitted, by SlotGates::id_of() of
+  // their keys. Whoever locks such a key refuses the step.
+  boost::unordered_flat_map<uint64_t, std::weak_ptr<Step>> yielding_;
+  // The life of each node that has last begun an operation here.
+  boost::unordered_flat_map<object::NodeId, uint64_t, cluster::NodeIdHash> lives_;
   bool closed_ = false;
 };
 

@@ -58,6 +58,19 @@ void Operation::start(ShardEngine& home, const Request& request, std::shared_ptr
              });
 }
 
+void Operation::start_divisible(ShardEngine& home, const Request& request,
+                                std::shared_ptr<ReplySink> whole, RunPerKey run_per_key) {
+  const auto operation = std::make_shared<Operation>(home, std::move(whole));
+  operation->request_.add(request);
+  operation->request_.seal();
+  operation->run_per_key_ = std::move(run_per_key);
+  auto hold = std::make_shared<ClusterHold>(home, operation->request_.request(0).keys, false);
+  if (request.spec->may_write() && hold->has_one_place()) {
+    return operation->write_in_one_step(std::move(hold));
+  }
+  operation->hold_in_cluster(std::move(hold));
+}
+
 void Operation::start_held(ShardEngine& home, const Request& request,
                            std::shared_ptr<ReplySink> whole, std::shared_ptr<ClusterHold> hold) {
   const auto operation = std::make_shared<Operation>(home, std::move(whole));
@@ -67,13 +80,35 @@ void Operation::start_held(ShardEngine& home, const Request& request,
   operation->run_alone();
 }
 
-void Operation::hold_in_cluster() {
-  std::make_shared<ClusterHold>(home_, request_.request(0).keys, any_keys_)
-      ->take([self = shared_from_this()](const runtime::Status& status, const auto& hold) {
-        if (!status) return self->whole_->replied("-" + status.error().message + "\r\n");
-        self->cluster_hold_ = hold;
-        self->ends_hold_ = true;
-        self->begin();
+void Operation::write_in_one_step(std::shared_ptr<ClusterHold> hold) {
+  hold->run_in_one_step(
+      request_.request(0),
+      [self = shared_from_this()](ClusterHold::Outcome outcome, std::string_view reply) {
+        if (outcome == ClusterHold::Outcome::refused) return self->hold_in_cluster();
+        self->whole_->replied(ClusterHold::reply_after(outcome, reply));
+      });
+}
+
+void Operation::hold_in_cluster(std::shared_ptr<ClusterHold> hold) {
+  const Request& request = request_.request(0);
+  if (hold == nullptr) hold = std::make_shared<ClusterHold>(home_, request.keys, any_keys_);
+  if (run_per_key_) {
+    hold->outlast_contention([&home = home_, &request](std::string_view refusal) {
+      return !SplitRequest::may_retry(home, request, refusal) ||
+             SplitRequest::must_run_per_key(home, request);
+    });
+  }
+  hold->take(
+      [self = shared_from_this(), &request](const runtime::Status& status, const auto& taken) {
+        if (status) {
+          self->cluster_hold_ = taken;
+          self->ends_hold_ = true;
+          return self->begin();
+        }
+        if (self->run_per_key_ && SplitRequest::must_run_per_key(self->home_, request)) {
+          return self->run_per_key_(request, self->whole_);
+        }
+        self->whole_->replied("-" + status.error().message + "\r\n");
       });
 }
 
@@ -83,6 +118,7 @@ void Operation::start_again() {
   again->request_.add(request_.request(0));
   again->request_.seal();
   again->any_keys_ = any_keys_;
+  again->run_per_key_ = run_per_key_;
   again->tries_left_ = tries_left_ - 1;
   again->hold_in_cluster();
 }
@@ -189,19 +225,24 @@ void Operation::replied(size_t command, std::string_view reply) {
 }
 
 void Operation::finish(std::string_view reply) {
-  if (ends_hold_) {
-    using Outcome = ClusterHold::Outcome;
-    return cluster_hold_->end(
-        [self = shared_from_this(), reply = std::string(reply)](auto outcome) {
-          const bool again = outcome == Outcome::refused && self->tries_left_ > 0;
-          if (again) return self->start_again();
-          self->whole_->replied(ClusterHold::reply_after(outcome, reply));
-        });
-  }
+  if (ends_hold_) return finish_in_cluster(std::string(reply));
   const bool journals = any_keys_ && request_.request(0).spec->full_name != "swapdb";
   if (hold_ == nullptr || !hold_->end(journals)) return whole_->replied(reply);
   home_.coordinator().after_turn(
       home_.loop(), [whole = whole_, reply = std::string(reply)] { whole->replied(reply); });
+}
+
+void Operation::finish_in_cluster(std::string reply) {
+  using Outcome = ClusterHold::Outcome;
+  // One shard may be out of memory, for example, while others have prepared their keys.
+  const bool failed = run_per_key_ && reply.starts_with('-') && !cluster_hold_->was_refused();
+  auto ended = [self = shared_from_this(), reply = std::move(reply), failed](Outcome outcome) {
+    const bool only_reads = self->run_per_key_ && !self->request_.request(0).spec->may_write();
+    const bool did_nothing = only_reads ? outcome != Outcome::done : outcome == Outcome::refused;
+    if (did_nothing && !failed && self->tries_left_ > 0) return self->start_again();
+    self->whole_->replied(ClusterHold::reply_after(outcome, reply));
+  };
+  failed ? cluster_hold_->give_up(std::move(ended)) : cluster_hold_->end(std::move(ended));
 }
 
 void Operation::answer(std::string_view reply) {

@@ -24,6 +24,7 @@
 #include "redis/resp/reply_sink.h"
 #include "redis/routing/batch_run.h"
 #include "redis/routing/cluster_hold.h"
+#include "redis/routing/split_request.h"
 #include "redis/routing/taking_part.h"
 #include "redis/routing/transaction.h"
 
@@ -35,7 +36,13 @@ class Operation : public std::enable_shared_from_this<Operation> {
   // `any_keys`: of a transaction that may use others than it names.
   static void start(ShardEngine& home, const Request& request, std::shared_ptr<ReplySink> whole,
                     bool any_keys = false);
-  // The same for a caller that holds all slots of the process or, in a cluster, has a hold.
+  // The same in a cluster for MSET, DEL and the other commands that SplitRequest divides. Such a
+  // command outlasts contention for its keys, changes nothing if it fails for one of them, and is
+  // handed to `run_per_key` if it cannot be atomic any more.
+  static void start_divisible(ShardEngine& home, const Request& request,
+                              std::shared_ptr<ReplySink> whole, RunPerKey run_per_key);
+  // The same as start() for a caller that holds all slots of the process or, in a cluster, has a
+  // hold.
   static void start_held(ShardEngine& home, const Request& request,
                          std::shared_ptr<ReplySink> whole, std::shared_ptr<ClusterHold> hold);
 
@@ -50,7 +57,8 @@ class Operation : public std::enable_shared_from_this<Operation> {
   };
   using Next = void (Operation::*)(size_t command, std::string_view reply);
 
-  void hold_in_cluster();
+  void write_in_one_step(std::shared_ptr<ClusterHold> hold);
+  void hold_in_cluster(std::shared_ptr<ClusterHold> hold = nullptr);
   void start_again();
   void run_alone();
   void held(const runtime::Status& status);
@@ -62,6 +70,7 @@ class Operation : public std::enable_shared_from_this<Operation> {
   void answer(std::string_view reply);
   void replied(size_t command, std::string_view reply);
   void finish(std::string_view reply);
+  void finish_in_cluster(std::string reply);
   void take_from(size_t key);
   void run_at_home();
   void follow(const DatabaseMove& move);
@@ -92,6 +101,7 @@ class Operation : public std::enable_shared_from_this<Operation> {
   std::shared_ptr<ClusterHold> cluster_hold_;    // null: on a lone node
   bool ends_hold_ = false;                       // else it is the caller's
   bool any_keys_ = false;                        // may be used
+  RunPerKey run_per_key_;                        // null unless it began with start_divisible()
   unsigned tries_left_ = 10;
   std::vector<Step> steps_;  // by place
   std::vector<Request> commands_;

@@ -1,5 +1,6 @@
 #include "redis/routing/split_request.h"
 
+#include <algorithm>
 #include <cassert>
 #include <charconv>
 #include <string>
@@ -19,33 +20,51 @@ int64_t integer_of(std::string_view reply) {
   return value;
 }
 
-std::string combined(Combine how, const std::vector<std::string>& replies) {
-  int64_t sum = 0;
-  std::string all;
-  for (const std::string& reply : replies) {
-    if (reply.starts_with('-')) return reply;
-    sum += integer_of(reply);
-    // Of an array of one, its element.
-    all += reply.starts_with('*') ? reply.substr(reply.find('\n') + 1) : reply;
-  }
-  switch (how) {
-    case Combine::array:
-      return "*" + std::to_string(replies.size()) + "\r\n" + all;
-    case Combine::sum:
-      return ":" + std::to_string(sum) + "\r\n";
-    case Combine::ok:
-      break;
-  }
-  return "+OK\r\n";
+}  // namespace
+
+CombinedReply::CombinedReply(Combine how, size_t keys) : how_(how) {
+  if (how == Combine::array) text_ = "*" + std::to_string(keys) + "\r\n";
 }
 
-}  // namespace
+void CombinedReply::add(std::string_view reply) {
+  if (text_.starts_with('-')) return;
+  if (reply.starts_with('-')) {
+    text_ = reply;
+  } else if (how_ == Combine::array) {
+    // Of an array of one, its element.
+    text_ += reply.starts_with('*') ? reply.substr(reply.find('\n') + 1) : reply;
+  } else {
+    sum_ += integer_of(reply);
+  }
+}
+
+std::string CombinedReply::finish() && {
+  if (!text_.empty()) return std::move(text_);
+  return how_ == Combine::sum ? ":" + std::to_string(sum_) + "\r\n" : "+OK\r\n";
+}
 
 bool SplitRequest::divides(const Request& request) {
   const CommandSpec& spec = *request.spec;
   const auto step = static_cast<size_t>(spec.key_step);
   return !spec.per_key.empty() &&
          static_cast<size_t>(spec.first_key) + request.keys.size() * step == request.args.size();
+}
+
+bool SplitRequest::must_run_per_key(ShardEngine& engine, const Request& request) {
+  const cluster::ClusterView& view = *engine.shard_cluster()->view();
+  const cluster::Quorum& quorum = view.quorum();
+  const bool may_be_stale =
+      !request.spec->may_write() && quorum.read + quorum.write <= quorum.replicas;
+  const auto has_stand_ins = [&](const object::Key& key) { return !view.stand_ins(key).empty(); };
+  return request.quorums.in(quorum) != quorum || may_be_stale ||
+         std::ranges::any_of(request.keys, has_stand_ins);
+}
+
+bool SplitRequest::may_retry(ShardEngine& engine, const Request& request, std::string_view error) {
+  const auto& policies = engine.shard_cluster()->view()->conflict_policies();
+  const auto is_sloppy = [&](const object::Key& key) { return policies.sloppy(key.name); };
+  return error.starts_with("TRYAGAIN") ||
+         (error.starts_with("NOQUORUM") && std::ranges::any_of(request.keys, is_sloppy));
 }
 
 SplitRequest::SplitRequest(const ShardEngine& engine, const Request& request,
@@ -56,7 +75,10 @@ SplitRequest::SplitRequest(const ShardEngine& engine, const Request& request,
   auto budget = whole->budget();
   parts_ = std::make_shared<ReplyParts>(request.keys.size(),
                                         [how, whole = std::move(whole)](const auto& replies) {
-                                          whole->replied(combined(how, replies));
+                                          CombinedReply combined(how, replies.size());
+                                          for (const std::string& reply : replies)
+                                            combined.add(reply);
+                                          whole->replied(std::move(combined).finish());
                                         });
   if (how == Combine::array) parts_->limit(reply_bytes_max(engine), std::move(budget));
 }

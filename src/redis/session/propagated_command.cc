@@ -2,6 +2,8 @@
 
 #include <cstddef>
 
+#include "quorate/redis/table/command_table.h"
+
 #include "redis/engine/arguments.h"
 
 namespace quorate::redis {

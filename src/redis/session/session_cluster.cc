@@ -10,6 +10,7 @@
 #include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "quorate/redis/engine/shard_engine.h"
 #include "quorate/redis/session/session.h"
@@ -17,6 +18,7 @@
 #include "redis/engine/arguments.h"
 #include "redis/routing/moved_reply.h"
 #include "redis/routing/operation.h"
+#include "redis/routing/optimistic_read.h"
 #include "redis/routing/split_request.h"
 #include "redis/session/routed_batch.h"
 
@@ -173,7 +175,39 @@ Session::Next Session::send_home(const Request& request) {
     ReplyWriter(reply_place(), client_.protocol).error(wrong_arity_text(*request.spec));
     return Next::go_on;
   }
-  send_parts(request, std::make_shared<Place>(shared_from_this(), request));
+  // The connection waits for the reply, so no later request can overtake a part.
+  RunPerKey run_per_key = [self = shared_from_this()](const Request& all, auto whole) {
+    SplitRequest split(self->engine_, all, std::move(whole));
+    for (size_t i = 0; i < split.size(); ++i) {
+      const Request part = split.part(i);
+      const size_t batch =
+          self->batch_to(RoutedBatch::destination_of(self->engine_, part, access_of(part)));
+      self->routed_[batch]->add(part, split.sink(i));
+    }
+    self->send_forwarded();
+  };
+  if (SplitRequest::must_run_per_key(engine_, request)) {
+    send_parts(request, std::make_shared<Place>(shared_from_this(), request));
+  } else if (request.spec->may_write()) {
+    // WAIT asks the nodes that coordinate the slots when the write has ended, after any failover.
+    auto note_slots =
+        [self = shared_from_this(), keys = std::vector(request.keys.begin(), request.keys.end()),
+         place = std::make_shared<PlaceOfAll>(shared_from_this())](const auto& replies) {
+          const coordinator::ShardCluster& cluster = *self->engine_.shard_cluster();
+          const bool refused = replies[0].starts_with('-') && !replies[0].starts_with("-UNCERTAIN");
+          for (size_t i = 0; !refused && i < keys.size(); ++i) {
+            const uint16_t slot = keys[i].slot;
+            self->client_.written.note(cluster.route(slot, coordinator::Access::change), slot);
+          }
+          place->replied(replies[0]);
+        };
+    Operation::start_divisible(engine_, request,
+                               std::make_shared<ReplyParts>(1, std::move(note_slots))->sink(0),
+                               std::move(run_per_key));
+  } else {
+    OptimisticRead::start(engine_, request, std::make_shared<PlaceOfAll>(shared_from_this()),
+                          std::move(run_per_key));
+  }
   return Next::go_on;
 }
 

@@ -7,6 +7,7 @@
 
 #include "quorate/object/codec.h"
 #include "quorate/repair/slot_messages.h"
+#include "quorate/storage/digest_scan.h"
 
 namespace quorate::repair {
 namespace {
@@ -44,14 +45,18 @@ struct SlotComparison::Adding : std::enable_shared_from_this<Adding> {
     if (store.is_damaged(slot) || store.clocks().clock(slot) != clock) return done(std::nullopt);
     while (at.db < store.shape().databases && !store.table().has_database(at.db)) ++at.db;
     if (at.db == store.shape().databases) return done(sum);
-    store.sum_portion(slot, at.db, at.hash, [self = shared_from_this()](const auto& portion) {
-      if (!portion) return self->done(std::nullopt);
-      self->sum.digest += portion->digest;
-      self->sum.keys += portion->keys;
-      const auto next_db = static_cast<uint16_t>(self->at.db + 1);
-      self->at = portion->end ? Cursor{self->at.db, *portion->end} : Cursor{next_db, 0};
-      self->comparison.parts_.loop.post([self] { self->go_on(); });
-    });
+    storage::DigestScan::read(store, {slot, at.db, at.hash}, storage::DigestScan::Of::shown,
+                              [self = shared_from_this()](const auto& portion) {
+                                if (!portion || portion->damaged) return self->done(std::nullopt);
+                                for (const storage::DigestedKey& key : portion->keys) {
+                                  self->sum.digest += key.digest;
+                                  self->sum.keys += key.digest != 0 ? 1 : 0;
+                                }
+                                const auto next_db = static_cast<uint16_t>(self->at.db + 1);
+                                self->at = portion->end ? Cursor{self->at.db, *portion->end}
+                                                        : Cursor{next_db, 0};
+                                self->comparison.parts_.loop.post([self] { self->go_on(); });
+                              });
   }
 
   SlotComparison& comparison;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cassert>
+#include <utility>
 
 #include "quorate/object/codec.h"
 #include "quorate/object/key.h"
@@ -16,6 +17,7 @@ using object::ByteWriter;
 using object::CausalContext;
 
 constexpr uint8_t kLast = 1, kDamaged = 2;
+constexpr unsigned kWantedShift = 2, kPageFlags = 15;
 constexpr size_t kSlotBytesMin = 2;
 
 // Contexts are written behind the actors that they name, which are known only then.
@@ -79,7 +81,47 @@ void write_cursor(ByteWriter& out, const Cursor& cursor) {
   out.fixed64(cursor.hash);
 }
 
-enum class Question : uint8_t { compare = 1, fetch = 2, compare_with_asked = 3 };
+enum class Question : uint8_t { compare = 1, fetch = 2, compare_with_asked = 3, fetch_some = 4 };
+
+// What a request has besides, unless it wants all states.
+void write_selection(ByteWriter& out, const FetchQuestion& request) {
+  out.byte(static_cast<uint8_t>(request.wanted));
+  if (request.wanted == Wanted::tagged) {
+    out.byte(request.until ? 1 : 0);
+    if (request.until) write_cursor(out, *request.until);
+    out.varint(request.tags.size());
+    uint16_t before = 0;
+    for (const uint16_t tag : request.tags) out.varint(tag - std::exchange(before, tag));
+  } else if (request.wanted == Wanted::named) {
+    out.varint(request.names.size());
+    for (const KeyName& key : request.names) {
+      out.varint(key.db);
+      out.sized(key.name);
+    }
+  }
+}
+
+void read_selection(ByteReader& in, FetchQuestion& request) {
+  constexpr uint64_t kNumbers = uint64_t{UINT16_MAX} + 1;
+  request.wanted = static_cast<Wanted>(in.byte());
+  if (request.wanted == Wanted::tagged) {
+    if (read_number(in, 2) != 0) request.until = read_cursor(in);
+    uint16_t tag = 0;
+    for (uint64_t left = in.count(1); left > 0 && in.ok(); --left) {
+      const uint16_t step = read_number(in, kNumbers - tag);
+      if (step == 0 && !request.tags.empty()) in.reject();
+      tag += step;
+      request.tags.push_back(tag);
+    }
+  } else if (request.wanted == Wanted::named) {
+    for (uint16_t left = read_number(in, kNamedKeysMax + 1); left > 0 && in.ok(); --left) {
+      const uint16_t db = read_number(in, kNumbers);
+      request.names.push_back({db, std::string(in.sized())});
+    }
+  } else if (request.wanted != Wanted::digests) {
+    in.reject();
+  }
+}
 
 }  // namespace
 
@@ -146,7 +188,9 @@ std::optional<std::vector<Compared>> decode_compared(std::string_view body, size
 std::string encode_fetch(const FetchQuestion& question, const object::ActorTable& table) {
   std::string body;
   ByteWriter out(body);
-  out.byte(static_cast<uint8_t>(Question::fetch));
+  const bool all = question.wanted == Wanted::states;
+  out.byte(static_cast<uint8_t>(all ? Question::fetch : Question::fetch_some));
+  if (!all) write_selection(out, question);
   out.varint(question.slot);
   out.fixed64(question.walk);
   if (question.walk != 0) {
@@ -161,8 +205,10 @@ std::string encode_fetch(const FetchQuestion& question, const object::ActorTable
 
 std::optional<FetchQuestion> decode_fetch(std::string_view body) {
   ByteReader in(body);
-  if (in.byte() != static_cast<uint8_t>(Question::fetch)) return std::nullopt;
+  const auto kind = static_cast<Question>(in.byte());
+  if (kind != Question::fetch && kind != Question::fetch_some) return std::nullopt;
   FetchQuestion question;
+  if (kind == Question::fetch_some) read_selection(in, question);
   question.slot = read_number(in, object::kSlots);
   question.walk = in.fixed64();
   if (question.walk != 0) {
@@ -180,8 +226,13 @@ std::string encode_page(const FetchAnswer& answer, const object::ActorTable& tab
   ByteWriter out(body);
   out.fixed64(answer.walk);
   if (answer.walk == 0) return body;
-  out.byte(static_cast<uint8_t>((answer.last ? kLast : 0) | (answer.damaged ? kDamaged : 0)));
+  out.byte(static_cast<uint8_t>((answer.last ? kLast : 0) | (answer.damaged ? kDamaged : 0) |
+                                static_cast<uint8_t>(answer.has) << kWantedShift));
   if (!answer.last) write_cursor(out, answer.next);
+  if (answer.has == Wanted::digests) {
+    out.varint(answer.digests.size());
+    for (const uint64_t digest : answer.digests) out.fixed64(digest);
+  }
   NamedWriter named(table);
   named.context(answer.covers);
   named.finish(out);
@@ -195,15 +246,40 @@ std::optional<FetchAnswer> decode_page(std::string_view body) {
   answer.walk = in.fixed64();
   if (answer.walk == 0) return in.finished() ? std::optional(answer) : std::nullopt;
   const uint8_t flags = in.byte();
-  if ((flags & ~(kLast | kDamaged)) != 0) in.reject();
+  if (flags > kPageFlags) in.reject();
+  answer.has = static_cast<Wanted>(flags >> kWantedShift);
   answer.last = (flags & kLast) != 0;
   answer.damaged = (flags & kDamaged) != 0;
   if (!answer.last) answer.next = read_cursor(in);
+  if (answer.has == Wanted::digests) {
+    answer.digests.resize(in.count(sizeof(uint64_t)));
+    for (uint64_t& digest : answer.digests) digest = in.fixed64();
+  }
   answer.actors = read_actors(in);
   answer.covers = read_context(in, answer.actors);
   answer.changes = in.raw(in.remaining());
   if (!in.ok()) return std::nullopt;
   return answer;
+}
+
+// ---- batch
+
+std::string encode_batch(std::span<const std::string> parts) {
+  std::string body;
+  ByteWriter out(body);
+  out.varint(parts.size());
+  for (const std::string& part : parts) out.sized(part);
+  return body;
+}
+
+std::optional<std::vector<std::string_view>> decode_batch(std::string_view body) {
+  ByteReader in(body);
+  const uint64_t count = in.count(1);
+  if (count == 0 || count > kBatchedFetchesMax) return std::nullopt;
+  std::vector<std::string_view> parts(count);
+  for (std::string_view& part : parts) part = in.sized();
+  if (!in.finished() || parts.front().empty()) return std::nullopt;
+  return parts;
 }
 
 // ---- actors

@@ -7,8 +7,11 @@
 #include <utility>
 
 #include "quorate/repair/slot_source.h"
-#include "quorate/repair/stale_keys.h"
 #include "quorate/runtime/mutants.h"
+
+#include "repair/local_keys.h"
+#include "repair/page_fetcher.h"
+#include "repair/stale_keys.h"
 
 namespace quorate::repair {
 
@@ -18,11 +21,16 @@ using object::NodeId;
 namespace {
 
 constexpr uint64_t kAnswerTimeoutUs = 5'000'000;  // of a comparison
-constexpr uint64_t kPageTimeoutUs = 20'000'000;   // and no longer than one that was well seems so
 constexpr uint64_t kRetryUs = 300'000;
 constexpr unsigned kBreaksMax = 10;
-constexpr size_t kComparedSlots = 512;  // in one message; kComparedSlotsMax at most
-constexpr unsigned kFetchesMax = 4;     // slots under way, from whomever
+constexpr size_t kFetchesMax = 512;  // slots under way, from whomever
+constexpr size_t kHurriedFetchesMax = kFetchesMax + 64;
+// No request leaves while so many bytes of pages wait to be applied.
+constexpr size_t kPendingPageBytesMax = 4u << 20;
+
+size_t bytes_of(const FetchAnswer& page) {
+  return page.changes.size() + page.digests.size() * sizeof(uint64_t);
+}
 
 }  // namespace
 
@@ -33,16 +41,27 @@ struct SlotPuller::Pull {
   const uint16_t slot;
   const NodeId from;
   Done done;
-  unsigned attempts = 0;  // that broke since the last page
-  uint64_t walk = 0;      // as in FetchQuestion
-  uint64_t dropped = 0;   // slots when it began
-  Cursor next;
-  object::CausalContext asked_with;  // the own clock in the first request
+  unsigned attempts = 0;                       // that broke since the last page
+  uint64_t dropped = 0;                        // slots when it began
+  FetchQuestion request;                       // the current one, which is repeated after a break
+  FetchAnswer page;                            // the response to it, until that is applied
+  std::shared_ptr<const std::string> changes;  // which the page views
   object::CausalContext covers;
-  std::shared_ptr<StaleKeys> stale;  // null: the source does not send all of its keys
+  std::shared_ptr<LocalKeys> keys;  // null: the source does not go through all of its keys
+  bool by_digests = false;
   bool damaged = false;
   bool whole = false;
 };
+
+SlotPuller::SlotPuller(const RepairParts& parts)
+    : parts_(parts),
+      fetcher_(std::make_unique<PageFetcher>(
+          parts_, [this](uint16_t slot) { return rank_of(slot); },
+          [this](const NodeId& node) { return peers_[node].reachable; })) {}
+
+SlotPuller::~SlotPuller() {
+  if (!walks_.empty()) parts_.store.tell_before_apply(nullptr);
+}
 
 void SlotPuller::pull(uint16_t slot, const NodeId& from, Done done) {
   ++open_;
@@ -72,6 +91,9 @@ void SlotPuller::hurry(uint16_t slot) {
   if (hurried_[slot] || open_ == 0) return;
   hurried_.set(slot);
   std::ranges::stable_partition(to_fetch_, [slot](const auto& pull) { return pull->slot == slot; });
+  if (!to_fetch_.empty() && to_fetch_.front()->slot == slot) {
+    parts_.loop.post([this] { start_fetches(); });
+  }
 }
 
 void SlotPuller::set_reachable(const std::function<bool(const NodeId&)>& is_reachable) {
@@ -84,11 +106,12 @@ void SlotPuller::end_turn() {
   for (auto& [id, with] : peers_) {  // what fails at once may ask another one
     if (!with.waiting.empty() && !with.asked && with.retry == nullptr) compare(id, with);
   }
+  if (page_bytes_ < kPendingPageBytesMax) fetcher_->flush();
 }
 
 void SlotPuller::compare(const NodeId& id, Peer& with) {
   std::vector<PullRef> pulls;
-  const size_t at_most = with.reachable ? kComparedSlots : with.waiting.size();
+  const size_t at_most = with.reachable ? kComparedSlotsMax : with.waiting.size();
   while (!with.waiting.empty() && pulls.size() < at_most) {
     pulls.push_back(std::move(with.waiting.front()));
     with.waiting.pop_front();
@@ -141,7 +164,7 @@ void SlotPuller::compared(const NodeId& id, const std::vector<PullRef>& pulls,
     if ((*compared)[at] != Compared::more) {
       covered.push_back(pulls[i]);
     } else {
-      hurried_[pulls[i]->slot] ? to_fetch_.push_front(pulls[i]) : to_fetch_.push_back(pulls[i]);
+      queue_fetch(pulls[i]);
     }
   }
   start_fetches();
@@ -154,101 +177,182 @@ void SlotPuller::compared(const NodeId& id, const std::vector<PullRef>& pulls,
 
 // ---- fetching
 
+void SlotPuller::queue_fetch(const PullRef& pull) {
+  hurried_[pull->slot] ? to_fetch_.push_front(pull) : to_fetch_.push_back(pull);
+}
+
 void SlotPuller::start_fetches() {
   if (std::exchange(starting_, true)) return;  // one has failed at once
-  while (fetching_ < kFetchesMax && !to_fetch_.empty()) {
+  while (!to_fetch_.empty() &&
+         fetching_.size() <
+             (hurried_[to_fetch_.front()->slot] ? kHurriedFetchesMax : kFetchesMax)) {
     const PullRef pull = std::move(to_fetch_.front());
     to_fetch_.pop_front();
-    ++fetching_;
-    fetch(pull);
+    const auto [at, is_free] = fetching_.try_emplace(pull->slot);
+    if (is_free) {
+      at->second.number = ++started_;
+      fetch(pull);
+    } else {
+      at->second.waiting.push_back(pull);
+    }
   }
   starting_ = false;
 }
 
+void SlotPuller::release_slot(uint16_t slot) {
+  const auto released = fetching_.extract(slot);
+  const std::vector<PullRef>& waiting = released.mapped().waiting;
+  to_fetch_.insert(to_fetch_.begin(), waiting.begin(), waiting.end());
+}
+
+// Slots that commands wait for go first, then the oldest, so that few large ones are half done.
+uint64_t SlotPuller::rank_of(uint16_t slot) const {
+  return hurried_[slot] ? 0 : fetching_.at(slot).number;
+}
+
 void SlotPuller::fetch(const PullRef& pull) {
   if (!peers_[pull->from].reachable) return fetch_later(pull, "the other replica is away");
-  FetchQuestion question;
-  question.slot = pull->slot;
-  question.walk = pull->walk;
-  question.from = pull->next;
-  if (pull->walk == 0) {
-    if (!pull->whole) question.clock = parts_.store.clocks().clock(pull->slot);
-    pull->asked_with = question.clock;
+  FetchQuestion& request = pull->request;
+  if (request.walk == 0) {
+    end_walk(*pull);
+    request = {};
+    request.slot = pull->slot;
+    if (!pull->whole) request.clock = parts_.store.clocks().clock(pull->slot);
+    if (!pull->whole && parts_.store.has_keys(pull->slot)) request.wanted = Wanted::digests;
     pull->dropped = parts_.store.dropped_slots();
+    pull->damaged = false;
   }
-  parts_.bulk.call(pull->from, SlotSource::kService, encode_fetch(question, parts_.actors),
-                   cluster::Patience::while_healthy(kPageTimeoutUs),
-                   [this, pull](PeerCalls::Answer answer) { fetched(pull, answer); });
+  fetcher_->fetch(pull->from, request,
+                  [this, pull](PeerCalls::Answer answer) { fetched(pull, answer); });
 }
 
 void SlotPuller::fetched(const PullRef& pull, PeerCalls::Answer answer) {
   if (!answer) return fetch_later(pull, "the other replica does not answer");
   auto page = decode_page(*answer);
-  if (!page) return end_fetch(pull, runtime::fail("the other replica's answer cannot be read"));
+  if (!page || (page->has != Wanted::states && page->has != pull->request.wanted)) {
+    return end_fetch(pull, runtime::fail("the other replica's answer cannot be read"));
+  }
   if (page->walk == 0) {  // it has begun another life
-    pull->walk = 0;
-    pull->damaged = false;
+    pull->request.walk = 0;
     return fetch_later(pull, "the other replica begins again and again");
   }
   ++pages_;
-  if (pull->walk != 0) return apply(pull, *page, page->changes);
-  std::string changes(page->changes);
-  intern_covered(pull, *std::move(page), std::move(changes));
+  pull->changes = std::make_shared<const std::string>(page->changes);
+  pull->page = *std::move(page);
+  pull->page.changes = *pull->changes;
+  page_bytes_ += bytes_of(pull->page);
+  pull->request.walk != 0 ? apply(pull) : intern_covered(pull);
 }
 
 // The first page.
-void SlotPuller::intern_covered(const PullRef& pull, FetchAnswer page, std::string changes) {
-  auto actors = page.actors;
-  parts_.access.intern(std::move(actors), [this, pull, page = std::move(page),
-                                           changes = std::move(changes)](const auto& handles) {
+void SlotPuller::intern_covered(const PullRef& pull) {
+  parts_.access.intern(pull->page.actors, [this, pull](const auto& handles) {
     if (!handles) return fetch_later(pull, "the other replica's actors cannot be saved");
     const std::vector<std::optional<object::ActorId>> all(handles->begin(), handles->end());
-    pull->covers = translated(page.covers, all);
-    pull->walk = page.walk;
-    pull->next = {};
+    pull->covers = translated(pull->page.covers, all);
+    pull->by_digests = pull->page.has == Wanted::digests;
     // A page of recent changes covers only dots that were missing. A whole pull mends lost rows,
     // so there an absent key proves nothing.
+    const object::CausalContext& own = pull->request.clock;
     const bool recent =
-        !pull->asked_with.empty() && pull->covers.without(pull->asked_with) == pull->covers;
-    pull->stale = recent || pull->whole
-                      ? nullptr
-                      : std::make_shared<StaleKeys>(parts_, pull->slot, pull->from, pull->covers);
-    apply(pull, page, changes);
+        !pull->by_digests && !own.empty() && pull->covers.without(own) == pull->covers;
+    pull->request.walk = pull->page.walk;
+    pull->request.wanted = pull->page.has;
+    recent || pull->whole ? apply(pull) : begin_walk(pull);
   });
 }
 
-void SlotPuller::apply(const PullRef& pull, const FetchAnswer& page, std::string_view changes) {
-  pull->damaged = pull->damaged || page.damaged;
-  if (pull->stale != nullptr && !pull->stale->note(changes)) {
-    return end_fetch(pull, runtime::fail("the other replica's changes cannot be read"));
+void SlotPuller::begin_walk(const PullRef& pull) {
+  pull->keys = std::make_shared<LocalKeys>(parts_, pull->slot, pull->covers);
+  if (walks_.empty()) {
+    parts_.store.tell_before_apply([this](const object::Change& change) {
+      const auto [first, end] = walks_.equal_range(change.slot);
+      for (auto at = first; at != end; ++at) at->second->will_apply(change);
+    });
   }
-  parts_.access.apply(
-      pull->from, changes,
-      [this, pull, last = page.last, next = page.next](ReplicaAccess::Applied result) {
-        switch (result) {
-          case ReplicaAccess::Applied::yes:
-            return applied(pull, last, next);
-          case ReplicaAccess::Applied::malformed:
-            return end_fetch(pull, runtime::fail("the other replica's changes cannot be read"));
-          case ReplicaAccess::Applied::later:
-            break;
-        }
-        fetch_later(pull, "the other replica's changes cannot be applied");
-      });
+  walks_.emplace(pull->slot, pull->keys.get());
+  pull->keys->list([this, pull](runtime::Status status) {
+    status ? apply(pull) : end_fetch(pull, std::move(status));
+  });
 }
 
-void SlotPuller::applied(const PullRef& pull, bool last, Cursor next) {
+void SlotPuller::end_walk(Pull& pull) {
+  if (pull.keys == nullptr) return;
+  auto at = walks_.lower_bound(pull.slot);
+  while (at->second != pull.keys.get()) ++at;
+  walks_.erase(at);
+  pull.keys = nullptr;
+  if (walks_.empty()) parts_.store.tell_before_apply(nullptr);
+}
+
+void SlotPuller::apply(const PullRef& pull) {
+  pull->damaged = pull->damaged || pull->page.damaged;
+  if (pull->keys != nullptr && !pull->keys->note_sent(pull->page.changes)) {
+    return end_fetch(pull, runtime::fail("the other replica's changes cannot be read"));
+  }
+  const auto changes = pull->changes;  // the result may come before the call returns
+  parts_.access.apply(pull->from, *changes, [this, pull](ReplicaAccess::Applied result) {
+    switch (result) {
+      case ReplicaAccess::Applied::yes:
+        return applied(pull);
+      case ReplicaAccess::Applied::malformed:
+        return end_fetch(pull, runtime::fail("the other replica's changes cannot be read"));
+      case ReplicaAccess::Applied::later:
+        break;
+    }
+    if (pull->keys != nullptr) pull->keys->note_lost(pull->page.changes);
+    fetch_later(pull, "the other replica's changes cannot be applied");
+  });
+}
+
+// Each page of digests is followed by the states of those keys in its range that differ.
+void SlotPuller::applied(const PullRef& pull) {
+  const FetchAnswer page = take_page(*pull);
   pull->attempts = 0;
-  pull->next = next;
-  if (!last) return fetch(pull);
+  FetchQuestion& request = pull->request;
+  if (page.has == Wanted::digests) request.tags = pull->keys->compare(page.digests);
+  if (page.has == Wanted::digests && !request.tags.empty()) {
+    request.wanted = Wanted::tagged;
+    request.until = page.last ? std::nullopt : std::optional(page.next);
+  } else if (!page.last) {
+    request.from = page.next;
+  } else if (page.has == Wanted::tagged && request.until) {
+    request.wanted = Wanted::digests;
+    request.from = *std::exchange(request.until, std::nullopt);
+  } else {
+    return conclude(pull);
+  }
+  fetch(pull);
+}
+
+FetchAnswer SlotPuller::take_page(Pull& pull) {
+  page_bytes_ -= bytes_of(pull.page);
+  pull.page.changes = {};
+  pull.changes = nullptr;
+  return std::exchange(pull.page, {});
+}
+
+// Runs again after each step, because a key may become late until the clock is adopted.
+void SlotPuller::conclude(const PullRef& pull) {
   if (pull->damaged) {
     return end_fetch(pull, runtime::fail("the other replica cannot read all of the slot"));
   }
   // A source drops a slot only when this replica covers its clock. So if this one does not, the
-  // source has had the slot all the time, and the keys that it did not send are removed.
+  // source has had the slot all the time, and the keys that it did not confirm are removed.
   const bool behind = !parts_.store.clocks().covers(pull->slot, pull->covers);
-  const bool check = behind && !runtime::mutant(runtime::Mutant::stale_keys_kept);
-  check && pull->stale != nullptr ? remove_stale_keys(pull) : adopt_clock(pull);
+  if (!behind || pull->keys == nullptr) return adopt_clock(pull);
+  std::vector<KeyName> late = pull->keys->take_late();
+  if (!late.empty()) {
+    if (!pull->by_digests) return conclude(pull);  // the walk has sent every key that exists
+    pull->request.wanted = Wanted::named;
+    pull->request.from = {};
+    pull->request.until.reset();
+    pull->request.names = std::move(late);
+    return fetch(pull);
+  }
+  const bool check =
+      !pull->keys->all_confirmed() && !runtime::mutant(runtime::Mutant::stale_keys_kept);
+  check ? remove_stale_keys(pull) : adopt_clock(pull);
 }
 
 void SlotPuller::remove_stale_keys(const PullRef& pull) {
@@ -256,7 +360,8 @@ void SlotPuller::remove_stale_keys(const PullRef& pull) {
   for (const auto& [id, peer] : peers_) {
     if (id != pull->from && peer.reachable) witnesses.push_back(id);
   }
-  const auto stale = std::exchange(pull->stale, nullptr);
+  const auto stale =
+      std::make_shared<StaleKeys>(parts_, *fetcher_, pull->slot, pull->from, pull->keys);
   stale->remove(std::move(witnesses), [this, pull](const runtime::Result<size_t>& removed) {
     if (!removed) return end_fetch(pull, std::unexpected(removed.error()));
     if (*removed != 0 && !std::exchange(found_stale_keys_, true)) {
@@ -264,7 +369,7 @@ void SlotPuller::remove_stale_keys(const PullRef& pull) {
           "This node has keys that the cluster removed long ago, as after a start from an older "
           "copy of its data directory. It removes them while it catches up");
     }
-    adopt_clock(pull);
+    conclude(pull);
   });
 }
 
@@ -280,8 +385,9 @@ void SlotPuller::adopt_clock(const PullRef& pull) {
 
 void SlotPuller::fetch_later(const PullRef& pull, const char* why) {
   if (++pull->attempts > kBreaksMax) return end_fetch(pull, runtime::fail(why));
+  take_page(*pull);
   broken_.push_back(pull);
-  --fetching_;
+  release_slot(pull->slot);
   if (retry_ == nullptr) {
     retry_ = parts_.loop.start_timer(kRetryUs, 0, [this] {
       const auto timer = std::move(retry_);
@@ -294,13 +400,18 @@ void SlotPuller::fetch_later(const PullRef& pull, const char* why) {
 }
 
 void SlotPuller::end_fetch(const PullRef& pull, runtime::Status status) {
-  --fetching_;
+  take_page(*pull);
+  end_walk(*pull);
+  release_slot(pull->slot);
   finish(pull, std::move(status));
   start_fetches();
 }
 
 void SlotPuller::finish(const PullRef& pull, runtime::Status status) {
-  if (--open_ == 0) hurried_.reset();
+  if (--open_ == 0) {
+    hurried_.reset();
+    fetcher_->forget_releases();
+  }
   std::exchange(pull->done, nullptr)(std::move(status));
 }
 

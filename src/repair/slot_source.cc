@@ -7,25 +7,40 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/object/change.h"
+#include "repair/source_page.h"
 
 namespace quorate::repair {
+namespace {
+
+// No further page is begun for a response once its pages are expected to weigh this much.
+constexpr size_t kResponseWeight = 1u << 20;
+// Pages of one response that wait for the disk at the same time.
+constexpr size_t kPagesAtOnce = 64;
+// Pages that turn out so large are left out, so that the response always fits in a message.
+constexpr size_t kResponseBytesMax = 64u << 20;
+// The expected weight follows a heavy page at once, and light ones by this part each.
+constexpr size_t kWeightDecay = 16;
+
+}  // namespace
 
 using object::CausalContext;
 
 SlotSource::SlotSource(const RepairParts& parts, const RecentDots& recent, Settings settings)
-    : parts_(parts), recent_(recent), settings_(settings), walk_(parts.random.next() | 1) {
+    : parts_(parts),
+      recent_(recent),
+      settings_(settings),
+      walk_(parts.random.next() | 1),
+      page_weight_(settings.page_bytes) {
   // Who sends nonsense gets no answer; its deadline tells it.
   parts.calls.serve(kService, [this](const object::NodeId&, std::string_view body,
                                      cluster::PeerCalls::Reply reply) { compare(body, reply); });
-  parts.bulk.serve(kService, [this](const object::NodeId&, std::string_view body,
-                                    cluster::PeerCalls::Reply reply) { fetch(body, reply); });
-}
-
-// `handles`: of the actors that the clock names.
-CausalContext SlotSource::missing(uint16_t slot, const Handles& handles,
-                                  const CausalContext& clock) const {
-  return parts_.store.clocks().clock(slot).without(translated(clock, handles));
+  parts.bulk.serve(kService,
+                   [this](const object::NodeId&, std::string_view body,
+                          cluster::PeerCalls::Reply reply) { fetch(body, false, reply); });
+  if (!settings.serves_batches) return;
+  parts.bulk.serve(kBatchService,
+                   [this](const object::NodeId&, std::string_view body,
+                          cluster::PeerCalls::Reply reply) { fetch(body, true, reply); });
 }
 
 bool has_all(const storage::ShardStore& store, const SlotClock& of,
@@ -37,22 +52,25 @@ bool has_all(const storage::ShardStore& store, const SlotClock& of,
 void SlotSource::compare(std::string_view body, cluster::PeerCalls::Reply reply) {
   const auto question = decode_compare(body);
   if (!question) return;
-  const Handles handles = handles_of(question->actors, parts_.actors);
+  const auto handles = handles_of(question->actors, parts_.actors);
+  const auto missing = [&](const SlotClock& of) {
+    return parts_.store.clocks().clock(of.slot).without(translated(of.clock, handles));
+  };
   std::vector<Compared> compared;
   std::vector<SlotClock> ahead;
   for (const SlotClock& of : question->slots) {
     if (!parts_.store.shape().owns(of.slot)) return;
-    const bool covered =
-        question->who == Lacking::asker
-            ? missing(of.slot, handles, of.clock).empty()
-            : !parts_.store.is_damaged(of.slot) && has_all(parts_.store, of, handles);
+    const bool covered = question->who == Lacking::asker ? missing(of).empty()
+                                                         : !parts_.store.is_damaged(of.slot) &&
+                                                               has_all(parts_.store, of, handles);
     const bool nothing = question->who == Lacking::asked && !parts_.store.has_keys(of.slot);
     compared.push_back(covered ? Compared::covered : nothing ? Compared::nothing : Compared::more);
     if (!covered || question->who == Lacking::asker) continue;
-    auto more = missing(of.slot, handles, of.clock);
+    auto more = missing(of);
     if (!more.empty()) ahead.push_back({of.slot, std::move(more)});
   }
   std::string answer = encode_compared(compared);
+  ++statistics_.requests;
   if (question->who == Lacking::asker) return reply(answer);
   answer += encode_compare(ahead, parts_.actors);
   // After a failed sync it is not on disk: then the asker's deadline tells it.
@@ -62,193 +80,82 @@ void SlotSource::compare(std::string_view body, cluster::PeerCalls::Reply reply)
   });
 }
 
-// One page, from the question to the answer.
-class SlotSource::Page : public std::enable_shared_from_this<Page> {
+// The fetch requests of one message, until the response has left. Pages are made side by side, so
+// that their disk reads take the same few turns.
+class SlotSource::Batch : public std::enable_shared_from_this<Batch> {
  public:
-  Page(SlotSource& source, uint16_t slot, cluster::PeerCalls::Reply reply)
-      : source_(source), slot_(slot), reply_(reply), states_(source.parts_.actors) {
-    answer_.walk = source.walk_;
-  }
+  Batch(SlotSource& source, std::vector<FetchQuestion> requests, bool batched,
+        cluster::PeerCalls::Reply reply)
+      : source_(source),
+        requests_(std::move(requests)),
+        batched_(batched),
+        reply_(reply),
+        pages_(requests_.size()) {}
 
-  void begin_walk() {
-    answer_.covers = source_.parts_.store.clocks().clock(slot_);
-    walk({});
-  }
-  void walk(Cursor from) {
-    at_ = from;
-    next_stretch();
-  }
-  // Becomes a walk if the keys are too many.
-  void send_recent(std::vector<RecentDots::Place> places, CausalContext dots) {
-    places_ = std::move(places);
-    answer_.covers = std::move(dots);
-    next_place();
+  void start_pages() {
+    if (std::exchange(starting_, true)) return;  // a page was complete at once
+    while (started_ < requests_.size() && running_ < kPagesAtOnce &&
+           weight_ + running_ * source_.page_weight_ < kResponseWeight) {
+      start_page(started_++);
+    }
+    starting_ = false;
+    if (running_ == 0) respond();
   }
 
  private:
-  using Portion = storage::ShardStore::Portion;
-
-  storage::ShardStore& store() { return source_.parts_.store; }
-  bool full() const {
-    return states_.bytes() >= source_.settings_.page_bytes || keys_ >= source_.settings_.page_keys;
+  void start_page(size_t index) {
+    ++running_;
+    const SourcePage::Parts parts{source_.parts_, source_.recent_, source_.settings_,
+                                  source_.statistics_, source_.walk_};
+    std::make_shared<SourcePage>(
+        parts, std::move(requests_[index]),
+        [self = shared_from_this(), index](std::string page, size_t weight) {
+          self->add(index, std::move(page), weight);
+        })
+        ->start();
   }
 
-  // ---- a walk
-
-  void next_stretch() {
-    const auto databases = static_cast<uint16_t>(store().shape().databases);
-    for (; at_.db < databases; ++at_.db, at_.hash = 0) {
-      if (!store().table().has_database(at_.db)) continue;
-      const storage::SlotCounts& counts = store().table().counts(at_.db, slot_);
-      if (counts.resident == 0 && counts.cold == 0) continue;
-      return store().load_portion(slot_, at_.db, at_.hash,
-                                  [self = shared_from_this()](const auto& portion) {
-                                    if (portion) self->take(*portion);
-                                  });
-    }
-    answer_.last = true;
-    finish();
+  void add(size_t index, std::string page, size_t weight) {
+    size_t& expected = source_.page_weight_;
+    expected = std::max(weight, expected - expected / kWeightDecay);
+    weight_ += weight;
+    if (index == 0 || weight_ <= kResponseBytesMax) pages_[index] = std::move(page);
+    --running_;
+    start_pages();
   }
 
-  void take(const Portion& portion) {
-    answer_.damaged = answer_.damaged || !portion.unreadable.empty();
-    const auto stopped_at = add_states(at_.hash, portion.end);
-    if (stopped_at) {
-      at_.hash = *stopped_at;
-      return finish();
-    }
-    at_ = portion.end ? Cursor{at_.db, *portion.end} : Cursor{static_cast<uint16_t>(at_.db + 1), 0};
-    if (full()) return finish();
-    next_stretch();
-  }
-
-  // States of the keys of at_.db from one hash up to another. Where the page was full, if it was:
-  // keys of one hash are never parted.
-  std::optional<uint64_t> add_states(uint64_t from, std::optional<uint64_t> end) {
-    std::optional<uint64_t> stopped_at;
-    std::optional<uint64_t> last;
-    store().table().visit_slot(at_.db, slot_, from, [&](uint64_t hash, const auto* entry) {
-      if (end && hash >= *end) return false;
-      if (last && hash != *last && full()) {
-        stopped_at = hash;
-        return false;
-      }
-      last = hash;
-      add_state({entry->key(), hash, slot_, at_.db});
-      return true;
-    });
-    return stopped_at;
-  }
-
-  void add_state(const object::Key& key) {
-    const auto state = store().state_of(key, scratch_);
-    if (!state) return;
-    states_.add(*state);
-    ++keys_;
-    ++source_.statistics_.states_sent;
-  }
-
-  // ---- recent changes
-
-  void next_place() {
-    for (; place_ < places_.size(); ++place_) {
-      if (full() || reaped_) return walk_instead();
-      const RecentDots::Place& place = places_[place_];
-      if (store().table().has_database(place.db) &&
-          store().table().counts(place.db, slot_).cold != 0) {
-        return load_place();
-      }
-      add_place();
-    }
-    if (reaped_) return walk_instead();
-    ++source_.statistics_.recent_pages;
-    answer_.last = true;
-    finish();
-  }
-
-  void load_place() {
-    const RecentDots::Place& place = places_[place_];
-    store().load_portion(slot_, place.db, place.hash,
-                         [self = shared_from_this(), hash = place.hash](const auto& portion) {
-                           if (!portion) return;
-                           const auto& unreadable = portion->unreadable;
-                           const bool damaged =
-                               std::ranges::find(unreadable, hash) != unreadable.end();
-                           self->answer_.damaged = self->answer_.damaged || damaged;
-                           self->add_place();
-                           ++self->place_;
-                           self->next_place();
-                         });
-  }
-
-  void add_place() {
-    const RecentDots::Place& place = places_[place_];
-    if (!store().table().has_database(place.db)) return;
-    const size_t keys_before = keys_;
-    store().table().visit_slot(place.db, slot_, place.hash, [&](uint64_t hash, const auto* entry) {
-      if (hash != place.hash) return false;
-      add_state({entry->key(), hash, slot_, place.db});
-      return true;
-    });
-    reaped_ = keys_ == keys_before && !answer_.damaged;
-  }
-
-  void walk_instead() {
-    states_.finish(changes_);
-    changes_.clear();
-    keys_ = 0;
-    answer_.damaged = false;
-    ++source_.statistics_.walks;
-    begin_walk();
-  }
-
-  // ----
-
-  void finish() {
-    answer_.next = at_;
-    if (answer_.last) {
-      for (unsigned db = 0; db < store().shape().databases; ++db) {
-        const auto flushes = store().flushes_of(slot_, static_cast<uint16_t>(db), scratch_);
-        if (flushes) states_.add(*flushes);
-      }
-    }
-    states_.finish(changes_);
-    answer_.changes = changes_;
+  void respond() {
     source_.parts_.access.after_journal([self = shared_from_this()] {
-      self->reply_.when_free(
-          [self] { self->reply_(encode_page(self->answer_, self->source_.parts_.actors)); });
+      self->reply_.when_free([self] {
+        const std::string body =
+            self->batched_ ? encode_batch(self->pages_) : std::move(self->pages_.front());
+        self->source_.statistics_.fetch_bytes += body.size();
+        self->reply_(body);
+      });
     });
   }
 
   SlotSource& source_;
-  const uint16_t slot_;
+  std::vector<FetchQuestion> requests_;
+  const bool batched_;
   cluster::PeerCalls::Reply reply_;
-  FetchAnswer answer_;
-  Cursor at_;
-  std::vector<RecentDots::Place> places_;
-  size_t place_ = 0;
-  object::ChangeWriter states_;
-  std::string scratch_, changes_;
-  size_t keys_ = 0;
-  // A recent change is of a key that is gone. Only a walk tells the asker so (StaleKeys).
-  bool reaped_ = false;
+  std::vector<std::string> pages_;
+  size_t started_ = 0, running_ = 0, weight_ = 0;
+  bool starting_ = false;
 };
 
-void SlotSource::fetch(std::string_view body, cluster::PeerCalls::Reply reply) {
-  const auto question = decode_fetch(body);
-  if (!question || !parts_.store.shape().owns(question->slot)) return;
-  if (question->walk != 0 && question->walk != walk_) {
-    return reply(encode_page({}, parts_.actors));
+void SlotSource::fetch(std::string_view body, bool batched, cluster::PeerCalls::Reply reply) {
+  const auto parts = batched ? decode_batch(body) : std::optional(std::vector{body});
+  if (!parts) return;
+  std::vector<FetchQuestion> requests;
+  for (const std::string_view part : *parts) {
+    auto request = decode_fetch(part);
+    if (!request || !parts_.store.shape().owns(request->slot)) return;
+    requests.push_back(*std::move(request));
   }
-  const auto page = std::make_shared<Page>(*this, question->slot, reply);
-  if (question->walk != 0) return page->walk(question->from);
-  const CausalContext lacks =
-      missing(question->slot, handles_of(question->actors, parts_.actors), question->clock);
-  if (auto places = recent_.find(question->slot, lacks)) {
-    return page->send_recent(*std::move(places), lacks);
-  }
-  ++statistics_.walks;
-  page->begin_walk();
+  ++statistics_.requests;
+  statistics_.fetch_bytes += body.size();
+  std::make_shared<Batch>(*this, std::move(requests), batched, reply)->start_pages();
 }
 
 }  // namespace quorate::repair

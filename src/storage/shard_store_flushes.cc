@@ -218,6 +218,13 @@ bool ShardStore::keys_see_ahead(uint16_t slot, uint16_t db) {
   return false;
 }
 
+bool ShardStore::keys_see_ahead(uint16_t slot) {
+  for (unsigned db = 0; db < shape_.databases; ++db) {
+    if (keys_see_ahead(slot, static_cast<uint16_t>(db))) return true;
+  }
+  return false;
+}
+
 bool ShardStore::sees_ahead(uint16_t slot, uint16_t db, const EntryState& state) {
   return keys_see_ahead(slot, db) && is_ahead(slot, state);
 }

@@ -302,7 +302,13 @@ bool ShardStore::replaces(const object::Change& change, const Spot& at) const {
   return std::ranges::find(change.superseded, at.before->dot) != change.superseded.end();
 }
 
+void ShardStore::tell_before_apply(std::function<void(const object::Change&)> hear) {
+  hear_apply_ = std::move(hear);
+}
+
 runtime::Status ShardStore::apply(const object::Change& change, bool all_loaded) {
+  if (hear_apply_) [[unlikely]]
+    hear_apply_(change);
   if (change.kind <= ChangeKind::remove && clocks_.covers(change.slot, change.dot)) return {};
   if (object::is_flush(change.kind)) return apply_flush(change, all_loaded);
   const object::Key key{change.key, object::key_hash(change.key, shape_.hash_seed), change.slot,

@@ -50,7 +50,9 @@ void check_fetch(std::string_view body) {
   question->clock = translated(question->clock, interned(question->actors, table));
   const auto again = decode_fetch(encode_fetch(*question, table));
   require(again && again->slot == question->slot && again->walk == question->walk);
-  require(again->from == question->from);
+  require(again->from == question->from && again->wanted == question->wanted);
+  require(again->until == question->until && again->tags == question->tags);
+  require(again->names == question->names);
   require(translated(again->clock, handles_of(again->actors, table)) == question->clock);
 }
 
@@ -63,8 +65,18 @@ void check_page(std::string_view body) {
   const auto again = decode_page(encoded);
   require(again && again->walk == page->walk && again->changes == page->changes);
   require(again->last == page->last && again->damaged == page->damaged);
-  require(again->next == page->next);
+  require(again->next == page->next && again->has == page->has && again->digests == page->digests);
   require(translated(again->covers, handles_of(again->actors, table)) == page->covers);
+}
+
+void check_batch(std::string_view body) {
+  const auto parts = decode_batch(body);
+  if (!parts) return;
+  require(encode_batch(std::vector<std::string>(parts->begin(), parts->end())) == body);
+  for (const std::string_view part : *parts) {
+    check_fetch(part);
+    check_page(part);
+  }
 }
 
 }  // namespace
@@ -74,5 +86,6 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   check_compare(body);
   check_fetch(body);
   check_page(body);
+  check_batch(body);
   return 0;
 }

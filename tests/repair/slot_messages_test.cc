@@ -98,6 +98,53 @@ TEST_F(SlotMessagesTest, ArriveInTheHandlesOfWhoReads) {
   EXPECT_EQ(decode_page(all[5])->walk, 0U);
 }
 
+TEST_F(SlotMessagesTest, SelectionsAndDigestsArriveWholeOrAreRefused) {
+  FetchQuestion tagged;
+  tagged.walk = 77;
+  tagged.wanted = Wanted::tagged;
+  tagged.until = Cursor{1, 9};
+  tagged.tags = {0, 300, UINT16_MAX};
+  FetchQuestion named;
+  named.wanted = Wanted::named;
+  named.names = {{0, ""}, {15, "key"}};
+  for (const FetchQuestion& request : {tagged, named}) {
+    const std::string body = encode_fetch(request, here_);
+    const auto read = decode_fetch(body);
+    ASSERT_TRUE(read);
+    EXPECT_EQ(read->wanted, request.wanted);
+    EXPECT_EQ(read->until, request.until);
+    EXPECT_EQ(read->tags, request.tags);
+    EXPECT_EQ(read->names, request.names);
+    for (size_t bytes = 0; bytes < body.size(); ++bytes) {
+      EXPECT_FALSE(decode_fetch(body.substr(0, bytes))) << bytes;
+    }
+  }
+  tagged.tags = {5, 5};
+  EXPECT_FALSE(decode_fetch(encode_fetch(tagged, here_)));
+  named.names.resize(kNamedKeysMax + 1);
+  EXPECT_FALSE(decode_fetch(encode_fetch(named, here_)));
+
+  FetchAnswer page;
+  page.walk = 77;
+  page.has = Wanted::digests;
+  page.digests = {1, UINT64_MAX};
+  const std::string body = encode_page(page, here_);
+  const auto read = decode_page(body);
+  ASSERT_TRUE(read);
+  EXPECT_EQ(read->digests, page.digests);
+  EXPECT_FALSE(decode_page(body.substr(0, body.size() - 3)));
+}
+
+TEST_F(SlotMessagesTest, ABatchHasAFirstPartAndALimit) {
+  const std::string body = encode_batch(std::vector<std::string>{"a", "", "bc"});
+  EXPECT_EQ(decode_batch(body), (std::vector<std::string_view>{"a", "", "bc"}));
+  EXPECT_FALSE(decode_batch(body + "x"));
+  EXPECT_FALSE(decode_batch(body.substr(0, body.size() - 1)));
+  EXPECT_FALSE(decode_batch(encode_batch({})));
+  EXPECT_FALSE(decode_batch(encode_batch(std::vector<std::string>{"", "a"})));
+  EXPECT_FALSE(decode_batch(encode_batch(std::vector<std::string>(kBatchedFetchesMax + 1, "a"))));
+}
+
 TEST_F(SlotMessagesTest, WhatNobodyHereKnowsIsLeftOut) {
   object::ActorTable few;
   few.intern(actor(3, 1));

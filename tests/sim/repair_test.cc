@@ -449,7 +449,8 @@ TEST_F(WalkTest, BeginsAgainWithAnotherLifeOfTheSource) {
   pass(500'000);
   ASSERT_NO_FATAL_FAILURE(cluster().start(from_));
   ASSERT_TRUE(wait_until([&] { return !outcome_.empty(); }));
-  EXPECT_GE(source().states_sent, names_.size());
+  EXPECT_GT(source().walks, 0U);
+  EXPECT_LT(source().states_sent, names_.size()) << "the keys that had come have equal digests";
   finish();
 }
 

@@ -4,7 +4,8 @@
 //   compare  "of these slots I have this clock": answered, slot by slot, whether there is more, or
 //            whether the one asked lacks something
 //   fetch    "send me of this slot what my clock lacks", and "go on from here": answered with a
-//            page of changes (object/change.h)
+//            page of changes (object/change.h), or of key digests
+//   batch    many fetch requests in one message, and their pages in one response
 //
 // Handles of actors mean nothing on another node: a message names its actors once and refers to
 // them by index, so a decoded context is in indices until translated(). Format: a byte for the
@@ -25,6 +26,8 @@
 namespace quorate::repair {
 
 inline constexpr size_t kComparedSlotsMax = 1024;  // in one message
+inline constexpr size_t kBatchedFetchesMax = 256;  // in one message
+inline constexpr size_t kNamedKeysMax = 1024;      // in one fetch request
 
 struct SlotClock {
   uint16_t slot = 0;
@@ -55,7 +58,22 @@ struct Cursor {
   uint16_t db = 0;
   uint64_t hash = 0;
 
-  friend bool operator==(const Cursor&, const Cursor&) = default;
+  friend auto operator<=>(const Cursor&, const Cursor&) = default;
+};
+
+struct KeyName {
+  uint16_t db = 0;
+  std::string name;
+
+  friend bool operator==(const KeyName&, const KeyName&) = default;
+};
+
+// What a fetch request asks for. Releases up to 0.3.0 know only `states`.
+enum class Wanted : uint8_t {
+  states,   // of all keys
+  digests,  // of all keys (storage/key_digest.h); the first response may choose states instead
+  tagged,   // the states of the keys before `until` that have one of `tags`
+  named,    // the states of the keys in `names`
 };
 
 struct FetchQuestion {
@@ -64,6 +82,10 @@ struct FetchQuestion {
   Cursor from;        // where to go on
   std::vector<object::Actor> actors;
   object::CausalContext clock;  // the asker's, of the first only
+  Wanted wanted = Wanted::states;
+  std::optional<Cursor> until;  // nothing: to the end of the slot
+  std::vector<uint16_t> tags;   // ascending
+  std::vector<KeyName> names;
 };
 // `question.clock` in handles of `table`; `question.actors` is not looked at.
 std::string encode_fetch(const FetchQuestion& question, const object::ActorTable& table);
@@ -76,11 +98,18 @@ struct FetchAnswer {
   Cursor next;           // of all but the last
   std::vector<object::Actor> actors;
   object::CausalContext covers;  // first page: what the asker has once it has applied all pages
-  std::string_view changes;      // a batch
+  Wanted has = Wanted::states;   // what the source has chosen to send
+  std::vector<uint64_t> digests;
+  std::string_view changes;  // a batch
 };
 std::string encode_page(const FetchAnswer& answer, const object::ActorTable& table);
 // `changes` views `body`.
 std::optional<FetchAnswer> decode_page(std::string_view body);
+
+// A batch of encoded fetch requests, or of the pages for them in the same order. An empty page
+// means that the response had no room for it; the first is never empty. The parts view `body`.
+std::string encode_batch(std::span<const std::string> parts);
+std::optional<std::vector<std::string_view>> decode_batch(std::string_view body);
 
 // The context in handles: `handles[i]` is that of actor i. Dots of actors without a handle are left
 // out. REQUIRES: handles are distinct.

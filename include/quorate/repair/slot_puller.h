@@ -3,11 +3,13 @@
 //
 // A pull that succeeded means: whatever the other one had of the slot when pull() was called is
 // here, durably. After ten breaks without a page in between a pull fails. It may be called again at
-// any time: what was applied stays. Thread: the shard's. Units: microseconds. Errors: the reason,
-// in words.
+// any time: what was applied stays. Many slots are fetched at once, but each from one replica at a
+// time, so that the next sends only what the first did not have. Thread: the shard's. Units:
+// microseconds. Errors: the reason, in words.
 #pragma once
 
 #include <bitset>
+#include <cstddef>
 #include <cstdint>
 #include <deque>
 #include <functional>
@@ -21,12 +23,16 @@
 
 namespace quorate::repair {
 
+class LocalKeys;
+class PageFetcher;
+
 class SlotPuller {
  public:
   using Done = std::move_only_function<void(runtime::Status)>;
 
   // REQUIRES: the parts outlive it.
-  explicit SlotPuller(const RepairParts& parts) : parts_(parts) {}
+  explicit SlotPuller(const RepairParts& parts);
+  ~SlotPuller();
   SlotPuller(const SlotPuller&) = delete;
   SlotPuller& operator=(const SlotPuller&) = delete;
 
@@ -59,15 +65,28 @@ class SlotPuller {
     std::unique_ptr<runtime::Timer> retry;
   };
 
+  // A slot that is being fetched.
+  struct Fetching {
+    uint64_t number = 0;           // in the order of starting
+    std::vector<PullRef> waiting;  // other pulls of it
+  };
+
   void compare(const object::NodeId& id, Peer& with);
   void compared(const object::NodeId& with, const std::vector<PullRef>& pulls,
                 cluster::PeerCalls::Answer answer);
+  void queue_fetch(const PullRef& pull);
   void start_fetches();
+  void release_slot(uint16_t slot);
+  uint64_t rank_of(uint16_t slot) const;
   void fetch(const PullRef& pull);
   void fetched(const PullRef& pull, cluster::PeerCalls::Answer answer);
-  void intern_covered(const PullRef& pull, FetchAnswer page, std::string changes);
-  void apply(const PullRef& pull, const FetchAnswer& page, std::string_view changes);
-  void applied(const PullRef& pull, bool last, Cursor next);
+  void intern_covered(const PullRef& pull);
+  void begin_walk(const PullRef& pull);
+  void end_walk(Pull& pull);
+  void apply(const PullRef& pull);
+  void applied(const PullRef& pull);
+  FetchAnswer take_page(Pull& pull);
+  void conclude(const PullRef& pull);
   void remove_stale_keys(const PullRef& pull);
   void adopt_clock(const PullRef& pull);
   void fetch_later(const PullRef& pull, const char* why);
@@ -78,7 +97,11 @@ class SlotPuller {
   std::map<object::NodeId, Peer> peers_;  // all there ever were
   std::deque<PullRef> to_fetch_;
   std::bitset<object::kSlots> hurried_;  // since no pull was open
-  unsigned fetching_ = 0;
+  std::map<uint16_t, Fetching> fetching_;
+  std::multimap<uint16_t, LocalKeys*> walks_;  // by slot, those of broken fetches included
+  const std::unique_ptr<PageFetcher> fetcher_;
+  size_t page_bytes_ = 0;  // that have come and are not applied yet
+  uint64_t started_ = 0;
   bool starting_ = false;
   bool found_stale_keys_ = false;
   std::vector<PullRef> broken_;  // fetches that go on when the timer says so

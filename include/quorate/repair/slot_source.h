@@ -3,16 +3,19 @@
 //
 // Asked to fetch a slot, it looks what the missing dots are of. If all are known (RecentDots) and
 // the keys still exist and fit one page, that page is their states. Otherwise it is a walk: the
-// slot's clock is noted, then the states of all keys follow in the order of storage, page by page
-// as the asker asks, tombstones included, and at last what flushes of the slot cover.
+// slot's clock is noted, then all keys follow in the order of storage, page by page as the asker
+// asks, tombstones included, and at last what flushes of the slot cover. A walk sends the keys'
+// digests if the asker wants them, and the asker then requests the states that it lacks.
 //
-// Nothing leaves before the journal has it, and a page not before the connection has taken those
-// before it. Nothing else is remembered of the asking node: it paces, and goes on after a break
-// where it was. Thread: the shard's.
+// One request may carry the fetches of many slots. Nothing leaves before the journal has it, and a
+// response not before the connection has taken those before it. Nothing is remembered of the asking
+// node: it paces, and goes on after a break where it was. Thread: the shard's.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <span>
 #include <string_view>
 #include <vector>
 
@@ -32,17 +35,22 @@ class SlotSource {
   // The service of PeerCalls that it answers: to compare on the lane of data, to fetch on that of
   // bulk.
   static constexpr uint8_t kService = 4;
+  // Batches of fetch requests, on the bulk lane. Releases up to 0.3.0 do not serve it.
+  static constexpr uint8_t kBatchService = 34;
 
   struct Settings {
     size_t page_bytes = 256u << 10;
     size_t page_keys = 1024;
+    bool serves_batches = true;  // false: as an older release, for tests of mixed clusters
   };
   struct Statistics {
     uint64_t recent_pages = 0, walks = 0;
     uint64_t states_sent = 0;
+    uint64_t requests = 0;     // messages that compare or fetch
+    uint64_t fetch_bytes = 0;  // of those that fetch, and of their responses
   };
 
-  // Serves kService from now on. REQUIRES: the parts outlive it.
+  // Serves both services from now on. REQUIRES: the parts outlive it.
   SlotSource(const RepairParts& parts, const RecentDots& recent, Settings settings);
   SlotSource(const SlotSource&) = delete;
   SlotSource& operator=(const SlotSource&) = delete;
@@ -50,18 +58,16 @@ class SlotSource {
   const Statistics& statistics() const { return statistics_; }
 
  private:
-  class Page;
+  class Batch;
 
   void compare(std::string_view body, cluster::PeerCalls::Reply reply);
-  void fetch(std::string_view body, cluster::PeerCalls::Reply reply);
-  using Handles = std::vector<std::optional<object::ActorId>>;
-  object::CausalContext missing(uint16_t slot, const Handles& handles,
-                                const object::CausalContext& clock) const;
+  void fetch(std::string_view body, bool batched, cluster::PeerCalls::Reply reply);
 
   const RepairParts parts_;
   const RecentDots& recent_;
   const Settings settings_;
   const uint64_t walk_;  // names this life's walks
+  size_t page_weight_;   // what the next page is expected to weigh (SourcePage::weight)
   Statistics statistics_;
 };
 

@@ -294,6 +294,10 @@ class ShardStore {
   // clock outlives every flush, the own ones included: versions that they superseded may still
   // come. Hence such keys stay in memory until the clock says it.
   runtime::Status apply(const object::Change& change, bool all_loaded = false);
+  // Calls `hear` from now on before apply() takes a change; null: there is no listener.
+  void tell_before_apply(std::function<void(const object::Change&)> hear);
+  // Whether a key of the slot has seen a change that the slot's clock does not cover.
+  bool keys_see_ahead(uint16_t slot);
   // Whether keys of the flush's (slot, db) are not in memory and not all of them go. REQUIRES:
   // object::is_flush(change.kind).
   bool flush_needs_keys(const object::Change& change) const;
@@ -329,15 +333,6 @@ class ShardStore {
   // `done` runs, at once if nothing is cold, every key from `from` to the portion's end is in
   // memory, but for those of unreadable rows.
   void load_portion(uint16_t slot, uint16_t db, uint64_t from, PortionLoaded done);
-  // What the keys of a stretch show, as one number: the same on replicas that show the same.
-  struct PortionSum {
-    uint64_t digest = 0, keys = 0;  // the latter without tombstones
-    std::optional<uint64_t> end;    // as that of a Portion
-  };
-  using PortionSummed = std::move_only_function<void(const runtime::Result<PortionSum>&)>;
-  // Adds them up, as load_portion() but bringing nothing into memory. Keys that change meanwhile
-  // may count as they were.
-  void sum_portion(uint16_t slot, uint16_t db, uint64_t from, PortionSummed done);
   // From now on the slot's clock covers these dots. REQUIRES: all that their changes did is done
   // here (docs/cluster.md says when that is known). Fails if they say that dots of this
   // process were issued which it does not know of.
@@ -424,6 +419,7 @@ class ShardStore {
  private:
   friend class Checkpointer;
   friend class CompressionQueue;
+  friend class DigestScan;
   friend class ExpiryCycle;
   friend class PortionLoad;
   friend class RemovalMemory;
@@ -483,8 +479,6 @@ class ShardStore {
   void tell_flush(uint16_t db, uint16_t slot, const EntryState& state);
   bool is_later(object::Dot dot, object::Hlc hlc, const EntryState& than) const;
   bool replaces(const object::Change& change, const Spot& at) const;
-  runtime::Result<PortionSum> sum_up(const RowKey& from, const std::vector<ColdResult>& rows,
-                                     bool more);
   bool misses(const RowKey& row);
   runtime::Status apply_merging(Spot at, const object::Change& change);
   bool store_joined(const object::Key& key, Entry* entry, const object::Object& full,
@@ -580,6 +574,7 @@ class ShardStore {
   std::function<void(uint16_t, runtime::Task)> take_turn_;
   std::function<void(const object::Key&, Loss)> hear_loss_;  // may be null
   HearWrite hear_write_;
+  std::function<void(const object::Change&)> hear_apply_;  // may be null
   bool journal_failed_ = false;  // a sync has failed: only a checkpoint makes what it holds durable
   std::function<void()> on_synced_;
   std::vector<std::pair<uint64_t, std::function<void()>>> sync_waiters_;

@@ -2,16 +2,15 @@
 //
 // A tombstone is reaped once every member has it on disk. A member that later starts from an older
 // copy of its directory has the key again, and no message says that it was removed. So before a
-// replica adopts the clock of a source, it looks for keys that the source did not send: those of
-// their versions that the clock covers were removed there (docs/merging.md, "When a clock may
-// join").
+// replica adopts the clock of a source, it looks at the keys that the walk has not confirmed
+// (LocalKeys): those of their versions that the clock covers were removed there (docs/merging.md,
+// "When a clock may join").
 //
-// A row that the source's disk has lost looks the same. So before the first removal the other
+// A row that the source's disk has lost looks the same. So before each removal the other
 // replicas are asked as witnesses: a key stays if one of them has the source's clock and the key.
 // One object serves one pull of one slot. Thread: the shard's.
 #pragma once
 
-#include <boost/unordered/unordered_flat_set.hpp>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -25,6 +24,9 @@
 #include "quorate/repair/replica_access.h"
 #include "quorate/repair/slot_messages.h"
 
+#include "repair/local_keys.h"
+#include "repair/page_fetcher.h"
+
 namespace quorate::repair {
 
 class StaleKeys : public std::enable_shared_from_this<StaleKeys> {
@@ -32,34 +34,33 @@ class StaleKeys : public std::enable_shared_from_this<StaleKeys> {
   // Receives the number of keys that had stale versions.
   using Done = std::move_only_function<void(runtime::Result<size_t>)>;
 
-  // `covers` is the clock to be adopted from `source`. REQUIRES: the parts outlive this.
-  StaleKeys(const RepairParts& parts, uint16_t slot, const object::NodeId& source,
-            object::CausalContext covers);
+  // REQUIRES: the parts and the fetcher outlive this.
+  StaleKeys(const RepairParts& parts, PageFetcher& fetcher, uint16_t slot,
+            const object::NodeId& source, std::shared_ptr<LocalKeys> keys);
 
-  // Notes the keys of a page that the source has sent. False if the page is malformed.
-  [[nodiscard]] bool note(std::string_view changes) { return note(changes, Keys::all); }
-  // REQUIRES: all pages were noted and applied; a shared_ptr owns this.
+  // Afterwards no key is unconfirmed. REQUIRES: all pages were applied; a shared_ptr owns this.
   void remove(std::vector<object::NodeId> witnesses, Done done);
 
  private:
-  // A key is covered if `covers_` has its latest change.
-  enum class Keys : uint8_t { all, live_and_covered };
-  bool note(std::string_view changes, Keys which);
-  void ask_witness(const FetchQuestion& request);
-  void witness_responded(bool first_page, cluster::PeerCalls::Answer response);
   void load_next();
   void scan(std::optional<uint64_t> portion_end);
   void add_removal(const object::Key& key);
+  bool is_stale(const object::Change& removal) const;
+  void ask_next_witness();
+  void ask_witness(const FetchQuestion& request);
+  void witness_responded(FetchQuestion request, cluster::PeerCalls::Answer response);
+  bool note_witnessed(std::string_view changes);
   void apply_removals();
 
   const RepairParts& parts_;
+  PageFetcher& fetcher_;
   const uint16_t slot_;
   const object::NodeId source_;
-  const object::CausalContext covers_;
-  boost::unordered_flat_set<uint64_t> sent_;  // hashes of database and key
-  std::vector<object::NodeId> witnesses_;     // that have not been asked yet
+  const std::shared_ptr<LocalKeys> keys_;
+  std::vector<object::NodeId> witnesses_;
+  size_t witness_ = 0;  // the one that is asked about `removals_`
   Cursor at_;
-  object::ChangeWriter removals_;
+  std::vector<std::unique_ptr<object::KeptChange>> removals_;  // of the last portion
   size_t removed_ = 0;
   Done done_;
 };

@@ -1,0 +1,161 @@
+#include "repair/local_keys.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "quorate/object/key.h"
+#include "quorate/runtime/mutants.h"
+#include "quorate/storage/key_digest.h"
+
+namespace quorate::repair {
+namespace {
+
+constexpr size_t kLateNameBytes = 64u << 10;  // in one request
+
+uint64_t hash_in_database(uint16_t db, uint64_t key_hash) {
+  return key_hash + db * 0x9e3779b97f4a7c15U;
+}
+
+}  // namespace
+
+bool visit_key_changes(std::string_view batch, const object::ActorTable& actors,
+                       const VisitKeyChange& visit) {
+  if (batch.empty()) return true;
+  auto reader = object::ChangeReader::open(batch);
+  if (!reader) return false;
+  std::vector<object::ActorId> indices(reader->actors().size());
+  for (size_t i = 0; i < indices.size(); ++i) indices[i] = static_cast<object::ActorId>(i);
+  const auto handles = handles_of(reader->actors(), actors);
+  object::Change change;
+  while (true) {
+    const auto more = reader->next_untranslated(indices, change);
+    if (!more || !*more) return more.has_value();
+    if (!object::is_flush(change.kind)) visit(change, handles);
+  }
+}
+
+LocalKeys::LocalKeys(const RepairParts& parts, uint16_t slot, object::CausalContext covers)
+    : parts_(parts), slot_(slot), covers_(std::move(covers)) {}
+
+uint64_t LocalKeys::id_of(uint16_t db, std::string_view name) const {
+  return hash_in_database(db, object::key_hash(name, parts_.store.shape().hash_seed));
+}
+
+// ---- the local keys
+
+void LocalKeys::list(Listed done) {
+  listed_ = std::move(done);
+  const uint64_t keys = parts_.store.count_keys(slot_);
+  ids_.reserve(keys);
+  unconfirmed_.reserve(keys);
+  list_portion();
+}
+
+// The key of an unreadable row is not listed, so the source's state of it is fetched.
+void LocalKeys::list_portion() {
+  storage::ShardStore& store = parts_.store;
+  for (; at_.db < store.shape().databases; ++at_.db, at_.hash = 0) {
+    if (!store.table().has_database(at_.db)) continue;
+    const storage::SlotCounts& counts = store.table().counts(at_.db, slot_);
+    if (counts.resident == 0 && counts.cold == 0) continue;
+    return storage::DigestScan::read(
+        store, {slot_, at_.db, at_.hash}, storage::DigestScan::Of::versions,
+        [self = shared_from_this()](const auto& portion) {
+          if (portion) return self->add(*portion);
+          std::exchange(self->listed_, nullptr)(std::unexpected(portion.error()));
+        });
+  }
+  std::exchange(listed_, nullptr)({});
+}
+
+void LocalKeys::add(const storage::PortionDigests& portion) {
+  for (const storage::DigestedKey& key : portion.keys) {
+    const uint64_t id = hash_in_database(at_.db, key.hash);
+    ids_.emplace(key.digest, id);
+    if (key.live) unconfirmed_.insert(id);
+  }
+  if (!portion.end) {
+    at_ = {static_cast<uint16_t>(at_.db + 1), 0};
+    return list_portion();
+  }
+  at_.hash = *portion.end;
+  parts_.loop.post([self = shared_from_this()] { self->list_portion(); });
+}
+
+// ---- what the source sends
+
+std::vector<uint16_t> LocalKeys::compare(std::span<const uint64_t> digests) {
+  std::vector<uint16_t> tags;
+  for (const uint64_t digest : digests) {
+    const auto equal = ids_.find(digest);
+    if (equal != ids_.end()) {
+      unconfirmed_.erase(equal->second);
+    } else {
+      tags.push_back(storage::name_tag(digest));
+    }
+  }
+  std::ranges::sort(tags);
+  tags.erase(std::ranges::unique(tags).begin(), tags.end());
+  return tags;
+}
+
+bool LocalKeys::note_sent(std::string_view changes) {
+  return visit_key_changes(changes, parts_.actors, [this](const object::Change& change, auto) {
+    const uint64_t id = id_of(change.db, change.key);
+    sent_.insert(id);
+    unconfirmed_.erase(id);
+    late_.erase(id);
+  });
+}
+
+void LocalKeys::note_lost(std::string_view changes) {
+  visit_key_changes(changes, parts_.actors, [this](const object::Change& change, auto) {
+    const uint64_t id = id_of(change.db, change.key);
+    sent_.erase(id);
+    late_.try_emplace(id, KeyName{change.db, std::string(change.key)});
+  });
+}
+
+bool LocalKeys::is_unconfirmed(uint16_t db, uint64_t hash) const {
+  const uint64_t id = hash_in_database(db, hash);
+  return unconfirmed_.contains(id) && !late_.contains(id);
+}
+
+void LocalKeys::confirm(uint16_t db, std::string_view name) { unconfirmed_.erase(id_of(db, name)); }
+
+// ---- what arrives by other ways
+
+void LocalKeys::will_apply(const object::Change& change) {
+  if (object::is_flush(change.kind) || runtime::mutant(runtime::Mutant::late_changes_ignored)) {
+    return;
+  }
+  const uint64_t id = id_of(change.db, change.key);
+  if (sent_.contains(id) || late_.contains(id) || !brings_covered_dots(change)) return;
+  late_.emplace(id, KeyName{change.db, std::string(change.key)});
+}
+
+// Only dots that are new here count, so the late keys come to an end under any load.
+bool LocalKeys::brings_covered_dots(const object::Change& change) const {
+  const storage::SlotClocks& clocks = parts_.store.clocks();
+  if (change.kind <= object::ChangeKind::remove) {
+    return covers_.covers(change.dot) && !clocks.covers(slot_, change.dot);
+  }
+  const auto delta = object::delta_of(change);
+  return delta && !clocks.covers(slot_, delta->dots.without(delta->dots.without(covers_)));
+}
+
+std::vector<KeyName> LocalKeys::take_late() {
+  std::vector<KeyName> names;
+  size_t bytes = 0;
+  while (!late_.empty() && names.size() < kNamedKeysMax && bytes < kLateNameBytes) {
+    const auto first = late_.begin();
+    unconfirmed_.insert(first->first);
+    bytes += first->second.name.size();
+    names.push_back(std::move(first->second));
+    late_.erase(first);
+  }
+  return names;
+}
+
+}  // namespace quorate::repair

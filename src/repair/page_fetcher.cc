@@ -1,0 +1,92 @@
+#include "repair/page_fetcher.h"
+
+#include <algorithm>
+#include <string>
+
+#include "quorate/repair/slot_source.h"
+
+namespace quorate::repair {
+namespace {
+
+using cluster::PeerCalls;
+
+constexpr uint64_t kPageTimeoutUs = 20'000'000;
+constexpr unsigned kBatchesInFlight = 2, kSinglesInFlight = 4;  // for each node
+constexpr size_t kBatchRequestBytes = 256u << 10;
+
+}  // namespace
+
+void PageFetcher::fetch(const object::NodeId& from, FetchQuestion request, Done done) {
+  peers_[from].waiting.push_back({std::move(request), std::move(done)});
+}
+
+void PageFetcher::forget_releases() {
+  for (auto& [id, peer] : peers_) peer.serves_batches = true;
+}
+
+void PageFetcher::flush() {
+  for (auto& [id, peer] : peers_) {
+    while (!peer.waiting.empty() && !is_reachable_(id)) {
+      for (Fetch& fetch : std::exchange(peer.waiting, {})) {
+        fetch.done(std::unexpected(cluster::CallFailure::not_sent));
+      }
+    }
+    while (!peer.waiting.empty() &&
+           peer.in_flight < (peer.serves_batches ? kBatchesInFlight : kSinglesInFlight)) {
+      for (Fetch& fetch : peer.waiting) fetch.rank = rank_(fetch.request.slot);
+      std::ranges::stable_sort(peer.waiting, std::greater(), &Fetch::rank);  // the last goes first
+      ++peer.in_flight;
+      peer.serves_batches ? send_batch(id, peer) : send_single(id, peer);
+    }
+  }
+}
+
+void PageFetcher::send_batch(const object::NodeId& id, Peer& peer) {
+  std::vector<Fetch> fetches;
+  std::vector<std::string> requests;
+  size_t bytes = 0;
+  while (!peer.waiting.empty() && fetches.size() < kBatchedFetchesMax &&
+         bytes < kBatchRequestBytes) {
+    fetches.push_back(std::move(peer.waiting.back()));
+    peer.waiting.pop_back();
+    requests.push_back(encode_fetch(fetches.back().request, parts_.actors));
+    bytes += requests.back().size();
+  }
+  parts_.bulk.call(id, SlotSource::kBatchService, encode_batch(requests),
+                   cluster::Patience::while_healthy(kPageTimeoutUs),
+                   [this, &peer, fetches = std::move(fetches)](PeerCalls::Answer response) mutable {
+                     batch_answered(peer, std::move(fetches), response);
+                   });
+}
+
+void PageFetcher::batch_answered(Peer& peer, std::vector<Fetch> fetches,
+                                 PeerCalls::Answer response) {
+  --peer.in_flight;
+  const bool unknown = !response && response.error() == cluster::CallFailure::unknown_service;
+  if (unknown) peer.serves_batches = false;
+  const auto pages = response ? decode_batch(*response) : std::nullopt;
+  const bool readable = pages && pages->size() == fetches.size();
+  for (size_t i = 0; i < fetches.size(); ++i) {
+    if (unknown || (readable && (*pages)[i].empty())) {
+      peer.waiting.push_back(std::move(fetches[i]));
+    } else if (!response) {
+      fetches[i].done(response);
+    } else {
+      fetches[i].done(readable ? (*pages)[i] : std::string_view());  // which is malformed, too
+    }
+  }
+}
+
+void PageFetcher::send_single(const object::NodeId& id, Peer& peer) {
+  Fetch fetch = std::move(peer.waiting.back());
+  peer.waiting.pop_back();
+  fetch.request.wanted = Wanted::states;
+  parts_.bulk.call(id, SlotSource::kService, encode_fetch(fetch.request, parts_.actors),
+                   cluster::Patience::while_healthy(kPageTimeoutUs),
+                   [&peer, done = std::move(fetch.done)](PeerCalls::Answer response) mutable {
+                     --peer.in_flight;
+                     done(response);
+                   });
+}
+
+}  // namespace quorate::repair

@@ -1,0 +1,60 @@
+// PageFetcher: sends the fetch requests of a shard to other replicas, many in one message.
+//
+// A node of a release without batches gets them one by one, and each as a request for the states of
+// all keys from its cursor on, which includes whatever was wanted. Thread: the shard's.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <utility>
+#include <vector>
+
+#include "quorate/repair/replica_access.h"
+#include "quorate/repair/slot_messages.h"
+
+namespace quorate::repair {
+
+class PageFetcher {
+ public:
+  // Receives the encoded page.
+  using Done = std::move_only_function<void(cluster::PeerCalls::Answer)>;
+  // Requests of slots with a lower rank are sent first.
+  using Rank = std::function<uint64_t(uint16_t slot)>;
+  // Requests to a node that is not reachable fail instead of leaving.
+  using IsReachable = std::function<bool(const object::NodeId&)>;
+
+  // REQUIRES: the parts outlive it.
+  PageFetcher(const RepairParts& parts, Rank rank, IsReachable is_reachable)
+      : parts_(parts), rank_(std::move(rank)), is_reachable_(std::move(is_reachable)) {}
+
+  // The request leaves with a later flush().
+  void fetch(const object::NodeId& from, FetchQuestion request, Done done);
+  void flush();
+  // The next requests find out again which nodes serve batches: they may have been upgraded.
+  void forget_releases();
+
+ private:
+  struct Fetch {
+    FetchQuestion request;
+    Done done;
+    uint64_t rank = 0;
+  };
+  struct Peer {
+    std::vector<Fetch> waiting;
+    unsigned in_flight = 0;  // messages
+    bool serves_batches = true;
+  };
+
+  void send_batch(const object::NodeId& id, Peer& peer);
+  void batch_answered(Peer& peer, std::vector<Fetch> fetches, cluster::PeerCalls::Answer response);
+  void send_single(const object::NodeId& id, Peer& peer);
+
+  const RepairParts& parts_;
+  const Rank rank_;
+  const IsReachable is_reachable_;
+  std::map<object::NodeId, Peer> peers_;
+};
+
+}  // namespace quorate::repair

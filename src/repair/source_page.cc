@@ -1,0 +1,249 @@
+#include "repair/source_page.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "quorate/runtime/mutants.h"
+#include "quorate/storage/key_digest.h"
+
+namespace quorate::repair {
+namespace {
+
+constexpr size_t kDigestsPerState = 4;  // in a page
+constexpr size_t kStateWeight = 256, kDigestWeight = 32;
+
+}  // namespace
+
+SourcePage::SourcePage(const Parts& parts, FetchQuestion request, Done done)
+    : parts_(parts),
+      request_(std::move(request)),
+      slot_(request_.slot),
+      done_(std::move(done)),
+      at_(request_.from),
+      states_(parts.repair.actors) {
+  answer_.walk = parts.walk;
+  answer_.has = request_.wanted;
+}
+
+void SourcePage::start() {
+  if (request_.walk != 0 && request_.walk != parts_.walk) {
+    return done_(encode_page({}, parts_.repair.actors), 0);
+  }
+  if (request_.walk == 0) answer_.covers = store().clocks().clock(slot_);
+  if (request_.wanted == Wanted::named) return select_named();
+  if (request_.walk != 0 || request_.wanted == Wanted::tagged) return next_portion();
+  start_with_clock();
+}
+
+void SourcePage::start_with_clock() {
+  const auto handles = handles_of(request_.actors, parts_.repair.actors);
+  object::CausalContext missing = answer_.covers.without(translated(request_.clock, handles));
+  auto places = parts_.recent.find(slot_, missing);
+  if (!places) return begin_walk();
+  recent_ = true;
+  answer_.has = Wanted::states;
+  answer_.covers = std::move(missing);
+  places_ = *std::move(places);
+  load_places();
+}
+
+// A key may have seen a change that the clock lacks: its removal of a field came before the field.
+// No digest shows that, so the requester would accept the field later, and never get the removal.
+void SourcePage::begin_walk() {
+  ++parts_.statistics.walks;
+  if (std::exchange(recent_, false)) {
+    states_.finish(scratch_);
+    keys_ = 0;
+    answer_.damaged = false;
+    answer_.covers = store().clocks().clock(slot_);
+  }
+  const bool ahead =
+      store().keys_see_ahead(slot_) && !runtime::mutant(runtime::Mutant::digests_despite_ahead);
+  answer_.has = ahead ? Wanted::states : request_.wanted;
+  next_portion();
+}
+
+bool SourcePage::full() const {
+  const SlotSource::Settings& limit = parts_.settings;
+  return states_.bytes() >= limit.page_bytes || keys_ >= limit.page_keys;
+}
+
+bool SourcePage::has_looked_enough() const {
+  return looked_at_ >= parts_.settings.page_keys * kDigestsPerState;
+}
+
+size_t SourcePage::weight() const {
+  return std::max(states_.bytes(), keys_ * kStateWeight) + looked_at_ * kDigestWeight;
+}
+
+// ---- a walk
+
+void SourcePage::next_portion() {
+  const storage::Table& table = store().table();
+  for (; at_.db < store().shape().databases; ++at_.db, at_.hash = 0) {
+    if (request_.until && at_ >= *request_.until) break;
+    if (!table.has_database(at_.db)) continue;
+    const storage::SlotCounts& counts = table.counts(at_.db, slot_);
+    if (counts.resident == 0 && counts.cold == 0) continue;
+    if (full() || has_looked_enough()) return stop_at(at_);
+    const auto self = shared_from_this();
+    if (answer_.has == Wanted::states) {
+      return store().load_portion(slot_, at_.db, at_.hash, [self](const auto& portion) {
+        portion ? self->add_portion(*portion) : self->fail();
+      });
+    }
+    return storage::DigestScan::read(
+        store(), {slot_, at_.db, at_.hash}, storage::DigestScan::Of::versions,
+        [self](const auto& portion) {
+          if (!portion) return self->fail();
+          self->answer_.damaged = self->answer_.damaged || portion->damaged;
+          const bool listed = self->answer_.has == Wanted::digests;
+          listed ? self->add_digests(*portion) : self->select_tagged(*portion);
+        });
+  }
+  answer_.last = true;
+  finish();
+}
+
+// Here and below, a page never ends between keys with one hash.
+void SourcePage::add_portion(const storage::ShardStore::Portion& portion) {
+  answer_.damaged = answer_.damaged || !portion.unreadable.empty();
+  std::optional<uint64_t> stopped_at, last;
+  store().table().visit_slot(at_.db, slot_, at_.hash, [&](uint64_t hash, const auto* entry) {
+    if (portion.end && hash >= *portion.end) return false;
+    if (last && hash != *last && full()) {
+      stopped_at = hash;
+      return false;
+    }
+    last = hash;
+    add_state({entry->key(), hash, slot_, at_.db});
+    return true;
+  });
+  stopped_at ? stop_at({at_.db, *stopped_at}) : leave_portion(portion.end);
+}
+
+void SourcePage::add_digests(const storage::PortionDigests& portion) {
+  std::optional<uint64_t> last;
+  for (const storage::DigestedKey& key : portion.keys) {
+    if (last && key.hash != *last && has_looked_enough()) return stop_at({at_.db, key.hash});
+    last = key.hash;
+    answer_.digests.push_back(key.digest);
+    ++looked_at_;
+  }
+  leave_portion(portion.end);
+}
+
+// A tag stands for a name, so a key is found even if it has changed since its digest was sent.
+void SourcePage::select_tagged(const storage::PortionDigests& portion) {
+  places_.clear();
+  place_ = 0;
+  for (const storage::DigestedKey& key : portion.keys) {
+    if (request_.until && Cursor{at_.db, key.hash} >= *request_.until) break;
+    ++looked_at_;
+    const Place place{at_.db, key.hash};
+    const bool wanted = std::ranges::binary_search(request_.tags, storage::name_tag(key.digest));
+    if (wanted && (places_.empty() || places_.back() != place)) places_.push_back(place);
+  }
+  portion_end_ = portion.end;
+  load_window_ = std::max(load_window_, places_.size());  // the bytes of a portion are bounded
+  load_places();
+}
+
+void SourcePage::leave_portion(std::optional<uint64_t> end) {
+  at_ = end ? Cursor{at_.db, *end} : Cursor{static_cast<uint16_t>(at_.db + 1), 0};
+  next_portion();
+}
+
+void SourcePage::stop_at(Cursor next) {
+  answer_.next = next;
+  finish();
+}
+
+void SourcePage::fail() {
+  answer_.damaged = answer_.last = true;
+  finish();
+}
+
+// ---- single keys
+
+void SourcePage::select_named() {
+  for (const KeyName& key : request_.names) {
+    const uint64_t hash = object::key_hash(key.name, store().shape().hash_seed);
+    const bool wanted = key.db < store().shape().databases && Cursor{key.db, hash} >= at_;
+    if (wanted) places_.push_back({key.db, hash});
+  }
+  std::ranges::sort(places_);
+  places_.erase(std::ranges::unique(places_).begin(), places_.end());
+  load_places();
+}
+
+void SourcePage::load_places() {
+  if (place_ == places_.size()) return places_done();
+  const size_t end = std::min(places_.size(), place_ + load_window_);
+  load_window_ = std::min(2 * load_window_, kNamedKeysMax);
+  const auto loaded = [self = shared_from_this(), end](const runtime::Status& status) {
+    self->answer_.damaged = self->answer_.damaged || !status;
+    if (--self->loading_ != 0) return;
+    self->add_places(end);
+    self->store().let_go(self->slot_);
+  };
+  store().keep(slot_);
+  loading_ = 1;
+  const storage::Table& table = store().table();
+  for (size_t i = place_; i < end; ++i) {
+    const object::Key key{{}, places_[i].hash, slot_, places_[i].db};
+    if (!table.has_database(key.db) || !store().is_cold(key)) continue;
+    if (table.has_hash(key) && !table.counts(key.db, slot_).rows_shared) continue;
+    ++loading_;
+    store().load(key, loaded);
+  }
+  loaded({});
+}
+
+// A key of a recent change may be gone. Only a walk tells the requester so (stale_keys.h).
+void SourcePage::add_places(size_t end) {
+  for (; place_ < end; ++place_) {
+    const Place& place = places_[place_];
+    if (full()) return recent_ ? begin_walk() : stop_at({place.db, place.hash});
+    if (!store().table().has_database(place.db)) continue;
+    const size_t keys_before = keys_;
+    store().table().visit_slot(place.db, slot_, place.hash, [&](uint64_t hash, const auto* entry) {
+      if (hash != place.hash) return false;
+      add_state({entry->key(), hash, slot_, place.db});
+      return true;
+    });
+    if (recent_ && keys_ == keys_before && !answer_.damaged) return begin_walk();
+  }
+  load_places();
+}
+
+void SourcePage::places_done() {
+  if (answer_.has == Wanted::tagged) return leave_portion(portion_end_);
+  parts_.statistics.recent_pages += recent_ ? 1 : 0;
+  answer_.last = true;
+  finish();
+}
+
+// ----
+
+void SourcePage::add_state(const object::Key& key) {
+  const auto state = store().state_of(key, scratch_);
+  if (!state) return;
+  states_.add(*state);
+  ++keys_;
+  ++parts_.statistics.states_sent;
+}
+
+void SourcePage::finish() {
+  for (unsigned db = 0; answer_.last && db < store().shape().databases; ++db) {
+    const auto flushes = store().flushes_of(slot_, static_cast<uint16_t>(db), scratch_);
+    if (flushes) states_.add(*flushes);
+  }
+  const size_t page_weight = weight();
+  std::string changes;
+  states_.finish(changes);
+  answer_.changes = changes;
+  done_(encode_page(answer_, parts_.repair.actors), page_weight);
+}
+
+}  // namespace quorate::repair

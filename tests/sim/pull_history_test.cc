@@ -1,0 +1,47 @@
+#include "sim/pull_history.h"
+
+#include <gtest/gtest.h>
+#include <string>
+
+#include "quorate/runtime/mutants.h"
+
+#include "sim/seeds.h"
+
+namespace quorate::sim {
+namespace {
+
+TEST(PullHistoryTest, ReplicasEndWithTheVersionsOfAllChanges) {
+  const Seeds seeds = Seeds::from_environment(4);
+  for (uint64_t seed = seeds.first; seed < seeds.first + seeds.count; ++seed) {
+    EXPECT_EQ(pull_at_random(seed), "") << "seed " << seed;
+  }
+}
+
+TEST(PullHistoryTest, AKeyThatChangesAfterItWasFoundEqualIsFetched) {
+  EXPECT_EQ(add_field_during_pull(1), "");
+}
+TEST(PullHistoryTest, ARemovalThatOvertookItsFieldIsFetched) {
+  EXPECT_EQ(remove_field_before_it_arrives(1), "");
+}
+TEST(PullHistoryTest, AResetThatNoClientSeesIsFetched) { EXPECT_EQ(miss_reset_of_field(1), ""); }
+
+#ifdef QUORATE_MUTANTS
+
+class PullMutants : public testing::Test {
+ protected:
+  void TearDown() override { runtime::selected_mutant = runtime::Mutant::none; }
+};
+
+TEST_F(PullMutants, IgnoredLateChangesAreCaught) {
+  runtime::selected_mutant = runtime::Mutant::late_changes_ignored;
+  EXPECT_NE(add_field_during_pull(1).find("instead of"), std::string::npos);
+}
+TEST_F(PullMutants, DigestsOfASlotThatHasSeenAheadAreCaught) {
+  runtime::selected_mutant = runtime::Mutant::digests_despite_ahead;
+  EXPECT_NE(remove_field_before_it_arrives(1).find("instead of"), std::string::npos);
+}
+
+#endif
+
+}  // namespace
+}  // namespace quorate::sim

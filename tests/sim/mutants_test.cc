@@ -15,6 +15,7 @@
 #include "sim/cluster_history.h"
 #include "sim/dump_after_join.h"
 #include "sim/key_group_history.h"
+#include "sim/lease_histories.h"
 #include "sim/power_loss_history.h"
 #include "sim/restored_member.h"
 #include "sim/rival_coordinators.h"
@@ -273,6 +274,36 @@ TEST(Mutants, TrustInRowsAheadIsCaught) {
 }
 TEST(Mutants, UnreadSharedRowIsCaught) {
   expect_caught(Mutant::shared_row_unread, run_histories, 4);
+}
+
+TEST(LeaseMutants, CommitWithoutHoldersIsCaught) {
+  expect_caught(Mutant::commit_without_holders, run_each<write_past_a_distant_holder>, 1);
+}
+TEST(LeaseMutants, ReadOfAPendingKeyIsCaught) {
+  expect_caught(Mutant::pending_key_read, run_each<write_past_a_distant_holder>, 1);
+}
+TEST(LeaseMutants, ReadAfterTheReadLeaseIsCaught) {
+  expect_caught(Mutant::read_lease_for_ever, run_each<cut_off_a_holder>, 1);
+}
+TEST(LeaseMutants, LeaseWithoutComparingClocksIsCaught) {
+  expect_caught(Mutant::lease_without_clocks, run_each<lease_to_a_stale_replica>, 1);
+}
+TEST(LeaseMutants, SilentMergeAtTheCoordinatorIsCaught) {
+  expect_caught(Mutant::grantor_merges_silently, run_each<repair_only_the_coordinator>, 1);
+}
+TEST(LeaseMutants, SilentMergeAtAHolderIsCaught) {
+  expect_caught(Mutant::holder_merges_silently, run_each<repair_only_the_holder>, 1);
+}
+TEST(LeaseMutants, GrantForgottenByARestartIsCaught) {
+  expect_caught(Mutant::grants_forgotten_by_restart,
+                run_each<restart_the_coordinator_beyond_its_holder>, 1);
+}
+TEST(LeaseMutants, QuorumReadAheadOfHoldersIsCaught) {
+  expect_caught(Mutant::quorum_read_outruns_holders, run_each<read_a_quorum_past_a_distant_holder>,
+                1);
+}
+TEST(LeaseMutants, UnannouncedTransactionIsCaught) {
+  expect_caught(Mutant::transaction_unannounced, run_each<commit_transactions_past_holders>, 1);
 }
 
 #else

@@ -431,6 +431,7 @@ TEST(Cluster, WhoWasAwayForManyChangesIsDoubtedForAMoment) {
 
 TEST(Cluster, TellsHowItWorksWithOthers) {
   SimCluster cluster(33, 3);
+  cluster.options().read_leases = false;  // so that reads ask a quorum
   ASSERT_NO_FATAL_FAILURE(cluster.start());
   cluster.world().run_for(10'000'000);
   for (unsigned i = 0; i < 60; ++i) {

@@ -16,6 +16,7 @@ constexpr Delay kSlow{80 * kMs, 100 * kMs};
 class Hedging : public testing::Test {
  protected:
   void start() {
+    cluster_.options().read_leases = false;  // only quorum reads are hedged
     ASSERT_NO_FATAL_FAILURE(cluster_.start());
     cluster_.world().run_for(3 * kSecond);
   }

@@ -227,6 +227,7 @@ void SimNode::join_network(Shard& shard, unsigned index, const Options& options)
       coordinator::ShardCluster::Parts{*shard.loop, connector, *shard.random, *shard.coordinator,
                                        identity_.actors, *this},
       settings);
+  shard.cluster->replica_reads().set_enabled(options.read_leases);
   shard.engine->set_shard_cluster(shard.cluster.get());
   const auto accept = [cluster = shard.cluster.get()](cluster::PeerLane lane, auto stream) {
     cluster->accept(lane, std::move(stream));

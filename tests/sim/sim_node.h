@@ -46,7 +46,8 @@ class SimNode : private coordinator::ActorDirectory {
     coordinator::ReplicatorSettings replicator;
     coordinator::QuorumReadSettings reads;
     bool settles = true;  // slots that the node coordinates
-    bool tls = false;     // between nodes
+    bool read_leases = true;
+    bool tls = false;  // between nodes
     repair::SlotSource::Settings source;
 
     // In every fifth history: each value, after a millisecond or a few.

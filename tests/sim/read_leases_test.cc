@@ -64,13 +64,13 @@ TEST_F(ReadLeases, SurviveWritesToOtherKeysOfTheSlot) {
   const uint64_t quorum_reads = history_.shard(kHolder).facts().reads;
   history_.add_writer(kCoordinator);
   history_.run_for(kSecond);
-  const std::string before = run(kHolder, {"INFO", "everything"});
+  const std::string before = run(kHolder, {"INFO", "stats"});
   const auto forwarded = [](const std::string& info) {
     const size_t at = info.find("forwarded_commands:");
     return info.substr(at, info.find('\r', at) - at);
   };
   EXPECT_EQ(run(kHolder, {"GET", key("other")}), "$-1\r\n");
-  EXPECT_EQ(forwarded(run(kHolder, {"INFO", "everything"})), forwarded(before));
+  EXPECT_EQ(forwarded(run(kHolder, {"INFO", "stats"})), forwarded(before));
   EXPECT_EQ(history_.shard(kHolder).facts().reads, quorum_reads);
   EXPECT_EQ(history_.shard(kCoordinator).facts().read_lease_revocations, 0U);
 }

@@ -177,10 +177,11 @@ TEST_F(KeyUses, ANewKeyDoesNotInheritTheIdleTimeOfARemovedOne) {
 // Without eviction, and with more keys than are reported at once.
 TEST_F(KeyUses, EveryKeyIsReportedOncePerPeriodUnderLoad) {
   start(EvictionPolicy::noeviction);
-  for (int round = 0; round < 3; ++round) write_new_keys();
+  for (int round = 0; round < 9; ++round) write_new_keys();
   std::vector<redis::Words> reads;
-  reads.reserve(static_cast<size_t>(written_));
-  for (int key = 0; key < written_; ++key) reads.push_back({"GET", key_of(key)});
+  for (int key = 0; key < written_; ++key) {
+    if (cluster_.coordinator_of(0, key_of(key)) == 1) reads.push_back({"GET", key_of(key)});
+  }
   const auto reported_after = [&](uint64_t idle_us) {
     pass(idle_us);
     pipeline(0, reads, {});

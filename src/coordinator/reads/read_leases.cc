@@ -143,11 +143,14 @@ size_t ReadLeases::held_slots() const {
 
 void ReadLeases::end_turn() {
   const uint64_t now = parts_.loop.clock().monotonic_us();
+  active_ = false;
   for (Lease* const lease : by_place_) {
     if (lease == nullptr) continue;
     if (std::exchange(lease->was_read, false)) lease->wanted_until_us = now + kReadLeaseIdleUs;
     const bool due = now >= lease->next_request_us && now < lease->wanted_until_us;
     if (due && !lease->asking && !parts_.catch_up.behind()) request(*lease);
+    if (lease->term != 0 && now >= lease->wanted_until_us) release(*lease);
+    active_ = active_ || lease->term != 0 || lease->asking;
   }
 }
 
@@ -263,7 +266,7 @@ bool ReadLeases::note_change(const object::Change& change, uint64_t key_hash,
 }
 
 void ReadLeases::merged(uint16_t slot) {
-  Lease* const lease = lease_for(slot);
+  Lease* const lease = active_ ? lease_for(slot) : nullptr;
   if (lease == nullptr || runtime::mutant(runtime::Mutant::holder_merges_silently)) return;
   lease->held.remove(slot);
   lease->requested.remove(slot);

@@ -52,6 +52,7 @@ void UseReports::used(const object::Key& key, uint32_t access_before, uint32_t a
     return add(key,
                storage::lfu_uses_between(eviction, access_before, access_after, store_.now_ms()));
   }
+  if (!lru && view_->self_coordinates(key.slot)) return;
   // The periods of different keys begin at different seconds, which spreads their reports.
   const unsigned bits = lru ? kLruPeriodBits : kIdlePeriodBits;
   const uint64_t phase = key.hash & UINT8_MAX;
@@ -77,9 +78,12 @@ void UseReports::send_batch() {
     calls_.call(view_->members()[place].id, kService, std::exchange(requests[place], {}),
                 cluster::Patience::while_healthy(kUseTimeoutUs), [](const auto&) {});
   };
+  // Without eviction only the coordinator needs them, for OBJECT IDLETIME.
+  const bool to_all = evicts_by_lru() || settings_.eviction.uses_lfu();
   for (const Use& use : batch_) {
     for (const Place place : view_->replicas(use.slot)) {
       if (place == view_->self() || !view_->member(place).healthy()) continue;
+      if (!to_all && place != view_->coordinator(use.slot)) continue;
       object::ByteWriter out(requests[place]);
       out.varint(use.db);
       out.sized(std::string_view(names_).substr(use.name_offset, use.name_bytes));

@@ -74,6 +74,7 @@ class ReadLeases {
   const ReadLeaseParts parts_;
   std::shared_ptr<const cluster::ClusterView> view_;
   bool enabled_ = true, usable_ = false;
+  bool active_ = false;                                      // some lease is held or requested
   std::map<object::NodeId, std::unique_ptr<Lease>> leases_;  // by grantor; never erased
   std::vector<Lease*> by_place_;                             // null for this node
   object::SlotSet pulling_;

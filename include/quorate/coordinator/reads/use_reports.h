@@ -1,8 +1,8 @@
 // UseReports: tells the other replicas of a key that it was used here, so that LRU and LFU
 // eviction, OBJECT IDLETIME and OBJECT FREQ count the commands at all nodes.
 //
-// Only a key's coordinator evicts it, but all replicas get the reports: any of them may be the
-// coordinator after a failover. A report is a hint, and a lost one is not sent
+// Only a key's coordinator evicts it, but under LRU and LFU all replicas get the reports: any of
+// them may be the coordinator after a failover. A report is a hint, and a lost one is not sent
 // again. Older releases answer that they do not know the service.
 //
 //     request = (db varint, key sized, uses varint) …          response: empty

@@ -126,6 +126,7 @@ if(QUORATE_COMPAT_REDIS_SERVER)
   compat_test(random_replies 120 replies/random_test.py --reference ${QUORATE_COMPAT_REDIS_SERVER})
   compat_test(cluster_compression 300 compression_test.py)
   compat_test(cluster_all_keys 300 all_keys_test.py)
+  compat_test(cluster_read_leases 300 read_leases_test.py)
   compat_test(dump 120 dump_test.py)
   compat_test(moving 120 moving_test.py)
   compat_test(follow 300 follow_test.py)
@@ -176,6 +177,16 @@ else()
   message(WARNING "redis-py is missing (Debian: python3-redis): its test is left out")
 endif()
 
+if(QUORATE_TESTS STREQUAL all)
+  # The first one to run installs a newer redis-py.
+  compat_test(redis_py_cache 600 clients/redis_py_cache_test.py)
+  compat_test(cluster_redis_py_cache 600 clients/redis_py_cache_test.py --nodes 3)
+  foreach(name redis_py_cache cluster_redis_py_cache)
+    set_tests_properties(${QUORATE_TEST_PREFIX}compat.${name} PROPERTIES SKIP_RETURN_CODE 77
+      RESOURCE_LOCK newer_redis_py)
+  endforeach()
+endif()
+
 if(NOT python_frameworks_missing)
   compat_test(python_frameworks 120 clients/python_frameworks_test.py)
   compat_test(cluster_python_frameworks 120 clients/python_frameworks_test.py --nodes 3)
@@ -218,7 +229,10 @@ if(QUORATE_COMPAT_NODE AND QUORATE_COMPAT_NPM)
     ${CMAKE_CURRENT_SOURCE_DIR}/clients/cluster_clients_test.mjs)
   compat_test(cluster_node_frameworks 180 cluster.py -- ${QUORATE_COMPAT_NODE}
     ${CMAKE_CURRENT_SOURCE_DIR}/clients/node_frameworks_test.mjs)
-  set(users ioredis node_redis node_frameworks cluster_node_clients cluster_node_frameworks)
+  compat_test(cluster_node_redis 180 cluster.py -- ${QUORATE_COMPAT_NODE}
+    ${CMAKE_CURRENT_SOURCE_DIR}/clients/node_redis_test.mjs)
+  set(users ioredis node_redis node_frameworks cluster_node_clients cluster_node_frameworks
+    cluster_node_redis)
   if(QUORATE_COMPAT_PROMTOOL AND QUORATE_COMPAT_CHROMIUM)
     compat_test(cluster_watching 180 watching_test.py)
     list(APPEND users cluster_watching)

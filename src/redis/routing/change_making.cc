@@ -69,7 +69,10 @@ void ChangeMaking::apply_here() {
   storage::ShardStore& store = engine_.store();
   if (!store.write_refusal().empty()) return;
   for (const object::KeptChange& of : changes_) {
+    const uint64_t position = store.journal().end_position();
     if (!store.apply(of.change)) return;  // make() will say why
+    if (store.journal().end_position() == position) continue;
+    engine_.shard_cluster()->replica_reads().merged(of.change.slot);
   }
 }
 

@@ -35,9 +35,11 @@ constexpr std::string_view kNotCertain = "TRYAGAIN the coordinator of the keys h
 }  // namespace
 
 struct HeldParts::Part {
-  object::NodeId from{};                     // that conducts the operation
-  boost::unordered_flat_set<uint64_t> keys;  // held, by SlotGates::id_of()
-  std::vector<uint16_t> slots;               // of them
+  object::NodeId from{};                          // that conducts the operation
+  boost::unordered_flat_set<uint64_t> keys;       // held, by SlotGates::id_of()
+  std::vector<uint16_t> slots;                    // of them
+  boost::unordered_flat_set<uint64_t> announced;  // keys that holders of read leases know of
+  std::vector<uint64_t> announcements;
   bool in_turn = false;
   bool arrived = false;
   bool acquires = false;  // a step does; it releases the rest if the part has ended meanwhile
@@ -300,13 +302,27 @@ class HeldParts::Step : public std::enable_shared_from_this<Step> {
       run_->run_held();
       part_->changed = part_->changed || cluster.replicator().changes_made() != changes;
     }
-    if (!has(kEnds)) return respond_and_keep_locks();
+    if (!has(kEnds)) return announce_and_respond();
     parts_.end(operation_);
     finish_with_copies(part_->begin);
   }
 
-  // Responds to every step after which the part goes on. If the step has prepared changes, they are
-  // of keys_.
+  // Holders of read leases do not see the locks, so they must know of the keys before any other
+  // part of the transaction can commit. A script locks its keys by steps without requests.
+  void announce_and_respond() {
+    bool may_write = run_->size() == 0;
+    for (size_t i = 0; i < run_->size(); ++i) {
+      may_write = may_write || run_->request(i).spec->may_write();
+    }
+    std::vector<object::Key> keys;
+    std::ranges::copy_if(keys_, std::back_inserter(keys), [&](const object::Key& key) {
+      return may_write && part_->announced.insert(coordinator::SlotGates::id_of(key)).second;
+    });
+    if (keys.empty()) return respond_and_keep_locks();
+    part_->announcements.push_back(engine_.shard_cluster()->replica_reads().grants().announce(
+        keys, [self = shared_from_this()] { self->respond_and_keep_locks(); }));
+  }
+
   void respond_and_keep_locks() {
     auto done = [self = shared_from_this()] { self->finish(Outcome::done); };
     // Of a value in parts no more than one is on its way to the replicas: what others write goes
@@ -422,6 +438,9 @@ void HeldParts::end(uint64_t operation) {
   const std::shared_ptr<Part> part = at->second;
   parts_.erase(at);
   part->ended = true;
+  for (const uint64_t number : part->announcements) {
+    engine_.shard_cluster()->replica_reads().grants().end_announcement(number);
+  }
   part->acquires ? unlock_keys(*part) : release(*part);
   engine_.end_if_finished();
 }

@@ -140,6 +140,22 @@ void release_free_memory() {
   if (mallctl != nullptr) mallctl("arena.4096.purge", nullptr, nullptr, nullptr, 0);
 }
 
+void keep_freed_pages_for(int64_t duration_ms) {
+  if (mallctl == nullptr) return;
+  ssize_t wanted = duration_ms;
+  ssize_t before = wanted;
+  size_t bytes = sizeof before;
+  mallctl("arenas.dirty_decay_ms", &before, &bytes, &wanted, sizeof wanted);  // for new arenas
+  if (before == wanted) return;
+  unsigned arenas = 0;
+  bytes = sizeof arenas;
+  mallctl("arenas.narenas", &arenas, &bytes, nullptr, 0);
+  for (unsigned arena = 0; arena < arenas; ++arena) {
+    const std::string name = "arena." + std::to_string(arena) + ".dirty_decay_ms";
+    mallctl(name.c_str(), nullptr, nullptr, &wanted, sizeof wanted);
+  }
+}
+
 ProcessCpu process_cpu() {
   rusage usage{};
   getrusage(RUSAGE_SELF, &usage);

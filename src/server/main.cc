@@ -11,13 +11,12 @@
 #include "quorate/server/node/node.h"
 #include "quorate/server/process/log.h"
 
-// jemalloc: give freed pages back within a second, and not on the thread that freed them; those of
-// large values, too, for which fresh pages cost more than copying them. With Redis's ten seconds
-// the buffers of a busy node leave 20 MiB behind.
+// jemalloc: give freed pages back after ten seconds, as in Redis, and not on the thread that freed
+// them; those of large values, too, for which fresh pages cost more than copying them.
 extern "C" {
 extern const char* malloc_conf;
 const char* malloc_conf =
-    "background_thread:true,dirty_decay_ms:1000,muzzy_decay_ms:0,oversize_threshold:0";
+    "background_thread:true,dirty_decay_ms:10000,muzzy_decay_ms:0,oversize_threshold:0";
 }
 
 int main(int argc, char** argv) {

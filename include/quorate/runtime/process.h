@@ -30,6 +30,8 @@ ProcessMemory process_memory();
 std::string allocator_report();
 // Gives free pages back to the system. Takes as long as there are many.
 void release_free_memory();
+// Sets how long jemalloc keeps freed pages for reuse. Other allocators ignore it.
+void keep_freed_pages_for(int64_t duration_ms);
 ProcessCpu process_cpu();
 int process_id();
 uint64_t physical_memory();

@@ -5,7 +5,9 @@
 
 #include "quorate/cluster/tls_port.h"
 #include "quorate/redis/engine/shard_engine.h"
+#include "quorate/runtime/process.h"
 #include "quorate/server/process/log.h"
+#include "quorate/storage/cache_budget.h"
 
 #include "server/config/access.h"
 #include "server/node/node_impl.h"
@@ -15,6 +17,9 @@ namespace quorate::server {
 namespace {
 
 constexpr uint64_t kSaveCheckUs = 1'000'000;
+// Fresh pages are expensive, so freed ones are kept as long as in Redis. A cache must stay close to
+// `maxmemory`, and in ten seconds the buffers of a busy node leave 20 MiB behind.
+constexpr int64_t kFreedPagesMs = 10'000, kFreedPagesOfCacheMs = 1'000;
 constexpr std::string_view kCopyFile = "replica.rdb";
 constexpr const char* kKeysAreMissing = "a load is under way or was interrupted";
 
@@ -374,6 +379,8 @@ void NodeImpl::apply(const Config& config) {
   max_clients_ = config.maxclients;
   memory_limit_ = config.maxmemory_bytes;
   policy_ = config.maxmemory_policy;
+  const bool is_cache = storage::is_cache(store_settings(config, 1));
+  runtime::keep_freed_pages_for(is_cache ? kFreedPagesOfCacheMs : kFreedPagesMs);
   if (config.save.empty()) {
     save_points_ = nullptr;
   } else if (save_points_ == nullptr) {

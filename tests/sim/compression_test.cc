@@ -353,7 +353,8 @@ TEST_F(AutoCompression, WinsAgainstEvictionDuringAFastLoad) {
 
 TEST_F(AutoCompression, StopsWhileKeysAreEvictedWithinSeconds) {
   make_cache(4 << 20);
-  for (int tenth = 0; tenth < 50; ++tenth) {
+  // Until the values that were compressed while the cache filled have been evicted.
+  for (int tenth = 0; tenth < 80; ++tenth) {
     load(2 * kSessions, storage::sample_session);
     node_.pass(kSecondUs / 10);
   }

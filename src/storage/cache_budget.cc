@@ -9,6 +9,8 @@ namespace {
 
 // The part of the limit that keys give up for tombstones, as while a replica is away.
 constexpr uint64_t kDisplacedDivisor = 4;
+// An empty cache takes some memory, too, so `maxmemory 1` refuses writes as it does in Redis.
+constexpr uint64_t kEmptyTableBytes = 1024;
 // Evicting a smaller key frees little more than its own tombstone takes.
 constexpr uint64_t kDisplacedKeyBytesMin = 256;
 
@@ -26,7 +28,7 @@ uint64_t keys_in_all_databases(const ShardStore& store) {
 CacheBudget::CacheBudget(const ShardStore& store)
     : limit_(store.memory_bytes_max()),
       tombstones_(std::min(store.table().tally().tombstone_bytes, store.table().memory_bytes())),
-      keys_(store.table().memory_bytes() - tombstones_),
+      keys_(store.table().memory_bytes() - tombstones_ + kEmptyTableBytes),
       charged_(keys_) {
   if (tombstones_ <= tombstone_allowance()) return;
   if (keys_ < kDisplacedKeyBytesMin * keys_in_all_databases(store)) return;

@@ -25,7 +25,7 @@ constexpr size_t kStalePlacesMax = 65'536;
 constexpr uint64_t kHurriedDivisor = 4;
 // Writers are not throttled while less than this part of the keys waits.
 constexpr size_t kBehindDivisor = 64;
-constexpr size_t kCellsPerTurn = 1024;
+constexpr size_t kCellsWalkedPerTurn = 1024;
 constexpr uint64_t kTickUsMin = 1000;
 
 object::Key key_at(const RowKey& place, std::string_view name = {}) {
@@ -287,7 +287,7 @@ void CompressionQueue::look_at_stored() {
   store_.loop_.post([] {});  // another turn, to go on
   for (size_t cells = 0; at.slot < object::kSlots; ++cells) {
     const auto look = [&](uint64_t hash, Entry* entry) {
-      if (hash != std::exchange(at.hash, hash) && cells >= kCellsPerTurn) return false;
+      if (hash != std::exchange(at.hash, hash) && cells >= kCellsWalkedPerTurn) return false;
       ++cells;
       if (!entry->queued() && is_candidate(*entry)) add(fresh_, at, entry);
       return true;

@@ -27,7 +27,7 @@ class KeyUses : public testing::Test {
   static constexpr int kHotKeys = 300;
   static constexpr uint64_t kRoundUs = 100'000;
 
-  // The cache has room for about 6,000 keys.
+  // The cache has room for about 8,000 keys.
   void start(EvictionPolicy policy) {
     storage::StoreSettings& store = cluster_.options().store;
     store.memory_bytes_max = store.checkpoint_bytes_min = 5 << 20;
@@ -77,7 +77,7 @@ class KeyUses : public testing::Test {
     }
     return found;
   }
-  // At this rate the cache turns over in a little more than a second.
+  // At this rate the cache turns over in less than two seconds.
   void write_new_keys() {
     constexpr int kKeys = 500;
     std::vector<redis::Words> requests(kKeys, {"SET", "", std::string(400, 'x')});
@@ -105,7 +105,7 @@ class HotKeys : public KeyUses, public testing::WithParamInterface<EvictionPolic
 TEST_P(HotKeys, SurviveThroughWhicheverNodeTheyAreRead) {
   start(GetParam());
   write_hot_keys();
-  for (int round = 0; round < 40; ++round) {
+  for (int round = 0; round < 44; ++round) {
     ASSERT_EQ(read_hot_keys([](int key) { return static_cast<unsigned>(key) % kNodes; }), kHotKeys)
         << "in round " << round;
     write_new_keys();
@@ -117,7 +117,7 @@ TEST_P(HotKeys, SurviveTheNodeThroughWhichTheyWereRead) {
   start(GetParam());
   write_hot_keys();
   pass(60'000'000);
-  for (int round = 0; round < 15; ++round) {
+  for (int round = 0; round < 20; ++round) {
     ASSERT_EQ(read_hot_keys([](int) { return 0U; }), kHotKeys);
     write_new_keys();
   }

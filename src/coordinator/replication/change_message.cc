@@ -5,7 +5,8 @@
 namespace quorate::coordinator {
 namespace {
 
-constexpr uint64_t kCopyFlag = 1, kStampFlag = 2;
+// Far above the message numbers that release 0.1 sends in the same place.
+constexpr uint64_t kStampFlag = uint64_t{1} << 55;
 
 }  // namespace
 
@@ -14,7 +15,7 @@ void encode_head(const ChangeMessage& message, std::string& bytes) {
   out.varint(message.promise);
   out.varint(message.relied.size());
   for (const uint16_t slot : message.relied) out.varint(slot);
-  out.varint((message.is_copy ? kCopyFlag : 0) | (message.stamp.term != 0 ? kStampFlag : 0));
+  out.varint((message.is_copy ? 1 : 0) | (message.stamp.term != 0 ? kStampFlag : 0));
   if (message.is_copy) {
     out.fixed64(1);
     out.varint(0);
@@ -37,7 +38,7 @@ std::optional<ChangeMessage> decode_message(std::string_view bytes) {
     message.relied.push_back(static_cast<uint16_t>(slot));
   }
   const uint64_t flags = in.varint();
-  message.is_copy = (flags & kCopyFlag) != 0;
+  message.is_copy = (flags & ~kStampFlag) != 0;
   if (message.is_copy) {
     in.fixed64();
     in.varint();

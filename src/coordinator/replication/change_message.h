@@ -1,11 +1,12 @@
 // A message of changes between replicas: what stands before the batch (object/change.h).
 //
-//   message = promise varint, relied varint, slot varint …, flags, copy, stamp, answers sized,
-//   batch copy    = fixed64, varint; present with flag 1: the message may count in a write quorum
-//   stamp   = term, sequence, committed, all varints; present with flag 2, for a read lease holder
+//   message = promise varint, relied varint, slot varint …, flags, copy, stamp, answers, batch
+//   copy    = fixed64, varint; present with a flag below 2^55: it may count in a write quorum
+//   stamp   = term, sequence, committed, all varints; present with flag 2^55, for a lease holder
+//   answers = sized
 //
-// Releases up to 0.1 number their messages in `copy`, and send answers to questions of the receiver
-// along, which they give themselves if they are told `unanswered`. Thread: any.
+// Releases up to 0.1 number their messages in `flags`, and send answers to questions of the
+// receiver along, which they give themselves if they are told `unanswered`. Thread: any.
 #pragma once
 
 #include <cstdint>

@@ -1,6 +1,7 @@
 // Consumer groups of streams. Source: Redis 7.2 t_stream.c.
 #include <algorithm>
 #include <array>
+#include <fmt/format.h>
 #include <optional>
 #include <string>
 #include <utility>
@@ -178,12 +179,11 @@ std::optional<GroupIds> group_ids(CommandContext& context, const StreamReadOptio
   for (size_t i = 0; i < options.keys; ++i) {
     const std::string_view text = context.args[options.first_key + options.keys + i];
     if (text == "$" || text == "+") {
-      const std::string id = "The " + std::string(text) + " ID";
-      context.reply.error("ERR " + id +
-                          " is meaningless in the context of XREADGROUP: you want to read the "
-                          "history of this consumer by specifying a proper ID, or use the > ID to "
-                          "get new messages. " +
-                          id + " would just return an empty result set.");
+      context.reply.error(fmt::format(
+          "ERR The {0} ID is meaningless in the context of XREADGROUP: you want to read the "
+          "history of this consumer by specifying a proper ID, or use the > ID to get new "
+          "messages. The {0} ID would just return an empty result set.",
+          text));
       return std::nullopt;
     }
     const auto stream = open_as<StreamRef>(context, i);

@@ -88,6 +88,7 @@ class CacheCluster {
   std::vector<std::string> set_new_keys(unsigned node) {
     const std::string value(shape_.entry_bytes - shape_.key_bytes - 32, 'v');
     std::vector<redis::Words> commands;
+    commands.reserve(kKeysPerStep);
     for (int i = 0; i < kKeysPerStep; ++i) {
       commands.push_back({"SET", name(written_++), value});
     }

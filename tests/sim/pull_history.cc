@@ -226,7 +226,8 @@ class PullHistory {
     } else if (is_hash && what < 20) {
       if (has_field(to, entry, id)) to.remove_element(key, entry, id);
     } else if (key.name.front() != 's' && what < (is_hash ? 26U : 36U)) {
-      (void)to.increment(key, entry, 1, id);
+      // It changes nothing if the value is no number.
+      [[maybe_unused]] const auto sum = to.increment(key, entry, 1, id);
     } else if (is_hash) {
       to.put_element(key, entry, id, {storage::Form::raw, 0, "7"});
     } else {

@@ -47,7 +47,7 @@ class SlotSource {
     uint64_t recent_pages = 0, walks = 0;
     uint64_t states_sent = 0;
     uint64_t requests = 0;     // messages that compare or fetch
-    uint64_t fetch_bytes = 0;  // of those that fetch, and of their responses
+    uint64_t fetch_bytes = 0;  // the size of fetch requests and their responses
   };
 
   // Serves both services from now on. REQUIRES: the parts outlive it.

@@ -34,7 +34,7 @@ enum class Mutant : uint8_t {
   commit_records_lost,    // recovery forgets the transactions that were committed and not completed
   unsettled_slots_read,   // commands about all keys run on slots that may lack acknowledged keys
   reads_unvalidated,      // MGET and EXISTS do not check that their keys have stayed as they were
-  // Of read leases.
+  // These break the rules of read leases.
   commit_without_holders,       // a write does not wait for the holders
   pending_key_read,             // a holder returns a change that has not committed
   read_lease_for_ever,          // a holder reads after its lease has expired

@@ -30,7 +30,7 @@ struct CompressionSettings {
   uint64_t delay_ms = 10'000;        // for which a value is not used before it is compressed
   bool everything = false;           // for tests: also short values, and those that grow by it
   bool automatic = false;            // only while memory is short, and only where it pays
-  uint64_t usable_memory_bytes = 0;  // of the container or machine; 0: unknown
+  uint64_t usable_memory_bytes = 0;  // the container's or machine's memory; 0 if unknown
 };
 
 // May change while the shard runs; sizes are this shard's share.

@@ -33,7 +33,7 @@ struct LeaseRequest {
 // A slot that was added to a lease, with the coordinator's slot clock at that moment.
 struct GrantedSlot {
   uint16_t slot = 0;
-  uint64_t last_dot = 0;  // of the coordinator's own actor
+  uint64_t last_dot = 0;  // the last dot that the coordinator has issued
   uint64_t digest = 0;    // clock_digest()
 };
 

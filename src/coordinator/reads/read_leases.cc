@@ -49,7 +49,7 @@ struct ReadLeases::Lease {
   object::SlotSet eligible;            // the grantor coordinates them, and this shard is a replica
   object::SlotSet requested;           // and neither verified nor merged into since
   object::SlotSet differing;           // to be reported
-  std::optional<LeaseResponse> grant;  // of `requested`, until its sequence number commits
+  std::optional<LeaseResponse> grant;  // kept until its sequence number commits
   bool asking = false;
   uint64_t drops = 0;
   uint64_t next_request_us = 0, wanted_until_us = 0;

@@ -82,7 +82,7 @@ class SlotSweep {
   const std::function<void(uint16_t slot)> renew_;
   std::shared_ptr<const cluster::ClusterView> view_;
   Series regular_, cache_;
-  uint64_t cache_changes_ = 0;    // of the store, at the last tick
+  uint64_t cache_changes_ = 0;    // the store's count at the last tick
   uint64_t cache_slots_due_ = 0;  // to be looked at
   // Between noting a round's clocks and asking for them, so that the replicas have the changes.
   unsigned cache_delay_ticks_ = 1, cache_waited_ticks_ = 0;

@@ -71,7 +71,7 @@ class UseReports final : private storage::UseObserver {
   std::string names_;
   boost::unordered_flat_map<uint64_t, size_t> indexes_;  // in batch_, by hash and database
   size_t prompt_keys_ = kPromptKeys;
-  uint64_t created_keys_ = 0;  // of the store, when the last batch was sent
+  uint64_t created_keys_ = 0;  // the store's count when the last batch was sent
   std::unique_ptr<runtime::Timer> timer_;
 };
 

@@ -30,7 +30,7 @@ struct ClusterFacts {
   uint64_t uncertain_writes = 0;                      // turns with changes that W did not confirm
   uint64_t coordinated_slots = 0, settled_slots = 0;  // the latter among the former
   uint64_t read_lease_slots = 0;        // that this node may read although another coordinates them
-  uint64_t read_lease_revocations = 0;  // of leases that this node had granted
+  uint64_t read_lease_revocations = 0;  // counts granted leases that were revoked
   uint64_t slots_to_take = 0, slots_taken = 0;     // while the node joins
   uint64_t changes_sent = 0, changes_applied = 0;  // to and from other nodes
   repair::SlotComparison::Report compared;         // with other replicas

@@ -11,7 +11,7 @@ namespace quorate::coordinator {
 
 // Accompanies the changes of a turn to a replica that holds a read lease.
 struct LeaseStamp {
-  uint64_t term = 0;       // of the lease; 0 if the receiver holds none
+  uint64_t term = 0;       // identifies the lease; 0 if the receiver holds none
   uint64_t sequence = 0;   // the number of the turn
   uint64_t committed = 0;  // everything up to this number has committed
 

@@ -12,6 +12,7 @@
 #include "redis/routing/request_codec.h"
 #include "redis/routing/transaction.h"
 #include "redis/routing/turn_batches.h"
+#include "redis/scripts/command_times.h"
 
 namespace quorate::redis {
 namespace {
@@ -158,6 +159,8 @@ void RoutedBatch::answered(cluster::PeerCalls::Answer answer) {
     object::ByteReader in(*answer);
     for (size_t i = 0; i < items_.size(); ++i) {
       const std::string_view reply = in.sized();
+      if (reply.size() >= static_cast<uint64_t>(home_.settings().large_reply_bytes)) [[unlikely]]
+        log_large_reply(items_[i], reply.size());
       replied(i, in.ok() ? reply : kNoAnswer);
     }
     return send_refused(nullptr);
@@ -172,6 +175,14 @@ void RoutedBatch::answered(cluster::PeerCalls::Answer answer) {
     }
   }
   send_refused(nullptr);
+}
+
+// COMMANDLOG shows a large reply on the client's node, whichever node ran the request.
+void RoutedBatch::log_large_reply(const Item& item, size_t bytes) {
+  RequestCopies copy;
+  if (!copy_request(item, nullptr, copy)) return;
+  copy.seal();
+  home_.times().keep(CommandLog::large_reply, copy.request(0), &session_->client_, bytes);
 }
 
 // The places of the replies were made a round trip ago, and have left the cache since.

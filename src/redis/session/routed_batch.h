@@ -82,6 +82,7 @@ class RoutedBatch {
   static void ask(std::shared_ptr<RoutedBatch> batch);
   void ran(const BatchRun& run);
   void answered(cluster::PeerCalls::Answer answer);
+  void log_large_reply(const Item& item, size_t bytes);
   void prefetch_places() const;
   void replied(size_t i, std::string_view reply);
   void finish(const Item& item, std::string_view reply);

@@ -17,8 +17,6 @@ namespace {
 
 using Transaction = RowStore::ReadTransaction;
 
-constexpr size_t kKeysPerGiveWay = 32;  // at 1 µs a row that the page cache has
-
 ColdResult result_of(const RowStore::Row& row) {
   const auto kind = row.damaged ? ColdResult::Kind::damaged : ColdResult::Kind::found;
   return {row.key, kind, std::string(row.value), {}};
@@ -162,8 +160,9 @@ void ColdReader::read(std::vector<RowKey> keys, Executor& reply_to, Done done, P
     const size_t begin = wanted * part / parts;
     const size_t end = wanted * (part + 1) / parts;
     Pool::post(pool_, [batch, begin, end](const Result<Transaction*>& transaction) -> Task {
+      runtime::GivesWay gives_way;
       for (size_t i = begin; i < end; ++i) {
-        if (i % kKeysPerGiveWay == kKeysPerGiveWay - 1) runtime::give_way();
+        gives_way.piece_done();
         batch->results[i] = read_row(transaction, batch->keys[i]);
         const bool found = batch->results[i].kind == ColdResult::Kind::found;
         if (found && batch->prepare) batch->prepare(batch->results[i]);

@@ -149,9 +149,9 @@ runtime::Status NodeImpl::start_workers() {
   sync_thread_ = runtime::make_worker_thread("journal-sync");
   checkpoint_thread_ = runtime::make_worker_thread("checkpoint", runtime::Priority::background);
   std::vector<runtime::Executor*> pool;
+  // Clients and replication wait for these threads, so they must not starve on a busy machine.
   for (unsigned i = 0; i < config.cold_read_threads; ++i) {
-    cold_pool_.push_back(runtime::make_worker_thread("cold-read-" + std::to_string(i),
-                                                     runtime::Priority::background));
+    cold_pool_.push_back(runtime::make_worker_thread("cold-read-" + std::to_string(i)));
     pool.push_back(cold_pool_.back().get());
   }
   cold_reader_ = std::make_unique<storage::ColdReader>(*rows_, pool, &runtime::pause_this_thread);

@@ -35,22 +35,27 @@ size_t bytes_of(const FetchAnswer& page) {
 }  // namespace
 
 struct SlotPuller::Pull {
+  // Allocated when the fetch begins: a node that starts queues several pulls for every slot.
+  struct Transfer {
+    uint64_t dropped = 0;                        // slots when it began
+    FetchQuestion request;                       // the current one, which is repeated after a break
+    FetchAnswer page;                            // the response to it, until that is applied
+    std::shared_ptr<const std::string> changes;  // which the page views
+    object::CausalContext covers;
+    std::shared_ptr<LocalKeys> keys;  // null: the source does not go through all of its keys
+    bool by_digests = false;
+    bool damaged = false;
+  };
+
   Pull(uint16_t its_slot, const NodeId& its_source, Done its_done)
       : slot(its_slot), from(its_source), done(std::move(its_done)) {}
 
   const uint16_t slot;
   const NodeId from;
   Done done;
-  unsigned attempts = 0;                       // that broke since the last page
-  uint64_t dropped = 0;                        // slots when it began
-  FetchQuestion request;                       // the current one, which is repeated after a break
-  FetchAnswer page;                            // the response to it, until that is applied
-  std::shared_ptr<const std::string> changes;  // which the page views
-  object::CausalContext covers;
-  std::shared_ptr<LocalKeys> keys;  // null: the source does not go through all of its keys
-  bool by_digests = false;
-  bool damaged = false;
+  unsigned attempts = 0;  // that broke since the last page
   bool whole = false;
+  std::unique_ptr<Transfer> transfer;
 };
 
 SlotPuller::SlotPuller(const RepairParts& parts)
@@ -191,6 +196,7 @@ void SlotPuller::start_fetches() {
     const auto [at, is_free] = fetching_.try_emplace(pull->slot);
     if (is_free) {
       at->second.number = ++started_;
+      if (pull->transfer == nullptr) pull->transfer = std::make_unique<Pull::Transfer>();
       fetch(pull);
     } else {
       at->second.waiting.push_back(pull);
@@ -211,86 +217,92 @@ uint64_t SlotPuller::rank_of(uint16_t slot) const {
 }
 
 void SlotPuller::fetch(const PullRef& pull) {
+  Pull::Transfer& transfer = *pull->transfer;
   if (!peers_[pull->from].reachable) return fetch_later(pull, "the other replica is away");
-  FetchQuestion& request = pull->request;
+  FetchQuestion& request = transfer.request;
   if (request.walk == 0) {
     end_walk(*pull);
     request = {};
     request.slot = pull->slot;
     if (!pull->whole) request.clock = parts_.store.clocks().clock(pull->slot);
     if (!pull->whole && parts_.store.has_keys(pull->slot)) request.wanted = Wanted::digests;
-    pull->dropped = parts_.store.dropped_slots();
-    pull->damaged = false;
+    transfer.dropped = parts_.store.dropped_slots();
+    transfer.damaged = false;
   }
   fetcher_->fetch(pull->from, request,
                   [this, pull](PeerCalls::Answer answer) { fetched(pull, answer); });
 }
 
 void SlotPuller::fetched(const PullRef& pull, PeerCalls::Answer answer) {
+  Pull::Transfer& transfer = *pull->transfer;
   if (!answer) return fetch_later(pull, "the other replica does not answer");
   auto page = decode_page(*answer);
-  if (!page || (page->has != Wanted::states && page->has != pull->request.wanted)) {
+  if (!page || (page->has != Wanted::states && page->has != transfer.request.wanted)) {
     return end_fetch(pull, runtime::fail("the other replica's answer cannot be read"));
   }
   if (page->walk == 0) {  // it has begun another life
-    pull->request.walk = 0;
+    transfer.request.walk = 0;
     return fetch_later(pull, "the other replica begins again and again");
   }
   ++pages_;
-  pull->changes = std::make_shared<const std::string>(page->changes);
-  pull->page = *std::move(page);
-  pull->page.changes = *pull->changes;
-  page_bytes_ += bytes_of(pull->page);
-  pull->request.walk != 0 ? apply(pull) : intern_covered(pull);
+  transfer.changes = std::make_shared<const std::string>(page->changes);
+  transfer.page = *std::move(page);
+  transfer.page.changes = *transfer.changes;
+  page_bytes_ += bytes_of(transfer.page);
+  transfer.request.walk != 0 ? apply(pull) : intern_covered(pull);
 }
 
 // The first page.
 void SlotPuller::intern_covered(const PullRef& pull) {
-  parts_.access.intern(pull->page.actors, [this, pull](const auto& handles) {
+  parts_.access.intern(pull->transfer->page.actors, [this, pull](const auto& handles) {
     if (!handles) return fetch_later(pull, "the other replica's actors cannot be saved");
     const std::vector<std::optional<object::ActorId>> all(handles->begin(), handles->end());
-    pull->covers = translated(pull->page.covers, all);
-    pull->by_digests = pull->page.has == Wanted::digests;
+    Pull::Transfer& transfer = *pull->transfer;
+    transfer.covers = translated(transfer.page.covers, all);
+    transfer.by_digests = transfer.page.has == Wanted::digests;
     // A page of recent changes covers only dots that were missing. A whole pull mends lost rows,
     // so there an absent key proves nothing.
-    const object::CausalContext& own = pull->request.clock;
+    const object::CausalContext& own = transfer.request.clock;
     const bool recent =
-        !pull->by_digests && !own.empty() && pull->covers.without(own) == pull->covers;
-    pull->request.walk = pull->page.walk;
-    pull->request.wanted = pull->page.has;
+        !transfer.by_digests && !own.empty() && transfer.covers.without(own) == transfer.covers;
+    transfer.request.walk = transfer.page.walk;
+    transfer.request.wanted = transfer.page.has;
     recent || pull->whole ? apply(pull) : begin_walk(pull);
   });
 }
 
 void SlotPuller::begin_walk(const PullRef& pull) {
-  pull->keys = std::make_shared<LocalKeys>(parts_, pull->slot, pull->covers);
+  Pull::Transfer& transfer = *pull->transfer;
+  transfer.keys = std::make_shared<LocalKeys>(parts_, pull->slot, transfer.covers);
   if (walks_.empty()) {
     parts_.store.tell_before_apply([this](const object::Change& change) {
       const auto [first, end] = walks_.equal_range(change.slot);
       for (auto at = first; at != end; ++at) at->second->will_apply(change);
     });
   }
-  walks_.emplace(pull->slot, pull->keys.get());
-  pull->keys->list([this, pull](runtime::Status status) {
+  walks_.emplace(pull->slot, transfer.keys.get());
+  transfer.keys->list([this, pull](runtime::Status status) {
     status ? apply(pull) : end_fetch(pull, std::move(status));
   });
 }
 
 void SlotPuller::end_walk(Pull& pull) {
-  if (pull.keys == nullptr) return;
+  Pull::Transfer& transfer = *pull.transfer;
+  if (transfer.keys == nullptr) return;
   auto at = walks_.lower_bound(pull.slot);
-  while (at->second != pull.keys.get()) ++at;
+  while (at->second != transfer.keys.get()) ++at;
   walks_.erase(at);
-  pull.keys = nullptr;
+  transfer.keys = nullptr;
   if (walks_.empty()) parts_.store.tell_before_apply(nullptr);
 }
 
 void SlotPuller::apply(const PullRef& pull) {
-  pull->damaged = pull->damaged || pull->page.damaged;
-  if (pull->keys != nullptr && !pull->keys->note_sent(pull->page.changes)) {
+  Pull::Transfer& transfer = *pull->transfer;
+  transfer.damaged = transfer.damaged || transfer.page.damaged;
+  if (transfer.keys != nullptr && !transfer.keys->note_sent(transfer.page.changes)) {
     return end_fetch(pull, runtime::fail("the other replica's changes cannot be read"));
   }
-  const auto changes = pull->changes;  // the result may come before the call returns
+  const auto changes = transfer.changes;  // the result may come before the call returns
   parts_.access.apply(pull->from, *changes, [this, pull](ReplicaAccess::Applied result) {
     switch (result) {
       case ReplicaAccess::Applied::yes:
@@ -300,7 +312,8 @@ void SlotPuller::apply(const PullRef& pull) {
       case ReplicaAccess::Applied::later:
         break;
     }
-    if (pull->keys != nullptr) pull->keys->note_lost(pull->page.changes);
+    const Pull::Transfer& failed = *pull->transfer;
+    if (failed.keys != nullptr) failed.keys->note_lost(failed.page.changes);
     fetch_later(pull, "the other replica's changes cannot be applied");
   });
 }
@@ -309,8 +322,8 @@ void SlotPuller::apply(const PullRef& pull) {
 void SlotPuller::applied(const PullRef& pull) {
   const FetchAnswer page = take_page(*pull);
   pull->attempts = 0;
-  FetchQuestion& request = pull->request;
-  if (page.has == Wanted::digests) request.tags = pull->keys->compare(page.digests);
+  FetchQuestion& request = pull->transfer->request;
+  if (page.has == Wanted::digests) request.tags = pull->transfer->keys->compare(page.digests);
   if (page.has == Wanted::digests && !request.tags.empty()) {
     request.wanted = Wanted::tagged;
     request.until = page.last ? std::nullopt : std::optional(page.next);
@@ -326,32 +339,34 @@ void SlotPuller::applied(const PullRef& pull) {
 }
 
 FetchAnswer SlotPuller::take_page(Pull& pull) {
-  page_bytes_ -= bytes_of(pull.page);
-  pull.page.changes = {};
-  pull.changes = nullptr;
-  return std::exchange(pull.page, {});
+  Pull::Transfer& transfer = *pull.transfer;
+  page_bytes_ -= bytes_of(transfer.page);
+  transfer.page.changes = {};
+  transfer.changes = nullptr;
+  return std::exchange(transfer.page, {});
 }
 
 // Runs again after each step, because a key may become late until the clock is adopted.
 void SlotPuller::conclude(const PullRef& pull) {
-  if (pull->damaged) {
+  Pull::Transfer& transfer = *pull->transfer;
+  if (transfer.damaged) {
     return end_fetch(pull, runtime::fail("the other replica cannot read all of the slot"));
   }
   // A source drops a slot only when this replica covers its clock. So if this one does not, the
   // source has had the slot all the time, and the keys that it did not confirm are removed.
-  const bool behind = !parts_.store.clocks().covers(pull->slot, pull->covers);
-  if (!behind || pull->keys == nullptr) return adopt_clock(pull);
-  std::vector<KeyName> late = pull->keys->take_late();
+  const bool behind = !parts_.store.clocks().covers(pull->slot, transfer.covers);
+  if (!behind || transfer.keys == nullptr) return adopt_clock(pull);
+  std::vector<KeyName> late = transfer.keys->take_late();
   if (!late.empty()) {
-    if (!pull->by_digests) return conclude(pull);  // the walk has sent every key that exists
-    pull->request.wanted = Wanted::named;
-    pull->request.from = {};
-    pull->request.until.reset();
-    pull->request.names = std::move(late);
+    if (!transfer.by_digests) return conclude(pull);  // the walk has sent every key that exists
+    transfer.request.wanted = Wanted::named;
+    transfer.request.from = {};
+    transfer.request.until.reset();
+    transfer.request.names = std::move(late);
     return fetch(pull);
   }
   const bool check =
-      !pull->keys->all_confirmed() && !runtime::mutant(runtime::Mutant::stale_keys_kept);
+      !transfer.keys->all_confirmed() && !runtime::mutant(runtime::Mutant::stale_keys_kept);
   check ? remove_stale_keys(pull) : adopt_clock(pull);
 }
 
@@ -361,7 +376,7 @@ void SlotPuller::remove_stale_keys(const PullRef& pull) {
     if (id != pull->from && peer.reachable) witnesses.push_back(id);
   }
   const auto stale =
-      std::make_shared<StaleKeys>(parts_, *fetcher_, pull->slot, pull->from, pull->keys);
+      std::make_shared<StaleKeys>(parts_, *fetcher_, pull->slot, pull->from, pull->transfer->keys);
   stale->remove(std::move(witnesses), [this, pull](const runtime::Result<size_t>& removed) {
     if (!removed) return end_fetch(pull, std::unexpected(removed.error()));
     if (*removed != 0 && !std::exchange(found_stale_keys_, true)) {
@@ -374,10 +389,10 @@ void SlotPuller::remove_stale_keys(const PullRef& pull) {
 }
 
 void SlotPuller::adopt_clock(const PullRef& pull) {
-  if (pull->dropped != parts_.store.dropped_slots()) {  // what has come may be gone
+  if (pull->transfer->dropped != parts_.store.dropped_slots()) {  // what has come may be gone
     return end_fetch(pull, runtime::fail("a slot was dropped meanwhile"));
   }
-  if (auto status = parts_.store.adopt_clock(pull->slot, pull->covers); !status) {
+  if (auto status = parts_.store.adopt_clock(pull->slot, pull->transfer->covers); !status) {
     return end_fetch(pull, std::move(status));
   }
   parts_.access.after_journal([this, pull] { end_fetch(pull, {}); });

@@ -12,6 +12,15 @@ namespace {
 using cluster::ClusterView;
 using object::NodeId;
 
+// A node that restarts connects before gossip reports it. TCP cannot have backed off for long on so
+// young a connection, and replacing it would lose the responses in flight.
+bool has_young_link(const cluster::PeerLinks& links, const NodeId& to, uint64_t now_us) {
+  constexpr uint64_t kYoungLinkUs = 1'000'000;
+  return std::ranges::any_of(links.established(), [&](const auto& link) {
+    return link.outgoing && link.node == to && now_us < link.since_us + kYoungLinkUs;
+  });
+}
+
 cluster::PeerLinksSettings with_lane(cluster::PeerLinksSettings settings, cluster::PeerLane lane,
                                      unsigned shard, unsigned shards) {
   settings.hello.lane = lane;
@@ -215,6 +224,7 @@ bool ShardCluster::loses_slots(const ClusterView& before) const {
 }
 
 void ShardCluster::follow_health(const ClusterView& before) {
+  const uint64_t now_us = coordinator_.loop().clock().monotonic_us();
   for (const ClusterView::Node& node : before.members()) {
     const ClusterView::Place now = view_->find(node.id);
     const auto is_gone = [](const ClusterView::Node& of) {
@@ -228,8 +238,11 @@ void ShardCluster::follow_health(const ClusterView& before) {
     }
     if (now == ClusterView::kNobody || view_->member(now).healthy() == node.healthy()) continue;
     for (cluster::PeerCalls* const calls : {&calls_, &bulk_}) {
-      // One that has left in order still answers what it was asked.
-      node.healthy() ? calls->give_up_on(node.id) : calls->links().renew(node.id);
+      if (node.healthy()) {
+        calls->give_up_on(node.id);  // one that has left in order still answers what it was asked
+      } else if (!has_young_link(calls->links(), node.id, now_us)) {
+        calls->links().renew(node.id);
+      }
     }
   }
 }

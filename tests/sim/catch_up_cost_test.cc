@@ -137,10 +137,7 @@ TEST_F(CatchUpCost, ChangesOfManySlotsComeOnceAndInFewMessages) {
   ASSERT_NO_FATAL_FAILURE(set(keys, 1, 'b'));
   ASSERT_NO_FATAL_FAILURE(make_cold(0));
   const Statistics cost = bring_back();
-  // The links are replaced when the others learn that the node is back. The slots that are in
-  // flight then are sent again.
-  constexpr size_t kSlotsInFlight = 512;
-  EXPECT_LE(cost.states_sent, kKeys + kSlotsInFlight);
+  EXPECT_LE(cost.states_sent, kKeys + 5);
   EXPECT_LE(cost.requests, 250U);
   expect_caught_up(keys, 1);
 }

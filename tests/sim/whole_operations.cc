@@ -152,9 +152,6 @@ void WholeOperations::crash_all_nodes() {
     cluster_.world().run_for(below(kBetweenStartsUs));
     cluster_.start((first + i) % kNodes);
   }
-  // Two nodes that go on without the third may repeat a pop that only the third has and that was
-  // never acknowledged (docs/cluster.md, "Settled slots").
-  cluster_.notice_liveness();
   for (Client& client : clients_) client = {client.node, cluster_.connect(client.node)};
 }
 

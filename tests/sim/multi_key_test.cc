@@ -211,7 +211,8 @@ TEST_F(MultiKey, RunsPerKeyWithOwnQuorums) {
   expect_write_and_read(0, "1");
 }
 
-// While only some nodes have noticed the failures, a key may fail as its SET or GET would.
+// The commands begin before any node has noticed the failures. All nodes notice at the same time:
+// a coordinator that notices later answers even a single SET with -UNCERTAIN.
 TEST_F(MultiKey, RunsPerKeyOnceSloppyKeysHaveStandIns) {
   cluster_ = std::make_unique<SimCluster>(5, 5);
   cluster_->set_conflict_rules({{"cart:", cluster::ConflictPolicy::sloppy}});
@@ -227,11 +228,10 @@ TEST_F(MultiKey, RunsPerKeyOnceSloppyKeysHaveStandIns) {
   cluster_->world().run_for(10 * kMs);
   const auto reader = cluster_->connect(1);
   SimNode::send(*reader, redis::encode_request(mget));
-  using testing::StartsWith;
-  EXPECT_THAT(run(0, mset), testing::AnyOf(StartsWith("+OK"), StartsWith("-UNCERTAIN")));
-  cluster_->world().run_for(5 * kSecond);
-  EXPECT_THAT(reader->to_client, testing::AnyOf(StartsWith("*30"), StartsWith("-NOQUORUM")));
+  cluster_->notice_liveness_after(200 * kMs);
   EXPECT_EQ(run(0, mset), kOk);
+  cluster_->world().run_for(5 * kSecond);
+  EXPECT_THAT(reader->to_client, testing::StartsWith("*30"));
   std::string all = "*30\r\n";
   for (int i = 0; i < 30; ++i) all += redis::bulk("1");
   EXPECT_EQ(run(1, mget), all);

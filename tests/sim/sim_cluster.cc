@@ -185,6 +185,12 @@ void SimCluster::publish(unsigned i) {
   nodes_[i]->set_view(views_[i]);
 }
 
+void SimCluster::notice_liveness_after(uint64_t delay_us) {
+  for (unsigned i = 0; i < ids_.size(); ++i) {
+    world_.schedule(kOracle, delay_us, [this, i] { publish(i); });
+  }
+}
+
 // Each node at a time of its own.
 void SimCluster::publish_later() {
   for (unsigned i = 0; i < size(); ++i) {

@@ -60,10 +60,8 @@ class SimCluster {
   // Nodes of one side do not reach those of the other.
   void part(const std::vector<unsigned>& one, const std::vector<unsigned>& other);
   void heal();
-  // All nodes learn at once who is up.
-  void notice_liveness() {
-    for (unsigned i = 0; i < ids_.size(); ++i) publish(i);
-  }
+  // All nodes learn at the same time who is up.
+  void notice_liveness_after(uint64_t delay_us);
   // Between the node and the others, from now on.
   void set_delay(unsigned i, Delay delay) { network_.set_delay(nodes_[i]->number(), delay); }
 

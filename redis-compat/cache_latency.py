@@ -97,6 +97,15 @@ def timed_writes(cluster: Deployment, key: str, seconds: float) -> list[tuple[fl
     return writes
 
 
+def read_steadily(node: Server, key: str, seconds: float) -> None:
+    """GETs `key` through `node`, so that the node holds a read lease and writes wait for it."""
+    with node.connect() as connection:
+        end = time.monotonic() + seconds
+        while time.monotonic() < end:
+            connection.call("GET", key)
+            time.sleep(WRITE_INTERVAL_S)
+
+
 @contextlib.contextmanager
 def paused(node: Server, _: SlowLinks) -> Iterator[None]:
     node.process.send_signal(signal.SIGSTOP)
@@ -127,11 +136,13 @@ def fault_rows(
     for _, name in measure.turns(sides.clusters, arguments.rounds):
         cluster = sides.clusters[name]
         keys = [key_coordinated_by(cluster, node) for node in (cluster.nodes[0], cluster.nodes[-1])]
-        with concurrent.futures.ThreadPoolExecutor(len(keys)) as pool:
+        with concurrent.futures.ThreadPoolExecutor(len(keys) + 1) as pool:
+            reader = pool.submit(read_steadily, cluster.nodes[-1], keys[0], arguments.seconds + 1)
             writers = [pool.submit(timed_writes, cluster, key, arguments.seconds + 1) for key in keys]
             time.sleep(1)
             with fault(cluster.nodes[-1], sides.links[name]):
                 replicated, own = (writer.result() for writer in writers)
+            reader.result()
         slowest[name].append(max(seconds for seconds, _ in replicated) * 1000)
         delayed[name].append(sum(seconds > DELAYED_S for seconds, _ in replicated))
         slowest_own[name].append(max(seconds for seconds, _ in own) * 1000)

@@ -122,7 +122,8 @@ void LeasedRegister::take_replies(Client& client) {
     if (--client.replies_missing != 0 || reply.starts_with('-')) continue;
     uint64_t value = client.writes ? written_ : 0;
     if (client.writes) {
-      write_us_.push_back(cluster_.world().now_us() - client.began_us);
+      const uint64_t took_us = cluster_.world().now_us() - client.began_us;
+      if (took_us > 20 * kMs) write_delay_us_ += took_us;
     } else {
       std::from_chars(reply.data() + reply.find('\n') + 1, reply.data() + reply.size(), value);
     }
@@ -154,6 +155,17 @@ std::string read_a_quorum_past_a_distant_holder(uint64_t seed) {
   history.add_writer(Register::kCoordinator);
   history.run_for(300 * kMs);
   return history.violation();
+}
+
+std::string slow_down_a_holder(uint64_t seed) {
+  Register history(seed);
+  history.add_reader(Register::kHolder);
+  history.await_leases(Register::kHolder);
+  history.add_writer(Register::kCoordinator);
+  history.cluster().set_delay(Register::kHolder, {25 * kMs, 25 * kMs});
+  history.run_for(2 * kSecond);
+  if (history.write_delay_us() < 500 * kMs) return history.violation();
+  return fmt::format("writes waited for {} ms", history.write_delay_us() / kMs);
 }
 
 std::string cut_off_a_holder(uint64_t seed) {

@@ -39,8 +39,8 @@ class LeasedRegister {
 
   const std::string& violation() const { return violation_; }
   uint64_t completed() const { return completed_; }
-  // The duration of each write so far.
-  const std::vector<uint64_t>& write_us() const { return write_us_; }
+  // How long writes waited in all, counting only those that took much longer than a round trip.
+  uint64_t write_delay_us() const { return write_delay_us_; }
 
  private:
   struct Client {
@@ -61,13 +61,15 @@ class LeasedRegister {
   std::string key_;
   std::vector<Client> clients_;
   uint64_t written_ = 0, completed_ = 0;
-  std::vector<uint64_t> write_us_;
+  uint64_t write_delay_us_ = 0;
   std::string violation_;
 };
 
 std::string write_past_a_distant_holder(uint64_t seed);
 std::string read_a_quorum_past_a_distant_holder(uint64_t seed);
 std::string cut_off_a_holder(uint64_t seed);
+// Also reports writes that wait for half a second in all.
+std::string slow_down_a_holder(uint64_t seed);
 std::string repair_only_the_coordinator(uint64_t seed);
 std::string repair_only_the_holder(uint64_t seed);
 std::string lease_to_a_stale_replica(uint64_t seed);

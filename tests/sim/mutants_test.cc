@@ -302,6 +302,9 @@ TEST(LeaseMutants, QuorumReadAheadOfHoldersIsCaught) {
   expect_caught(Mutant::quorum_read_outruns_holders, run_each<read_a_quorum_past_a_distant_holder>,
                 1);
 }
+TEST(LeaseMutants, RenewalOfASlowHolderIsCaught) {
+  expect_caught(Mutant::slow_holder_kept, run_each<slow_down_a_holder>, 1);
+}
 TEST(LeaseMutants, UnannouncedTransactionIsCaught) {
   expect_caught(Mutant::transaction_unannounced, run_each<commit_transactions_past_holders>, 1);
 }

@@ -28,12 +28,6 @@ class ReadLeases : public ::testing::Test {
   // A name in the slot of the register.
   std::string key(const std::string& name) { return "{" + history_.key() + "}" + name; }
   size_t held_slots() { return history_.shard(kHolder).facts().read_lease_slots; }
-  // How long writes waited in all, counting only those that took much longer than a round trip.
-  uint64_t delay_us() {
-    uint64_t sum_us = 0;
-    for (const uint64_t took_us : history_.write_us()) sum_us += took_us > 20 * kMs ? took_us : 0;
-    return sum_us;
-  }
 
   LeasedRegister history_{1};
 };
@@ -80,16 +74,16 @@ TEST_F(ReadLeases, DelayWritesOnceWhenAHolderIsPaused) {
   history_.cluster().node(kHolder).shards()[0].loop->stand_still_until(
       history_.cluster().world().now_us() + kSecond);
   history_.run_for(2 * kSecond);
-  EXPECT_GT(delay_us(), 0U);
-  EXPECT_LT(delay_us(), 500 * kMs);
+  EXPECT_GT(history_.write_delay_us(), 0U);
+  EXPECT_LT(history_.write_delay_us(), 500 * kMs);
 }
 
 TEST_F(ReadLeases, AreRefusedToASlowReplicaUntilItRecovers) {
   history_.add_writer(kCoordinator);
   history_.cluster().set_delay(kHolder, {25 * kMs, 25 * kMs});
   history_.run_for(4 * kSecond);
-  EXPECT_GT(delay_us(), 0U);
-  EXPECT_LT(delay_us(), 500 * kMs);
+  EXPECT_GT(history_.write_delay_us(), 0U);
+  EXPECT_LT(history_.write_delay_us(), 500 * kMs);
   EXPECT_EQ(held_slots(), 0U);
   history_.cluster().set_delay(kHolder, {100, 600});
   history_.await_leases(kHolder);
@@ -162,6 +156,7 @@ TEST(ReadLeaseRules, QuorumReadsWaitForHolders) {
   expect_no_violation(read_a_quorum_past_a_distant_holder);
 }
 TEST(ReadLeaseRules, LeasesExpire) { expect_no_violation(cut_off_a_holder); }
+TEST(ReadLeaseRules, ASlowHolderLosesItsLease) { expect_no_violation(slow_down_a_holder); }
 TEST(ReadLeaseRules, AMergeAtTheCoordinatorRevokesLeases) {
   expect_no_violation(repair_only_the_coordinator);
 }

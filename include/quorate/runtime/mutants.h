@@ -44,6 +44,7 @@ enum class Mutant : uint8_t {
   grants_forgotten_by_restart,  // a coordinator ignores the leases of its previous incarnation
   quorum_read_outruns_holders,  // a quorum read returns a change that a holder lacks
   transaction_unannounced,      // holders learn of a transaction only from its changes
+  slow_holder_kept,             // a holder that delays every commit gets its lease renewed
   // No mistake, but rare luck: what must hold of keys with equal hashes is seen only with many.
   hashes_collide,
 };

@@ -104,7 +104,7 @@ bool ReadGrants::may_grant(const NodeId& to, const LeaseRequest& request) const 
   return request.ring_digest == view_->ring_digest() && is_member(to) &&
          view_->member(view_->find(to)).healthy() && std::ranges::none_of(older_, is_member) &&
          (holder == holders_.end() || !holder->second.revoked) && !parts_.catch_up.behind() &&
-         parts_.replicator.keeps_up(to);
+         (parts_.replicator.keeps_up(to) || runtime::mutant(runtime::Mutant::slow_holder_kept));
 }
 
 object::SlotSet ReadGrants::grantable(const NodeId& to, object::SlotSet slots) const {

@@ -249,7 +249,7 @@ class TlsStream final : public Stream, private StreamHandler {
       return -1;
     }
     const size_t given = std::min(size, in_.size());
-    std::ranges::copy(in_.substr(0, given), to);
+    in_.copy(to, given);
     in_.remove_prefix(given);
     return static_cast<int>(given);
   }

@@ -49,7 +49,8 @@ Entry* Entry::allocate(Shape at_least, std::string_view key, const EntryState& s
     std::memcpy(entry->writable(entry->behind_header() + kExpiryBytes), &wide, sizeof wide);
   }
   entry->set_header(state);
-  std::ranges::copy(key, entry->writable(entry->tail()));
+  // GCC 12 makes a loop over single bytes of std::ranges::copy.
+  key.copy(entry->writable(entry->tail()), key.size());
   return entry;
 }
 
@@ -57,7 +58,7 @@ Entry* Entry::make(std::string_view key, const EntryState& state) {
   const std::string_view payload = state.payload;
   if (is_blob_size(payload.size())) return make(key, state, object::Blob::make(payload));
   Entry* entry = allocate(Shape::lasting, key, state, payload.size());
-  std::ranges::copy(payload, entry->writable(entry->behind_key()));
+  payload.copy(entry->writable(entry->behind_key()), payload.size());
   return entry;
 }
 

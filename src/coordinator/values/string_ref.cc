@@ -48,8 +48,7 @@ std::string_view KeySpace::join_pieces(const storage::Collection& pieces, uint64
     const uint64_t first = std::max(begin, from);
     const uint64_t last = std::min(begin + held.size(), end);
     if (first >= last) continue;
-    std::ranges::copy(held.substr(first - begin, last - first),
-                      joined.begin() + static_cast<ptrdiff_t>(first - from));
+    held.copy(joined.data() + (first - from), last - first, first - begin);
   }
   return joined;
 }

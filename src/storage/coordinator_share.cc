@@ -5,15 +5,20 @@
 namespace quorate::storage {
 namespace {
 
-constexpr uint64_t kShareUpdateUs = 100'000;
+// An update visits every slot. It is due after a number of changes, within these two intervals.
+constexpr uint64_t kShareUpdateMinUs = 100'000, kShareUpdateMaxUs = 1'000'000;
+constexpr uint64_t kEntriesPerShareChange = 16;
 
 }  // namespace
 
 // A slot that eviction has emptied still counts, or the share would shrink with the keys.
 void CoordinatorShare::update(const ShardStore& store, uint64_t now_us) {
-  if (now_us < next_update_us_ || store.changes() == changes_) return;
+  const uint64_t changes = store.changes() - changes_;
+  if (changes == 0 || now_us < updated_us_ + kShareUpdateMinUs) return;
+  const bool few = changes * kEntriesPerShareChange < store.table().size();
+  if (few && now_us < updated_us_ + kShareUpdateMaxUs) return;
   changes_ = store.changes();
-  next_update_us_ = now_us + kShareUpdateUs;
+  updated_us_ = now_us;
   const StoreShape& shape = store.shape();
   std::vector<uint16_t> databases;
   for (unsigned number = 0; number < shape.databases; ++number) {

@@ -22,7 +22,7 @@ class CoordinatorShare {
  private:
   uint64_t excess_bytes_ = 0;
   bool empty_ = false;
-  uint64_t next_update_us_ = 0;
+  uint64_t updated_us_ = 0;
   uint64_t changes_ = 0;  // of the store, at the last update
 };
 

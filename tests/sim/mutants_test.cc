@@ -312,6 +312,7 @@ TEST(LeaseMutants, UnannouncedTransactionIsCaught) {
 #else
 
 TEST(Mutants, AreNotInThisBuild) { GTEST_SKIP(); }
+TEST(LeaseMutants, AreNotInThisBuild) { GTEST_SKIP(); }
 
 #endif
 

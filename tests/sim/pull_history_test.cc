@@ -41,6 +41,10 @@ TEST_F(PullMutants, DigestsOfASlotThatHasSeenAheadAreCaught) {
   EXPECT_NE(remove_field_before_it_arrives(1).find("instead of"), std::string::npos);
 }
 
+#else
+
+TEST(PullMutants, AreNotInThisBuild) { GTEST_SKIP(); }
+
 #endif
 
 }  // namespace

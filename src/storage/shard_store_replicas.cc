@@ -41,6 +41,27 @@ bool shows_unseen(const object::Object& object, const object::CausalContext& see
   return !object::uncovered_part(object, seen).elements.empty();
 }
 
+// What the slot's clock covers of the dots that `object` names. While a slot is fetched its clock
+// has a gap for each key that is still missing, so a copy of all of it for each change would take
+// longer than the changes take to arrive.
+object::CausalContext covered_dots(const SlotClocks& clocks, uint16_t slot,
+                                   const object::Object& object) {
+  std::vector<object::Dot> dots;
+  for (const object::Element& element : object.elements) {
+    for (const object::Version& version : element.versions) {
+      if (clocks.covers(slot, version.dot)) dots.push_back(version.dot);
+    }
+  }
+  std::ranges::sort(dots);  // or each would move all behind it
+  object::CausalContext of_versions, of_context;
+  for (const object::Dot dot : dots) of_versions.add(dot);
+  for (const object::CausalContext::Run& run : object.seen.runs()) {
+    if (clocks.covers(slot, object::CausalContext::of({run}))) of_context.add_run(run);
+  }
+  of_versions.join(of_context);
+  return of_versions;
+}
+
 }  // namespace
 
 void ShardStore::set_observer(ChangeObserver* observer) {
@@ -334,10 +355,14 @@ runtime::Status ShardStore::apply(const object::Change& change, bool all_loaded)
 // What the spot becomes by a change with new dots. This is object::apply(), except that a flush may
 // cover a change that still supersedes something.
 object::Object ShardStore::with_change(const Spot& at, const object::Delta& delta) const {
-  object::SlotClock clock = clock_for(at);
+  const uint16_t slot = at.key.slot;
+  const bool whole_clock = !clocks_.is_scattered(slot) || flushed_ahead(slot, at.key.db);
+  object::SlotClock clock =
+      whole_clock ? clock_for(at) : object::SlotClock(covered_dots(clocks_, slot, delta.change));
+  if (!whole_clock && !at.element.empty()) clock.join(at.elements()->seen());
   object::Object record;
   const Collection* const replaced = at.before ? at.before->collection : nullptr;
-  if (replaced != nullptr && delta.change.seen.covers(clock.have())) {
+  if (replaced != nullptr && whole_clock && delta.change.seen.covers(clock.have())) {
     record.seen = replaced->seen();  // and none of the elements, however many there are
   } else {
     record = object_of(at.before);
@@ -359,14 +384,7 @@ object::Object ShardStore::with_state(const object::Key& key, object::Object rec
     return object::at_rest(std::move(after), clock);
   }
   // Other dots of the clock make no difference, except that what the key saw stays with it.
-  std::vector<object::Dot> known;
-  for (const object::Element& element : full.change.elements) {
-    for (const object::Version& version : element.versions) {
-      if (clocks_.covers(key.slot, version.dot)) known.push_back(version.dot);
-    }
-  }
-  std::ranges::sort(known);  // or each would move all behind it
-  for (const object::Dot dot : known) record.seen.add(dot);
+  record.seen.join(covered_dots(clocks_, key.slot, full.change));
   return object::merge(record, full.change);
 }
 

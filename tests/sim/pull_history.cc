@@ -46,6 +46,7 @@ class PullHistory {
     for (int i = 0; i < kHistories && violation_.empty(); ++i) {
       // With few writes more keys are equal.
       const uint64_t writes = i % 2 == 0 ? 35 : 15;
+      if (i % 3 == 2) scatter_clocks();
       for (uint64_t steps = 30 + below(90); steps > 0; --steps) step(writes);
       converge();
       ++tag_;
@@ -139,6 +140,22 @@ class PullHistory {
     if (slot_ == object::key_slot("", 1)) names_.push_back({1, "h"});
     changes_.clear();
     flying_.clear();
+  }
+
+  // Gives each replica's clock as many gaps as it has while a large slot is fetched.
+  void scatter_clocks() {
+    const object::Actor idle{cluster_.node(kReference).identity().node, 1000};
+    for (unsigned node = 0; node < kReplicas; ++node) {
+      shard(node).loop->post([&] {
+        repair::ReplicaAccess& access = shard(node).cluster->replicator();
+        access.intern({idle}, [&](const auto& handles) {
+          object::CausalContext dots;
+          for (uint64_t n = 1; n < 1200; n += 2) dots.add({handles.value().front(), n});
+          if (!store(node).adopt_clock(slot_, dots)) fail("a clock is not adopted");
+        });
+      });
+      wait_until([&] { return store(node).clocks().is_scattered(slot_); });
+    }
   }
 
   // Runs `use` in a turn of the node in which the key is in memory.

@@ -132,6 +132,7 @@ if(QUORATE_COMPAT_REDIS_SERVER)
   compat_test(follow 300 follow_test.py)
   compat_test(replicas 300 replicas_test.py)
   compat_test(copying 300 copying_test.py)
+  compat_test(cluster_large_keys 300 large_keys_test.py)
   compat_test(starting 120 starting_test.py)
   compat_test(saving 120 saving_test.py)
   compat_test(cluster_replies 300 replies/replies_test.py --nodes 3

@@ -39,6 +39,7 @@ struct Admission::Ticket {
   Need need = Need::read;
   QuorumChoice own;
   ShardCoordinator::Run run;
+  bool only_room = false;  // of when_room()
   runtime::Status status;
   size_t waits = 0;
 
@@ -423,12 +424,22 @@ bool Admission::has_room(const Ticket& ticket) const {
       ticket.keys, [this](const Progress& at) { return parts_.replicator.has_room(at.key.slot); });
 }
 
+void Admission::when_room(uint16_t slot, runtime::Task task) {
+  if (room_waiters_.empty() && parts_.replicator.has_room(slot)) return task();
+  const auto ticket = std::make_shared<Ticket>();
+  ticket->keys.push_back({object::Key{{}, 0, slot, 0}});
+  ticket->only_room = true;
+  ticket->run = [task = std::move(task)](const runtime::Status&) mutable { task(); };
+  room_waiters_.push_back(ticket);
+  watch_waiters();
+}
+
 // What one waiter changes counts at once against the room of the next.
 void Admission::let_waiters_in() {
   while (!room_waiters_.empty() && has_room(*room_waiters_.front())) {
     const TicketRef ticket = std::move(room_waiters_.front());
     room_waiters_.pop_front();
-    look(ticket);
+    ticket->only_room ? ticket->run({}) : look(ticket);
   }
   watch_waiters();
 }

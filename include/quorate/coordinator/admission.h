@@ -70,6 +70,8 @@ class Admission {
   // Before the parts have it, because they may end waits; then let_waiters_in(). REQUIRES: called
   // before all that follows.
   void set_view(std::shared_ptr<const cluster::ClusterView> view) { view_ = std::move(view); }
+  // Calls `task`, at once or later, when the replicas of the slot have room for more changes.
+  void when_room(uint16_t slot, runtime::Task task);
   // Changes that wait for room go on, as far as there is some.
   void let_waiters_in();
   // The node will stop: everything is refused from now on.

@@ -15,6 +15,7 @@
 #include "redis/rdb/rdb_file.h"
 #include "redis/rdb/rdb_keys.h"
 #include "redis/rdb/rdb_reader.h"
+#include "redis/routing/key_lock.h"
 #include "redis/table/spec_parts.h"
 
 namespace quorate::redis {
@@ -38,10 +39,10 @@ std::optional<int64_t> option_value(CommandContext& context, size_t at, int64_t 
 }
 
 // Nothing: the error is written.
-std::optional<RestoreOptions> restore_options(CommandContext& context) {
+std::optional<RestoreOptions> restore_options(CommandContext& context, size_t first) {
   const Args args = context.args;
   RestoreOptions options;
-  for (size_t at = 4; at < args.size(); ++at) {
+  for (size_t at = first; at < args.size(); ++at) {
     const bool has_value = at + 1 < args.size();
     if (same_name(args[at], "REPLACE")) {
       options.replace = true;
@@ -70,6 +71,8 @@ class ValueCheck final : public RdbVisitor {
   explicit ValueCheck(uint64_t text_bytes_max) : text_bytes_max_(text_bytes_max) {}
 
   bool passed() const { return good_ && parts_ > 0; }
+  // Fields or members; 0 for a list or stream.
+  size_t names() const { return names_.size(); }
 
   void type(ValueType type) override { type_ = type; }
   void string(std::string_view text) override { count(text); }
@@ -105,12 +108,14 @@ class ValueCheck final : public RdbVisitor {
   boost::unordered_flat_set<std::string> names_;
 };
 
-bool is_restorable(CommandContext& context, const OpenPayload& payload) {
+// Returns ValueCheck::names(), or nothing for a bad value.
+std::optional<size_t> check_value(CommandContext& context, const OpenPayload& payload) {
   RdbInput input(payload.value);
   const RdbEncoding encoding = encoding_in(payload.dialect, input.byte());
   ValueCheck check(static_cast<uint64_t>(context.engine.settings().bulk_bytes_max));
   if (input.ok()) read_value(input, encoding, check);
-  return input.ok() && check.passed();
+  if (!input.ok() || !check.passed()) return std::nullopt;
+  return check.names();
 }
 
 void set_access(CommandContext& context, const KeyRef& key, const RestoreOptions& options) {
@@ -127,12 +132,13 @@ void set_access(CommandContext& context, const KeyRef& key, const RestoreOptions
   }
 }
 
-void restore(CommandContext& context, KeyRef old, const OpenPayload& payload, uint64_t expiry_ms,
-             const RestoreOptions& options) {
-  if (old.exists) context.space.remove(old);
-  // A moment beyond what Redis can say is past there, too.
-  const bool past = expiry_ms > INT64_MAX || (expiry_ms != 0 && expiry_ms <= context.due_ms());
-  if (past) return;
+// A moment beyond what Redis can say is past there, too.
+bool is_past_expiry(const CommandContext& context, uint64_t expiry_ms) {
+  return expiry_ms > INT64_MAX || (expiry_ms != 0 && expiry_ms <= context.due_ms());
+}
+
+void fill_key(CommandContext& context, const OpenPayload& payload, uint64_t expiry_ms,
+              const RestoreOptions& options) {
   RdbInput input(payload.value);
   const RdbEncoding encoding = encoding_in(payload.dialect, input.byte());
   KeyFiller filler(context.space, context.keys[0], expiry_ms);
@@ -151,44 +157,183 @@ void dump_command(CommandContext& context) {
   context.reply.bulk(seal_payload(output.take()));
 }
 
-// The key as it stands in an RDB file; EARLY: in one of version 9.
+// ---- DYN.DUMP
+
+struct DumpOptions {
+  bool early = false, small = false;
+  std::optional<std::string_view> cursor;
+};
+
+std::optional<DumpOptions> dump_options(Args args) {
+  DumpOptions options;
+  size_t at = 2;
+  options.early = at < args.size() && same_name(args[at], "EARLY");
+  if (options.early) ++at;
+  options.small = at + 1 == args.size() && same_name(args[at], "SMALL");
+  if (at + 2 == args.size() && same_name(args[at], "FROM")) options.cursor = args[at + 1];
+  if (at != args.size() && !options.small && !options.cursor) return std::nullopt;
+  return options;
+}
+
+// The number of elements counts, too, because not all of them need to be in memory.
+bool is_large_collection(CommandContext& context, const KeyRef& key) {
+  constexpr size_t kElementBytesMin = 32;
+  const uint64_t large = context.engine.store().settings().large_collection_bytes;
+  return key.type() != storage::ElementType::string &&
+         (key.entry->memory_bytes() > large || context.space.size(key) > large / kElementBytesMin);
+}
+
+RdbKey file_key(const KeyRef& key, RdbEncoding encoding) {
+  return {.name = std::string(key.key.name), .encoding = encoding, .expiry_ms = key.expiry_ms()};
+}
+
+// The reply: the head if the cursor is empty, the number of items, their bytes, and the next
+// cursor, which is empty after the last piece.
+void dump_piece(CommandContext& context, const KeyRef& key, RdbEncoding encoding,
+                std::string_view from) {
+  PieceCursor cursor{.encoding = encoding};
+  RdbOutput head, body, next;
+  if (from.empty()) {
+    begin_key(head, file_key(key, encoding));
+    write_piece_head(head, encoding);
+  } else {
+    RdbInput input(from);
+    cursor.encoding = static_cast<RdbEncoding>(input.byte());
+    cursor.position.ms = input.fixed64();
+    cursor.position.sequence = input.fixed64();
+    if (!input.ok() || type_of(cursor.encoding) != type_of(encoding)) {
+      return context.reply.error("ERR invalid cursor");
+    }
+  }
+  const WrittenPiece piece =
+      write_piece(body, context.space, key, cursor, 2 * piece_bytes(context.engine));
+  if (!piece.last) {
+    next.encoding(cursor.encoding);
+    next.fixed64(cursor.position.ms);
+    next.fixed64(cursor.position.sequence);
+  }
+  context.reply.array(4);
+  context.reply.bulk(head.take());
+  context.reply.integer(static_cast<int64_t>(piece.items));
+  context.reply.bulk(body.take());
+  context.reply.bulk(next.take());
+}
+
+// The key as it stands in an RDB file. EARLY: in one of version 9. SMALL: for a large collection
+// the reply is an integer instead, which is the version of a list or stream and otherwise 0. FROM:
+// a piece of a collection.
 void dyn_dump_command(CommandContext& context) {
-  const bool early = context.args.size() == 3 && same_name(context.args[2], "EARLY");
-  if (context.args.size() > 2 && !early) return context.reply.error(kSyntaxError);
+  const auto options = dump_options(context.args);
+  if (!options) return context.reply.error(kSyntaxError);
   const KeyRef key = context.open(0);  // no hit: clients have no part in it
   if (!key.exists) return context.reply.null();
-  const RdbEncoding own = encoding_of(context.space, key);
-  const RdbEncoding encoding = early ? early_encoding(own) : own;
+  const storage::ElementType type = key.type();
+  if (options->cursor && type == storage::ElementType::string) return context.reply.null();
+  const bool in_pieces = options->cursor || (options->small && is_large_collection(context, key));
+  const RdbEncoding own =
+      in_pieces ? encoding_of_pieces(context.space, key) : encoding_of(context.space, key);
+  const RdbEncoding encoding = options->early ? early_encoding(own) : own;
+  if (options->cursor) return dump_piece(context, key, encoding, *options->cursor);
   if (encoding != own) context.engine.outlets().note_details(context.keys[0]);
+  if (in_pieces) {
+    const bool ordered = type == storage::ElementType::list || type == storage::ElementType::stream;
+    return context.reply.integer(ordered ? static_cast<int64_t>(context.space.version(key) >> 1)
+                                         : 0);
+  }
   RdbOutput output;
-  begin_key(output, {.name = std::string(context.keys[0].name),
-                     .encoding = encoding,
-                     .expiry_ms = key.entry->expiry_ms()});
+  begin_key(output, file_key(key, encoding));
   write_value(output, context.space, key, encoding);
   context.reply.bulk(output.take());
 }
 
-void restore_command(CommandContext& context) {
-  const auto options = restore_options(context);
+// ---- RESTORE and DYN.RESTORE
+
+constexpr std::string_view kBadDataFormat = "ERR Bad data format";
+
+struct RestoreValue {
+  OpenPayload payload{};
+  uint64_t expiry_ms = 0;
+  size_t names = 0;  // ValueCheck::names()
+};
+
+// Nothing: the error is written.
+std::optional<RestoreValue> value_to_restore(CommandContext& context,
+                                             const RestoreOptions& options) {
+  const auto ttl_ms = option_value(context, 2, INT64_MAX, "ERR Invalid TTL value, must be >= 0");
+  if (!ttl_ms) return std::nullopt;
+  const auto payload = open_payload(context.args[3]);
+  const auto names = payload ? check_value(context, *payload) : std::nullopt;
+  if (!payload || !names) {
+    context.reply.error(payload ? kBadDataFormat
+                                : "ERR DUMP payload version or checksum are wrong");
+    return std::nullopt;
+  }
+  const uint64_t from_ms = *ttl_ms == 0 || options.from_epoch ? 0 : context.now_ms();
+  return RestoreValue{*payload, from_ms + static_cast<uint64_t>(*ttl_ms), *names};
+}
+
+void restore_key(CommandContext& context, size_t first_option) {
+  const auto options = restore_options(context, first_option);
   if (!options) return;
-  const KeyRef old = context.open(0);
+  KeyRef old = context.open(0);
   if (old.exists && !options->replace) {
     return context.reply.error("BUSYKEY Target key name already exists.");
   }
-  const auto ttl_ms = option_value(context, 2, INT64_MAX, "ERR Invalid TTL value, must be >= 0");
-  if (!ttl_ms) return;
-  const auto payload = open_payload(context.args[3]);
-  if (!payload) return context.reply.error("ERR DUMP payload version or checksum are wrong");
-  if (!is_restorable(context, *payload)) return context.reply.error("ERR Bad data format");
-  const uint64_t from_ms = *ttl_ms == 0 || options->from_epoch ? 0 : context.now_ms();
-  restore(context, old, *payload, from_ms + static_cast<uint64_t>(*ttl_ms), *options);
+  const auto value = value_to_restore(context, *options);
+  if (!value) return;
+  if (old.exists) context.space.remove(old);
+  if (!is_past_expiry(context, value->expiry_ms)) {
+    fill_key(context, value->payload, value->expiry_ms, *options);
+  }
   context.reply.ok();
+}
+
+void restore_command(CommandContext& context) { restore_key(context, 4); }
+
+void add_piece(CommandContext& context, const RestoreOptions& options) {
+  const auto value = value_to_restore(context, options);
+  if (!value) return;
+  const RdbEncoding encoding =
+      encoding_in(value->payload.dialect, static_cast<uint8_t>(value->payload.value.front()));
+  // All fields of the earlier pieces may have expired.
+  const bool expiring = encoding == RdbEncoding::hash_expiring;
+  KeyRef key = context.open(0);
+  if (!key.exists && !expiring) {
+    return context.reply.error("ERR the key was removed before its last piece");
+  }
+  const auto type = type_of(encoding);
+  if (type == ValueType::string ||
+      (key.exists && type != type_of(encoding_of_pieces(context.space, key)))) {
+    return context.reply.error(kBadDataFormat);
+  }
+  if (is_past_expiry(context, value->expiry_ms)) {
+    if (key.exists) context.space.remove(key);
+    return context.reply.ok();
+  }
+  const size_t before = key.exists ? context.space.size(key) : 0;
+  fill_key(context, value->payload, value->expiry_ms, options);
+  key = context.open(0);
+  const bool repeats = !expiring && key.exists && context.space.size(key) < before + value->names;
+  repeats ? context.reply.error(kBadDataFormat) : context.reply.ok();
+}
+
+// The session holds a lock on the key from the first piece to the last (piece_restore.h).
+void dyn_restore_command(CommandContext& context) {
+  constexpr size_t kFirstOption = 5;
+  const std::string_view position = context.args[4];
+  if (same_name(position, "FIRST")) return restore_key(context, kFirstOption);
+  if (!same_name(position, "NEXT") && !same_name(position, "LAST")) {
+    return context.reply.error(kSyntaxError);
+  }
+  if (const auto options = restore_options(context, kFirstOption)) add_piece(context, *options);
 }
 
 // ---- the table's entries
 
 using command_flag::kAsking;
 using command_flag::kDenyOom;
+using command_flag::kNoMulti;
+using command_flag::kNoScript;
 using command_flag::kReadonly;
 using command_flag::kWrite;
 
@@ -204,7 +349,8 @@ constexpr CommandSpec kDumpGenericCommands[] = {
                 "2.6.0", kRestoreComplexity,
                 "Creates a key from the serialized representation of a value.",
                 {.categories = acl_category::kKeyspace | acl_category::kDangerous,
-                 .history = kRestoreHistory}),
+                 .history = kRestoreHistory,
+                 .restores = true}),
 };
 
 constexpr CommandSpec kDumpServerCommands[] = {
@@ -213,13 +359,23 @@ constexpr CommandSpec kDumpServerCommands[] = {
                 "An internal command for migrating keys in a cluster.",
                 {.categories = acl_category::kKeyspace | acl_category::kDangerous,
                  .history = kRestoreHistory,
-                 .doc_flags = doc_flag::kSyscmd}),
+                 .doc_flags = doc_flag::kSyscmd,
+                 .restores = true}),
 };
 
 constexpr CommandSpec kDumpDynamoCommands[] = {
-    CommandSpec("dyn.dump", -2, kReadonly, kKeyRead, &dyn_dump_command, "key EARLY?", "0.1.0",
+    CommandSpec("dyn.dump", -2, kReadonly, kKeyRead, &dyn_dump_command,
+                "key EARLY? part<SMALL|FROM=cursor>?", "0.1.0",
                 "O(N) where N is the number of elements",
                 "Returns a key with its expiry and value as it stands in an RDB file."),
+    CommandSpec(
+        "dyn.restore", -5, kWrite | kDenyOom | kNoMulti | kNoScript, kKeyOverwritten,
+        &dyn_restore_command,
+        "key ttl:integer serialized-value position<FIRST|NEXT|LAST> REPLACE? ABSTTL? "
+        "IDLETIME=seconds:integer? FREQ=frequency:integer?",
+        "0.5.0", "O(N) where N is the number of elements in the piece",
+        "Restores a collection in pieces. The key is locked from the first to the last.",
+        {.categories = acl_category::kKeyspace | acl_category::kDangerous, .restores = true}),
 };
 
 }  // namespace

@@ -24,7 +24,7 @@ struct EventName {
 constexpr std::string_view kNewConsumer = "xgroup-createconsumer";
 
 // Of the commands whose event is not their own name.
-constexpr std::array<EventName, 53> kEventNames{{
+constexpr std::array<EventName, 54> kEventNames{{
     {"bitfield", "setbit"},
     {"bitop", "set"},
     {"blmove", "lmove"},
@@ -38,6 +38,7 @@ constexpr std::array<EventName, 53> kEventNames{{
     {"copy", "copy_to", "copy_to"},
     {"decr", "incrby"},
     {"decrby", "incrby"},
+    {"dyn.restore", "restore"},
     {"expireat", "expire"},
     {"geoadd", "zadd"},
     {"georadius", "georadiusstore"},
@@ -188,6 +189,7 @@ void KeyEvents::changed(const object::Key& key) {
 
 void KeyEvents::tell(const CommandSpec& spec, Args args) {
   std::vector<Changed> changed = std::exchange(changed_, {});
+  if (spec.full_name == "dyn.restore" && !same_name(args[4], "LAST")) return;
   // RENAME and MOVE make the new key first, and tell of the old one first.
   if (event_of(spec, args, true).ends_with("_to")) std::ranges::reverse(changed);
   for (const Changed& of : changed) {

@@ -19,12 +19,16 @@
 #include "redis/copying/libraries.h"
 #include "redis/copying/reply_parts.h"
 #include "redis/engine/arguments.h"
+#include "redis/rdb/dump_payload.h"
+#include "redis/rdb/rdb_reader.h"
+#include "redis/rdb/value_pieces.h"
 
 namespace quorate::redis {
 namespace {
 
 constexpr uint64_t kProgressUs = 5'000'000;
 constexpr unsigned kImportPassesMax = 3;
+constexpr size_t kImportPieceBytes = size_t{128} << 10;
 
 class Import {
  public:
@@ -99,9 +103,16 @@ class Import {
       const bool same_expiry = is_same_expiry(before.expiry_ms, value.expiry_ms);
       if (before.payload_hash == payload_hash && same_expiry) continue;
       const uint64_t digest = digest_of_payload(value.payload).value_or(payload_hash);
-      restores.push_back({page.keys[i],
-                          {payload_hash, digest, value.expiry_ms, pass_},
-                          before.digest != digest || !same_expiry});
+      const Restore restore{page.keys[i],
+                            {payload_hash, digest, value.expiry_ms, pass_},
+                            before.digest != digest || !same_expiry};
+      const auto reply = restore_in_pieces(work, servers.target, page.db, page.keys[i], value);
+      if (!reply) return std::unexpected(reply.error());
+      if (!reply->empty()) {
+        note(page.db, restore, *reply);
+        continue;
+      }
+      restores.push_back(restore);
       writes.add({"RESTORE", page.keys[i], std::to_string(ttl_ms_until(value.expiry_ms)),
                   value.payload, "REPLACE"});
     }
@@ -110,6 +121,33 @@ class Import {
     if (!replies) return std::unexpected(replies.error());
     for (size_t i = 0; i < restores.size(); ++i) note(page.db, restores[i], (*replies)->each[i]);
     return {};
+  }
+
+  // Returns the reply to the last piece that was sent. It is empty if the value needs a plain
+  // RESTORE, because it is small or the target has refused the first piece, as a Redis does.
+  runtime::Result<std::string> restore_in_pieces(Work& work, RemoteServer& target, unsigned db,
+                                                 std::string_view key, const CopiedValue& value) {
+    if (value.payload.size() <= kImportPieceBytes) return std::string();
+    const auto opened = open_payload(value.payload);
+    if (!opened) return std::string();
+    RdbInput input(opened->value);
+    const RdbEncoding encoding = encoding_in(opened->dialect, input.byte());
+    if (encoding == RdbEncoding::string) return std::string();
+    ValuePieces pieces;
+    pieces.begin([&](RdbVisitor& visitor) { read_value(input, encoding, visitor); },
+                 kImportPieceBytes);
+    while (true) {
+      ValuePiece piece = pieces.next();
+      if (piece.is_whole()) return std::string();
+      if (!input.ok()) piece.payload.clear();  // The target refuses it and removes the key.
+      const std::string ttl = std::to_string(piece.last ? ttl_ms_until(value.expiry_ms) : 0);
+      const auto replies = target.ask(
+          work, db, {"DYN.RESTORE", key, ttl, piece.payload, piece.position(), "REPLACE"});
+      if (!replies) return std::unexpected(replies.error());
+      const std::string_view reply = (*replies)->each[0];
+      if (piece.first && is_error(reply)) return std::string();
+      if (piece.last || is_error(reply)) return std::string(reply);
+    }
   }
 
   void note(unsigned db, const Restore& restore, std::string_view reply) {

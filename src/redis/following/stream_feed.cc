@@ -10,6 +10,7 @@
 #include "redis/engine/arguments.h"
 #include "redis/engine/own_key.h"
 #include "redis/routing/transaction.h"
+#include "redis/session/piece_restore.h"
 #include "redis/session/propagated_command.h"
 
 namespace quorate::redis {
@@ -97,9 +98,11 @@ StreamFeed::Command StreamFeed::look_at(Args command) {
   if (!known) return {.kind = Kind::unknown};
   // In a cluster a large value leaves ahead of the rest of its transaction.
   const bool ahead = spec->gives_value && engine_.clustered();
-  const bool plain = may_be_queued(*spec) && !is_about_all(*spec) && !ahead;
+  // Within a transaction it would be restored in one turn.
+  const bool in_pieces = spec->restores && is_large_payload(engine_, command[3]);
+  const bool plain = may_be_queued(*spec) && !is_about_all(*spec) && !ahead && !in_pieces;
   return {.kind = plain ? Kind::plain : Kind::alone,
-          .swaps = same_name(command[0], "SWAPDB"),
+          .unrepeatable = in_pieces || same_name(command[0], "SWAPDB"),
           .rewritten = client_form_of(command).has_value()};
 }
 
@@ -191,7 +194,7 @@ void StreamFeed::repeat_together(size_t count) {
 // none, and all keys come anew.
 void StreamFeed::repeat_alone() {
   const std::string_view command = std::string_view(stream_).substr(begin_, commands_[0].bytes);
-  if (commands_[0].swaps) {
+  if (commands_[0].unrepeatable) {
     select(0);
     ask({"DEL", kOwnKey});
   }

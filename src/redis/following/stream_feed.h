@@ -72,10 +72,10 @@ class StreamFeed final : public LocalClient {
   struct Command {
     size_t bytes = 0;
     Kind kind = Kind::plain;
-    uint16_t db = 0;           // that it selects
-    bool asks_offset = false;  // REPLCONF GETACK
-    bool swaps = false;        // SWAPDB
-    bool rewritten = false;    // It is applied as client_form_of() gives it.
+    uint16_t db = 0;            // that it selects
+    bool asks_offset = false;   // REPLCONF GETACK
+    bool unrepeatable = false;  // If it is interrupted, all keys must come again.
+    bool rewritten = false;     // It is applied as client_form_of() gives it.
   };
 
   void make_requests() override;

@@ -1,5 +1,7 @@
 #include "redis/rdb/dump_payload.h"
 
+#include <algorithm>
+
 #include "redis/rdb/crc64.h"
 #include "redis/rdb/rdb_value.h"
 #include "redis/resp/byte_order.h"
@@ -16,6 +18,8 @@ uint16_t version_of(RdbEncoding encoding) {
       return 12;
     case RdbEncoding::hash_expiring_valkey:
       return 80;
+    case RdbEncoding::stream_3:
+      return 11;
     case RdbEncoding::stream_2:
       return 10;
     case RdbEncoding::sorted_set:
@@ -34,13 +38,21 @@ std::string seal_payload(std::string payload) {
   return payload;
 }
 
+std::string_view summed_part(std::string_view payload) {
+  return payload.substr(0, payload.size() - std::min(payload.size(), kChecksumBytes));
+}
+
 std::optional<OpenPayload> open_payload(std::string_view payload) {
+  return open_payload(payload, crc64(0, summed_part(payload)));
+}
+
+std::optional<OpenPayload> open_payload(std::string_view payload, uint64_t sum) {
   if (payload.size() < kVersionBytes + kChecksumBytes) return std::nullopt;
-  const std::string_view summed = payload.substr(0, payload.size() - kChecksumBytes);
+  const std::string_view summed = summed_part(payload);
   const std::string_view value = summed.substr(0, summed.size() - kVersionBytes);
   const auto dialect = dialect_of(static_cast<int>(little_endian(summed.substr(value.size()))));
   if (!dialect) return std::nullopt;
-  if (little_endian(payload.substr(summed.size())) != crc64(0, summed)) return std::nullopt;
+  if (little_endian(payload.substr(summed.size())) != sum) return std::nullopt;
   return OpenPayload{value, *dialect};
 }
 

@@ -2,6 +2,7 @@
 // Thread: any. Source: Redis 7.2 cluster.c.
 #pragma once
 
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -20,5 +21,9 @@ struct OpenPayload {
 
 // Nothing: the checksum is wrong, or the version is one that Quorate does not know.
 std::optional<OpenPayload> open_payload(std::string_view payload);
+
+// The same in steps, for a large payload: `sum` is the crc64() of its summed_part().
+std::string_view summed_part(std::string_view payload);
+std::optional<OpenPayload> open_payload(std::string_view payload, uint64_t sum);
 
 }  // namespace quorate::redis

@@ -31,6 +31,11 @@ constexpr uint8_t kExpirySeconds = 253;
 constexpr uint8_t kDatabase = 254;
 constexpr uint8_t kFileEnd = 255;
 
+class ValueSkipper final : public RdbVisitor {
+ public:
+  void stream_entries(std::vector<StreamEntry>& entries) override { entries.clear(); }
+};
+
 }  // namespace
 
 // ---- reading
@@ -62,7 +67,7 @@ void RdbFileReader::read_head() {
 runtime::Result<std::optional<RdbKey>> RdbFileReader::next() {
   if (version_ == 0) read_head();
   if (unread_) {
-    RdbVisitor nobody;
+    ValueSkipper nobody;
     if (const auto skipped = read_value(nobody); !skipped) return std::unexpected(skipped.error());
   }
   RdbKey key;
@@ -179,16 +184,6 @@ runtime::Status RdbFileReader::read_value(RdbVisitor& visitor) {
   return {};
 }
 
-runtime::Result<std::string> RdbFileReader::copy_value() {
-  std::string value(1, static_cast<char>(*unread_));
-  RdbVisitor nobody;
-  input_.copy_to(&value);
-  const runtime::Status read = read_value(nobody);
-  input_.copy_to(nullptr);
-  if (!read) return std::unexpected(read.error());
-  return value;
-}
-
 void RdbFileReader::check_sum() {
   at_end_ = true;
   if (version_ < kChecksumSince) return;
@@ -228,6 +223,13 @@ void RdbFileWriter::keys(uint64_t db, std::string_view keys) {
     output_.length(db);
   }
   output_.raw(keys);
+}
+
+void RdbFileWriter::begin_pieces(uint64_t db, std::string_view head) {
+  keys(db, {});
+  key_ = output_.mark();
+  output_.raw(head);
+  length_ = output_.open_length();
 }
 
 runtime::Status RdbFileWriter::finish() {

@@ -57,8 +57,6 @@ class RdbFileReader {
   // The next key, whose value read_value() then gives; if that is not called the value is skipped.
   runtime::Result<std::optional<RdbKey>> next();
   runtime::Status read_value(RdbVisitor& visitor);
-  // The same for who wants its bytes, as DUMP has them: its encoding first.
-  runtime::Result<std::string> copy_value();
   uint64_t bytes_left() const { return input_.remaining(); }
   // When the keys were read, as the file says it before the first one.
   std::optional<uint64_t> moment_s() const { return moment_s_; }
@@ -103,12 +101,19 @@ class RdbFileWriter {
   void libraries(std::string_view libraries) { output_.raw(libraries); }
   // Keys of a database, each as begin_key() and its value have made it.
   void keys(uint64_t db, std::string_view keys);
+  // A key in pieces (rdb_keys.h): its head, its pieces, and then either the number of items in all
+  // of them, or drop_pieces(), which removes the key from the file.
+  void begin_pieces(uint64_t db, std::string_view head);
+  void piece(std::string_view bytes) { output_.raw(bytes); }
+  void end_pieces(uint64_t items) { output_.set_length(length_, items); }
+  void drop_pieces() { output_.rewind(key_); }
   // Writes the end. The file is not synced.
   runtime::Status finish();
 
  private:
   RdbOutput output_;
   std::optional<uint64_t> db_;
+  RdbOutput::Mark key_, length_;  // of the key in pieces
 };
 
 }  // namespace quorate::redis

@@ -65,7 +65,6 @@ std::string_view RdbInput::raw(uint64_t size) {
   const std::string_view bytes = rest_.substr(0, size);
   rest_.remove_prefix(size);
   consumed_ += size;
-  if (copy_ != nullptr) copy_->append(bytes);
   return bytes;
 }
 

@@ -49,9 +49,6 @@ class RdbInput {
   // A string in any of its forms; views the input or `scratch`.
   std::string_view string(std::string& scratch);
 
-  // What is read from now on goes there, too; null: no more.
-  void copy_to(std::string* copy) { copy_ = copy; }
-
   // The CRC-64 of all that was read.
   uint64_t checksum();
 
@@ -69,7 +66,6 @@ class RdbInput {
   std::string piece_;
   uint64_t sum_ = 0;
   const char* summed_to_ = nullptr;
-  std::string* copy_ = nullptr;
   bool ok_ = true;
   runtime::Error error_;
 };

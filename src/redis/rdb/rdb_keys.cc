@@ -1,7 +1,10 @@
 #include "redis/rdb/rdb_keys.h"
 
 #include <algorithm>
+#include <optional>
 #include <string>
+#include <utility>
+#include <vector>
 
 #include "quorate/coordinator/values/stream_ref.h"
 #include "quorate/object/codec.h"
@@ -75,9 +78,14 @@ void write_sorted_set(RdbOutput& output, const SortedSetRef& set) {
   });
 }
 
-std::vector<StreamEntry> entries_of(const StreamRef& stream) {
+// Pieces are also limited in their number of elements, each of which counts this much more.
+constexpr size_t kDumpedElementBytes = 8;
+
+// The entries from that id on, until they have `bytes_max` bytes.
+std::vector<StreamEntry> entries_of(const StreamRef& stream, StreamId from, size_t bytes_max) {
   std::vector<StreamEntry> entries;
-  stream.visit_entries({}, StreamId::last(), StreamRef::Way::on,
+  size_t bytes = 0;
+  stream.visit_entries(from, StreamId::last(), StreamRef::Way::on,
                        [&](StreamId id, std::string_view fields) {
                          auto names = std::make_shared<StreamEntry::Names>();
                          StreamEntry entry;
@@ -88,7 +96,8 @@ std::vector<StreamEntry> entries_of(const StreamRef& stream) {
                          }
                          entry.names = std::move(names);
                          entries.push_back(std::move(entry));
-                         return true;
+                         bytes += kDumpedElementBytes + fields.size();
+                         return bytes < bytes_max;
                        });
   return entries;
 }
@@ -110,9 +119,9 @@ StreamGroup group_of(const StreamRef& stream, const std::string& name,
   return group;
 }
 
-StreamValue value_of(StreamRef stream) {
+StreamValue value_of(StreamRef stream, std::vector<StreamEntry> entries) {
   const coordinator::StreamHead head = stream.head();
-  StreamValue value{entries_of(stream), head.last_id, head.max_deleted_id, head.entries_added, {}};
+  StreamValue value{std::move(entries), head.last_id, head.max_deleted_id, head.entries_added, {}};
   stream.visit_groups([&](const std::string& name, const coordinator::StreamGroupState& state) {
     value.groups.push_back(group_of(stream, name, state));
     return true;
@@ -120,7 +129,82 @@ StreamValue value_of(StreamRef stream) {
   return value;
 }
 
+WrittenPiece write_stream_piece(RdbOutput& output, const StreamRef& stream, PieceCursor& cursor,
+                                size_t bytes) {
+  const std::vector<StreamEntry> entries = entries_of(stream, cursor.position, bytes);
+  const auto next = entries.empty() ? std::nullopt : entries.back().id.next();
+  const WrittenPiece piece{.items = write_listpacks(output, entries), .last = !next};
+  if (next) {
+    cursor.position = *next;
+  } else {
+    write_stream_end(output, value_of(stream, {}), stream.length(),
+                     stream.first_id().value_or(StreamId{}), cursor.encoding);
+  }
+  return piece;
+}
+
+WrittenPiece write_list_piece(RdbOutput& output, const ListRef& list, uint64_t& index,
+                              size_t bytes) {
+  uint64_t items = 0;
+  if (index < list.size()) {
+    list.visit_from(index, ListRef::Way::on, [&](std::string_view value) {
+      output.text(value);
+      return output.size() + ++items * kDumpedElementBytes < bytes;
+    });
+  }
+  index += items;
+  return {.items = items, .last = index >= list.size()};
+}
+
+// Fields may expire between pieces, so the cursor is a hash and not a rank.
+WrittenPiece write_hashed_piece(RdbOutput& output, KeySpace& space, const KeyRef& key,
+                                PieceCursor& cursor, size_t bytes) {
+  const ElementType type = key.type();
+  const coordinator::CollectionRef collection(space, key, type);
+  const storage::Collection& elements = collection.elements();
+  WrittenPiece piece;
+  uint64_t met = 0;
+  std::string scratch;
+  uint64_t& at = cursor.position.ms;
+  piece.last = elements.tree().scan(uint64_t{at}, [&](uint64_t hash, const auto& element) {
+    const bool full = met != 0 && output.size() + met * kDumpedElementBytes >= bytes;
+    if (std::exchange(at, hash) != hash && full) return false;
+    ++met;
+    if (!elements.is_shown(element) || !collection.is_live(element.state)) return true;
+    ++piece.items;
+    if (cursor.encoding == RdbEncoding::hash_expiring) output.length(element.state.expiry_ms);
+    output.text(coordinator::CollectionRef::name_of(element));
+    if (type == ElementType::set) return true;
+    const std::string_view value = space.text(element.state, scratch);
+    type == ElementType::hash ? output.text(value) : output.binary_double(object::score_of(value));
+    return true;
+  });
+  return piece;
+}
+
 }  // namespace
+
+RdbEncoding encoding_of_pieces(KeySpace& space, const KeyRef& key) {
+  if (key.type() != ElementType::hash) return encoding_of(space, key);
+  const bool expiring = space.elements(key).next_expiry_ms() != UINT64_MAX;
+  return expiring ? RdbEncoding::hash_expiring : RdbEncoding::hash;
+}
+
+// With 1 as the earliest expiry, the relative expiry of each field equals its absolute one.
+void write_piece_head(RdbOutput& output, RdbEncoding encoding) {
+  if (encoding == RdbEncoding::hash_expiring) output.fixed64(1);
+}
+
+WrittenPiece write_piece(RdbOutput& output, KeySpace& space, const KeyRef& key, PieceCursor& cursor,
+                         size_t bytes) {
+  if (key.type() == ElementType::stream) {
+    return write_stream_piece(output, StreamRef(space, key), cursor, bytes);
+  }
+  if (key.type() == ElementType::list) {
+    return write_list_piece(output, ListRef(space, key), cursor.position.ms, bytes);
+  }
+  return write_hashed_piece(output, space, key, cursor, bytes);
+}
 
 // ---- what a new type adds lines to
 
@@ -154,7 +238,8 @@ void write_value(RdbOutput& output, KeySpace& space, const KeyRef& key, RdbEncod
   const ElementType type = key.type();
   if (type == ElementType::list) return write_list(output, ListRef(space, key));
   if (type == ElementType::stream) {
-    return write_stream(output, value_of(StreamRef(space, key)), encoding);
+    const StreamRef stream(space, key);
+    return write_stream(output, value_of(stream, entries_of(stream, {}, SIZE_MAX)), encoding);
   }
   if (type == ElementType::set) return write_set(output, SetRef(space, key));
   if (type == ElementType::sorted_set) return write_sorted_set(output, SortedSetRef(space, key));

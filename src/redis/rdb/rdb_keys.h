@@ -4,6 +4,7 @@
 // Thread: the shard's.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <string_view>
 #include <variant>
@@ -27,10 +28,30 @@ void write_value(RdbOutput& output, coordinator::KeySpace& space, const coordina
 // and streams have had since: when fields expire, and some counts.
 RdbEncoding early_encoding(RdbEncoding encoding);
 
+// A large collection is written in pieces: a head, the number of items in all pieces, and their
+// bytes. The items are elements or, of a stream, listpacks. No write may change the key meanwhile.
+struct PieceCursor {
+  RdbEncoding encoding{};
+  // The index in a list, the id in a stream, or the hash of the next element.
+  StreamId position = {};
+};
+struct WrittenPiece {
+  uint64_t items = 0;
+  bool last = false;
+};
+// Like encoding_of(), without looking at each field of a hash.
+RdbEncoding encoding_of_pieces(coordinator::KeySpace& space, const coordinator::KeyRef& key);
+// What follows the key's name.
+void write_piece_head(RdbOutput& output, RdbEncoding encoding);
+// Writes about `bytes` bytes and advances the cursor. REQUIRES: the key is a collection.
+WrittenPiece write_piece(RdbOutput& output, coordinator::KeySpace& space,
+                         const coordinator::KeyRef& key, PieceCursor& cursor, size_t bytes);
+
 // Makes a key of the value that it visits.
 class KeyFiller final : public RdbVisitor {
  public:
-  // Expiry: Unix ms, 0: none. REQUIRES: the key does not exist.
+  // Expiry: Unix ms, 0: none. REQUIRES: the key does not exist, or is a collection of the value's
+  // type, to which the elements are added.
   KeyFiller(coordinator::KeySpace& space, const object::Key& key, uint64_t expiry_ms)
       : space_(space), key_(key), expiry_ms_(expiry_ms) {}
   // Call it when the whole value has been read. Returns the key; it does not exist if the value is

@@ -70,6 +70,39 @@ void RdbOutput::flush() {
   summed_bytes_ = 0;
 }
 
+RdbOutput::Mark RdbOutput::mark() {
+  flush();
+  return {file_offset_, sum_};
+}
+
+void RdbOutput::rewind(const Mark& to) {
+  flush();
+  if (status_) status_ = file_->truncate(to.offset);
+  file_offset_ = to.offset;
+  sum_ = to.sum;
+}
+
+RdbOutput::Mark RdbOutput::open_length() {
+  byte(0x81);
+  const Mark at = mark();
+  fixed64(0);
+  return at;
+}
+
+// The CRC is linear: changing zeros to these bytes adds the CRC of a file that has only zeros else.
+void RdbOutput::set_length(const Mark& at, uint64_t value) {
+  flush();
+  std::string bytes;
+  append_big_endian(bytes, value, 8);
+  if (status_) status_ = file_->write_at(at.offset, bytes);
+  uint64_t difference = crc64(0, bytes);
+  const std::string zeros(kOutputPieceBytes, '\0');
+  for (uint64_t from = at.offset + bytes.size(); from < file_offset_; from += zeros.size()) {
+    difference = crc64(difference, std::string_view(zeros).substr(0, file_offset_ - from));
+  }
+  sum_ ^= difference;
+}
+
 runtime::Status RdbOutput::finish() {
   flush();
   return status_;

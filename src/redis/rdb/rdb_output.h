@@ -50,9 +50,21 @@ class RdbOutput {
   // The CRC-64 of all that was written.
   uint64_t checksum();
   // Of an output to memory.
+  size_t size() const { return bytes_.size(); }
   std::string take() { return std::move(bytes_); }
   // Of one to a file: writes what is left. The file is not synced.
   runtime::Status finish();
+
+  // A position in a file.
+  struct Mark {
+    uint64_t offset = 0, sum = 0;
+  };
+  Mark mark();
+  // Removes what was written after the mark.
+  void rewind(const Mark& to);
+  // Writes a length whose value is not known yet. set_length() gives it, once.
+  Mark open_length();
+  void set_length(const Mark& at, uint64_t value);
 
  private:
   bool short_integer(std::string_view text);

@@ -142,9 +142,8 @@ void ValueReader::deliver(ValueType type, PackedForm form, std::string_view byte
   if (!elements.ok()) input_.reject("a damaged packed collection");
 }
 
-// All of it or nothing: its parts refer to each other.
 void ValueReader::stream(RdbEncoding encoding) {
-  StreamValue stream = read_stream(input_, encoding);
+  StreamValue stream = read_stream(input_, encoding, &visitor_);
   if (input_.ok()) visitor_.stream(std::move(stream));
 }
 

@@ -82,20 +82,43 @@ class EntriesReader {
   std::shared_ptr<const Names> names_;
 };
 
-void read_entries(RdbInput& input, std::vector<StreamEntry>& entries) {
+// Of all entries of a stream, including those that a visitor has taken.
+struct EntryRange {
+  uint64_t count = 0;
+  StreamId first = {}, last = {};
+};
+
+EntryRange read_entries(RdbInput& input, std::vector<StreamEntry>& entries, RdbVisitor* visitor) {
+  EntryRange all;
   std::string scratch;
   for (uint64_t left = input.count(kListpackBytes); left > 0 && input.ok(); --left) {
     const std::string_view key = input.string(scratch);
-    if (key.size() != kIdBytes) return input.reject("no id of a stream");
-    const StreamId first = id_of(key);
-    if (!EntriesReader(first, input.string(scratch)).read_into(entries)) {
-      return input.reject("damaged entries of a stream");
+    if (key.size() != kIdBytes) {
+      input.reject("no id of a stream");
+      break;
     }
+    const StreamId first = id_of(key);
+    const size_t before = entries.size();
+    if (!EntriesReader(first, input.string(scratch)).read_into(entries)) {
+      input.reject("damaged entries of a stream");
+    }
+    for (const StreamEntry& entry : std::span(entries).subspan(before)) {
+      if (all.count != 0 && entry.id <= all.last) input.reject("entries of a stream out of order");
+      if (all.count++ == 0) all.first = entry.id;
+      all.last = entry.id;
+    }
+    if (visitor != nullptr && input.ok()) visitor->stream_entries(entries);
   }
-  const auto not_after = [](const StreamEntry& a, const StreamEntry& b) { return a.id >= b.id; };
-  if (std::ranges::adjacent_find(entries, not_after) != entries.end()) {
-    input.reject("entries of a stream out of order");
-  }
+  return all;
+}
+
+// How many entries a group has read, which stream_1 does not say. `rest` are the last of `all`.
+uint64_t count_read(const EntryRange& all, const std::vector<StreamEntry>& rest, StreamId id) {
+  if (id < all.first) return 0;
+  if (id >= all.last) return all.count;
+  const auto behind = std::ranges::upper_bound(rest, id, {}, &StreamEntry::id);
+  if (behind == rest.begin()) return StreamGroup::kUnknown;
+  return all.count - static_cast<uint64_t>(rest.end() - behind);
 }
 
 void read_pending(RdbInput& input, StreamGroup& group) {
@@ -164,12 +187,12 @@ void skip_producers(RdbInput& input) {
 
 }  // namespace
 
-StreamValue read_stream(RdbInput& input, RdbEncoding encoding) {
+StreamValue read_stream(RdbInput& input, RdbEncoding encoding, RdbVisitor* visitor) {
   StreamValue stream;
-  read_entries(input, stream.entries);
+  const EntryRange all = read_entries(input, stream.entries, visitor);
   input.length();  // of the entries: Redis 7.0 had a way to save another number than there are
   stream.last_id = two_lengths(input);
-  stream.entries_added = stream.entries.size();
+  stream.entries_added = all.count;
   if (encoding != RdbEncoding::stream_1) {
     two_lengths(input);  // the first entry's id
     stream.max_deleted_id = two_lengths(input);
@@ -179,10 +202,8 @@ StreamValue read_stream(RdbInput& input, RdbEncoding encoding) {
   for (uint64_t left = input.count(kGroupBytes); left > 0 && input.ok(); --left) {
     StreamGroup group{.name = std::string(input.string(scratch))};
     group.last_delivered = two_lengths(input);
-    const auto behind =
-        std::ranges::upper_bound(stream.entries, group.last_delivered, {}, &StreamEntry::id);
     group.entries_read = encoding == RdbEncoding::stream_1
-                             ? static_cast<uint64_t>(behind - stream.entries.begin())
+                             ? count_read(all, stream.entries, group.last_delivered)
                              : input.length();
     read_pending(input, group);
     read_consumers(input, encoding, group);
@@ -235,12 +256,16 @@ size_t listpack_share(std::span<const StreamEntry> entries) {
   return share;
 }
 
-void put_entries(RdbOutput& output, std::span<const StreamEntry> entries) {
+std::vector<size_t> listpack_shares(std::span<const StreamEntry> entries) {
   std::vector<size_t> shares;
   for (size_t at = 0; at < entries.size(); at += shares.back()) {
     shares.push_back(listpack_share(entries.subspan(at)));
   }
-  output.length(shares.size());
+  return shares;
+}
+
+void put_entries(RdbOutput& output, std::span<const StreamEntry> entries,
+                 const std::vector<size_t>& shares) {
   ListpackWriter listpack;
   for (const size_t share : shares) {
     const StreamEntry& first = entries.front();
@@ -276,6 +301,7 @@ void put_group(RdbOutput& output, const StreamGroup& group, RdbEncoding encoding
   for (size_t i = 0; i < group.consumers.size(); ++i) {
     output.text(group.consumers[i].name);
     output.fixed64(group.consumers[i].seen_ms);
+    if (encoding == RdbEncoding::stream_3) output.fixed64(group.consumers[i].active_ms);
     output.length(ids[i].size());
     for (const StreamId id : ids[i]) output.raw(id_bytes(id));
   }
@@ -284,11 +310,25 @@ void put_group(RdbOutput& output, const StreamGroup& group, RdbEncoding encoding
 }  // namespace
 
 void write_stream(RdbOutput& output, const StreamValue& stream, RdbEncoding encoding) {
-  put_entries(output, stream.entries);
-  output.length(stream.entries.size());
+  const std::vector<size_t> shares = listpack_shares(stream.entries);
+  output.length(shares.size());
+  put_entries(output, stream.entries, shares);
+  write_stream_end(output, stream, stream.entries.size(),
+                   stream.entries.empty() ? StreamId{} : stream.entries.front().id, encoding);
+}
+
+uint64_t write_listpacks(RdbOutput& output, std::span<const StreamEntry> entries) {
+  const std::vector<size_t> shares = listpack_shares(entries);
+  put_entries(output, entries, shares);
+  return shares.size();
+}
+
+void write_stream_end(RdbOutput& output, const StreamValue& stream, uint64_t length,
+                      StreamId first_id, RdbEncoding encoding) {
+  output.length(length);
   put_two_lengths(output, stream.last_id);
   if (encoding != RdbEncoding::stream_1) {
-    put_two_lengths(output, stream.entries.empty() ? StreamId{} : stream.entries.front().id);
+    put_two_lengths(output, first_id);
     put_two_lengths(output, stream.max_deleted_id);
     output.length(stream.entries_added);
   }

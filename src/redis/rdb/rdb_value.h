@@ -1,5 +1,5 @@
 // The values of Redis as RDB serialises them, whatever their encoding: RdbVisitor gets one as it is
-// read, so that a large collection exists once; a stream comes as a whole.
+// read, so that a large collection exists once.
 //
 // Thread: any. Times: Unix ms. Source: Redis 7.4 rdb.h, rdb.c.
 #pragma once
@@ -123,6 +123,9 @@ class RdbVisitor {
   virtual void element(std::string_view) {}  // of a list or a set
   virtual void member(std::string_view, double /*score*/) {}
   virtual void field(std::string_view, std::string_view /*value*/, uint64_t /*expiry_ms*/) {}
+  // The entries of a stream that were read so far. The visitor may take all of them away, and
+  // stream() then gets only the rest.
+  virtual void stream_entries(std::vector<StreamEntry>&) {}
   virtual void stream(StreamValue&&) {}
 };
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <boost/unordered/unordered_flat_set.hpp>
 #include <iterator>
+#include <optional>
 #include <ranges>
 #include <span>
 #include <spdlog/spdlog.h>
@@ -13,9 +14,11 @@
 #include "quorate/object/codec.h"
 #include "quorate/redis/engine/shard_engine.h"
 
+#include "redis/engine/arguments.h"
 #include "redis/engine/guest_keys.h"
 #include "redis/routing/batch_run.h"
 #include "redis/routing/change_making.h"
+#include "redis/routing/key_lock.h"
 #include "redis/routing/peer_requests.h"
 #include "redis/routing/request_checks.h"
 #include "redis/routing/versioned_reads.h"
@@ -51,6 +54,8 @@ struct HeldParts::Part {
   uint64_t begin = 0;    // journal position
   uint64_t origin = 0;   // Request::origin of what was tried
   coordinator::TriedChanges tried;
+  // The database and name of a key that has got some pieces of DYN.RESTORE, but not the last.
+  std::optional<std::pair<uint16_t, std::string>> partial;
 
   explicit Part(ShardEngine& engine)
       : tried(engine.store(), engine.coordinator().keys().actors()) {}
@@ -156,6 +161,9 @@ class HeldParts::Step : public std::enable_shared_from_this<Step> {
   coordinator::SlotGates& gates() { return engine_.coordinator().gates(); }
 
   bool yields() const { return has(kTries) && has(kYields) && !has(kInTurn); }
+  bool restores_piece() const {
+    return run_->size() == 1 && run_->request(0).spec->full_name == "dyn.restore";
+  }
   bool is_contended() {
     return std::ranges::any_of(std::span(fresh_).subspan(locked_), [&](const object::Key& key) {
       return gates().taken(key) || parts_.yielding_.contains(coordinator::SlotGates::id_of(key));
@@ -302,6 +310,10 @@ class HeldParts::Step : public std::enable_shared_from_this<Step> {
       run_->run_held();
       part_->changed = part_->changed || cluster.replicator().changes_made() != changes;
     }
+    if (restores_piece() && run_->reply(0) == reply::kOk) {
+      part_->partial.emplace(keys_[0].db, keys_[0].name);
+      if (same_name(run_->request(0).args[4], "LAST")) part_->partial.reset();
+    }
     if (!has(kEnds)) return announce_and_respond();
     parts_.end(operation_);
     finish_with_copies(part_->begin);
@@ -325,6 +337,12 @@ class HeldParts::Step : public std::enable_shared_from_this<Step> {
 
   void respond_and_keep_locks() {
     auto done = [self = shared_from_this()] { self->finish(Outcome::done); };
+    if (restores_piece()) {
+      // The next piece also waits for the replicas that are not needed for the write quorum.
+      return engine_.coordinator().after_turn(engine_.loop(), [self = shared_from_this(), done] {
+        self->admission().when_room(self->keys_[0].slot, done);
+      });
+    }
     // Of a value in parts no more than one is on its way to the replicas: what others write goes
     // behind it.
     const bool in_parts = guests_ != nullptr && guests_->wants_more();
@@ -420,6 +438,7 @@ void HeldParts::serve(cluster::PeerCalls& calls) {
                                cluster::PeerCalls::Reply reply) { take(from, step, reply); });
   records_.serve(calls);
   serve_versioned_reads(engine_, calls);
+  serve_piece_support(calls);
 }
 
 bool HeldParts::holds(uint64_t operation, const object::Key& key) const {
@@ -443,6 +462,23 @@ void HeldParts::end(uint64_t operation) {
   }
   part->acquires ? unlock_keys(*part) : release(*part);
   engine_.end_if_finished();
+}
+
+// The node that began it is gone, and cannot remove a key that it has restored in part.
+void HeldParts::end_orphaned(uint64_t operation) {
+  const auto at = parts_.find(operation);
+  if (at == parts_.end()) return;
+  const Part& part = *at->second;
+  if (part.partial && engine_.shard_cluster()->admission().rely_on(part.slots)) {
+    const auto& [db, name] = *part.partial;
+    const object::Key key = object::Key::of(name, db, engine_.hash_seed());
+    const std::string_view words[] = {"del", name};
+    BatchRun removal(engine_);
+    removal.add(
+        {.spec = engine_.commands().find(words), .args = words, .keys = {&key, 1}, .db = db});
+    removal.run_held();
+  }
+  end(operation);
 }
 
 void HeldParts::unlock_keys(Part& part) {
@@ -481,7 +517,7 @@ void HeldParts::end_earlier_lives(const object::NodeId& node, uint64_t operation
     if (part->from == node && earlier_life) earlier.push_back(of);
   }
   for (const uint64_t of : earlier) {
-    if (!records_.has(of)) end(of);
+    if (!records_.has(of)) end_orphaned(of);
   }
 }
 
@@ -533,7 +569,7 @@ void HeldParts::look() {
   }
   for (const uint64_t operation : lost) {
     spdlog::warn("An operation lets its keys go: the node that conducts it does not answer");
-    end(operation);
+    end_orphaned(operation);
   }
 }
 

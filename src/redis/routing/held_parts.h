@@ -111,6 +111,7 @@ class HeldParts {
   class Step;
 
   void end(uint64_t operation);
+  void end_orphaned(uint64_t operation);
   bool is_overtaken(const Part& part) const;
   void end_overtaken_parts();
   void end_earlier_lives(const object::NodeId& node, uint64_t operation);

@@ -69,7 +69,8 @@ bool is_about_all(const CommandSpec& spec) {
 bool runs_script(const CommandSpec& spec) { return spec.has(command_flag::kNoMandatoryKeys); }
 
 bool may_be_queued(const CommandSpec& spec) {
-  const bool of_keys = !spec.keys.empty() && spec.group != "transactions";
+  const bool of_keys =
+      !spec.keys.empty() && spec.group != "transactions" && !spec.has(command_flag::kNoMulti);
   return of_keys || is_about_all(spec) || needs_no_data(spec);
 }
 

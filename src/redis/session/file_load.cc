@@ -15,40 +15,15 @@
 #include "redis/engine/ask_control.h"
 #include "redis/engine/own_key.h"
 #include "redis/rdb/aof_file.h"
-#include "redis/rdb/dump_payload.h"
 #include "redis/rdb/rdb_file.h"
-#include "redis/rdb/rdb_input.h"
-#include "redis/rdb/rdb_reader.h"
 #include "redis/rdb/rdb_value.h"
+#include "redis/rdb/value_pieces.h"
+#include "redis/routing/key_lock.h"
 #include "redis/scripts/function_libraries.h"
 #include "redis/session/command_feed.h"
 
 namespace quorate::redis {
 namespace {
-
-// What older Redis may have left: such a key is none.
-class PartCount final : public RdbVisitor {
- public:
-  static bool is_empty(const std::string& value) {
-    constexpr size_t kEmptyBytesMax = 32;  // of any encoding
-    if (value.size() > kEmptyBytesMax) return false;
-    RdbInput input(value);
-    const auto encoding = static_cast<RdbEncoding>(input.byte());
-    PartCount count;
-    read_value(input, encoding, count);
-    return input.ok() && count.parts_ == 0;
-  }
-
-  void type(ValueType) override {}
-  void string(std::string_view) override { ++parts_; }
-  void element(std::string_view) override { ++parts_; }
-  void member(std::string_view, double) override { ++parts_; }
-  void field(std::string_view, std::string_view, uint64_t) override { ++parts_; }
-  void stream(StreamValue&&) override { ++parts_; }
-
- private:
-  uint64_t parts_ = 0;
-};
 
 class StringOf final : public RdbVisitor {
  public:
@@ -60,7 +35,7 @@ class StringOf final : public RdbVisitor {
 // load that is cut off begins anew.
 class FileCommands final : public CommandSource {
  public:
-  FileCommands(SourceFiles files, const ShardEngine& engine, const runtime::Clock& clock,
+  FileCommands(SourceFiles files, ShardEngine& engine, const runtime::Clock& clock,
                std::shared_ptr<LoadedFiles> loaded, std::function<void(uint64_t)> progress)
       : files_(std::move(files)),
         engine_(engine),
@@ -83,6 +58,8 @@ class FileCommands final : public CommandSource {
   void close();
   runtime::Status restore_next(CommandFeed& feed);
   runtime::Status restore(CommandFeed& feed, const RdbKey& key);
+  runtime::Status restore_piece(CommandFeed& feed);
+  void find_piece_bytes(CommandFeed& feed);
   runtime::Status set(CommandFeed& feed, const RdbKey& key);
   // Commands that follow may still be about a key whose time has come.
   bool is_gone(const RdbKey& key) const {
@@ -94,7 +71,7 @@ class FileCommands final : public CommandSource {
   runtime::Status end_commands();
 
   SourceFiles files_;
-  const ShardEngine& engine_;
+  ShardEngine& engine_;
   const std::optional<cluster::FollowedMaster> followed_;  // whose keys these are
   const std::optional<cluster::LoadState> fence_;
   const bool keeps_due_;
@@ -108,7 +85,24 @@ class FileCommands final : public CommandSource {
   std::optional<RdbFileReader> dump_;
   std::optional<AofReader> commands_;
   std::optional<std::string> transaction_;  // that has begun: its commands, as clients send them
+  // Unlimited if a member has an older release; 0 until that is known.
+  std::shared_ptr<size_t> piece_bytes_;
+  RdbKey key_;  // that pieces_ are of
+  bool skips_key_ = false;
+  runtime::Status key_status_;
+  ValuePieces pieces_;  // reads dump_
 };
+
+void FileCommands::find_piece_bytes(CommandFeed& feed) {
+  piece_bytes_ = std::make_shared<size_t>(0);
+  check_piece_support(
+      engine_, [&engine = engine_, &feed, weak = std::weak_ptr(piece_bytes_)](bool supported) {
+        const auto bytes = weak.lock();
+        if (bytes == nullptr) return;  // The feed, which owns this, is gone.
+        *bytes = supported ? piece_bytes(engine) : SIZE_MAX;
+        feed.go_on();
+      });
+}
 
 // Another order, or that of another node.
 bool FileCommands::is_followed_no_longer() const {
@@ -124,17 +118,21 @@ runtime::Result<CommandSource::Next> FileCommands::next(CommandFeed& feed) {
   if (engine_.cluster().view().load() != fence_) {
     return runtime::fail("another node has taken over meanwhile");
   }
+  if (piece_bytes_ == nullptr) find_piece_bytes(feed);
+  if (*piece_bytes_ == 0) return Next::later;
   if (std::exchange(files_.begun, false)) remove_begun(feed);
   if (at_ == files_.files.size()) return Next::end;
   if (!dump_ && !commands_) open(feed);
   constexpr uint64_t kStepsPerReport = 1024;
-  if (++steps_ % kStepsPerReport == 0) {
+  if (++steps_ % kStepsPerReport == 0 || pieces_.has_next()) {
     const uint64_t of_file = dump_ ? dump_->bytes_left() : file().bytes - commands_->position();
     progress_(bytes_left_ - file().bytes + of_file);
   }
   const runtime::Status read = dump_ ? restore_next(feed) : repeat_next(feed);
-  if (read) return Next::more;
-  return runtime::fail("'" + file().name + "': " + read.error().message);
+  if (!read) return runtime::fail("'" + file().name + "': " + read.error().message);
+  if (!pieces_.has_next()) return Next::more;
+  feed.go_on();  // One piece a turn, also of a key that is skipped and makes no requests.
+  return Next::later;
 }
 
 void FileCommands::remove_begun(CommandFeed& feed) {
@@ -162,6 +160,7 @@ void FileCommands::close() {
 // ---- a dump
 
 runtime::Status FileCommands::restore_next(CommandFeed& feed) {
+  if (pieces_.has_next()) return restore_piece(feed);
   const auto next = dump_->next();
   if (!next) return std::unexpected(next.error());
   for (const std::string& code : dump_->take_libraries()) {
@@ -182,27 +181,38 @@ runtime::Status FileCommands::restore_next(CommandFeed& feed) {
 runtime::Status FileCommands::restore(CommandFeed& feed, const RdbKey& key) {
   const bool plain = key.encoding == RdbEncoding::string && !key.idle_s && !key.frequency;
   if (plain) return set(feed, key);
-  auto value = dump_->copy_value();
-  if (!value) {
-    return runtime::fail("the key " + quoted(key.name) + ": " + value.error().message);
+  key_ = key;
+  skips_key_ = is_gone(key);
+  pieces_.begin([this](RdbVisitor& visitor) { key_status_ = dump_->read_value(visitor); },
+                *piece_bytes_);
+  return restore_piece(feed);
+}
+
+// After an error the session is closed, which removes the pieces that the key has got.
+runtime::Status FileCommands::restore_piece(CommandFeed& feed) {
+  const ValuePiece piece = pieces_.next();
+  if (!key_status_) {
+    return runtime::fail("the key " + quoted(key_.name) + ": " + key_status_.error().message);
   }
-  if (PartCount::is_empty(*value)) {
+  if (piece.empty) {  // An older Redis may have left such a key.
     spdlog::warn("The key {} of the dump is left out: it has a type, but no elements",
-                 quoted(key.name));
+                 quoted(key_.name));
     return {};
   }
-  if (is_gone(key)) return {};
-  feed.select(std::to_string(key.db));
-  const std::string payload = seal_payload(*std::move(value));
-  const std::string expiry = std::to_string(key.expiry_ms);
-  std::vector<std::string_view> words{"RESTORE", key.name, expiry, payload, "REPLACE", "ABSTTL"};
+  if (skips_key_) return {};
+  feed.select(std::to_string(key_.db));
+  const std::string expiry = std::to_string(piece.last ? key_.expiry_ms : 0);
+  std::vector<std::string_view> words{piece.is_whole() ? "RESTORE" : "DYN.RESTORE", key_.name,
+                                      expiry, piece.payload};
+  if (!piece.is_whole()) words.push_back(piece.position());
+  words.insert(words.end(), {"REPLACE", "ABSTTL"});
   std::string access;
-  if (key.idle_s || key.frequency) {
-    access = std::to_string(key.idle_s ? *key.idle_s : *key.frequency);
-    words.insert(words.end(), {key.idle_s ? "IDLETIME" : "FREQ", access});
+  if (key_.idle_s || key_.frequency) {
+    access = std::to_string(key_.idle_s ? *key_.idle_s : *key_.frequency);
+    words.insert(words.end(), {key_.idle_s ? "IDLETIME" : "FREQ", access});
   }
   feed.apply(words);
-  ++loaded_->keys;
+  if (piece.last) ++loaded_->keys;
   return {};
 }
 

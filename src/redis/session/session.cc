@@ -18,6 +18,7 @@
 #include "redis/routing/sort_script.h"
 #include "redis/routing/transaction.h"
 #include "redis/scripts/command_times.h"
+#include "redis/session/piece_restore.h"
 #include "redis/session/routed_batch.h"
 #include "redis/session/turn_input.h"
 
@@ -362,6 +363,8 @@ Session::Next Session::run_admitted(const Request& request) {
     return run_taking(request);
   if (engine_.clustered()) [[unlikely]]
     return run_in_cluster(request);
+  if (request.spec->restores && restores_in_pieces(request)) [[unlikely]]
+    return run_restore(request);
   if (request.spec->has(command_flag::kNoMandatoryKeys)) [[unlikely]] {
     // A script goes where its keys are by itself (commands_script.cc).
     if (!pending_.empty()) return Next::stop;
@@ -464,6 +467,7 @@ void Session::on_closed() {
   const auto self = shared_from_this();
   engine_.forget_held(*this);
   drop_taking();
+  if (restore_ != nullptr) std::exchange(restore_, nullptr)->abort();
   engine_.subscriptions().remove_all(client_);
   engine_.tracking().stop(client_);
   routed_.clear();

@@ -143,6 +143,8 @@ Session::Next Session::run_in_cluster(const Request& request) {
     }
   }
   if (request.spec->at_home) return watch_in_cluster(request);
+  if (request.spec->restores && restores_in_pieces(request)) [[unlikely]]
+    return run_restore(request);
   if (reads_here(request)) {
     run_here(request, reply_place());
     return Next::go_on;

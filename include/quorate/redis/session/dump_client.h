@@ -1,7 +1,8 @@
 // A client that writes all keys and functions into an RDB file.
 //
 // It is the other end of a session (redis/session/local_client.h). Each key is read as it is at its
-// moment; in a cluster it meets the keys of all nodes. Thread: that of the loop.
+// moment, a large collection in pieces under a lock; in a cluster it meets the keys of all nodes.
+// Thread: that of the loop.
 #pragma once
 
 #include <functional>

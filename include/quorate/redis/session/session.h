@@ -31,6 +31,7 @@ namespace quorate::redis {
 
 class ClientMemory;
 class DatabaseMove;
+class PieceRestore;
 class ReplyBudget;
 class RoutedBatch;
 struct Destination;
@@ -150,6 +151,10 @@ class Session : public runtime::StreamHandler, public std::enable_shared_from_th
   // send_forwarded() follows.
   void ask(const Request& request, std::shared_ptr<ReplySink> sink);
 
+  // REQUIRES, of both: CommandSpec::restores.
+  bool restores_in_pieces(const Request& request) const;
+  Next run_restore(const Request& request);
+
   class Place;
   class PlaceOfAll;
   class WatchedVersions;
@@ -228,7 +233,8 @@ class Session : public runtime::StreamHandler, public std::enable_shared_from_th
   boost::unordered_flat_map<uint64_t, Flight> flights_;  // by hash and database of the key
   std::vector<std::shared_ptr<RoutedBatch>> routed_;     // being filled
   uint64_t flight_turn_ = 0;
-  std::shared_ptr<Taking> taking_;  // while it is under way
+  std::shared_ptr<Taking> taking_;         // while it is under way
+  std::shared_ptr<PieceRestore> restore_;  // between the first and the last piece of DYN.RESTORE
   size_t flight_bytes_ = 0;     // of the arguments of requests of one key that are not answered yet
   uint64_t answerable_at_ = 0;  // journal position that out_ speaks of
   uint64_t over_soft_limit_since_us_ = 0;

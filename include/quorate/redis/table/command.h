@@ -193,6 +193,9 @@ struct CommandOptions {
   Combine combine = Combine::ok;
   // Gives the value of its first key to its second one: a large one goes in parts (operation.h).
   bool gives_value = false;
+  // Has a serialised value as its third argument: a large one is written in pieces
+  // (piece_restore.h).
+  bool restores = false;
   // Takes from the first of its keys that has something to take (session_taking.cc).
   bool takes_first = false;
   Gather gather = Gather::none;

@@ -1,0 +1,120 @@
+#!/usr/bin/env python3
+"""Large collections of every type travel in pieces between a Redis and a cluster: by REPLICAOF in
+both directions, RESTORE, --import, SAVE and DYN.LOAD. Needs redis-server."""
+
+import subprocess
+
+import compat_case
+from replication_case import ReplicationCase, info
+
+ELEMENTS = 6000
+KEYS = ("list", "set", "hash", "zset", "stream")
+# Redis does not compress its payloads here, so each is about 600 KB.
+FILL = """
+for i = 1, tonumber(ARGV[1]) do
+  local text = string.rep('x', 100) .. i
+  redis.call('RPUSH', 'list', text)
+  redis.call('SADD', 'set', text)
+  redis.call('HSET', 'hash', i, text)
+  redis.call('ZADD', 'zset', i, text)
+  redis.call('XADD', 'stream', i .. '-1', 'field', text)
+end
+"""
+
+
+def url(server):
+    return f"redis://127.0.0.1:{server.port}"
+
+
+def call(server, *command):
+    with server.connect() as connection:
+        return connection.call(*command)
+
+
+class LargeKeys(ReplicationCase):
+    def setUp(self):
+        self.source = self.start("redis-server", options=[("rdbcompression", "no")])
+        with self.source.connect() as connection:
+            connection.call("EVAL", FILL, 0, ELEMENTS)
+            connection.call("EXPIRE", "hash", 10_000)
+            connection.call("XGROUP", "CREATE", "stream", "group", 0)
+            connection.call("XREADGROUP", "GROUP", "group", "ann", "COUNT", 5000, "STREAMS", "stream", ">")
+
+    def run_tool(self, *arguments):
+        command = [compat_case.binary(), *arguments]
+        done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
+        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+
+    def assert_has_all(self, server):
+        self.assertEqual(call(server, "DBSIZE"), len(KEYS))
+        self.run_tool("--compare", url(self.source), url(server))
+
+    def follow(self, replica, master):
+        with replica.connect() as connection:
+            connection.call("REPLICAOF", "127.0.0.1", master.port)
+            self.wait_for("linked", lambda: info(connection).get("master_link_status") == "up")
+
+    def test_a_cluster_follows_saves_loads_and_is_followed(self):
+        nodes = self.cluster().nodes
+        call(self.source, "CONFIG", "SET", "repl-diskless-sync-delay", 0)
+        self.follow(nodes[0], self.source)
+        self.assert_has_all(nodes[1])
+        call(nodes[0], "REPLICAOF", "NO", "ONE")
+        self.wait_for("promoted", lambda: call(nodes[2], "ROLE")[0] == b"master")
+        self.assertEqual(call(nodes[2], "SAVE"), b"OK")
+        self.assertEqual(call(nodes[2], "DEL", "list"), 1)
+        self.assertEqual(call(nodes[2], "DYN.LOAD", "dump.rdb"), b"OK")
+        replica = self.start("redis-server")
+        self.follow(replica, nodes[2])
+        self.assert_has_all(replica)
+        self.assertEqual(nodes[2].info("stats")["sync_full"], "1")
+
+    def test_restore_through_any_node(self):
+        nodes = self.cluster().nodes
+        for number, key in enumerate(KEYS):
+            expiry_ms = max(call(self.source, "PEXPIRETIME", key), 0)
+            payload = call(self.source, "DUMP", key)
+            self.assertEqual(call(nodes[number % 3], "RESTORE", key, expiry_ms, payload, "ABSTTL"), b"OK")
+        self.assert_has_all(nodes[0])
+        self.assertTrue(any("cmdstat_dyn.restore" in node.info("commandstats") for node in nodes))
+
+    def test_a_large_restore_in_the_stream_of_a_master(self):
+        call(self.source, "CONFIG", "SET", "repl-diskless-sync-delay", 0)
+        node = self.node()
+        self.follow(node, self.source)
+        call(self.source, "RESTORE", "set", 0, call(self.source, "DUMP", "list"), "REPLACE")
+        self.wait_for("replicated", lambda: call(node, "TYPE", "set") == b"list")
+        self.assert_has_all(node)
+
+    def test_the_coordinator_removes_the_pieces_of_a_node_that_fails(self):
+        nodes = self.cluster().nodes
+        slots = call(nodes[0], "CLUSTER", "SLOTS")
+        elsewhere = [range(of[0], of[1] + 1) for of in slots if of[2][1] == nodes[1].port]
+
+        def is_elsewhere(name):
+            slot = call(nodes[0], "CLUSTER", "KEYSLOT", name)
+            return any(slot in each for each in elsewhere)
+
+        key = next(filter(is_elsewhere, (f"key{number}" for number in range(1000))))
+        call(self.source, "RPUSH", "short", "a")
+        piece = call(self.source, "DUMP", "short")
+        with nodes[0].connect() as connection:
+            self.assertEqual(connection.call("DYN.RESTORE", key, 0, piece, "FIRST"), b"OK")
+            nodes[0].kill()
+        self.wait_for("unlocked", lambda: isinstance(call(nodes[1], "LLEN", key), int))
+        self.assertEqual(call(nodes[2], "LLEN", key), 0)
+
+    def test_import_copies_what_no_request_could_hold(self):
+        target = self.node(threads=2, options=[("proto-max-bulk-len", "1mb")])
+        call(self.source, "RPUSH", "list", *["y" * 1000] * 1000)
+        self.run_tool("--import", url(self.source), url(target))
+        self.assert_has_all(target)
+
+    def test_import_sends_whole_values_to_a_redis(self):
+        target = self.start("redis-server")
+        self.run_tool("--import", url(self.source), url(target))
+        self.assert_has_all(target)
+
+
+if __name__ == "__main__":
+    compat_case.main()

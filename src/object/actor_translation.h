@@ -51,18 +51,24 @@ bool translate_version(Version& version, HandleOf& handle_of) {
 }
 
 template <class HandleOf>
-std::optional<Delta> translated(Delta delta, HandleOf& handle_of) {
-  auto dots = translated(delta.dots, handle_of);
-  auto seen = translated(delta.change.seen, handle_of);
-  if (!dots || !seen) return std::nullopt;
-  delta.dots = *std::move(dots);
-  delta.change.seen = *std::move(seen);
-  for (Element& element : delta.change.elements) {
+bool translate(Object& object, HandleOf& handle_of) {
+  auto seen = translated(object.seen, handle_of);
+  if (!seen) return false;
+  object.seen = *std::move(seen);
+  for (Element& element : object.elements) {
     for (Version& version : element.versions) {
-      if (!translate_version(version, handle_of)) return std::nullopt;
+      if (!translate_version(version, handle_of)) return false;
     }
     std::ranges::sort(element.versions, {}, &Version::dot);
   }
+  return true;
+}
+
+template <class HandleOf>
+std::optional<Delta> translated(Delta delta, HandleOf& handle_of) {
+  auto dots = translated(delta.dots, handle_of);
+  if (!dots || !translate(delta.change, handle_of)) return std::nullopt;
+  delta.dots = *std::move(dots);
   return delta;
 }
 

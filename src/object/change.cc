@@ -10,7 +10,6 @@
 #include <optional>
 
 #include "quorate/object/baseline.h"
-#include "quorate/object/key.h"
 
 #include "actor_translation.h"
 
@@ -22,6 +21,7 @@ constexpr uint8_t kBatchFormat = 2;
 constexpr uint8_t kChangeKindMask = 0x07;
 constexpr uint8_t kChangeHasExpiry = 0x08;
 constexpr uint8_t kChangeHasSuperseded = 0x10;
+constexpr uint8_t kChangeIsRange = 0x20;  // in place of a kind
 constexpr uint8_t kChangeHasElement = 0x40;
 constexpr uint8_t kChangeBits =
     kChangeKindMask | kChangeHasExpiry | kChangeHasSuperseded | kChangeHasElement;
@@ -61,7 +61,11 @@ Dot read_dot(ByteReader& in, std::span<const ActorId> handles) {
 bool read_head(ByteReader& in, std::span<const ActorId> handles, Change& change) {
   const uint8_t first = in.byte();
   change.kind = static_cast<ChangeKind>(first & kChangeKindMask);
-  if ((first & ~kChangeBits) != 0) in.reject();
+  if (first == kChangeIsRange) {
+    change.kind = ChangeKind::range;
+  } else if ((first & ~kChangeBits) != 0) {
+    in.reject();
+  }
   const uint64_t db = in.varint();
   change.db = static_cast<uint16_t>(db);
   change.dot = read_dot(in, handles);
@@ -103,7 +107,7 @@ void read_body(ByteReader& in, Change& change) {
 }  // namespace
 
 runtime::Result<Delta> delta_of(const Change& change) {
-  assert(!is_flush(change.kind));
+  assert(!is_flush(change.kind) && change.kind != ChangeKind::range);
   if (is_translated(change.kind)) return Delta::decode(change.payload);
   Delta delta;
   if (change.kind == ChangeKind::remove) {
@@ -113,6 +117,19 @@ runtime::Result<Delta> delta_of(const Change& change) {
   }
   for (const Dot dot : change.superseded) delta.supersede(dot);
   return delta;
+}
+
+Change range_change(const Key& key, Dot dot, Hlc hlc, const RangeState& state,
+                    std::string& payload) {
+  payload.clear();
+  state.encode(payload);
+  return {.kind = ChangeKind::range,
+          .slot = key.slot,
+          .db = key.db,
+          .dot = dot,
+          .hlc = hlc,
+          .key = key.name,
+          .payload = payload};
 }
 
 uint64_t ChangeWriter::index_of(ActorId actor) {
@@ -126,7 +143,8 @@ uint64_t ChangeWriter::index_of(ActorId actor) {
 }
 
 void ChangeWriter::add(const Change& change) {
-  unsigned kind = static_cast<uint8_t>(change.kind);
+  unsigned kind =
+      change.kind == ChangeKind::range ? kChangeIsRange : static_cast<uint8_t>(change.kind);
   if (change.expiry_ms != 0) kind |= kChangeHasExpiry;
   if (!change.superseded.empty()) kind |= kChangeHasSuperseded;
   if (!change.element.empty()) kind |= kChangeHasElement;
@@ -176,6 +194,11 @@ void ChangeWriter::add_translated(const Change& change) {
     const auto context = CausalContext::decode(change.payload);
     assert(context);
     translated(*context, index)->encode(scratch_);
+  } else if (change.kind == ChangeKind::range) {
+    auto state = RangeState::decode(change.payload);
+    assert(state);
+    translate(state->object, index);
+    state->encode(scratch_);
   } else {
     auto delta = Delta::decode(change.payload);
     assert(delta);
@@ -253,6 +276,10 @@ bool ChangeReader::translate(std::span<const ActorId> handles, Change& change) {
     if (!context) return false;
     if (change.kind == ChangeKind::flushes && !context->covers(change.dot)) return false;
     context->encode(scratch_);
+  } else if (change.kind == ChangeKind::range) {
+    auto state = RangeState::decode(change.payload);
+    if (!state || !object::translate(state->object, handle_of)) return false;
+    state->encode(scratch_);
   } else {
     auto encoded = Delta::decode(change.payload);
     const auto delta = encoded ? translated(*std::move(encoded), handle_of) : std::nullopt;

@@ -35,6 +35,17 @@ bool visit_key_changes(std::string_view batch, const object::ActorTable& actors,
   }
 }
 
+bool brings_dots_of(const object::CausalContext& context, const object::Change& change,
+                    const storage::ShardStore& store) {
+  const storage::SlotClocks& clocks = store.clocks();
+  if (change.kind == object::ChangeKind::range) return true;
+  if (change.kind <= object::ChangeKind::remove) {
+    return context.covers(change.dot) && !clocks.covers(change.slot, change.dot);
+  }
+  const auto delta = object::delta_of(change);
+  return delta && !clocks.covers(change.slot, delta->dots.without(delta->dots.without(context)));
+}
+
 LocalKeys::LocalKeys(const RepairParts& parts, uint16_t slot, object::CausalContext covers)
     : parts_(parts), slot_(slot), covers_(std::move(covers)) {}
 
@@ -131,18 +142,9 @@ void LocalKeys::will_apply(const object::Change& change) {
     return;
   }
   const uint64_t id = id_of(change.db, change.key);
-  if (sent_.contains(id) || late_.contains(id) || !brings_covered_dots(change)) return;
+  if (sent_.contains(id) || late_.contains(id) || !brings_dots_of(covers_, change, parts_.store))
+    return;
   late_.emplace(id, KeyName{change.db, std::string(change.key)});
-}
-
-// Only dots that are new here count, so the late keys come to an end under any load.
-bool LocalKeys::brings_covered_dots(const object::Change& change) const {
-  const storage::SlotClocks& clocks = parts_.store.clocks();
-  if (change.kind <= object::ChangeKind::remove) {
-    return covers_.covers(change.dot) && !clocks.covers(slot_, change.dot);
-  }
-  const auto delta = object::delta_of(change);
-  return delta && !clocks.covers(slot_, delta->dots.without(delta->dots.without(covers_)));
 }
 
 std::vector<KeyName> LocalKeys::take_late() {

@@ -35,6 +35,11 @@ using VisitKeyChange = std::function<void(const object::Change&,
 bool visit_key_changes(std::string_view batch, const object::ActorTable& actors,
                        const VisitKeyChange& visit);
 
+// Whether a change of a key has dots of `context` that the store's clock does not cover yet. Only
+// these count as late, so that repetitions come to an end under any load. A range may have any.
+bool brings_dots_of(const object::CausalContext& context, const object::Change& change,
+                    const storage::ShardStore& store);
+
 class LocalKeys : public std::enable_shared_from_this<LocalKeys> {
  public:
   using Listed = std::move_only_function<void(runtime::Status)>;
@@ -67,7 +72,6 @@ class LocalKeys : public std::enable_shared_from_this<LocalKeys> {
   uint64_t id_of(uint16_t db, std::string_view name) const;
   void list_portion();
   void add(const storage::PortionDigests& portion);
-  bool brings_covered_dots(const object::Change& change) const;
 
   const RepairParts& parts_;
   const uint16_t slot_;

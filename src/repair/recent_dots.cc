@@ -6,7 +6,9 @@
 namespace quorate::repair {
 
 void RecentDots::add(const object::Change& change, uint64_t hash) {
-  if (change.kind == object::ChangeKind::flushes) return;  // not a change of its own
+  // These are not changes of their own.
+  if (change.kind == object::ChangeKind::flushes || change.kind == object::ChangeKind::range)
+    return;
   if (added_ == UINT32_MAX) {
     entries_.clear();
     last_.clear();

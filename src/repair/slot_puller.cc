@@ -58,15 +58,14 @@ struct SlotPuller::Pull {
   std::unique_ptr<Transfer> transfer;
 };
 
-SlotPuller::SlotPuller(const RepairParts& parts)
+SlotPuller::SlotPuller(const RepairParts& parts, RangePuller& ranges)
     : parts_(parts),
+      ranges_(ranges),
       fetcher_(std::make_unique<PageFetcher>(
           parts_, [this](uint16_t slot) { return rank_of(slot); },
           [this](const NodeId& node) { return peers_[node].reachable; })) {}
 
-SlotPuller::~SlotPuller() {
-  if (!walks_.empty()) parts_.store.tell_before_apply(nullptr);
-}
+SlotPuller::~SlotPuller() { parts_.store.remove_listener(*this); }
 
 void SlotPuller::pull(uint16_t slot, const NodeId& from, Done done) {
   ++open_;
@@ -274,12 +273,7 @@ void SlotPuller::intern_covered(const PullRef& pull) {
 void SlotPuller::begin_walk(const PullRef& pull) {
   Pull::Transfer& transfer = *pull->transfer;
   transfer.keys = std::make_shared<LocalKeys>(parts_, pull->slot, transfer.covers);
-  if (walks_.empty()) {
-    parts_.store.tell_before_apply([this](const object::Change& change) {
-      const auto [first, end] = walks_.equal_range(change.slot);
-      for (auto at = first; at != end; ++at) at->second->will_apply(change);
-    });
-  }
+  if (walks_.empty()) parts_.store.add_listener(*this);
   walks_.emplace(pull->slot, transfer.keys.get());
   transfer.keys->list([this, pull](runtime::Status status) {
     status ? apply(pull) : end_fetch(pull, std::move(status));
@@ -293,7 +287,12 @@ void SlotPuller::end_walk(Pull& pull) {
   while (at->second != transfer.keys.get()) ++at;
   walks_.erase(at);
   transfer.keys = nullptr;
-  if (walks_.empty()) parts_.store.tell_before_apply(nullptr);
+  if (walks_.empty()) parts_.store.remove_listener(*this);
+}
+
+void SlotPuller::will_apply(const object::Change& change) {
+  const auto [first, end] = walks_.equal_range(change.slot);
+  for (auto at = first; at != end; ++at) at->second->will_apply(change);
 }
 
 void SlotPuller::apply(const PullRef& pull) {
@@ -306,16 +305,35 @@ void SlotPuller::apply(const PullRef& pull) {
   parts_.access.apply(pull->from, *changes, [this, pull](ReplicaAccess::Applied result) {
     switch (result) {
       case ReplicaAccess::Applied::yes:
-        return applied(pull);
+        return pull_announced(pull, announced_keys(pull->transfer->page.changes));
       case ReplicaAccess::Applied::malformed:
         return end_fetch(pull, runtime::fail("the other replica's changes cannot be read"));
       case ReplicaAccess::Applied::later:
         break;
     }
-    const Pull::Transfer& failed = *pull->transfer;
-    if (failed.keys != nullptr) failed.keys->note_lost(failed.page.changes);
-    fetch_later(pull, "the other replica's changes cannot be applied");
+    not_applied(pull, "the other replica's changes cannot be applied");
   });
+}
+
+void SlotPuller::pull_announced(const PullRef& pull, std::vector<KeyName> keys) {
+  if (keys.empty()) return applied(pull);
+  const KeyName key = std::move(keys.back());
+  keys.pop_back();
+  // Other slots must not wait for the memory of this page: the key may take minutes.
+  const size_t bytes = bytes_of(pull->transfer->page);
+  page_bytes_ -= bytes;
+  ranges_.pull(key, pull->from,
+               [this, pull, bytes, keys = std::move(keys)](const runtime::Status& status) mutable {
+                 page_bytes_ += bytes;
+                 if (status) return pull_announced(pull, std::move(keys));
+                 not_applied(pull, "a large collection cannot be pulled from the other replica");
+               });
+}
+
+void SlotPuller::not_applied(const PullRef& pull, const char* why) {
+  const Pull::Transfer& failed = *pull->transfer;
+  if (failed.keys != nullptr) failed.keys->note_lost(failed.page.changes);
+  fetch_later(pull, why);
 }
 
 // Each page of digests is followed by the states of those keys in its range that differ.

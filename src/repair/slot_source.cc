@@ -25,9 +25,11 @@ constexpr size_t kWeightDecay = 16;
 
 using object::CausalContext;
 
-SlotSource::SlotSource(const RepairParts& parts, const RecentDots& recent, Settings settings)
+SlotSource::SlotSource(const RepairParts& parts, const RecentDots& recent,
+                       const RangeSource& ranges, Settings settings)
     : parts_(parts),
       recent_(recent),
+      ranges_(ranges),
       settings_(settings),
       walk_(parts.random.next() | 1),
       page_weight_(settings.page_bytes) {
@@ -35,12 +37,12 @@ SlotSource::SlotSource(const RepairParts& parts, const RecentDots& recent, Setti
   parts.calls.serve(kService, [this](const object::NodeId&, std::string_view body,
                                      cluster::PeerCalls::Reply reply) { compare(body, reply); });
   parts.bulk.serve(kService,
-                   [this](const object::NodeId&, std::string_view body,
-                          cluster::PeerCalls::Reply reply) { fetch(body, false, reply); });
+                   [this](const object::NodeId& from, std::string_view body,
+                          cluster::PeerCalls::Reply reply) { fetch(from, body, false, reply); });
   if (!settings.serves_batches) return;
   parts.bulk.serve(kBatchService,
-                   [this](const object::NodeId&, std::string_view body,
-                          cluster::PeerCalls::Reply reply) { fetch(body, true, reply); });
+                   [this](const object::NodeId& from, std::string_view body,
+                          cluster::PeerCalls::Reply reply) { fetch(from, body, true, reply); });
 }
 
 bool has_all(const storage::ShardStore& store, const SlotClock& of,
@@ -84,9 +86,10 @@ void SlotSource::compare(std::string_view body, cluster::PeerCalls::Reply reply)
 // that their disk reads take the same few turns.
 class SlotSource::Batch : public std::enable_shared_from_this<Batch> {
  public:
-  Batch(SlotSource& source, std::vector<FetchQuestion> requests, bool batched,
-        cluster::PeerCalls::Reply reply)
+  Batch(SlotSource& source, const object::NodeId& from, std::vector<FetchQuestion> requests,
+        bool batched, cluster::PeerCalls::Reply reply)
       : source_(source),
+        from_(from),
         requests_(std::move(requests)),
         batched_(batched),
         reply_(reply),
@@ -105,8 +108,9 @@ class SlotSource::Batch : public std::enable_shared_from_this<Batch> {
  private:
   void start_page(size_t index) {
     ++running_;
-    const SourcePage::Parts parts{source_.parts_, source_.recent_, source_.settings_,
-                                  source_.statistics_, source_.walk_};
+    const SourcePage::Parts parts{source_.parts_,    source_.recent_,
+                                  source_.settings_, source_.statistics_,
+                                  source_.walk_,     source_.ranges_.ranges_for(from_)};
     std::make_shared<SourcePage>(
         parts, std::move(requests_[index]),
         [self = shared_from_this(), index](std::string page, size_t weight) {
@@ -136,6 +140,7 @@ class SlotSource::Batch : public std::enable_shared_from_this<Batch> {
   }
 
   SlotSource& source_;
+  const object::NodeId from_;
   std::vector<FetchQuestion> requests_;
   const bool batched_;
   cluster::PeerCalls::Reply reply_;
@@ -144,7 +149,8 @@ class SlotSource::Batch : public std::enable_shared_from_this<Batch> {
   bool starting_ = false;
 };
 
-void SlotSource::fetch(std::string_view body, bool batched, cluster::PeerCalls::Reply reply) {
+void SlotSource::fetch(const object::NodeId& from, std::string_view body, bool batched,
+                       cluster::PeerCalls::Reply reply) {
   const auto parts = batched ? decode_batch(body) : std::optional(std::vector{body});
   if (!parts) return;
   std::vector<FetchQuestion> requests;
@@ -155,7 +161,7 @@ void SlotSource::fetch(std::string_view body, bool batched, cluster::PeerCalls::
   }
   ++statistics_.requests;
   statistics_.fetch_bytes += body.size();
-  std::make_shared<Batch>(*this, std::move(requests), batched, reply)->start_pages();
+  std::make_shared<Batch>(*this, from, std::move(requests), batched, reply)->start_pages();
 }
 
 }  // namespace quorate::repair

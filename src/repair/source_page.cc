@@ -227,7 +227,12 @@ void SourcePage::places_done() {
 // ----
 
 void SourcePage::add_state(const object::Key& key) {
-  const auto state = store().state_of(key, scratch_);
+  std::optional<object::Change> state;
+  try {
+    state = store().state_of(key, scratch_, parts_.ranges);
+  } catch (const storage::UnreadableSegment&) {
+    answer_.damaged = true;
+  }
   if (!state) return;
   states_.add(*state);
   ++keys_;

@@ -24,6 +24,7 @@ class SourcePage : public std::enable_shared_from_this<SourcePage> {
     const SlotSource::Settings& settings;
     SlotSource::Statistics& statistics;
     uint64_t walk;  // names the walks of this incarnation
+    storage::ShardStore::Ranges ranges;
   };
   // `weight` is the page's size, or more if it has many small keys: a measure of the work that it
   // takes to make it and to apply it.

@@ -69,8 +69,14 @@ void StaleKeys::scan(std::optional<uint64_t> portion_end) {
 // The state that the source would send of the key: it has seen its clock, and shows nothing.
 void StaleKeys::add_removal(const object::Key& key) {
   std::string own_payload;
-  auto change = parts_.store.state_of(key, own_payload);
+  auto change = parts_.store.state_of(key, own_payload, storage::ShardStore::Ranges::yes);
   if (!change) return;
+  if (change->kind == object::ChangeKind::range) {
+    const object::RangeState gone{object::RangeState::Mode::remember, {}, {keys_->covers(), {}}};
+    removals_.push_back(std::make_unique<object::KeptChange>(
+        range_change(key, change->dot, change->hlc, gone, own_payload)));
+    return;
+  }
   const auto own = object::delta_of(*change);
   if (!own) return;
   object::Delta absent;
@@ -137,6 +143,7 @@ bool StaleKeys::note_witnessed(std::string_view changes) {
       changes, parts_.actors, [this](const object::Change& change, const auto& handles) {
         const auto actor = handles[static_cast<size_t>(change.dot.actor)];
         if (!actor || !keys_->covers().covers(object::Dot{*actor, change.dot.n})) return;
+        if (change.kind == object::ChangeKind::range) return keys_->confirm(change.db, change.key);
         const auto state = object::delta_of(change);
         if (state && !state->change.is_tombstone()) keys_->confirm(change.db, change.key);
       });

@@ -4,6 +4,8 @@
 
 #include "quorate/runtime/process.h"
 
+#include "storage/segment_rows.h"
+
 namespace quorate::storage {
 namespace {
 
@@ -25,9 +27,10 @@ void CheckpointBatch::clear() {
   meta.clear();
   stale.clear();
   removed.clear();
+  swept.clear();
   journal_position = disk_bytes_used = 0;
   slots_end = 0;
-  last = false;
+  last = sweep_failed = false;
 }
 
 runtime::Status CheckpointBatch::write_rows(RowStore::WriteTransaction& to, size_t& row,
@@ -66,6 +69,7 @@ runtime::Status CheckpointBatch::write(RowStore& store) {
     }
     if (auto status = (*transaction)->commit(); !status) return status;
   }
+  sweep_failed = !erase_unused_segments(store, swept);
   if (bytes.capacity() > kCapacityBytesMax) bytes = {};  // which takes long
   disk_bytes_used = store.statistics().used_bytes;
   return {};

@@ -6,6 +6,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "quorate/runtime/error.h"
@@ -39,13 +40,23 @@ struct CheckpointBatch {
   std::vector<Row> rows;
   std::vector<Meta> meta;
   std::vector<Stale> stale;
-  std::vector<Removed> removed;   // tombstones to forget after the commit
+  std::vector<Removed> removed;  // tombstones to forget after the commit
+  std::vector<uint16_t> swept;   // complete slots whose unused segments are to be erased
+  bool sweep_failed = false;
   uint64_t journal_position = 0;  // what must be synced before
   unsigned slots_end = 0;         // slots below are complete
   uint64_t disk_bytes_used = 0;   // after the commit
   bool last = false;
 
-  bool empty() const { return meta.empty(); }
+  // The row has the bytes from `begin` to the end.
+  void end_row(const RowKey& key, size_t begin) {
+    rows.push_back({key, begin, bytes.size() - begin});
+  }
+  void add_row(const RowKey& key, std::string_view value) {
+    bytes.insert(bytes.end(), value.begin(), value.end());
+    end_row(key, bytes.size() - value.size());
+  }
+  bool empty() const { return meta.empty() && swept.empty(); }
   uint64_t memory_bytes() const {
     return bytes.size() + rows.size() * sizeof(Row) + removed.size() * sizeof(Removed);
   }

@@ -12,6 +12,8 @@
 #include "quorate/storage/table_run.h"
 
 #include "storage/checkpoint_batch.h"
+#include "storage/segment_pager.h"
+#include "storage/shard_store_spot.h"
 #include "storage/terse_collection.h"
 
 namespace quorate::storage {
@@ -24,6 +26,7 @@ constexpr size_t kEntriesPerLook = 16;
 constexpr int kEntryLines = 4;  // header, key and a payload of a hundred bytes, wherever it begins
 // By how much a slot that is taken in one turn may exceed a batch.
 constexpr uint64_t kWholeSlotBytes = 4ull << 20;
+constexpr uint64_t kSegmentsPerLarge = 4;  // of StoreSettings::large_collection_bytes
 constexpr size_t kSlotsPerSlice = 1024;
 constexpr uint64_t kRetryUs = 1'000'000;
 constexpr uint64_t kHeldUs = 200;  // after which a slot that an operation holds is looked at again
@@ -130,7 +133,7 @@ uint64_t Checkpointer::due_after_us() const {
 }
 
 bool Checkpointer::ahead() const {
-  if (hurried()) return false;
+  if (hurried() || large_) return false;
   const auto written = static_cast<double>(store_.journal().end_position() - journal_start_);
   const double taken =
       std::min(static_cast<double>(taken_bytes_) / static_cast<double>(dirty_bytes_), 1.0);
@@ -157,7 +160,8 @@ void Checkpointer::begin() {
   slot_touched_ = in_parts_ = false;
   clock_.clear();
   large_.reset();
-  abandoned_.reset();
+  abandonments_ = 0;
+  sweeps_all_ = std::exchange(sweeps_all_next_, false);
   batch_ = std::make_shared<CheckpointBatch>(batch_bytes());
   for (auto& [name, value] : store_.commit_records().take_for_checkpoint()) {
     batch_->meta.push_back({std::move(name), std::move(value), 0});
@@ -173,10 +177,7 @@ uint64_t Checkpointer::batch_bytes() const {
   return std::min(bytes, std::max(store_.memory_bytes_max() / kOfCacheDivisor, kOfCacheMin));
 }
 
-bool Checkpointer::full() const {
-  const bool copying = large_ && large_->elements != nullptr;
-  return !copying && batch_->memory_bytes() >= batch_bytes();
-}
+bool Checkpointer::full() const { return batch_->memory_bytes() >= batch_bytes(); }
 
 void Checkpointer::slice() {
   waits_for_slot_ = false;
@@ -188,7 +189,10 @@ void Checkpointer::slice() {
       return send();
     }
     if (is_held(static_cast<uint16_t>(slot_))) return wait_for_slot();
-    if (large_ && !copy_large()) break;
+    if (large_ && !copy_large()) {
+      if (full()) save_counts(static_cast<uint16_t>(slot_));  // rows commit with a record
+      break;
+    }
     if (!touch_slot(static_cast<uint16_t>(slot_))) break;
     if (!walk_slot(static_cast<uint16_t>(slot_), budget)) break;
     next_slot();
@@ -278,6 +282,7 @@ bool Checkpointer::walk_slot(uint16_t slot, size_t& budget) {
   }
   set_rows_ahead(slot, in_parts_);
   if (slot_touched_) save_counts(slot);
+  if (slot_touched_ || sweeps_all_) batch_->swept.push_back(slot);
   if (!clock_.empty()) {
     if (runtime::mutant(runtime::Mutant::clock_without_rows)) {
       clock_.clear();
@@ -341,8 +346,7 @@ bool Checkpointer::take_group(uint16_t slot, uint16_t db, uint64_t hash,
   bool dirty = false;
   for (const Entry* entry : group) dirty = dirty || entry->dirty();
   if (!dirty) return true;
-  const bool replaced = abandoned_ == RowKey{slot, db, hash};  // perhaps all the time
-  if (group.size() == 1 && is_large(*group.front()) && !replaced) {
+  if (group.size() == 1 && is_large(*group.front())) {
     large_ = Large{{slot, db, hash}, std::string(group.front()->key())};
     hash_ = hash;
     return false;
@@ -360,12 +364,16 @@ bool Checkpointer::take_group(uint16_t slot, uint16_t db, uint64_t hash,
       batch_->removed.push_back({slot, db, std::string(entry->key())});
       continue;
     }
+    const object::Key key{entry->key(), hash, slot, db};
+    const Collection* const elements = entry->collection();
+    if (elements != nullptr && elements->segments() != nullptr)
+      store_.pager_->unsegment(key, entry);
     note_row(counts, entry);
     if (batch_->bytes.size() == row.offset) append_row_header(batch_->bytes);
     const EntryState state = entry->state();
     append_row_entry(batch_->bytes, entry->key(),
                      is_terse(state) ? store_.dictionaries_->plain(state, expanded_) : state);
-    pack({entry->key(), hash, slot, db}, entry);
+    pack(key, entry);
   }
   row.bytes = batch_->bytes.size() - row.offset;
   batch_->rows.push_back(row);
@@ -381,57 +389,53 @@ void Checkpointer::mark_taken(SlotCounts& counts, Entry* entry) {
 }
 
 bool Checkpointer::is_large(const Entry& entry) const {
-  const Collection* const elements = entry.collection();
-  return elements != nullptr &&
-         elements->tree().memory_bytes() > store_.settings_.large_collection_bytes;
-}
-
-void Checkpointer::begin_large(Entry* entry) {
-  Large& large = *large_;
-  RowBytes& bytes = batch_->bytes;
-  large.begin = bytes.size();
-  large.elements = entry == nullptr ? nullptr : entry->collection();
-  if (large.elements == nullptr) return;
-  mark_taken(store_.table_.counts(large.row.db, large.row.slot), entry);
-  const std::string head = large.elements->encoded_head();
-  large.payload = large.begin + 1 + record_bytes_max(large.key.size(), 0);
-  large.bytes = large.elements->tree().memory_bytes();
-  // Its pages come as they are written to, a copy of them would take long. It may grow meanwhile.
-  bytes.reserve(large.payload + head.size() + 2 * large.bytes);
-  bytes.resize(large.payload, boost::container::default_init);
-  bytes.insert(bytes.end(), head.begin(), head.end());
-  large.next = large.elements->first_id();
+  return entry.collection() != nullptr && store_.is_large(*entry.collection());
 }
 
 // Copies more of the collection; true when nothing is left to copy. What is changed meanwhile the
 // journal says, too, behind the slot's clock: recovery replays it, and the key is dirty again.
 bool Checkpointer::copy_large() {
-  const RowKey row = large_->row;
-  const object::Key key{large_->key, row.hash, row.slot, row.db};
+  Large& large = *large_;
+  const object::Key key{large.key, large.row.hash, large.row.slot, large.row.db};
   Entry* const entry = store_.find(key);
-  if (large_->elements == nullptr) begin_large(entry);
-  RowBytes& bytes = batch_->bytes;
-  const Collection* const elements = entry == nullptr ? nullptr : entry->collection();
-  if (elements == nullptr || elements != large_->elements) {
-    // It is gone: the walk goes on with what the key is now.
-    bytes.resize(large_->begin);
-    abandoned_ = row;
-    large_.reset();
+  Collection* const elements = entry == nullptr ? nullptr : entry->collection();
+  if (elements == nullptr || (large.writer && !large.writer->is_of(elements))) {
+    abandon_large();
     return true;
   }
-  // One that grows as quickly as it is copied must come to an end: the portions grow, too.
-  const size_t copied = bytes.size() - large_->payload;
-  const size_t doublings = std::min<size_t>(copied / large_->bytes, 16);
-  const size_t portion = store_.settings_.large_collection_bytes << doublings;
-  if (!elements->encode_portion(large_->next, portion, bytes)) return false;
-  const std::string head = row_head(key.name, entry->state(), bytes.size() - large_->payload);
-  const size_t offset = large_->payload - head.size();
-  std::ranges::copy(head, bytes.begin() + static_cast<ptrdiff_t>(offset));
-  batch_->rows.push_back({row, offset, bytes.size() - offset});
-  note_row(store_.table_.counts(row.db, row.slot), entry);
-  hash_ = row.hash + 1;
+  const uint64_t large_bytes = std::max(store_.settings_.large_collection_bytes, kSegmentsPerLarge);
+  SlotCounts& counts = store_.counts(key);
+  if (!large.writer) {
+    mark_taken(counts, entry);
+    store_.resize(key, entry, [&] {
+      large.writer.emplace(key, *elements, store_.random_.next(), large_bytes / kSegmentsPerLarge);
+    });
+    store_.pager_->note(*elements);
+  }
+  // A key that is replaced faster than it is saved gets longer turns, until one is enough.
+  const unsigned doublings = abandoned_ == large.row ? std::min(3 * abandonments_, 30U) : 0;
+  bool complete = false;
+  store_.resize(key, entry, [&] {
+    complete =
+        large.writer->write_some(*elements, large_bytes << doublings, store_.commits_ + 1, *batch_);
+  });
+  if (!complete) return false;
+  const std::string payload = large.writer->head(*elements);
+  const size_t begin = batch_->bytes.size();
+  append_row_header(batch_->bytes);
+  append_row_entry(batch_->bytes, key.name,
+                   {Form::collection, entry->dot(), entry->hlc(), entry->expiry_ms(), payload});
+  batch_->end_row(large.row, begin);
+  note_row(counts, entry);
+  hash_ = large.row.hash + 1;
   large_.reset();
   return true;
+}
+
+// The collection is gone: the walk goes on with what the key is now.
+void Checkpointer::abandon_large() {
+  abandonments_ = std::exchange(abandoned_, large_->row) == large_->row ? abandonments_ + 1 : 1;
+  large_.reset();
 }
 
 // Lets the entry that was appended last keep its collection as it stands there, if it is small.
@@ -514,6 +518,7 @@ void Checkpointer::committed(runtime::Status status) {
   failing_ = false;
   ++store_.commits_;
   if (!batch_->stale.empty()) ++store_.flushes_;
+  sweeps_all_next_ = sweeps_all_next_ || batch_->sweep_failed;
   committed_slot_ = batch_->slots_end;
   if (batch_->disk_bytes_used != 0) store_.disk_bytes_used_ = batch_->disk_bytes_used;
   forget_tombstones();

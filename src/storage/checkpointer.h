@@ -1,8 +1,8 @@
 // Checkpointer: takes one shard's dirty entries to the row store, in the order of the rows.
 //
 // A checkpoint is one walk over the shard's slots. The walk copies dirty entries into a batch, a
-// bounded slice per loop turn, and of a large collection a portion; a full batch waits until the
-// journal is synced as far as the batch saw it, then the checkpoint thread writes it as one
+// bounded slice per loop turn, and of a large collection some segments; a full batch waits until
+// the journal is synced as far as the batch saw it, then the checkpoint thread writes it as one
 // transaction, with the clocks and counts of its slots. A transaction that fails (disk full) is
 // tried again each second, for ever: the journal still holds everything. When the last transaction
 // has committed, journal segments that began before the walk did are removed.
@@ -21,9 +21,9 @@
 #include "quorate/runtime/loop.h"
 #include "quorate/storage/shard_store.h"
 
-namespace quorate::storage {
+#include "storage/segment_writer.h"
 
-struct CheckpointBatch;
+namespace quorate::storage {
 
 class Checkpointer {
  public:
@@ -54,10 +54,7 @@ class Checkpointer {
   struct Large {
     RowKey row;
     std::string key;
-    const Collection* elements = nullptr;  // null: nothing is copied yet
-    size_t begin = 0, payload = 0;         // in the batch
-    size_t bytes = 0;                      // when the copy began
-    std::string next = {};                 // element to be copied
+    std::optional<SegmentWriter> writer = {};  // nothing until its first turn
   };
 
   uint64_t new_tombstone_bytes() const;
@@ -74,8 +71,8 @@ class Checkpointer {
   bool walk_database(uint16_t slot, uint16_t db, size_t& budget);
   bool take_group(uint16_t slot, uint16_t db, uint64_t hash, const std::vector<Entry*>& group);
   bool is_large(const Entry& entry) const;
-  void begin_large(Entry* entry);
   bool copy_large();
+  void abandon_large();
   void mark_taken(SlotCounts& counts, Entry* entry);
   void pack(const object::Key& key, Entry* entry);
   void save_counts(uint16_t slot);
@@ -131,7 +128,11 @@ class Checkpointer {
   std::string clock_;            // as it was when the walk entered the slot
   std::string expanded_;         // scratch
   std::optional<Large> large_;
-  std::optional<RowKey> abandoned_;  // the last one that was gone before it was copied
+  RowKey abandoned_;           // the last large one that was replaced before it was saved
+  unsigned abandonments_ = 0;  // of that key, in this checkpoint
+  // Whether any slot may have unused segments, after a start or a failure: now, and in the next
+  // walk.
+  bool sweeps_all_ = false, sweeps_all_next_ = true;
 };
 
 }  // namespace quorate::storage

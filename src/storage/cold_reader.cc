@@ -165,7 +165,7 @@ void ColdReader::read(std::vector<RowKey> keys, Executor& reply_to, Done done, P
         gives_way.piece_done();
         batch->results[i] = read_row(transaction, batch->keys[i]);
         const bool found = batch->results[i].kind == ColdResult::Kind::found;
-        if (found && batch->prepare) batch->prepare(batch->results[i]);
+        if (found && batch->prepare) batch->prepare(batch->results[i], **transaction);
       }
       if (--batch->parts_left > 0) return {};
       return [batch] { batch->deliver(); };
@@ -173,10 +173,12 @@ void ColdReader::read(std::vector<RowKey> keys, Executor& reply_to, Done done, P
   }
 }
 
-ColdResult ColdReader::read_here(const RowKey& key) const {
+ColdResult ColdReader::read_here(const RowKey& key, const Prepare& prepare) const {
   const auto begun = pool_->store.begin_read();
   if (!begun) return failed_result(key, begun.error());
-  return read_row(begun->get(), key);
+  ColdResult result = read_row(begun->get(), key);
+  if (prepare && result.kind == ColdResult::Kind::found) prepare(result, **begun);
+  return result;
 }
 
 void ColdReader::scan(RowKey from, size_t rows_max, size_t bytes_max, Executor& reply_to,
@@ -187,7 +189,7 @@ void ColdReader::scan(RowKey from, size_t rows_max, size_t bytes_max, Executor& 
                  const Result<Transaction*>& transaction) mutable -> Task {
                ScanResult scanned = scan_rows(transaction, range);
                for (ColdResult& row : scanned.rows) {
-                 if (prepare && row.kind == ColdResult::Kind::found) prepare(row);
+                 if (prepare && row.kind == ColdResult::Kind::found) prepare(row, **transaction);
                }
                return [&reply_to, found = std::move(scanned), done = std::move(done)]() mutable {
                  reply_to.post([found = std::move(found), done = std::move(done)]() mutable {

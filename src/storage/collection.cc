@@ -13,12 +13,16 @@
 #include "quorate/object/score.h"
 #include "quorate/storage/stored_object.h"
 
+#include "storage/segment_directory.h"
+
 namespace quorate::storage {
 namespace {
 
 constexpr uint8_t kFormat = 1;
 constexpr uint64_t kRenumberedMax = 1u << 28;
-constexpr size_t kBlockHeadBytesMax = 5 * object::PlaceWriter::kVarintBytesMax;
+constexpr size_t kBlockHeadBytesMax = ElementBlock::Packed::kHeadBytesMax;
+// Writes to a shorter backlog are not counted, so that it needs no Rare.
+constexpr size_t kCountedBacklogBytes = 256u << 10;
 
 std::string head_of(ElementType type, const object::CausalContext& seen) {
   std::string head;
@@ -27,26 +31,6 @@ std::string head_of(ElementType type, const object::CausalContext& seen) {
   out.byte(static_cast<uint8_t>(type));
   seen.write_to(out);
   return head;
-}
-
-size_t write_block_head(const ElementBlock::Packed& packed, char* to) {
-  object::PlaceWriter out(to);
-  out.varint(packed.count);
-  out.varint(static_cast<uint32_t>(packed.first_dot.actor));
-  out.varint(packed.first_dot.n);
-  out.varint(packed.first_hlc);
-  out.varint(packed.data.size());
-  return static_cast<size_t>(out.end() - to);
-}
-
-ElementBlock::Packed read_block(object::ByteReader& in) {
-  ElementBlock::Packed packed;
-  packed.count = in.varint();
-  packed.first_dot.actor = static_cast<object::ActorId>(in.varint());
-  packed.first_dot.n = in.varint();
-  packed.first_hlc = in.varint();
-  packed.data = in.sized();
-  return packed;
 }
 
 // Of the elements that visit_all() visits.
@@ -64,11 +48,13 @@ object::Object object_with(const VisitAll& visit_all) {
 
 }  // namespace
 
+Collection::Rare::Rare() = default;
+Collection::Rare::~Rare() = default;
 const Collection::Rare Collection::kNothingRare{};
 
 Collection::Collection(const CollectionContext& context, const object::Object& object)
     : Collection(context) {
-  if (!object.seen.empty()) set_seen(object.seen);
+  set_seen(object.seen);
   std::string scratch;
   for (const object::Element& element : object.elements) {
     object::Object alone;
@@ -103,6 +89,10 @@ void Collection::set(const ElementPlace& place, std::string_view id, const Entry
     const ElementView element{id, state};
     tree_.put(place, element);
     count(element, 1);
+    if (tree_.memory_bytes() > kCountedBacklogBytes && is_ordered(id)) {
+      constexpr size_t kOverheadBytes = 16;
+      make_rare().unsaved_bytes += id.size() + state.payload.size() + kOverheadBytes;
+    }
   }
   choose_type({id, state}, was_newest);
   keep_ranks();
@@ -122,16 +112,20 @@ void Collection::count(const ElementView& element, int change) {
   digest_ += change > 0 ? digest : 0 - digest;
   const ElementType type = type_of(element.id);
   if (type == ElementType::expiry || element.state.form == Form::tombstone) return;
+  count_as(type, change);
+  if (ranks_ != nullptr && type == ElementType::sorted_set) rank(element, change);
+  if (change > 0 && element.state.expiry_ms != 0) {
+    uint64_t& next_ms = make_rare().next_expiry_ms;
+    next_ms = std::min(next_ms, element.state.expiry_ms);
+  }
+}
+
+void Collection::count_as(ElementType type, ptrdiff_t change) {
   if (size_ == 0 && shadows() == 0) type_ = type;
   if (type == type_) {
     size_ += static_cast<uint32_t>(change);
   } else {
     make_rare().others += static_cast<size_t>(change);
-  }
-  if (ranks_ != nullptr && type == ElementType::sorted_set) rank(element, change);
-  if (change > 0 && element.state.expiry_ms != 0) {
-    uint64_t& next_ms = make_rare().next_expiry_ms;
-    next_ms = std::min(next_ms, element.state.expiry_ms);
   }
 }
 
@@ -225,7 +219,7 @@ uint64_t Collection::expiry_ms() const {
 }
 
 std::optional<object::Dot> Collection::renumber(object::Dot first) {
-  if (!seen().empty() || shadows() != 0) return std::nullopt;
+  if (has_own_context() || shadows() != 0 || has_cold_segments()) return std::nullopt;
   uint64_t lowest = UINT64_MAX, highest = 0;
   const auto visit_all = [this](auto&& visit) {
     tree_.visit_blocks([&](const ElementBlock& block) {
@@ -243,8 +237,7 @@ std::optional<object::Dot> Collection::renumber(object::Dot first) {
   if (!simple || highest - lowest > kRenumberedMax) return std::nullopt;
   const uint64_t shift = first.n - lowest;  // modulo 2^64
   tree_.shift_dots(shift);
-  digest_ = 0;
-  visit_all([this](const EntryState& state) { digest_ += actors().digest(state.dot); });
+  digest_ = tree_.sum().digest;
   return object::Dot{first.actor, highest + shift};
 }
 
@@ -263,17 +256,36 @@ size_t Collection::memory_bytes() const {
   const size_t ranks =
       ranks_ == nullptr ? 0 : allocation_bytes(sizeof(ElementTree)) + ranks_->memory_bytes();
   const size_t rare = rare_ == nullptr ? 0 : allocation_bytes(sizeof(Rare));
-  return allocation_bytes(sizeof(Collection)) + tree_.memory_bytes() + ranks + rare;
+  const size_t directory = segments() == nullptr ? 0 : segments()->memory_bytes();
+  return allocation_bytes(sizeof(Collection)) + tree_.memory_bytes() + ranks + rare + directory;
 }
 
-bool Collection::may_be_packed() const { return memory_bytes() <= 2 * PackedCollection::kBytesMax; }
+size_t Collection::full_bytes() const {
+  return tree_.memory_bytes() + (segments() == nullptr ? 0 : segments()->cold_bytes);
+}
+
+void Collection::set_segments(std::unique_ptr<SegmentDirectory> segments) {
+  if (segments != nullptr) segments->collection = this;
+  if (segments != nullptr || rare_ != nullptr) make_rare().segments = std::move(segments);
+}
+
+// The ids of a stream's entries begin with the byte 1 (coordinator/values/stream_ref.h).
+std::optional<object::ElementRange> Collection::backlog_of(ElementType type) {
+  if (type == ElementType::list) return object::ElementRange{"L", "M"};
+  if (type == ElementType::stream) return object::ElementRange{"S\1", "S\2"};
+  return std::nullopt;
+}
+
+bool Collection::may_be_packed() const {
+  return memory_bytes() <= 2 * PackedCollection::kBytesMax && segments() == nullptr;
+}
 
 size_t Collection::encoded_bytes() const {
   size_t bytes = encoded_head().size();
   char head[kBlockHeadBytesMax];
   tree_.visit_blocks([&](const ElementBlock& block) {
     const ElementBlock::Packed packed = block.packed();
-    bytes += write_block_head(packed, head) + packed.data.size();
+    bytes += packed.write_head(head) + packed.data.size();
   });
   return bytes;
 }
@@ -284,7 +296,7 @@ char* Collection::encode(char* out) const {
   out = writer.end();
   tree_.visit_blocks([&](const ElementBlock& block) {
     const ElementBlock::Packed packed = block.packed();
-    object::PlaceWriter data(out + write_block_head(packed, out));
+    object::PlaceWriter data(out + packed.write_head(out));
     data.raw(packed.data);
     out = data.end();
   });
@@ -292,40 +304,6 @@ char* Collection::encode(char* out) const {
 }
 
 std::string Collection::encoded_head() const { return head_of(type_, seen()); }
-
-bool Collection::encode_portion(std::string& next, size_t bytes_max, RowBytes& out) const {
-  const size_t end = out.size() + bytes_max;
-  const auto append = [&out](const ElementBlock& block) {
-    const ElementBlock::Packed packed = block.packed();
-    char head[kBlockHeadBytesMax];
-    out.insert(out.end(), head, head + write_block_head(packed, head));
-    out.insert(out.end(), packed.data.begin(), packed.data.end());
-  };
-  bool first = true;
-  return tree_.visit_blocks_from(next, [&](const ElementBlock& block) {
-    if (out.size() >= end) {
-      next = tree_.first_of(block);
-      return false;
-    }
-    const bool earlier = first && tree_.is_before(tree_.first_of(block), next);
-    first = false;
-    if (!earlier) {
-      append(block);
-      return true;
-    }
-    // Blocks have been merged.
-    ElementBlock* rest = nullptr;
-    for (size_t i = 0; i < block.size(); ++i) {
-      const bool written = tree_.is_before(block.id(i), next);
-      if (!written) rest = ElementBlock::append(rest, block.at(i), 0);
-    }
-    if (rest != nullptr) {
-      append(*rest);
-      ElementBlock::destroy(rest);
-    }
-    return true;
-  });
-}
 
 std::string Collection::encode_renewed(const std::function<void(EntryState&)>& renew) const {
   std::string bytes = head_of(type_, {});
@@ -338,7 +316,7 @@ std::string Collection::encode_renewed(const std::function<void(EntryState&)>& r
     }
     const ElementBlock::Packed packed = copy->packed();
     char head[kBlockHeadBytesMax];
-    bytes.append(head, write_block_head(packed, head)).append(packed.data);
+    bytes.append(head, packed.write_head(head)).append(packed.data);
     ElementBlock::destroy(copy);
   });
   return bytes;
@@ -348,32 +326,56 @@ std::string Collection::encoded_type(ElementType type) { return head_of(type, {}
 
 std::unique_ptr<Collection> Collection::decode(std::string_view bytes,
                                                const CollectionContext& context) {
-  object::ByteReader in(bytes);
-  if (in.byte() != kFormat) return nullptr;
-  auto collection = std::make_unique<Collection>(context);
-  collection->type_ = static_cast<ElementType>(in.byte());
-  object::CausalContext seen = object::CausalContext::read_from(in);
-  if (!seen.empty()) collection->set_seen(std::move(seen));
-  uint64_t highest = 0;
-  size_t counted = 0;
-  while (in.ok() && in.remaining() > 0) {
-    const ElementBlock::Packed packed = read_block(in);
-    const bool whole = in.ok() && collection->tree_.add_leaf(packed, highest, [&](const auto& of) {
-      collection->count(of, 1);
-      ++counted;
-    });
-    if (!whole) return nullptr;
+  const std::string_view blocks = blocks_in(bytes);
+  if (blocks.data() == nullptr) return nullptr;
+  Builder builder(bytes, context);
+  return builder.add_blocks(blocks) ? builder.finish() : nullptr;
+}
+
+Collection::Builder::Builder(std::string_view encoded, const CollectionContext& context)
+    : collection_(std::make_unique<Collection>(context)) {
+  collection_->type_ = type_in(encoded);
+  collection_->set_seen(seen_in(encoded));
+}
+
+bool Collection::Builder::add_blocks(std::string_view blocks) {
+  object::ByteReader in(blocks);
+  const auto count = [this](const ElementView& element) {
+    collection_->count(element, 1);
+    ++counted_;
+  };
+  while (in.remaining() > 0) {
+    const ElementBlock::Packed packed = ElementBlock::Packed::read(in);
+    if (!in.ok() || !collection_->tree_.add_leaf(packed, highest_, count)) return false;
   }
-  if (!in.ok()) return nullptr;
-  if (counted != collection->tree_.size()) {  // an earlier release could save an element twice
-    RowBytes rest;
-    std::string next = collection->first_id();
-    collection->encode_portion(next, SIZE_MAX, rest);
-    return decode(collection->encoded_head().append(rest.data(), rest.size()), context);
+  return true;
+}
+
+// A backlog has no counters, so both of its digests are the same.
+void Collection::Builder::add_cold(const ColdLeaf& leaf) {
+  collection_->tree_.add_cold_leaf(leaf, highest_);
+  collection_->digest_ += leaf.sum.digest;
+  collection_->count_as(type_of(leaf.from), static_cast<ptrdiff_t>(leaf.sum.count));
+  counted_ += leaf.sum.count;
+}
+
+std::unique_ptr<Collection> Collection::Builder::finish() {
+  if (counted_ != tree().size()) {  // an earlier release could save an element twice
+    std::string bytes(collection_->encoded_bytes(), '\0');
+    collection_->encode(bytes.data());
+    return decode(bytes, tree().context());
   }
-  if (collection->shadows() != 0) collection->look_for_type();
-  collection->keep_ranks();
-  return collection;
+  if (has_several_types()) collection_->look_for_type();
+  collection_->keep_ranks();
+  return std::move(collection_);
+}
+
+std::string_view Collection::blocks_in(std::string_view encoded) {
+  object::ByteReader in(encoded);
+  const bool known = in.byte() == kFormat;
+  in.byte();
+  object::CausalContext::read_from(in);
+  return known && in.ok() ? encoded.substr(encoded.size() - in.remaining()) : std::string_view();
 }
 
 object::CausalContext Collection::seen_in(std::string_view encoded) {
@@ -397,7 +399,7 @@ void PackedCollection::encode(ElementType type, std::span<const ElementView> ele
   const ElementBlock::Packed block = ElementBlock::pack(elements, data);
   std::array<char, kHeadBytes + kBlockHeadBytesMax> head{kFormat, std::to_underlying(type), 0};
   out.reserve(head.size() + block.data.size());
-  out.assign(head.data(), kHeadBytes + write_block_head(block, head.data() + kHeadBytes));
+  out.assign(head.data(), kHeadBytes + block.write_head(head.data() + kHeadBytes));
   out.append(block.data);
 }
 
@@ -408,7 +410,7 @@ bool PackedCollection::holds(std::string_view encoded) {
   const auto type = static_cast<ElementType>(in.byte());
   const bool saw_more = in.byte() != 0;  // than its slot's clock says
   if (!known || saw_more || key_type(type) == ElementType::string) return false;
-  const ElementBlock::Packed block = read_block(in);
+  const ElementBlock::Packed block = ElementBlock::Packed::read(in);
   bool plain = in.finished() && block.count > 0;
   const bool whole = plain && ElementBlock::unpack(block, [&](const ElementView& element) {
                        const EntryState& state = element.state;
@@ -425,7 +427,7 @@ bool PackedCollection::holds(std::string_view encoded) {
 
 PackedCollection::PackedCollection(std::string_view encoded) {
   object::ByteReader in(encoded.substr(kHeadBytes));
-  block_ = read_block(in);
+  block_ = ElementBlock::Packed::read(in);
 }
 
 size_t PackedCollection::size() const {

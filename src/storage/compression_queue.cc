@@ -83,9 +83,7 @@ bool CompressionQueue::is_candidate(const Entry& entry) const {
   const CompressionSettings& settings = store_.settings_.compression;
   if (!settings.on || entry.compressed()) return false;
   if (const Collection* const elements = entry.collection()) {
-    // A checkpoint may be in the middle of a large one, and takes it for saved.
-    return elements->may_be_packed() &&
-           elements->tree().memory_bytes() <= store_.settings_.large_collection_bytes;
+    return elements->may_be_packed() && !store_.is_large(*elements);
   }
   const size_t bytes = entry.payload().size();
   if (entry.packed()) return bytes <= PackedCollection::kBytesMax;

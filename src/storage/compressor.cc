@@ -112,6 +112,7 @@ void Compressor::sweep_rows(RowKey from) {
     unneeded_.erase(CompressedValue::parse(of.state.form, of.state.payload)->dictionary);
   };
   const auto visit = [&](const RowStore::Row& row) {
+    if (row.key.slot >= object::kSlots) return false;  // segments are not compressed
     from = row.key;
     if (++rows > kRowsPerStretch) return false;
     readable = !row.damaged && visit_row(row.value, note_needed);

@@ -12,11 +12,10 @@
 #include "quorate/storage/stored_object.h"
 
 #include "storage/portion_load.h"
+#include "storage/segment_rows.h"
 
 namespace quorate::storage {
 namespace {
-
-constexpr size_t kElementsPerKey = 16;  // that take key_digest() as long as a key
 
 // In memory, and on disk. What is shown is compared in the background, in shorter turns.
 size_t portion_keys(DigestScan::Of what) { return what == DigestScan::Of::shown ? 256 : 2048; }
@@ -35,12 +34,13 @@ struct Digesting {
 
   Digesting(const CollectionContext& of, std::shared_ptr<const DictionarySet> with,
             DigestScan::Of its_what)
-      : actors(of.actors),
-        context{of.hash_seed, actors},
-        dictionaries(std::move(with)),
-        what(its_what) {}
+      : actors(of.actors), context{actors}, dictionaries(std::move(with)), what(its_what) {}
   std::optional<uint64_t> digest(uint16_t db, std::string_view name, EntryState state) const {
     if (state.form != Form::collection) return digest_as(what, db, name, state, actors);
+    if (const auto head = segment_head_of(state)) {
+      return what == DigestScan::Of::shown ? head->shown_digest
+                                           : key_digest(db, name, head->versions_digest);
+    }
     // A row that needs a newer dictionary is newer than the walk, which then reads it again.
     if (state.compressed && !dictionaries->can_expand(state)) return std::nullopt;
     std::string scratch;
@@ -83,8 +83,9 @@ void DigestScan::read(ShardStore& store, const RowKey& from, Of what, Done done)
         same ? done(join(store, from, what, rows, more)) : read(store, from, what, std::move(done));
         store.unpin(from.slot);
       },
-      [digesting = std::make_shared<const Digesting>(
-           store.collections_, store.dictionaries_, what)](ColdResult& row) { (*digesting)(row); });
+      [digesting =
+           std::make_shared<const Digesting>(store.collections_, store.dictionaries_, what)](
+          ColdResult& row, auto&) { (*digesting)(row); });
 }
 
 // The keys in memory, and those of the rows that are not.
@@ -102,9 +103,6 @@ runtime::Result<PortionDigests> DigestScan::join(ShardStore& store, const RowKey
     }
     const EntryState state =
         entry->packed() ? store.dictionaries_->plain(entry->state(), scratch) : entry->state();
-    if (state.collection != nullptr && what == Of::versions) {
-      work += state.collection->size() / kElementsPerKey;
-    }
     const uint64_t digest = digest_as(what, from.db, entry->key(), state, store.actors_);
     portion.keys.push_back({hash, digest, state.form != Form::tombstone});
     return true;

@@ -75,6 +75,26 @@ uint8_t read_element(Reader& in, const ElementBlock::Packed& first, ElementView&
 
 }  // namespace
 
+size_t ElementBlock::Packed::write_head(char* to) const {
+  object::PlaceWriter out(to);
+  out.varint(count);
+  out.varint(static_cast<uint32_t>(first_dot.actor));
+  out.varint(first_dot.n);
+  out.varint(first_hlc);
+  out.varint(data.size());
+  return static_cast<size_t>(out.end() - to);
+}
+
+ElementBlock::Packed ElementBlock::Packed::read(object::ByteReader& in) {
+  Packed packed;
+  packed.count = in.varint();
+  packed.first_dot.actor = static_cast<object::ActorId>(in.varint());
+  packed.first_dot.n = in.varint();
+  packed.first_hlc = in.varint();
+  packed.data = in.sized();
+  return packed;
+}
+
 ElementBlock* ElementBlock::allocate(size_t bytes) {
   const size_t whole = allocation_bytes(sizeof(ElementBlock) + bytes);
   auto* const block = new (::operator new(whole)) ElementBlock;

@@ -139,8 +139,13 @@ size_t encode_record(const Record& record, char* out) {
       write_entry(writer, record.key, record.state);
       if (!record.element.empty()) write_sized(record.element);
       break;
-    case RecordType::remove:
     case RecordType::joined:
+    case RecordType::range:
+      write_change(writer, record.state);
+      write_sized(record.key);
+      write_sized(record.context);
+      break;
+    case RecordType::remove:
     case RecordType::flush:
     case RecordType::flushed:
     case RecordType::clock:
@@ -149,10 +154,8 @@ size_t encode_record(const Record& record, char* out) {
     case RecordType::dropped:
     case RecordType::commit:
       write_change(writer, record.state);
-      if (record.type == RecordType::remove || record.type == RecordType::joined) {
-        write_sized(record.key);
-      }
-      if ((record.type >= RecordType::joined && record.type <= RecordType::clock) ||
+      if (record.type == RecordType::remove) write_sized(record.key);
+      if (record.type == RecordType::flushed || record.type == RecordType::clock ||
           record.type == RecordType::commit) {
         write_sized(record.context);
       }
@@ -168,7 +171,7 @@ std::optional<Record> decode_record(std::string_view& bytes) {
   const unsigned before = (first >> kBeforeShift) & kBeforeMask;
   const bool of_element = (first & kOfElement) != 0;
   if (type < static_cast<unsigned>(RecordType::put) ||
-      type > static_cast<unsigned>(RecordType::commit) || first >= 2 * kOfElement ||
+      type > static_cast<unsigned>(RecordType::range) || first >= 2 * kOfElement ||
       (of_element && type != static_cast<unsigned>(RecordType::put) &&
        type != static_cast<unsigned>(RecordType::merged))) {
     return std::nullopt;
@@ -204,6 +207,7 @@ std::optional<Record> decode_record(std::string_view& bytes) {
       read_change(in, record.state);
       break;
     case RecordType::joined:
+    case RecordType::range:
       read_change(in, record.state);
       record.key = read_key(in);
       record.context = in.sized();
@@ -229,14 +233,6 @@ void append_row_entry(RowBytes& out, std::string_view key, const EntryState& sta
   PlaceWriter writer(out.data() + begin);
   write_entry(writer, key, state);
   out.resize(static_cast<size_t>(writer.end() - out.data()), boost::container::default_init);
-}
-
-std::string row_head(std::string_view key, const EntryState& state, size_t payload_bytes) {
-  std::string head(1 + record_bytes_max(key.size(), 0), static_cast<char>(kRowFormat));
-  PlaceWriter writer(head.data() + 1);
-  write_head(writer, key, state, payload_bytes);
-  head.resize(static_cast<size_t>(writer.end() - head.data()));
-  return head;
 }
 
 std::optional<RowEntry> decode_row_entry(std::string_view& bytes) {

@@ -22,8 +22,9 @@ namespace quorate::storage {
 
 inline constexpr size_t kSegmentHeaderBytes = 64;
 inline constexpr size_t kBatchHeaderBytes = 40;
-inline constexpr uint32_t kJournalVersion = 7;
-// Released, and read as they are: 6 has no commit records, and beside 5 no row is compressed.
+inline constexpr uint32_t kJournalVersion = 8;
+// Released, and read as they are: 7 has no ranges and no segment rows, 6 has no commit records
+// either, and beside 5 no row is compressed.
 inline constexpr uint32_t kPlainRowsVersion = 5;
 // Released, too: strings alone, and the databases but 0 spread over all slots (spread_databases.h).
 // 1, 3 and 4 never were.

@@ -65,12 +65,21 @@ class Replay {
       if (!end) return std::unexpected(end.error());
       for (; done < *end; ++done) {
         const auto& [record, shard] = records_[done];
-        if (auto status = shard->replay(record); !status) return status;
+        if (auto status = replay(*shard, record); !status) return status;
       }
     }
     report_.records += records_.size();
     records_.clear();
     return {};
+  }
+
+  // A damaged segment stays so, whatever the record has changed in it.
+  static runtime::Status replay(ShardStore& shard, const Record& record) {
+    try {
+      return shard.replay(record);
+    } catch (const UnreadableSegment& error) {
+      return shard.is_damaged(record.slot) ? runtime::Status() : runtime::fail(error.what());
+    }
   }
 
   runtime::Status decode() {

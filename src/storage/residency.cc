@@ -12,6 +12,8 @@
 
 #include "storage/checkpointer.h"
 #include "storage/expiry_cycle.h"
+#include "storage/segment_pager.h"
+#include "storage/segment_rows.h"
 
 namespace quorate::storage {
 namespace {
@@ -39,6 +41,8 @@ constexpr uint64_t kWarmAgainUs = 1'000'000;
 // that is no cache leaves them room.
 constexpr uint64_t kReserveDivisor = 8;
 constexpr uint64_t kReserveMax = 48ull << 20;
+// A backlog that is larger than this part of the limit is loaded without its middle.
+constexpr uint64_t kResidentBacklogDivisor = 16;
 constexpr uint64_t kDiskReliefDivisor = 20;
 
 runtime::Status unreadable(uint16_t slot, const char* how) {
@@ -87,6 +91,12 @@ runtime::Status Residency::load_ahead(const RowStore::Row& row) {
 
 // Puts the keys of a row into memory. Those that are there already are newer.
 runtime::Status Residency::admit(const RowKey& at, std::string_view row) {
+  if (is_head_row(row)) {  // only in recovery; its segments must be read in the same transaction
+    if (store_.table_.has_hash({{}, at.hash, at.slot, at.db})) return {};
+    ColdResult whole = store_.cold_reader_.read_here(at, unpacking());
+    if (whole.kind != ColdResult::Kind::found) return load_to_replay(whole);
+    return take(whole);
+  }
   bool readable = true;
   const bool whole = visit_row(row, [&](const RowEntry& of) {
     const object::Key key{of.key, at.hash, at.slot, at.db};
@@ -108,7 +118,10 @@ runtime::Status Residency::admit(const RowKey& at, std::string_view row) {
 void Residency::admit(const object::Key& key, OwnedEntry entry) {
   SlotCounts& counts = store_.counts(key);
   const EntryState state = entry->state();
-  if (state.collection != nullptr) store_.note_element_expiry(counts, *state.collection);
+  if (state.collection != nullptr) {
+    store_.note_element_expiry(counts, *state.collection);
+    store_.pager_->note(*state.collection);
+  }
   entry->set_stored(true);
   entry->set_row_expires(state.expiry_ms != 0);
   entry->set_row_tombstone(state.form == Form::tombstone);
@@ -135,40 +148,14 @@ void Residency::admit(const RowKey& at, std::vector<OwnedEntry> entries) {
   }
 }
 
-// What large collections are made with on other threads.
-struct Residency::Unpacking {
-  explicit Unpacking(const CollectionContext& of)
-      : actors(of.actors), context{of.hash_seed, actors} {}
-  const object::ActorTable actors;
-  const CollectionContext context;
-};
-
-// Large collections are made where they are read: here that would hold up everybody.
 ColdReader::Prepare Residency::unpacking() {
-  const CollectionContext& ours = store_.collections_;
-  if (unpacking_ == nullptr || unpacking_->actors.size() != ours.actors.size()) {
-    unpacking_ = std::make_shared<const Unpacking>(ours);
+  const uint64_t limit = store_.settings_.memory_bytes_max;
+  const RowUnpacker::Limits limits{store_.settings_.large_collection_bytes,
+                                   limit == 0 ? UINT64_MAX : limit / kResidentBacklogDivisor};
+  if (unpacker_ == nullptr || !unpacker_->is_current(store_.actors_, limits)) {
+    unpacker_ = std::make_shared<RowUnpacker>(store_.actors_, store_.shape().hash_seed, limits);
   }
-  return [with = unpacking_, large = store_.settings_.large_collection_bytes](ColdResult& result) {
-    if (result.row.size() < large) return;
-    std::vector<OwnedEntry> entries;
-    bool readable = true;
-    const bool whole = visit_row(result.row, [&](const RowEntry& of) {
-      readable = readable && !of.state.compressed &&  // only the shard knows its dictionaries
-                 object::key_hash(of.key, with->context.hash_seed) == result.key.hash;
-      if (!readable) return;
-      if (of.state.form != Form::collection) {
-        entries.emplace_back(Entry::make(of.key, of.state));
-        return;
-      }
-      auto elements = Collection::decode(of.state.payload, with->context);
-      readable = elements != nullptr;
-      if (readable) entries.emplace_back(Entry::make(of.key, of.state, std::move(elements)));
-    });
-    if (!whole || !readable) return;  // who takes the row finds out
-    result.entries = std::move(entries);
-    result.row = {};
-  };
+  return [with = unpacker_](ColdResult& result, auto& rows) { with->unpack(result, rows); };
 }
 
 void Residency::read_wanted() {
@@ -233,7 +220,7 @@ void Residency::loaded(ColdResult& result) {
 
 // Who waits for the row already gets it when that read comes back.
 runtime::Status Residency::load_here(const object::Key& key) {
-  ColdResult row = store_.cold_reader_.read_here({key.slot, key.db, key.hash});
+  ColdResult row = store_.cold_reader_.read_here({key.slot, key.db, key.hash}, unpacking());
   if (loading_.contains(row.key)) read_here_.insert(row.key);
   return take(row);
 }
@@ -250,7 +237,7 @@ void Residency::end_turn() {
       out_of_memory_ = true;
     }
   }
-  if (must_demote()) demote_some();
+  if (must_demote() && !release_segments()) demote_some();
   const uint64_t created =
       store_.created_keys() - std::exchange(created_keys_, store_.created_keys());
   if (!is_cache(store_.settings_)) return;
@@ -295,6 +282,14 @@ bool Residency::must_demote() const {
     return store_.keeps_tombstones_ && CacheBudget(store_).overflows();
   }
   return store_.memory_bytes_max() != 0 && store_.memory_bytes() > memory_limit();
+}
+
+// The middle of a backlog leaves memory before any key does. False if none can.
+bool Residency::release_segments() {
+  if (is_cache(store_.settings_)) return false;
+  if (!store_.pager_->release(store_.memory_bytes() - memory_limit())) return false;
+  if (must_demote()) store_.loop_.post([] {});  // another turn, to go on
+  return true;
 }
 
 // A cache evicts its keys instead, unless their coordinator is another node that fails to.
@@ -570,7 +565,7 @@ void Residency::warm() {
         if (commits != store_.commits_) return warm();
         for (const ColdResult& row : rows) {
           if (row.kind != ColdResult::Kind::found || loading_.contains(row.key)) continue;
-          if (row.row.size() >= store_.settings_.large_collection_bytes) {
+          if (row.row.size() >= store_.settings_.large_collection_bytes || is_head_row(row.row)) {
             const object::Key key{{}, row.key.hash, row.key.slot, row.key.db};
             // Else it may be removed, and the row with it, before this read of it comes back.
             if (!store_.table_.has_hash(key)) load(key, [](const runtime::Status&) {});

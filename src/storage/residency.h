@@ -16,6 +16,7 @@
 #include "quorate/storage/shard_store.h"
 
 #include "storage/coordinator_share.h"
+#include "storage/row_unpacker.h"
 
 namespace quorate::storage {
 
@@ -58,6 +59,7 @@ class Residency {
   ColdReader::Prepare unpacking();
   bool must_demote() const;
   uint64_t memory_limit() const;
+  bool release_segments();
   void demote_some();
   bool demote_slot(uint16_t db, uint16_t slot, size_t& budget);
   bool demotes_keys(uint16_t slot) const;
@@ -92,8 +94,7 @@ class Residency {
     size_t taken = 0;
   };
   std::deque<Arrived> arrived_;  // and not yet taken
-  struct Unpacking;
-  std::shared_ptr<const Unpacking> unpacking_;
+  std::shared_ptr<const RowUnpacker> unpacker_;
   bool out_of_memory_ = false;
   std::vector<uint16_t> databases_;  // in use, other than 0, as list_databases() found them
 

@@ -13,6 +13,7 @@
 #include "storage/expiry_cycle.h"
 #include "storage/removal_memory.h"
 #include "storage/residency.h"
+#include "storage/segment_pager.h"
 #include "storage/shard_store_spot.h"
 #include "storage/trial.h"
 
@@ -28,11 +29,14 @@ constexpr uint64_t kBatchDivisor = 16, kBatchMin = 256u << 10;
 constexpr uint64_t kCheckpointBytesMax = 1ull << 30;
 
 // What waits to be written, as writers are held up for it: of a large collection mostly little has
-// changed, and one alone must not hold them up all the time.
+// changed, and one alone must not hold them up all the time. What is added to a backlog counts in
+// full, because it can leave memory once it is saved.
 size_t dirty_bytes_of(const Entry& entry) {
   constexpr size_t kOfCollectionMax = size_t{4} << 20;
   const size_t bytes = entry.memory_bytes();
-  return entry.collection() == nullptr ? bytes : std::min(bytes, kOfCollectionMax);
+  const Collection* const elements = entry.collection();
+  if (elements == nullptr) return bytes;
+  return std::min(bytes, std::max(kOfCollectionMax, elements->unsaved_bytes()));
 }
 
 }  // namespace
@@ -52,7 +56,8 @@ ShardStore::ShardStore(Parts parts, Shape shape, StoreSettings settings)
           [seed = shape.hash_seed](std::string_view name) { return object::key_hash(name, seed); }),
       clocks_(shape.shard, shape.shards, shape.actor),
       actors_(parts.actors),
-      collections_{shape.hash_seed, parts.actors},
+      pager_(std::make_unique<SegmentPager>(*this)),
+      collections_{parts.actors, pager_.get()},
       key_counts_(shape.databases),
       volatile_counts_(shape.databases),
       compressor_(parts.compressor),

@@ -8,6 +8,7 @@
 #include "quorate/storage/shard_store.h"
 #include "quorate/storage/stored_object.h"
 
+#include "storage/segment_directory.h"
 #include "storage/shard_store_spot.h"
 #include "storage/trial.h"
 
@@ -86,6 +87,7 @@ Entry* ShardStore::rename(const object::Key& from, Entry* entry, const object::K
   const size_t bytes = entry->memory_bytes();
   std::unique_ptr<Collection> elements = entry->release_collection();
   table_.resized(from, entry->memory_bytes() - bytes);
+  elements->set_segments(nullptr);
   remove(from, entry);
   count_change(to, before, true, state.expiry_ms);
   note_element_expiry(counts(to), *elements);
@@ -184,6 +186,10 @@ Entry* ShardStore::store_element(Spot& at, const EntryState& state) {
   }
   bool same_expiry = in_place && elements.shadows() == 0 && at.element != Collection::kExpiryId;
   elements.set(at.place, at.element, state);
+  // A checkpoint under way may save the key with an earlier clock.
+  if (elements.has_own_context() && trial_ == nullptr && !checkpoint_running()) [[unlikely]] {
+    elements.forget_seen([&](const auto& run) { return clocks_.covers_run(key.slot, run); });
+  }
   same_expiry = same_expiry && elements.shadows() == 0;
   if (in_place) table_.resized(key, entry->memory_bytes() - bytes);
 

@@ -55,6 +55,12 @@ void ShardStore::flush(uint16_t db, const object::SlotSet* of) {
     object::Key place;
     place.slot = static_cast<uint16_t>(slot);
     place.db = db;
+    // The flush covers only the slot's clock, and these keys may show versions beyond it.
+    for (const SeenByKey& ahead : contexts_of(db, place.slot)) {
+      const object::Key key{ahead.name, ahead.hash, place.slot, db};
+      Entry* const entry = find(key);
+      if (is_visible(entry) && needs_ranges(key.slot, *entry)) remove(key, entry);
+    }
     const EntryState state = next_state(place, nullptr, kNothing);
     flush_at_once(place, state);
     if (observer_ != nullptr) tell_flush(db, place.slot, state);
@@ -71,6 +77,7 @@ void ShardStore::flush_at_once(const object::Key& place, const EntryState& state
 
 void ShardStore::flush_slot(uint16_t db, uint16_t slot) {
   ++flushes_;
+  tell_of_drop({{}, 0, slot, db});
   SlotCounts& slot_counts = table_.counts(db, slot);
   key_counts_[db] -= slot_counts.live;
   volatile_counts_[db] -= slot_counts.volatile_keys;
@@ -128,6 +135,18 @@ void ShardStore::drop_all(uint16_t slot, uint64_t issued) {
 
 // ---- flushes of others
 
+// Whether a flush with this context takes every version of (slot, db). After a transfer in ranges a
+// key shows versions that only its own context covers.
+bool ShardStore::covers_slot(const object::CausalContext& context, uint16_t slot,
+                             uint16_t db) const {
+  if (!context.covers(clocks_.clock(slot))) return false;
+  if (!seen_ahead_.contains({slot, db})) return true;
+  return table_.visit_slot(db, slot, 0, [&](uint64_t, const Entry* entry) {
+    return !is_visible(entry) || context.covers(context_of(entry->state())) ||
+           !needs_ranges(slot, *entry);
+  });
+}
+
 bool ShardStore::flush_needs_keys(const object::Change& change) const {
   if (!table_.has_database(change.db) || table_.counts(change.db, change.slot).cold == 0) {
     return false;
@@ -135,7 +154,7 @@ bool ShardStore::flush_needs_keys(const object::Change& change) const {
   if (change.kind == ChangeKind::flush && clocks_.covers(change.slot, change.dot)) return false;
   const auto context = object::CausalContext::decode(change.payload);
   if (!context) return false;
-  if (change.kind == ChangeKind::flush) return !context->covers(clocks_.clock(change.slot));
+  if (change.kind == ChangeKind::flush) return !covers_slot(*context, change.slot, change.db);
   const auto known = flushed_.find({change.slot, change.db});
   return known == flushed_.end() || !known->second.context.covers(*context);
 }
@@ -159,7 +178,7 @@ runtime::Status ShardStore::apply_flush(const object::Change& change, bool all_l
   EntryState state;
   state.hlc = change.hlc;
   if (takes_dot) state.dot = change.dot;
-  if (takes_dot && context->covers(clocks_.clock(change.slot))) {
+  if (takes_dot && covers_slot(*context, change.slot, change.db)) {
     flush_at_once(place, state);
   } else {
     flush_each(place, *context, change.hlc);
@@ -199,6 +218,12 @@ std::vector<ShardStore::SeenByKey> ShardStore::contexts_of(uint16_t db, uint16_t
 
 // ---- keys that saw more than the slot clock says
 
+object::CausalContext ShardStore::seen_by(const object::Key& key) const {
+  object::SlotClock clock = clock_for(key.slot, key.db);
+  if (const Entry* const entry = find(key)) clock.join(context_of(entry->state()));
+  return clock.have();
+}
+
 bool ShardStore::is_ahead(uint16_t slot, const EntryState& state) const {
   const object::CausalContext context = context_of(state);
   return !context.empty() && !clocks_.covers(slot, context);
@@ -213,7 +238,8 @@ bool ShardStore::keys_see_ahead(uint16_t slot, uint16_t db) {
   if (seen_ahead_.empty()) return false;
   const auto at = seen_ahead_.find({slot, db});
   if (at == seen_ahead_.end()) return false;
-  if (!clocks_.covers(slot, at->second)) return true;
+  const auto is_covered = [&](const auto& run) { return clocks_.covers_run(slot, run); };
+  if (!at->second.drop_while(is_covered)) return true;
   seen_ahead_.erase(at);
   return false;
 }

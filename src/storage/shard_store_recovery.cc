@@ -6,6 +6,7 @@
 #include "quorate/storage/shard_store.h"
 #include "quorate/storage/stored_object.h"
 
+#include "storage/range_merge.h"
 #include "storage/residency.h"
 #include "storage/shard_store_spot.h"
 
@@ -24,7 +25,8 @@ bool ShardStore::has(const Record& record) const {
 }
 
 std::optional<RowKey> ShardStore::row_to_replay(const Record& record) const {
-  const bool of_a_key = record.type != RecordType::flush && record.type < RecordType::flushed;
+  const bool of_a_key = record.type == RecordType::range ||
+                        (record.type != RecordType::flush && record.type < RecordType::flushed);
   if (!of_a_key) return {};
   if (has(record) && !record.late) return {};
   const object::Key key = key_of(record);
@@ -146,6 +148,14 @@ runtime::Status ShardStore::replay_merged(const Record& record) {
     const auto object = object::Object::decode(record.context);
     if (!object) return std::unexpected(object.error());
     store_joined(key, find(key), *object, record.state.dot, record.state.hlc);
+    return {};
+  }
+  if (record.type == RecordType::range) {
+    const auto state = object::RangeState::decode(record.context);
+    if (!state) return std::unexpected(state.error());
+    RangeMerge(*this, key, *state).run(record.state.dot, record.state.hlc);
+    // Its segments may have had the range already, but not its head.
+    if (Entry* const entry = find(key)) mark_dirty(counts(key), entry);
     return {};
   }
   const auto dots = object::CausalContext::decode(record.context);

@@ -10,9 +10,12 @@
 #include <utility>
 
 #include "quorate/object/string_object.h"
+#include "quorate/storage/dictionaries.h"
+#include "quorate/storage/element_ranges.h"
 #include "quorate/storage/shard_store.h"
 #include "quorate/storage/stored_object.h"
 
+#include "storage/range_merge.h"
 #include "storage/removal_memory.h"
 #include "storage/shard_store_spot.h"
 
@@ -28,6 +31,11 @@ bool is_bare_tombstone(const EntryState& state) {
 // Of one actor, without expiry: as object.h has contributions.
 bool is_contribution(const EntryState& state) {
   return state.form == Form::counter && state.expiry_ms == 0;
+}
+
+template <class Vector, class Predicate>
+void erase_where(Vector& items, Predicate predicate) {
+  items.erase(std::remove_if(items.begin(), items.end(), predicate), items.end());
 }
 
 bool has_id(const object::Element& element) { return !element.id.empty(); }
@@ -92,10 +100,26 @@ object::SlotClock ShardStore::clock_for(uint16_t slot, uint16_t db) const {
 }
 
 // What a key saw was seen by each of its elements.
-object::SlotClock ShardStore::clock_for(const Spot& at) const {
-  object::SlotClock clock = clock_for(at.key.slot, at.key.db);
-  if (!at.element.empty()) clock.join(at.elements()->seen());
-  return clock;
+bool ShardStore::has_seen(const object::Key& key, const Collection* elements,
+                          object::Dot dot) const {
+  return clocks_.covers(key.slot, dot) || flushes_cover(key.slot, key.db, dot) ||
+         (elements != nullptr && elements->has_seen(dot));
+}
+
+// A change of an element has superseded these dots. Those that the clock does not cover are kept
+// with the key, because their changes may still arrive. Returns the key's entry.
+Entry* ShardStore::remember_superseded(const Spot& at, Entry* entry,
+                                       const object::CausalContext& dots) {
+  if (trial_ != nullptr || clocks_.covers(at.key.slot, dots)) return entry;
+  const ElementRange range = range_of_id(ElementTree(collections_), at.element);
+  object::RangeState state{object::RangeState::Mode::remember, range, {dots, {}}};
+  // The element's versions must stay, whatever dots the change has.
+  object::Object kept = object_of(spot(at.key, entry, at.element).before);
+  if (!kept.elements.empty()) {
+    state.object.elements.push_back({std::string(at.element), kept.elements.front().versions});
+  }
+  merge_range(at.key, state, entry->dot(), entry->hlc());
+  return find(at.key);
 }
 
 // ---- own changes
@@ -139,7 +163,10 @@ Entry* ShardStore::change_simply(Spot& at, const EntryState& state) {
     if (superseded.n != 0) change.superseded = {&superseded, 1};
     observer_->changed(change);
   }
-  return store(at, state);
+  Entry* const entry = store(at, state);
+  const bool was_transferred =
+      replicated_ && supersedes && !at.element.empty() && !clocks_.covers(at.key.slot, superseded);
+  return was_transferred ? remember_superseded(at, entry, {superseded}) : entry;
 }
 
 // What it has become by changes with these dots. A simple state names one dot: if that is not the
@@ -175,8 +202,9 @@ EntryState ShardStore::state_at(const Spot& at, const object::Object& object, ob
 Entry* ShardStore::commit_delta(Spot& at, const object::Object& object, const object::Delta& delta,
                                 object::Hlc hlc) {
   // Before the clock has the dot: as the object knows it.
-  object::SlotClock clock = clock_for(at);
-  const object::Object after = object::apply(&object, delta, clock);
+  object::SlotClock clock = clock_for(at.key.slot, at.key.db);
+  object::Object after = object::apply(&object, delta, clock);
+  if (!at.element.empty()) after.seen = {};
   const object::Dot dot = clocks_.issue(at.key.slot);
   assert(is_only(delta.dots, dot));
   std::string payload;
@@ -190,7 +218,8 @@ Entry* ShardStore::commit_delta(Spot& at, const object::Object& object, const ob
     change.element = at.element;
     observer_->changed(change);
   }
-  return store(at, state);
+  Entry* const entry = store(at, state);
+  return at.element.empty() ? entry : remember_superseded(at, entry, delta.change.seen);
 }
 
 // What the key or element shows becomes `value`, or nothing if that is a tombstone.
@@ -210,6 +239,7 @@ Entry* ShardStore::write(Spot at, const Value& value) {
 Entry* ShardStore::replace_collection(Spot& at, const Value& value) {
   const object::Hlc hlc = hlc_.next_after(at.entry->hlc(), now_ms());
   const object::Dot dot = clocks_.next(at.key.slot);
+  tell_of_drop(at.key);
   object::Object left;
   if (at.before->collection != nullptr) left.seen = at.before->collection->seen();
   object::Delta delta;
@@ -314,7 +344,7 @@ bool ShardStore::replaces(const object::Change& change, const Spot& at) const {
   for (const object::Dot dot : change.superseded) {
     if (!clocks_.covers(change.slot, dot)) return false;
   }
-  if (!at.element.empty() && !at.elements()->seen().empty()) return false;
+  if (!at.element.empty() && at.elements()->has_seen(change.dot)) return false;
   if (!at.before) return true;
   if (is_bare_tombstone(*at.before)) {
     return change.kind != ChangeKind::remove || is_later(change.dot, change.hlc, *at.before);
@@ -323,17 +353,31 @@ bool ShardStore::replaces(const object::Change& change, const Spot& at) const {
   return std::ranges::find(change.superseded, at.before->dot) != change.superseded.end();
 }
 
-void ShardStore::tell_before_apply(std::function<void(const object::Change&)> hear) {
-  hear_apply_ = std::move(hear);
+void ShardStore::tell_of_drop(const object::Key& key) const {
+  for (MergeListener* const listener : merge_listeners_) listener->will_drop(key);
 }
 
 runtime::Status ShardStore::apply(const object::Change& change, bool all_loaded) {
-  if (hear_apply_) [[unlikely]]
-    hear_apply_(change);
+  for (MergeListener* const listener : merge_listeners_) listener->will_apply(change);
   if (change.kind <= ChangeKind::remove && clocks_.covers(change.slot, change.dot)) return {};
-  if (object::is_flush(change.kind)) return apply_flush(change, all_loaded);
+  try {
+    return object::is_flush(change.kind) ? apply_flush(change, all_loaded) : apply_to_key(change);
+  } catch (const UnreadableSegment& error) {
+    return runtime::fail(error.what());
+  }
+}
+
+runtime::Status ShardStore::apply_to_key(const object::Change& change) {
   const object::Key key{change.key, object::key_hash(change.key, shape_.hash_seed), change.slot,
                         change.db};
+  if (change.kind == ChangeKind::range) [[unlikely]] {
+    const auto state = object::RangeState::decode(change.payload);
+    if (!state) return std::unexpected(state.error());
+    (void)hlc_.observe(change.hlc, now_ms());
+    if (state->mode == object::RangeState::Mode::announce) return {};
+    merge_range(key, *state, change.dot, change.hlc, change.payload);
+    return {};
+  }
   Spot at = spot(key, find(key), change.element);
   if (!replaces(change, at)) return apply_merging(std::move(at), change);
   (void)hlc_.observe(change.hlc, now_ms());
@@ -352,17 +396,18 @@ runtime::Status ShardStore::apply(const object::Change& change, bool all_loaded)
   return {};
 }
 
-// What the spot becomes by a change with new dots. This is object::apply(), except that a flush may
+// What a key becomes by a change with new dots. This is object::apply(), except that a flush may
 // cover a change that still supersedes something.
 object::Object ShardStore::with_change(const Spot& at, const object::Delta& delta) const {
   const uint16_t slot = at.key.slot;
   const bool whole_clock = !clocks_.is_scattered(slot) || flushed_ahead(slot, at.key.db);
-  object::SlotClock clock =
-      whole_clock ? clock_for(at) : object::SlotClock(covered_dots(clocks_, slot, delta.change));
-  if (!whole_clock && !at.element.empty()) clock.join(at.elements()->seen());
+  object::SlotClock clock = whole_clock
+                                ? clock_for(slot, at.key.db)
+                                : object::SlotClock(covered_dots(clocks_, slot, delta.change));
   object::Object record;
   const Collection* const replaced = at.before ? at.before->collection : nullptr;
-  if (replaced != nullptr && whole_clock && delta.change.seen.covers(clock.have())) {
+  if (replaced != nullptr && whole_clock && delta.change.seen.covers(seen_by(at.key))) {
+    tell_of_drop(at.key);
     record.seen = replaced->seen();  // and none of the elements, however many there are
   } else {
     record = object_of(at.before);
@@ -399,25 +444,27 @@ runtime::Status ShardStore::apply_merging(Spot at, const object::Change& change)
     if (object::is_state(change.kind)) {
       const bool whole = change.kind == ChangeKind::whole;
       if (whole && has_lost_some(at.key, at.entry, delta->change)) return unite(at, *delta, change);
+      // A replica that is behind has nothing to add or to remove, and must not cost a scan.
+      if (merges_in_place(at.entry) && clocks_.covers(at.key.slot, delta->change.seen)) return {};
       join(at.key, at.entry, delta->change, change.dot, change.hlc);
     }
     return {};
   }
-  const object::Object after = object::is_state(change.kind)
-                                   ? with_state(at.key, object_of(at.before), *delta)
-                                   : with_change(at, *delta);
-  if (!at.element.empty() && !after.seen.empty()) {
-    // What an element saw ahead of the clock is kept with the key.
-    for (object::Element& element : delta->change.elements) element.id = at.element;
-    scratch_.clear();
-    delta->encode(scratch_);
-    const std::string payload = scratch_;
-    object::Change of_key = change;
-    of_key.kind = ChangeKind::delta;
-    of_key.element = {};
-    of_key.payload = payload;
-    return apply_merging(spot(at.key, at.entry, {}), of_key);
+  if (!at.element.empty()) {
+    apply_to_element(at, *delta, change);
+    return {};
   }
+  const bool is_state = object::is_state(change.kind);
+  const bool takes_all = !is_state && !clocks_.is_scattered(at.key.slot) &&
+                         merges_in_place(at.entry) && delta->change.seen.covers(seen_by(at.key));
+  if (merges_in_place(at.entry) && !takes_all) {
+    join(at.key, at.entry, delta->change, change.dot, change.hlc);
+    log_clock(at.key.slot, delta->dots);
+    clocks_.join(at.key.slot, delta->dots);
+    return {};
+  }
+  const object::Object after =
+      is_state ? with_state(at.key, object_of(at.before), *delta) : with_change(at, *delta);
   const bool later = at.entry == nullptr || is_later(change.dot, change.hlc, at.entry->state());
   const EntryState state = state_at(at, after, later ? change.dot : at.entry->dot(),
                                     later ? change.hlc : at.entry->hlc(), scratch_);
@@ -427,6 +474,42 @@ runtime::Status ShardStore::apply_merging(Spot at, const object::Change& change)
   return {};
 }
 
+// The clock is asked only about the dots of the change, because it may have many gaps.
+void ShardStore::apply_to_element(Spot& at, const object::Delta& delta,
+                                  const object::Change& change) {
+  object::Object record = object_of(at.before);
+  for (const object::Element& element : delta.change.elements) {
+    for (const object::Version& version : element.versions) {
+      if (has_seen(at.key, at.elements(), version.dot)) record.seen.add(version.dot);
+    }
+  }
+  object::Object after = object::merge(record, delta.change);
+  after.seen = {};
+  const bool later = at.entry == nullptr || is_later(change.dot, change.hlc, at.entry->state());
+  const EntryState state = state_at(at, after, later ? change.dot : at.entry->dot(),
+                                    later ? change.hlc : at.entry->hlc(), scratch_);
+  clocks_.join(at.key.slot, delta.dots);
+  log_state(at, state, delta.dots);
+  remember_superseded(at, store(at, state), delta.change.seen);
+}
+
+// A large collection is never turned into an object, except in a trial, which must be undone.
+bool ShardStore::merges_in_place(const Entry* entry) const {
+  const Collection* const elements = entry == nullptr ? nullptr : entry->collection();
+  return elements != nullptr && is_large(*elements) && trial_ == nullptr;
+}
+
+// `encoded`: the state, if the caller has its bytes. What mends a loss is not journaled.
+void ShardStore::merge_range(const object::Key& key, const object::RangeState& state,
+                             object::Dot dot, object::Hlc hlc, std::string_view encoded) {
+  const bool changed = RangeMerge(*this, key, state).run(dot, hlc);
+  if (!changed || state.mode == object::RangeState::Mode::unite) return;
+  std::string bytes;
+  if (encoded.empty()) state.encode(bytes);
+  log(RecordType::range, Before::unknown, key, {Form::raw, dot, hlc},
+      encoded.empty() ? bytes : encoded);
+}
+
 // Whether this replica or the one that `whole` comes from must have lost something of the key: each
 // knows of the same changes, none removed the key, and yet they differ.
 bool ShardStore::has_lost_some(const object::Key& key, const Entry* entry,
@@ -434,13 +517,12 @@ bool ShardStore::has_lost_some(const object::Key& key, const Entry* entry,
   if (clocks_.is_scattered(key.slot)) return false;  // it does not know all
   const object::CausalContext clock = clocks_.clock(key.slot);
   if (whole.seen != clock || whole.is_tombstone()) return false;
+  if (entry != nullptr && digest_of(*entry) == storage::digest_of(whole, actors_)) return false;
   const object::Object record = object_of(entry);
   const bool removed = entry != nullptr && record.is_tombstone();
   // What was superseded here and never came may have superseded more.
   const bool knows_all = record.seen.without(clock).empty();
-  if (removed || !knows_all ||
-      storage::digest_of(record, actors_) == storage::digest_of(whole, actors_))
-    return false;
+  if (removed || !knows_all) return false;
   return std::ranges::none_of(whole.elements, [&](const object::Element& element) {
     return std::ranges::any_of(element.versions, [&](const object::Version& version) {
       return flushes_cover(key.slot, key.db, version.dot);
@@ -481,6 +563,9 @@ bool ShardStore::store_joined(const object::Key& key, Entry* entry, const object
 
 void ShardStore::join(const object::Key& key, Entry* before, const object::Object& full,
                       object::Dot dot, object::Hlc hlc) {
+  if (merges_in_place(before)) {
+    return merge_range(key, {object::RangeState::Mode::remember, {}, full}, dot, hlc);
+  }
   if (!store_joined(key, before, full, dot, hlc)) return;
   std::string object;
   full.encode(object);
@@ -490,29 +575,49 @@ void ShardStore::join(const object::Key& key, Entry* before, const object::Objec
   log(RecordType::joined, Before::unknown, key, logged, object);
 }
 
-std::optional<object::Change> ShardStore::state_of(const object::Key& key,
-                                                   std::string& scratch) const {
+bool ShardStore::needs_ranges(uint16_t slot, const Entry& entry) const {
+  if (!clocks_.covers(slot, entry.dot())) return true;
+  const Collection* const elements = entry.collection();
+  if (elements != nullptr && is_large(*elements)) return true;
+  std::string scratch;
+  const EntryState state =
+      entry.packed() ? dictionaries_->plain(entry.state(), scratch) : entry.state();
+  return shows_uncovered(state, clocks_, slot);
+}
+
+std::optional<object::Change> ShardStore::state_of(const object::Key& key, std::string& scratch,
+                                                   Ranges ranges) const {
   const Entry* entry = find(key);
   if (entry == nullptr) return std::nullopt;
-  object::Delta full;
-  full.change = object::filled_in(object_of(entry), clock_for(key.slot, key.db));
-  std::vector<object::Dot> dots{entry->dot()};
-  for (const object::Element& element : full.change.elements) {
-    for (const object::Version& version : element.versions) dots.push_back(version.dot);
+  if (ranges == Ranges::yes && needs_ranges(key.slot, *entry)) {
+    return range_change({entry->key(), key.hash, key.slot, key.db}, entry->dot(), entry->hlc(),
+                        object::RangeState(), scratch);
   }
-  std::ranges::sort(dots);  // or each would move all behind it
-  for (const object::Dot dot : dots) full.dots.add(dot);
-  full.change.seen.join(full.dots);
-  scratch.clear();
-  full.encode(scratch);
   object::Change change;
-  const bool whole = full.change.seen == clocks_.clock(key.slot);
-  change.kind = whole ? ChangeKind::whole : ChangeKind::state;
   change.slot = key.slot;
   change.db = key.db;
   change.dot = entry->dot();
   change.hlc = entry->hlc();
   change.key = entry->key();
+  scratch.clear();
+  object::Delta full;
+  full.change = object::filled_in(object_of(entry), clock_for(key.slot, key.db));
+  std::vector<object::Dot> dots;
+  // Of a version from an unfinished transfer it is not known what it has superseded.
+  const auto is_unconfirmed = [&](const auto& of) { return !full.change.seen.covers(of.dot); };
+  for (object::Element& element : full.change.elements) {
+    erase_where(element.versions, is_unconfirmed);
+    for (const object::Version& version : element.versions) dots.push_back(version.dot);
+  }
+  erase_where(full.change.elements, [](auto& of) { return of.versions.empty(); });
+  if (is_unconfirmed(change) && dots.empty()) return std::nullopt;
+  if (is_unconfirmed(change)) change.dot = dots.front();
+  dots.push_back(change.dot);
+  std::ranges::sort(dots);  // or each would move all behind it
+  for (const object::Dot dot : dots) full.dots.add(dot);
+  full.encode(scratch);
+  const bool whole = full.change.seen == clocks_.clock(key.slot);
+  change.kind = whole ? ChangeKind::whole : ChangeKind::state;
   change.payload = scratch;
   return change;
 }

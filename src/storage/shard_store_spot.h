@@ -24,4 +24,16 @@ struct ShardStore::Spot {
   }
 };
 
+// Keeps the counts of memory right while change() alters the entry's collection in place. REQUIRES:
+// it loads no cold segment, which would be counted twice.
+template <class Change>
+void ShardStore::resize(const object::Key& key, Entry* entry, Change&& change) {
+  const bool dirty = entry->dirty();
+  if (dirty) unmark_dirty(counts(key), entry);
+  const size_t bytes = entry->memory_bytes();
+  change();
+  table_.resized(key, entry->memory_bytes() - bytes);
+  if (dirty) mark_dirty(counts(key), entry);
+}
+
 }  // namespace quorate::storage

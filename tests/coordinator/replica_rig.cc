@@ -305,7 +305,7 @@ void ReplicaRig::check_entry(Replica& replica, const std::string& name) {
     const storage::Entry* entry = replica.store().find(replica.key(name));
     if (entry == nullptr) return;
     const object::Object object = storage::object_of(entry->state());
-    const storage::CollectionContext context{Replica::kHashSeed, replica.actors()};
+    const storage::CollectionContext context{replica.actors()};
     const storage::Collection elements(context, object);
     const bool string = elements.type() == storage::ElementType::string;
     const uint64_t expiry_ms =

@@ -44,8 +44,10 @@ class SlotTransferTest : public ReplicatorRig {
 // than a thread has.
 TEST_F(SlotTransferTest, SlotsThatNobodyHoldsAreTriedAgainLater) {
   ShardRig::Shard& shard = rig_.shards[0];
-  repair::SlotPuller puller(
-      {*shard.loop, *shard.random, *calls_, *calls_, *shard.store, rig_.actors, *replicator_});
+  const repair::RepairParts parts{*shard.loop,  *shard.random, *calls_,     *calls_,
+                                  *shard.store, rig_.actors,   *replicator_};
+  repair::RangePuller ranges(parts, true);
+  repair::SlotPuller puller(parts, ranges);
   SlotTransfer transfer({*shard.loop, *calls_, puller, [] { return true; }, {}}, 0, 1);
   run_with_small_stack([&] { transfer.set_view(nobody_holds_slots()); });
   EXPECT_EQ(transfer.progress().stage, SlotTransfer::Stage::pulling);

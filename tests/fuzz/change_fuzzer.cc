@@ -52,7 +52,11 @@ Reading read(std::string_view batch, ActorTable& actors) {
   for (auto more = reader->next(handles, change); more && *more;
        more = reader->next(handles, change)) {
     require(change.dot.n != 0 && change.slot < 16384);
-    if (!is_flush(change.kind)) require(delta_of(change).has_value());
+    if (change.kind == ChangeKind::range) {
+      require(RangeState::decode(change.payload).has_value());
+    } else if (!is_flush(change.kind)) {
+      require(delta_of(change).has_value());
+    }
     describe(change, reading.description);
     writer.add(change);
   }

@@ -1,4 +1,5 @@
-// Arbitrary bytes as a row, whose values may be compressed; and as a value to be compressed.
+// Arbitrary bytes as a row, whose values may be compressed; as a segment; and as a value to be
+// compressed.
 //
 // Nothing may crash, and a value must expand to what it was.
 #include <cstddef>
@@ -9,6 +10,8 @@
 
 #include "quorate/storage/compressed_value.h"
 #include "quorate/storage/entry_codec.h"
+
+#include "storage/segment_rows.h"
 
 namespace quorate::storage {
 namespace {
@@ -21,6 +24,16 @@ void expand_all(std::string_view row, const Dictionary& dictionary) {
     std::string plain(value->plain_bytes(), '\0');
     value->expand(value->dictionary == Dictionary::kNone ? nullptr : &dictionary, plain.data());
   });
+}
+
+void read_as_segment(std::string_view row) {
+  static_cast<void>(is_head_row(row));
+  object::ByteReader in(row);
+  in.byte();
+  const ElementSum claimed{in.varint(), in.fixed64()};
+  size_t count = 0;
+  for (const OwnedBlock& block : decode_segment_data(row, claimed)) count += block->size();
+  if (count != 0 && count != claimed.count) std::abort();
 }
 
 void compress_and_expand(std::string_view plain, const Dictionary& dictionary) {
@@ -42,6 +55,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
       storage::Dictionary::make(1, {}, R"({"name":"value","other":true})");
   const std::string_view bytes(reinterpret_cast<const char*>(data), size);
   storage::expand_all(bytes, *dictionary);
+  storage::read_as_segment(bytes);
   storage::compress_and_expand(bytes.substr(0, storage::CompressedValue::kPlainBytesMax),
                                *dictionary);
   return 0;

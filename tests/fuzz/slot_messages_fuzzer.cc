@@ -8,6 +8,7 @@
 #include <string_view>
 #include <vector>
 
+#include "quorate/repair/range_messages.h"
 #include "quorate/repair/slot_messages.h"
 
 namespace {
@@ -79,6 +80,16 @@ void check_batch(std::string_view body) {
   }
 }
 
+void check_ranges(std::string_view body) {
+  if (const auto request = decode_range_request(body)) {
+    require(decode_range_request(encode_range_request(*request)) == request);
+  }
+  if (const auto response = decode_range_response(body)) {
+    require(encode_range_response(*response) == body);
+    announced_keys(response->changes);
+  }
+}
+
 }  // namespace
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
@@ -87,5 +98,6 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   check_fetch(body);
   check_page(body);
   check_batch(body);
+  check_ranges(body);
   return 0;
 }

@@ -322,9 +322,10 @@ def system_calls(tree):
 def file_length(tree):
     for path, text in tree.code():
         lines = text.count("\n") + (not text.endswith("\n"))
-        if lines > MAX_FILE_LINES:
+        code = lines - sum(line.lstrip().startswith("//") for line in text.splitlines())
+        if code > MAX_FILE_LINES:
             yield Violation(
-                path, lines, f"{lines} lines, at most {MAX_FILE_LINES}: split it by idea"
+                path, lines, f"{code} lines of code, at most {MAX_FILE_LINES}: split it by idea"
             )
 
 

@@ -293,6 +293,7 @@ class Lengths(RuleTest):
             with self.subTest(path):
                 self.assert_breaks(rules.file_length, path, lines(601), 601)
                 self.assert_keeps(rules.file_length, path, lines(600))
+                self.assert_keeps(rules.file_length, path, lines(600) + "// A comment.\n")
 
     def test_a_script_without_an_ending(self):
         self.assert_breaks(rules.file_length, "scripts/run", "#!/bin/sh\n" + lines(600, ":"), 601)

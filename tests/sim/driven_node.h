@@ -32,6 +32,7 @@ class DrivenNode {
     ASSERT_EQ(run(1, {"SELECT", "1"}), redis::kOk);
   }
   void crash() { node_.crash_process(); }
+  void lose_power() { node_.lose_power(); }
   void stop() { ASSERT_TRUE(node_.stop_cleanly()); }
 
   void send(size_t db, const redis::Words& words) {

@@ -1,6 +1,7 @@
 #include "sim/pull_history.h"
 
 #include <array>
+#include <cerrno>
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 #include <functional>
@@ -22,13 +23,22 @@ namespace {
 class PullHistory {
  public:
   static constexpr unsigned kReplicas = 3, kReference = 3;
+  static constexpr uint64_t kLargeFields = 16;
 
-  explicit PullHistory(uint64_t seed)
+  enum class Hashes : uint8_t { small, large };
+
+  explicit PullHistory(uint64_t seed, Hashes hashes = Hashes::small)
       : cluster_(seed, kReplicas + 1, {kReplicas + 1, 1, 1}, {.delay = {200, 3000}}),
-        random_(runtime::make_seeded_random(seed)) {
+        random_(runtime::make_seeded_random(seed)),
+        large_(hashes == Hashes::large) {
+    if (large_) {
+      cluster_.options().store.large_collection_bytes = seed % 3 == 0 ? 1 : 6000;
+      cluster_.options().store.checkpoint_batch_bytes = 1;
+      cluster_.options().ranges.page_bytes = 1;
+    }
     cluster_.options().settles = false;
     cluster_.options().source.page_keys = seed % 2 == 0 ? 1 : 1024;
-    cluster_.options().source.serves_batches = seed % 4 != 0;
+    cluster_.options().source.serves_batches = large_ || seed % 4 != 0;
     cluster_.options().compress_in_some(seed);
     cluster_.start();
     cluster_.world().run_for(5 * kSecond);
@@ -47,6 +57,7 @@ class PullHistory {
       // With few writes more keys are equal.
       const uint64_t writes = i % 2 == 0 ? 35 : 15;
       if (i % 3 == 2) scatter_clocks();
+      if (large_) fill_hash(static_cast<unsigned>(below(kReplicas)));
       for (uint64_t steps = 30 + below(90); steps > 0; --steps) step(writes);
       converge();
       ++tag_;
@@ -77,6 +88,52 @@ class PullHistory {
     wait_for_pulls();
     deliver(late, 1);
     return converge();
+  }
+
+  std::string add_field_during_transfer() {
+    const size_t late = set_field(0, "late");
+    remove_field(0, "late");
+    fill_hash(0);
+    start_pull(1, 0);
+    // The field's range has been merged once a field behind it is here.
+    const storage::ElementTree order(store(1).collection_context());
+    wait_until([&] {
+      const storage::Collection* const fields = hash_at(1);
+      return fields != nullptr && order.order_of(fields->tree().at(fields->size() - 1).id) >
+                                      order.order_of(field_id("late"));
+    });
+    deliver(late, 1);
+    return converge();
+  }
+
+  std::string remove_field_before_transfer() {
+    const size_t late = set_field(2, "late");
+    deliver(remove_field(2, "late"), 0);
+    fill_hash(0);
+    start_pull(1, 0);
+    wait_for_pulls();
+    deliver(late, 1);
+    return converge();
+  }
+
+  std::string crash_after_transfer() {
+    fill_hash(0);
+    converge();
+    fill_hash(0);
+    FaultyRowStore::Faults& disk = cluster_.node(1).rows().faults();
+    bool saved = false;
+    shard(1).loop->post([&] { store(1).checkpoint([&] { saved = true; }); });
+    wait_until([&] { return hash_at(1)->segments() != nullptr; });
+    disk = {.commit_percent = 100, .commit_code = EIO};
+    start_pull(1, 0);
+    wait_for_pulls();
+    disk.commit_percent = 0;
+    wait_until([&] { return saved; });
+    cluster_.crash(1);
+    cluster_.start(1);
+    const std::string has = versions(1, hash()), expected = versions(kReference, hash());
+    if (has != expected) fail(fmt::format("it has [{}] instead of [{}]", has, expected));
+    return violation_;
   }
 
   std::string miss_reset_of_field() {
@@ -188,6 +245,19 @@ class PullHistory {
       to.put_element(key, to.find(key), field_id(field), {storage::Form::raw, 0, "v"});
     });
   }
+  // Two fields fill a block.
+  void fill_hash(unsigned node) {
+    write(node, hash(), [&](auto& to, const auto& key) {
+      for (uint64_t field = 0; field < kLargeFields; ++field) {
+        to.put_element(key, to.find(key), field_id(std::to_string(field)),
+                       {storage::Form::raw, 0, large_value_});
+      }
+    });
+  }
+  const storage::Collection* hash_at(unsigned node) {
+    const storage::Entry* const entry = cluster_.node(node).find(hash().name);
+    return entry == nullptr ? nullptr : entry->collection();
+  }
   size_t remove_field(unsigned node, const std::string& field) {
     return write(node, hash(), [&](auto& to, const auto& key) {
       to.remove_element(key, to.find(key), field_id(field));
@@ -232,7 +302,8 @@ class PullHistory {
   void change_at_random(storage::ShardStore& to, const object::Key& key) {
     storage::Entry* const entry = to.find(key);
     const bool is_hash = key.name.front() == 'h';
-    const std::string id = is_hash ? field_id(std::to_string(below(3))) : "";
+    const std::string id =
+        is_hash ? field_id(std::to_string(below(large_ ? kLargeFields : 3))) : "";
     const uint64_t what = below(40);
     if (what == 0) {
       object::SlotSet slots;
@@ -246,7 +317,8 @@ class PullHistory {
       // It changes nothing if the value is no number.
       [[maybe_unused]] const auto sum = to.increment(key, entry, 1, id);
     } else if (is_hash) {
-      to.put_element(key, entry, id, {storage::Form::raw, 0, "7"});
+      const bool is_long = large_ && what % 2 == 0;
+      to.put_element(key, entry, id, {storage::Form::raw, 0, is_long ? large_value_ : "7"});
     } else {
       put(to, key, "7");
     }
@@ -262,7 +334,7 @@ class PullHistory {
     const auto node = static_cast<unsigned>(below(kReplicas));
     const uint64_t event = below(100);
     if (event < writes) {
-      write(node, names_[below(names_.size())],
+      write(node, large_ && below(2) == 0 ? hash() : names_[below(names_.size())],
             [this](auto& to, const auto& key) { change_at_random(to, key); });
     } else if (event < 65 && !flying_.empty()) {
       std::swap(flying_[below(flying_.size())], flying_.back());
@@ -315,6 +387,8 @@ class PullHistory {
   std::array<std::unique_ptr<Recorder>, kReplicas> recorders_;  // outlive the stores
   SimCluster cluster_;
   const std::unique_ptr<runtime::Random> random_;
+  const bool large_;
+  const std::string large_value_ = std::string(1500, 'v');
   unsigned tag_ = 0;
   uint16_t slot_ = 0;
   std::vector<repair::KeyName> names_;
@@ -327,6 +401,18 @@ class PullHistory {
 }  // namespace
 
 std::string pull_at_random(uint64_t seed) { return PullHistory(seed).run_at_random(); }
+std::string pull_ranges_at_random(uint64_t seed) {
+  return PullHistory(seed, PullHistory::Hashes::large).run_at_random();
+}
+std::string add_field_during_transfer(uint64_t seed) {
+  return PullHistory(seed, PullHistory::Hashes::large).add_field_during_transfer();
+}
+std::string remove_field_before_transfer(uint64_t seed) {
+  return PullHistory(seed, PullHistory::Hashes::large).remove_field_before_transfer();
+}
+std::string crash_after_transfer(uint64_t seed) {
+  return PullHistory(seed, PullHistory::Hashes::large).crash_after_transfer();
+}
 std::string add_field_during_pull(uint64_t seed) {
   return PullHistory(seed).add_field_during_pull();
 }

@@ -12,6 +12,16 @@ namespace quorate::sim {
 // Strings, counters, hashes, flushes and cold keys, at random. With every fourth seed the sources
 // serve no batches, like those of an older release.
 std::string pull_at_random(uint64_t seed);
+// The same with hashes of several blocks, which are pulled in ranges, a block at a time.
+std::string pull_ranges_at_random(uint64_t seed);
+// A field arrives during a transfer in ranges, after its range was compared. The source has removed
+// it.
+std::string add_field_during_transfer(uint64_t seed);
+// As remove_field_before_it_arrives(), with a transfer in ranges.
+std::string remove_field_before_transfer(uint64_t seed);
+// A checkpoint saves a segment before a transfer changes it, and the head afterwards. Then the
+// replica crashes.
+std::string crash_after_transfer(uint64_t seed);
 // A field arrives during a pull, after its key was found equal. The source has removed the field.
 std::string add_field_during_pull(uint64_t seed);
 // The source has the removal of a field but not the field, which arrives after the pull.

@@ -17,6 +17,22 @@ TEST(PullHistoryTest, ReplicasEndWithTheVersionsOfAllChanges) {
   }
 }
 
+TEST(PullHistoryTest, ReplicasThatPullRangesEndWithTheVersionsOfAllChanges) {
+  const Seeds seeds = Seeds::from_environment(4);
+  for (uint64_t seed = seeds.first; seed < seeds.first + seeds.count; ++seed) {
+    EXPECT_EQ(pull_ranges_at_random(seed), "") << "seed " << seed;
+  }
+}
+
+TEST(PullHistoryTest, ARangeThatChangesAfterItWasComparedIsComparedAgain) {
+  EXPECT_EQ(add_field_during_transfer(1), "");
+}
+TEST(PullHistoryTest, ARemovalThatOvertookItsFieldIsTransferred) {
+  EXPECT_EQ(remove_field_before_transfer(1), "");
+}
+TEST(PullHistoryTest, RangesThatACheckpointHasPassedAreReplayed) {
+  EXPECT_EQ(crash_after_transfer(1), "");
+}
 TEST(PullHistoryTest, AKeyThatChangesAfterItWasFoundEqualIsFetched) {
   EXPECT_EQ(add_field_during_pull(1), "");
 }
@@ -39,6 +55,18 @@ TEST_F(PullMutants, IgnoredLateChangesAreCaught) {
 TEST_F(PullMutants, DigestsOfASlotThatHasSeenAheadAreCaught) {
   runtime::selected_mutant = runtime::Mutant::digests_despite_ahead;
   EXPECT_NE(remove_field_before_it_arrives(1).find("instead of"), std::string::npos);
+}
+TEST_F(PullMutants, APassThatIsNotRepeatedIsCaught) {
+  runtime::selected_mutant = runtime::Mutant::ranges_not_repeated;
+  EXPECT_NE(add_field_during_transfer(1).find("instead of"), std::string::npos);
+}
+TEST_F(PullMutants, AContextThatIsNotRememberedIsCaught) {
+  runtime::selected_mutant = runtime::Mutant::ranges_not_remembered;
+  EXPECT_NE(remove_field_before_transfer(1).find("instead of"), std::string::npos);
+}
+TEST_F(PullMutants, AHeadAheadOfItsSegmentsIsCaught) {
+  runtime::selected_mutant = runtime::Mutant::head_ahead_of_segments;
+  EXPECT_NE(crash_after_transfer(1).find("instead of"), std::string::npos);
 }
 
 #else

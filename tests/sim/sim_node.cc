@@ -222,6 +222,7 @@ void SimNode::join_network(Shard& shard, unsigned index, const Options& options)
   settings.reads = options.reads;
   settings.settles = options.settles;
   settings.source = options.source;
+  settings.ranges = options.ranges;
   settings.on_liveness = on_liveness_;
   shard.cluster = std::make_unique<coordinator::ShardCluster>(
       coordinator::ShardCluster::Parts{*shard.loop, connector, *shard.random, *shard.coordinator,

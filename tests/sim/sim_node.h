@@ -49,6 +49,7 @@ class SimNode : private coordinator::ActorDirectory {
     bool read_leases = true;
     bool tls = false;  // between nodes
     repair::SlotSource::Settings source;
+    repair::RangeSource::Settings ranges;
 
     // In every fifth history: each value, after a millisecond or a few.
     void compress_in_some(uint64_t seed) {

@@ -25,7 +25,7 @@ class CollectionTest : public testing::Test {
   }
 
   object::ActorTable actors_;
-  const CollectionContext context_{42, actors_};
+  const CollectionContext context_{actors_};
   Collection collection_{context_};
   uint64_t n_ = 0;
 };
@@ -51,10 +51,9 @@ TEST_F(CollectionTest, CountsWhatIsSeen) {
 
 TEST_F(CollectionTest, WhatWasSavedTwiceIsThereOnce) {
   const auto blocks_of = [](const Collection& of) {
-    RowBytes blocks;
-    std::string next = of.first_id();
-    of.encode_portion(next, 1000, blocks);
-    return std::string(blocks.begin(), blocks.end());
+    std::string bytes(of.encoded_bytes(), '\0');
+    of.encode(bytes.data());
+    return std::string(Collection::blocks_in(bytes));
   };
   collection_.set("ha", state("old", 1));
   collection_.set("hb", state("b", 2));
@@ -203,33 +202,6 @@ TEST_F(CollectionTest, WhatIsNotSimpleIsNotPacked) {
   seen.add({object::ActorId{2}, 7});
   collection_.set_seen(seen);
   EXPECT_FALSE(packs()) << "it saw what its slot's clock does not say";
-}
-
-// Blocks split and merge behind and before where the next portion begins.
-TEST_F(CollectionTest, WhatStaysIsInOnePortionWhateverElseChanges) {
-  for (const std::string type : {"h", "L"}) {
-    Collection collection(context_);
-    const auto id = [&](int i) { return type + std::to_string(100'000 + i); };
-    for (int i = 0; i < 6000; ++i) collection.set(id(i), state("value", 1));
-    std::string next = collection.first_id();
-    RowBytes bytes;
-    const std::string head = collection.encoded_head();
-    bytes.insert(bytes.end(), head.begin(), head.end());
-    const EntryState gone{.form = Form::tombstone};
-    for (int round = 0; !collection.encode_portion(next, 5000, bytes); ++round) {
-      for (int i = 0; i < 6000; ++i) {  // one of ten stays, the others come and go
-        if (i % 10 != 0) collection.set(id(i), round % 2 == 0 ? gone : state("again", 2));
-      }
-    }
-    const auto read = Collection::decode({bytes.data(), bytes.size()}, context_);
-    ASSERT_NE(read, nullptr);
-    std::set<std::string> seen;
-    read->tree().visit_blocks([&](const ElementBlock& block) {
-      for (size_t i = 0; i < block.size(); ++i) EXPECT_TRUE(seen.emplace(block.id(i)).second);
-    });
-    EXPECT_EQ(read->size(), seen.size());
-    for (int i = 0; i < 6000; i += 10) EXPECT_TRUE(seen.contains(id(i))) << id(i);
-  }
 }
 
 }  // namespace

@@ -15,7 +15,7 @@ namespace quorate::storage {
 namespace {
 
 const object::ActorTable kActors;
-const CollectionContext kContext{7, kActors};
+const CollectionContext kContext{kActors};
 
 class ElementTreeTest : public testing::Test {
  protected:

@@ -54,6 +54,7 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
     ReplicatorSettings replicator = {};
     QuorumReadSettings reads = {};
     repair::SlotSource::Settings source = {};
+    repair::RangeSource::Settings ranges = {};
     // The slots that the node coordinates; else they are only promised, and every change is
     // preceded by a read.
     bool settles = true;
@@ -127,6 +128,7 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   Admission& admission() { return admission_; }
   cluster::PeerCalls& calls() { return calls_; }
   const repair::SlotSource& source() const { return source_; }
+  const repair::RangeSource& range_source() const { return range_source_; }
   repair::SlotPuller& puller() { return puller_; }
   repair::SlotComparison& comparison() { return comparison_; }
   const CatchUp& catch_up() const { return catch_up_; }
@@ -173,6 +175,7 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
     replicator_.on_up(node);
     settled_.doubt(node);
     replica_reads_.grants().on_connected(node);
+    range_source_.on_connected(node);
   }
   void on_down(const object::NodeId& node, const std::string& reason) override {
     // Nothing else shows that it has begun another life: nothing goes over a link of bulk
@@ -242,6 +245,8 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   Replicator replicator_;
   CopyWaits copy_waits_;
   const repair::RepairParts repair_;
+  repair::RangeSource range_source_;
+  repair::RangePuller range_puller_;
   repair::SlotSource source_;
   repair::SlotPuller puller_;
   repair::SlotComparison comparison_;

@@ -19,12 +19,14 @@
 //   flush    every key of (slot, db) that payload, CausalContext::encode(), covers is gone
 //   flushes  the same of what any number of flushes cover, for a replica that may have missed any
 //            of them: takes no dot, `dot` is one that is covered
+//   range    payload: RangeState::encode(). Takes no dot: `dot` and `hlc` are those of the key's
+//            last change. Releases up to 0.4.0 refuse it
 // A dot of `superseded` is of the same key and not the change's own; a raw, counter or remove
 // supersedes exactly those.
 //
 // A batch begins with the actors it names; dots in it refer to them by index, because handles mean
 // nothing on another node (dot.h). The receiver interns the actors, and persists those that are
-// new, before it decodes the changes. Only deltas, states and flushes are taken apart for that. The
+// new, before it decodes the changes. Only the kinds from `delta` on are taken apart for that. The
 // slot of a key is not sent but computed, so that no peer can put a key where it does not belong.
 //
 // Thread: values. Errors: reading refuses what writing would not have written, and trusts no
@@ -41,12 +43,24 @@
 #include "quorate/object/codec.h"
 #include "quorate/object/dot.h"
 #include "quorate/object/hlc.h"
+#include "quorate/object/key.h"
 #include "quorate/object/object.h"
+#include "quorate/object/range_state.h"
 #include "quorate/runtime/error.h"
 
 namespace quorate::object {
 
-enum class ChangeKind : uint8_t { raw, counter, remove, delta, state, flush, flushes, whole };
+enum class ChangeKind : uint8_t {
+  raw,
+  counter,
+  remove,
+  delta,
+  state,
+  flush,
+  flushes,
+  whole,
+  range
+};
 
 constexpr bool is_flush(ChangeKind kind) {
   return kind == ChangeKind::flush || kind == ChangeKind::flushes;
@@ -94,9 +108,13 @@ struct KeptChange {
   KeptChange& operator=(const KeptChange&) = delete;
 };
 
-// What the change means. Fails if the payload of a delta or state is malformed. REQUIRES: not
-// is_flush().
+// What the change means. Fails if the payload of a delta or state is malformed. REQUIRES: it is
+// no flush and no range.
 [[nodiscard]] runtime::Result<Delta> delta_of(const Change& change);
+
+// A change of the kind `range`, which views the key's name and `payload`.
+Change range_change(const Key& key, Dot dot, Hlc hlc, const RangeState& state,
+                    std::string& payload);
 
 class ChangeWriter {
  public:

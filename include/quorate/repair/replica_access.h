@@ -31,6 +31,10 @@ class ReplicaAccess {
   // Handles for actors that another node named, persisted if they are new.
   using Interned = std::move_only_function<void(runtime::Result<std::vector<object::ActorId>>)>;
   virtual void intern(std::vector<object::Actor> actors, Interned done) = 0;
+  // Calls `run` in a turn in which the key is in memory or absent, and not locked; at once if it
+  // is. REQUIRES: `key.name` stays until then.
+  using Ready = std::move_only_function<void(runtime::Status)>;
+  virtual void when_ready(const object::Key& key, Ready run) = 0;
   // Calls `task` when the journal has everything the shard has changed so far.
   virtual void after_journal(runtime::Task task) = 0;
 };

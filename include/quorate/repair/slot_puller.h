@@ -18,6 +18,7 @@
 #include <vector>
 
 #include "quorate/object/key.h"
+#include "quorate/repair/range_puller.h"
 #include "quorate/repair/replica_access.h"
 #include "quorate/repair/slot_messages.h"
 
@@ -26,13 +27,13 @@ namespace quorate::repair {
 class LocalKeys;
 class PageFetcher;
 
-class SlotPuller {
+class SlotPuller final : private storage::MergeListener {
  public:
   using Done = std::move_only_function<void(runtime::Status)>;
 
   // REQUIRES: the parts outlive it.
-  explicit SlotPuller(const RepairParts& parts);
-  ~SlotPuller();
+  SlotPuller(const RepairParts& parts, RangePuller& ranges);
+  ~SlotPuller() override;
   SlotPuller(const SlotPuller&) = delete;
   SlotPuller& operator=(const SlotPuller&) = delete;
 
@@ -84,6 +85,9 @@ class SlotPuller {
   void begin_walk(const PullRef& pull);
   void end_walk(Pull& pull);
   void apply(const PullRef& pull);
+  void will_apply(const object::Change& change) override;
+  void pull_announced(const PullRef& pull, std::vector<KeyName> keys);
+  void not_applied(const PullRef& pull, const char* why);
   void applied(const PullRef& pull);
   FetchAnswer take_page(Pull& pull);
   void conclude(const PullRef& pull);
@@ -94,6 +98,7 @@ class SlotPuller {
   void finish(const PullRef& pull, runtime::Status status);
 
   const RepairParts parts_;
+  RangePuller& ranges_;
   std::map<object::NodeId, Peer> peers_;  // all there ever were
   std::deque<PullRef> to_fetch_;
   std::bitset<object::kSlots> hurried_;  // since no pull was open

@@ -5,7 +5,8 @@
 // the keys still exist and fit one page, that page is their states. Otherwise it is a walk: the
 // slot's clock is noted, then all keys follow in the order of storage, page by page as the asker
 // asks, tombstones included, and at last what flushes of the slot cover. A walk sends the keys'
-// digests if the asker wants them, and the asker then requests the states that it lacks.
+// digests if the asker wants them, and the asker then requests the states that it lacks. A large
+// collection is only announced, and the asker pulls its ranges (range_puller.h).
 //
 // One request may carry the fetches of many slots. Nothing leaves before the journal has it, and a
 // response not before the connection has taken those before it. Nothing is remembered of the asking
@@ -19,6 +20,7 @@
 #include <string_view>
 #include <vector>
 
+#include "quorate/repair/range_source.h"
 #include "quorate/repair/recent_dots.h"
 #include "quorate/repair/replica_access.h"
 #include "quorate/repair/slot_messages.h"
@@ -51,7 +53,8 @@ class SlotSource {
   };
 
   // Serves both services from now on. REQUIRES: the parts outlive it.
-  SlotSource(const RepairParts& parts, const RecentDots& recent, Settings settings);
+  SlotSource(const RepairParts& parts, const RecentDots& recent, const RangeSource& ranges,
+             Settings settings);
   SlotSource(const SlotSource&) = delete;
   SlotSource& operator=(const SlotSource&) = delete;
 
@@ -61,10 +64,12 @@ class SlotSource {
   class Batch;
 
   void compare(std::string_view body, cluster::PeerCalls::Reply reply);
-  void fetch(std::string_view body, bool batched, cluster::PeerCalls::Reply reply);
+  void fetch(const object::NodeId& from, std::string_view body, bool batched,
+             cluster::PeerCalls::Reply reply);
 
   const RepairParts parts_;
   const RecentDots& recent_;
+  const RangeSource& ranges_;
   const Settings settings_;
   const uint64_t walk_;  // names this life's walks
   size_t page_weight_;   // what the next page is expected to weigh (SourcePage::weight)

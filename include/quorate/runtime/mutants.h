@@ -19,6 +19,11 @@ enum class Mutant : uint8_t {
   clock_without_rows,    // a slot's saved clock covers changes that its saved rows lack
   rows_ahead_trusted,    // what a record replaced is believed of rows that may be newer
   shared_row_unread,     // hashes collide, and a key is put beside others without their row
+  // Of large collections.
+  split_segment_emptied,       // the rest of a segment that is being split loses its saved elements
+  segments_compared_by_count,  // a segment with as many elements as were saved is taken for clean
+  segment_cold_before_commit,  // a segment leaves memory before its row is on disk
+  head_ahead_of_segments,      // the head has the key's context of a later time than the segments
   // Of clusters.
   write_back_removed,     // a read answers although another replica lacks what it found
   reply_before_copies,    // replies do not wait for other replicas
@@ -31,6 +36,8 @@ enum class Mutant : uint8_t {
   stale_keys_kept,        // a replica adopts a clock, and keeps keys that the source has removed
   late_changes_ignored,   // a key with an equal digest is left out although it changes afterwards
   digests_despite_ahead,  // digests are compared although a key has seen ahead of its slot clock
+  ranges_not_repeated,    // a transfer ends although a range has changed after it was compared
+  ranges_not_remembered,  // a key forgets the context of the replica that it was transferred from
   commit_records_lost,    // recovery forgets the transactions that were committed and not completed
   unsettled_slots_read,   // commands about all keys run on slots that may lack acknowledged keys
   reads_unvalidated,      // MGET and EXISTS do not check that their keys have stayed as they were

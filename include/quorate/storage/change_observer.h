@@ -30,6 +30,17 @@ class TrialObserver : public ChangeObserver {
   virtual void given_back(const object::Key& key, OwnedEntry entry) = 0;
 };
 
+// Hears of what may interfere with a transfer from another replica. Must not change the store.
+class MergeListener {
+ public:
+  virtual ~MergeListener() = default;
+  // Before ShardStore::apply() takes a change.
+  virtual void will_apply(const object::Change& change) = 0;
+  // Before all elements of a key are dropped at once, also those that its clock does not cover. A
+  // key without a name stands for all of its slot and database.
+  virtual void will_drop(const object::Key& /*key*/) {}
+};
+
 // Hears of every change that comes to be here, wherever it was made. Without an element it is of
 // the whole key; a key without a name stands for all of its slot, and of one database unless it is
 // RecordType::dropped. May look at the store, which is as before the change.

@@ -44,8 +44,8 @@ class ColdReader {
  public:
   // Results are in ascending order of their keys.
   using Done = std::move_only_function<void(std::vector<ColdResult>)>;
-  // Is called with each row that was found, on the thread that has read it.
-  using Prepare = std::function<void(ColdResult&)>;
+  // Is called with each row that was found, on the thread and in the transaction that has read it.
+  using Prepare = std::function<void(ColdResult&, RowStore::ReadTransaction&)>;
   using ScanDone = std::move_only_function<void(std::vector<ColdResult>, bool more)>;
   // Holds up the pool thread that calls it.
   using Pause = std::function<void(uint64_t delay_us)>;
@@ -64,7 +64,7 @@ class ColdReader {
   void read(std::vector<RowKey> keys, runtime::Executor& reply_to, Done done, Prepare prepare = {});
 
   // One row, read where the call is made: for what cannot wait.
-  ColdResult read_here(const RowKey& key) const;
+  ColdResult read_here(const RowKey& key, const Prepare& prepare = {}) const;
 
   // Rows from `from` on, while slot and db are those of `from`: at most `rows_max` of them, and
   // none more once they have `bytes_max` bytes (so at least one, if there is one). `more`: the

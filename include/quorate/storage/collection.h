@@ -16,6 +16,9 @@
 // What it saw ahead of that clock is in seen(). Only the totals of counters stay, as an element
 // that no client sees.
 //
+// A large collection is saved in segments (storage/segment_directory.h). Those in the middle of a
+// list or stream may be cold: whatever needs their elements may throw UnreadableSegment.
+//
 // Thread: the shard's. States and ids that are returned view the collection, until it changes.
 #pragma once
 
@@ -29,11 +32,14 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "quorate/object/causal_context.h"
 #include "quorate/object/object.h"
+#include "quorate/object/range_state.h"
 #include "quorate/storage/element_tree.h"
 #include "quorate/storage/entry_codec.h"
+#include "quorate/storage/scattered_dots.h"
 
 namespace quorate::storage {
 
@@ -86,11 +92,42 @@ class Collection {
     rare.next_look_ms = next_look_ms;
   }
 
-  const object::CausalContext& seen() const { return rare().seen; }
-  void set_seen(object::CausalContext seen) { make_rare().seen = std::move(seen); }
+  object::CausalContext seen() const { return rare().seen.context(); }
+  bool has_seen(const ScatteredDots::Run& dots) const {
+    return rare_ != nullptr && rare_->seen.covers(dots);
+  }
+  bool has_seen(object::Dot dot) const { return has_seen({dot.actor, dot.n, dot.n}); }
+  bool has_own_context() const { return rare().seen.runs() != 0; }
+  void set_seen(const object::CausalContext& seen) {
+    if (!seen.empty() || rare_ != nullptr) make_rare().seen = ScatteredDots(seen);
+  }
+  void add_seen(const ScatteredDots::Run& dots) { make_rare().seen.add(dots); }
+  // As ScatteredDots::drop_while(), for what the slot's clock has come to cover.
+  template <class IsKnown>
+  void forget_seen(IsKnown&& is_known) {
+    make_rare().seen.drop_while(is_known);
+  }
   // The sum of the digests of all versions (ActorTable::digest).
   uint64_t digest() const { return digest_; }
   size_t memory_bytes() const;
+  bool has_cold_segments() const { return full_bytes() != tree_.memory_bytes(); }
+  // With the segments that are cold.
+  size_t full_bytes() const;
+  // Of a long list or stream: about how much was written to it since mark_saved().
+  size_t unsaved_bytes() const { return rare().unsaved_bytes; }
+  void mark_saved() { make_rare().unsaved_bytes = 0; }
+  // Null unless it is saved in segments.
+  SegmentDirectory* segments() const { return rare().segments.get(); }
+  void set_segments(std::unique_ptr<SegmentDirectory> segments);
+  // As those of ElementTree.
+  void make_cold(const ColdLeaf& leaf) { tree_.make_cold(leaf); }
+  void make_resident(std::string_view from, std::vector<OwnedBlock> blocks) {
+    tree_.make_resident(from, std::move(blocks));
+  }
+  // The ids of a list's elements or a stream's entries; nothing for other types. A backlog grows at
+  // its end, and its middle is rarely used.
+  static std::optional<object::ElementRange> backlog_of(ElementType type);
+
   // Whether it is worth encoding it to ask PackedCollection::holds().
   bool may_be_packed() const;
   const ElementTree& tree() const { return tree_; }
@@ -109,15 +146,15 @@ class Collection {
   static RankId rank_id(uint64_t order, std::string_view member);
 
   // Calls visit(const ElementView&) for each element of type(), in no order that means anything,
-  // until it returns false.
+  // until it returns false. A view of a cold segment lasts for the call.
   template <class Visit>
   void visit(Visit&& visit) const {
-    bool on = true;
-    tree_.visit_blocks([&](const ElementBlock& block) {
-      for (size_t i = 0; on && i < block.size(); ++i) {
+    tree_.visit_blocks_while([&](const ElementBlock& block) {
+      for (size_t i = 0; i < block.size(); ++i) {
         const ElementView element = block.at(i);
-        if (is_shown(element)) on = visit(element);
+        if (is_shown(element) && !visit(element)) return false;
       }
+      return true;
     });
   }
   // Whether a client sees the element, apart from its expiry.
@@ -131,17 +168,14 @@ class Collection {
   // The payload of Form::collection, in a row or a record.
   size_t encoded_bytes() const;
   char* encode(char* out) const;  // returns its end
-  // The same in portions, between which the collection may change: first what comes before the
-  // elements, then those from `next` on, until they have `bytes_max` bytes and `next` is where to
-  // go on. True if none are left. An element that stays what it is is in one of the portions.
+  // What comes before the blocks in that.
   std::string encoded_head() const;
-  std::string first_id() const { return std::string(tree_.first_of(*tree_.place_at(0).leaf)); }
-  bool encode_portion(std::string& next, size_t bytes_max, RowBytes& out) const;
+  std::string first_id() const { return std::string(tree_.first_of(*tree_.place_at(0).leaf).id); }
   // Of another collection with the same elements, each as `renew` leaves its state.
   std::string encode_renewed(const std::function<void(EntryState&)>& renew) const;
   // Gives the elements dots from this one on, at the distances they have, and returns the last.
-  // Nothing, and nothing is changed, if an element is not just one value that its actor wrote, or
-  // they are far apart.
+  // Nothing, and nothing is changed, if an element is not just one value that its actor wrote, if
+  // they are far apart, or if some are cold.
   std::optional<object::Dot> renumber(object::Dot first);
   // Whether a client could have siblings of an element, or has merged it.
   bool is_simple() const;
@@ -150,10 +184,12 @@ class Collection {
   // Null if the bytes are malformed.
   static std::unique_ptr<Collection> decode(std::string_view bytes,
                                             const CollectionContext& context);
+  class Builder;
   // What can be said without reading the elements, also of a compressed payload. Empty or `string`
   // if the bytes are malformed.
   static object::CausalContext seen_in(std::string_view encoded);
   static ElementType type_in(std::string_view encoded);
+  static std::string_view blocks_in(std::string_view encoded);
   // Whether the bytes begin as encode() does; those of terse_collection.h do not.
   static bool is_encoded(std::string_view bytes);
 
@@ -166,7 +202,12 @@ class Collection {
   };
   // What few collections have.
   struct Rare {
-    object::CausalContext seen;
+    Rare();
+    ~Rare();
+
+    ScatteredDots seen;
+    std::unique_ptr<SegmentDirectory> segments;
+    size_t unsaved_bytes = 0;
     uint64_t next_expiry_ms = UINT64_MAX, next_look_ms = 0;
     size_t others = 0;  // elements of other types that could be seen
     std::optional<Newest> newest;
@@ -180,6 +221,7 @@ class Collection {
 
   const object::ActorTable& actors() const { return tree_.context().actors; }
   void count(const ElementView& element, int change);
+  void count_as(ElementType type, ptrdiff_t change);
   void rank(const ElementView& element, int change);
   void keep_ranks();
   void choose_type(const ElementView& set, bool was_newest);
@@ -194,6 +236,27 @@ class Collection {
   ElementType type_ = ElementType::hash;
 };
 static_assert(sizeof(Collection) == 64, "there may be millions of small ones");
+
+// Makes a collection from its blocks, best in the order of the tree.
+class Collection::Builder {
+ public:
+  // Takes the type and the context from the beginning of `encoded`.
+  Builder(std::string_view encoded, const CollectionContext& context);
+
+  // False if they are malformed; the builder is then good for nothing.
+  [[nodiscard]] bool add_blocks(std::string_view blocks);
+  // REQUIRES: as for ElementTree::add_cold_leaf(); the run is of a backlog.
+  void add_cold(const ColdLeaf& leaf);
+  const ElementTree& tree() const { return collection_->tree_; }
+  bool has_several_types() const { return collection_->shadows() != 0; }
+  // REQUIRES: no leaf is cold if has_several_types().
+  std::unique_ptr<Collection> finish();
+
+ private:
+  std::unique_ptr<Collection> collection_;
+  uint64_t highest_ = 0;
+  size_t counted_ = 0;
+};
 
 // PackedCollection: a small collection that was not changed lately, as its entry keeps it: the
 // bytes of Collection::encode(), which take half the memory. All elements but the key's expiry are

@@ -10,11 +10,13 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <span>
 #include <string>
 #include <string_view>
 
+#include "quorate/object/codec.h"
 #include "quorate/storage/entry.h"
 
 namespace quorate::storage {
@@ -42,6 +44,10 @@ class ElementBlock {
   // Puts the last element before the one at `index`. REQUIRES: bytes() <= kBytesMax.
   void move_last_to(size_t index);
 
+  // The block of a cold leaf (element_tree.h) has one element, whose dot has this actor.
+  static constexpr object::ActorId kColdActor{UINT32_MAX};
+  bool is_cold() const { return first_actor_ == kColdActor; }
+
   size_t size() const { return count_; }
   // Both valid until the block changes.
   ElementView at(size_t index) const;
@@ -65,6 +71,11 @@ class ElementBlock {
     object::Dot first_dot{};
     object::Hlc first_hlc = 0;
     std::string_view data;
+
+    static constexpr size_t kHeadBytesMax = 5 * object::PlaceWriter::kVarintBytesMax;
+    // Writes what precedes `data`, and returns its size.
+    size_t write_head(char* to) const;
+    static Packed read(object::ByteReader& in);
   };
   Packed packed() const { return {count_, {first_actor_, first_n_}, first_hlc_, {data(), used_}}; }
   // As a block of these elements would; `data` keeps the bytes. REQUIRES: there is one at least.
@@ -109,5 +120,10 @@ class ElementBlock {
   uint64_t first_n_ = 0;
   object::Hlc first_hlc_ = 0;
 };
+
+struct DestroyBlock {
+  void operator()(ElementBlock* block) const { ElementBlock::destroy(block); }
+};
+using OwnedBlock = std::unique_ptr<ElementBlock, DestroyBlock>;
 
 }  // namespace quorate::storage

@@ -37,6 +37,7 @@ enum class RecordType : uint8_t {
   dropped = 10,  // nothing of the slot is here any more: other nodes hold it; its dot is the last
                  // one that was issued
   commit = 11,   // the record of a distributed transaction, or its erasure (commit_records.h)
+  range = 12,    // a RangeState to be merged into the key; takes no dot
 };
 
 // What a put or a remove replaced, so that recovery need not read the row to count keys.
@@ -55,7 +56,7 @@ struct Record {
   std::string_view key;  // empty for flush
   // put, merged: everything; the others: dot and hlc (flush: one record per slot).
   EntryState state;
-  std::string_view context{};  // merged, joined, flushed, clock, commit: their encoded payload
+  std::string_view context{};  // merged, joined, flushed, clock, commit, range: the payload
   // put, merged: what the state is of, if not of the key itself (collection.h).
   std::string_view element{};
   // In recovery: of an operation that took long. Newer changes of the slot, to other keys, may have
@@ -76,8 +77,6 @@ std::optional<Record> decode_record(std::string_view& bytes);
 using RowBytes = boost::container::vector<char>;
 void append_row_header(RowBytes& out);
 void append_row_entry(RowBytes& out, std::string_view key, const EntryState& state);
-// What comes before the payload in a row of one entry.
-std::string row_head(std::string_view key, const EntryState& state, size_t payload_bytes);
 struct RowEntry {
   std::string_view key;
   EntryState state;

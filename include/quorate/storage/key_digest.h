@@ -11,11 +11,16 @@
 
 namespace quorate::storage {
 
-// Unlike digest_of(), this counts every reset of a counter, and tells tombstones apart by their
-// last change. REQUIRES: `state` is not compressed unless it is a plain string, and a collection is
+// The sum of ActorTable::digest over all versions. Unlike digest_of(), it counts every reset of a
+// counter. REQUIRES: as for key_digest().
+uint64_t versions_digest(const EntryState& state, const object::ActorTable& actors);
+// Of the name and all versions. Tombstones without versions are told apart by their last
+// change. REQUIRES: `state` is not compressed unless it is a plain string, and a collection is
 // in memory or packed.
 uint64_t key_digest(uint16_t db, std::string_view name, const EntryState& state,
                     const object::ActorTable& actors);
+// The same from versions_digest(), if that is not 0.
+uint64_t key_digest(uint16_t db, std::string_view name, uint64_t versions);
 // The part of a digest that depends on the key's name alone.
 constexpr uint16_t name_tag(uint64_t digest) { return static_cast<uint16_t>(digest); }
 

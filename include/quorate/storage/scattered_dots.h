@@ -19,7 +19,10 @@ class ScatteredDots {
  public:
   using Run = object::CausalContext::Run;
 
-  explicit ScatteredDots(const object::CausalContext& dots) {
+  ScatteredDots() = default;
+  explicit ScatteredDots(const object::CausalContext& dots) { join(dots); }
+
+  void join(const object::CausalContext& dots) {
     for (const Run& run : dots.runs()) add(run);
   }
 
@@ -44,6 +47,15 @@ class ScatteredDots {
     if (next == runs_.begin()) return false;
     const auto& [first, last] = *std::prev(next);
     return first.actor == run.actor && last >= run.last;
+  }
+
+  // Removes the first runs, as long as is_known(run). True if none is left.
+  template <class IsKnown>
+  bool drop_while(IsKnown&& is_known) {
+    for (auto at = runs_.begin(); at != runs_.end(); at = runs_.erase(at)) {
+      if (!is_known(Run{at->first.actor, at->first.n, at->second})) return false;
+    }
+    return true;
   }
 
   [[nodiscard]] size_t runs() const { return runs_.size(); }

@@ -66,6 +66,7 @@ class Compressor;
 class ExpiryCycle;
 class RemovalMemory;
 class Residency;
+class SegmentPager;
 class Trial;
 struct DictionarySet;
 
@@ -162,6 +163,12 @@ class ShardStore {
   Entry* make_entry(std::string_view name, const EntryState& state) const;
   // What Collection::encode() wrote; empty if it is malformed.
   std::unique_ptr<Collection> unpack(std::string_view encoded) const;
+  const CollectionContext& collection_context() const { return collections_; }
+  // Whether it is saved in segments and transferred in ranges.
+  bool is_large(const Collection& elements) const {
+    return elements.tree().memory_bytes() > settings_.large_collection_bytes ||
+           elements.has_cold_segments();
+  }
   // Marks a use for eviction.
   void touch(const object::Key& key, Entry* entry);
   // Null, as at first, while no other node needs to know of uses.
@@ -294,8 +301,8 @@ class ShardStore {
   // clock outlives every flush, the own ones included: versions that they superseded may still
   // come. Hence such keys stay in memory until the clock says it.
   runtime::Status apply(const object::Change& change, bool all_loaded = false);
-  // Calls `hear` from now on before apply() takes a change; null: there is no listener.
-  void tell_before_apply(std::function<void(const object::Change&)> hear);
+  void add_listener(MergeListener& listener) { merge_listeners_.push_back(&listener); }
+  void remove_listener(MergeListener& listener) { std::erase(merge_listeners_, &listener); }
   // Whether a key of the slot has seen a change that the slot's clock does not cover.
   bool keys_see_ahead(uint16_t slot);
   // Whether keys of the flush's (slot, db) are not in memory and not all of them go. REQUIRES:
@@ -322,7 +329,17 @@ class ShardStore {
   // a:2 was lost.
   // A key that is absent there, though the clock covers the state's dots, was flushed or reaped; it
   // does not come back. Unless the receiver knows of just the same changes: then it has lost it.
-  std::optional<object::Change> state_of(const object::Key& key, std::string& scratch) const;
+  //
+  // For a replica that takes ranges, a large collection is only announced (RangeState). So is a key
+  // with versions that the slot clock does not cover yet; other replicas get it without those that
+  // it has from an unfinished transfer.
+  enum class Ranges : uint8_t { no, yes };
+  std::optional<object::Change> state_of(const object::Key& key, std::string& scratch,
+                                         Ranges ranges = Ranges::no) const;
+  // Whether state_of() would announce it.
+  bool needs_ranges(uint16_t slot, const Entry& entry) const;
+  // All that the key has seen, filled in with the slot clock. REQUIRES: as for put().
+  object::CausalContext seen_by(const object::Key& key) const;
   // A stretch of keys by their hashes.
   struct Portion {
     std::optional<uint64_t> end;       // where the next one begins; nothing: this was the last
@@ -396,6 +413,8 @@ class ShardStore {
   void reset_statistics() {
     statistics_.expired_keys = statistics_.evicted_keys = 0;
     statistics_.demoted_keys = statistics_.loaded_keys = 0;
+    statistics_.segments_released = statistics_.segments_loaded = 0;
+    statistics_.segments_waited_for = 0;
   }
   // How many there were in this life, of keys and elements. Thread: any.
   uint64_t changes() const { return changes_.load(std::memory_order_relaxed); }
@@ -422,8 +441,10 @@ class ShardStore {
   friend class DigestScan;
   friend class ExpiryCycle;
   friend class PortionLoad;
+  friend class RangeMerge;
   friend class RemovalMemory;
   friend class Residency;
+  friend class SegmentPager;
   friend class Trial;
 
   struct Spot;
@@ -455,6 +476,8 @@ class ShardStore {
   Entry* store(const object::Key& key, Entry* before, const EntryState& state);
   Entry* store(Spot& at, const EntryState& state);
   Entry* store_element(Spot& at, const EntryState& state);
+  template <class Change>
+  void resize(const object::Key& key, Entry* entry, Change&& change);
   void count_change(const object::Key& key, Entry* before, bool visible, uint64_t expiry_ms);
   void drop(const object::Key& key, Entry* before, const EntryState& state);
   void flush_at_once(const object::Key& place, const EntryState& state);
@@ -480,7 +503,16 @@ class ShardStore {
   bool is_later(object::Dot dot, object::Hlc hlc, const EntryState& than) const;
   bool replaces(const object::Change& change, const Spot& at) const;
   bool misses(const RowKey& row);
+  runtime::Status apply_to_key(const object::Change& change);
   runtime::Status apply_merging(Spot at, const object::Change& change);
+  void apply_to_element(Spot& at, const object::Delta& delta, const object::Change& change);
+  bool merges_in_place(const Entry* entry) const;
+  void merge_range(const object::Key& key, const object::RangeState& state, object::Dot dot,
+                   object::Hlc hlc, std::string_view encoded = {});
+  bool has_seen(const object::Key& key, const Collection* elements, object::Dot dot) const;
+  Entry* remember_superseded(const Spot& at, Entry* entry, const object::CausalContext& dots);
+  void tell_of_drop(const object::Key& key) const;
+  bool covers_slot(const object::CausalContext& context, uint16_t slot, uint16_t db) const;
   bool store_joined(const object::Key& key, Entry* entry, const object::Object& full,
                     object::Dot dot, object::Hlc hlc);
   bool has_lost_some(const object::Key& key, const Entry* entry, const object::Object& whole) const;
@@ -500,7 +532,6 @@ class ShardStore {
   bool flushes_to_save(uint16_t slot, uint16_t db) const;
   bool flushed_ahead(uint16_t slot, uint16_t db) const;
   object::SlotClock clock_for(uint16_t slot, uint16_t db) const;
-  object::SlotClock clock_for(const Spot& at) const;
   object::Object with_state(const object::Key& key, object::Object record,
                             const object::Delta& full) const;
   object::Object with_change(const Spot& at, const object::Delta& delta) const;
@@ -531,6 +562,7 @@ class ShardStore {
   Table table_;
   SlotClocks clocks_;
   const object::ActorTable& actors_;
+  const std::unique_ptr<SegmentPager> pager_;
   const CollectionContext collections_;
   object::HlcClock hlc_;
   bool keeps_all_ = false, hides_due_ = false;
@@ -547,7 +579,7 @@ class ShardStore {
   };
   boost::unordered_flat_map<std::pair<uint16_t, uint16_t>, Flushes> flushed_;
   // What keys of a (slot, db) saw beyond the slot clock, when last looked at. They are in memory …
-  boost::unordered_flat_map<std::pair<uint16_t, uint16_t>, object::CausalContext> seen_ahead_;
+  boost::unordered_flat_map<std::pair<uint16_t, uint16_t>, ScatteredDots> seen_ahead_;
   std::vector<RowKey> contexts_on_disk_;  // … but for those, until recovery has read them
   struct Part {
     uint64_t operation = 0;  // 0: none is under way
@@ -574,7 +606,7 @@ class ShardStore {
   std::function<void(uint16_t, runtime::Task)> take_turn_;
   std::function<void(const object::Key&, Loss)> hear_loss_;  // may be null
   HearWrite hear_write_;
-  std::function<void(const object::Change&)> hear_apply_;  // may be null
+  std::vector<MergeListener*> merge_listeners_;
   bool journal_failed_ = false;  // a sync has failed: only a checkpoint makes what it holds durable
   std::function<void()> on_synced_;
   std::vector<std::pair<uint64_t, std::function<void()>>> sync_waiters_;

@@ -20,6 +20,8 @@ namespace quorate::storage {
 
 class SlotClocks {
  public:
+  using Run = object::CausalContext::Run;
+
   SlotClocks(unsigned shard, unsigned shards, object::ActorId actor)
       : shards_(shards),
         actor_(actor),
@@ -91,6 +93,16 @@ class SlotClocks {
     }
   }
 
+  bool covers_run(uint16_t slot, const Run& run) const {
+    const bool own = run.actor == actor_ && run.last > forgotten(slot);
+    if (own && run.first > forgotten(slot)) return run.last <= own_[slot / shards_];
+    const ScatteredDots* const scattered = scattered_of(slot);
+    if (scattered != nullptr && !own) return scattered->covers(run);
+    object::CausalContext wanted;
+    wanted.add_run(run);
+    return own ? clock(slot).covers(wanted) : others_[slot / shards_].covers(wanted);
+  }
+
   bool covers(uint16_t slot, const object::CausalContext& dots) const {
     return std::ranges::all_of(dots.runs(), [&](const Run& run) { return covers_run(slot, run); });
   }
@@ -155,18 +167,7 @@ class SlotClocks {
   object::ActorId actor() const { return actor_; }
 
  private:
-  using Run = object::CausalContext::Run;
   static constexpr size_t kRunsMax = 512;  // of a context: each life of each node is one
-
-  bool covers_run(uint16_t slot, const Run& run) const {
-    const bool own = run.actor == actor_ && run.last > forgotten(slot);
-    if (own && run.first > forgotten(slot)) return run.last <= own_[slot / shards_];
-    const ScatteredDots* const scattered = scattered_of(slot);
-    if (scattered != nullptr && !own) return scattered->covers(run);
-    object::CausalContext wanted;
-    wanted.add_run(run);
-    return own ? clock(slot).covers(wanted) : others_[slot / shards_].covers(wanted);
-  }
 
   const ScatteredDots* scattered_of(uint16_t slot) const {
     if (scattered_.empty()) [[likely]]

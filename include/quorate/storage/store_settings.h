@@ -44,9 +44,9 @@ struct StoreSettings {
   // Up to this size a checkpoint takes a slot in one turn, which saves it exactly as its clock
   // says: recovery then need not read its rows.
   uint32_t checkpoint_whole_slot_keys = 1024;
-  // What takes longer than a turn should: a larger collection is copied by checkpoints in portions
-  // of this size, between which it may change, made on another thread when it is loaded, and given
-  // to another key in parts.
+  // What takes longer than a turn should: a larger collection is saved in segments of a quarter of
+  // this size, transferred in ranges, made on another thread when it is loaded, and given to
+  // another key in parts.
   uint64_t large_collection_bytes = 512ull << 10;
   // Of rows that a checkpoint gathers before it has them committed.
   uint64_t checkpoint_batch_bytes = 4ull << 20;
@@ -58,6 +58,9 @@ struct StoreStatistics {
   uint64_t checkpoint_rows_last = 0, checkpoint_us_last = 0;
   uint64_t checkpoint_completed_ms = 0;  // when the last one was; 0: none yet
   uint64_t damaged_rows = 0;
+  // Of backlogs: segments that left memory, that came back, and that were read while the shard
+  // waited.
+  uint64_t segments_released = 0, segments_loaded = 0, segments_waited_for = 0;
 };
 
 // Of what is in memory.

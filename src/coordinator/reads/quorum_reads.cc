@@ -61,8 +61,10 @@ struct QuorumReads::Check {
 
 QuorumReads::QuorumReads(Parts parts, QuorumReadSettings settings)
     : parts_(parts), settings_(settings) {
-  parts_.calls.serve(kService, [this](const NodeId&, std::string_view body,
-                                      cluster::PeerCalls::Reply reply) { serve(body, reply); });
+  parts_.calls.serve(
+      kService, [this](const NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply) {
+        serve(from, body, reply);
+      });
 }
 
 void QuorumReads::set_view(std::shared_ptr<const ClusterView> view) {
@@ -263,18 +265,27 @@ void QuorumReads::answered(Batch& batch, cluster::PeerCalls::Answer answer) {
     }
   }
   if (differing.empty()) return;
-  const std::string_view states = answer->substr(answer->size() - in.remaining());
-  parts_.replicator.apply(batch.to, states,
-                          [this, from = batch.to, differing = std::move(differing)](
-                              repair::ReplicaAccess::Applied applied) {
-                            for (const auto& [check, theirs] : differing) {
-                              if (applied == repair::ReplicaAccess::Applied::yes) {
-                                compare_again(from, check, theirs);
-                              } else {
-                                no_answer(check);
-                              }
-                            }
-                          });
+  merge_states(batch.to, answer->substr(answer->size() - in.remaining()), std::move(differing));
+}
+
+// `differing`: the checks, each with the other replica's digest. A large collection is pulled in
+// ranges, for which no other key waits.
+void QuorumReads::merge_states(const NodeId& from, std::string_view states,
+                               std::vector<std::pair<CheckRef, uint64_t>> differing) {
+  const auto go_on = [this, from](const std::pair<CheckRef, uint64_t>& of, bool merged) {
+    merged ? compare_again(from, of.first, of.second) : no_answer(of.first);
+  };
+  for (const repair::KeyName& large : repair::announced_keys(states)) {
+    std::erase_if(differing, [&](const auto& of) {
+      if (of.first->key.db != large.db || of.first->key.name != large.name) return false;
+      parts_.range_puller.pull(large, from,
+                               [=](const auto& status) { go_on(of, status.has_value()); });
+      return true;
+    });
+  }
+  parts_.replicator.apply(from, states, [go_on, differing = std::move(differing)](auto applied) {
+    for (const auto& of : differing) go_on(of, applied == repair::ReplicaAccess::Applied::yes);
+  });
 }
 
 void QuorumReads::no_answer(const CheckRef& check) {
@@ -310,14 +321,10 @@ void QuorumReads::compare_again(const NodeId& from, const CheckRef& check, uint6
           check->offered.emplace_back(from, ours);
         }
         const bool shown = storage::is_visible(parts_.coordinator.store().find(check->key));
-        std::string scratch, body;
-        const auto state = state_of(check->key, scratch);
+        std::string scratch;
+        const auto state = state_of(check->key, from, scratch);
         if (!state) return even_out(check, ours);
-        object::ChangeWriter writer(parts_.actors);
-        writer.add(*state);
-        writer.finish(body);
-        ++statistics_.repaired_there;
-        parts_.replicator.push(from, body, [this, check, missing, shown, ours](bool applied) {
+        write_back(from, check, *state, [this, check, missing, shown, ours](bool applied) {
           if (!applied) return no_answer(check);
           if (missing && shown) return restart(check);
           even_out(check, ours);
@@ -327,11 +334,32 @@ void QuorumReads::compare_again(const NodeId& from, const CheckRef& check, uint6
 
 // What brings another replica's key up to this one's. Of a key that is absent only flushes can say
 // that it was removed.
-std::optional<object::Change> QuorumReads::state_of(const object::Key& key,
+std::optional<object::Change> QuorumReads::state_of(const object::Key& key, const NodeId& to,
                                                     std::string& scratch) const {
   const storage::ShardStore& store = parts_.coordinator.store();
-  auto change = store.state_of(key, scratch);
-  return change ? change : store.flushes_of(key.slot, key.db, scratch);
+  try {
+    auto change = store.state_of(key, scratch, parts_.range_source.ranges_for(to));
+    return change ? change : store.flushes_of(key.slot, key.db, scratch);
+  } catch (const storage::UnreadableSegment&) {
+    return std::nullopt;  // the digests go on differing
+  }
+}
+
+void QuorumReads::write_back(const NodeId& to, const CheckRef& check, const object::Change& state,
+                             std::move_only_function<void(bool applied)> done) {
+  ++statistics_.repaired_there;
+  if (state.kind == object::ChangeKind::range) {
+    // The replica may lack much of it, while another has it all.
+    if (next_is_healthy(*check)) ask_next(check);
+    return parts_.range_puller.push(
+        {state.db, std::string(state.key)}, to,
+        [done = std::move(done)](const auto& status) mutable { done(status.has_value()); });
+  }
+  object::ChangeWriter writer(parts_.actors);
+  writer.add(state);
+  std::string body;
+  writer.finish(body);
+  parts_.replicator.push(to, body, std::move(done));
 }
 
 // The one that differed has what is here. Enough, if only one was to be asked and W is two; else
@@ -423,8 +451,9 @@ void QuorumReads::finish(const CheckRef& check, const runtime::Status& status) {
 // One message of questions, until all keys have been looked at.
 class QuorumReads::Serving : public std::enable_shared_from_this<Serving> {
  public:
-  Serving(QuorumReads& reads, std::string_view body, cluster::PeerCalls::Reply reply)
-      : reads_(reads), body_(body), reply_(reply), states_(reads.parts_.actors) {}
+  Serving(QuorumReads& reads, const NodeId& from, std::string_view body,
+          cluster::PeerCalls::Reply reply)
+      : reads_(reads), from_(from), body_(body), reply_(reply), states_(reads.parts_.actors) {}
 
   void start() {
     object::ByteReader in(body_);
@@ -474,7 +503,7 @@ class QuorumReads::Serving : public std::enable_shared_from_this<Serving> {
           question.ours != question.digest && states_.bytes() > reads_.settings_.states_bytes_max;
       if (question.ours != question.digest && !question.later) {
         std::string scratch;
-        if (const auto state = reads_.state_of(question.key, scratch)) states_.add(*state);
+        if (const auto state = reads_.state_of(question.key, from_, scratch)) states_.add(*state);
       }
     }
     one_done();
@@ -507,6 +536,7 @@ class QuorumReads::Serving : public std::enable_shared_from_this<Serving> {
   }
 
   QuorumReads& reads_;
+  const NodeId from_;
   const std::string body_;
   cluster::PeerCalls::Reply reply_;
   std::vector<Question> questions_;
@@ -515,8 +545,9 @@ class QuorumReads::Serving : public std::enable_shared_from_this<Serving> {
   bool failed_ = false;
 };
 
-void QuorumReads::serve(std::string_view body, cluster::PeerCalls::Reply reply) {
-  std::make_shared<Serving>(*this, body, reply)->start();
+void QuorumReads::serve(const NodeId& from, std::string_view body,
+                        cluster::PeerCalls::Reply reply) {
+  std::make_shared<Serving>(*this, from, body, reply)->start();
 }
 
 }  // namespace quorate::coordinator

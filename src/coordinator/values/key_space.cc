@@ -15,6 +15,8 @@ namespace {
 
 using storage::Form;
 
+// A larger collection is written element by element, not as one journal record.
+constexpr size_t kRecordedWholeBytes = 64u << 20;
 // Another new key with the same remainder of its hash makes a transaction fail needlessly.
 constexpr size_t kRemainders = 65'536;
 
@@ -114,7 +116,8 @@ void KeySpace::copy(const KeyRef& from, KeyRef& to) {
   if (from.type() == storage::ElementType::string && !from.in_pieces()) {
     return put(to, std::string(text(from, scratch)), expiry_ms);
   }
-  if (!store_.replicated() && elements(from).is_simple()) {
+  if (!store_.replicated() && elements(from).full_bytes() <= kRecordedWholeBytes &&
+      elements(from).is_simple()) {
     note_if_new(to);
     refresh(to, store_.put_copy(to.key, to.entry, elements(from), expiry_ms));
     return tell(to.key);
@@ -131,8 +134,11 @@ void KeySpace::copy(const KeyRef& from, KeyRef& to) {
 
 void KeySpace::rename(KeyRef& from, KeyRef& to) {
   note_if_new(to);
+  const storage::Collection* const moved = from.entry->collection();
+  const bool at_once =
+      !store_.replicated() && moved != nullptr && moved->full_bytes() <= kRecordedWholeBytes;
   storage::Entry* const renamed =
-      store_.replicated() ? nullptr : store_.rename(from.key, from.entry, to.key, to.entry);
+      !at_once ? nullptr : store_.rename(from.key, from.entry, to.key, to.entry);
   if (renamed == nullptr) {
     copy(from, to);
     return remove(from);
@@ -295,8 +301,11 @@ void KeySpace::remove_element(KeyRef& ref, std::string_view id) {
 
 bool KeySpace::keeps_rest(const KeyRef& ref, size_t gone) const {
   constexpr size_t kMany = 1024;
-  return gone >= kMany && !store_.replicated() && gone > elements(ref).tree().size() / 2 &&
-         elements(ref).is_simple();
+  if (gone < kMany || store_.replicated()) return false;
+  const storage::Collection& all = elements(ref);
+  const size_t size = all.tree().size();
+  return gone > size / 2 && all.full_bytes() / size * (size - gone) <= kRecordedWholeBytes &&
+         all.is_simple();
 }
 
 void KeySpace::keep_elements(KeyRef& ref, const std::vector<std::string>& ids) {
@@ -311,10 +320,10 @@ void KeySpace::keep_elements(KeyRef& ref, const std::vector<std::string>& ids) {
 }
 
 void KeySpace::remove_run(KeyRef& ref, size_t first, size_t count) {
-  const storage::ElementTree& tree = elements(ref).tree();
   std::vector<std::string> ids;
   const auto take = [&](size_t from, size_t to) {
     if (from == to) return;
+    const storage::ElementTree& tree = elements(ref).tree();
     storage::ElementPlace place = tree.place_at(from);
     do {
       ids.emplace_back(place.element().id);
@@ -322,12 +331,17 @@ void KeySpace::remove_run(KeyRef& ref, size_t first, size_t count) {
   };
   if (keeps_rest(ref, count)) {
     take(0, first);
-    take(first + count, tree.size());
+    take(first + count, elements(ref).tree().size());
     return keep_elements(ref, ids);
   }
-  take(first, first + count);
-  // The last first: a block moves what stands behind.
-  for (const std::string& id : ids | std::views::reverse) remove_element(ref, id);
+  // In portions, so that a backlog on disk passes through memory. In each the last goes first,
+  // because a block moves what stands behind.
+  constexpr size_t kPortion = 1024;
+  for (size_t left = count; left > 0; left -= ids.size()) {
+    ids.clear();
+    take(first, first + std::min(left, kPortion));
+    for (const std::string& id : ids | std::views::reverse) remove_element(ref, id);
+  }
 }
 
 void KeySpace::forget_element(KeyRef& ref, std::string_view id) {

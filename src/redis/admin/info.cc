@@ -58,6 +58,9 @@ void add_statistics(storage::StoreStatistics& to, const storage::StoreStatistics
   to.expired_keys += from.expired_keys;
   to.evicted_keys += from.evicted_keys;
   to.demoted_keys += from.demoted_keys;
+  to.segments_released += from.segments_released;
+  to.segments_loaded += from.segments_loaded;
+  to.segments_waited_for += from.segments_waited_for;
   to.loaded_keys += from.loaded_keys;
   to.damaged_rows += from.damaged_rows;
   to.checkpoint_failures += from.checkpoint_failures;

@@ -263,6 +263,9 @@ void write_stats(const NodeFacts& facts, InfoSection& out) {
   out.field("forwarded_commands", engine.forwarded_commands);
   out.field("peer_commands", engine.peer_commands);
   out.field("demoted_keys", store.demoted_keys);
+  out.field("demoted_segments", store.segments_released);
+  out.field("loaded_segments", store.segments_loaded);
+  out.field("blocking_segment_reads", store.segments_waited_for);
   out.field("loaded_keys", store.loaded_keys);
 }
 

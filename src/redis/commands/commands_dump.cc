@@ -175,12 +175,10 @@ std::optional<DumpOptions> dump_options(Args args) {
   return options;
 }
 
-// The number of elements counts, too, because not all of them need to be in memory.
 bool is_large_collection(CommandContext& context, const KeyRef& key) {
-  constexpr size_t kElementBytesMin = 32;
-  const uint64_t large = context.engine.store().settings().large_collection_bytes;
-  return key.type() != storage::ElementType::string &&
-         (key.entry->memory_bytes() > large || context.space.size(key) > large / kElementBytesMin);
+  const storage::Collection* const elements = key.entry->collection();
+  return key.type() != storage::ElementType::string && elements != nullptr &&
+         context.engine.store().is_large(*elements);
 }
 
 RdbKey file_key(const KeyRef& key, RdbEncoding encoding) {

@@ -196,7 +196,7 @@ std::vector<size_t> positions_of(const ListRef& list, std::string_view value,
   const auto wanted = static_cast<size_t>(options.count.value_or(1));
   int64_t to_skip = std::abs(options.rank) - 1, looked_at = 0;
   size_t index = list.index_of(on ? End::front : End::back);
-  list.visit_from(index, on ? Way::on : Way::back, [&](std::string_view here) {
+  list.search_from(index, on ? Way::on : Way::back, [&](std::string_view here) {
     if (here == value && to_skip-- <= 0) found.push_back(index);
     on ? ++index : --index;
     const bool enough = wanted != 0 && found.size() == wanted;

@@ -109,7 +109,7 @@ std::string GuestKeys::list_elements(coordinator::KeySpace& space,
   object::ByteWriter out(listed);
   tree.visit_blocks_from(first, [&](const storage::ElementBlock& block) {
     if (!listed.empty() && listed.size() >= bytes_max) {
-      next = tree.first_of(block);
+      next = tree.first_of(block).id;
       return false;
     }
     for (size_t i = 0; i < block.size(); ++i) {

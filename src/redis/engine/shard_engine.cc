@@ -326,10 +326,15 @@ void ShardEngine::run(const Request& request, OutputBuffer& out, ClientState* cl
   store().forget_expanded();
   if (role_sees_requests_) [[unlikely]]
     note_request_for_role(request);
-  if (key_events_->follows_absence()) [[unlikely]] {
-    key_events_->run(context);
-  } else {
-    spec.handler(context);
+  try {
+    if (key_events_->follows_absence()) [[unlikely]] {
+      key_events_->run(context);
+    } else {
+      spec.handler(context);
+    }
+  } catch (const storage::UnreadableSegment& error) {
+    out.truncate(reply_begin);
+    reply.error(std::string("ERR the key could not be read from disk: ") + error.what());
   }
   if (weight != 0) times_->took(request, client, times_->now_us() - began_us, weight);
   const size_t reply_bytes = out.size() - reply_begin;

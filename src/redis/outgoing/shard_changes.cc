@@ -163,7 +163,11 @@ void ShardChanges::send() {
   while (!order_.empty() && batch.bytes < kBatchBytesMax) {
     const std::string id = std::move(order_.front());
     order_.pop_front();
-    write(batch, id);
+    try {
+      write(batch, id);
+    } catch (const storage::UnreadableSegment&) {
+      batch.lost = true;  // the replica starts over, and its new copy reports the error
+    }
   }
   if (batch.parts.empty() && batch.flushed.empty() && !batch.lost) return;
   sending_ = true;

@@ -392,7 +392,8 @@ bool Session::gives_much(const Request& request) const {
   const storage::Entry* const entry = engine_.store().find(request.keys[0]);
   const size_t at_once = engine_.store().settings().large_collection_bytes *
                          (request.spec->is_quick ? kMovedFaster : 1);
-  return entry != nullptr && entry->memory_bytes() > at_once &&
+  const storage::Collection* const elements = entry == nullptr ? nullptr : entry->collection();
+  return elements != nullptr && (entry->memory_bytes() > at_once || elements->has_cold_segments()) &&
          storage::type_of(entry->state()) != storage::ElementType::string;
 }
 

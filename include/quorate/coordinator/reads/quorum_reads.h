@@ -27,6 +27,8 @@
 #include "quorate/coordinator/replication/latency_histogram.h"
 #include "quorate/coordinator/replication/replicator.h"
 #include "quorate/object/key.h"
+#include "quorate/repair/range_puller.h"
+#include "quorate/repair/range_source.h"
 #include "quorate/runtime/loop.h"
 
 namespace quorate::coordinator {
@@ -49,6 +51,8 @@ class QuorumReads {
     Replicator& replicator;
     const object::ActorTable& actors;
     const CatchUp& catch_up;
+    const repair::RangeSource& range_source;
+    repair::RangePuller& range_puller;
   };
   struct Statistics {
     uint64_t checks = 0;
@@ -106,8 +110,13 @@ class QuorumReads {
   void hedge_late_ones();
   void hedge(const Batch& batch);
   void answered(Batch& batch, cluster::PeerCalls::Answer answer);
+  void merge_states(const object::NodeId& from, std::string_view states,
+                    std::vector<std::pair<CheckRef, uint64_t>> differing);
   void compare_again(const object::NodeId& from, const CheckRef& check, uint64_t theirs);
-  std::optional<object::Change> state_of(const object::Key& key, std::string& scratch) const;
+  std::optional<object::Change> state_of(const object::Key& key, const object::NodeId& to,
+                                         std::string& scratch) const;
+  void write_back(const object::NodeId& to, const CheckRef& check, const object::Change& state,
+                  std::move_only_function<void(bool applied)> done);
   void even_out(const CheckRef& check, uint64_t digest);
   bool holder_may_lack(const object::Key& key) const;
   void restart(const CheckRef& check);
@@ -119,7 +128,7 @@ class QuorumReads {
   unsigned any_of_both(uint16_t slot, unsigned quorum) const;
   void fail(const CheckRef& check);
   static void finish(const CheckRef& check, const runtime::Status& status);
-  void serve(std::string_view body, cluster::PeerCalls::Reply reply);
+  void serve(const object::NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply);
 
   const Parts parts_;
   const QuorumReadSettings settings_;

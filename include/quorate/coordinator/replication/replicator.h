@@ -153,6 +153,9 @@ class Replicator final : public storage::ChangeObserver,
   void intern(std::vector<object::Actor> actors, Interned done) override {
     parts_.directory.intern(std::move(actors), std::move(done));
   }
+  void when_ready(const object::Key& key, Ready run) override {
+    parts_.coordinator.when_ready(key, std::move(run));
+  }
   void after_journal(runtime::Task task) override {
     parts_.coordinator.after_journal(std::move(task));
   }

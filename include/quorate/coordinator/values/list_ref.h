@@ -4,6 +4,7 @@
 // shard's.
 #pragma once
 
+#include <algorithm>
 #include <string>
 
 #include "quorate/coordinator/values/collection_ref.h"
@@ -35,6 +36,30 @@ class ListRef : public CollectionRef {
       const storage::ElementView element = place.element();
       if (!elements().is_shown(element) || !visit(space_.text(element.state, scratch))) return;
     } while (tree().move(place, way));
+  }
+
+  // The same for a search, which keeps no value: what is on disk stays there.
+  template <class Visit>
+  void search_from(size_t index, Way way, Visit&& visit) const {
+    std::string scratch;
+    const bool on = way == Way::on;
+    size_t rank = rank_of(index);
+    for (bool more = true; more && rank < tree().size();) {
+      const storage::ElementTree::Leaf leaf = tree().leaf_at(rank);
+      size_t to_skip = on ? rank - leaf.begin : leaf.end - 1 - rank;
+      more = tree().visit_leaf(*leaf.block, way, [&](const storage::ElementBlock& block) {
+        const size_t skipped = std::min(to_skip, block.size());
+        to_skip -= skipped;
+        for (size_t i = skipped; i < block.size(); ++i) {
+          const storage::ElementView element = block.at(on ? i : block.size() - 1 - i);
+          if (!elements().is_shown(element) || !visit(space_.text(element.state, scratch))) {
+            return false;
+          }
+        }
+        return true;
+      });
+      rank = on ? leaf.end : leaf.begin - 1;  // wraps around before the first
+    }
   }
 
   // REQUIRES, of all that change the list: `value` views nothing of it.

@@ -1,0 +1,101 @@
+#include "quorate/repair/range_puller.h"
+
+#include <algorithm>
+#include <iterator>
+
+#include "repair/range_transfer.h"
+
+namespace quorate::repair {
+namespace {
+
+constexpr unsigned kStepsAtOnce = 4;
+constexpr uint64_t kPushTimeoutUs = 600'000'000;
+constexpr std::string_view kPulled = "\1";
+
+}  // namespace
+
+RangePuller::RangePuller(const RepairParts& parts, bool enabled) : parts_(parts) {
+  if (!enabled) return;
+  parts.calls.serve(kRangeService,
+                    [this](const object::NodeId& from, std::string_view body,
+                           cluster::PeerCalls::Reply reply) { serve(from, body, reply); });
+}
+
+RangePuller::~RangePuller() { parts_.store.remove_listener(*this); }
+
+void RangePuller::pull(const KeyName& key, const object::NodeId& from, Done done) {
+  if (pulls_.empty()) parts_.store.add_listener(*this);
+  const auto [at, is_first] = pulls_.try_emplace({key.db, key.name});
+  at->second.queued.push_back({from, std::move(done)});
+  if (is_first) begin_transfer(at->first);
+}
+
+void RangePuller::push(const KeyName& key, const object::NodeId& to, Done done) {
+  parts_.calls.call(
+      to, kRangeService, encode_range_request({key}),
+      cluster::Patience::while_healthy(kPushTimeoutUs),
+      [done = std::move(done)](cluster::PeerCalls::Answer response) mutable {
+        const bool pulled = response && *response == kPulled;
+        done(pulled ? runtime::Status() : runtime::fail("the other replica cannot pull the key"));
+      });
+}
+
+void RangePuller::serve(const object::NodeId& from, std::string_view body,
+                        cluster::PeerCalls::Reply reply) {
+  const auto request = decode_range_request(body);
+  const storage::StoreShape& shape = parts_.store.shape();
+  const bool is_here = request && request->key.db < shape.databases &&
+                       shape.owns(object::key_slot(request->key.name, request->key.db));
+  if (!is_here) return reply({});
+  pull(request->key, from,
+       [reply](const runtime::Status& status) { reply(status ? kPulled : std::string_view()); });
+}
+
+// It serves all that wait for the same source.
+void RangePuller::begin_transfer(const KeyId& id) {
+  Pulls& pulls = pulls_.at(id);
+  const object::NodeId from = pulls.queued.front().from;
+  for (Waiter& waiter : std::exchange(pulls.queued, {})) {
+    (waiter.from == from ? pulls.served : pulls.queued).push_back(std::move(waiter));
+  }
+  pulls.transfer = std::make_shared<RangeTransfer>(parts_, KeyName{id.first, id.second}, from);
+  ready_.push_back(id);
+  parts_.loop.post([this] { take_steps(); });
+}
+
+void RangePuller::take_steps() {
+  while (steps_ < kStepsAtOnce && !ready_.empty()) {
+    const KeyId id = std::move(ready_.front());
+    ready_.pop_front();
+    ++steps_;
+    pulls_.at(id).transfer->step([this, id](const runtime::Result<bool>& complete) {
+      --steps_;
+      parts_.loop.post([this] { take_steps(); });
+      if (!complete) return end_transfer(id, std::unexpected(complete.error()));
+      *complete ? end_transfer(id, {}) : ready_.push_back(id);
+    });
+  }
+}
+
+void RangePuller::end_transfer(const KeyId& id, const runtime::Status& status) {
+  Pulls& pulls = pulls_.at(id);
+  std::vector<Waiter> served = std::exchange(pulls.served, {});
+  if (!pulls.queued.empty()) {
+    begin_transfer(id);
+  } else if (pulls_.erase(id); pulls_.empty()) {
+    parts_.store.remove_listener(*this);
+  }
+  for (Waiter& waiter : served) waiter.done(status);
+}
+
+void RangePuller::will_apply(const object::Change& change) {
+  if (object::is_flush(change.kind) || change.kind == object::ChangeKind::range) return;
+  const auto at = pulls_.find({change.db, std::string(change.key)});
+  if (at != pulls_.end()) at->second.transfer->will_apply(change);
+}
+
+void RangePuller::will_drop(const object::Key& key) {
+  for (const auto& [id, pulls] : pulls_) pulls.transfer->will_drop(key);
+}
+
+}  // namespace quorate::repair

@@ -1,0 +1,141 @@
+#include "quorate/repair/range_source.h"
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+
+#include "quorate/storage/element_ranges.h"
+#include "quorate/storage/stored_object.h"
+
+#include "repair/key_elements.h"
+
+namespace quorate::repair {
+namespace {
+
+constexpr uint64_t kProbeTimeoutUs = 60'000'000;
+// In one response. A bound within a cold segment takes a read from disk.
+constexpr size_t kColdRangesMax = 16;
+
+// The changes of one response.
+class RangeBatch {
+ public:
+  RangeBatch(const RepairParts& parts, const object::Key& key, object::RangeState::Mode mode)
+      : key_(key),
+        entry_(*parts.store.find(key)),
+        writer_(parts.actors),
+        state_{mode, {}, {parts.store.seen_by(key), {}}} {}
+
+  // Returns the number of elements.
+  size_t add(const storage::ElementTree& tree, object::ElementRange range) {
+    object::Object::Elements& elements = state_.object.elements;
+    elements.clear();
+    storage::visit_range(tree, range, [&elements](const storage::ElementView& element) {
+      object::Object alone = storage::object_of(element.state);
+      elements.push_back({std::string(element.id), std::move(alone.elements.front().versions)});
+    });
+    if (!std::ranges::is_sorted(elements, {}, &object::Element::id)) {
+      std::ranges::sort(elements, {}, &object::Element::id);
+    }
+    state_.range = std::move(range);
+    writer_.add(range_change(key_, entry_.dot(), entry_.hlc(), state_, payload_));
+    return elements.size();
+  }
+  size_t bytes() const { return writer_.bytes(); }
+  std::string finish() {
+    std::string batch;
+    if (!writer_.empty()) writer_.finish(batch);
+    return batch;
+  }
+
+ private:
+  const object::Key& key_;
+  const storage::Entry& entry_;
+  object::ChangeWriter writer_;
+  object::RangeState state_;
+  std::string payload_;
+};
+
+}  // namespace
+
+RangeSource::RangeSource(const RepairParts& parts, Settings settings)
+    : parts_(parts), settings_(settings), incarnation_(parts.random.next()) {
+  if (!settings.enabled) return;
+  parts.bulk.serve(kRangeService, [this](const object::NodeId&, std::string_view body,
+                                         cluster::PeerCalls::Reply reply) { serve(body, reply); });
+}
+
+void RangeSource::on_connected(const object::NodeId& node) {
+  parts_.calls.call(node, kRangeService, {}, kProbeTimeoutUs, [this, node](const auto& response) {
+    if (response) {
+      older_.erase(node);
+    } else if (response.error() == cluster::CallFailure::unknown_service) {
+      older_.insert(node);
+    }
+  });
+}
+
+storage::ShardStore::Ranges RangeSource::ranges_for(const object::NodeId& node) const {
+  using Ranges = storage::ShardStore::Ranges;
+  return settings_.enabled && !older_.contains(node) ? Ranges::yes : Ranges::no;
+}
+
+// A malformed request gets no response; its timeout tells the requester.
+void RangeSource::serve(std::string_view body, cluster::PeerCalls::Reply reply) {
+  auto decoded = decode_range_request(body);
+  const storage::StoreShape& shape = parts_.store.shape();
+  if (!decoded || decoded->key.db >= shape.databases) return;
+  const auto request = std::make_shared<const RangeRequest>(*std::move(decoded));
+  const auto key = object::Key::of(request->key.name, request->key.db, shape.hash_seed);
+  if (!shape.owns(key.slot)) return;
+  ++statistics_.requests;
+  statistics_.bytes += body.size();
+  parts_.access.when_ready(key, [this, key, request, reply](const runtime::Status& status) {
+    std::string response;
+    try {
+      const bool is_here = status && parts_.store.find(key) != nullptr;
+      response = is_here ? respond(key, *request) : encode_range_response({});
+    } catch (const storage::UnreadableSegment&) {
+      response = encode_range_response({});
+    }
+    statistics_.bytes += response.size();
+    parts_.access.after_journal([reply, response = std::move(response)]() mutable {
+      reply.when_free([reply, response = std::move(response)] { reply(response); });
+    });
+  });
+}
+
+std::string RangeSource::respond(const object::Key& key, const RangeRequest& request) {
+  using Mode = object::RangeState::Mode;
+  using Outcome = RangeResponse::Outcome;
+  const KeyElements elements(parts_.store, key);
+  const storage::ElementTree& tree = elements.tree();
+  const Mode mode = request.unites ? Mode::unite : Mode::merge;
+  RangeBatch batch(parts_, key, request.ranges.empty() ? Mode::announce : mode);
+  RangeResponse response{(incarnation_ + 2 * parts_.store.dropped_slots()) | 1};
+  if (request.ranges.empty()) {
+    const storage::Entry* const entry = parts_.store.find(key);
+    response.versions_digest = tree.sum().digest;
+    response.shown_digest = storage::is_visible(entry) ? parts_.store.digest_of(*entry) : 0;
+    batch.add(tree, object::ElementRange::none());
+  }
+  for (const RangeRequest::Range& range : request.ranges) {
+    const bool has_read_enough =
+        elements.has_cold_segments() && response.outcomes.size() == kColdRangesMax;
+    if (batch.bytes() >= settings_.page_bytes || has_read_enough) break;
+    const bool equal = storage::sums_of(tree, range.ids).inside().digest == range.digest;
+    if (equal || !range.wants_elements) {
+      response.outcomes.push_back(equal ? Outcome::equal : Outcome::differs);
+      continue;
+    }
+    response.outcomes.push_back(Outcome::sent);
+    const auto cut = storage::measure(tree, range.ids, settings_.page_bytes - batch.bytes()).cut;
+    statistics_.elements_sent += batch.add(tree, {range.ids.from, cut.value_or(range.ids.until)});
+    response.sent_until = cut.value_or("");
+    if (cut) break;
+  }
+  const std::string changes = batch.finish();
+  response.changes = changes;
+  return encode_range_response(response);
+}
+
+}  // namespace quorate::repair

@@ -1,0 +1,185 @@
+#include "repair/range_transfer.h"
+
+#include <ranges>
+#include <utility>
+#include <vector>
+
+#include "quorate/runtime/mutants.h"
+#include "quorate/storage/element_ranges.h"
+#include "quorate/storage/stored_object.h"
+
+#include "repair/key_elements.h"
+#include "repair/local_keys.h"
+
+namespace quorate::repair {
+namespace {
+
+constexpr size_t kPartsOfRange = 16;
+// The source may have to load the collection first.
+constexpr uint64_t kRangeTimeoutUs = 120'000'000;
+
+std::unexpected<runtime::Error> unreadable_ranges() {
+  return runtime::fail("the other replica's ranges cannot be read");
+}
+
+}  // namespace
+
+RangeTransfer::RangeTransfer(const RepairParts& parts, KeyName name, const object::NodeId& from)
+    : parts_(parts),
+      from_(from),
+      request_{std::move(name)},
+      key_(object::Key::of(request_.key.name, request_.key.db, parts.store.shape().hash_seed)) {}
+
+void RangeTransfer::will_apply(const object::Change& change) {
+  disturbed_ = disturbed_ || (source_ && brings_dots_of(source_->seen, change, parts_.store));
+}
+
+void RangeTransfer::will_drop(const object::Key& key) {
+  const bool is_among = key.name.empty() || key.name == key_.name;
+  disturbed_ = disturbed_ || (key.slot == key_.slot && key.db == key_.db && is_among);
+}
+
+void RangeTransfer::step(Stepped done) {
+  done_ = std::move(done);
+  if (!source_) return send();
+  if (!parts_.store.backlogged()) return with_key(&RangeTransfer::send_next);
+  // As a client would, it waits until what it has written can leave memory.
+  parts_.store.checkpoint(
+      [self = shared_from_this()] { self->with_key(&RangeTransfer::send_next); });
+}
+
+void RangeTransfer::end_step(runtime::Result<bool> result) {
+  body_ = {};
+  std::exchange(done_, nullptr)(std::move(result));
+}
+
+void RangeTransfer::with_key(Action action) {
+  parts_.access.when_ready(key_, [self = shared_from_this(), action](const auto& status) {
+    if (!status) return self->end_step(std::unexpected(status.error()));
+    try {
+      std::invoke(action, *self);
+    } catch (const storage::UnreadableSegment& error) {
+      self->end_step(runtime::fail(error.what()));
+    }
+  });
+}
+
+// ---- requests
+
+void RangeTransfer::send_next() {
+  if (to_compare_.empty()) {
+    const bool repeats =
+        std::exchange(disturbed_, false) && !runtime::mutant(runtime::Mutant::ranges_not_repeated);
+    if (!repeats) return remember_context();
+    to_compare_.emplace_back();
+  }
+  const KeyElements elements(parts_.store, key_);
+  request_.ranges.clear();
+  for (; !to_compare_.empty() && request_.ranges.size() < kRequestedRangesMax;
+       to_compare_.pop_front()) {
+    const storage::RangeSums sums = storage::sums_of(elements.tree(), to_compare_.front());
+    request_.ranges.push_back({std::move(to_compare_.front()), sums.inside().digest,
+                               storage::is_within_leaf(elements.tree(), sums)});
+  }
+  send();
+}
+
+void RangeTransfer::send() {
+  parts_.bulk.call(from_, kRangeService, encode_range_request(request_),
+                   cluster::Patience::while_healthy(kRangeTimeoutUs),
+                   [self = shared_from_this()](auto answer) { self->received(answer); });
+}
+
+void RangeTransfer::received(cluster::PeerCalls::Answer answer) {
+  if (!answer) return end_step(runtime::fail("the other replica does not respond"));
+  body_ = *answer;
+  auto response = decode_range_response(body_);
+  if (!response) return end_step(unreadable_ranges());
+  response_ = *std::move(response);
+  if (response_.incarnation == 0 || (source_ && response_.incarnation != source_->incarnation)) {
+    return end_step(runtime::fail("the other replica has restarted, or does not have the key"));
+  }
+  if (source_) return merge_ranges();
+  const auto reader = object::ChangeReader::open(response_.changes);
+  if (!reader) return end_step(unreadable_ranges());
+  parts_.access.intern(reader->actors(), [self = shared_from_this()](const auto& handles) {
+    handles ? self->read_context(*handles) : self->end_step(std::unexpected(handles.error()));
+  });
+}
+
+// ---- the first response
+
+void RangeTransfer::read_context(std::span<const object::ActorId> handles) {
+  object::Change change;
+  auto reader = object::ChangeReader::open(response_.changes);
+  const bool has_range = reader && reader->next(handles, change).value_or(false) &&
+                         change.kind == object::ChangeKind::range;
+  auto state = has_range ? object::RangeState::decode(change.payload) : unreadable_ranges();
+  if (!state) return end_step(unreadable_ranges());
+  source_ = {response_.incarnation, std::move(state->object.seen), change.dot, change.hlc};
+  with_key(&RangeTransfer::begin_passes);
+}
+
+void RangeTransfer::begin_passes() {
+  const storage::ShardStore& store = parts_.store;
+  const object::CausalContext& theirs = source_.value().seen;
+  if (store.clocks().covers(key_.slot, theirs)) {
+    // Replicas that know of the same changes and yet differ have lost something.
+    const storage::Entry* const entry = store.find(key_);
+    const bool both_live = response_.shown_digest != 0 && (entry == nullptr || is_visible(entry));
+    request_.unites = both_live && theirs.covers(store.seen_by(key_)) &&
+                      (entry == nullptr || store.digest_of(*entry) != response_.shown_digest);
+    if (!request_.unites) return remember_context();
+  }
+  disturbed_ = false;
+  if (KeyElements(store, key_).tree().sum().digest == response_.versions_digest) {
+    return remember_context();
+  }
+  to_compare_.emplace_back();
+  end_step(false);
+}
+
+// ---- later responses
+
+void RangeTransfer::merge_ranges() {
+  const size_t outcomes = response_.outcomes.size();
+  if (outcomes == 0 || outcomes > request_.ranges.size()) return end_step(unreadable_ranges());
+  if (response_.changes.empty()) return with_key(&RangeTransfer::note_outcomes);
+  parts_.access.apply(from_, response_.changes, [self = shared_from_this()](auto applied) {
+    if (applied == ReplicaAccess::Applied::yes)
+      return self->with_key(&RangeTransfer::note_outcomes);
+    self->end_step(runtime::fail("the other replica's ranges cannot be applied"));
+  });
+}
+
+// What is left of the request goes to the front, in order, so that few ranges wait.
+void RangeTransfer::note_outcomes() {
+  using Outcome = RangeResponse::Outcome;
+  const KeyElements elements(parts_.store, key_);
+  for (size_t i = request_.ranges.size(); i-- > 0;) {
+    object::ElementRange& range = request_.ranges[i].ids;
+    if (i >= response_.outcomes.size()) {
+      to_compare_.push_front(std::move(range));
+    } else if (i + 1 == response_.outcomes.size() && !response_.sent_until.empty()) {
+      to_compare_.push_front({response_.sent_until, std::move(range.until)});
+    } else if (response_.outcomes[i] == Outcome::differs) {
+      const auto parts = storage::divide(elements.tree(), range, kPartsOfRange);
+      to_compare_.insert(to_compare_.begin(), parts.begin(), parts.end());
+    }
+  }
+  end_step(false);
+}
+
+// In the same turn as the check that nothing has disturbed the pass. No value changes by it.
+void RangeTransfer::remember_context() {
+  const Source& source = source_.value();
+  const bool forgets = runtime::mutant(runtime::Mutant::ranges_not_remembered);
+  const object::RangeState state{object::RangeState::Mode::remember,
+                                 object::ElementRange::none(),
+                                 {forgets ? object::CausalContext() : source.seen, {}}};
+  const auto status = parts_.store.apply(range_change(key_, source.dot, source.hlc, state, body_));
+  if (!status) return end_step(std::unexpected(status.error()));
+  parts_.access.after_journal([self = shared_from_this()] { self->end_step(true); });
+}
+
+}  // namespace quorate::repair

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 
 #include "quorate/storage/shard_store.h"
 
@@ -21,6 +22,9 @@ class KeyElements {
   }
 
   const storage::ElementTree& tree() const { return elements_->tree(); }
+  std::optional<object::ElementRange> backlog() const {
+    return storage::Collection::backlog_of(elements_->type());
+  }
   bool has_cold_segments() const { return elements_->has_cold_segments(); }
 
  private:

@@ -38,10 +38,16 @@ bool visit_key_changes(std::string_view batch, const object::ActorTable& actors,
 bool brings_dots_of(const object::CausalContext& context, const object::Change& change,
                     const storage::ShardStore& store) {
   const storage::SlotClocks& clocks = store.clocks();
-  if (change.kind == object::ChangeKind::range) return true;
-  if (change.kind <= object::ChangeKind::remove) {
-    return context.covers(change.dot) && !clocks.covers(change.slot, change.dot);
+  const auto is_new = [&](object::Dot dot) {
+    return context.covers(dot) && !clocks.covers(change.slot, dot);
+  };
+  if (change.kind == object::ChangeKind::range) {
+    const auto state = object::RangeState::decode(change.payload);
+    return state && std::ranges::any_of(state->object.elements, [&](const object::Element& of) {
+             return std::ranges::any_of(of.versions, is_new, &object::Version::dot);
+           });
   }
+  if (change.kind <= object::ChangeKind::remove) return is_new(change.dot);
   const auto delta = object::delta_of(change);
   return delta && !clocks.covers(change.slot, delta->dots.without(delta->dots.without(context)));
 }

@@ -36,7 +36,7 @@ bool visit_key_changes(std::string_view batch, const object::ActorTable& actors,
                        const VisitKeyChange& visit);
 
 // Whether a change of a key has dots of `context` that the store's clock does not cover yet. Only
-// these count as late, so that repetitions come to an end under any load. A range may have any.
+// these count as late, so that repetitions come to an end under any load.
 bool brings_dots_of(const object::CausalContext& context, const object::Change& change,
                     const storage::ShardStore& store);
 

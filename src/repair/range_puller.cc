@@ -30,14 +30,13 @@ void RangePuller::pull(const KeyName& key, const object::NodeId& from, Done done
   if (is_first) begin_transfer(at->first);
 }
 
-void RangePuller::push(const KeyName& key, const object::NodeId& to, Done done) {
-  parts_.calls.call(
-      to, kRangeService, encode_range_request({key}),
-      cluster::Patience::while_healthy(kPushTimeoutUs),
-      [done = std::move(done)](cluster::PeerCalls::Answer response) mutable {
-        const bool pulled = response && *response == kPulled;
-        done(pulled ? runtime::Status() : runtime::fail("the other replica cannot pull the key"));
-      });
+void RangePuller::push(const KeyName& key, const object::NodeId& to,
+                       std::move_only_function<void(bool)> done) {
+  parts_.calls.call(to, kRangeService, encode_range_request({key}),
+                    cluster::Patience::while_healthy(kPushTimeoutUs),
+                    [done = std::move(done)](cluster::PeerCalls::Answer response) mutable {
+                      done(response && *response == kPulled);
+                    });
 }
 
 void RangePuller::serve(const object::NodeId& from, std::string_view body,
@@ -48,7 +47,7 @@ void RangePuller::serve(const object::NodeId& from, std::string_view body,
                        shape.owns(object::key_slot(request->key.name, request->key.db));
   if (!is_here) return reply({});
   pull(request->key, from,
-       [reply](const runtime::Status& status) { reply(status ? kPulled : std::string_view()); });
+       [reply](const auto& seen) { reply(seen ? kPulled : std::string_view()); });
 }
 
 // It serves all that wait for the same source.
@@ -80,12 +79,15 @@ void RangePuller::take_steps() {
 void RangePuller::end_transfer(const KeyId& id, const runtime::Status& status) {
   Pulls& pulls = pulls_.at(id);
   std::vector<Waiter> served = std::exchange(pulls.served, {});
+  const auto seen = status
+                        ? runtime::Result<object::CausalContext>(pulls.transfer->source_context())
+                        : std::unexpected(status.error());
   if (!pulls.queued.empty()) {
     begin_transfer(id);
   } else if (pulls_.erase(id); pulls_.empty()) {
     parts_.store.remove_listener(*this);
   }
-  for (Waiter& waiter : served) waiter.done(status);
+  for (Waiter& waiter : served) waiter.done(seen);
 }
 
 void RangePuller::will_apply(const object::Change& change) {

@@ -36,9 +36,12 @@ class RangeBatch {
     if (!std::ranges::is_sorted(elements, {}, &object::Element::id)) {
       std::ranges::sort(elements, {}, &object::Element::id);
     }
+    announce(std::move(range));
+    return elements.size();
+  }
+  void announce(object::ElementRange range) {
     state_.range = std::move(range);
     writer_.add(range_change(key_, entry_.dot(), entry_.hlc(), state_, payload_));
-    return elements.size();
   }
   size_t bytes() const { return writer_.bytes(); }
   std::string finish() {
@@ -116,7 +119,8 @@ std::string RangeSource::respond(const object::Key& key, const RangeRequest& req
     const storage::Entry* const entry = parts_.store.find(key);
     response.versions_digest = tree.sum().digest;
     response.shown_digest = storage::is_visible(entry) ? parts_.store.digest_of(*entry) : 0;
-    batch.add(tree, object::ElementRange::none());
+    const auto backlog = elements.backlog();
+    batch.announce(backlog ? storage::span_of_ids(tree, *backlog) : object::ElementRange());
   }
   for (const RangeRequest::Range& range : request.ranges) {
     const bool has_read_enough =

@@ -1,6 +1,6 @@
 #include "repair/range_transfer.h"
 
-#include <ranges>
+#include <algorithm>
 #include <utility>
 #include <vector>
 
@@ -66,12 +66,24 @@ void RangeTransfer::with_key(Action action) {
 
 // ---- requests
 
+// What is pushed to a backlog from now on is not in the source's context. It is left out, or the
+// ends of a busy queue would differ for ever.
+void RangeTransfer::plan_pass() {
+  object::ElementRange span = source_.value().backlog;
+  const auto backlog = storage::Collection::backlog_of(storage::Collection::type_of(span.from));
+  if (!backlog) return to_compare_.push_back({});
+  const object::ElementRange own = span_of_ids(KeyElements(parts_.store, key_).tree(), *backlog);
+  if (own.from != own.until)
+    span = {std::min(span.from, own.from), std::max(span.until, own.until)};
+  to_compare_ = {{{}, backlog->from}, std::move(span), {backlog->until, {}}};
+}
+
 void RangeTransfer::send_next() {
   if (to_compare_.empty()) {
     const bool repeats =
         std::exchange(disturbed_, false) && !runtime::mutant(runtime::Mutant::ranges_not_repeated);
     if (!repeats) return remember_context();
-    to_compare_.emplace_back();
+    plan_pass();
   }
   const KeyElements elements(parts_.store, key_);
   request_.ranges.clear();
@@ -116,7 +128,8 @@ void RangeTransfer::read_context(std::span<const object::ActorId> handles) {
                          change.kind == object::ChangeKind::range;
   auto state = has_range ? object::RangeState::decode(change.payload) : unreadable_ranges();
   if (!state) return end_step(unreadable_ranges());
-  source_ = {response_.incarnation, std::move(state->object.seen), change.dot, change.hlc};
+  source_ = {response_.incarnation, std::move(state->object.seen), change.dot, change.hlc,
+             std::move(state->range)};
   with_key(&RangeTransfer::begin_passes);
 }
 
@@ -135,7 +148,7 @@ void RangeTransfer::begin_passes() {
   if (KeyElements(store, key_).tree().sum().digest == response_.versions_digest) {
     return remember_context();
   }
-  to_compare_.emplace_back();
+  plan_pass();
   end_step(false);
 }
 

@@ -35,6 +35,9 @@ class RangeTransfer : public std::enable_shared_from_this<RangeTransfer> {
   // Makes at most one request. REQUIRES: a shared_ptr owns this, and no step is under way.
   void step(Stepped done);
 
+  // REQUIRES: the transfer is complete.
+  const object::CausalContext& source_context() const { return source_.value().seen; }
+
   // As those of storage::MergeListener. REQUIRES: the change is of this key.
   void will_apply(const object::Change& change);
   void will_drop(const object::Key& key);
@@ -46,10 +49,12 @@ class RangeTransfer : public std::enable_shared_from_this<RangeTransfer> {
     object::CausalContext seen;
     object::Dot dot;
     object::Hlc hlc = 0;
+    object::ElementRange backlog;
   };
   using Action = void (RangeTransfer::*)();
 
   void with_key(Action action);
+  void plan_pass();
   void send_next();
   void send();
   void received(cluster::PeerCalls::Answer answer);

@@ -323,9 +323,12 @@ void SlotPuller::pull_announced(const PullRef& pull, std::vector<KeyName> keys) 
   const size_t bytes = bytes_of(pull->transfer->page);
   page_bytes_ -= bytes;
   ranges_.pull(key, pull->from,
-               [this, pull, bytes, keys = std::move(keys)](const runtime::Status& status) mutable {
+               [this, pull, bytes, keys = std::move(keys)](const auto& seen) mutable {
                  page_bytes_ += bytes;
-                 if (status) return pull_announced(pull, std::move(keys));
+                 // A source that has restarted since it noted its clock may have lost changes.
+                 const bool is_older = seen && !seen->covers(pull->transfer->covers);
+                 if (seen && !is_older) return pull_announced(pull, std::move(keys));
+                 if (is_older) pull->transfer->request.walk = 0;
                  not_applied(pull, "a large collection cannot be pulled from the other replica");
                });
 }

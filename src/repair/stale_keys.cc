@@ -151,8 +151,11 @@ bool StaleKeys::note_witnessed(std::string_view changes) {
 
 void StaleKeys::apply_removals() {
   object::ChangeWriter writer(parts_.actors);
-  for (const auto& kept : removals_) writer.add(kept->change);
-  removed_ += std::exchange(removals_, {}).size();
+  for (const auto& kept : std::exchange(removals_, {})) {
+    writer.add(kept->change);
+    // A large key that was changed since may have no stale version at all.
+    removed_ += keys_->covers().covers(kept->change.dot) ? 1 : 0;
+  }
   std::string batch;
   writer.finish(batch);
   parts_.access.apply(source_, batch, [self = shared_from_this()](ReplicaAccess::Applied result) {

@@ -13,6 +13,7 @@
 
 #include "storage/checkpoint_batch.h"
 #include "storage/segment_pager.h"
+#include "storage/segment_rows.h"
 #include "storage/shard_store_spot.h"
 #include "storage/terse_collection.h"
 
@@ -179,7 +180,17 @@ uint64_t Checkpointer::batch_bytes() const {
 
 bool Checkpointer::full() const { return batch_->memory_bytes() >= batch_bytes(); }
 
+// Only a backlog that shares its row with another key is read from disk.
 void Checkpointer::slice() {
+  try {
+    walk();
+  } catch (const UnreadableSegment& error) {
+    in_parts_ = true;
+    fail(error.what(), [this] { slice(); });
+  }
+}
+
+void Checkpointer::walk() {
   waits_for_slot_ = false;
   size_t budget = kEntriesPerSlice;
   slice_until_us_ = store_.loop_.turn_us() + kSliceUs;
@@ -257,7 +268,7 @@ bool Checkpointer::touch_slot(uint16_t slot) {
 // True when the whole slot is in the batch, false when the budget or the batch was full before.
 bool Checkpointer::walk_slot(uint16_t slot, size_t& budget) {
   if (db_ == 0 && hash_ == 0 && clock_.empty() && store_.clocks().changed(slot)) {
-    encode_clock(store_.clocks().clock(slot), store_.clocks().forgotten(slot), clock_);
+    note_clock(slot);
     store_.clocks_.mark_saved(slot);
   }
   const unsigned databases = store_.shape().databases;
@@ -285,12 +296,17 @@ bool Checkpointer::walk_slot(uint16_t slot, size_t& budget) {
   if (slot_touched_ || sweeps_all_) batch_->swept.push_back(slot);
   if (!clock_.empty()) {
     if (runtime::mutant(runtime::Mutant::clock_without_rows)) {
-      clock_.clear();
-      encode_clock(store_.clocks().clock(slot), store_.clocks().forgotten(slot), clock_);
+      note_clock(slot);
     }
     batch_->meta.push_back({clock_record_name(slot), clock_, batch_->rows.size()});
   }
   return true;
+}
+
+void Checkpointer::note_clock(uint16_t slot) {
+  const SlotClocks& clocks = store_.clocks();
+  clock_.clear();
+  encode_clock(clocks.clock(slot), clocks.forgotten(slot), clock_, clocks.ranges(slot));
 }
 
 bool Checkpointer::is_small(uint16_t slot) const {
@@ -351,6 +367,12 @@ bool Checkpointer::take_group(uint16_t slot, uint16_t db, uint64_t hash,
     hash_ = hash;
     return false;
   }
+  for (Entry* entry : group) {
+    const Collection* const elements = entry->collection();
+    if (elements == nullptr || elements->segments() == nullptr) continue;
+    hash_ = hash;  // where the walk goes on if this throws
+    store_.pager_->unsegment({entry->key(), hash, slot, db}, entry);
+  }
   SlotCounts& counts = store_.table_.counts(db, slot);
   counts.rows_shared = counts.rows_shared || group.size() > 1;
   CheckpointBatch::Row row{{slot, db, hash}, batch_->bytes.size(), 0};
@@ -364,16 +386,12 @@ bool Checkpointer::take_group(uint16_t slot, uint16_t db, uint64_t hash,
       batch_->removed.push_back({slot, db, std::string(entry->key())});
       continue;
     }
-    const object::Key key{entry->key(), hash, slot, db};
-    const Collection* const elements = entry->collection();
-    if (elements != nullptr && elements->segments() != nullptr)
-      store_.pager_->unsegment(key, entry);
     note_row(counts, entry);
     if (batch_->bytes.size() == row.offset) append_row_header(batch_->bytes);
     const EntryState state = entry->state();
     append_row_entry(batch_->bytes, entry->key(),
                      is_terse(state) ? store_.dictionaries_->plain(state, expanded_) : state);
-    pack(key, entry);
+    pack({entry->key(), hash, slot, db}, entry);
   }
   row.bytes = batch_->bytes.size() - row.offset;
   batch_->rows.push_back(row);
@@ -399,12 +417,14 @@ bool Checkpointer::copy_large() {
   const object::Key key{large.key, large.row.hash, large.row.slot, large.row.db};
   Entry* const entry = store_.find(key);
   Collection* const elements = entry == nullptr ? nullptr : entry->collection();
-  if (elements == nullptr || (large.writer && !large.writer->is_of(elements))) {
+  // After a flush the walk must first erase the old rows.
+  SlotCounts& counts = store_.counts(key);
+  if (elements == nullptr || counts.rows_stale ||
+      (large.writer && !large.writer->is_of(elements))) {
     abandon_large();
     return true;
   }
   const uint64_t large_bytes = std::max(store_.settings_.large_collection_bytes, kSegmentsPerLarge);
-  SlotCounts& counts = store_.counts(key);
   if (!large.writer) {
     mark_taken(counts, entry);
     store_.resize(key, entry, [&] {
@@ -420,7 +440,7 @@ bool Checkpointer::copy_large() {
         large.writer->write_some(*elements, large_bytes << doublings, store_.commits_ + 1, *batch_);
   });
   if (!complete) return false;
-  const std::string payload = large.writer->head(*elements);
+  const std::string payload = encode_segment_head(*elements);
   const size_t begin = batch_->bytes.size();
   append_row_header(batch_->bytes);
   append_row_entry(batch_->bytes, key.name,
@@ -502,18 +522,17 @@ void Checkpointer::transact() {
   });
 }
 
-void Checkpointer::committed(runtime::Status status) {
-  if (!status) {
-    if (!failing_)
-      spdlog::warn("Checkpoint of shard {} failed, trying again: {}", store_.shape().shard,
-                   status.error().message);
-    failing_ = true;
-    refusal_ =
-        "the checkpoint cannot be written and too much waits for it: " + status.error().message;
-    ++store_.statistics_.checkpoint_failures;
-    retry_ = store_.loop_.start_timer(kRetryUs, 0, [this] { transact(); });
-    return;
+void Checkpointer::fail(const std::string& reason, std::function<void()> retry) {
+  if (!std::exchange(failing_, true)) {
+    spdlog::warn("Checkpoint of shard {} failed, trying again: {}", store_.shape().shard, reason);
   }
+  refusal_ = "the checkpoint cannot be written and too much waits for it: " + reason;
+  ++store_.statistics_.checkpoint_failures;
+  retry_ = store_.loop_.start_timer(kRetryUs, 0, std::move(retry));
+}
+
+void Checkpointer::committed(runtime::Status status) {
+  if (!status) return fail(status.error().message, [this] { transact(); });
   if (failing_) spdlog::info("Checkpoint of shard {} goes on", store_.shape().shard);
   failing_ = false;
   ++store_.commits_;

@@ -63,6 +63,8 @@ class Checkpointer {
   uint64_t batch_bytes() const;
   bool full() const;
   void slice();
+  void walk();
+  void note_clock(uint16_t slot);
   void wait_for_slot();
   bool is_held(uint16_t slot) const;
   bool touch_slot(uint16_t slot);
@@ -80,6 +82,7 @@ class Checkpointer {
   void next_slot();
   void send();
   void transact();
+  void fail(const std::string& reason, std::function<void()> retry);
   void committed(runtime::Status status);
   void forget_tombstones();
   bool hurried() const;

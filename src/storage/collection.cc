@@ -187,29 +187,30 @@ void Collection::choose_type(const ElementView& set, bool was_newest) {
   }
 }
 
+// If a cold segment cannot be read the type stays, until the next change.
 void Collection::look_for_type() {
   if (rare_ == nullptr) return;
   rare_->newest.reset();
   if (shadows() == 0) return;
-  const size_t all = size_ + shadows();
-  const auto visit_seen = [&](auto&& visit) {
+  std::array<uint32_t, 256> sizes{};  // by type
+  try {
     tree_.visit_blocks([&](const ElementBlock& block) {
       for (size_t i = 0; i < block.size(); ++i) {
         const ElementView element = block.at(i);
         const ElementType type = type_of(element.id);
-        if (type != ElementType::expiry && element.state.form != Form::tombstone) visit(element);
+        if (type == ElementType::expiry || element.state.form == Form::tombstone) continue;
+        ++sizes[static_cast<uint8_t>(type)];
+        if (!rare_->newest || is_newest(element)) {
+          rare_->newest = {type, element.state.hlc, element.state.dot};
+        }
       }
     });
-  };
-  visit_seen([&](const ElementView& element) {
-    const EntryState& state = element.state;
-    if (!rare_->newest || is_newest(element)) {
-      rare_->newest = {type_of(element.id), state.hlc, state.dot};
-    }
-  });
+  } catch (const UnreadableSegment&) {
+    return rare_->newest.reset();
+  }
+  const size_t all = size_ + shadows();
   type_ = rare_->newest->type;
-  size_ = 0;
-  visit_seen([&](const ElementView& element) { size_ += type_of(element.id) == type_ ? 1 : 0; });
+  size_ = sizes[static_cast<uint8_t>(type_)];
   rare_->others = all - size_;
 }
 

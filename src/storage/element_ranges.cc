@@ -42,15 +42,21 @@ bool contains(const ElementTree& tree, const ElementRange& range, std::string_vi
          (range.until.empty() || point < order_of_bound(range.until));
 }
 
-ElementRange range_of_id(const ElementTree& tree, std::string_view id) {
-  const std::string bound = bound_at(tree.order_of(id));
-  return {bound, bound + '\0'};
-}
-
 RangeSums sums_of(const ElementTree& tree, const ElementRange& range) {
   if (!range.ends_after(range.from)) return {};
   return {range.from.empty() ? ElementSum{} : tree.sum_before(order_of_bound(range.from)),
           range.until.empty() ? tree.sum() : tree.sum_before(order_of_bound(range.until))};
+}
+
+ElementRange span_of_ids(const ElementTree& tree, const ElementRange& range) {
+  const RangeSums sums = sums_of(tree, range);
+  if (sums.inside().count == 0) return {range.from, range.from};
+  const ElementTree::Leaf first = tree.leaf_at(sums.begin.count);
+  const ElementTree::Leaf last = tree.leaf_at(sums.end.count - 1);
+  return {std::string(first.block->id(first.block->is_cold() ? 0 : sums.begin.count - first.begin)),
+          last.block->is_cold()
+              ? std::string(ElementTree::cold_leaf_of(*last.block).until)
+              : std::string(last.block->id(sums.end.count - 1 - last.begin)) + '\0'};
 }
 
 Extent measure(const ElementTree& tree, const ElementRange& range, size_t bytes_max) {

@@ -4,6 +4,7 @@
 #include <utility>
 #include <vector>
 
+#include "quorate/runtime/mutants.h"
 #include "quorate/storage/element_ranges.h"
 #include "quorate/storage/stored_object.h"
 
@@ -43,10 +44,12 @@ bool shows_uncovered(const EntryState& state, const SlotClocks& clocks, uint16_t
   return uncovered;
 }
 
-RangeMerge::RangeMerge(ShardStore& store, const object::Key& key, const object::RangeState& state)
+RangeMerge::RangeMerge(ShardStore& store, const object::Key& key, const object::RangeState& state,
+                       From from)
     : store_(store),
       key_(key),
       state_(state),
+      from_(from),
       entry_(store.find(key)),
       elements_(entry_ == nullptr ? nullptr : entry_->collection()),
       // A change that the other replica lacks may have removed what it still has.
@@ -60,12 +63,14 @@ RangeMerge::RangeMerge(ShardStore& store, const object::Key& key, const object::
 bool RangeMerge::run(object::Dot dot, object::Hlc hlc) {
   const bool most_may_go = state_.range.is_all() && !unites_ && store_.is_large(*elements_) &&
                            state_.object.elements.size() < elements_->tree().size() / 2;
-  if (most_may_go) keep_only_survivors();
+  const ColdLeaves cold = misses_cold_segments() ? ColdLeaves::skip : ColdLeaves::read;
+  if (most_may_go && cold == ColdLeaves::read) keep_only_survivors();
   std::vector<std::string> only_here;
-  visit_range(elements_->tree(), state_.range, [&](const ElementView& element) {
+  const auto look_at = [&](const ElementView& element) {
     const bool may_go = !unites_ && may_be_superseded(element.state);
     if (may_go && state_.object.find(element.id) == nullptr) only_here.emplace_back(element.id);
-  });
+  };
+  visit_range(elements_->tree(), state_.range, look_at, cold);
   // Additions come first, so that the collection is never empty in between.
   for (const object::Element& element : state_.object.elements) merge_element(element.id, &element);
   for (const std::string& id : only_here) merge_element(id, nullptr);
@@ -76,6 +81,20 @@ bool RangeMerge::run(object::Dot dot, object::Hlc hlc) {
   if (!changed_ && !(is_later_removal && state_.mode == Mode::remember)) return false;
   later ? store(dot, hlc) : store(entry_->dot(), entry_->hlc());
   return true;
+}
+
+void RangeMerge::encode_accepted(std::string_view encoded, std::string& out) const {
+  if (refused_.empty() && !encoded.empty()) {
+    out += encoded;
+    return;
+  }
+  std::vector<object::Dot> sorted = refused_;
+  std::ranges::sort(sorted);
+  object::CausalContext refused;
+  for (const object::Dot dot : sorted) refused.add(dot);
+  object::RangeState accepted{state_.mode, state_.range, uncovered_part(state_.object, refused)};
+  accepted.object.seen = state_.object.seen;
+  accepted.encode(out);
 }
 
 template <class Change>
@@ -94,6 +113,13 @@ bool RangeMerge::covers_cold_segments(const object::CausalContext& known) const 
   if (directory == nullptr) return false;
   const object::CausalContext unseen = known.without(state_.object.seen);
   return unseen.without(directory->cold_dots) == unseen;
+}
+
+// Whether there are cold segments, and the other replica has seen none of their versions.
+bool RangeMerge::misses_cold_segments() const {
+  if (!elements_->has_cold_segments()) return false;
+  const object::CausalContext& cold = elements_->segments()->cold_dots;
+  return cold.without(state_.object.seen) == cold;
 }
 
 // A state of the whole key may remove millions of elements. If few are left, a new collection of
@@ -145,7 +171,14 @@ void RangeMerge::merge_element(std::string_view id, const object::Element* their
     other.elements.push_back({"", theirs->versions});
     for (const object::Version& version : theirs->versions) {
       if (unites_ && store_.flushes_cover(key_.slot, key_.db, version.dot)) return;
-      if (store_.has_seen(key_, elements_, version.dot)) own.seen.add(version.dot);
+      const bool is_here =
+          place.found && std::ranges::count(own.elements.front().versions, version.dot,
+                                            &object::Version::dot) != 0;
+      const bool was_accepted =
+          from_ == From::journal && !runtime::mutant(runtime::Mutant::ranges_replayed_as_new);
+      if (is_here || was_accepted || !store_.has_seen(key_, elements_, version.dot)) continue;
+      own.seen.add(version.dot);
+      refused_.push_back(version.dot);
     }
   }
   object::Object after = unites_ ? object::unite(own, other) : object::merge(own, other);

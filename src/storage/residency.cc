@@ -284,12 +284,10 @@ bool Residency::must_demote() const {
   return store_.memory_bytes_max() != 0 && store_.memory_bytes() > memory_limit();
 }
 
-// The middle of a backlog leaves memory before any key does. False if none can.
+// The middle of a backlog leaves memory before any key does. False if none of it has.
 bool Residency::release_segments() {
-  if (is_cache(store_.settings_)) return false;
-  if (!store_.pager_->release(store_.memory_bytes() - memory_limit())) return false;
-  if (must_demote()) store_.loop_.post([] {});  // another turn, to go on
-  return true;
+  return !is_cache(store_.settings_) &&
+         store_.pager_->release(store_.memory_bytes() - memory_limit()) != 0;
 }
 
 // A cache evicts its keys instead, unless their coordinator is another node that fails to.

@@ -1,6 +1,7 @@
 #include "quorate/storage/saved_slot.h"
 
 #include <map>
+#include <utility>
 
 #include "quorate/object/codec.h"
 #include "quorate/object/key.h"
@@ -11,6 +12,7 @@ namespace {
 constexpr uint8_t kFormat = 2;
 constexpr uint8_t kRowsAhead = 1, kRowsShared = 2, kTombstones = 4, kFlushed = 8, kContexts = 16;
 constexpr uint8_t kForgotten = 0xff;  // instead of a context's format: a number, then the context
+constexpr uint8_t kRanges = 0xfe;     // likewise, before that
 constexpr std::string_view kClockPrefix = "clock/";
 constexpr std::string_view kCountPrefix = "count/";
 
@@ -29,16 +31,28 @@ std::optional<uint16_t> slot_of(std::string_view name, std::string_view prefix) 
   return slot < object::kSlots ? std::optional(slot) : std::nullopt;
 }
 
+// 0 unless the value begins with the mark.
+uint64_t take_number(uint8_t mark, std::string_view& value) {
+  if (!value.starts_with(static_cast<char>(mark))) return 0;
+  object::ByteReader in(value.substr(1));
+  const uint64_t number = in.varint();
+  value.remove_prefix(value.size() - in.remaining());
+  return number;
+}
+
 }  // namespace
 
 std::string clock_record_name(uint16_t slot) { return record_name(kClockPrefix, slot); }
 std::string count_record_name(uint16_t slot) { return record_name(kCountPrefix, slot); }
 
-void encode_clock(const object::CausalContext& clock, uint64_t forgotten, std::string& out) {
-  if (forgotten != 0) {
-    object::ByteWriter writer(out);
-    writer.byte(kForgotten);
-    writer.varint(forgotten);
+void encode_clock(const object::CausalContext& clock, uint64_t forgotten, std::string& out,
+                  uint64_t ranges) {
+  object::ByteWriter writer(out);
+  for (const auto& [mark, number] :
+       {std::pair(kRanges, ranges), std::pair(kForgotten, forgotten)}) {
+    if (number == 0) continue;
+    writer.byte(mark);
+    writer.varint(number);
   }
   clock.encode(out);
 }
@@ -98,11 +112,8 @@ runtime::Result<std::vector<SavedSlot>> read_saved_slots(RowStore::ReadTransacti
     });
   };
   auto status = read(kClockPrefix, [](SavedSlot& saved, std::string_view value) {
-    if (value.starts_with(static_cast<char>(kForgotten))) {
-      object::ByteReader in(value.substr(1));
-      saved.forgotten = in.varint();
-      value.remove_prefix(value.size() - in.remaining());
-    }
+    saved.ranges = take_number(kRanges, value);
+    saved.forgotten = take_number(kForgotten, value);
     auto clock = object::CausalContext::decode(value);
     if (clock) saved.clock = std::move(*clock);
     return clock.has_value();

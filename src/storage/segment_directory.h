@@ -45,7 +45,7 @@ struct SegmentDirectory {
   std::vector<uint32_t> free_numbers;
   uint32_t next_number = 0;
   size_t cold_bytes = 0;
-  object::CausalContext cold_dots;  // each actor's, up to the highest that a cold segment has had
+  object::CausalContext cold_dots;  // span_of_dots() of all segments that have been cold
 
   object::Key key() const { return {name, row.hash, row.slot, row.db}; }
   std::string start_of(Segments::const_iterator at) const {

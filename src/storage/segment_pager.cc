@@ -116,18 +116,19 @@ void SegmentPager::note(const Collection& elements) {
   rests_ = false;
 }
 
-bool SegmentPager::release(uint64_t bytes) {
+uint64_t SegmentPager::release(uint64_t bytes) {
   const uint64_t events = store_.commits_ + loads_;
-  if (backlogs_.empty() || (rests_ && events == round_events_)) return false;
+  if (backlogs_.empty() || (rests_ && events == round_events_)) return 0;
   rests_ = false;
-  for (size_t budget = kReleaseBudget; budget > 0 && bytes > 0;) {
+  uint64_t freed = 0;
+  for (size_t budget = kReleaseBudget; budget > 0 && freed < bytes;) {
     const auto backlog = backlogs_.lower_bound(hand_);
     if (backlog == backlogs_.end()) {
       hand_ = {};
       hand_bound_.clear();
       rests_ = !std::exchange(round_is_fruitful_, false) && events == round_events_;
       round_events_ = events;
-      if (rests_) return false;
+      if (rests_) return freed;
       continue;
     }
     budget -= std::min(budget, kResidentCost);
@@ -136,10 +137,11 @@ bool SegmentPager::release(uint64_t bytes) {
     if (entry == nullptr) {
       backlogs_.erase(backlog);
     } else {
-      bytes -= std::min<uint64_t>(bytes, release_of(entry, bytes, budget));
+      freed += release_of(entry, bytes - freed, budget);
     }
   }
-  return true;
+  if (freed < bytes) store_.loop_.post([] {});  // another turn, to go on
+  return freed;
 }
 
 // Moves the hand through one collection, and on to the next at its end. Returns the bytes freed.
@@ -179,7 +181,7 @@ bool SegmentPager::make_cold(Entry* entry, Iterator at, const RangeSums& backlog
   const bool in_middle =
       sums.begin.count > backlog.begin.count && sums.end.count < backlog.end.count;
   if (!in_middle || sums.inside() != *segment.sum) return false;
-  directory.cold_dots.join(highest_dots(elements.tree(), range));
+  widen_spans(directory.cold_dots, span_of_dots(elements.tree(), range));
   store_.resize(directory.key(), entry,
                 [&] { elements.make_cold({range.from, range.until, *segment.sum, &directory}); });
   segment.cold = true;

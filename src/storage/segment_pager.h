@@ -32,9 +32,8 @@ class SegmentPager final : public ColdLeafReader {
   void note(const Collection& elements);
   // Loads all cold segments and drops the directory, so that the collection can be one row.
   void unsegment(const object::Key& key, Entry* entry);
-  // Makes about so many bytes cold, within the bounds of a turn. Returns false if there is nothing
-  // more to try for now.
-  bool release(uint64_t bytes);
+  // Makes about so many bytes cold, within the bounds of a turn, and returns how many.
+  uint64_t release(uint64_t bytes);
 
  private:
   using Iterator = SegmentDirectory::Segments::iterator;

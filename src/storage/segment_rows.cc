@@ -37,6 +37,14 @@ std::unexpected<runtime::Error> damaged_segment(const RowKey& row) {
       kDamaged, "a segment of a collection in slot " + std::to_string(row.slot) + " is damaged"});
 }
 
+using DotRun = object::CausalContext::Run;
+
+void widen(std::vector<DotRun>& spans, const DotRun& run) {
+  const auto own = std::ranges::find(spans, run.actor, &DotRun::actor);
+  if (own == spans.end()) return spans.push_back(run);
+  *own = {run.actor, std::min(own->first, run.first), std::max(own->last, run.last)};
+}
+
 struct Descriptor {
   RowKey owner;
   ElementRange range;
@@ -223,13 +231,14 @@ RowKey segment_descriptor_key(const SegmentDirectory& directory, uint32_t number
 
 // ---- heads
 
-std::string encode_segment_head(std::string encoded_head, const SegmentHead& head) {
-  object::ByteWriter out(encoded_head);
+std::string encode_segment_head(const Collection& elements) {
+  std::string head = elements.encoded_head();
+  object::ByteWriter out(head);
   out.varint(0);  // no block has this count
-  out.fixed64(head.id);
-  out.fixed64(head.shown_digest);
-  out.fixed64(head.versions_digest);
-  return encoded_head;
+  out.fixed64(elements.segments()->id);
+  out.fixed64(elements.digest());
+  out.fixed64(elements.tree().sum().digest);
+  return head;
 }
 
 std::optional<SegmentHead> segment_head_of(const EntryState& state) {
@@ -267,18 +276,22 @@ std::string encode_segment_descriptor(const SegmentDirectory& directory,
   return bytes;
 }
 
-object::CausalContext highest_dots(const ElementTree& tree, const ElementRange& range) {
-  object::CausalContext dots;
-  const auto add = [&dots](object::Dot dot) {
-    if (!dots.covers(dot)) dots.add_run({dot.actor, 1, dot.n});
-  };
+void widen_spans(object::CausalContext& spans, const object::CausalContext& other) {
+  std::vector<DotRun> runs(spans.runs().begin(), spans.runs().end());
+  for (const DotRun& run : other.runs()) widen(runs, run);
+  spans = object::CausalContext::of(std::move(runs));
+}
+
+object::CausalContext span_of_dots(const ElementTree& tree, const ElementRange& range) {
+  std::vector<DotRun> spans;
+  const auto add = [&spans](object::Dot dot) { widen(spans, {dot.actor, dot.n, dot.n}); };
   visit_range(tree, range, [&](const ElementView& element) {
     if (element.state.form == Form::raw) return add(element.state.dot);
     for (const object::Element& alone : object_of(element.state).elements) {
       for (const object::Version& version : alone.versions) add(version.dot);
     }
   });
-  return dots;
+  return object::CausalContext::of(std::move(spans));
 }
 
 ElementSum append_segment_data(const ElementTree& tree, std::span<const ElementRange> ranges,
@@ -343,7 +356,7 @@ runtime::Result<std::unique_ptr<Collection>> load_segments(RowStore::ReadTransac
     if (of.segment.cold) {
       builder.add_cold({of.range.from, of.range.until, *of.segment.sum, directory.get()});
       directory->cold_bytes += of.segment.bytes;
-      directory->cold_dots.join(of.dots);
+      widen_spans(directory->cold_dots, of.dots);
     } else if (auto loaded = load_segment(rows, *directory, of, builder); !loaded) {
       return std::unexpected(loaded.error());
     }

@@ -38,18 +38,20 @@ struct SegmentHead {
   uint64_t shown_digest = 0;     // Collection::digest()
   uint64_t versions_digest = 0;  // ElementTree::sum()
 };
-// The payload of the entry in a head row. `encoded_head`: of the collection.
-std::string encode_segment_head(std::string encoded_head, const SegmentHead& head);
+// The payload of the entry in a head row. REQUIRES: the collection has a directory.
+std::string encode_segment_head(const Collection& elements);
 // Nothing unless the entry is that of a head row.
 std::optional<SegmentHead> segment_head_of(const EntryState& state);
 bool is_head_row(std::string_view row);
 
-// `dots`: see highest_dots(). Only a segment of a backlog needs them.
+// `dots`: see span_of_dots(). Only a segment of a backlog needs them.
 std::string encode_segment_descriptor(const SegmentDirectory& directory,
                                       SegmentDirectory::Segments::const_iterator segment,
                                       const object::CausalContext& dots);
-// All dots of each actor up to the highest one that a version in the range has.
-object::CausalContext highest_dots(const ElementTree& tree, const ElementRange& range);
+// For each actor, all dots from the lowest to the highest that a version in the range has.
+object::CausalContext span_of_dots(const ElementTree& tree, const ElementRange& range);
+// Widens the spans so that they include those of `other`.
+void widen_spans(object::CausalContext& spans, const object::CausalContext& other);
 
 // Appends the data row with the elements of these ranges, and returns their sum.
 ElementSum append_segment_data(const ElementTree& tree, std::span<const ElementRange> ranges,

@@ -26,7 +26,7 @@ bool can_absorb(const SegmentDirectory& directory,
 
 SegmentWriter::SegmentWriter(const object::Key& key, Collection& elements, uint64_t new_id,
                              size_t segment_bytes)
-    : segment_bytes_(segment_bytes), encoded_head_(elements.encoded_head()) {
+    : segment_bytes_(segment_bytes) {
   if (elements.segments() == nullptr) {
     auto directory = std::make_unique<SegmentDirectory>();
     directory->id = new_id >> (64 - kSegmentIdBits);
@@ -38,15 +38,7 @@ SegmentWriter::SegmentWriter(const object::Key& key, Collection& elements, uint6
   id_ = elements.segments()->id;
   elements.mark_saved();
   growth_ = Collection::backlog_of(elements.type());
-  if (!growth_) return;
-  const RangeSums backlog = sums_of(elements.tree(), *growth_);
-  if (backlog.inside().count == 0) return;
-  const ElementTree::Leaf last = elements.tree().leaf_at(backlog.end.count - 1);
-  if (last.block->is_cold()) {
-    growth_->from = elements.segments()->segments.upper_bound(last.block->id(0))->first;
-  } else {
-    growth_->from = std::string(last.block->id(backlog.end.count - 1 - last.begin)) + '\0';
-  }
+  if (growth_) growth_->from = span_of_ids(elements.tree(), *growth_).until;
 }
 
 bool SegmentWriter::is_of(const Collection* elements) const {
@@ -69,12 +61,6 @@ bool SegmentWriter::write_some(Collection& elements, size_t bytes_max, uint64_t 
     at = dirty == at && stride == 1 ? write(elements, at, commit, batch) : dirty;
   }
   return true;
-}
-
-std::string SegmentWriter::head(const Collection& elements) const {
-  const bool late = runtime::mutant(runtime::Mutant::head_ahead_of_segments);
-  return encode_segment_head(late ? elements.encoded_head() : encoded_head_,
-                             {id_, elements.digest(), elements.tree().sum().digest});
 }
 
 // Compares the next `stride_` segments with the tree, and returns their end if they are unchanged.
@@ -181,7 +167,7 @@ SegmentWriter::Iterator SegmentWriter::write(Collection& elements, Iterator at, 
   const SavedSegment segment{number, sum, batch.bytes.size() - begin, commit};
   object::CausalContext dots;
   for (const ElementRange& part : parts) {
-    if (is_ordered(part.from)) dots.join(highest_dots(elements.tree(), part));
+    if (is_ordered(part.from)) widen_spans(dots, span_of_dots(elements.tree(), part));
   }
   at = directory.segments.emplace(range.from, segment).first;
   batch.add_row(segment_descriptor_key(directory, number),

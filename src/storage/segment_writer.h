@@ -1,5 +1,5 @@
 // SegmentWriter: adds the dirty segments of one large collection to the batches of a checkpoint,
-// a few in each turn, and then its head (segment_rows.h).
+// a few in each turn (segment_rows.h).
 //
 // The collection may change between turns. Each segment is saved as it is when its turn comes,
 // which is no earlier than the slot's clock was noted. Recovery replays the journal from that clock
@@ -31,8 +31,6 @@ class SegmentWriter {
   // Adds about `bytes_max` to the batch, which will be the shard's commit number `commit`. Returns
   // true when all segments are saved. REQUIRES: is_of(&elements).
   bool write_some(Collection& elements, size_t bytes_max, uint64_t commit, CheckpointBatch& batch);
-  // The payload of the entry in the head row.
-  std::string head(const Collection& elements) const;
 
  private:
   using Iterator = SegmentDirectory::Segments::iterator;
@@ -47,8 +45,6 @@ class SegmentWriter {
 
   uint64_t id_ = 0;
   size_t segment_bytes_;
-  // As at the beginning: the head must not say that the key has seen more than its segments show.
-  std::string encoded_head_;
   // What is appended to a backlog from now on is left out, or a busy queue would never be done.
   std::optional<ElementRange> growth_;
   std::string next_;   // the start of the next segment

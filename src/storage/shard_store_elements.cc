@@ -186,8 +186,7 @@ Entry* ShardStore::store_element(Spot& at, const EntryState& state) {
   }
   bool same_expiry = in_place && elements.shadows() == 0 && at.element != Collection::kExpiryId;
   elements.set(at.place, at.element, state);
-  // A checkpoint under way may save the key with an earlier clock.
-  if (elements.has_own_context() && trial_ == nullptr && !checkpoint_running()) [[unlikely]] {
+  if (elements.has_own_context() && trial_ == nullptr) [[unlikely]] {
     elements.forget_seen([&](const auto& run) { return clocks_.covers_run(key.slot, run); });
   }
   same_expiry = same_expiry && elements.shadows() == 0;

@@ -17,6 +17,10 @@ object::Key ShardStore::key_of(const Record& record) const {
 }
 
 bool ShardStore::has(const Record& record) const {
+  if (record.type == RecordType::range) {
+    return object::ByteReader(record.context).varint() <= clocks_.ranges(record.slot) &&
+           !runtime::mutant(runtime::Mutant::old_ranges_replayed);
+  }
   // What is behind it takes no new dot, or others than it says.
   if (record.type > RecordType::merged) return false;
   if (record.type < RecordType::merged) return clocks_.covers(record.slot, record.state.dot);
@@ -103,7 +107,7 @@ void ShardStore::store_replayed(const object::Key& key, Entry* before, const Rec
 }
 
 runtime::Status ShardStore::restore_slot(const SavedSlot& saved) {
-  clocks_.restore(saved.slot, saved.clock, saved.forgotten);
+  clocks_.restore(saved.slot, saved.clock, saved.forgotten, saved.ranges);
   for (const SavedCounts& of : saved.databases) {
     if (of.db >= shape_.databases) {
       return runtime::fail("the data holds keys of database " + std::to_string(of.db) +
@@ -151,9 +155,13 @@ runtime::Status ShardStore::replay_merged(const Record& record) {
     return {};
   }
   if (record.type == RecordType::range) {
-    const auto state = object::RangeState::decode(record.context);
+    if (has(record)) return {};
+    object::ByteReader in(record.context);
+    clocks_.set_ranges(record.slot, in.varint());
+    const auto state = object::RangeState::decode(in.raw(in.remaining()));
     if (!state) return std::unexpected(state.error());
-    RangeMerge(*this, key, *state).run(record.state.dot, record.state.hlc);
+    RangeMerge(*this, key, *state, RangeMerge::From::journal)
+        .run(record.state.dot, record.state.hlc);
     // Its segments may have had the range already, but not its head.
     if (Entry* const entry = find(key)) mark_dirty(counts(key), entry);
     return {};

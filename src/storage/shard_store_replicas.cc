@@ -11,7 +11,6 @@
 
 #include "quorate/object/string_object.h"
 #include "quorate/storage/dictionaries.h"
-#include "quorate/storage/element_ranges.h"
 #include "quorate/storage/shard_store.h"
 #include "quorate/storage/stored_object.h"
 
@@ -111,13 +110,8 @@ bool ShardStore::has_seen(const object::Key& key, const Collection* elements,
 Entry* ShardStore::remember_superseded(const Spot& at, Entry* entry,
                                        const object::CausalContext& dots) {
   if (trial_ != nullptr || clocks_.covers(at.key.slot, dots)) return entry;
-  const ElementRange range = range_of_id(ElementTree(collections_), at.element);
-  object::RangeState state{object::RangeState::Mode::remember, range, {dots, {}}};
-  // The element's versions must stay, whatever dots the change has.
-  object::Object kept = object_of(spot(at.key, entry, at.element).before);
-  if (!kept.elements.empty()) {
-    state.object.elements.push_back({std::string(at.element), kept.elements.front().versions});
-  }
+  const object::RangeState state{
+      object::RangeState::Mode::remember, object::ElementRange::none(), {dots, {}}};
   merge_range(at.key, state, entry->dot(), entry->hlc());
   return find(at.key);
 }
@@ -502,12 +496,13 @@ bool ShardStore::merges_in_place(const Entry* entry) const {
 // `encoded`: the state, if the caller has its bytes. What mends a loss is not journaled.
 void ShardStore::merge_range(const object::Key& key, const object::RangeState& state,
                              object::Dot dot, object::Hlc hlc, std::string_view encoded) {
-  const bool changed = RangeMerge(*this, key, state).run(dot, hlc);
-  if (!changed || state.mode == object::RangeState::Mode::unite) return;
-  std::string bytes;
-  if (encoded.empty()) state.encode(bytes);
-  log(RecordType::range, Before::unknown, key, {Form::raw, dot, hlc},
-      encoded.empty() ? bytes : encoded);
+  RangeMerge merge(*this, key, state, RangeMerge::From::replica);
+  if (!merge.run(dot, hlc) || state.mode == object::RangeState::Mode::unite) return;
+  clocks_.set_ranges(key.slot, clocks_.ranges(key.slot) + 1);
+  std::string payload;
+  object::ByteWriter(payload).varint(clocks_.ranges(key.slot));
+  merge.encode_accepted(encoded, payload);
+  log(RecordType::range, Before::unknown, key, {Form::raw, dot, hlc}, payload);
 }
 
 // Whether this replica or the one that `whole` comes from must have lost something of the key: each
@@ -538,6 +533,7 @@ runtime::Status ShardStore::unite(Spot& at, const object::Delta& whole,
   const bool later = at.entry == nullptr || is_later(change.dot, change.hlc, at.entry->state());
   const EntryState state = state_at(at, both, later ? change.dot : at.entry->dot(),
                                     later ? change.hlc : at.entry->hlc(), scratch_);
+  tell_of_drop(at.key);  // it may undo what an unfinished transfer has removed
   if (hear_write_) hear_write_(RecordType::joined, at.key, {});
   store(at, state);
   return {};

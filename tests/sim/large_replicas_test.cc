@@ -154,6 +154,27 @@ TEST(LargeReplicas, ABacklogReachesANodeThroughItsDiskAndLeavesItUnread) {
   EXPECT_LT(rig.store(2).statistics().segments_waited_for, 10U);
 }
 
+TEST(LargeReplicas, ATransferEndsThoughTheQueueGrowsFasterThanItIsSent) {
+  LargeRig rig(6);
+  rig.start();
+  const unsigned through = rig.cluster.coordinator_of(0, "queue"), away = (through + 1) % 3;
+  rig.crash(away);
+  ASSERT_NO_FATAL_FAILURE(rig.push_jobs(through, 100));
+  rig.overflow_queues(away);
+  rig.cluster.start(away);
+  const uint16_t slot = object::key_slot("queue");
+  const auto& served = rig.part(through).range_source().statistics();
+  const auto& also_served = rig.part((away + 1) % 3).range_source().statistics();
+  rig.cluster.world().run_until([&] { return served.requests + also_served.requests != 0; },
+                                rig.cluster.world().now_us() + kPatienceUs);
+  const auto has_caught_up = [&] {
+    const object::CausalContext clock = rig.store(away).clocks().clock(slot);
+    return !clock.empty() && clock.runs().front().first == 1;
+  };
+  for (int pushes = 0; pushes < 100 && !has_caught_up(); ++pushes) rig.push_jobs(through, 100);
+  EXPECT_TRUE(has_caught_up());
+}
+
 TEST(LargeReplicas, ANodeOfAnOlderReleaseIsSentWholeStates) {
   LargeRig rig(4);
   rig.start();

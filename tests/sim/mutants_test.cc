@@ -256,13 +256,13 @@ TEST(Mutants, DemotedDirtyEntryIsCaught) {
   expect_caught(Mutant::dirty_entry_demoted, run_histories, 9);
 }
 TEST(Mutants, EmptiedRestOfASplitSegmentIsCaught) {
-  expect_caught(Mutant::split_segment_emptied, run_each<cut_power_between_segments>, 1);
+  expect_caught(Mutant::split_segment_emptied, run_each<cut_power_between_segments>, 3);
 }
 TEST(Mutants, SegmentsComparedByCountAreCaught) {
   expect_caught(Mutant::segments_compared_by_count, run_each<cut_power_between_segments>, 1);
 }
 TEST(Mutants, ColdSegmentWithoutARowIsCaught) {
-  expect_caught(Mutant::segment_cold_before_commit, run_each<cut_power_between_segments>, 1);
+  expect_caught(Mutant::segment_cold_before_commit, run_each<cut_power_between_segments>, 30);
 }
 TEST(Mutants, AcceptedTornTailIsCaught) {
   expect_caught(Mutant::torn_tail_accepted, run_histories, 14);

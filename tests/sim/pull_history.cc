@@ -117,23 +117,28 @@ class PullHistory {
   }
 
   std::string crash_after_transfer() {
-    fill_hash(0);
+    fill_hash(1);
     converge();
-    fill_hash(0);
-    FaultyRowStore::Faults& disk = cluster_.node(1).rows().faults();
     bool saved = false;
     shard(1).loop->post([&] { store(1).checkpoint([&] { saved = true; }); });
     wait_until([&] { return hash_at(1)->segments() != nullptr; });
+    FaultyRowStore::Faults& disk = cluster_.node(1).rows().faults();
     disk = {.commit_percent = 100, .commit_code = EIO};
+    deliver(set_field(0, "0"), 1);
+    fill_hash(0);
     start_pull(1, 0);
     wait_for_pulls();
     disk.commit_percent = 0;
     wait_until([&] { return saved; });
-    cluster_.crash(1);
-    cluster_.start(1);
-    const std::string has = versions(1, hash()), expected = versions(kReference, hash());
-    if (has != expected) fail(fmt::format("it has [{}] instead of [{}]", has, expected));
-    return violation_;
+    return crash_and_compare(1);
+  }
+
+  std::string crash_after_saved_transfer() {
+    fill_hash(0);
+    converge();
+    deliver(remove_field(0, "0"), 1);
+    make_cold(1);
+    return crash_and_compare(1);
   }
 
   std::string miss_reset_of_field() {
@@ -365,6 +370,14 @@ class PullHistory {
     return fmt::format("{}", fmt::join(all, " "));
   }
 
+  std::string crash_and_compare(unsigned node) {
+    cluster_.crash(node);
+    cluster_.start(node);
+    const std::string has = versions(node, hash()), expected = versions(kReference, hash());
+    if (has != expected) fail(fmt::format("it has [{}] instead of [{}]", has, expected));
+    return violation_;
+  }
+
   // Replica 0 gets all changes by pulling, and the others get them from it.
   std::string converge() {
     const std::array<std::pair<unsigned, unsigned>, 4> pulls{{{0, 1}, {0, 2}, {1, 0}, {2, 0}}};
@@ -412,6 +425,9 @@ std::string remove_field_before_transfer(uint64_t seed) {
 }
 std::string crash_after_transfer(uint64_t seed) {
   return PullHistory(seed, PullHistory::Hashes::large).crash_after_transfer();
+}
+std::string crash_after_saved_transfer(uint64_t seed) {
+  return PullHistory(seed, PullHistory::Hashes::large).crash_after_saved_transfer();
 }
 std::string add_field_during_pull(uint64_t seed) {
   return PullHistory(seed).add_field_during_pull();

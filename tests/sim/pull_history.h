@@ -19,9 +19,11 @@ std::string pull_ranges_at_random(uint64_t seed);
 std::string add_field_during_transfer(uint64_t seed);
 // As remove_field_before_it_arrives(), with a transfer in ranges.
 std::string remove_field_before_transfer(uint64_t seed);
-// A checkpoint saves a segment before a transfer changes it, and the head afterwards. Then the
-// replica crashes.
+// A checkpoint notes the slot's clock. Then a field is written and a transfer replaces it, before
+// the checkpoint saves the hash. The replica crashes.
 std::string crash_after_transfer(uint64_t seed);
+// A transfer adds fields, of which one is removed before a checkpoint. The replica crashes.
+std::string crash_after_saved_transfer(uint64_t seed);
 // A field arrives during a pull, after its key was found equal. The source has removed the field.
 std::string add_field_during_pull(uint64_t seed);
 // The source has the removal of a field but not the field, which arrives after the pull.

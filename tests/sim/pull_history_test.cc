@@ -30,8 +30,11 @@ TEST(PullHistoryTest, ARangeThatChangesAfterItWasComparedIsComparedAgain) {
 TEST(PullHistoryTest, ARemovalThatOvertookItsFieldIsTransferred) {
   EXPECT_EQ(remove_field_before_transfer(1), "");
 }
-TEST(PullHistoryTest, RangesThatACheckpointHasPassedAreReplayed) {
+TEST(PullHistoryTest, RangesAfterTheSavedClockAreReplayed) {
   EXPECT_EQ(crash_after_transfer(1), "");
+}
+TEST(PullHistoryTest, RangesBeforeTheSavedClockAreNotReplayed) {
+  EXPECT_EQ(crash_after_saved_transfer(1), "");
 }
 TEST(PullHistoryTest, AKeyThatChangesAfterItWasFoundEqualIsFetched) {
   EXPECT_EQ(add_field_during_pull(1), "");
@@ -64,8 +67,12 @@ TEST_F(PullMutants, AContextThatIsNotRememberedIsCaught) {
   runtime::selected_mutant = runtime::Mutant::ranges_not_remembered;
   EXPECT_NE(remove_field_before_transfer(1).find("instead of"), std::string::npos);
 }
-TEST_F(PullMutants, AHeadAheadOfItsSegmentsIsCaught) {
-  runtime::selected_mutant = runtime::Mutant::head_ahead_of_segments;
+TEST_F(PullMutants, AReplayOfOldRangesIsCaught) {
+  runtime::selected_mutant = runtime::Mutant::old_ranges_replayed;
+  EXPECT_NE(crash_after_saved_transfer(1).find("instead of"), std::string::npos);
+}
+TEST_F(PullMutants, AReplayThatTrustsTheSavedContextIsCaught) {
+  runtime::selected_mutant = runtime::Mutant::ranges_replayed_as_new;
   EXPECT_NE(crash_after_transfer(1).find("instead of"), std::string::npos);
 }
 

@@ -159,7 +159,7 @@ class SegmentHistory {
   }
 
   void cut_power() {
-    node_.pass(below(30'000));
+    node_.pass(below(10'000));
     events_.cuts_amid_checkpoint += node_.store().checkpoint_running() ? 1 : 0;
     events_.segments_loaded += node_.store().statistics().segments_loaded;
     node_.lose_power();

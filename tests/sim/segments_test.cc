@@ -90,13 +90,26 @@ TEST_F(Segments, AQueueOfFourTimesTheMemoryIsDrainedInOrder) {
   node_.crash();
   node_.start();
   node_.pass(kSecond);
+  const uint64_t in_recovery = node_.store().statistics().segments_waited_for;
   ASSERT_NO_FATAL_FAILURE(pop(6000));
   const storage::StoreStatistics& statistics = node_.store().statistics();
   EXPECT_GT(statistics.segments_loaded, 200U);
-  EXPECT_LT(statistics.segments_waited_for, statistics.segments_loaded / 10)
-      << "they are read ahead";
+  EXPECT_LT(statistics.segments_waited_for - in_recovery, 10U) << "the others are read ahead";
   node_.checkpoint();
   EXPECT_EQ(node_.rows().statistics().rows, 0U);
+}
+
+TEST_F(Segments, AKeyThatIsFlushedAndWrittenAgainAsACheckpointReachesItIsSaved) {
+  start(0);
+  const std::string large(100'000, 'v');
+  for (uint64_t delay_us = 0; delay_us < 400; delay_us += 10) {
+    node_.run(1, {"RPUSH", "queue", large, large});
+    node_.begin_checkpoint([] {});
+    node_.pass(delay_us);
+    node_.run(1, {"EVAL", "redis.call('FLUSHDB') redis.call('RPUSH', 'queue', 'job')", "0"});
+    restart();
+    ASSERT_EQ(node_.run(1, {"LRANGE", "queue", "0", "-1"}), "*1\r\n" + redis::bulk("job"));
+  }
 }
 
 TEST_F(Segments, ASearchLeavesTheBacklogOnDisk) {

@@ -93,7 +93,6 @@ TEST_F(ElementRangesTest, RangesHaveTheirElementsWhetherHashesCollideOrNot) {
       rest.from = cut;
     }
     EXPECT_GT(pieces, 5U);
-    EXPECT_EQ(sums_of(tree_, range_of_id(tree_, model_.begin()->first)).inside().count, 1U);
     while (!model_.empty()) ASSERT_NO_FATAL_FAILURE(erase(model_.begin()->first));
     EXPECT_EQ(tree_.memory_bytes(), 0U);
   }

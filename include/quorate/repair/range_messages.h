@@ -50,7 +50,8 @@ struct RangeResponse {
   uint64_t versions_digest = 0, shown_digest = 0;
   std::vector<Outcome> outcomes = {};  // of the first ranges; the others are to be requested again
   std::string sent_until = {};  // if the last of these was sent in part: where the rest begins
-  // A batch of changes of the kind `range`: the ranges sent, or an announcement with the context.
+  // A batch of changes of the kind `range`: the ranges sent, or an announcement with the context
+  // and, of a list or stream, the range from its first element to its last.
   std::string_view changes = {};
 };
 std::string encode_range_response(const RangeResponse& response);

@@ -26,7 +26,8 @@ class RangeTransfer;
 
 class RangePuller final : private storage::MergeListener {
  public:
-  using Done = std::move_only_function<void(runtime::Status)>;
+  // Receives what the source had seen of the key.
+  using Done = std::move_only_function<void(runtime::Result<object::CausalContext>)>;
 
   // If `enabled`, it serves kRangeService on the data lane. REQUIRES: the parts outlive it.
   RangePuller(const RepairParts& parts, bool enabled);
@@ -37,7 +38,8 @@ class RangePuller final : private storage::MergeListener {
   // `done` is not called before this returns. REQUIRES: the key is of this shard.
   void pull(const KeyName& key, const object::NodeId& from, Done done);
   // Has the other replica pull the key from this one.
-  void push(const KeyName& key, const object::NodeId& to, Done done);
+  void push(const KeyName& key, const object::NodeId& to,
+            std::move_only_function<void(bool pulled)> done);
 
  private:
   using KeyId = std::pair<uint16_t, std::string>;

@@ -23,7 +23,8 @@ enum class Mutant : uint8_t {
   split_segment_emptied,       // the rest of a segment that is being split loses its saved elements
   segments_compared_by_count,  // a segment with as many elements as were saved is taken for clean
   segment_cold_before_commit,  // a segment leaves memory before its row is on disk
-  head_ahead_of_segments,      // the head has the key's context of a later time than the segments
+  old_ranges_replayed,         // recovery merges a range that the saved clock has passed
+  ranges_replayed_as_new,      // recovery leaves out of a range what the saved key has seen
   // Of clusters.
   write_back_removed,     // a read answers although another replica lacks what it found
   reply_before_copies,    // replies do not wait for other replicas

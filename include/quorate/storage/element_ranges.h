@@ -8,6 +8,7 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -22,8 +23,6 @@ using object::ElementRange;
 
 ElementOrder order_of_bound(std::string_view bound);
 bool contains(const ElementTree& tree, const ElementRange& range, std::string_view id);
-// The range that has this id and no other.
-ElementRange range_of_id(const ElementTree& tree, std::string_view id);
 
 // The elements before a range and those up to its end. Their counts are its ranks.
 struct RangeSums {
@@ -32,6 +31,10 @@ struct RangeSums {
   ElementSum inside() const { return end - begin; }
 };
 RangeSums sums_of(const ElementTree& tree, const ElementRange& range);
+
+// A range of ordered ids without the room before its first element and behind its last one. It is
+// empty, at the range's beginning, if there is no element. Loads nothing.
+ElementRange span_of_ids(const ElementTree& tree, const ElementRange& range);
 
 // The first leaves of a range, until they have `bytes_max` bytes. A cold leaf counts as that many.
 struct Extent {
@@ -46,31 +49,39 @@ bool is_within_leaf(const ElementTree& tree, const RangeSums& sums);
 // cold leaf only if the range has no other.
 std::vector<ElementRange> divide(const ElementTree& tree, const ElementRange& range, size_t parts);
 
+enum class ColdLeaves : uint8_t { read, skip };
+
 // Calls visit(const ElementBlock&, bool whole) for each block with elements of the range; `whole`
 // says that it has no others. Cold leaves stay cold.
 template <class Visit>
-void visit_blocks_of(const ElementTree& tree, const RangeSums& sums, Visit&& visit) {
+void visit_blocks_of(const ElementTree& tree, const RangeSums& sums, Visit&& visit,
+                     ColdLeaves cold = ColdLeaves::read) {
   for (size_t rank = sums.begin.count; rank < sums.end.count;) {
     const ElementTree::Leaf leaf = tree.leaf_at(rank);
+    rank = leaf.end;
+    if (cold == ColdLeaves::skip && leaf.block->is_cold()) continue;
     const bool whole = leaf.begin >= sums.begin.count && leaf.end <= sums.end.count;
     tree.visit_leaf(*leaf.block, ElementTree::Way::on, [&](const ElementBlock& block) {
       visit(block, whole);
       return true;
     });
-    rank = leaf.end;
   }
 }
 
 // Calls visit(const ElementView&) for each element of the range. The view lasts for the call.
 template <class Visit>
-void visit_range(const ElementTree& tree, const ElementRange& range, Visit&& visit) {
+void visit_range(const ElementTree& tree, const ElementRange& range, Visit&& visit,
+                 ColdLeaves cold = ColdLeaves::read) {
   const RangeSums sums =
       range.is_all() ? RangeSums{{}, {tree.size(), 0}} : sums_of(tree, range);  // only ranks count
-  visit_blocks_of(tree, sums, [&](const ElementBlock& block, bool whole) {
-    for (size_t i = 0; i < block.size(); ++i) {
-      if (whole || contains(tree, range, block.id(i))) visit(block.at(i));
-    }
-  });
+  visit_blocks_of(
+      tree, sums,
+      [&](const ElementBlock& block, bool whole) {
+        for (size_t i = 0; i < block.size(); ++i) {
+          if (whole || contains(tree, range, block.id(i))) visit(block.at(i));
+        }
+      },
+      cold);
 }
 
 }  // namespace quorate::storage

@@ -172,6 +172,8 @@ class ElementTree {
     size_t begin = 0, end = 0;  // ranks
   };
   Leaf leaf_at(size_t rank) const;
+  // REQUIRES: block.is_cold().
+  static ColdLeaf cold_leaf_of(const ElementBlock& block);
   // Calls visit(const ElementBlock&) for the leaf or, if it is cold, for each block of its run,
   // until it returns false. Returns false if it did. Blocks of a run are valid during the call.
   template <class Visit>
@@ -249,7 +251,6 @@ class ElementTree {
   void merge_small(const ElementPlace& place);
   void destroy_below(void* node, unsigned height);
   ElementBlock* make_cold_block(const ColdLeaf& leaf);
-  static ColdLeaf cold_leaf_of(const ElementBlock& block);
 
   // Leaves out children whose numbers are all below `from`.
   template <class Visit>

@@ -37,7 +37,7 @@ enum class RecordType : uint8_t {
   dropped = 10,  // nothing of the slot is here any more: other nodes hold it; its dot is the last
                  // one that was issued
   commit = 11,   // the record of a distributed transaction, or its erasure (commit_records.h)
-  range = 12,    // a RangeState to be merged into the key; takes no dot
+  range = 12,    // its number in the slot, and a RangeState for the key; takes no dot
 };
 
 // What a put or a remove replaced, so that recovery need not read the row to count keys.

@@ -38,10 +38,12 @@ struct SavedSlot {
   object::CausalContext clock;
   uint64_t forgotten = 0;  // SlotClocks::forgotten()
   std::vector<SavedCounts> databases;
+  uint64_t ranges = 0;  // SlotClocks::ranges()
 };
 
 std::string clock_record_name(uint16_t slot);
-void encode_clock(const object::CausalContext& clock, uint64_t forgotten, std::string& out);
+void encode_clock(const object::CausalContext& clock, uint64_t forgotten, std::string& out,
+                  uint64_t ranges = 0);
 std::string count_record_name(uint16_t slot);
 std::string encode_counts(const std::vector<SavedCounts>& counts);
 std::optional<std::vector<SavedCounts>> decode_counts(std::string_view bytes);

@@ -146,8 +146,21 @@ class SlotClocks {
     return at == forgotten_.end() ? 0 : at->second;
   }
 
+  // The number of the slot's last journal record of a range. These take no dot, so this tells
+  // recovery which of them the rows have. It is saved with the clock.
+  uint64_t ranges(uint16_t slot) const {
+    const auto at = ranges_.find(slot);
+    return at == ranges_.end() ? 0 : at->second;
+  }
+  void set_ranges(uint16_t slot, uint64_t number) {
+    ranges_[slot] = number;
+    others_changed_[slot / shards_] = true;
+  }
+
   // Takes over what a checkpoint had saved. REQUIRES: before anything else was added to the slot.
-  void restore(uint16_t slot, const object::CausalContext& saved, uint64_t forgotten = 0) {
+  void restore(uint16_t slot, const object::CausalContext& saved, uint64_t forgotten = 0,
+               uint64_t ranges = 0) {
+    if (ranges != 0) ranges_[slot] = ranges;
     const object::Dot own{actor_, std::max(saved.last(actor_), forgotten)};
     own_[slot / shards_] = saved_[slot / shards_] = own.n;
     if (forgotten != 0) forgotten_[slot] = forgotten;
@@ -208,7 +221,7 @@ class SlotClocks {
   std::vector<object::CausalContext> others_;
   std::vector<bool> others_changed_;
   boost::unordered_flat_map<uint16_t, ScatteredDots> scattered_;  // in place of others_
-  boost::unordered_flat_map<uint16_t, uint64_t> forgotten_;
+  boost::unordered_flat_map<uint16_t, uint64_t> forgotten_, ranges_;
 };
 
 }  // namespace quorate::storage

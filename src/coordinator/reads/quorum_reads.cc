@@ -351,9 +351,7 @@ void QuorumReads::write_back(const NodeId& to, const CheckRef& check, const obje
   if (state.kind == object::ChangeKind::range) {
     // The replica may lack much of it, while another has it all.
     if (next_is_healthy(*check)) ask_next(check);
-    return parts_.range_puller.push(
-        {state.db, std::string(state.key)}, to,
-        [done = std::move(done)](const auto& status) mutable { done(status.has_value()); });
+    return parts_.range_puller.push({state.db, std::string(state.key)}, to, std::move(done));
   }
   object::ChangeWriter writer(parts_.actors);
   writer.add(state);

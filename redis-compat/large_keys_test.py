@@ -3,6 +3,7 @@
 both directions, RESTORE, --import, SAVE and DYN.LOAD. Needs redis-server."""
 
 import subprocess
+import threading
 
 import compat_case
 from replication_case import ReplicationCase, info
@@ -20,6 +21,7 @@ for i = 1, tonumber(ARGV[1]) do
   redis.call('XADD', 'stream', i .. '-1', 'field', text)
 end
 """
+RENAME_AND_BACK = "redis.call('RENAME', KEYS[1], KEYS[2]) redis.call('RENAME', KEYS[2], KEYS[1])"
 
 
 def url(server):
@@ -68,6 +70,93 @@ class LargeKeys(ReplicationCase):
         self.follow(replica, nodes[2])
         self.assert_has_all(replica)
         self.assertEqual(nodes[2].info("stats")["sync_full"], "1")
+
+    def assert_busy_queues_reach_a_replica(self, master):
+        """The replica refuses any argument above 1 MB, and each queue has 3 MB."""
+        with master.connect() as connection:
+            for number in range(1, 301):
+                connection.call("RPUSH", "list", f"{number:010000}")
+                connection.call("XADD", "stream", "*", "field", f"{number:010000}")
+            connection.call("XGROUP", "CREATE", "stream", "group", 0)
+        ended = threading.Event()
+
+        def work():
+            with master.connect() as connection:
+                while not ended.is_set():
+                    connection.call("LMOVE", "list", "list", "LEFT", "RIGHT")
+                    connection.call("XREADGROUP", "GROUP", "group", "ann", "COUNT", 1, "STREAMS", "stream", ">")
+                    connection.call("XADD", "stream", "MAXLEN", 300, "*", "field", "y" * 10_000)
+
+        def calls(command):
+            stats = replica.info("commandstats").get(f"cmdstat_{command}", "calls=0,")
+            return int(stats.split(",")[0].removeprefix("calls="))
+
+        def contents(server):
+            reads = (("DBSIZE",), ("LRANGE", "list", 0, -1), ("XRANGE", "stream", "-", "+"))
+            return [call(server, *read) for read in (*reads, ("XPENDING", "stream", "group"))]
+
+        replica = self.start("redis-server", options=[("proto-max-bulk-len", "1mb")])
+        worker = threading.Thread(target=work)
+        worker.start()
+        try:
+            self.follow(replica, master)
+            # A queue that did not change during the copy is sent again because it is renamed.
+            for key in ("list", "stream"):
+                call(master, "EVAL", RENAME_AND_BACK, 2, key, f"{{{key}}}aside")
+            self.wait_for("both queues are replaced", lambda: calls("rename") >= 2)
+        finally:
+            ended.set()
+            worker.join()
+        self.wait_for("equal", lambda: contents(replica) == contents(master))
+        self.assertEqual(calls("restore"), 0)
+        self.assertEqual(replica.info("errorstats"), {})
+        self.assertEqual(master.info("stats")["sync_full"], "1")
+
+    def test_busy_queues_reach_a_replica_of_a_node(self):
+        self.assert_busy_queues_reach_a_replica(self.node(threads=2))
+
+    def test_busy_queues_reach_a_replica_of_a_cluster(self):
+        self.assert_busy_queues_reach_a_replica(self.cluster().nodes[0])
+
+    def test_renamed_keys_reach_a_replica(self):
+        """The keys "t" and "stream" are on different threads, so the stream gets its head before its entries."""
+        node = self.node(threads=2)
+        old_names = dict(zip(KEYS, "pqrst"))
+        for key, old_name in old_names.items():
+            expiry_ms = max(call(self.source, "PEXPIRETIME", key), 0)
+            call(node, "RESTORE", old_name, expiry_ms, call(self.source, "DUMP", key), "ABSTTL")
+        replica = self.start("redis-server")
+        self.follow(replica, node)
+        for key, old_name in old_names.items():
+            call(node, "RENAME", old_name, key)
+
+        def has_all():
+            if sorted(call(replica, "KEYS", "*")) != sorted(key.encode() for key in KEYS):
+                return False
+            groups = call(replica, "XINFO", "GROUPS", "stream")
+            return bool(groups) and call(replica, "XPENDING", "stream", "group")[0] == 5000
+
+        self.wait_for("replicated", has_all)
+        self.assert_has_all(replica)
+        self.assertEqual(replica.info("errorstats"), {})
+
+    def test_pieces_wait_for_a_replica_that_does_not_read(self):
+        node = self.node()
+        with node.connect() as connection, node.connect() as reader:
+            for _ in range(48):
+                connection.call("RPUSH", "list", *["y" * 100_000] * 10)
+            replica = self.start("redis-server")
+            self.follow(replica, node)
+            reader.send("SYNC")
+            self.wait_for("copied", lambda: "wait_bgsave" not in info(connection).get("slave1", "wait_bgsave"))
+            connection.call("RENAME", "list", "moved")
+            self.wait_for("begun", lambda: call(replica, "KEYS", "*{moved}") != [])
+            # Each of these is another batch, which would otherwise carry one of the 240 pieces.
+            for number in range(300):
+                connection.call("SET", "mark", number)
+                self.wait_for("sent", lambda mark=b"%d" % number: call(replica, "GET", "mark") == mark)
+            self.assertEqual(call(replica, "EXISTS", "moved"), 0)
+        self.wait_for("complete", lambda: call(replica, "LLEN", "moved") == 480)
 
     def test_restore_through_any_node(self):
         nodes = self.cluster().nodes

@@ -2,6 +2,7 @@
 // came of them on another one.
 #include "redis/outgoing/shard_changes.h"
 
+#include <algorithm>
 #include <cstdint>
 #include <gtest/gtest.h>
 #include <random>
@@ -22,16 +23,41 @@ class Changes : public testing::TestWithParam<uint64_t> {
  protected:
   void run(const Words& words) { master_.run(words); }
 
+  void fill(unsigned elements) {
+    for (unsigned i = 1; i <= elements; ++i) {
+      const std::string number = std::to_string(i);
+      run({"RPUSH", "list", number});
+      run({"SADD", "set", number});
+      run({"ZADD", "sorted", number, number});
+      run({"HSET", "hash", number, number});
+      run({"XADD", "stream", number + "-1", "f", number});
+    }
+    run({"XGROUP", "CREATE", "stream", "g", "0"});
+  }
+
+  // A piece then has about three elements.
+  void make_collections_large() {
+    master_.engine().store().settings().large_collection_bytes = 400;
+  }
+
+  // Returns false if there was nothing to send.
+  bool send_batch() {
+    master_.advance_ms(3);
+    const auto batches = std::exchange(batches_, {});
+    for (const ShardChanges::Batch& batch : batches) repeat(batch);
+    return !batches.empty();
+  }
+
   // Sends what has changed until there is nothing more.
   void send() {
     sent_.clear();
-    do {
-      master_.advance_ms(3);
-      for (const ShardChanges::Batch& batch : std::exchange(batches_, {})) repeat(batch);
-    } while (!batches_.empty());
+    while (send_batch()) {
+    }
   }
 
   void repeat(const ShardChanges::Batch& batch) {
+    EXPECT_FALSE(batch.lost);
+    largest_batch_ = std::max(largest_batch_, batch.bytes);
     for (const auto& [db, commands] : batch.parts) {
       replica_.run({"SELECT", std::to_string(db)});
       sent_ += commands.text + commands.newer;
@@ -44,6 +70,7 @@ class Changes : public testing::TestWithParam<uint64_t> {
           rest.remove_prefix(parser.consumed());
           const std::string reply = connection.reply();
           EXPECT_NE(reply.front(), '-') << reply << text;
+          EXPECT_FALSE(reply.contains("\n-ERR")) << reply << text;
         }
       }
     }
@@ -87,6 +114,7 @@ class Changes : public testing::TestWithParam<uint64_t> {
       master_.engine(), object::SlotSet::all(),
       [this](ShardChanges::Batch batch) { batches_.push_back(std::move(batch)); }};
   std::string sent_;  // in the last round
+  size_t largest_batch_ = 0;
 };
 
 class RandomCommands {
@@ -151,15 +179,7 @@ class RandomCommands {
 };
 
 TEST_P(Changes, MakeTheSameKeysElsewhere) {
-  for (unsigned i = 1; i <= kElements; ++i) {
-    const std::string number = std::to_string(i);
-    run({"RPUSH", "list", number});
-    run({"SADD", "set", number});
-    run({"ZADD", "sorted", number, number});
-    run({"HSET", "hash", number, number});
-    run({"XADD", "stream", number + "-1", "f", number});
-  }
-  run({"XGROUP", "CREATE", "stream", "g", "0"});
+  fill(kElements);
   send();
   RandomCommands random(GetParam());
   for (unsigned round = 0; round < 60; ++round) {
@@ -177,6 +197,109 @@ TEST_P(Changes, MakeTheSameKeysElsewhere) {
       ASSERT_NO_FATAL_FAILURE(expect_same("aside", what));
     }
   }
+}
+
+TEST_P(Changes, LargeKeysChangeWhileTheyAreSentInPieces) {
+  make_collections_large();
+  fill(kElements);
+  RandomCommands random(GetParam());
+  for (unsigned round = 0; round < 4; ++round) {
+    for (const std::string key : {"list", "set", "sorted", "hash", "stream"}) {
+      send();
+      run({"RENAME", key, "moved"});
+      run({"RENAME", "moved", key});
+      for (unsigned left = 60; left > 0; --left) {
+        run(random.below(60) == 0 ? random.next_of_key(key) : random.next(key));
+        if (random.below(3) == 0) send_batch();
+        if (random.below(20) == 0) changes_.pause_pieces(random.below(2) == 0);
+      }
+      changes_.pause_pieces(false);
+      while (send_batch()) {
+      }
+      ASSERT_NO_FATAL_FAILURE(expect_same(key, " a transfer"));
+      ASSERT_NO_FATAL_FAILURE(expect_same("aside", " a transfer"));
+      ASSERT_EQ(replica_.run({"DBSIZE"}), master_.run({"DBSIZE"}));
+    }
+  }
+}
+
+class LargeChanges : public Changes {
+ protected:
+  static constexpr unsigned kLarge = 600;
+  static constexpr size_t kBatchBytesMax = 2000;  // Each key is larger than this.
+
+  // The replica is empty, and all keys are to be sent as a whole.
+  void SetUp() override {
+    make_collections_large();
+    fill(kLarge);
+    send();
+    replica_.run({"FLUSHALL"});
+    ASSERT_TRUE(changes_.note_all(0));
+    largest_batch_ = 0;
+  }
+  void expect_all_same() {
+    for (const std::string key : {"list", "set", "sorted", "hash", "stream"}) expect_same(key, "");
+    EXPECT_EQ(replica_.run({"DBSIZE"}), master_.run({"DBSIZE"}));
+    EXPECT_LT(largest_batch_, kBatchBytesMax);
+  }
+};
+
+TEST_F(LargeChanges, BusyQueuesArriveAfterACopyWithoutEverBeingQuiet) {
+  send();
+  changes_.begin_copy();
+  for (unsigned i = 1; i <= 2 * kLarge; ++i) {
+    if (i == 5) changes_.end_copy();
+    const std::string id = std::to_string(kLarge + i) + "-1";
+    run({"RPUSH", "list", id});
+    run({"LPOP", "list"});
+    // The entry that is trimmed was delivered in the same batch, and stays pending.
+    run({"XREADGROUP", "GROUP", "g", "ann", "COUNT", "1", "STREAMS", "stream", ">"});
+    run({"XADD", "stream", "MAXLEN", std::to_string(kLarge), id, "f", "v"});
+    send_batch();
+  }
+  expect_all_same();
+}
+
+TEST_F(LargeChanges, PendingEntriesThatWereRemovedArrive) {
+  changes_.pause_pieces(true);
+  run({"XREADGROUP", "GROUP", "g", "ann", "COUNT", "500", "STREAMS", "stream", ">"});
+  run({"XTRIM", "stream", "MAXLEN", "300"});
+  run({"XDEL", "stream", "400-1", "600-1"});
+  changes_.pause_pieces(false);
+  send();
+  expect_all_same();
+}
+
+TEST_F(LargeChanges, ExpiriesOfFieldsFollowACopyInPieces) {
+  run({"HPEXPIRE", "hash", "900000", "FIELDS", "2", "7", "70"});
+  run({"PEXPIRE", "hash", "9000000"});
+  send();
+  replica_.run({"HPERSIST", "hash", "FIELDS", "2", "7", "70"});
+  changes_.note_details(object::Key::of("hash", 0, master_.engine().hash_seed()));
+  send();
+  expect_all_same();
+}
+
+TEST_F(LargeChanges, AReplicaThatJoinsDuringATransferGetsAllPieces) {
+  for (int i = 0; i < 5; ++i) send_batch();
+  changes_.begin_copy();
+  replica_.run({"FLUSHALL"});
+  send();
+  changes_.end_copy();
+  send();
+  expect_all_same();
+}
+
+TEST_F(LargeChanges, PausedPiecesDelayNoOtherChange) {
+  for (int i = 0; i < 5; ++i) send_batch();
+  changes_.pause_pieces(true);
+  run({"SET", "small", "1"});
+  send();
+  expect_same("small", "");
+  EXPECT_EQ(replica_.run({"DBSIZE"}), ":2\r\n");  // The other key is the temporary one.
+  run({"DEL", "list", "set", "sorted", "hash", "stream"});
+  send();
+  expect_all_same();
 }
 
 auto seeds() {

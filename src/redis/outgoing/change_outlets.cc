@@ -13,6 +13,7 @@ namespace {
 
 constexpr uint64_t kNewsWithinUs = 200'000;         // an answer waits so long for news
 constexpr uint64_t kAskerForgottenUs = 10'000'000;  // a node that asks no more
+constexpr uint8_t kPiecesPaused = 2;
 
 std::optional<uint16_t> read_database(object::ByteReader& in, unsigned databases) {
   const uint64_t db = in.varint();
@@ -43,7 +44,8 @@ std::string ChangesQuestion::encode() const {
   std::string bytes;
   object::ByteWriter out(bytes);
   out.fixed64(number);
-  out.byte(copying ? 1 : 0);
+  const uint8_t paused = pieces_paused ? kPiecesPaused : 0;
+  out.byte(copying ? 1 : paused);
   write_databases(out, all);
   if (slots) slots->encode(bytes);
   return bytes;
@@ -53,7 +55,9 @@ std::optional<ChangesQuestion> ChangesQuestion::decode(std::string_view bytes, u
   object::ByteReader in(bytes);
   ChangesQuestion question;
   question.number = in.fixed64();
-  question.copying = in.byte() != 0;
+  const uint8_t state = in.byte();
+  question.pieces_paused = state == kPiecesPaused;
+  question.copying = state != 0 && !question.pieces_paused;
   auto all = read_databases(in, databases);
   if (!all) return std::nullopt;
   question.all = *std::move(all);
@@ -154,6 +158,7 @@ void ChangeOutlets::asked(const object::NodeId& from, ChangesQuestion question, 
   ShardChanges& changes = *asker.changes;
   const bool turned = changes.copying() != question.copying;
   if (turned) question.copying ? changes.begin_copy() : changes.end_copy();
+  changes.pause_pieces(question.pieces_paused);
   if (std::exchange(asker.sent, false)) changes.taken();
   asker.reply = reply;
   if (turned || asker.batch) return answer(from);

@@ -8,8 +8,8 @@
 //   batch
 //
 // `all`: databases of which it wants every key. A node that does not know the number, or cannot
-// tell everything, says `lost`. The answer waits until there is news, for a moment at most. Thread:
-// the shard's.
+// tell everything, says `lost`. In a question, `copying` is 2 to pause the pieces of large keys.
+// The answer waits until there is news, for a moment at most. Thread: the shard's.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>
@@ -34,6 +34,7 @@ inline constexpr uint8_t kChangesService = 21;
 struct ChangesQuestion {
   uint64_t number = 0;  // of the stream that the changes are for
   bool copying = false;
+  bool pieces_paused = false;  // Release 0.4.0 and older would take this for `copying`.
   std::vector<uint16_t> all = {};
   std::optional<object::SlotSet> slots = {};
 

@@ -4,6 +4,8 @@
 
 #include "quorate/redis/engine/shard_engine.h"
 
+#include "redis/routing/key_lock.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -21,6 +23,9 @@ class ChangeSources::Remote {
       : engine_(engine), of_(std::move(of)), take_(std::move(take)) {
     next_.number = number;
     next_.slots = of_.slots;
+    check_piece_support(engine, [this, alive = std::weak_ptr(alive_)](bool supported) {
+      if (!alive.expired()) can_pause_ = supported;
+    });
     ask();
   }
 
@@ -38,6 +43,7 @@ class ChangeSources::Remote {
     next_.copying = on;
     begun_ = std::move(begun);
   }
+  void pause_pieces(bool paused) { next_.pieces_paused = paused && can_pause_; }
   void note_all(uint16_t db) { next_.all.push_back(db); }
 
  private:
@@ -61,6 +67,7 @@ class ChangeSources::Remote {
   const RemoteSlots of_;
   const Take take_;
   ChangesQuestion next_;
+  bool can_pause_ = false;
   runtime::Task begun_;
   std::shared_ptr<Remote*> alive_ = std::make_shared<Remote*>(this);
 };
@@ -101,6 +108,11 @@ void ChangeSources::begin_copy(runtime::Task begun) {
 void ChangeSources::end_copy() {
   own_->end_copy();
   for (const auto& each : remote_) each->copy(false);
+}
+
+void ChangeSources::pause_pieces(bool paused) {
+  own_->pause_pieces(paused);
+  for (const auto& each : remote_) each->pause_pieces(paused);
 }
 
 bool ChangeSources::note_all(uint16_t db) {

@@ -40,6 +40,7 @@ class ChangeSources {
   // `begun`: every source knows that keys are being copied, and has sent what there was before.
   void begin_copy(runtime::Task begun);
   void end_copy();
+  void pause_pieces(bool paused);
   bool note_all(uint16_t db);
 
  private:

@@ -86,10 +86,46 @@ void write_expiry(KeyCommands& to, const KeyRef& key) {
   to.add({"PEXPIREAT", key.key.name, std::to_string(key.expiry_ms())});
 }
 
-// Fields of hashes and members of sets, which the copy may have or not.
-void write_named(KeyCommands& to, KeySpace& space, const KeyRef& key, const KeyChanges& changes) {
-  const ElementType type = key.type();
+// Whether that takes less than what has changed, or is all that can be done.
+bool is_sent_whole(KeySpace& space, const KeyRef& key, const KeyChanges& changes) {
+  constexpr size_t kSmall = 16;
+  if (changes.whole || !changes.are_all_of(key.type())) return true;
+  const size_t size = space.size(key);
+  return size <= std::max(changes.elements.size(), kSmall) || space.elements(key).shadows() != 0;
+}
+
+// False: nothing is written, and the key must be sent as a whole.
+bool write_changes(KeyCommands& to, KeySpace& space, const KeyRef& key, const KeyChanges& changes) {
   const std::string_view name = key.key.name;
+  if (is_sent_whole(space, key, changes)) return false;
+  if (key.type() == ElementType::list) {
+    write_list_changes(to, name, space, key, changes);
+  } else if (key.type() == ElementType::stream) {
+    if (!write_stream_changes(to, name, space, key, changes)) return false;
+  } else {
+    write_named_changes(to, name, space, key, changes);
+  }
+  if (changes.elements.contains(Collection::kExpiryId)) write_expiry(to, key);
+  return true;
+}
+
+}  // namespace
+
+bool KeyChanges::are_all_of(ElementType type) const {
+  return std::ranges::all_of(elements, [type](const auto& of) {
+    return of.first == Collection::kExpiryId || Collection::type_of(of.first) == type;
+  });
+}
+
+bool is_sent_in_pieces(KeySpace& space, const KeyRef& key) {
+  if (!key.exists || key.type() == ElementType::string) return false;
+  const Collection* const elements = key.entry->collection();
+  return elements != nullptr && space.store().is_large(*elements);
+}
+
+void write_named_changes(KeyCommands& to, std::string_view name, KeySpace& space, const KeyRef& key,
+                         const KeyChanges& changes) {
+  const ElementType type = key.type();
   const bool hash = type == ElementType::hash, sorted = type == ElementType::sorted_set;
   std::vector<std::string> values;  // that the command views
   values.reserve(changes.elements.size());
@@ -117,35 +153,22 @@ void write_named(KeyCommands& to, KeySpace& space, const KeyRef& key, const KeyC
   }
 }
 
-// Whether that takes less than what has changed, or is all that can be done.
-bool is_sent_whole(KeySpace& space, const KeyRef& key, const KeyChanges& changes) {
-  constexpr size_t kSmall = 16;
-  const auto fits = [type = key.type()](const auto& of) {
-    return of.first == Collection::kExpiryId || Collection::type_of(of.first) == type;
-  };
-  if (changes.whole || !std::ranges::all_of(changes.elements, fits)) return true;
-  const size_t size = space.size(key);
-  return size <= std::max(changes.elements.size(), kSmall) || space.elements(key).shadows() != 0;
-}
-
-}  // namespace
-
-void write_commands(KeyCommands& to, KeySpace& space, const object::Key& key,
+bool write_commands(KeyCommands& to, KeySpace& space, const object::Key& key,
                     const KeyChanges& changes) {
   const KeyRef ref = space.open(key, KeySpace::Touch::no);
-  if (!ref.exists) return to.add({"DEL", key.name});
-  if (changes.whole || !changes.elements.empty()) {
-    if (is_sent_whole(space, ref, changes)) return write_whole(to, space, ref);
-    if (ref.type() == ElementType::list) {
-      write_list_changes(to, space, ref, changes);
-    } else if (ref.type() == ElementType::stream) {
-      if (!write_stream_changes(to, space, ref, changes)) return write_whole(to, space, ref);
-    } else {
-      write_named(to, space, ref, changes);
-    }
-    if (changes.elements.contains(Collection::kExpiryId)) write_expiry(to, ref);
+  if (!ref.exists) {
+    to.add({"DEL", key.name});
+    return true;
+  }
+  const bool large = is_sent_in_pieces(space, ref);
+  // Finding the fields that expire takes a walk over all of them.
+  if (large && changes.details && ref.type() == ElementType::hash) return false;
+  if ((changes.whole || !changes.elements.empty()) && !write_changes(to, space, ref, changes)) {
+    if (!large) write_whole(to, space, ref);
+    return !large;
   }
   if (changes.details) write_details(to, space, ref);
+  return true;
 }
 
 }  // namespace quorate::redis

@@ -30,6 +30,8 @@ struct KeyChanges {
   std::map<std::string, bool, std::less<>> elements = {};
   // The head of the copy, if the key is a stream whose head is among these elements.
   std::optional<coordinator::StreamHead> copy_head = {};
+
+  bool are_all_of(storage::ElementType type) const;
 };
 
 struct KeyCommands {
@@ -47,8 +49,19 @@ struct KeyCommands {
   void add_newer(std::initializer_list<std::string_view> words) { append_command(newer, words); }
 };
 
+// An element counts this much more than its bytes towards the size of a piece.
+inline constexpr size_t kSentElementWeight = 32;
+
+// Whether the key exists and is too large to be sent as one command.
+bool is_sent_in_pieces(coordinator::KeySpace& space, const coordinator::KeyRef& key);
+
+// False: nothing is written, and the key must be sent in pieces (key_transfer.h).
 // REQUIRES: the key is in memory, or is known to be absent.
-void write_commands(KeyCommands& to, coordinator::KeySpace& space, const object::Key& key,
-                    const KeyChanges& changes);
+[[nodiscard]] bool write_commands(KeyCommands& to, coordinator::KeySpace& space,
+                                  const object::Key& key, const KeyChanges& changes);
+
+// Writes changes of a hash, set or sorted set for the copy `name`. Repeating them does no harm.
+void write_named_changes(KeyCommands& to, std::string_view name, coordinator::KeySpace& space,
+                         const coordinator::KeyRef& key, const KeyChanges& changes);
 
 }  // namespace quorate::redis

@@ -4,6 +4,7 @@
 #include "redis/outgoing/list_commands.h"
 
 #include <algorithm>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -21,10 +22,22 @@ using coordinator::ListRef;
 // What no element of a list is: it marks one that is removed, or before which another is added.
 constexpr std::string_view kMark = "__quorate:mark:5f0c1b7e9a3d4628";
 
+// The rank of the list's first element. Elements of another type may stand before it.
+size_t first_list_rank(const storage::ElementTree& tree) {
+  static constexpr char kFirst = static_cast<char>(ListRef::kType);
+  return tree.rank_of(tree.place_of({&kFirst, 1}));
+}
+
 class ListWriter {
  public:
-  ListWriter(KeyCommands& to, KeySpace& space, const KeyRef& key)
-      : to_(to), name_(key.key.name), list_(space, key), tree_(space.elements(key).tree()) {}
+  ListWriter(KeyCommands& to, std::string_view name, KeySpace& space, const KeyRef& key,
+             std::optional<std::string_view> until)
+      : to_(to),
+        name_(name),
+        list_(space, key),
+        tree_(space.elements(key).tree()),
+        first_rank_(first_list_rank(tree_)),
+        until_(until) {}
 
   void write(const KeyChanges& changes) {
     sort_out(changes);
@@ -41,9 +54,9 @@ class ListWriter {
 
   void sort_out(const KeyChanges& changes) {
     for (const auto& [id, had] : changes.elements) {
-      if (id == storage::Collection::kExpiryId) continue;
+      if (id == storage::Collection::kExpiryId || (until_ && id >= *until_)) continue;
       const storage::ElementPlace place = tree_.place_of(id);
-      const size_t rank = tree_.rank_of(place);
+      const size_t rank = tree_.rank_of(place) - first_rank_;
       if (!place.found) {
         if (had) removed_.push_back(rank - added_.size() + removed_.size());
       } else if (had) {
@@ -52,7 +65,9 @@ class ListWriter {
         added_.push_back(rank);
       }
     }
-    length_ = list_.size() - added_.size() + removed_.size();
+    const size_t size =
+        until_ ? tree_.rank_of(tree_.place_of(*until_)) - first_rank_ : list_.size();
+    length_ = size - added_.size() + removed_.size();
   }
 
   // `removed_`: where they are in the copy, in order.
@@ -113,6 +128,8 @@ class ListWriter {
   const std::string_view name_;
   const ListRef list_;
   const storage::ElementTree& tree_;
+  const size_t first_rank_;
+  const std::optional<std::string_view> until_;
   std::vector<size_t> removed_, added_;  // indexes
   std::vector<Changed> changed_;
   size_t length_ = 0;  // of the copy now
@@ -121,9 +138,32 @@ class ListWriter {
 
 }  // namespace
 
-void write_list_changes(KeyCommands& to, KeySpace& space, const KeyRef& key,
-                        const KeyChanges& changes) {
-  ListWriter(to, space, key).write(changes);
+void write_list_changes(KeyCommands& to, std::string_view name, KeySpace& space, const KeyRef& key,
+                        const KeyChanges& changes, std::optional<std::string_view> until) {
+  ListWriter(to, name, space, key, until).write(changes);
+}
+
+std::optional<std::string> write_list_elements(KeyCommands& to, std::string_view name,
+                                               KeySpace& space, const KeyRef& key,
+                                               std::string_view from, size_t bytes) {
+  const ListRef list(space, key);
+  const storage::ElementTree& tree = space.elements(key).tree();
+  const size_t first_rank = first_list_rank(tree);
+  const size_t index = from.empty() ? 0 : tree.rank_of(tree.place_of(from)) - first_rank;
+  if (index >= list.size()) return std::nullopt;
+  std::vector<std::string> values;
+  size_t weight = 0;
+  list.visit_from(index, ListRef::Way::on, [&](std::string_view value) {
+    values.emplace_back(value);
+    weight += kSentElementWeight + value.size();
+    return weight < bytes;
+  });
+  std::vector<std::string_view> words{"RPUSH", name};
+  words.insert(words.end(), values.begin(), values.end());
+  to.add(words);
+  const size_t next = index + values.size();
+  if (next == list.size()) return std::nullopt;
+  return std::string(tree.at(first_rank + next).id);
 }
 
 }  // namespace quorate::redis

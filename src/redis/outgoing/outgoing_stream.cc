@@ -19,6 +19,8 @@ constexpr uint64_t kPingS = 10;    // as Redis by default
 constexpr uint64_t kKeptS = 3600;  // without a reader; likewise
 // The slots of a database are flushed one by one, on several nodes.
 constexpr uint64_t kFlushQuietUs = 20'000;
+// Pieces of large keys wait while a reader has this much of the stream still to read.
+constexpr uint64_t kPieceWindowBytes = uint64_t{8} << 20;
 
 // Who replicates a Redis tries again then.
 constexpr std::string_view kOutOfReach =
@@ -26,7 +28,8 @@ constexpr std::string_view kOutOfReach =
 
 }  // namespace
 
-OutgoingStream::OutgoingStream(ShardEngine& engine) : engine_(engine), readers_(engine, log_) {
+OutgoingStream::OutgoingStream(ShardEngine& engine)
+    : engine_(engine), readers_(engine, log_, [this] { pace_pieces(); }) {
   id_ = engine.control().facts().run_id;
 }
 
@@ -101,7 +104,7 @@ void OutgoingStream::on_shard(ShardEngine& there, const std::function<void()>& w
 // Readers that come again get all keys.
 void OutgoingStream::end() {
   if (!running_) return;
-  running_ = making_copy_ = false;
+  running_ = making_copy_ = pieces_paused_ = false;
   readers_.close_all();
   waiting_.clear();
   copying_.clear();
@@ -303,6 +306,21 @@ void OutgoingStream::news() {
   readers_.send_news();
   const uint64_t kept = std::min(log_.end(), engine_.settings().replication_backlog_bytes);
   log_.forget_before(std::min(log_.end() - kept, readers_.first_needed()));
+  pace_pieces();
+}
+
+// Without this a key of several GB would pile up in the log, and exceed the output limit of
+// readers.
+void OutgoingStream::pace_pieces() {
+  const uint64_t unread = log_.end() - std::min(log_.end(), readers_.first_needed());
+  const bool paused = unread > (pieces_paused_ ? kPieceWindowBytes / 2 : kPieceWindowBytes);
+  if (std::exchange(pieces_paused_, paused) == paused) return;
+  for (unsigned shard = 0; shard < engine_.shards(); ++shard) {
+    ShardEngine& there = engine_.engine(shard);
+    on_shard(there, [&there, paused] {
+      if (there.outlets().sources != nullptr) there.outlets().sources->pause_pieces(paused);
+    });
+  }
 }
 
 void OutgoingStream::each_second() {

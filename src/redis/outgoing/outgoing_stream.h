@@ -61,6 +61,7 @@ class OutgoingStream {
   void flush(uint16_t db);
   void flush_quiet();
   void news();
+  void pace_pieces();
   void each_second();
 
   ShardEngine& engine_;
@@ -76,6 +77,7 @@ class OutgoingStream {
   std::vector<NewReader> waiting_;      // for the next copy
   std::vector<uint64_t> copying_;       // that get the one that is being made
   bool making_copy_ = false;
+  bool pieces_paused_ = false;
   std::map<uint16_t, uint64_t> flushed_;  // databases, and when the last of their slots was
   std::unique_ptr<runtime::Timer> flush_timer_, second_;
   uint64_t seconds_ = 0, read_last_s_ = 0;

@@ -93,6 +93,7 @@ void Readers::send(uint64_t client, Reader& reader) {
         if (at == readers_.end()) return;
         at->second.sending = false;
         send(client, at->second);
+        advanced_();
       });
       return false;
     });

@@ -55,7 +55,9 @@ class FilePieces {
 
 class Readers {
  public:
-  Readers(ShardEngine& engine, StreamLog& log) : engine_(engine), log_(log) {}
+  // `advanced` is called when a reader has taken more of the stream.
+  Readers(ShardEngine& engine, StreamLog& log, std::function<void()> advanced)
+      : engine_(engine), log_(log), advanced_(std::move(advanced)) {}
 
   bool empty() const { return readers_.empty(); }
   // It gets no more than signs of life until send_copy() or send_stream().
@@ -98,6 +100,7 @@ class Readers {
 
   ShardEngine& engine_;
   StreamLog& log_;
+  const std::function<void()> advanced_;
   std::map<uint64_t, Reader> readers_;  // by client
 };
 

@@ -9,6 +9,7 @@
 #include "redis/engine/own_key.h"
 #include "redis/outgoing/change_outlets.h"
 #include "redis/outgoing/stream_commands.h"
+#include "redis/routing/key_lock.h"
 
 namespace quorate::redis {
 namespace {
@@ -40,6 +41,16 @@ bool is_in_order(ElementType type) {
   return type == ElementType::list || type == ElementType::stream;
 }
 
+// Calls write(KeyCommands&) for the batch's commands of that database.
+template <class Write>
+void add_to_batch(ShardChanges::Batch& batch, uint16_t db, Write&& write) {
+  if (batch.parts.empty() || batch.parts.back().db != db) batch.parts.push_back({db, {}});
+  KeyCommands& commands = batch.parts.back().commands;
+  const size_t before = commands.text.size() + commands.newer.size();
+  write(commands);
+  batch.bytes += commands.text.size() + commands.newer.size() - before;
+}
+
 }  // namespace
 
 ShardChanges::ShardChanges(ShardEngine& engine, const object::SlotSet& slots, Send send)
@@ -64,6 +75,15 @@ void ShardChanges::hear(RecordType type, const object::Key& key, std::string_vie
   const bool of_key = type == RecordType::put || type == RecordType::remove ||
                       type == RecordType::merged || type == RecordType::joined;
   if (!of_key || key.name == kOwnKey) return;
+  try {
+    note(key, element);
+  } catch (const storage::UnreadableSegment&) {
+    lost_ = true;  // The write goes on, and the replica starts over.
+    wake();
+  }
+}
+
+void ShardChanges::note(const object::Key& key, std::string_view element) {
   Change& change = change_of(key);
   if (change.whole) return;
   Entry* const entry = engine_.store().find(key);
@@ -126,6 +146,8 @@ bool ShardChanges::note_all(uint16_t db) {
 
 void ShardChanges::begin_copy() {
   copying_ = true;
+  // The new replica has missed the pieces so far.
+  if (transfer_) change_of(key_of(transfer_->id, engine_.hash_seed())).whole = true;
   for (auto& [id, change] : changes_) {
     const auto ordered = [](const auto& of) { return is_in_order(Collection::type_of(of.first)); };
     if (!std::ranges::any_of(change.elements, ordered)) continue;
@@ -136,8 +158,13 @@ void ShardChanges::begin_copy() {
 
 void ShardChanges::end_copy() {
   copying_ = false;
-  for (std::string& id : std::exchange(waiting_, {})) order_.push_back(std::move(id));
-  if (!order_.empty()) wake();
+  for (const std::string& id : postponed_) change_of(key_of(id, engine_.hash_seed()));
+  if (has_piece_to_send()) wake();
+}
+
+void ShardChanges::pause_pieces(bool paused) {
+  paused_ = paused;
+  if (has_piece_to_send()) wake();
 }
 
 // ---- sending
@@ -151,7 +178,7 @@ void ShardChanges::wake() {
 
 void ShardChanges::taken() {
   sending_ = false;
-  if (!order_.empty() || !flushed_.empty() || lost_) wake();
+  if (!order_.empty() || !flushed_.empty() || lost_ || has_piece_to_send()) wake();
 }
 
 void ShardChanges::send() {
@@ -160,14 +187,15 @@ void ShardChanges::send() {
   Batch batch;
   batch.flushed = std::exchange(flushed_, {});
   batch.lost = std::exchange(lost_, false);
-  while (!order_.empty() && batch.bytes < kBatchBytesMax) {
-    const std::string id = std::move(order_.front());
-    order_.pop_front();
-    try {
+  try {
+    while (!order_.empty() && batch.bytes < kBatchBytesMax) {
+      const std::string id = std::move(order_.front());
+      order_.pop_front();
       write(batch, id);
-    } catch (const storage::UnreadableSegment&) {
-      batch.lost = true;  // the replica starts over, and its new copy reports the error
     }
+    if (has_piece_to_send()) write_piece(batch);
+  } catch (const storage::UnreadableSegment&) {
+    batch.lost = true;  // the replica starts over, and its new copy reports the error
   }
   if (batch.parts.empty() && batch.flushed.empty() && !batch.lost) return;
   sending_ = true;
@@ -182,18 +210,53 @@ void ShardChanges::write(Batch& batch, const std::string& id) {
     at->second.loading = true;
     return load(key, id);
   }
-  if (must_wait(key, at->second)) return waiting_.push_back(id);
-  const KeyChanges changes = std::move(at->second);
+  KeyChanges changes = std::move(at->second);
   changes_.erase(at);  // what has expired is removed only now
-  if (batch.parts.empty() || batch.parts.back().db != key.db) batch.parts.push_back({key.db, {}});
-  KeyCommands& commands = batch.parts.back().commands;
-  const size_t before = commands.text.size() + commands.newer.size();
-  write_commands(commands, engine_.coordinator().keys(), key, changes);
-  batch.bytes += commands.text.size() + commands.newer.size() - before;
+  coordinator::KeySpace& space = engine_.coordinator().keys();
+  add_to_batch(batch, key.db, [&](KeyCommands& commands) {
+    if (transfer_ && transfer_->id == id) {
+      const coordinator::KeyRef ref = space.open(key, coordinator::KeySpace::Touch::no);
+      if (transfer_->pieces.write_changes(commands, space, ref, changes)) return;
+      transfer_->pieces.cancel(commands);
+      transfer_.reset();
+      changes.whole = true;
+    }
+    if (postponed_.erase(id) != 0) changes.whole = true;
+    if (must_wait(key, changes) || !write_commands(commands, space, key, changes))
+      postponed_.insert(id);
+  });
 }
 
-bool ShardChanges::must_wait(const object::Key& key, const Change& change) const {
-  const Entry* const entry = copying_ && change.whole ? engine_.store().find(key) : nullptr;
+bool ShardChanges::has_piece_to_send() const {
+  return !copying_ && !paused_ && (transfer_ || !postponed_.empty());
+}
+
+// If the key is not ready for a piece, write() deals with it first, and another batch follows.
+void ShardChanges::write_piece(Batch& batch) {
+  if (!transfer_) {
+    const auto next = postponed_.upper_bound(last_transferred_);
+    last_transferred_ = next == postponed_.end() ? *postponed_.begin() : *next;
+  }
+  const std::string& id = last_transferred_;
+  const object::Key key = key_of(id, engine_.hash_seed());
+  if (engine_.store().find(key) == nullptr) return void(change_of(key));
+  coordinator::KeySpace& space = engine_.coordinator().keys();
+  const coordinator::KeyRef ref = space.open(key, coordinator::KeySpace::Touch::no);
+  const bool ready =
+      transfer_ ? transfer_->pieces.can_continue(ref) : is_sent_in_pieces(space, ref);
+  if (!ready || changes_.contains(id)) return void(change_of(key));
+  if (!transfer_) {
+    transfer_ = Transfer{id, KeyTransfer(ref)};
+    postponed_.erase(id);
+  }
+  add_to_batch(batch, key.db, [&](KeyCommands& commands) {
+    if (transfer_->pieces.write_piece(commands, space, ref, piece_bytes(engine_)))
+      transfer_.reset();
+  });
+}
+
+bool ShardChanges::must_wait(const object::Key& key, const KeyChanges& changes) const {
+  const Entry* const entry = copying_ && changes.whole ? engine_.store().find(key) : nullptr;
   return storage::is_visible(entry) && is_in_order(storage::type_of(entry->state())) &&
          entry->memory_bytes() > kSmallBytesMax;
 }
@@ -201,7 +264,12 @@ bool ShardChanges::must_wait(const object::Key& key, const Change& change) const
 void ShardChanges::load(const object::Key& key, const std::string& id) {
   engine_.store().load(key, [this, id, alive = std::weak_ptr(alive_)](const auto& status) {
     if (alive.expired()) return;
-    if (!status) return void(changes_.erase(id));  // nobody can read it
+    if (!status) {  // nobody can read it
+      changes_.erase(id);
+      postponed_.erase(id);
+      if (transfer_ && transfer_->id == id) lost_ = true;
+      return wake();
+    }
     changes_.at(id).loading = false;
     order_.push_back(id);
     wake();

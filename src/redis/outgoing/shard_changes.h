@@ -14,6 +14,9 @@
 // lists and streams, whose changes must not be repeated twice, are sent as a whole then, large ones
 // at the end.
 //
+// A large collection that must be sent as a whole is postponed, and then sent by a KeyTransfer: one
+// key at a time and one piece in each batch, but not during a copy or while replicas are behind.
+//
 // Thread: the shard's.
 #pragma once
 
@@ -21,6 +24,8 @@
 #include <deque>
 #include <functional>
 #include <memory>
+#include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <unordered_map>
@@ -31,6 +36,7 @@
 #include "quorate/storage/change_observer.h"
 
 #include "redis/outgoing/key_commands.h"
+#include "redis/outgoing/key_transfer.h"
 
 namespace quorate::redis {
 
@@ -64,6 +70,8 @@ class ShardChanges {
   bool copying() const { return copying_; }
   void begin_copy();
   void end_copy();
+  // No pieces are sent while this is set. Changes still are.
+  void pause_pieces(bool paused);
   // A copy of the key lacks what RDB 9 leaves out.
   void note_details(const object::Key& key);
   // Notes every key of the database. False if some are not in memory.
@@ -74,13 +82,20 @@ class ShardChanges {
     bool loading = false;  // is read from disk, and sent then
   };
   using Changes = std::unordered_map<std::string, Change>;
+  struct Transfer {
+    std::string id;
+    KeyTransfer pieces;
+  };
 
+  void note(const object::Key& key, std::string_view element);
   Change& change_of(const object::Key& key);
   bool has(const object::Key& key, storage::Entry& entry, std::string_view element) const;
   void wake();
   void send();
   void write(Batch& batch, const std::string& id);
-  bool must_wait(const object::Key& key, const Change& change) const;
+  bool must_wait(const object::Key& key, const KeyChanges& changes) const;
+  bool has_piece_to_send() const;
+  void write_piece(Batch& batch);
   void load(const object::Key& key, const std::string& id);
 
   ShardEngine& engine_;
@@ -89,10 +104,13 @@ class ShardChanges {
   // By database, two bytes, and name.
   Changes changes_;
   std::deque<std::string> order_;     // in which they are sent
-  std::vector<std::string> waiting_;  // for the end of the copy
+  std::set<std::string> postponed_;   // Keys that are still to be sent as a whole.
+  std::optional<Transfer> transfer_;  // Its key is not in `postponed_`.
+  std::string last_transferred_;      // The postponed keys take turns, in the order of their ids.
   std::vector<uint16_t> flushed_;
   bool lost_ = false;
   bool copying_ = false;
+  bool paused_ = false;
   bool woken_ = false;    // send() will be called
   bool sending_ = false;  // a batch is on its way
   std::string id_;

@@ -2,8 +2,10 @@
 
 #include <algorithm>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "quorate/coordinator/values/stream_ref.h"
@@ -26,81 +28,164 @@ class StreamWriter {
  public:
   using Kind = StreamRef::Part::Kind;
 
-  StreamWriter(KeyCommands& to, KeySpace& space, const KeyRef& key)
-      : to_(to), name_(key.key.name), stream_(space, key) {}
+  StreamWriter(KeyCommands& to, std::string_view name, KeySpace& space, const KeyRef& key,
+               std::optional<StreamId> until = std::nullopt)
+      : to_(to), name_(name), stream_(space, key), until_(until) {}
 
-  // Redis keeps no delivery of an entry that has gone, unless it comes with the whole stream, and
-  // adds entries at the end only. Merging may bring earlier ones.
-  bool can_write(const KeyChanges& changes) {
-    std::optional<StreamId> first_added;
-    size_t added = 0;
-    for (const auto& [id, had] : changes.elements) {
-      const auto part = part_of(id);
-      const bool entry = part && part->kind == Kind::entry && !had && stream_.contains(part->id);
-      if (entry && ++added == 1) first_added = part->id;
-      if (!part || part->kind != Kind::delivery) continue;
-      if (!stream_.contains(part->id) && stream_.delivery(part->group, part->id)) return false;
-    }
-    if (!first_added) return true;
-    // XSETID may have lowered the last id, and then the copy would refuse XADD.
-    if (changes.copy_head && *first_added <= changes.copy_head->last_id) return false;
-    return stream_.length() - stream_.rank(*first_added) == added;
-  }
-
-  void write(const KeyChanges& changes) {
-    for (const auto& [id, had] : changes.elements) {
-      if (const auto part = part_of(id)) sort_out(*part, had);
-    }
+  // XCLAIM needs the entry, so entries are removed after the deliveries are written.
+  bool write(const KeyChanges& changes) {
+    if (!sort_out(changes) || !can_add(changes)) return false;
     copy_head_ = changes.copy_head.value_or(StreamHead());
-    remove_entries();
     for (const StreamId id : added_) add_entry(id);
-    if (skipped_ || (changes.copy_head && head_differs())) write_head();
     for (const auto& [id, had] : changes.elements) {
       if (const auto part = part_of(id)) write_group_part(*part, had);
     }
+    remove_entries();
+    if (!until_ && (skipped_ || (changes.copy_head && head_differs()))) write_head();
+    return true;
+  }
+
+  std::optional<StreamId> write_piece(StreamId from, size_t bytes) {
+    std::vector<std::string> groups;
+    stream_.visit_groups([&](const std::string& group, const StreamGroupState&) {
+      groups.push_back(group);
+      return true;
+    });
+    if (from == StreamId{}) create(groups);
+    const StreamId last = last_of_piece(groups, from, bytes);
+    until_ = last.next();
+    stream_.visit_entries(from, last, StreamRef::Way::on, [&](StreamId id, std::string_view) {
+      added_.insert(id);
+      return true;
+    });
+    std::vector<std::pair<std::string_view, StreamId>> deliveries;
+    for (const std::string& group : groups) {
+      stream_.visit_deliveries(group, from, last, [&](StreamId id, const StreamDelivery&) {
+        deliveries.emplace_back(group, id);
+        if (added_.insert(id).second) removed_.insert(id);
+        return true;
+      });
+    }
+    for (const StreamId id : added_) add_entry(id);
+    for (const auto& [group, id] : deliveries) write_delivery(group, id, false);
+    remove_entries();
+    if (until_) return until_;
+    write_head();
+    write_all_entries_read();
+    return std::nullopt;
   }
 
   void write_details() {
     const StreamHead head = stream_.head();
     if (head.entries_added != stream_.length() || head.max_deleted_id != StreamId{}) write_counts();
-    stream_.visit_groups([&](const std::string& group, const StreamGroupState& state) {
-      write_entries_read(group, state);
-      return true;
-    });
+    write_all_entries_read();
   }
 
  private:
-  static std::optional<StreamRef::Part> part_of(std::string_view id) {
+  // Nothing for what is no part of the copy.
+  std::optional<StreamRef::Part> part_of(std::string_view id) const {
     if (id == storage::Collection::kExpiryId) return std::nullopt;
-    return StreamRef::part_of(id.substr(1));
+    const StreamRef::Part part = StreamRef::part_of(id.substr(1));
+    const bool has_id = part.kind == Kind::entry || part.kind == Kind::delivery;
+    if (has_id && until_ && part.id >= *until_) return std::nullopt;
+    return part;
   }
 
-  void sort_out(const StreamRef::Part& part, bool had) {
-    if (part.kind != Kind::entry) return;
-    const bool here = stream_.contains(part.id);
-    if (here && !had) added_.push_back(part.id);
-    if (!here && had) removed_.push_back(part.id);
-    if (!here && !had) skipped_ = true;
+  // Entries come before deliveries. False if a delivery has changed whose entry left the copy
+  // earlier.
+  bool sort_out(const KeyChanges& changes) {
+    std::set<StreamId> skipped;
+    for (const auto& [id, had] : changes.elements) {
+      const auto part = part_of(id);
+      if (part && part->kind == Kind::entry) {
+        const bool here = stream_.contains(part->id);
+        if (here && !had) added_.insert(part->id);
+        if (!here) (had ? removed_ : skipped).insert(part->id);
+      }
+      if (!part || part->kind != Kind::delivery || removed_.contains(part->id)) continue;
+      if (!stream_.delivery(part->group, part->id) || stream_.contains(part->id)) continue;
+      if (!skipped.contains(part->id)) return false;
+      added_.insert(part->id);
+      removed_.insert(part->id);
+    }
+    skipped_ = !skipped.empty();
+    return true;
+  }
+
+  // Redis adds entries at the end only. Merging may bring earlier ones.
+  bool can_add(const KeyChanges& changes) {
+    if (added_.empty()) return true;
+    if (until_) return false;
+    const StreamId first = *added_.begin();
+    // The copy refuses XADD up to its last id. XSETID may have lowered ours, and a stream that is
+    // moved or merged in ranges gets its head before its entries.
+    if (first <= changes.copy_head.value_or(stream_.head()).last_id) return false;
+    const auto stays = [this](StreamId id) { return !removed_.contains(id); };
+    return stream_.length() - stream_.rank(first) ==
+           static_cast<size_t>(std::ranges::count_if(added_, stays));
+  }
+
+  // Only XGROUP creates a stream without using up an id.
+  void create(const std::vector<std::string>& groups) {
+    to_.add({"XGROUP", "CREATE", name_, "none", "0", "MKSTREAM"});
+    to_.add({"XGROUP", "DESTROY", name_, "none"});
+    for (const std::string& group : groups) {
+      write_group(group, false);
+      stream_.visit_consumers(group, [&](std::string_view consumer, const auto&) {
+        to_.add_newer({"XGROUP", "CREATECONSUMER", name_, group, consumer});
+        return true;
+      });
+    }
+  }
+
+  // The entries get `bytes`, and the deliveries of all groups together as much again.
+  StreamId last_of_piece(const std::vector<std::string>& groups, StreamId from,
+                         size_t bytes) const {
+    StreamId last = StreamId::last();
+    size_t weight = 0;
+    const auto add = [&](StreamId id, size_t more) {
+      weight += more;
+      if (weight >= bytes) last = id;
+      return weight < bytes;
+    };
+    stream_.visit_entries(from, last, StreamRef::Way::on,
+                          [&](StreamId id, std::string_view fields) {
+                            return add(id, kSentElementWeight + fields.size());
+                          });
+    for (const std::string& group : groups) {
+      weight = 0;
+      stream_.visit_deliveries(group, from, last, [&](StreamId id, const StreamDelivery& of) {
+        return add(id, groups.size() * (kSentElementWeight + group.size() + of.consumer.size()));
+      });
+    }
+    return last;
   }
 
   void remove_entries() {
     if (removed_.empty()) return;
     const auto first = stream_.first_id();
-    if (!first || removed_.back() < *first) {  // the oldest ones
-      to_.add({"XTRIM", name_, "MAXLEN", std::to_string(stream_.length() - added_.size())});
+    const StreamId last_removed = *removed_.rbegin();
+    if (!first || last_removed < *first) {  // the oldest ones
+      const size_t length = until_ ? stream_.rank(*until_) : stream_.length();
+      to_.add({"XTRIM", name_, "MAXLEN", std::to_string(length)});
       return;
     }
     for (const StreamId id : removed_) to_.add({"XDEL", name_, stream_id_text(id)});
-    copy_head_.max_deleted_id = std::max(copy_head_.max_deleted_id, removed_.back());
+    copy_head_.max_deleted_id = std::max(copy_head_.max_deleted_id, last_removed);
   }
 
+  // An entry that has gone but is still pending gets a placeholder, which the same batch removes.
   void add_entry(StreamId id) {
     std::string scratch;
     const std::string text = stream_id_text(id);
     std::vector<std::string_view> words{"XADD", name_, text};
-    const auto fields = stream_.fields(id, scratch);
-    for (object::ByteReader in(*fields); in.ok() && in.remaining() > 0;)
-      words.push_back(in.sized());
+    if (const auto fields = stream_.fields(id, scratch)) {
+      for (object::ByteReader in(*fields); in.ok() && in.remaining() > 0;) {
+        words.push_back(in.sized());
+      }
+    } else {
+      words.insert(words.end(), {"removed", "1"});
+    }
     to_.add(words);
     copy_head_.last_id = id;
     ++copy_head_.entries_added;
@@ -142,6 +227,12 @@ class StreamWriter {
         {"XGROUP", had ? "SETID" : "CREATE", name_, group, stream_id_text(state->last_delivered)});
     write_entries_read(group, *state);
   }
+  void write_all_entries_read() {
+    stream_.visit_groups([&](const std::string& group, const StreamGroupState& state) {
+      write_entries_read(group, state);
+      return true;
+    });
+  }
   void write_entries_read(std::string_view group, const StreamGroupState& state) {
     const bool known = state.entries_read != StreamGroupState::kUnknown;
     to_.add_newer({"XGROUP", "SETID", name_, group, stream_id_text(state.last_delivered),
@@ -168,19 +259,24 @@ class StreamWriter {
   KeyCommands& to_;
   const std::string_view name_;
   StreamRef stream_;
-  std::vector<StreamId> removed_, added_;
-  StreamHead copy_head_;  // after the commands written so far
-  bool skipped_ = false;  // some entries have come and gone
+  std::optional<StreamId> until_;
+  std::set<StreamId> removed_, added_;  // A placeholder is in both.
+  StreamHead copy_head_;                // after the commands written so far
+  bool skipped_ = false;                // some entries have come and gone
 };
 
 }  // namespace
 
-bool write_stream_changes(KeyCommands& to, KeySpace& space, const KeyRef& key,
-                          const KeyChanges& changes) {
-  StreamWriter writer(to, space, key);
-  if (!writer.can_write(changes)) return false;
-  writer.write(changes);
-  return true;
+bool write_stream_changes(KeyCommands& to, std::string_view name, KeySpace& space,
+                          const KeyRef& key, const KeyChanges& changes,
+                          std::optional<StreamId> until) {
+  return StreamWriter(to, name, space, key, until).write(changes);
+}
+
+std::optional<StreamId> write_stream_entries(KeyCommands& to, std::string_view name,
+                                             KeySpace& space, const KeyRef& key, StreamId from,
+                                             size_t bytes) {
+  return StreamWriter(to, name, space, key).write_piece(from, bytes);
 }
 
 bool is_stream_head(std::string_view element) {
@@ -190,7 +286,7 @@ bool is_stream_head(std::string_view element) {
 }
 
 void write_stream_details(KeyCommands& to, KeySpace& space, const KeyRef& key) {
-  StreamWriter(to, space, key).write_details();
+  StreamWriter(to, key.key.name, space, key).write_details();
 }
 
 }  // namespace quorate::redis

@@ -121,12 +121,12 @@ class LargeKeys(ReplicationCase):
     def test_renamed_keys_reach_a_replica(self):
         """The keys "t" and "stream" are on different threads, so the stream gets its head before its entries."""
         node = self.node(threads=2)
+        replica = self.start("redis-server")
+        self.follow(replica, node)
         old_names = dict(zip(KEYS, "pqrst"))
         for key, old_name in old_names.items():
             expiry_ms = max(call(self.source, "PEXPIRETIME", key), 0)
             call(node, "RESTORE", old_name, expiry_ms, call(self.source, "DUMP", key), "ABSTTL")
-        replica = self.start("redis-server")
-        self.follow(replica, node)
         for key, old_name in old_names.items():
             call(node, "RENAME", old_name, key)
 

@@ -177,7 +177,9 @@ ShardCluster::~ShardCluster() {
 void ShardCluster::set_view(std::shared_ptr<const ClusterView> view) {
   const std::shared_ptr<const ClusterView> before = std::exchange(view_, std::move(view));
   const bool was_alone = std::exchange(alone_, view_->alone());
-  if (before != nullptr && was_alone && !alone_ && is_empty(coordinator_.store())) {
+  const bool joins = before != nullptr && was_alone && !alone_;
+  reports_catching_up_ = reports_catching_up_ || joins;
+  if (joins && is_empty(coordinator_.store())) {
     caught_up_ = false;
     pages_at_join_ = puller_.pages();
   }
@@ -276,14 +278,15 @@ bool ShardCluster::prefers_replica(const object::Key& key, bool reads_string,
 
 // Returning ends once: a member that appears later does not make this node give up its slots. A new
 // node is returning from the first page that it fetches, so that the slots of an empty cluster do
-// not change hands needlessly.
+// not change hands needlessly. The control thread may have declared it returning before that.
 void ShardCluster::tell_liveness() {
   using cluster::Liveness;
   caught_up_ = caught_up_ || (view_ != nullptr && !catch_up_.behind());
   const bool lacks_keys = !caught_up_ && pages_at_join_ != puller_.pages();
   Liveness now = lacks_keys ? Liveness::returning : Liveness::alive;
   if (!coordinator_.store().write_refusal().empty()) now = Liveness::impaired;
-  if (std::exchange(liveness_, now) != now && on_liveness_) on_liveness_(now);
+  const bool is_due = caught_up_ && std::exchange(reports_catching_up_, false);
+  if ((std::exchange(liveness_, now) != now || is_due) && on_liveness_) on_liveness_(now);
 }
 
 void ShardCluster::end_turn() {

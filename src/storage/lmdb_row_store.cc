@@ -10,6 +10,7 @@
 #include <mutex>
 #include <spdlog/spdlog.h>
 #include <string>
+#include <sys/mman.h>
 #include <utility>
 
 #include "quorate/object/codec.h"
@@ -30,6 +31,7 @@ using runtime::Result;
 using runtime::Status;
 
 constexpr size_t kChecksumBytes = 4;
+constexpr size_t kReadAheadBytes = 16u << 10;
 constexpr unsigned kStepsMax = 4;  // a search costs about as much
 constexpr size_t kNodeBytes = 10;  // what LMDB adds per row: node header and its entry in the page
 
@@ -385,7 +387,14 @@ class LmdbReadTransaction final : public RowStore::ReadTransaction {
     return !lost || visit({*lost, {}, true});
   }
 
+  // The map has no read-ahead, so each page of a large value would take a read of its own.
+  void read_ahead(const MDB_val& value) const {
+    const size_t offset = reinterpret_cast<uintptr_t>(value.mv_data) % environment_.page_bytes;
+    ::madvise(static_cast<char*>(value.mv_data) - offset, offset + value.mv_size, MADV_WILLNEED);
+  }
+
   RowStore::Row row_of(const RowKey& key, const MDB_val& name, const MDB_val& value) const {
+    if (value.mv_size > kReadAheadBytes) read_ahead(value);
     const auto bytes = unseal(name, value);
     if (!bytes) environment_.lost_rows.suspect(key);
     return {key, bytes.value_or(std::string_view()), !bytes.has_value()};

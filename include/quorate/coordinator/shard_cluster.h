@@ -232,6 +232,7 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   SlotPromises::Withheld before_promises_ = [] { return std::vector<uint16_t>(); };
   const std::function<void(cluster::Liveness)> on_liveness_;
   cluster::Liveness liveness_ = cluster::Liveness::returning;
+  bool reports_catching_up_ = false;  // when it ends, even if the liveness is the same
   bool caught_up_ = false;
   std::optional<uint64_t>
       pages_at_join_;  // SlotPuller::pages() when this empty shard joined others

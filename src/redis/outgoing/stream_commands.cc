@@ -203,9 +203,10 @@ class StreamWriter {
   }
   void write_counts() {
     const StreamHead head = stream_.head();
+    // A stream that is being restored in pieces gets its count with the last one.
+    const uint64_t added = std::max<uint64_t>(head.entries_added, stream_.length());
     to_.add_newer({"XSETID", name_, stream_id_text(head.last_id), "ENTRIESADDED",
-                   std::to_string(head.entries_added), "MAXDELETEDID",
-                   stream_id_text(head.max_deleted_id)});
+                   std::to_string(added), "MAXDELETEDID", stream_id_text(head.max_deleted_id)});
   }
 
   // ---- consumer groups

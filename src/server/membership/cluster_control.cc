@@ -144,6 +144,7 @@ class ClusterControlImpl final : public ClusterControl,
   void fix_key();
   void agree_on_key();
   void introduce(const NodeId& node);
+  void expect_data();
   void join();
   void give_up(const std::string& reason);
   // What is here may hold keys that the cluster removes meanwhile: it must not come back with them.
@@ -171,7 +172,7 @@ class ClusterControlImpl final : public ClusterControl,
   bool started_ = false, was_alone_ = true, leaving_ = false, told_to_leave_ = false;
   bool yet_to_join_ = false, list_changed_ = false, liveness_changed_ = false;
   bool expelled_ = false;  // and may not serve what it has, since its clients look for the others
-  std::unique_ptr<runtime::Timer> farewell_;
+  std::unique_ptr<runtime::Timer> farewell_, join_timeout_;
   MoveWait move_{parts_.loop, [this] { go_on_joining(); }};
   std::vector<runtime::Task> when_published_;  // the list as it is now
   std::shared_ptr<const cluster::ClusterView> view_;
@@ -342,10 +343,25 @@ runtime::Status ClusterControlImpl::judge(const PeerHello& peer) {
 void ClusterControlImpl::on_proved(const PeerHello& peer, const std::string& local_address) {
   empty_peers_.erase(peer.node);
   if (peer.cluster_key_digest == 0) empty_peers_.insert(peer.node);
+  if (peer.cluster_key_digest != 0 && members().size() == 1 && !holds_data()) expect_data();
   proving_.note(peer);
   note_proofs();
   if (!settings_.address.ip.empty()) return;
   if (const auto changed = address_.learn(own(), local_address)) gossip_->announce(*changed);
+}
+
+// An empty node that is about to join nodes with data must not get slots before it has caught up.
+// Its shards say when that is. It is alive again if it is still alone after a while.
+void ClusterControlImpl::expect_data() {
+  constexpr uint64_t kJoinTimeoutUs = 3'000'000;
+  const auto replace = [this](Liveness from, Liveness to) {
+    std::ranges::replace(own_, from, to);
+    gossip_->set_own_liveness(std::ranges::max(own_));
+  };
+  replace(Liveness::alive, Liveness::returning);
+  join_timeout_ = parts_.loop.start_timer(kJoinTimeoutUs, 0, [this, replace] {
+    if (members().size() == 1) replace(Liveness::returning, Liveness::alive);
+  });
 }
 
 void ClusterControlImpl::join() {

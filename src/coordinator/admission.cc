@@ -46,6 +46,13 @@ struct Admission::Ticket {
   bool changes() const { return need != Need::read; }
 };
 
+// A quorum read of a large collection, which may have to transfer all of it to a replica.
+struct Admission::LargeRead {
+  TicketRef ticket;
+  Progress& at;
+  bool ended = false;
+};
+
 Admission::Admission(Parts parts) : parts_(parts) {
   parts_.replicator.on_room([this] { let_waiters_in(); });
 }
@@ -63,6 +70,18 @@ void Admission::look_for_pause() {
 void Admission::end_turn() {
   look_for_pause();
   last_turn_us_ = parts_.coordinator.loop().clock().monotonic_us();
+  if (!large_reads_.empty()) end_large_reads();
+}
+
+// Under a lease the command needs no quorum, so it does not wait for the transfer any longer.
+void Admission::end_large_reads() {
+  std::erase_if(large_reads_, [this](const std::shared_ptr<LargeRead>& read) {
+    if (read->ended || !has_everything(read->at.key, Certainty::to_read)) return read->ended;
+    read->ended = true;
+    read->at.loaded = false;
+    parts_.coordinator.loop().post([this, ticket = read->ticket] { resume(ticket); });
+    return true;
+  });
 }
 
 // ---- what this node has
@@ -291,7 +310,14 @@ bool Admission::await_lease(const TicketRef& ticket, Progress& at) {
 
 bool Admission::await_quorum(const TicketRef& ticket, Progress& at, unsigned read) {
   ++ticket->waits;
-  parts_.reads.check(at.key, read, [this, ticket, &at, read](runtime::Status agreed) {
+  const storage::ShardStore& store = parts_.coordinator.store();
+  const storage::Entry* const entry = store.find(at.key);
+  std::shared_ptr<LargeRead> large;
+  if (entry != nullptr && entry->collection() != nullptr && store.is_large(*entry->collection())) {
+    large = large_reads_.emplace_back(std::make_shared<LargeRead>(LargeRead{ticket, at}));
+  }
+  parts_.reads.check(at.key, read, [this, ticket, &at, read, large](runtime::Status agreed) {
+    if (large != nullptr && std::exchange(large->ended, true)) return;
     at.loaded = at.read = agreed.has_value();
     if (agreed) return resume(ticket);
     const SettledSlots& settled = parts_.settled;

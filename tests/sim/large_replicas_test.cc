@@ -1,4 +1,5 @@
 // Large collections in a cluster: what a node that returns is sent, and what it then has.
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -173,6 +174,27 @@ TEST(LargeReplicas, ATransferEndsThoughTheQueueGrowsFasterThanItIsSent) {
   };
   for (int pushes = 0; pushes < 100 && !has_caught_up(); ++pushes) rig.push_jobs(through, 100);
   EXPECT_TRUE(has_caught_up());
+}
+
+TEST(LargeReplicas, CommandsOnACollectionDoNotWaitForItsTransfer) {
+  LargeRig rig(7);
+  rig.cluster.options().ranges.page_bytes = 1;
+  rig.start();
+  const unsigned through = rig.cluster.coordinator_of(0, "queue"), away = (through + 1) % 3;
+  rig.crash(away);
+  ASSERT_NO_FATAL_FAILURE(rig.push_jobs(through, 1000));
+  rig.overflow_queues(away);
+  rig.cluster.set_delay(away, {10'000, 10'000});  // the transfer takes 5 s
+  rig.cluster.start(away);
+  uint64_t slowest_us = 0;
+  for (int i = 0; i < 100; ++i) {
+    const uint64_t began_us = rig.cluster.world().now_us();
+    ASSERT_TRUE(rig.cluster.run(through, {"LPOP", "queue"}).starts_with('$'));
+    slowest_us = std::max(slowest_us, rig.cluster.world().now_us() - began_us);
+    rig.cluster.world().run_for(20'000);
+  }
+  EXPECT_LT(slowest_us, 2 * kSecond);
+  EXPECT_NE(rig.digest(away, "queue"), rig.digest(through, "queue")) << "it is still under way";
 }
 
 TEST(LargeReplicas, ANodeOfAnOlderReleaseIsSentWholeStates) {

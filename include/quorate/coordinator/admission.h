@@ -19,6 +19,7 @@
 #include <span>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "quorate/cluster/cluster_view.h"
 #include "quorate/coordinator/gates/shard_coordinator.h"
@@ -108,6 +109,7 @@ class Admission {
   runtime::Status enough_replicas(const object::SlotSet& slots) const;
 
  private:
+  struct LargeRead;
   struct Progress;
   struct Ticket;
   using TicketRef = std::shared_ptr<Ticket>;
@@ -135,6 +137,7 @@ class Admission {
   bool has_expired(const object::Key& key) const;
   bool has_room(const Ticket& ticket) const;
   void watch_waiters();
+  void end_large_reads();
   void hurry(uint16_t slot);
 
   const Parts parts_;
@@ -142,6 +145,7 @@ class Admission {
   bool closed_ = false;
   mutable uint64_t now_us_ = 0;  // 0: to be read
   uint64_t last_turn_us_ = 0;
+  std::vector<std::shared_ptr<LargeRead>> large_reads_;
   std::deque<TicketRef> room_waiters_;
   std::unique_ptr<runtime::Timer> room_timer_;  // while there are any
 };

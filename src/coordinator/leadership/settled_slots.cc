@@ -100,6 +100,7 @@ void SettledSlots::unsettle(uint16_t slot) {
   if (settled_.contains(slot)) retry_us_ = kRetryFirstUs;
   settled_.remove(slot);
   promised_.reset(slot);
+  preferred_.reset(slot);
   // Who is asked may be gone, and nobody waits for it.
   if (settling_[slot]) --settling_count_;
   settling_.reset(slot);
@@ -116,6 +117,7 @@ void SettledSlots::start() {
     auto batch = std::make_shared<Batch>();
     for (; !queue_.empty() && under_way_ < kAtATimeMax; queue_.pop_front()) {
       const uint16_t slot = queue_.front();
+      if (!queued_[slot]) continue;  // it was asked for ahead of its turn
       queued_.reset(slot);
       if (!view_->self_coordinates(slot)) continue;
       if (!parts_.claim(slot)) {
@@ -249,6 +251,11 @@ bool SettledSlots::is_fresh(uint16_t slot) const {
 void SettledSlots::when_promised(uint16_t slot, runtime::Task task) {
   const uint64_t until_us = since_us_[slot] + kPatienceUs;
   waiters_.push_back({slot, std::move(task)});
+  // To ask for all slots takes a while, so those that commands wait for go first.
+  if (queued_[slot] && !preferred_[slot]) {
+    preferred_.set(slot);
+    queue_.push_front(slot);
+  }
   if (patience_ != nullptr && patience_until_us_ <= until_us) return;
   patience_until_us_ = until_us;
   const uint64_t now = parts_.loop.clock().monotonic_us();

@@ -142,10 +142,11 @@ class SettledSlots {
   std::shared_ptr<const cluster::ClusterView> view_;
   object::SlotSet settled_;
   std::bitset<object::kSlots> promised_;
-  std::bitset<object::kSlots> queued_;  // in queue_ or failed_
-  std::vector<uint32_t> generation_;    // counts how often a slot was unsettled
-  std::vector<uint64_t> since_us_;      // by slot: when it was unsettled first since it is here
-  std::vector<Waiter> waiters_;         // in the order of asking
+  std::bitset<object::kSlots> queued_;     // in queue_ or failed_
+  std::bitset<object::kSlots> preferred_;  // put at the front of queue_ since it was unsettled
+  std::vector<uint32_t> generation_;       // counts how often a slot was unsettled
+  std::vector<uint64_t> since_us_;         // by slot: when it was unsettled first since it is here
+  std::vector<Waiter> waiters_;            // in the order of asking
   std::unique_ptr<runtime::Timer> patience_;
   uint64_t patience_until_us_ = 0;
   std::vector<Moment> fresh_;                                  // from the next turn on

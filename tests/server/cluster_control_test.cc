@@ -106,6 +106,23 @@ TEST_P(ClusterControlTest, AnEmptyNodeServesNoDataBeforeItHasJoinedItsSeeds) {
   EXPECT_FALSE(cluster_.view(3).yet_to_join()) << "it knows its cluster";
 }
 
+TEST_P(ClusterControlTest, AnEmptyNodeIsNeverAliveAmongNodesWithDataBeforeItHasCaughtUp) {
+  cluster_.catch_up_at_once = false;
+  cluster_.node(1).host.data = true;
+  start({1, 2});
+  run_for_s(1);
+  cluster_.node(1).host.on_view = [this] {
+    EXPECT_NE(cluster_.seen(1, 2), cluster::Liveness::alive);
+  };
+  cluster_.meet(2, 1);
+  run_for_s(10);
+  EXPECT_EQ(cluster_.seen(1, 2), cluster::Liveness::returning);
+  cluster_.node(1).host.on_view = nullptr;
+  cluster_.catch_up(2);
+  run_for_s(1);
+  EXPECT_EQ(cluster_.seen(1, 2), cluster::Liveness::alive);
+}
+
 TEST_P(ClusterControlTest, NodesThatStartTogetherServeWhenAllHaveMet) {
   const std::vector<ClusterSeed> seeds = {
       {"10.0.0.1", kPeerPort}, {"10.0.0.2", kPeerPort}, {"10.0.0.3", kPeerPort}};

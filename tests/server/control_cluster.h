@@ -43,7 +43,9 @@ class ControlCluster {
     }
     void view_changed(std::shared_ptr<const cluster::ClusterView> changed) override {
       EXPECT_GT(changed->version(), view ? view->version() : 0);
+      const bool joins = view && view->alone() && !changed->alone();
       view = std::move(changed);
+      if (joins && on_join) on_join();
       ++views;
       if (on_view) on_view();
     }
@@ -56,7 +58,7 @@ class ControlCluster {
     std::string password;
     std::shared_ptr<const cluster::ClusterView> view;
     unsigned views = 0;
-    std::function<void()> on_view;
+    std::function<void()> on_view, on_join;
   };
   struct Node {
     std::unique_ptr<sim::SimFileSystem> files;
@@ -125,6 +127,9 @@ class ControlCluster {
     of.loop->set_turn_end([&control] { control.end_turn(); });
     of.loop->post([&control] { control.start(); });
     if (catch_up_at_once) catch_up(number);
+    of.host.on_join = [this, number] {
+      if (catch_up_at_once) catch_up(number);
+    };
     watch(number, of.settings.life);
   }
   // As the only shard of the node says.
@@ -174,7 +179,7 @@ class ControlCluster {
   }
   std::string log() { return log_.str(); }
 
-  bool catch_up_at_once = true;  // after a start
+  bool catch_up_at_once = true;  // after a start or a join
   // Whether shards of nodes that join are done with a stage as soon as all go along.
   bool transfers = true;
 

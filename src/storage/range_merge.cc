@@ -78,7 +78,7 @@ bool RangeMerge::run(object::Dot dot, object::Hlc hlc) {
 
   const bool later = entry_ == nullptr || store_.is_later(dot, hlc, entry_->state());
   const bool is_later_removal = later && entry_ != nullptr && entry_->form() == Form::tombstone;
-  if (!changed_ && !(is_later_removal && state_.mode == Mode::remember)) return false;
+  if (!changed_ && (!is_later_removal || state_.mode != Mode::remember)) return false;
   later ? store(dot, hlc) : store(entry_->dot(), entry_->hlc());
   return true;
 }

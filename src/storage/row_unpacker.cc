@@ -25,9 +25,9 @@ void RowUnpacker::unpack(ColdResult& result, RowStore::ReadTransaction& rows) co
     auto elements = is_head
                         ? load_segments(rows, result.key, of, context_, limits_.resident_bytes_max)
                         : Collection::decode(of.state.payload, context_);
+    if (!elements) result.error = elements.error();
     readable = elements && *elements != nullptr;
     if (readable) entries.emplace_back(Entry::make(of.key, of.state, *std::move(elements)));
-    if (!elements) result.error = elements.error();
   });
   if (whole && readable) {
     result.entries = std::move(entries);

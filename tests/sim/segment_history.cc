@@ -93,8 +93,9 @@ class SegmentHistory {
       *at = next_value();
       expect({"LSET", "list", std::to_string(index), *at}, std::string(redis::kOk));
     } else if (what == 11) {
-      const std::string pivot = *at, value = *list_.insert(at, next_value());
-      expect({"LINSERT", "list", "BEFORE", pivot, value}, integer(list_.size()));
+      const Words request{"LINSERT", "list", "BEFORE", *at, next_value()};
+      list_.insert(at, request.back());
+      expect(request, integer(list_.size()));
     } else if (what == 12) {
       expect({"LREM", "list", "-1", *at}, integer(1));
       list_.erase(at);

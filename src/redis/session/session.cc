@@ -393,7 +393,8 @@ bool Session::gives_much(const Request& request) const {
   const size_t at_once = engine_.store().settings().large_collection_bytes *
                          (request.spec->is_quick ? kMovedFaster : 1);
   const storage::Collection* const elements = entry == nullptr ? nullptr : entry->collection();
-  return elements != nullptr && (entry->memory_bytes() > at_once || elements->has_cold_segments()) &&
+  return elements != nullptr &&
+         (entry->memory_bytes() > at_once || elements->has_cold_segments()) &&
          storage::type_of(entry->state()) != storage::ElementType::string;
 }
 

@@ -13,10 +13,10 @@ if(NOT CMAKE_BUILD_TYPE)
 endif()
 
 option(QUORATE_FUZZERS "Build the libFuzzer targets (needs clang)" OFF)
-option(QUORATE_UNITY "Compile the sources of a room several at a time, which is quicker in all" OFF)
+option(QUORATE_UNITY "Compile the sources of a module several at a time, which is quicker in all" OFF)
 option(QUORATE_PROTECTED_MODE "Whether protected-mode is on unless configured" ON)
 option(QUORATE_LTO "Optimise the server as a whole, across its sources (GCC)" OFF)
-# units: of the rooms, in the simulator, and the corpora of the fuzzers; threads: those of them
+# units: of the modules, in the simulator, and the corpora of the fuzzers; threads: those of them
 # that run threads; clients: real processes.
 set(QUORATE_TESTS "all" CACHE STRING "Which tests to build: all, units, threads, clients or OFF")
 set(QUORATE_SANITIZE "" CACHE STRING "Sanitizers for the whole build, e.g. address,undefined")

@@ -1,6 +1,6 @@
-# Flags, libraries and quorate_room(), the one way to declare a room.
+# Flags, libraries and quorate_module(), the one way to declare a module.
 #
-# The include direction of ARCHITECTURE.md is also the link direction: a room links only the rooms below it.
+# The include direction of ARCHITECTURE.md is also the link direction: a module links only the modules below it.
 
 find_package(PkgConfig REQUIRED)
 find_package(Threads REQUIRED)
@@ -54,7 +54,7 @@ if(NOT QUORATE_LTO)
 else()
   set(QUORATE_LTO_FLAGS -flto=auto)
   if(QUORATE_TESTS MATCHES "all|units")
-    # Many programs link the rooms. They are compiled for both, so that only what users run waits for
+    # Many programs link the modules. They are compiled for both, so that only what users run waits for
     # LTO: targets with the property QUORATE_WHOLE.
     list(APPEND QUORATE_LTO_FLAGS -ffat-lto-objects)
     target_link_options(quorate_flags INTERFACE
@@ -81,24 +81,24 @@ if(QUORATE_FUZZERS)
   if(NOT CMAKE_CXX_COMPILER_ID MATCHES Clang)
     message(FATAL_ERROR "QUORATE_FUZZERS needs clang: use the preset fuzz")
   endif()
-  # Coverage in every room; only the fuzzers themselves link libFuzzer's main.
+  # Coverage in every module; only the fuzzers themselves link libFuzzer's main.
   target_compile_options(quorate_flags INTERFACE -fsanitize=fuzzer-no-link)
 endif()
 
-# quorate_room(<name> [LINKS <targets>…]): the static library of src/<name>/.
-function(quorate_room name)
-  cmake_parse_arguments(ROOM "" "" "LINKS" ${ARGN})
+# quorate_module(<name> [LINKS <targets>…]): the static library of src/<name>/.
+function(quorate_module name)
+  cmake_parse_arguments(MODULE "" "" "LINKS" ${ARGN})
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/src/${name}/*.cc)
   list(FILTER sources EXCLUDE REGEX "/main\\.cc$")
   if(sources)
     add_library(quorate_${name} STATIC ${sources})
     target_include_directories(quorate_${name} PRIVATE ${CMAKE_SOURCE_DIR}/src)
-    target_link_libraries(quorate_${name} PUBLIC quorate_flags ${ROOM_LINKS})
+    target_link_libraries(quorate_${name} PUBLIC quorate_flags ${MODULE_LINKS})
     set_target_properties(quorate_${name} PROPERTIES UNITY_BUILD ${QUORATE_UNITY} UNITY_BUILD_BATCH_SIZE 16)
     target_compile_options(quorate_${name} PRIVATE ${QUORATE_LTO_FLAGS})
   else()
     add_library(quorate_${name} INTERFACE)
-    target_link_libraries(quorate_${name} INTERFACE quorate_flags ${ROOM_LINKS})
+    target_link_libraries(quorate_${name} INTERFACE quorate_flags ${MODULE_LINKS})
   endif()
 endfunction()
 

@@ -9,7 +9,7 @@ find_program(QUORATE_PYTHON python3 PATHS /usr/bin NO_DEFAULT_PATH)
 find_program(QUORATE_PYTHON python3 REQUIRED)
 
 # For the tests' own code, behind all other flags. Not optimised it compiles in a quarter of the time, and sanitizers
-# are to watch the rooms.
+# are to watch the modules.
 add_library(quorate_test_flags INTERFACE)
 if(CMAKE_CXX_COMPILER_ID STREQUAL GNU)
   # An `if` before GoogleTest's macros needs no braces: they see to that themselves.

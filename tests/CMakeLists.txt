@@ -1,11 +1,11 @@
-# The simulated disk, connections, loops and clock of tests/sim/, for the tests and fuzzers of every room.
+# The simulated disk, connections, loops and clock of tests/sim/, for the tests and fuzzers of every module.
 add_library(quorate_sim STATIC sim/sim_file_system.cc sim/sim_link.cc sim/sim_network.cc sim/sim_loop.cc)
 target_include_directories(quorate_sim PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(quorate_sim PUBLIC quorate_runtime)
 
 # Whole simulated nodes, and clusters of them, for the tests of tests/sim/ and fuzzers.
 add_library(quorate_sim_nodes STATIC EXCLUDE_FROM_ALL sim/sim_node.cc sim/faulty_row_store.cc sim/journal_observer.cc
-  sim/lying_peer.cc sim/tls_door.cc redis/command_harness.cc)  # the last: requests and replies as clients see them
+  sim/lying_peer.cc tests/sim/tls_acceptor.cc redis/command_harness.cc)  # the last: requests and replies as clients see them
 target_include_directories(quorate_sim_nodes PRIVATE ${CMAKE_SOURCE_DIR}/src)
 target_link_libraries(quorate_sim_nodes PUBLIC quorate_sim quorate_server GTest::gtest)
 
@@ -17,16 +17,17 @@ target_link_libraries(quorate_history PUBLIC quorate_flags)
 add_executable(history_check history/main.cc)
 target_link_libraries(history_check PRIVATE quorate_history)
 
-set(rooms "")
+set(modules "")
 if(QUORATE_TESTS MATCHES "all|units")
-  set(rooms runtime object storage cluster repair coordinator redis server)
+  set(modules runtime object storage cluster repair coordinator server)
 elseif(QUORATE_TESTS STREQUAL threads)
-  set(rooms runtime object storage)
+  set(modules runtime object storage)
 endif()
-foreach(room ${rooms})
-  quorate_tests(${room} LINKS quorate_${room} quorate_sim)
+foreach(module ${modules})
+  quorate_tests(${module} LINKS quorate_${module} quorate_sim)
 endforeach()
 if(QUORATE_TESTS MATCHES "all|units")
+  quorate_tests(redis LINKS quorate_server quorate_sim)  # the modules from protocol to http
   target_compile_definitions(server_tests PRIVATE QUORATE_SOURCE_DIRECTORY="${CMAKE_SOURCE_DIR}")
   quorate_tests(history LINKS quorate_flags)
   quorate_tests(sim LINKS quorate_server quorate_history)

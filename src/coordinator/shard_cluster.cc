@@ -4,7 +4,7 @@
 #include <spdlog/spdlog.h>
 #include <utility>
 
-#include "quorate/storage/commit_records.h"
+#include "quorate/storage/store/commit_records.h"
 
 namespace quorate::coordinator {
 namespace {

@@ -5,7 +5,7 @@
 #include <memory>
 #include <optional>
 
-#include "quorate/storage/shard_store.h"
+#include "quorate/storage/store/shard_store.h"
 
 namespace quorate::repair {
 

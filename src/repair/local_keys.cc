@@ -6,7 +6,7 @@
 
 #include "quorate/object/key.h"
 #include "quorate/runtime/mutants.h"
-#include "quorate/storage/key_digest.h"
+#include "quorate/storage/value/key_digest.h"
 
 namespace quorate::repair {
 namespace {

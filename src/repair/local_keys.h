@@ -24,7 +24,7 @@
 #include "quorate/object/change.h"
 #include "quorate/repair/replica_access.h"
 #include "quorate/repair/slot_messages.h"
-#include "quorate/storage/digest_scan.h"
+#include "quorate/storage/store/digest_scan.h"
 
 namespace quorate::repair {
 

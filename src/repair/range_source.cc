@@ -4,8 +4,8 @@
 #include <memory>
 #include <utility>
 
-#include "quorate/storage/element_ranges.h"
-#include "quorate/storage/stored_object.h"
+#include "quorate/storage/value/element_ranges.h"
+#include "quorate/storage/value/stored_object.h"
 
 #include "repair/key_elements.h"
 

@@ -5,8 +5,8 @@
 #include <vector>
 
 #include "quorate/runtime/mutants.h"
-#include "quorate/storage/element_ranges.h"
-#include "quorate/storage/stored_object.h"
+#include "quorate/storage/value/element_ranges.h"
+#include "quorate/storage/value/stored_object.h"
 
 #include "repair/key_elements.h"
 #include "repair/local_keys.h"

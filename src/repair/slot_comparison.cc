@@ -7,7 +7,7 @@
 
 #include "quorate/object/codec.h"
 #include "quorate/repair/slot_messages.h"
-#include "quorate/storage/digest_scan.h"
+#include "quorate/storage/store/digest_scan.h"
 
 namespace quorate::repair {
 namespace {

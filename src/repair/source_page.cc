@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "quorate/runtime/mutants.h"
-#include "quorate/storage/key_digest.h"
+#include "quorate/storage/value/key_digest.h"
 
 namespace quorate::repair {
 namespace {

@@ -12,7 +12,7 @@
 
 #include "quorate/object/change.h"
 #include "quorate/repair/slot_source.h"
-#include "quorate/storage/digest_scan.h"
+#include "quorate/storage/store/digest_scan.h"
 
 namespace quorate::repair {
 

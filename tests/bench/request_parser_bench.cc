@@ -10,7 +10,7 @@
 #include <string_view>
 #include <vector>
 
-#include "quorate/redis/resp/request_parser.h"
+#include "quorate/protocol/resp/request_parser.h"
 
 namespace {
 

@@ -17,7 +17,7 @@
 #include <string>
 #include <vector>
 
-#include "quorate/storage/row_store.h"
+#include "quorate/storage/lmdb/row_store.h"
 
 namespace {
 

@@ -14,7 +14,7 @@
 #include <vector>
 
 #include "quorate/object/key.h"
-#include "quorate/storage/table.h"
+#include "quorate/storage/table/table.h"
 
 namespace quorate::storage {
 namespace {

@@ -1,6 +1,6 @@
-#include "quorate/coordinator/replication/answer_times.h"
-
 #include <gtest/gtest.h>
+
+#include "quorate/coordinator/replication/response_times.h"
 
 namespace quorate::coordinator {
 namespace {

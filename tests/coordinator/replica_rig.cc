@@ -5,8 +5,8 @@
 #include <gtest/gtest.h>
 #include <utility>
 
-#include "quorate/storage/recovery.h"
-#include "quorate/storage/stored_object.h"
+#include "quorate/storage/store/recovery.h"
+#include "quorate/storage/value/stored_object.h"
 
 namespace quorate::coordinator {
 namespace {

@@ -8,9 +8,9 @@
 
 #include "quorate/coordinator/values/hash_ref.h"
 #include "quorate/coordinator/values/list_ref.h"
+#include "quorate/coordinator/values/prepared_changes.h"
 #include "quorate/coordinator/values/set_ref.h"
 #include "quorate/coordinator/values/sorted_set_ref.h"
-#include "quorate/coordinator/values/tried_changes.h"
 #include "quorate/object/string_object.h"
 
 #include "coordinator/replica_rig.h"

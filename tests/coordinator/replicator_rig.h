@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/coordinator/gates/shard_coordinator.h"
+#include "quorate/coordinator/locks/shard_coordinator.h"
 #include "quorate/coordinator/replication/replicator.h"
 
 #include "coordinator/shard_rig.h"

@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/coordinator/gates/shard_coordinator.h"
+#include "quorate/coordinator/locks/shard_coordinator.h"
 #include "quorate/coordinator/replication/catch_up.h"
 #include "quorate/coordinator/replication/copy_waits.h"
 

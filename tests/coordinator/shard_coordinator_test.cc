@@ -1,6 +1,6 @@
 // ShardCoordinator: commands over several keys and shards are atomic, in order, and end; one-key
 // commands wait for cold keys and held slots without overtaking each other.
-#include "quorate/coordinator/gates/shard_coordinator.h"
+#include "quorate/coordinator/locks/shard_coordinator.h"
 
 #include <algorithm>
 #include <gmock/gmock.h>
@@ -9,7 +9,7 @@
 #include <optional>
 #include <set>
 
-#include "quorate/coordinator/gates/slot_hold.h"
+#include "quorate/coordinator/locks/slot_lock.h"
 
 #include "coordinator/shard_rig.h"
 

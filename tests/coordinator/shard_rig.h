@@ -10,10 +10,10 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/coordinator/gates/shard_coordinator.h"
+#include "quorate/coordinator/locks/shard_coordinator.h"
 #include "quorate/runtime/random.h"
-#include "quorate/storage/saved_slot.h"
-#include "quorate/storage/shard_store.h"
+#include "quorate/storage/store/saved_slot.h"
+#include "quorate/storage/store/shard_store.h"
 
 #include "sim/sim_file_system.h"
 #include "sim/sim_loop.h"

@@ -1,10 +1,10 @@
 // SlotGates: exclusive holders alone, everybody in the order of coming.
-#include "quorate/coordinator/gates/slot_gates.h"
-
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <string>
 #include <vector>
+
+#include "quorate/coordinator/locks/slot_lock_table.h"
 
 namespace quorate::coordinator {
 namespace {

@@ -1,4 +1,4 @@
-#include "quorate/coordinator/moving/slot_transfer.h"
+#include "quorate/coordinator/rebalancing/slot_transfer.h"
 
 #include <functional>
 #include <gtest/gtest.h>

@@ -8,7 +8,8 @@
 #include <string>
 #include <string_view>
 
-#include "redis/rdb/aof_file.h"
+#include "quorate/rdb/aof_file.h"
+
 #include "server/node/redis_files.h"
 #include "sim/sim_file_system.h"
 

@@ -10,10 +10,10 @@
 #include <string_view>
 #include <vector>
 
-#include "quorate/redis/resp/request_parser.h"
+#include "quorate/protocol/resp/request_parser.h"
+#include "quorate/rdb/dump_payload.h"
 
 #include "fuzz/empty_shard.h"
-#include "redis/rdb/dump_payload.h"
 
 namespace {
 

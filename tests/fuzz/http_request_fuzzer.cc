@@ -6,8 +6,8 @@
 #include <string>
 #include <string_view>
 
-#include "redis/watching/http_request.h"
-#include "redis/watching/reply_json.h"
+#include "http/http_request.h"
+#include "http/reply_json.h"
 
 // NOLINTNEXTLINE(readability-identifier-naming): libFuzzer names it
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {

@@ -9,10 +9,10 @@
 #include <string>
 #include <string_view>
 
-#include "quorate/storage/journal.h"
+#include "quorate/storage/journal/journal.h"
 
 #include "sim/sim_file_system.h"
-#include "storage/journal_segment.h"
+#include "storage/journal/journal_segment.h"
 
 namespace {
 

@@ -8,7 +8,7 @@
 #include <string>
 #include <string_view>
 
-#include "redis/following/master_dialog.h"
+#include "psync/replica/master_protocol.h"
 
 namespace {
 

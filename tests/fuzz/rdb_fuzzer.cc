@@ -8,9 +8,10 @@
 #include <string>
 #include <string_view>
 
-#include "redis/rdb/rdb_file.h"
-#include "redis/rdb/rdb_reader.h"
-#include "redis/rdb/rdb_stream.h"
+#include "quorate/rdb/rdb_file.h"
+#include "quorate/rdb/rdb_reader.h"
+#include "quorate/rdb/rdb_stream.h"
+
 #include "redis/rdb_text.h"
 #include "sim/sim_file_system.h"
 

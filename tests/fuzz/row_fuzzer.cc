@@ -8,10 +8,10 @@
 #include <string>
 #include <string_view>
 
-#include "quorate/storage/compressed_value.h"
-#include "quorate/storage/entry_codec.h"
+#include "quorate/storage/value/compressed_value.h"
+#include "quorate/storage/value/entry_codec.h"
 
-#include "storage/segment_rows.h"
+#include "storage/store/segment_rows.h"
 
 namespace quorate::storage {
 namespace {

@@ -9,10 +9,9 @@
 #include <string>
 #include <string_view>
 
+#include "quorate/dispatch/routing/gathered_reply.h"
 #include "quorate/object/slot_set.h"
 #include "quorate/runtime/random.h"
-
-#include "redis/routing/gathered_reply.h"
 
 namespace {
 

@@ -10,10 +10,16 @@ from dataclasses import dataclass
 
 import cpp_source
 
-# A room may include itself and the rooms it can reach downwards (ARCHITECTURE.md).
+# A module may include itself and the modules it can reach downwards (ARCHITECTURE.md).
 DIRECTLY_BELOW = {
-    "server": ("redis",),
-    "redis": ("coordinator",),
+    "server": ("http",),
+    "http": ("commands",),
+    "commands": ("types",),
+    "types": ("psync",),
+    "psync": ("dispatch",),
+    "dispatch": ("rdb",),
+    "rdb": ("protocol",),
+    "protocol": ("coordinator",),
     "coordinator": ("repair",),
     "repair": ("storage", "cluster"),
     "storage": ("object",),
@@ -21,19 +27,24 @@ DIRECTLY_BELOW = {
     "object": ("runtime",),
     "runtime": (),
 }
-# Folders of a room, from below: each may include itself and those before it. What lies in the room
+# Folders of a module, from below: each may include itself and those before it. What lies in the module
 # itself stands above them.
 FOLDERS = {
-    "coordinator": ("values", "gates", "leadership", "moving", "replication", "reads"),
-    "redis": (
-        *("resp", "table", "engine", "rdb", "acl", "scripts", "listeners", "routing", "session"),
-        *("following", "outgoing", "commands", "copying", "admin", "watching"),
+    "storage": ("journal", "lmdb", "value", "table", "compression", "store"),
+    "coordinator": ("values", "locks", "leadership", "rebalancing", "replication", "reads"),
+    "protocol": ("resp", "table"),
+    "dispatch": (
+        *("engine", "acl", "scripts", "listeners", "routing", "transactions", "notifications"),
+        "session",
     ),
+    "psync": ("replica", "master", "import"),
+    "commands": ("generic", "admin"),
     "server": ("config", "process", "membership", "node"),
 }
-# It makes the parts that all folders find through its class.
-ASSEMBLY = "src/redis/engine/shard_engine.cc"
-TEST_DIRECTORIES = (*DIRECTLY_BELOW, "sim", "fuzz", "bench", "history", "layout", "mutants")
+# These files still include modules above their own.
+ASSEMBLY = ("src/dispatch/engine/shard_engine.cc", "src/psync/import/copied_value.cc")
+# tests/redis tests the modules from protocol to http, which share a namespace.
+TEST_DIRECTORIES = (*DIRECTLY_BELOW, "redis", "sim", "fuzz", "bench", "history", "layout", "mutants")
 SOURCE_DIRECTORIES = (
     "include",
     "src",
@@ -111,15 +122,15 @@ def _line_of(text, position):
     return text.count("\n", 0, position) + 1
 
 
-def reachable(room):
-    found = {room}
-    for below in DIRECTLY_BELOW[room]:
+def reachable(module):
+    found = {module}
+    for below in DIRECTLY_BELOW[module]:
         found |= reachable(below)
     return found
 
 
-def room_of(path):
-    """The room whose production code `path` is, or None."""
+def module_of(path):
+    """The module whose production code `path` is, or None."""
     parts = path.split("/")
     if parts[0] == "src" and len(parts) > 2 and parts[1] in DIRECTLY_BELOW:
         return parts[1]
@@ -128,14 +139,14 @@ def room_of(path):
     return None
 
 
-def _height_in_room(path):
-    """How many folders of its room are below this file's."""
-    folders = FOLDERS.get(room_of(path), ())
+def _height_in_module(path):
+    """How many folders of its module are below this file's."""
+    folders = FOLDERS.get(module_of(path), ())
     folder = path.split("/")[-2]
     return folders.index(folder) if folder in folders else len(folders)
 
 
-def _tested_room(path):
+def _tested_module(path):
     parts = path.split("/")
     return (
         parts[1] if parts[0] == "tests" and len(parts) > 2 and parts[1] in DIRECTLY_BELOW else None
@@ -144,12 +155,16 @@ def _tested_room(path):
 
 # --- where files live ---------------------------------------------------------
 
-_ROOM_PLACES = "|".join(
-    [*DIRECTLY_BELOW, *(f"{room}/{folder}" for room in FOLDERS for folder in FOLDERS[room])]
+_MODULE_PLACES = "|".join(
+    [
+        *DIRECTLY_BELOW,
+        *(f"{module}/{folder}" for module in FOLDERS for folder in FOLDERS[module]),
+        "types/[a-z_]+",  # a folder for each data type
+    ]
 )
 _PLACES = (
-    re.compile(r"include/quorate/(%s)/[a-z0-9_]+\.h" % _ROOM_PLACES),
-    re.compile(r"src/(%s)/[a-z0-9_]+\.(h|cc)" % _ROOM_PLACES),
+    re.compile(r"include/quorate/(%s)/[a-z0-9_]+\.h" % _MODULE_PLACES),
+    re.compile(r"src/(%s)/[a-z0-9_]+\.(h|cc)" % _MODULE_PLACES),
     re.compile(r"tests/(%s)/[a-z0-9_]+\.(h|cc)" % "|".join(TEST_DIRECTORIES)),
     re.compile(r"redis-compat/([a-z0-9_-]+/)*[a-z0-9_]+\.(h|cc)"),
 )
@@ -163,7 +178,7 @@ def places(tree):
             yield Violation(
                 path,
                 1,
-                "no room's place: include/quorate/<room>, src/<room>, tests/<room>; snake_case",
+                "no module's place: include/quorate/<module>, src/<module>, tests/<module>; snake_case",
             )
         elif path.endswith(".cc") and not _test_name_is_right(tree, path):
             yield Violation(
@@ -174,7 +189,7 @@ def places(tree):
 
 
 def _test_name_is_right(tree, path):
-    if _tested_room(path) is None:
+    if _tested_module(path) is None and not path.startswith("tests/redis/"):
         return True
     return path.endswith("_test.cc") or path[: -len(".cc")] + ".h" in tree.files
 
@@ -199,7 +214,7 @@ _RESERVED_HEADERS = (
     (re.compile(r"openssl/.*"), "runtime", "OpenSSL"),
     (re.compile(r"lmdb\.h"), "storage", "LMDB"),
     (re.compile(r"z(std|dict)\.h"), "storage", "zstd"),
-    (re.compile(r"lua.*\.h(pp)?|lauxlib\.h"), "redis", "Lua"),
+    (re.compile(r"lua.*\.h(pp)?|lauxlib\.h"), "dispatch", "Lua"),
     (
         re.compile(r"sys/(socket|un|random|epoll)\.h|netinet/.*|arpa/.*|netdb\.h|sys/time\.h"),
         "runtime",
@@ -230,10 +245,10 @@ def _include_fault(tree, path, include):
 
 
 def _reserved_fault(path, name):
-    room = room_of(path)
+    module = module_of(path)
     for pattern, owner, what in _RESERVED_HEADERS:
-        if room not in (None, owner) and pattern.fullmatch(name):
-            return f"<{name}>: {what} belong to {owner}, not to {room}"
+        if module not in (None, owner) and pattern.fullmatch(name):
+            return f"<{name}>: {what} belong to {owner}, not to {module}"
     return None
 
 
@@ -247,23 +262,25 @@ def _resolve(tree, path, name):
 
 
 def _direction_fault(path, target):
-    own = room_of(path) or _tested_room(path)
-    theirs = room_of(target)
+    own = module_of(path) or _tested_module(path)
+    theirs = module_of(target)
+    if path in ASSEMBLY:
+        return None
     if own is None or theirs is None:
-        if room_of(path) and theirs is None:
+        if module_of(path) and theirs is None:
             return f"production code includes {target}"
         return None
     if theirs not in reachable(own):
-        return f"{own} does not know {theirs}: a room includes only rooms below it"
+        return f"{own} does not know {theirs}: a module includes only modules below it"
     if target.startswith("src/") and theirs != own:
         return f"{own} reaches into {theirs}: {target} is private"
-    if room_of(path) == theirs and path != ASSEMBLY:
-        if _height_in_room(target) > _height_in_room(path):
+    if module_of(path) == theirs:
+        if _height_in_module(target) > _height_in_module(path):
             return f"{target} stands above this file: a folder includes only those below it"
     return None
 
 
-# --- what no room may call ----------------------------------------------------
+# --- what no module may call ----------------------------------------------------
 
 _SYSTEM_CALLS = (
     (
@@ -303,7 +320,7 @@ _SYSTEM_CALLS = (
 
 def system_calls(tree):
     for path, text in tree.cpp():
-        if room_of(path) in (None, "runtime"):
+        if module_of(path) in (None, "runtime"):
             continue
         code = cpp_source.code_of(text)
         for pattern, what in _SYSTEM_CALLS:

@@ -31,23 +31,23 @@ class RuleTest(unittest.TestCase):
 
 
 class Places(RuleTest):
-    def test_cpp_outside_its_room(self):
+    def test_cpp_outside_its_module(self):
         for path in (
             "src/main.cc",
             "src/utilities/a.cc",
-            "src/redis/strings/get.cc",
+            "src/dispatch/strings/get.cc",
             "include/quorate/a.h",
             "include/redis/a.h",
             "tests/a_test.cc",
             "tests/other/a_test.cc",
             "scripts/a.cc",
-            "src/redis/Get.cc",
+            "src/dispatch/Get.cc",
         ):
             with self.subTest(path):
                 self.assert_breaks(rules.places, path, "")
 
     def test_other_endings(self):
-        for path in ("src/redis/a.cpp", "include/quorate/redis/a.hpp", "redis-compat/a.c"):
+        for path in ("src/dispatch/a.cpp", "include/quorate/dispatch/a.hpp", "redis-compat/a.c"):
             with self.subTest(path):
                 self.assert_breaks(rules.places, path, "")
 
@@ -56,11 +56,11 @@ class Places(RuleTest):
 
     def test_right_places(self):
         for path in (
-            "src/redis/get.cc",
-            "src/redis/get.h",
-            "src/redis/commands/get.cc",
-            "include/quorate/redis/get.h",
-            "include/quorate/redis/table/get.h",
+            "src/dispatch/get.cc",
+            "src/dispatch/get.h",
+            "src/types/string/get.cc",
+            "include/quorate/dispatch/get.h",
+            "include/quorate/protocol/table/get.h",
             "tests/redis/get_test.cc",
             "tests/sim/disk.cc",
             "tests/fuzz/resp_fuzzer.cc",
@@ -79,11 +79,11 @@ class Places(RuleTest):
 class Names(RuleTest):
     def test_vague_names(self):
         for path in (
-            "src/redis/utils.cc",
-            "src/redis/string_util.h",
+            "src/dispatch/utils.cc",
+            "src/dispatch/string_util.h",
             "tests/redis/common.h",
             "scripts/misc",
-            "src/redis/key_manager.cc",
+            "src/dispatch/key_manager.cc",
             "redis-compat/helpers/a.py",
             "tests/redis/test_helper.h",
         ):
@@ -92,9 +92,9 @@ class Names(RuleTest):
 
     def test_names_that_contain_such_letters(self):
         for path in (
-            "src/redis/command.cc",
-            "src/redis/utility_cost.cc",
-            "src/redis/commons_license.cc",
+            "src/dispatch/command.cc",
+            "src/dispatch/utility_cost.cc",
+            "src/dispatch/commons_license.cc",
         ):
             with self.subTest(path):
                 self.assert_keeps(rules.names, path, "")
@@ -102,13 +102,11 @@ class Names(RuleTest):
 
 class Includes(RuleTest):
     TREE = {
-        **{f"include/quorate/{room}/api.h": HEADER for room in rules.DIRECTLY_BELOW},
-        **{f"src/{room}/inner.h": HEADER for room in rules.DIRECTLY_BELOW},
+        **{f"include/quorate/{module}/api.h": HEADER for module in rules.DIRECTLY_BELOW},
+        **{f"src/{module}/inner.h": HEADER for module in rules.DIRECTLY_BELOW},
         "tests/sim/disk.h": HEADER,
     }
     BELOW = {
-        "server": {"redis", "coordinator", "repair", "storage", "cluster", "object", "runtime"},
-        "redis": {"coordinator", "repair", "storage", "cluster", "object", "runtime"},
         "coordinator": {"repair", "storage", "cluster", "object", "runtime"},
         "repair": {"storage", "cluster", "object", "runtime"},
         "storage": {"object", "runtime"},
@@ -116,8 +114,11 @@ class Includes(RuleTest):
         "object": {"runtime"},
         "runtime": set(),
     }
+    CHAIN = "coordinator protocol rdb dispatch psync types commands http server".split()
+    for lower, upper in zip(CHAIN, CHAIN[1:]):
+        BELOW[upper] = {lower, *BELOW[lower]}
 
-    def test_direction_between_every_two_rooms(self):
+    def test_direction_between_every_two_modules(self):
         for own, below in self.BELOW.items():
             for other in self.BELOW:
                 text = f'\n#include "quorate/{other}/api.h"\n'
@@ -132,7 +133,7 @@ class Includes(RuleTest):
                         else:
                             self.assert_breaks(rules.includes, path, text, 2, self.TREE)
 
-    def test_another_rooms_private_header(self):
+    def test_another_modules_private_header(self):
         for text in ('#include "object/inner.h"\n', '#include "../object/inner.h"\n'):
             self.assert_breaks(rules.includes, "src/storage/a.cc", text, 1, self.TREE)
         self.assert_breaks(
@@ -146,20 +147,19 @@ class Includes(RuleTest):
             rules.includes, "tests/object/a_test.cc", '#include "object/inner.h"\n', self.TREE
         )
 
-    def test_folders_of_a_room(self):
+    def test_folders_of_a_module(self):
         tree = {
-            "src/redis/resp/low.h": HEADER,
-            "src/redis/session/high.h": HEADER,
-            "include/quorate/redis/session/door.h": HEADER,
-            "src/redis/above.h": HEADER,
+            "src/dispatch/engine/low.h": HEADER,
+            "src/dispatch/session/high.h": HEADER,
+            "include/quorate/dispatch/session/door.h": HEADER,
+            "src/dispatch/above.h": HEADER,
         }
-        down, up = '#include "redis/resp/low.h"\n', '#include "redis/session/high.h"\n'
-        door, above = '#include "quorate/redis/session/door.h"\n', '#include "redis/above.h"\n'
-        for path in ("src/redis/session/a.cc", "src/redis/commands/a.cc", "src/redis/a.cc"):
+        down, up = '#include "dispatch/engine/low.h"\n', '#include "dispatch/session/high.h"\n'
+        door, above = '#include "quorate/dispatch/session/door.h"\n', '#include "dispatch/above.h"\n'
+        for path in ("src/dispatch/session/a.cc", "src/dispatch/session/b.cc", "src/dispatch/a.cc"):
             self.assert_keeps(rules.includes, path, down + up + door, tree)
         for text in (up, door, above):
-            self.assert_breaks(rules.includes, "src/redis/rdb/a.cc", text, 1, tree)
-        self.assert_keeps(rules.includes, rules.ASSEMBLY, up + door, tree)
+            self.assert_breaks(rules.includes, "src/dispatch/acl/a.cc", text, 1, tree)
         self.assert_keeps(rules.includes, "tests/redis/a_test.cc", up + above, tree)
 
     def test_a_public_header_includes_a_private_one(self):
@@ -197,10 +197,10 @@ class Includes(RuleTest):
             ("netinet/in.h", "runtime"),
             ("sys/random.h", "runtime"),
         ):
-            for room in rules.DIRECTLY_BELOW:
-                for path in (f"src/{room}/a.cc", f"include/quorate/{room}/a.h"):
+            for module in rules.DIRECTLY_BELOW:
+                for path in (f"src/{module}/a.cc", f"include/quorate/{module}/a.h"):
                     with self.subTest(header=header, path=path):
-                        check = self.assert_keeps if room == owner else self.assert_breaks
+                        check = self.assert_keeps if module == owner else self.assert_breaks
                         check(rules.includes, path, f"#include <{header}>\n")
 
     def test_an_include_in_a_comment_is_none(self):
@@ -260,7 +260,7 @@ class SystemCalls(RuleTest):
 
     def test_above_runtime(self):
         for call in self.CALLS:
-            for path in ("src/object/a.cc", "include/quorate/server/a.h", "src/redis/a.h"):
+            for path in ("src/object/a.cc", "include/quorate/server/a.h", "src/dispatch/a.h"):
                 with self.subTest(call=call, path=path):
                     self.assert_breaks(rules.system_calls, path, f"\n  {call};\n", 2)
 
@@ -283,8 +283,8 @@ class SystemCalls(RuleTest):
 class Lengths(RuleTest):
     def test_a_file_over_the_limit(self):
         for path in (
-            "src/redis/a.cc",
-            "include/quorate/redis/a.h",
+            "src/dispatch/a.cc",
+            "include/quorate/dispatch/a.h",
             "tests/redis/a_test.cc",
             "tests/layout/a.py",
             "redis-compat/a.py",
@@ -302,7 +302,7 @@ class Lengths(RuleTest):
         self.assert_keeps(rules.file_length, "redis-compat/replies.json", lines(601, "{}"))
 
     def test_a_function_over_the_limit(self):
-        for path in ("src/redis/a.cc", "include/quorate/redis/a.h", "tests/redis/a_test.cc"):
+        for path in ("src/dispatch/a.cc", "include/quorate/dispatch/a.h", "tests/redis/a_test.cc"):
             with self.subTest(path):
                 self.assert_breaks(
                     rules.function_length, path, "\nvoid f() {\n" + lines(69) + "}\n", 2
@@ -311,17 +311,17 @@ class Lengths(RuleTest):
 
     def test_a_method_over_the_limit(self):
         text = "namespace a {\nclass B {\n void f() {\n" + lines(69) + " }\n};\n}\n"
-        self.assert_breaks(rules.function_length, "src/redis/a.cc", text, 3)
+        self.assert_breaks(rules.function_length, "src/dispatch/a.cc", text, 3)
 
     def test_a_long_table_is_no_function(self):
         self.assert_keeps(
             rules.function_length,
-            "src/redis/a.cc",
+            "src/dispatch/a.cc",
             "const int kAll[] = {\n" + lines(200, "1,") + "};\n",
         )
 
     def test_a_file_that_cannot_be_measured(self):
-        self.assert_breaks(rules.function_length, "src/redis/a.cc", "void f() {\n")
+        self.assert_breaks(rules.function_length, "src/dispatch/a.cc", "void f() {\n")
 
 
 class Texts(RuleTest):
@@ -329,7 +329,7 @@ class Texts(RuleTest):
 
     def test_unfinished_work(self):
         for word in self.WORDS:
-            for path in ("src/redis/a.cc", "README.md", "scripts/run", "tests/redis/a_test.cc"):
+            for path in ("src/dispatch/a.cc", "README.md", "scripts/run", "tests/redis/a_test.cc"):
                 with self.subTest(word=word, path=path):
                     self.assert_breaks(rules.unfinished, path, f"a\n// {word}: later\n", 2)
 
@@ -340,13 +340,13 @@ class Texts(RuleTest):
 
     def test_a_public_header_without_its_comment(self):
         self.assert_breaks(
-            rules.header_shape, "include/quorate/redis/a.h", "#pragma once\n// Late.\n"
+            rules.header_shape, "include/quorate/dispatch/a.h", "#pragma once\n// Late.\n"
         )
-        self.assert_keeps(rules.header_shape, "include/quorate/redis/a.h", HEADER)
-        self.assert_keeps(rules.header_shape, "src/redis/a.h", "#pragma once\n")
+        self.assert_keeps(rules.header_shape, "include/quorate/dispatch/a.h", HEADER)
+        self.assert_keeps(rules.header_shape, "src/dispatch/a.h", "#pragma once\n")
 
     def test_a_header_without_its_guard(self):
-        self.assert_breaks(rules.header_shape, "src/redis/a.h", "// Fine.\nint x;\n")
+        self.assert_breaks(rules.header_shape, "src/dispatch/a.h", "// Fine.\nint x;\n")
 
 
 class WholeTree(unittest.TestCase):
@@ -362,16 +362,16 @@ class WholeTree(unittest.TestCase):
         long_function = "void f() {\n" + lines(599) + "}\n"
         found = self.read(
             {
-                "src/object/utils.h": '#include "quorate/redis/a.h"\n' + long_function,
+                "src/object/utils.h": '#include "quorate/dispatch/a.h"\n' + long_function,
                 "src/a.cc": "",
                 "src/object/b.cc": "x = rand();  // " + Texts.WORDS[0] + "\n",
-                "include/quorate/redis/a.h": HEADER,
+                "include/quorate/dispatch/a.h": HEADER,
             }
         )
         for fragment in (
-            "no room's place",
+            "no module's place",
             "says nothing",
-            "object does not know redis",
+            "object does not know dispatch",
             "random device",
             "602 lines",
             "f has 601 lines",

@@ -1,4 +1,4 @@
-#include "quorate/redis/acl/acl_text.h"
+#include "quorate/dispatch/acl/acl_text.h"
 
 #include <gtest/gtest.h>
 

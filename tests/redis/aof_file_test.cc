@@ -1,5 +1,5 @@
 // Reading append-only files of random commands that end anywhere.
-#include "redis/rdb/aof_file.h"
+#include "quorate/rdb/aof_file.h"
 
 #include <algorithm>
 #include <gmock/gmock.h>

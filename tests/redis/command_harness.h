@@ -11,10 +11,10 @@
 #include <string_view>
 #include <vector>
 
-#include "quorate/redis/engine/shard_engine.h"
-#include "quorate/redis/resp/reply_reader.h"
-#include "quorate/redis/session/session.h"
-#include "quorate/redis/table/command_table.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/session/session.h"
+#include "quorate/protocol/resp/reply_reader.h"
+#include "quorate/protocol/table/command_table.h"
 
 #include "coordinator/shard_rig.h"
 #include "redis/fake_server_control.h"

@@ -1,4 +1,4 @@
-#include "quorate/redis/table/command_table.h"
+#include "quorate/protocol/table/command_table.h"
 
 #include <bit>
 #include <gmock/gmock.h>
@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "redis/table/command_reply.h"
+#include "quorate/protocol/table/command_reply.h"
 
 namespace quorate::redis {
 namespace {

@@ -3,8 +3,9 @@
 #include <gtest/gtest.h>
 #include <string>
 
+#include "quorate/rdb/dump_payload.h"
+
 #include "redis/command_harness.h"
-#include "redis/rdb/dump_payload.h"
 #include "redis/rdb_text.h"
 #include "redis/redis_dumps.h"
 #include "redis/reply_text.h"

@@ -5,8 +5,9 @@
 #include <map>
 #include <set>
 
+#include "quorate/dispatch/engine/key_walk.h"
+
 #include "redis/command_harness.h"
-#include "redis/engine/key_walk.h"
 #include "redis/reply_text.h"
 #include "redis/scan_client.h"
 

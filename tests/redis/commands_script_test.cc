@@ -3,9 +3,10 @@
 #include <gtest/gtest.h>
 #include <set>
 
+#include "quorate/dispatch/scripts/script_library.h"
+
 #include "redis/command_harness.h"
 #include "redis/reply_text.h"
-#include "redis/scripts/script_library.h"
 
 namespace quorate::redis {
 namespace {

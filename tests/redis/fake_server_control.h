@@ -6,9 +6,9 @@
 #include <string>
 #include <string_view>
 
-#include "quorate/redis/engine/cluster_replies.h"
-#include "quorate/redis/engine/server_control.h"
-#include "quorate/redis/table/glob.h"
+#include "quorate/dispatch/engine/cluster_replies.h"
+#include "quorate/dispatch/engine/server_control.h"
+#include "quorate/protocol/table/glob.h"
 
 namespace quorate::redis {
 

@@ -1,5 +1,5 @@
 // Parts of replies put together, and parts that no node answers.
-#include "redis/routing/gathered_reply.h"
+#include "quorate/dispatch/routing/gathered_reply.h"
 
 #include <gtest/gtest.h>
 #include <map>

@@ -1,4 +1,4 @@
-#include "redis/commands/geohash.h"
+#include "types/zset/geohash.h"
 
 #include <algorithm>
 #include <cmath>

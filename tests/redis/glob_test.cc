@@ -1,4 +1,4 @@
-#include "quorate/redis/table/glob.h"
+#include "quorate/protocol/table/glob.h"
 
 #include <chrono>
 #include <gtest/gtest.h>

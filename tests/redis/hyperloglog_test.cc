@@ -1,4 +1,4 @@
-#include "redis/commands/hyperloglog.h"
+#include "quorate/types/string/hyperloglog.h"
 
 #include <gtest/gtest.h>
 #include <vector>

@@ -1,5 +1,5 @@
 // Which waiters are woken for the elements of a key.
-#include "redis/listeners/key_waits.h"
+#include "quorate/dispatch/listeners/key_waits.h"
 
 #include <cstdint>
 #include <gtest/gtest.h>

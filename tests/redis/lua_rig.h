@@ -8,8 +8,9 @@
 #include <utility>
 #include <vector>
 
-#include "redis/scripts/lua_libraries.h"
-#include "redis/scripts/lua_state.h"
+#include "quorate/dispatch/scripts/lua_state.h"
+
+#include "dispatch/scripts/lua_libraries.h"
 
 namespace quorate::redis {
 

@@ -1,10 +1,10 @@
 // What a replica says to its master, and what it takes from the answers, however they are cut.
-#include "redis/following/master_dialog.h"
-
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <string>
 #include <vector>
+
+#include "psync/replica/master_protocol.h"
 
 namespace quorate::redis {
 namespace {

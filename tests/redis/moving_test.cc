@@ -1,9 +1,9 @@
-#include "redis/listeners/moving.h"
-
 #include <gtest/gtest.h>
 #include <memory>
 
 #include "quorate/cluster/token_choice.h"
+
+#include "dispatch/notifications/maintenance_notifications.h"
 
 namespace quorate::redis {
 namespace {

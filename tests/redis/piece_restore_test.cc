@@ -1,5 +1,5 @@
 // Large collections are restored, loaded and dumped in pieces.
-#include "redis/session/piece_restore.h"
+#include "quorate/dispatch/session/piece_restore.h"
 
 #include <cstdint>
 #include <gmock/gmock.h>
@@ -11,14 +11,14 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/redis/session/dump_client.h"
-#include "quorate/redis/session/file_load.h"
+#include "quorate/dispatch/session/dump_client.h"
+#include "quorate/dispatch/session/file_load.h"
+#include "quorate/rdb/dump_payload.h"
+#include "quorate/rdb/rdb_file.h"
+#include "quorate/rdb/rdb_reader.h"
+#include "quorate/rdb/value_pieces.h"
 
 #include "redis/command_harness.h"
-#include "redis/rdb/dump_payload.h"
-#include "redis/rdb/rdb_file.h"
-#include "redis/rdb/rdb_reader.h"
-#include "redis/rdb/value_pieces.h"
 #include "redis/rdb_text.h"
 #include "redis/reply_text.h"
 #include "sim/sim_file_system.h"

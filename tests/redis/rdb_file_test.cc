@@ -1,5 +1,5 @@
 // Whole RDB files: one that Redis saved, and files that Quorate writes.
-#include "redis/rdb/rdb_file.h"
+#include "quorate/rdb/rdb_file.h"
 
 #include <algorithm>
 #include <cerrno>

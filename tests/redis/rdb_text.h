@@ -11,7 +11,7 @@
 #include <string_view>
 #include <vector>
 
-#include "redis/rdb/rdb_value.h"
+#include "quorate/rdb/rdb_value.h"
 
 namespace quorate::redis {
 

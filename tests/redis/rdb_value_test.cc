@@ -5,14 +5,15 @@
 #include <string>
 #include <vector>
 
-#include "redis/rdb/crc64.h"
-#include "redis/rdb/dump_payload.h"
-#include "redis/rdb/rdb_packed.h"
-#include "redis/rdb/rdb_reader.h"
-#include "redis/rdb/rdb_stream.h"
+#include "quorate/protocol/resp/byte_order.h"
+#include "quorate/rdb/crc64.h"
+#include "quorate/rdb/dump_payload.h"
+#include "quorate/rdb/rdb_packed.h"
+#include "quorate/rdb/rdb_reader.h"
+#include "quorate/rdb/rdb_stream.h"
+
 #include "redis/rdb_text.h"
 #include "redis/redis_dumps.h"
-#include "redis/resp/byte_order.h"
 
 namespace quorate::redis {
 namespace {

@@ -1,4 +1,4 @@
-#include "quorate/redis/resp/reply_writer.h"
+#include "quorate/protocol/resp/reply_writer.h"
 
 #include <cmath>
 #include <functional>

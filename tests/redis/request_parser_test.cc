@@ -1,4 +1,4 @@
-#include "quorate/redis/resp/request_parser.h"
+#include "quorate/protocol/resp/request_parser.h"
 
 #include <fmt/format.h>
 #include <gtest/gtest.h>

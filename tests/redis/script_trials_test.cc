@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "quorate/coordinator/values/tried_changes.h"
+#include "quorate/coordinator/values/prepared_changes.h"
 #include "quorate/object/change.h"
 
 #include "redis/command_harness.h"

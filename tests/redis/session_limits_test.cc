@@ -8,9 +8,10 @@
 #include <string_view>
 #include <vector>
 
+#include "quorate/protocol/resp/reply_budget.h"
+
 #include "redis/command_harness.h"
 #include "redis/reply_text.h"
-#include "redis/resp/reply_budget.h"
 
 namespace quorate::redis {
 namespace {

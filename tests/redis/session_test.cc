@@ -1,5 +1,5 @@
 // Session: replies in the order of the requests whatever delays them, and what ends a connection.
-#include "quorate/redis/session/session.h"
+#include "quorate/dispatch/session/session.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

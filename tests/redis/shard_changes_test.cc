@@ -1,6 +1,6 @@
 // What is sent of changes makes another server's keys the same: random commands on one server, what
 // came of them on another one.
-#include "redis/outgoing/shard_changes.h"
+#include "quorate/psync/master/shard_changes.h"
 
 #include <algorithm>
 #include <cstdint>

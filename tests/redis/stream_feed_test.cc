@@ -1,5 +1,5 @@
 // A master's stream takes effect once, and the keys say how far it has come.
-#include "redis/following/stream_feed.h"
+#include "psync/replica/stream_feed.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -7,8 +7,9 @@
 #include <string>
 #include <vector>
 
+#include "quorate/dispatch/engine/own_key.h"
+
 #include "redis/command_harness.h"
-#include "redis/engine/own_key.h"
 #include "redis/reply_text.h"
 
 namespace quorate::redis {

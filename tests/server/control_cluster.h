@@ -187,8 +187,8 @@ class ControlCluster {
   sim::SimNetwork network;
 
  private:
-  // In place of the node's one shard (coordinator/moving/slot_transfer.h): nobody may be two stages
-  // behind.
+  // In place of the node's one shard (coordinator/rebalancing/slot_transfer.h): nobody may be two
+  // stages behind.
   void watch(unsigned number, uint64_t life) {
     world.schedule(nodes_[number].place, kSecond / 10, [this, number, life] {
       Node& of = nodes_[number];

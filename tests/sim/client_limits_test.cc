@@ -8,8 +8,9 @@
 #include <string_view>
 #include <vector>
 
+#include "quorate/protocol/resp/reply_budget.h"
+
 #include "redis/reply_text.h"
-#include "redis/resp/reply_budget.h"
 #include "sim/sim_cluster.h"
 
 namespace quorate::sim {

@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/redis/session/dump_client.h"
+#include "quorate/dispatch/session/dump_client.h"
 
 #include "redis/reply_text.h"
 #include "redis/scan_client.h"

@@ -1,8 +1,9 @@
 // Commands and scripts over keys of several nodes, through any node.
 #include <gtest/gtest.h>
 
+#include "quorate/dispatch/scripts/script_library.h"
+
 #include "redis/reply_text.h"
-#include "redis/scripts/script_library.h"
 #include "sim/sim_cluster.h"
 
 namespace quorate::sim {

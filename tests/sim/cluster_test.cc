@@ -6,7 +6,7 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/storage/stored_object.h"
+#include "quorate/storage/value/stored_object.h"
 
 #include "redis/reply_text.h"
 #include "sim/rival_coordinators.h"

@@ -1,4 +1,4 @@
-#include "quorate/storage/commit_records.h"
+#include "quorate/storage/store/commit_records.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -8,13 +8,13 @@
 #include <vector>
 
 #include "quorate/runtime/crc32c.h"
-#include "quorate/storage/stored_object.h"
+#include "quorate/storage/value/stored_object.h"
 
 #include "redis/command_harness.h"
 #include "redis/reply_text.h"
 #include "sim/sim_cluster.h"
 #include "sim/sim_node.h"
-#include "storage/journal_segment.h"
+#include "storage/journal/journal_segment.h"
 
 namespace quorate::sim {
 namespace {

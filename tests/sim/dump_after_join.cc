@@ -5,7 +5,7 @@
 #include <string>
 #include <utility>
 
-#include "quorate/redis/session/dump_client.h"
+#include "quorate/dispatch/session/dump_client.h"
 
 #include "sim/sim_cluster.h"
 

@@ -10,7 +10,7 @@
 #include <set>
 
 #include "quorate/runtime/random.h"
-#include "quorate/storage/row_store.h"
+#include "quorate/storage/lmdb/row_store.h"
 
 namespace quorate::sim {
 

@@ -3,7 +3,7 @@
 #include <cstring>
 #include <utility>
 
-#include "storage/journal_segment.h"
+#include "storage/journal/journal_segment.h"
 
 namespace quorate::sim {
 namespace {

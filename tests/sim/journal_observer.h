@@ -15,7 +15,7 @@
 
 #include "quorate/object/dot.h"
 #include "quorate/runtime/files.h"
-#include "quorate/storage/entry_codec.h"
+#include "quorate/storage/value/entry_codec.h"
 
 namespace quorate::sim {
 

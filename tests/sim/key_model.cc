@@ -6,7 +6,7 @@
 
 #include "quorate/coordinator/values/string_ref.h"
 #include "quorate/object/codec.h"
-#include "quorate/storage/collection.h"
+#include "quorate/storage/value/collection.h"
 
 namespace quorate::sim {
 namespace {

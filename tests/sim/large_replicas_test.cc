@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "quorate/storage/key_digest.h"
+#include "quorate/storage/value/key_digest.h"
 
 #include "redis/reply_text.h"
 #include "sim/seeds.h"

@@ -7,7 +7,7 @@
 #include "redis/command_harness.h"
 #include "redis/reply_text.h"
 #include "sim/sim_cluster.h"
-#include "storage/lost_pages.h"
+#include "storage/lmdb/lost_pages.h"
 
 namespace quorate::sim {
 namespace {

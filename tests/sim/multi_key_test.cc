@@ -7,8 +7,9 @@
 #include <string>
 #include <vector>
 
+#include "quorate/dispatch/transactions/transaction_participant.h"
+
 #include "redis/reply_text.h"
-#include "redis/routing/held_parts.h"
 #include "sim/key_group_history.h"
 #include "sim/seeds.h"
 #include "sim/sim_cluster.h"

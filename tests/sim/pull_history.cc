@@ -13,7 +13,7 @@
 
 #include "quorate/object/change.h"
 #include "quorate/object/slot_set.h"
-#include "quorate/storage/stored_object.h"
+#include "quorate/storage/value/stored_object.h"
 
 #include "sim/sim_cluster.h"
 

@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "quorate/storage/stored_object.h"
+#include "quorate/storage/value/stored_object.h"
 
 #include "redis/reply_text.h"
 #include "redis/sibling_reply.h"

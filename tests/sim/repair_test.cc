@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "quorate/object/change.h"
-#include "quorate/storage/stored_object.h"
+#include "quorate/storage/value/stored_object.h"
 
 #include "redis/reply_text.h"
 #include "sim/seeds.h"

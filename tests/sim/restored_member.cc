@@ -6,7 +6,7 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/coordinator/moving/slot_sweep.h"
+#include "quorate/coordinator/rebalancing/slot_sweep.h"
 
 #include "sim/sim_cluster.h"
 

@@ -7,7 +7,7 @@
 #include "sim/driven_node.h"
 #include "sim/seeds.h"
 #include "sim/segment_history.h"
-#include "storage/segment_rows.h"
+#include "storage/store/segment_rows.h"
 
 namespace quorate::sim {
 namespace {

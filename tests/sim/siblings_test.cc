@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "quorate/object/string_object.h"
-#include "quorate/storage/stored_object.h"
+#include "quorate/storage/value/stored_object.h"
 
 #include "redis/reply_text.h"
 #include "redis/sibling_reply.h"

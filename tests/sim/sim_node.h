@@ -14,11 +14,11 @@
 #include <vector>
 
 #include "quorate/cluster/node_identity.h"
-#include "quorate/coordinator/gates/shard_coordinator.h"
+#include "quorate/coordinator/locks/shard_coordinator.h"
 #include "quorate/coordinator/shard_cluster.h"
-#include "quorate/redis/engine/shard_engine.h"
-#include "quorate/storage/compressor.h"
-#include "quorate/storage/recovery.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/storage/compression/compressor.h"
+#include "quorate/storage/store/recovery.h"
 
 #include "redis/fake_server_control.h"
 #include "redis/memory_stream.h"
@@ -27,7 +27,7 @@
 #include "sim/sim_file_system.h"
 #include "sim/sim_loop.h"
 #include "sim/sim_network.h"
-#include "sim/tls_door.h"
+#include "sim/tls_acceptor.h"
 
 namespace quorate::sim {
 

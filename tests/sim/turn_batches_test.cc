@@ -1,6 +1,6 @@
 // Requests of different connections that reach a coordinator in one turn share a run, and still
 // end independently of each other.
-#include "redis/routing/turn_batches.h"
+#include "dispatch/routing/turn_batches.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -10,9 +10,10 @@
 #include <string_view>
 #include <vector>
 
+#include "quorate/dispatch/routing/request_codec.h"
+
+#include "dispatch/routing/peer_requests.h"
 #include "redis/reply_text.h"
-#include "redis/routing/peer_requests.h"
-#include "redis/routing/request_codec.h"
 #include "sim/sim_cluster.h"
 
 namespace quorate::sim {

@@ -1,4 +1,4 @@
-#include "storage/auto_compression.h"
+#include "storage/compression/auto_compression.h"
 
 #include <cstddef>
 #include <cstdint>

@@ -1,11 +1,11 @@
 // Collection: what is counted, which type wins, and that objects and bytes give the same back.
-#include "quorate/storage/collection.h"
+#include "quorate/storage/value/collection.h"
 
 #include <gtest/gtest.h>
 #include <set>
 #include <string>
 
-#include "quorate/storage/stored_object.h"
+#include "quorate/storage/value/stored_object.h"
 
 namespace quorate::storage {
 namespace {

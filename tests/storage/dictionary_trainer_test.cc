@@ -1,4 +1,4 @@
-#include "storage/dictionary_trainer.h"
+#include "storage/compression/dictionary_trainer.h"
 
 #include <gtest/gtest.h>
 #include <string>

@@ -1,5 +1,5 @@
 // Ranges of an ElementTree against a model: sums, divisions, cold leaves and hashes that collide.
-#include "quorate/storage/element_ranges.h"
+#include "quorate/storage/value/element_ranges.h"
 
 #include <algorithm>
 #include <gtest/gtest.h>
@@ -11,7 +11,7 @@
 
 #include "quorate/runtime/random.h"
 
-#include "storage/segment_rows.h"
+#include "storage/store/segment_rows.h"
 
 namespace quorate::storage {
 namespace {

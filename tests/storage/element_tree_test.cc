@@ -1,5 +1,5 @@
 // ElementTree: against a std::map, through splits, merges and elements larger than a block.
-#include "quorate/storage/element_tree.h"
+#include "quorate/storage/value/element_tree.h"
 
 #include <algorithm>
 #include <gtest/gtest.h>

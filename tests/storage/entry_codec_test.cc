@@ -1,4 +1,4 @@
-#include "quorate/storage/entry_codec.h"
+#include "quorate/storage/value/entry_codec.h"
 
 #include <gtest/gtest.h>
 #include <random>

@@ -1,4 +1,4 @@
-#include "quorate/storage/entry.h"
+#include "quorate/storage/value/entry.h"
 
 #include <array>
 #include <gtest/gtest.h>

@@ -1,4 +1,4 @@
-#include "quorate/storage/eviction.h"
+#include "quorate/storage/table/eviction.h"
 
 #include <gtest/gtest.h>
 

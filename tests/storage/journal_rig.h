@@ -10,11 +10,11 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/storage/journal.h"
+#include "quorate/storage/journal/journal.h"
 
 #include "sim/sim_file_system.h"
 #include "sim/sim_loop.h"
-#include "storage/journal_segment.h"
+#include "storage/journal/journal_segment.h"
 
 namespace quorate::storage {
 

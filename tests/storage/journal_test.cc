@@ -1,4 +1,4 @@
-#include "quorate/storage/journal.h"
+#include "quorate/storage/journal/journal.h"
 
 #include <cerrno>
 #include <gtest/gtest.h>

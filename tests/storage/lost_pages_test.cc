@@ -1,5 +1,5 @@
 // A row store whose disk does not give back some blocks: no signal, no wrong value.
-#include "storage/lost_pages.h"
+#include "storage/lmdb/lost_pages.h"
 
 #include <filesystem>
 #include <fstream>

@@ -11,7 +11,7 @@
 #include <string>
 #include <utility>
 
-#include "quorate/storage/row_store.h"
+#include "quorate/storage/lmdb/row_store.h"
 
 namespace quorate::storage {
 

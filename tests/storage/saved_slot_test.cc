@@ -1,4 +1,4 @@
-#include "quorate/storage/saved_slot.h"
+#include "quorate/storage/store/saved_slot.h"
 
 #include <gtest/gtest.h>
 #include <string>

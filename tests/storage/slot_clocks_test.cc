@@ -1,4 +1,4 @@
-#include "quorate/storage/slot_clocks.h"
+#include "quorate/storage/store/slot_clocks.h"
 
 #include <gtest/gtest.h>
 

@@ -1,6 +1,6 @@
 // The table against a std::multimap-like reference: same finds, same order, same memory after all
 // is gone, also with hashes that no good hash would give.
-#include "quorate/storage/table.h"
+#include "quorate/storage/table/table.h"
 
 #include <algorithm>
 #include <gtest/gtest.h>
@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-#include "storage/run_editor.h"
+#include "storage/table/run_editor.h"
 
 namespace quorate::storage {
 namespace {

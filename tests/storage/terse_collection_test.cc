@@ -1,5 +1,5 @@
 // A terse collection gives back every element as it was, and is as small as its page says.
-#include "storage/terse_collection.h"
+#include "storage/value/terse_collection.h"
 
 #include <algorithm>
 #include <deque>
@@ -9,8 +9,8 @@
 #include <vector>
 
 #include "quorate/object/codec.h"
-#include "quorate/storage/compressed_value.h"
-#include "quorate/storage/stored_object.h"
+#include "quorate/storage/value/compressed_value.h"
+#include "quorate/storage/value/stored_object.h"
 
 namespace quorate::storage {
 namespace {

@@ -22,11 +22,11 @@
 #include <vector>
 
 #include "quorate/cluster/cluster_view.h"
-#include "quorate/coordinator/gates/shard_coordinator.h"
 #include "quorate/coordinator/leadership/quorum_choice.h"
 #include "quorate/coordinator/leadership/settled_slots.h"
 #include "quorate/coordinator/leadership/slot_leases.h"
 #include "quorate/coordinator/leadership/slot_promises.h"
+#include "quorate/coordinator/locks/shard_coordinator.h"
 #include "quorate/coordinator/reads/quorum_reads.h"
 #include "quorate/coordinator/reads/replica_reads.h"
 #include "quorate/coordinator/replication/catch_up.h"

@@ -6,9 +6,9 @@
 // What replaces the value (SET) or deletes it (DEL) supersedes the contributions it sees and keeps
 // their totals as *erased*; later writes hand erased totals on, so an actor finds his own last
 // total in what he sees. He goes on from there, or, if all of it is erased or forgotten
-// (storage/removal_memory.h), begins a new one. EXPIRE writes the value anew, as a raw version with
-// the totals it contains as *absorbed*. Of an actor's totals the one with the latest dot counts.
-// Then
+// (storage/store/removal_memory.h), begins a new one. EXPIRE writes the value anew, as a raw
+// version with the totals it contains as *absorbed*. Of an actor's totals the one with the latest
+// dot counts. Then
 //
 //   value = integer of the winner, or 0
 //         + per actor: his latest total known

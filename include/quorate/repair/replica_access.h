@@ -12,7 +12,7 @@
 #include "quorate/object/dot.h"
 #include "quorate/runtime/loop.h"
 #include "quorate/runtime/random.h"
-#include "quorate/storage/shard_store.h"
+#include "quorate/storage/store/shard_store.h"
 
 namespace quorate::repair {
 

@@ -71,7 +71,7 @@ struct KeyName {
 // What a fetch request asks for. Releases up to 0.3.0 know only `states`.
 enum class Wanted : uint8_t {
   states,   // the states of all keys
-  digests,  // one per key (storage/key_digest.h); the first response may send states instead
+  digests,  // one per key (storage/value/key_digest.h); the first response may send states instead
   tagged,   // the states of the keys before `until` that have one of `tags`
   named,    // the states of the keys in `names`
 };

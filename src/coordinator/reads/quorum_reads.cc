@@ -8,7 +8,7 @@
 #include "quorate/object/codec.h"
 #include "quorate/object/object.h"
 #include "quorate/runtime/mutants.h"
-#include "quorate/storage/stored_object.h"
+#include "quorate/storage/value/stored_object.h"
 
 namespace quorate::coordinator {
 namespace {

@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "quorate/object/codec.h"
-#include "quorate/storage/eviction.h"
+#include "quorate/storage/table/eviction.h"
 
 namespace quorate::coordinator {
 namespace {

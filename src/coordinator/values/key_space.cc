@@ -8,7 +8,7 @@
 #include <string>
 
 #include "quorate/object/string_object.h"
-#include "quorate/storage/stored_object.h"
+#include "quorate/storage/value/stored_object.h"
 
 namespace quorate::coordinator {
 namespace {

@@ -6,7 +6,7 @@
 #include <limits>
 #include <unordered_map>
 
-#include "quorate/redis/acl/acl_text.h"
+#include "quorate/dispatch/acl/acl_text.h"
 
 #include "server/config/access.h"
 #include "server/config/config_types.h"

@@ -4,8 +4,8 @@
 #include <spdlog/spdlog.h>
 #include <utility>
 
-#include "quorate/redis/acl/acl_text.h"
-#include "quorate/redis/table/glob.h"
+#include "quorate/dispatch/acl/acl_text.h"
+#include "quorate/protocol/table/glob.h"
 #include "quorate/server/config/config.h"
 
 #include "server/config/config_directives.h"

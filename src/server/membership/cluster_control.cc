@@ -10,7 +10,7 @@
 
 #include "server/membership/gossip_lane.h"
 #include "server/membership/joining.h"
-#include "server/membership/link_facts.h"
+#include "server/membership/link_stats.h"
 #include "server/membership/meetings.h"
 #include "server/membership/member_file.h"
 #include "server/membership/move_wait.h"

@@ -5,7 +5,7 @@
 #include <string>
 
 #include "quorate/cluster/shared_texts.h"
-#include "quorate/redis/acl/acl_text.h"
+#include "quorate/dispatch/acl/acl_text.h"
 
 namespace quorate::server {
 namespace {

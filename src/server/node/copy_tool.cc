@@ -5,7 +5,7 @@
 #include <string>
 #include <utility>
 
-#include "quorate/redis/copying/copying.h"
+#include "quorate/psync/import/import_tool.h"
 #include "quorate/runtime/tls_connector.h"
 #include "quorate/runtime/uv_loop.h"
 

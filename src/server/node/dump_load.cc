@@ -6,7 +6,7 @@
 #include <tuple>
 #include <utility>
 
-#include "quorate/redis/engine/shard_engine.h"
+#include "quorate/dispatch/engine/shard_engine.h"
 
 namespace quorate::server {
 

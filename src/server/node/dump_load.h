@@ -11,7 +11,7 @@
 #include <string>
 #include <vector>
 
-#include "quorate/redis/session/file_load.h"
+#include "quorate/dispatch/session/file_load.h"
 #include "quorate/runtime/files.h"
 #include "quorate/server/config/config.h"
 

@@ -3,8 +3,8 @@
 #include <spdlog/spdlog.h>
 #include <utility>
 
-#include "quorate/redis/engine/shard_engine.h"
-#include "quorate/redis/session/dump_client.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/session/dump_client.h"
 #include "quorate/runtime/uv_loop.h"
 
 namespace quorate::server {

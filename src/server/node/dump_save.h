@@ -1,8 +1,8 @@
 // DumpSave: SAVE and BGSAVE write all keys to a dump.rdb in the data directory, which Redis loads.
 //
-// It is a client of a shard (redis/session/dump_client.h) and holds nobody up: each key is saved as
-// it is at its moment. The file is there when it is whole; until then it has another name. Thread:
-// control; facts() any.
+// It is a client of a shard (dispatch/session/dump_client.h) and holds nobody up: each key is saved
+// as it is at its moment. The file is there when it is whole; until then it has another name.
+// Thread: control; facts() any.
 #pragma once
 
 #include <atomic>
@@ -10,7 +10,7 @@
 #include <memory>
 #include <string>
 
-#include "quorate/redis/engine/server_control.h"
+#include "quorate/dispatch/engine/server_control.h"
 #include "quorate/runtime/files.h"
 #include "quorate/runtime/loop.h"
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <spdlog/spdlog.h>
 
-#include "quorate/redis/engine/shard_engine.h"
+#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/runtime/progress.h"
 
 namespace quorate::server {

@@ -9,7 +9,7 @@
 #include <memory>
 #include <vector>
 
-#include "quorate/redis/engine/server_control.h"
+#include "quorate/dispatch/engine/server_control.h"
 #include "quorate/runtime/process.h"
 #include "quorate/runtime/uv_loop.h"
 

@@ -4,10 +4,10 @@
 #include <utility>
 
 #include "quorate/cluster/tls_port.h"
-#include "quorate/redis/engine/shard_engine.h"
+#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/runtime/process.h"
 #include "quorate/server/process/log.h"
-#include "quorate/storage/cache_budget.h"
+#include "quorate/storage/store/cache_budget.h"
 
 #include "server/config/access.h"
 #include "server/node/node_impl.h"

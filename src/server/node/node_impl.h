@@ -12,21 +12,21 @@
 #include <vector>
 
 #include "quorate/cluster/node_identity.h"
-#include "quorate/redis/table/command_table.h"
+#include "quorate/protocol/table/command_table.h"
 #include "quorate/runtime/process.h"
 #include "quorate/server/membership/cluster_control.h"
 #include "quorate/server/node/node.h"
-#include "quorate/storage/recovery.h"
+#include "quorate/storage/store/recovery.h"
 
 #include "server/membership/load_fence.h"
-#include "server/membership/peer_door.h"
+#include "server/membership/peer_acceptor.h"
+#include "server/node/drain.h"
 #include "server/node/dump_load.h"
 #include "server/node/dump_save.h"
-#include "server/node/farewell.h"
 #include "server/node/listeners.h"
 #include "server/node/loading.h"
 #include "server/node/shard_thread.h"
-#include "server/node/tls_door.h"
+#include "server/node/tls_acceptor.h"
 #include "server/process/log_limiter.h"
 
 namespace quorate::server {

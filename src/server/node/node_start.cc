@@ -4,8 +4,8 @@
 #include <spdlog/spdlog.h>
 #include <utility>
 
-#include "quorate/redis/engine/shard_engine.h"
-#include "quorate/storage/spread_databases.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/storage/store/spread_databases.h"
 
 #include "server/config/access.h"
 #include "server/config/config_values.h"

@@ -10,7 +10,7 @@
 #include <string_view>
 #include <vector>
 
-#include "quorate/redis/session/file_load.h"
+#include "quorate/dispatch/session/file_load.h"
 #include "quorate/runtime/error.h"
 #include "quorate/runtime/files.h"
 #include "quorate/server/config/config.h"

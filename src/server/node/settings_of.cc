@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <array>
 
-#include "quorate/redis/acl/acl_text.h"
+#include "quorate/dispatch/acl/acl_text.h"
 #include "quorate/runtime/connector.h"
 #include "quorate/runtime/memory_limit.h"
 

@@ -6,14 +6,14 @@
 
 #include "quorate/cluster/node_identity.h"
 #include "quorate/cluster/peer_links.h"
-#include "quorate/redis/engine/engine_settings.h"
-#include "quorate/redis/following/follower.h"
-#include "quorate/redis/table/command_table.h"
+#include "quorate/dispatch/engine/engine_settings.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/psync/replica/follower.h"
 #include "quorate/runtime/error.h"
 #include "quorate/server/config/config.h"
 #include "quorate/server/membership/cluster_control.h"
-#include "quorate/storage/journal.h"
-#include "quorate/storage/shard_store.h"
+#include "quorate/storage/journal/journal.h"
+#include "quorate/storage/store/shard_store.h"
 
 namespace quorate::server {
 

@@ -4,7 +4,7 @@
 #include <spdlog/spdlog.h>
 #include <utility>
 
-#include "quorate/redis/engine/shard_engine.h"
+#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/runtime/process.h"
 
 #include "server/node/settings_of.h"

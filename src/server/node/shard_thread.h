@@ -10,16 +10,16 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/coordinator/gates/shard_coordinator.h"
+#include "quorate/coordinator/locks/shard_coordinator.h"
 #include "quorate/coordinator/shard_cluster.h"
-#include "quorate/redis/engine/shard_engine.h"
-#include "quorate/redis/following/follower.h"
-#include "quorate/redis/watching/http_site.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/http/http_site.h"
+#include "quorate/psync/replica/follower.h"
 #include "quorate/runtime/random.h"
 #include "quorate/runtime/uv_loop.h"
 #include "quorate/server/config/config.h"
-#include "quorate/storage/compressor.h"
-#include "quorate/storage/shard_store.h"
+#include "quorate/storage/compression/compressor.h"
+#include "quorate/storage/store/shard_store.h"
 
 #include "server/membership/actor_registry.h"
 #include "server/membership/node_tls.h"

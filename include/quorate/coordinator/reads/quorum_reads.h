@@ -3,8 +3,8 @@
 //
 // check() compares the key with R - 1 other replicas, the slot's coordinator first. What differs is
 // merged, here and there, before the check ends: so later readers, anywhere, find at least what
-// this command saw. A replica that is late or silent is replaced by the next one (answer_times.h).
-// If there are too few the check fails, and the command must not run.
+// this command saw. A replica that is late or silent is replaced by the next one
+// (response_times.h). If there are too few the check fails, and the command must not run.
 //
 // An answer of a replica that is behind (catch_up.h) does not count: another one is asked, too, if
 // one seems well. If this node is behind it asks all healthy replicas. Thread: the shard's. Units:
@@ -21,11 +21,11 @@
 
 #include "quorate/cluster/cluster_view.h"
 #include "quorate/cluster/peer_calls.h"
-#include "quorate/coordinator/gates/shard_coordinator.h"
-#include "quorate/coordinator/replication/answer_times.h"
+#include "quorate/coordinator/locks/shard_coordinator.h"
 #include "quorate/coordinator/replication/catch_up.h"
 #include "quorate/coordinator/replication/latency_histogram.h"
 #include "quorate/coordinator/replication/replicator.h"
+#include "quorate/coordinator/replication/response_times.h"
 #include "quorate/object/key.h"
 #include "quorate/repair/range_puller.h"
 #include "quorate/repair/range_source.h"

@@ -30,7 +30,7 @@
 #include "quorate/repair/slot_puller.h"
 #include "quorate/runtime/loop.h"
 #include "quorate/runtime/random.h"
-#include "quorate/storage/shard_store.h"
+#include "quorate/storage/store/shard_store.h"
 
 namespace quorate::coordinator {
 

@@ -23,7 +23,7 @@
 #include "quorate/cluster/peer_calls.h"
 #include "quorate/runtime/loop.h"
 #include "quorate/runtime/random.h"
-#include "quorate/storage/shard_store.h"
+#include "quorate/storage/store/shard_store.h"
 
 namespace quorate::coordinator {
 

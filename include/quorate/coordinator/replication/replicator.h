@@ -27,8 +27,8 @@
 
 #include "quorate/cluster/cluster_view.h"
 #include "quorate/cluster/peer_calls.h"
-#include "quorate/coordinator/gates/shard_coordinator.h"
-#include "quorate/coordinator/replication/cluster_facts.h"
+#include "quorate/coordinator/locks/shard_coordinator.h"
+#include "quorate/coordinator/replication/cluster_stats.h"
 #include "quorate/coordinator/replication/latency_histogram.h"
 #include "quorate/coordinator/replication/read_lease_observer.h"
 #include "quorate/coordinator/replication/replica_lag.h"
@@ -38,7 +38,7 @@
 #include "quorate/object/slot_set.h"
 #include "quorate/repair/recent_dots.h"
 #include "quorate/repair/replica_access.h"
-#include "quorate/storage/shard_store.h"
+#include "quorate/storage/store/shard_store.h"
 
 namespace quorate::coordinator {
 

@@ -18,8 +18,8 @@
 #include "quorate/object/counter.h"
 #include "quorate/object/key.h"
 #include "quorate/object/object.h"
-#include "quorate/storage/shard_store.h"
-#include "quorate/storage/stored_object.h"
+#include "quorate/storage/store/shard_store.h"
+#include "quorate/storage/value/stored_object.h"
 
 namespace quorate::coordinator {
 

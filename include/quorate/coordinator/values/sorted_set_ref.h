@@ -9,7 +9,7 @@
 #include "quorate/coordinator/values/collection_ref.h"
 #include "quorate/object/codec.h"
 #include "quorate/object/score.h"
-#include "quorate/storage/stored_object.h"
+#include "quorate/storage/value/stored_object.h"
 
 namespace quorate::coordinator {
 

@@ -24,7 +24,7 @@
 
 #include "quorate/cluster/conflict_policies.h"
 #include "quorate/cluster/shared_texts.h"
-#include "quorate/redis/engine/settings.h"
+#include "quorate/dispatch/engine/settings.h"
 #include "quorate/runtime/error.h"
 #include "quorate/runtime/files.h"
 #include "quorate/runtime/tls.h"
@@ -100,7 +100,7 @@ struct Config {
   // Access
   std::string requirepass;  // of the default user, unless `users` has him; empty: no password
   std::string aclfile;      // empty: none
-  std::string users;        // as lines of an aclfile (redis/acl/acl_text.h)
+  std::string users;        // as lines of an aclfile (dispatch/acl/acl_text.h)
   // Commands and what clients call them instead; empty: nothing.
   std::vector<std::pair<std::string, std::string>> renamed_commands;
   bool acl_all_channels = false;

@@ -39,7 +39,7 @@
 #include "quorate/cluster/cluster_view.h"
 #include "quorate/cluster/gossip.h"
 #include "quorate/cluster/peer_links.h"
-#include "quorate/redis/engine/cluster_admin.h"
+#include "quorate/dispatch/engine/cluster_admin.h"
 #include "quorate/runtime/connector.h"
 #include "quorate/runtime/files.h"
 #include "quorate/runtime/loop.h"
@@ -110,7 +110,7 @@ class ClusterControl : public redis::ClusterAdmin {
   virtual void end_turn() = 0;
 
   // A shard of this node, which joins, is done with the stage under that ring
-  // (coordinator/moving/slot_transfer.h).
+  // (coordinator/rebalancing/slot_transfer.h).
   virtual void transferred(unsigned shard, uint64_t ring_digest) = 0;
   // A shard finds that the node does not answer.
   virtual void doubt(const object::NodeId& node) = 0;

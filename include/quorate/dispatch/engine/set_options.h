@@ -1,0 +1,32 @@
+// The options of SET and GETEX: what may stand together is the same for both. Thread: any.
+// Source: Redis 7.2 t_string.c, parseExtendedStringArgumentsOrReply; IFEQ is Redis 8.4's.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/protocol/resp/request_parser.h"
+
+namespace quorate::redis {
+
+struct SetOptions {
+  enum class Condition : uint8_t { always, if_absent, if_present, if_equal };
+  enum class Expiry : uint8_t { unsaid, keep, persist, ex, px, exat, pxat };
+
+  Condition condition = Condition::always;
+  Expiry expiry = Expiry::unsaid;
+  bool get = false;
+  size_t match_argument = 0;  // index of the value behind IFEQ; 0: none
+  size_t time_argument = 0;   // index of the number behind EX, PX, EXAT or PXAT; 0: none
+
+  // REQUIRES: time_argument is set.
+  TimeForm time_form() const;
+};
+
+// Empty: a syntax error.
+std::optional<SetOptions> parse_set_options(Args args, size_t begin = 3);
+std::optional<SetOptions> parse_getex_options(Args args);
+
+}  // namespace quorate::redis

@@ -1,0 +1,40 @@
+// Copying all keys from another server, and comparing two servers, as a client of both: for what
+// cannot be followed (redis/following), and to see that all is there.
+//
+// Thread: that of the loop, which must run until `done` was called.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+
+#include "quorate/psync/import/server_url.h"
+#include "quorate/runtime/connector.h"
+#include "quorate/runtime/error.h"
+#include "quorate/runtime/loop.h"
+
+namespace quorate::redis {
+
+struct ServerAccess {
+  ServerUrl url = {};
+  runtime::Connector* connector = nullptr;  // For this server and the other nodes of its cluster.
+};
+
+struct Copying {
+  runtime::Loop& loop;
+  ServerAccess source, target;
+  uint64_t keys_per_second = 50'000;  // at least 1
+  std::function<void(const std::string& line)> say;
+};
+
+using CopyingDone = std::function<void(runtime::Status)>;
+
+// Copies the source's keys and functions to the target, and overwrites those with the same names.
+// Further passes copy what has changed meanwhile. Succeeds only if everything was copied and the
+// last pass found no change; what is not known to be complete is named.
+void import_keys(const Copying& copying, CopyingDone done);
+
+// Succeeds only if every key and function library was seen to be equal. The others are named.
+void compare_keys(const Copying& copying, CopyingDone done);
+
+}  // namespace quorate::redis

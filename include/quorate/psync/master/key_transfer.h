@@ -1,0 +1,55 @@
+// KeyTransfer: sends a large collection to a replica in pieces, while clients go on changing it.
+//
+// The pieces build a temporary key, which replaces the replica's key after the last one. The
+// temporary key holds the elements before a cursor. Changes to those are sent as ordinary changes,
+// and changes to the others are left to later pieces. The cursor is an id and not a rank, so
+// pushes and pops do not move it.
+//
+// Errors: UnreadableSegment passes through. Thread: the shard's.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <string>
+
+#include "quorate/coordinator/values/key_space.h"
+#include "quorate/coordinator/values/stream_ref.h"
+#include "quorate/psync/master/key_commands.h"
+
+namespace quorate::redis {
+
+class KeyTransfer {
+ public:
+  // REQUIRES: the key is a collection, and the first piece is written before it changes.
+  explicit KeyTransfer(const coordinator::KeyRef& key);
+
+  // Whether the key still exists and has the same type.
+  bool can_continue(const coordinator::KeyRef& key) const {
+    return key.exists && key.type() == type_;
+  }
+  // False: nothing is written, and the transfer must be cancelled.
+  [[nodiscard]] bool write_changes(KeyCommands& to, coordinator::KeySpace& space,
+                                   const coordinator::KeyRef& key, const KeyChanges& changes) const;
+  // Returns true after the last piece. REQUIRES: can_continue(), all changes so far were written,
+  // and the batch gets nothing more for this key.
+  bool write_piece(KeyCommands& to, coordinator::KeySpace& space, const coordinator::KeyRef& key,
+                   size_t bytes);
+  void cancel(KeyCommands& to) const { to.add({"UNLINK", temporary_}); }
+
+ private:
+  // Both return true after the last element.
+  bool write_elements(KeyCommands& to, coordinator::KeySpace& space, const coordinator::KeyRef& key,
+                      size_t bytes);
+  bool write_named_elements(KeyCommands& to, coordinator::KeySpace& space,
+                            const coordinator::KeyRef& key, size_t bytes);
+
+  std::string temporary_;
+  storage::ElementType type_;
+  bool started_ = false;
+  // The cursor of a list, of a stream, and of the other types.
+  std::string next_position_;
+  coordinator::StreamId next_entry_;
+  uint64_t next_hash_ = 0;
+};
+
+}  // namespace quorate::redis

@@ -1,0 +1,227 @@
+// SlotClocks: for each slot of a shard exactly the dots this node has.
+//
+// The node's own dots of a slot have no gaps and come at the rate of its writes, so their newest
+// number stands in an array of its own; what other actors contributed is a causal context beside
+// it. Invariant: a dot is issued at most once; after a start the array begins where the saved clock
+// says the actor's dots end. Thread: the shard's. See docs/merging.md.
+#pragma once
+
+#include <algorithm>
+#include <boost/unordered/unordered_flat_map.hpp>
+#include <cstdint>
+#include <vector>
+
+#include "quorate/object/causal_context.h"
+#include "quorate/object/dot.h"
+#include "quorate/storage/table/table_run.h"
+#include "quorate/storage/value/scattered_dots.h"
+
+namespace quorate::storage {
+
+class SlotClocks {
+ public:
+  using Run = object::CausalContext::Run;
+
+  SlotClocks(unsigned shard, unsigned shards, object::ActorId actor)
+      : shards_(shards),
+        actor_(actor),
+        own_((16384 - shard + shards - 1) / shards),
+        saved_(own_.size()),
+        others_(own_.size()),
+        others_changed_(own_.size()) {}
+
+  object::Dot issue(uint16_t slot) { return {actor_, ++own_[slot / shards_]}; }
+
+  // Of what a change of the slot reads and writes.
+  void prefetch(uint16_t slot, bool replicated) const {
+    prefetch_lines(&own_[slot / shards_], 1);
+    if (replicated) prefetch_lines(&others_[slot / shards_], 2);
+  }
+
+  // What the clock covers now, to come back to.
+  struct Mark {
+    uint64_t own = 0, forgotten = 0;
+    object::CausalContext others;
+  };
+  Mark mark(uint16_t slot) const {
+    const ScatteredDots* const scattered = scattered_of(slot);
+    return {own_[slot / shards_], forgotten(slot),
+            scattered != nullptr ? scattered->context() : others_[slot / shards_]};
+  }
+  // It covers no more than at the mark. Dots that were issued since stay issued: they may come
+  // back, like others'.
+  void take_back(uint16_t slot, const Mark& to) {
+    const uint64_t issued = own_[slot / shards_];
+    set_forgotten(slot, to.forgotten);
+    if (issued == to.own && others_[slot / shards_] == to.others) return;
+    others_[slot / shards_] = to.others;
+    scattered_.erase(slot);
+    others_changed_[slot / shards_] = true;
+    if (issued == to.own) return;
+    if (to.own > to.forgotten) {
+      others_[slot / shards_].add_run({actor_, to.forgotten + 1, to.own});
+    }
+    set_forgotten(slot, issued);
+  }
+  // Own dots that have all come back are counted as before.
+  void close_gap(uint16_t slot) {
+    const uint64_t forgotten = this->forgotten(slot);
+    object::CausalContext own;
+    if (forgotten != 0) own.add_run({actor_, 1, forgotten});
+    if (own.empty() || is_scattered(slot) || !others_[slot / shards_].covers(own)) return;
+    others_[slot / shards_] = others_[slot / shards_].without(own);
+    set_forgotten(slot, 0);
+  }
+
+  // What issue() will give next.
+  object::Dot next(uint16_t slot) const { return {actor_, own_[slot / shards_] + 1}; }
+
+  bool covers(uint16_t slot, object::Dot dot) const {
+    const bool own = dot.actor == actor_ && dot.n > forgotten(slot);
+    if (own) return dot.n <= own_[slot / shards_];
+    const ScatteredDots* const scattered = scattered_of(slot);
+    return scattered != nullptr ? scattered->covers({dot.actor, dot.n, dot.n})
+                                : others_[slot / shards_].covers(dot);
+  }
+
+  // Takes in a dot that came from the journal or a peer.
+  void add(uint16_t slot, object::Dot dot) {
+    if (dot.actor != actor_ || dot.n <= forgotten(slot)) {
+      add_other(slot, {dot.actor, dot.n, dot.n});
+    } else if (dot.n > own_[slot / shards_]) {
+      own_[slot / shards_] = dot.n;
+    }
+  }
+
+  bool covers_run(uint16_t slot, const Run& run) const {
+    const bool own = run.actor == actor_ && run.last > forgotten(slot);
+    if (own && run.first > forgotten(slot)) return run.last <= own_[slot / shards_];
+    const ScatteredDots* const scattered = scattered_of(slot);
+    if (scattered != nullptr && !own) return scattered->covers(run);
+    object::CausalContext wanted;
+    wanted.add_run(run);
+    return own ? clock(slot).covers(wanted) : others_[slot / shards_].covers(wanted);
+  }
+
+  bool covers(uint16_t slot, const object::CausalContext& dots) const {
+    return std::ranges::all_of(dots.runs(), [&](const Run& run) { return covers_run(slot, run); });
+  }
+  void join(uint16_t slot, const object::CausalContext& dots) {
+    for (const Run& run : dots.runs()) {
+      if (run.actor == actor_ && run.last >= forgotten(slot)) {
+        set_forgotten(slot, std::min(forgotten(slot), run.first - 1));
+        add(slot, {run.actor, run.last});
+      } else if (!covers_run(slot, run)) {
+        add_other(slot, run);
+      }
+    }
+  }
+
+  object::CausalContext clock(uint16_t slot) const {
+    const ScatteredDots* const scattered = scattered_of(slot);
+    object::CausalContext all =
+        scattered != nullptr ? scattered->context() : others_[slot / shards_];
+    const uint64_t own = own_[slot / shards_];
+    if (own > forgotten(slot)) all.add_run({actor_, forgotten(slot) + 1, own});
+    return all;
+  }
+  // Whether that takes long: there are many gaps.
+  bool is_scattered(uint16_t slot) const { return scattered_of(slot) != nullptr; }
+
+  // The clock covers nothing from now on. `issued`: the last own dot there was, which issue() goes
+  // on from.
+  void forget(uint16_t slot, uint64_t issued) {
+    own_[slot / shards_] = issued;
+    set_forgotten(slot, issued);
+    others_[slot / shards_] = {};
+    scattered_.erase(slot);
+    others_changed_[slot / shards_] = true;
+  }
+  // Up to which own dots were issued before the clock was told to forget them; 0: there are none.
+  // It covers those that have come back, like others'.
+  uint64_t forgotten(uint16_t slot) const {
+    if (forgotten_.empty()) [[likely]]
+      return 0;
+    const auto at = forgotten_.find(slot);
+    return at == forgotten_.end() ? 0 : at->second;
+  }
+
+  // The number of the slot's last journal record of a range. These take no dot, so this tells
+  // recovery which of them the rows have. It is saved with the clock.
+  uint64_t ranges(uint16_t slot) const {
+    const auto at = ranges_.find(slot);
+    return at == ranges_.end() ? 0 : at->second;
+  }
+  void set_ranges(uint16_t slot, uint64_t number) {
+    ranges_[slot] = number;
+    others_changed_[slot / shards_] = true;
+  }
+
+  // Takes over what a checkpoint had saved. REQUIRES: before anything else was added to the slot.
+  void restore(uint16_t slot, const object::CausalContext& saved, uint64_t forgotten = 0,
+               uint64_t ranges = 0) {
+    if (ranges != 0) ranges_[slot] = ranges;
+    const object::Dot own{actor_, std::max(saved.last(actor_), forgotten)};
+    own_[slot / shards_] = saved_[slot / shards_] = own.n;
+    if (forgotten != 0) forgotten_[slot] = forgotten;
+    object::CausalContext since;
+    if (own.n > forgotten) since.add_run({actor_, forgotten + 1, own.n});
+    others_[slot / shards_] = saved.without(since);
+  }
+
+  // Whether the clock has grown since it was last marked as saved.
+  bool changed(uint16_t slot) const {
+    return own_[slot / shards_] != saved_[slot / shards_] || others_changed_[slot / shards_];
+  }
+  void mark_saved(uint16_t slot) {
+    saved_[slot / shards_] = own_[slot / shards_];
+    others_changed_[slot / shards_] = false;
+  }
+  object::ActorId actor() const { return actor_; }
+
+ private:
+  static constexpr size_t kRunsMax = 512;  // of a context: each life of each node is one
+
+  const ScatteredDots* scattered_of(uint16_t slot) const {
+    if (scattered_.empty()) [[likely]]
+      return nullptr;
+    const auto at = scattered_.find(slot);
+    return at == scattered_.end() ? nullptr : &at->second;
+  }
+
+  void add_other(uint16_t slot, const Run& run) {
+    object::CausalContext& others = others_[slot / shards_];
+    others_changed_[slot / shards_] = true;
+    if (const auto at = scattered_.find(slot); at != scattered_.end()) [[unlikely]] {
+      at->second.add(run);
+      if (at->second.runs() > kRunsMax / 2) return;
+      others = at->second.context();
+      scattered_.erase(at);
+      return;
+    }
+    run.first == run.last ? others.add({run.actor, run.first}) : others.add_run(run);
+    if (others.runs().size() <= kRunsMax) [[likely]]
+      return;
+    scattered_.emplace(slot, ScatteredDots(others));
+    others = {};
+  }
+
+  void set_forgotten(uint16_t slot, uint64_t n) {
+    others_changed_[slot / shards_] = others_changed_[slot / shards_] || n != forgotten(slot);
+    if (n != 0) {
+      forgotten_[slot] = n;
+    } else if (!forgotten_.empty()) {
+      forgotten_.erase(slot);
+    }
+  }
+
+  unsigned shards_;
+  object::ActorId actor_;
+  std::vector<uint64_t> own_, saved_;
+  std::vector<object::CausalContext> others_;
+  std::vector<bool> others_changed_;
+  boost::unordered_flat_map<uint16_t, ScatteredDots> scattered_;  // in place of others_
+  boost::unordered_flat_map<uint16_t, uint64_t> forgotten_, ranges_;
+};
+
+}  // namespace quorate::storage

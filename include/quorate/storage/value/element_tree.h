@@ -1,0 +1,276 @@
+// ElementTree: the elements of a collection as a B+ tree whose leaves are blocks.
+//
+// Ids that begin with a capital letter are ordered: their elements stand first, in the order of the
+// ids' bytes. The others follow in the order of their hashes, and of their bytes where hashes are
+// equal; a leaf keeps them in the order in which they came, and only a split and a scan sort them.
+// An id's *number* is what the branches compare: of an ordered one its first eight bytes, whose
+// highest bit is clear, else its hash with that bit set. The hash has no seed, so that all nodes
+// have the same order. Ids that are made to collide cost a binary search per level.
+//
+// Each branch has the count and the digest of the elements below each child. So the n-th element is
+// found as quickly as one by its id, and so is the digest of any range. A small collection is a
+// single block.
+//
+// A *cold leaf* stands for a run of ordered elements that is only on disk. An operation that needs
+// one of them has the ColdLeafReader load the run, and passes on its exception.
+//
+// Thread: the shard's. An ElementPlace is valid until an element is put or erased, or a run becomes
+// cold.
+#pragma once
+
+#include <algorithm>
+#include <boost/container/small_vector.hpp>
+#include <boost/container/static_vector.hpp>
+#include <compare>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <stdexcept>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "quorate/object/dot.h"
+#include "quorate/storage/value/element_block.h"
+#include "quorate/storage/value/element_branch.h"
+
+namespace quorate::storage {
+
+// A point in the order of the tree.
+struct ElementOrder {
+  uint64_t number = 0;
+  std::string_view id;
+
+  friend auto operator<=>(const ElementOrder&, const ElementOrder&) = default;
+};
+
+struct SegmentDirectory;
+
+struct ColdLeaf {
+  std::string_view from, until;  // ordered ids; all elements in between are in the run
+  ElementSum sum;
+  SegmentDirectory* directory = nullptr;
+};
+
+// The elements of a cold leaf cannot be read. Nothing of the tree has changed.
+class UnreadableSegment : public std::runtime_error {
+ public:
+  using std::runtime_error::runtime_error;
+};
+
+// Both functions throw UnreadableSegment.
+class ColdLeafReader {
+ public:
+  virtual ~ColdLeafReader() = default;
+  // Returns the blocks of the run, in order. The leaf stays cold.
+  virtual std::vector<OwnedBlock> read(const ColdLeaf& leaf) = 0;
+  // Passes these blocks to ElementTree::make_resident().
+  virtual void load(const ColdLeaf& leaf) = 0;
+};
+
+// Outlives all that use it.
+struct CollectionContext {
+  const object::ActorTable& actors;
+  ColdLeafReader* cold_leaves = nullptr;  // null: no cold leaf is used with this context
+  uint64_t hash_mask = UINT64_MAX;        // tests keep few bits, so that hashes collide
+};
+
+// Where an element is, or would be.
+struct ElementPlace {
+  struct Step {
+    ElementBranch* branch;
+    unsigned child;
+  };
+  boost::container::static_vector<Step, 12> path;  // from the root
+  ElementBlock* leaf = nullptr;
+  size_t index = 0;
+  uint64_t number = 0;  // of the id
+  uint16_t loads = 0;   // of the tree; another load of a cold leaf outdates the path
+  bool found = false;
+
+  ElementView element() const { return leaf->at(index); }
+};
+
+constexpr bool is_ordered(std::string_view id) {
+  return !id.empty() && id.front() >= 'A' && id.front() <= 'Z';
+}
+
+class ElementTree {
+ public:
+  static constexpr uint64_t kHashed = uint64_t{1} << 63;  // in the number of an id
+
+  explicit ElementTree(const CollectionContext& context) : context_(&context) {}
+  ~ElementTree();
+  ElementTree(const ElementTree&) = delete;
+  ElementTree& operator=(const ElementTree&) = delete;
+
+  const CollectionContext& context() const { return *context_; }
+  // Which says the same of all that is here.
+  void set_context(const CollectionContext& context) { context_ = &context; }
+  size_t size() const { return size_; }
+  size_t memory_bytes() const { return memory_bytes_; }
+
+  ElementOrder order_of(std::string_view id) const { return {number_of(id), id}; }
+  ElementPlace place_of(std::string_view id) const;
+  // What a search for an id begins with, in a collection of several blocks (element_prefetch.h).
+  struct Search {
+    const ElementBranch* branch = nullptr;  // above the leaf; nothing of it was read
+    uint64_t number = 0;
+    uint16_t tag = 0;
+  };
+  std::optional<Search> search_for(std::string_view id) const;
+  // Sets the element whose place that is. REQUIRES: it views nothing of the tree.
+  void put(ElementPlace place, const ElementView& element);
+  // REQUIRES: place.found.
+  void erase(const ElementPlace& place);
+
+  // Adds what a block was, best behind all other elements, and calls visit(const ElementView&) for
+  // each. False if it is malformed; the tree is then good for nothing. `highest`: of all numbers
+  // that were added so, at first 0.
+  template <class Visit>
+  bool add_leaf(const ElementBlock::Packed& packed, uint64_t& highest, Visit&& visit) {
+    ElementBlock* leaf = nullptr;
+    uint64_t low = UINT64_MAX, high = 0;
+    const bool whole = ElementBlock::unpack(packed, [&](const ElementView& element) {
+      const uint64_t number = number_of(element.id);
+      low = std::min(low, number);
+      high = std::max(high, number);
+      append(leaf, element, number);
+      visit(element);
+    });
+    if (leaf != nullptr) add_leaf(leaf, low, highest);
+    highest = std::max(highest, high);
+    return leaf != nullptr && whole;
+  }
+  // REQUIRES: the run stands behind all other elements, and is not empty.
+  void add_cold_leaf(const ColdLeaf& leaf, uint64_t& highest);
+  // Replaces the elements of the run. REQUIRES: they are in memory, `leaf.sum` is theirs, and there
+  // are elements before and behind them.
+  void make_cold(const ColdLeaf& leaf);
+  // REQUIRES: `blocks` are the run of the cold leaf that begins at `from`.
+  void make_resident(std::string_view from, std::vector<OwnedBlock> blocks);
+
+  // REQUIRES: no leaf is cold.
+  void shift_dots(uint64_t by);
+
+  ElementSum sum() const { return root_ == nullptr ? ElementSum{} : sum_below(root_, height_); }
+  // Of the elements that stand before this point. Loads nothing.
+  ElementSum sum_before(const ElementOrder& point) const;
+
+  // REQUIRES: rank < size().
+  ElementPlace place_at(size_t rank) const;
+  ElementView at(size_t rank) const { return place_at(rank).element(); }
+  // How many elements come before the place.
+  size_t rank_of(const ElementPlace& place) const;
+  enum class Way : uint8_t { on, back };
+  // To the next element; false if there is none. REQUIRES: there is an element at the place.
+  bool move(ElementPlace& place, Way way) const;
+
+  // The leaf that has the element of a rank, which may be cold. REQUIRES: rank < size().
+  struct Leaf {
+    const ElementBlock* block = nullptr;
+    size_t begin = 0, end = 0;  // ranks
+  };
+  Leaf leaf_at(size_t rank) const;
+  // REQUIRES: block.is_cold().
+  static ColdLeaf cold_leaf_of(const ElementBlock& block);
+  // Calls visit(const ElementBlock&) for the leaf or, if it is cold, for each block of its run,
+  // until it returns false. Returns false if it did. Blocks of a run are valid during the call.
+  template <class Visit>
+  bool visit_leaf(const ElementBlock& leaf, Way way, Visit&& visit) const {
+    if (!leaf.is_cold()) [[likely]]
+      return visit(leaf);
+    std::vector<OwnedBlock> blocks = context_->cold_leaves->read(cold_leaf_of(leaf));
+    if (way == Way::back) std::ranges::reverse(blocks);
+    return std::ranges::all_of(blocks, [&](const OwnedBlock& block) { return visit(*block); });
+  }
+
+  // Calls visit(number, const ElementView&) in the order of numbers, from this one on, until it
+  // returns false. Returns false if it did. visit() must not change the tree.
+  template <class Visit>
+  bool scan(uint64_t from, Visit&& visit) const {
+    const auto visit_sorted = [&](const ElementBlock& block) {
+      return std::ranges::all_of(sorted(block), [&](const auto& of) {
+        return of.first < from || visit(of.first, block.at(of.second));
+      });
+    };
+    return root_ == nullptr || visit_below(root_, height_, from, visit_sorted);
+  }
+  // Of the elements in a block the first one, in the order of the tree.
+  ElementOrder first_of(const ElementBlock& leaf) const;
+  // Calls visit(const ElementBlock&) for each block, in order, from the one on where the element is
+  // or would be, until it returns false. Returns false if it did.
+  template <class Visit>
+  bool visit_blocks_from(std::string_view id, Visit&& visit) const {
+    ElementPlace place = place_of(id);
+    if (place.leaf == nullptr) return true;
+    do {
+      if (!visit(std::as_const(*place.leaf))) return false;
+      place.index = place.leaf->size() - 1;
+    } while (move(place, Way::on));
+    return true;
+  }
+  // Calls visit(const ElementBlock&) for each block, in order, as visit_leaf() does.
+  template <class Visit>
+  bool visit_blocks_while(Visit&& visit) const {
+    return root_ == nullptr || visit_below(root_, height_, 0, visit);
+  }
+  template <class Visit>
+  void visit_blocks(Visit&& visit) const {
+    visit_blocks_while([&visit](const ElementBlock& block) {
+      visit(block);
+      return true;
+    });
+  }
+
+ private:
+  using Path = decltype(ElementPlace::path);
+  using Order = boost::container::small_vector<std::pair<uint64_t, uint32_t>, 128>;
+
+  uint64_t number_of(std::string_view id) const;
+  unsigned child_for(const ElementBranch& branch, unsigned height, const ElementOrder& point) const;
+  ElementPlace leaf_of(const ElementOrder& point) const;
+  ElementPlace leaf_of_rank(size_t rank) const;
+  ElementPlace renewed(const ElementPlace& place) const;
+  Order sorted(const ElementBlock& leaf) const;
+  ElementSum sum_of(const ElementView& element) const;
+  ElementSum sum_below(const void* node, unsigned height) const;
+  void add_along(const Path& path, const ElementSum& sum);
+  void append(ElementBlock*& block, const ElementView& element, uint64_t number);
+  void destroy(ElementBlock* block);
+  void add_leaf(ElementBlock* leaf, uint64_t low, uint64_t highest);
+  void add_leaf_behind(const Path& path, ElementBlock* leaf, uint64_t low);
+  void relink(const Path& path, ElementBlock* leaf);
+  void put_beside(const ElementPlace& place, const ElementView& element);
+  static size_t cut_of(const ElementBlock& whole, const Order& order);
+  void split(const ElementPlace& place);
+  void split_at(const ElementPlace& place, const Order& order, size_t cut);
+  void begin_leaf_at(size_t rank, uint64_t low);
+  void add_behind(Path path, ElementBranch::Child child);
+  void remove_child(Path path);
+  void merge_small(const ElementPlace& place);
+  void destroy_below(void* node, unsigned height);
+  ElementBlock* make_cold_block(const ColdLeaf& leaf);
+
+  // Leaves out children whose numbers are all below `from`.
+  template <class Visit>
+  bool visit_below(const void* node, unsigned height, uint64_t from, Visit& visit) const {
+    if (height == 0) return visit_leaf(*static_cast<const ElementBlock*>(node), Way::on, visit);
+    const auto& branch = *static_cast<const ElementBranch*>(node);
+    for (unsigned i = 0; i < branch.size; ++i) {
+      if (i + 1 < branch.size && branch.low[i + 1] < from) continue;
+      if (!visit_below(branch.at[i], height - 1, from, visit)) return false;
+    }
+    return true;
+  }
+
+  const CollectionContext* context_;
+  void* root_ = nullptr;  // an ElementBlock if height_ is 0
+  size_t memory_bytes_ = 0;
+  uint32_t size_ = 0;
+  uint16_t height_ = 0;
+  uint16_t loads_ = 0;  // of cold leaves; wraps around
+};
+static_assert(sizeof(ElementTree) == 32, "there may be millions of small ones");
+
+}  // namespace quorate::storage

@@ -1,0 +1,386 @@
+// ACL: the users of the whole cluster, and what they may do. Source: Redis 7.0 and 7.2 acl.c.
+#include <algorithm>
+#include <array>
+#include <fmt/format.h>
+#include <iterator>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "quorate/dispatch/acl/acl_log.h"
+#include "quorate/dispatch/acl/acl_text.h"
+#include "quorate/dispatch/acl/acl_users.h"
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/ask_control.h"
+#include "quorate/dispatch/engine/help.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/routing/node_requests.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/protocol/table/spec_parts.h"
+
+#include "commands/admin/user_changes.h"
+
+namespace quorate::redis {
+namespace {
+
+constexpr int64_t kPasswordBits = 256, kPasswordBitsMax = 4096;
+constexpr size_t kLogEntriesShown = 10;
+
+constexpr std::array<std::string_view, 26> kAclHelp{
+    "CAT [<category>]",
+    "    List all commands that belong to <category>, or all command categories",
+    "    when no category is specified.",
+    "DELUSER <username> [<username> ...]",
+    "    Delete a list of users.",
+    "DRYRUN <username> <command> [<arg> ...]",
+    "    Returns whether the user can execute the given command without executing the command.",
+    "GETUSER <username>",
+    "    Get the user's details.",
+    "GENPASS [<bits>]",
+    "    Generate a secure 256-bit user password. The optional `bits` argument can",
+    "    be used to specify a different size.",
+    "LIST",
+    "    Show users details in config file format.",
+    "LOAD",
+    "    Reload users from the ACL file.",
+    "LOG [<count> | RESET]",
+    "    Show the ACL log entries.",
+    "SAVE",
+    "    Save the current config to the ACL file.",
+    "SETUSER <username> <attribute> [<attribute> ...]",
+    "    Create or modify a user with the specified attributes.",
+    "USERS",
+    "    List all the registered usernames.",
+    "WHOAMI",
+    "    Return the current connection username.",
+};
+
+// ---- changes
+
+// The user's rules with further ones. The error is the text behind "ERR ".
+runtime::Result<std::string> with_rules(const std::string& name, const std::string* rules,
+                                        const std::vector<std::string>& further,
+                                        const ShardEngine& engine, bool all_channels) {
+  AclUser user(name, all_channels);
+  if (rules != nullptr) {
+    auto known = user_of(name, *rules, engine.commands());
+    if (known) user = *std::move(known);
+  }
+  const std::vector<std::string_view> views(further.begin(), further.end());
+  if (auto status = user.apply(views, engine.commands()); !status) {
+    return std::unexpected(status.error());
+  }
+  std::string text = user.text();
+  if (text.size() > cluster::kTextBytesMax) return runtime::fail("a user has too many rules");
+  return text;
+}
+
+bool is_user_name(std::string_view name) {
+  return !name.empty() && name.size() <= cluster::kTextNameBytesMax &&
+         name.find_first_of(std::string_view(" \t\n\v\f\r\0", 7)) == std::string_view::npos;
+}
+
+// ---- replies
+
+void write_selector(ReplyWriter& reply, const AclSelector& selector) {
+  for (const auto& [name, value] : {std::pair("commands", selector.commands_text()),
+                                    {"keys", selector.keys_text()},
+                                    {"channels", selector.channels_text()}}) {
+    reply.bulk(name);
+    reply.bulk(value);
+  }
+}
+
+void write_log_entry(ReplyWriter& reply, const AclLog::Entry& entry, uint64_t now_ms) {
+  constexpr double kMsPerSecond = 1000;
+  reply.map(10);
+  reply.bulk("count");
+  reply.integer(static_cast<int64_t>(entry.count));
+  for (const auto& [name, value] : {std::pair("reason", &entry.event.reason),
+                                    {"context", &entry.event.context},
+                                    {"object", &entry.event.object},
+                                    {"username", &entry.event.user}}) {
+    reply.bulk(name);
+    reply.bulk(*value);
+  }
+  reply.bulk("age-seconds");
+  reply.double_(static_cast<double>(now_ms - std::min(now_ms, entry.updated_ms)) / kMsPerSecond);
+  reply.bulk("client-info");
+  reply.bulk(entry.event.client);
+  for (const auto& [name, value] : {std::pair("entry-id", entry.id),
+                                    {"timestamp-created", entry.created_ms},
+                                    {"timestamp-last-updated", entry.updated_ms}}) {
+    reply.bulk(name);
+    reply.integer(static_cast<int64_t>(value));
+  }
+}
+
+void acl_setuser_command(CommandContext& context) {
+  const std::string name(context.args[2]);
+  if (!is_user_name(name)) {
+    return context.reply.error("ERR Usernames can't contain spaces or null characters");
+  }
+  const Args rules = context.args.subspan(3);
+  // On the control thread, where no other change comes between.
+  auto change = [name, &engine = context.engine,
+                 rules = std::vector<std::string>(rules.begin(), rules.end()),
+                 all_channels = context.engine.settings().all_channels,
+                 normally = default_rules(context.engine.settings().password)](
+                    const cluster::SharedTexts& users) -> runtime::Result<cluster::SharedTexts> {
+    const auto known = users.find(name);
+    const std::string* now = known == users.end() ? nullptr : &known->second;
+    if (now == nullptr && name == kDefaultUser) now = &normally;
+    auto changed = with_rules(name, now, rules, engine, all_channels);
+    if (!changed) return std::unexpected(changed.error());
+    return cluster::SharedTexts{{name, *std::move(changed)}};
+  };
+  change_user(context, name, std::move(change));
+}
+
+void acl_deluser_command(CommandContext& context) {
+  cluster::SharedTexts deleted;
+  for (const std::string_view name : context.args.subspan(2)) {
+    if (name == kDefaultUser) {
+      return context.reply.error("ERR The 'default' user cannot be removed");
+    }
+    if (context.engine.users().find(name) != nullptr) deleted.emplace(name, std::string());
+  }
+  std::string reply = ":" + std::to_string(deleted.size()) + "\r\n";
+  change_texts(
+      context, cluster::TextKind::user, [deleted](const auto&) { return deleted; },
+      std::move(reply));
+}
+
+void acl_load_command(CommandContext& context) {
+  auto change = [&engine = context.engine, all_channels = context.engine.settings().all_channels](
+                    const cluster::SharedTexts& users) -> runtime::Result<cluster::SharedTexts> {
+    const auto lines = engine.control().settings().read_users();
+    if (!lines) return std::unexpected(lines.error());
+    auto changes = read_users(*lines, "aclfile", all_channels, engine.commands());
+    // Who is not in the file is deleted.
+    if (changes) {
+      for (const auto& [name, rules] : users) changes->emplace(name, std::string());
+    }
+    return changes;
+  };
+  change_texts(context, cluster::TextKind::user, std::move(change), std::string(reply::kOk));
+}
+
+void acl_save_command(CommandContext& context) {
+  cluster::SharedTexts users;
+  for (const auto& [name, user] : context.engine.users().all()) users.emplace(name, user->text());
+  ask_control(
+      context,
+      [lines = user_lines(users)](ServerControl& control) {
+        return control.settings().write_users(lines);
+      },
+      &reply_status);
+}
+
+void acl_whoami_command(CommandContext& context) {
+  const ClientState* const client = context.client;
+  const bool known = client != nullptr && client->user != nullptr;
+  context.reply.bulk(known ? std::string_view(client->user->name()) : kDefaultUser);
+}
+
+void acl_users_command(CommandContext& context) {
+  const auto& users = context.engine.users().all();
+  context.reply.array(users.size());
+  for (const auto& [name, user] : users) context.reply.bulk(name);
+}
+
+void acl_list_command(CommandContext& context) {
+  const auto& users = context.engine.users().all();
+  context.reply.array(users.size());
+  for (const auto& [name, user] : users) context.reply.bulk("user " + name + " " + user->text());
+}
+
+void acl_getuser_command(CommandContext& context) {
+  const auto user = context.engine.users().find(context.args[2]);
+  if (user == nullptr) return context.reply.null();
+  ReplyWriter& reply = context.reply;
+  reply.map(6);
+  reply.bulk("flags");
+  reply.set(user->needs_no_password() ? 2 : 1);
+  reply.bulk(user->enabled() ? "on" : "off");
+  if (user->needs_no_password()) reply.bulk("nopass");
+  reply.bulk("passwords");
+  reply.array(user->passwords().size());
+  for (const std::string& digest : user->passwords()) reply.bulk(digest);
+  write_selector(reply, user->selectors().front());
+  reply.bulk("selectors");
+  reply.array(user->selectors().size() - 1);
+  for (const AclSelector& selector : std::span(user->selectors()).subspan(1)) {
+    reply.map(3);
+    write_selector(reply, selector);
+  }
+}
+
+void acl_dryrun_command(CommandContext& context) {
+  const auto user = context.engine.users().find(context.args[2]);
+  if (user == nullptr) {
+    return context.reply.error("ERR User '" + std::string(context.args[2]) + "' not found");
+  }
+  const Args args = context.args.subspan(3);
+  const CommandSpec* const spec = context.engine.commands().find(args);
+  if (spec == nullptr) {
+    return context.reply.error("ERR Command '" + std::string(args[0]) + "' not found");
+  }
+  if (!spec->arity_fits(args.size())) return context.reply.error(wrong_arity_text(*spec));
+  const auto denial = user->denial(*spec, args);
+  if (!denial) return context.reply.ok();
+  if (denial->reason == AclDenial::Reason::command) {
+    return context.reply.bulk(
+        fmt::format("This user has no permissions to run the '{}' command", spec->full_name));
+  }
+  context.reply.bulk(fmt::format("This user has no permissions to access the '{}' {}",
+                                 args[denial->argument],
+                                 denial->reason == AclDenial::Reason::key ? "key" : "channel"));
+}
+
+void acl_log_command(CommandContext& context) {
+  if (context.args.size() > 3) return reply_wrong_subcommand(context, "ACL");
+  size_t shown = kLogEntriesShown;
+  if (context.args.size() == 3) {
+    if (same_name(context.args[2], "RESET")) {
+      return do_on_all_shards(context, [](ShardEngine& engine) { engine.acl_log().clear(); });
+    }
+    const auto count = integer_argument(context, 2);
+    if (!count) return;
+    shown = static_cast<size_t>(std::max<int64_t>(*count, 0));
+  }
+  context.engine.on_every_shard<AclLog::Entries>(
+      [](ShardEngine& engine) { return engine.acl_log().entries(); },
+      [shown, now_ms = context.now_ms(),
+       finish = std::make_shared<Finish>(context.defer())](const auto& shards) {
+        const AclLog::Entries& entries = shards[0];
+        (*finish)([&](ReplyWriter& reply) {
+          const size_t count = std::min(shown, entries.size());
+          reply.array(count);
+          for (size_t i = 0; i < count; ++i) write_log_entry(reply, entries[i], now_ms);
+        });
+      });
+}
+
+void acl_cat_command(CommandContext& context) {
+  if (context.args.size() > 3) return reply_wrong_subcommand(context, "ACL");
+  const auto categories = acl_category_names();
+  if (context.args.size() == 2) {
+    context.reply.array(categories.size());
+    for (const NamedBit& category : categories) context.reply.bulk(category.name);
+    return;
+  }
+  const auto category = acl_category_by_name(context.args[2]);
+  if (!category) {
+    return context.reply.error("ERR Unknown category '" + std::string(context.args[2]) + "'");
+  }
+  std::vector<std::string_view> names;
+  const auto add = [&](const CommandSpec& spec) {
+    if ((spec.categories & *category) != 0) names.push_back(spec.full_name);
+  };
+  for (const CommandSpec& spec : context.engine.commands().commands()) {
+    if (spec.subcommands.empty()) add(spec);
+    std::ranges::for_each(spec.subcommands, add);
+  }
+  context.reply.array(names.size());
+  for (const std::string_view name : names) context.reply.bulk(name);
+}
+
+void acl_genpass_command(CommandContext& context) {
+  int64_t bits = kPasswordBits;
+  if (context.args.size() > 2) {
+    const auto wanted = integer_argument(context, 2);
+    if (!wanted) return;
+    if (*wanted <= 0 || *wanted > kPasswordBitsMax) {
+      return context.reply.error(
+          "ERR ACL GENPASS argument must be the number of bits for the output password, a "
+          "positive number up to 4096");
+    }
+    bits = *wanted;
+  }
+  const auto digits = static_cast<size_t>((bits + 3) / 4);
+  std::vector<unsigned char> bytes((digits + 1) / 2);
+  context.engine.random().fill(bytes);
+  context.reply.bulk(fmt::format("{:02x}", fmt::join(bytes, "")).substr(0, digits));
+}
+
+void acl_help_command(CommandContext& context) { reply_help(context.reply, "ACL", kAclHelp); }
+
+// ---- the table's entries
+
+using command_flag::kAdmin;
+using command_flag::kLoading;
+using command_flag::kNoScript;
+using command_flag::kStale;
+
+constexpr Bits kOfAnyone = kNoScript | kLoading | kStale;
+
+constexpr std::string_view kPerUser = "O(N). Where N is the number of configured users.";
+
+constexpr HistoryEntry kGetUserHistory[] = {
+    {"6.2.0", "Added Pub/Sub channel patterns."},
+    {"7.0.0",
+     "Added selectors and changed the format of key and channel patterns from a list to their rule "
+     "representation."},
+};
+
+constexpr HistoryEntry kLogHistory[] = {
+    {"7.2.0", "Added entry ID, timestamp created, and timestamp last updated."},
+};
+
+constexpr HistoryEntry kSetUserHistory[] = {
+    {"6.2.0", "Added Pub/Sub channel patterns."},
+    {"7.0.0", "Added selectors and key based permissions."},
+};
+
+constexpr CommandSpec kAclSubcommands[] = {
+    CommandSpec("cat", -2, kOfAnyone, {}, &acl_cat_command, "category?", "6.0.0",
+                "O(1) since the categories and commands are a fixed set.",
+                "Lists the ACL categories, or the commands inside a category."),
+    CommandSpec("deluser", -3, kAdmin | kOfAnyone, {}, &acl_deluser_command, "username*", "6.0.0",
+                "O(1) amortized time considering the typical user.",
+                "Deletes ACL users, and terminates their connections.", {.everywhere = true}),
+    CommandSpec("dryrun", -4, kAdmin | kOfAnyone, {}, &acl_dryrun_command, "username command arg?*",
+                "7.0.0", "O(1).",
+                "Simulates the execution of a command by a user, without executing the command."),
+    CommandSpec("genpass", -2, kOfAnyone, {}, &acl_genpass_command, "bits:integer?", "6.0.0",
+                "O(1)",
+                "Generates a pseudorandom, secure password that can be used to identify ACL "
+                "users."),
+    CommandSpec("getuser", 3, kAdmin | kOfAnyone, {}, &acl_getuser_command, "username", "6.0.0",
+                "O(N). Where N is the number of password, command and pattern rules that the user "
+                "has.",
+                "Lists the ACL rules of a user.", {.history = kGetUserHistory}),
+    CommandSpec("help", 2, kLoading | kStale, {}, &acl_help_command, "", "6.0.0", "O(1)",
+                "Returns helpful text about the different subcommands."),
+    CommandSpec("list", 2, kAdmin | kOfAnyone, {}, &acl_list_command, "", "6.0.0", kPerUser,
+                "Dumps the effective rules in ACL file format."),
+    CommandSpec("load", 2, kAdmin | kOfAnyone, {}, &acl_load_command, "", "6.0.0", kPerUser,
+                "Reloads the rules from the configured ACL file."),
+    CommandSpec(
+        "log", -2, kAdmin | kOfAnyone, {}, &acl_log_command, "operation<count:integer|RESET>?",
+        "6.0.0", "O(N) with N being the number of entries shown.",
+        "Lists recent security events generated due to ACL rules.", {.history = kLogHistory}),
+    CommandSpec("save", 2, kAdmin | kOfAnyone, {}, &acl_save_command, "", "6.0.0", kPerUser,
+                "Saves the effective ACL rules in the configured ACL file."),
+    CommandSpec("setuser", -3, kAdmin | kOfAnyone, {}, &acl_setuser_command, "username rule?*",
+                "6.0.0", "O(N). Where N is the number of rules provided.",
+                "Creates and modifies an ACL user and its rules.",
+                {.history = kSetUserHistory, .everywhere = true}),
+    CommandSpec("users", 2, kAdmin | kOfAnyone, {}, &acl_users_command, "", "6.0.0", kPerUser,
+                "Lists all ACL users."),
+    CommandSpec("whoami", 2, kOfAnyone, {}, &acl_whoami_command, "", "6.0.0", "O(1)",
+                "Returns the authenticated username of the current connection."),
+};
+
+constexpr CommandSpec kAclCommands[] = {
+    CommandSpec("acl", -2, 0, {}, nullptr, "", "6.0.0", "Depends on subcommand.",
+                "A container for Access List Control commands.", {.subcommands = kAclSubcommands}),
+};
+
+}  // namespace
+
+void register_acl_commands(CommandTable& table) { table.add("server", 0, kAclCommands); }
+
+}  // namespace quorate::redis

@@ -1,0 +1,559 @@
+// CLIENT and its subcommands. Source: Redis 7.2 networking.c.
+#include <algorithm>
+#include <array>
+#include <fmt/format.h>
+#include <iterator>
+#include <numeric>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "quorate/dispatch/acl/acl_users.h"
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/ask_control.h"
+#include "quorate/dispatch/engine/client_line.h"
+#include "quorate/dispatch/engine/client_names.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/listeners/subscriptions.h"
+#include "quorate/dispatch/listeners/tracking.h"
+#include "quorate/dispatch/routing/multi_transaction.h"
+#include "quorate/dispatch/session/session.h"
+#include "quorate/object/counter.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/protocol/table/spec_parts.h"
+
+namespace quorate::redis {
+namespace {
+
+// A line of CLIENT LIST and the client it speaks of.
+using ClientLine = std::pair<uint64_t, std::string>;
+using ClientLines = std::vector<ClientLine>;
+
+enum class ClientType : uint8_t { normal, subscriber, replica, master };
+
+ClientType type_of(const ClientState& client) {
+  if (client.replicates) return ClientType::replica;
+  return client.topics != nullptr ? ClientType::subscriber : ClientType::normal;
+}
+
+std::string flags_of(const ShardEngine& engine, const Session& session) {
+  const ClientState& client = session.client();
+  std::string flags;
+  if (client.replicates) flags += 'S';
+  if (client.topics != nullptr) flags += 'P';
+  if (client.transaction != nullptr) flags += 'x';
+  if (client.close_after_reply) flags += 'c';
+  if (client.local_address.starts_with('/')) flags += 'U';
+  if (session.waits() || engine.is_held(session)) flags += 'b';
+  if (client.tracking != nullptr) {
+    flags += 't';
+    if (client.tracking->broken) flags += 'R';
+    if (client.tracking->broadcast) flags += 'B';
+  }
+  if (client.no_evict) flags += 'e';
+  if (client.no_touch) flags += 'T';
+  return flags.empty() ? "N" : flags;
+}
+
+std::string_view user_of(const ClientState& client) {
+  return client.user == nullptr ? "(superuser)" : std::string_view(client.user->name());
+}
+
+// What a stream does not tell (the descriptor) is shown as Redis shows its absence.
+std::string line_of(const ShardEngine& engine, const Session& session, uint64_t now_ms) {
+  const ClientState& client = session.client();
+  const auto seconds_since = [&](uint64_t ms) { return now_ms > ms ? (now_ms - ms) / 1000 : 0; };
+  std::string line;
+  const auto to = std::back_inserter(line);
+  fmt::format_to(to, "id={} addr={} laddr={} fd=-1 name={} age={} idle={} flags={} db={}",
+                 client.id, client.peer_address, client.local_address, client.name,
+                 seconds_since(client.connected_ms), seconds_since(client.last_command_ms),
+                 flags_of(engine, session), engine.databases().shown(client.db));
+  for (const auto& [name, topic] : {std::pair("sub", Topic::channel),
+                                    {"psub", Topic::pattern},
+                                    {"ssub", Topic::shard_channel}}) {
+    fmt::format_to(to, " {}={}", name,
+                   client.topics == nullptr ? 0 : client.topics->of(topic).size());
+  }
+  fmt::format_to(to,
+                 " multi={} watch={} qbuf={} qbuf-free=0 argv-mem={} multi-mem={} rbs=0"
+                 " rbp=0 obl={} oll=0 omem={} tot-mem={}",
+                 client.transaction == nullptr
+                     ? -1
+                     : static_cast<int64_t>(client.transaction->commands.size()),
+                 client.watched.size(), session.input_bytes(), session.argument_bytes(),
+                 session.transaction_bytes(), session.output_bytes(), session.output_bytes(),
+                 session.memory_bytes());
+  fmt::format_to(to, " events=r cmd={} user={} redir={} resp={} lib-name={} lib-ver={}\n",
+                 client.last_command, user_of(client), redirect_of(client), client.protocol,
+                 client.library_name, client.library_version);
+  return line;
+}
+
+}  // namespace
+
+std::string client_line(const ShardEngine& engine, uint64_t client_id) {
+  const auto at = engine.sessions().find(client_id);
+  if (at == engine.sessions().end()) return {};
+  std::string line = line_of(engine, *at->second, at->second->client().last_command_ms);
+  line.pop_back();
+  return line;
+}
+
+namespace {
+
+// Of clients of one type, or of all.
+ClientLines lines_of(ShardEngine& engine, std::optional<ClientType> type) {
+  ClientLines lines;
+  const uint64_t now_ms = engine.loop().clock().wall_ms();
+  for (const auto& [id, session] : engine.sessions()) {
+    if (session->client().is_insider) continue;
+    const bool wanted = !type || *type == type_of(session->client());
+    if (wanted) lines.emplace_back(id, line_of(engine, *session, now_ms));
+  }
+  return lines;
+}
+
+// Answers what `text` makes of the lines of every client of the process, in the order of their ids.
+void reply_lines(CommandContext& context, std::function<std::string(const ClientLines&)> text,
+                 std::optional<ClientType> type = {}) {
+  context.engine.on_every_shard<ClientLines>(
+      [type](ShardEngine& engine) { return lines_of(engine, type); },
+      [text = std::move(text),
+       finish = std::make_shared<Finish>(context.defer())](std::vector<ClientLines> shards) {
+        ClientLines all;
+        for (ClientLines& lines : shards) std::ranges::move(lines, std::back_inserter(all));
+        std::ranges::sort(all);
+        (*finish)([&](ReplyWriter& reply) { reply.verbatim("txt", text(all)); });
+      });
+}
+
+std::string all_lines(const ClientLines& lines) {
+  std::string text;
+  for (const auto& [id, line] : lines) text += line;
+  return text;
+}
+
+std::string lines_with_ids(const ClientLines& lines, const std::vector<int64_t>& ids) {
+  std::string text;
+  for (const int64_t wanted : ids) {
+    const auto at =
+        std::ranges::lower_bound(lines, static_cast<uint64_t>(wanted), {}, &ClientLine::first);
+    if (at != lines.end() && at->first == static_cast<uint64_t>(wanted)) text += at->second;
+  }
+  return text;
+}
+
+std::optional<ClientType> client_type(std::string_view name) {
+  if (same_name(name, "NORMAL")) return ClientType::normal;
+  if (same_name(name, "PUBSUB")) return ClientType::subscriber;
+  if (same_name(name, "REPLICA") || same_name(name, "SLAVE")) return ClientType::replica;
+  if (same_name(name, "MASTER")) return ClientType::master;
+  return std::nullopt;
+}
+
+void list_by_id(CommandContext& context) {
+  std::vector<int64_t> ids;
+  for (size_t i = 3; i < context.args.size(); ++i) {
+    const auto id = integer_argument(context, i, "ERR Invalid client ID");
+    if (!id) return;
+    ids.push_back(*id);
+  }
+  reply_lines(context, [ids = std::move(ids)](const ClientLines& lines) {
+    return lines_with_ids(lines, ids);
+  });
+}
+
+void list_by_type(CommandContext& context) {
+  const std::optional<ClientType> type = client_type(context.args[3]);
+  if (!type) {
+    return context.reply.error("ERR Unknown client type '" + std::string(context.args[3]) + "'");
+  }
+  reply_lines(context, all_lines, type);
+}
+
+// Whom CLIENT KILL ends.
+struct Victims {
+  std::optional<uint64_t> id;
+  std::optional<ClientType> type;
+  std::string address, local_address, user;  // empty: any
+  bool spares_caller = true;
+  uint64_t now_ms = 0;
+  uint64_t age_s = 0;  // MAXAGE: clients that are younger are spared
+
+  bool has(const ClientState& client, uint64_t caller) const {
+    if (spares_caller && client.id == caller) return false;
+    if ((now_ms - std::min(now_ms, client.connected_ms)) / 1000 < age_s) return false;
+    const ClientType of = type_of(client);
+    return (!id || *id == client.id) && (!type || *type == of) &&
+           (address.empty() || address == client.peer_address) &&
+           (local_address.empty() || local_address == client.local_address) &&
+           (user.empty() || user == user_of(client));
+  }
+};
+
+// Takes in one filter; the error if it is none.
+std::optional<std::string> add_filter(const AclUsers& users, Victims& victims,
+                                      std::string_view name, std::string_view value) {
+  if (same_name(name, "ID")) {
+    const auto id = object::parse_integer(value);
+    if (!id || *id < 1) return "ERR client-id should be greater than 0";
+    victims.id = static_cast<uint64_t>(*id);
+  } else if (same_name(name, "MAXAGE")) {
+    const auto age_s = object::parse_integer(value);
+    if (!age_s) return "ERR maxage is not an integer or out of range";
+    if (*age_s < 1) return "ERR maxage should be greater than 0";
+    victims.age_s = static_cast<uint64_t>(*age_s);
+  } else if (same_name(name, "TYPE")) {
+    victims.type = client_type(value);
+    if (!victims.type) return "ERR Unknown client type '" + std::string(value) + "'";
+  } else if (same_name(name, "ADDR")) {
+    victims.address = value;
+  } else if (same_name(name, "LADDR")) {
+    victims.local_address = value;
+  } else if (same_name(name, "USER")) {
+    if (users.find(value) == nullptr) return "ERR No such user '" + std::string(value) + "'";
+    victims.user = value;
+  } else if (same_name(name, "SKIPME") && (same_name(value, "YES") || same_name(value, "NO"))) {
+    victims.spares_caller = same_name(value, "YES");
+  } else {
+    return std::string(kSyntaxError);
+  }
+  return std::nullopt;
+}
+
+// Returns how many there were; the caller itself ends when it has been answered.
+int64_t kill_clients(ShardEngine& engine, const Victims& victims, uint64_t caller) {
+  std::vector<std::shared_ptr<Session>> found;
+  for (const auto& [id, session] : engine.sessions()) {
+    if (session->client().is_insider) continue;
+    if (victims.has(session->client(), caller)) found.push_back(session);
+  }
+  for (const auto& session : found) {
+    if (session->client().id != caller) session->close();
+  }
+  return static_cast<int64_t>(found.size());
+}
+
+// Sets `flag` as the argument ON or OFF says.
+void set_flag(CommandContext& context, bool& flag) {
+  const bool on = same_name(context.args[2], "ON");
+  if (!on && !same_name(context.args[2], "OFF")) return context.reply.error(kSyntaxError);
+  flag = on;
+  context.reply.ok();
+}
+
+constexpr std::array<std::string_view, 56> kClientHelp{
+    "CLIENT <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
+    "CACHING (YES|NO)",
+    "    Enable/disable tracking of the keys for next command in OPTIN/OPTOUT modes.",
+    "GETREDIR",
+    "    Return the client ID we are redirecting to when tracking is enabled.",
+    "GETNAME",
+    "    Return the name of the current connection.",
+    "ID",
+    "    Return the ID of the current connection.",
+    "INFO",
+    "    Return information about the current client connection.",
+    "KILL <ip:port>",
+    "    Kill connection made from <ip:port>.",
+    "KILL <option> <value> [<option> <value> [...]]",
+    "    Kill connections. Options are:",
+    "    * ADDR (<ip:port>|<unixsocket>:0)",
+    "      Kill connections made from the specified address",
+    "    * LADDR (<ip:port>|<unixsocket>:0)",
+    "      Kill connections made to specified local address",
+    "    * TYPE (NORMAL|MASTER|REPLICA|PUBSUB)",
+    "      Kill connections by type.",
+    "    * ID <client-id>, USER <username>, SKIPME (YES|NO)",
+    "      Kill by id; by user; spare the current connection (default: yes).",
+    "    * MAXAGE <seconds>",
+    "      Kill connections that are at least this old.",
+    "LIST [options ...]",
+    "    Return information about client connections. Options:",
+    "    * TYPE (NORMAL|MASTER|REPLICA|PUBSUB)",
+    "      Return clients of specified type.",
+    "    * ID <id> [<id> ...]",
+    "      Return clients of specified IDs only.",
+    "PAUSE <timeout> [WRITE|ALL]",
+    "    Suspend all, or just write, clients for <timeout> milliseconds.",
+    "REPLY (ON|OFF|SKIP)",
+    "    Control the replies sent to the current connection.",
+    "SETNAME <name>",
+    "    Assign the name <name> to the current connection.",
+    "SETINFO <option> <value>",
+    "    Set client meta attr. Options are:",
+    "    * LIB-NAME: the client lib name.",
+    "    * LIB-VER: the client lib version.",
+    "NO-EVICT (ON|OFF)",
+    "    Protect current client connection from eviction.",
+    "NO-TOUCH (ON|OFF)",
+    "    Will not touch LRU/LFU stats when this mode is on.",
+    "TRACKING (ON|OFF) [REDIRECT <id>] [BCAST] [PREFIX <prefix> [...]]",
+    "         [OPTIN] [OPTOUT] [NOLOOP]",
+    "    Control server assisted client side caching.",
+    "TRACKINGINFO",
+    "    Report tracking status for the current connection.",
+    "UNBLOCK <clientid> [TIMEOUT|ERROR]",
+    "    Unblock the specified blocked client.",
+    "UNPAUSE",
+    "    Stop the current client pause, resuming traffic.",
+    "HELP",
+    "    Prints this help.",
+};
+
+// There is one, "redirect": no node sends clients elsewhere as a replica would.
+void client_capa_command(CommandContext& context) { context.reply.ok(); }
+
+void client_getname_command(CommandContext& context) {
+  if (context.client->name.empty()) return context.reply.null();
+  context.reply.bulk(context.client->name);
+}
+
+void client_setname_command(CommandContext& context) {
+  if (!is_client_name(context.args[2])) return context.reply.error(kBadClientName);
+  context.client->name = context.args[2];
+  context.reply.ok();
+}
+
+void client_id_command(CommandContext& context) {
+  context.reply.integer(static_cast<int64_t>(context.client->id));
+}
+
+void client_info_command(CommandContext& context) {
+  const auto at = context.engine.sessions().find(context.client->id);
+  if (at == context.engine.sessions().end()) return context.reply.null();  // ended during EXEC
+  context.reply.verbatim("txt", line_of(context.engine, *at->second, context.now_ms()));
+}
+
+void client_kill_command(CommandContext& context) {
+  const Args args = context.args;
+  const bool by_address = args.size() == 3;
+  Victims victims;
+  victims.now_ms = context.now_ms();
+  if (by_address) {
+    victims.address = args[2];
+    victims.spares_caller = false;
+  } else if (args.size() % 2 != 0) {
+    return context.reply.error(kSyntaxError);
+  }
+  for (size_t at = 2; !by_address && at < args.size(); at += 2) {
+    const auto error = add_filter(context.engine.users(), victims, args[at], args[at + 1]);
+    if (error) return context.reply.error(*error);
+  }
+  ClientState& caller = *context.client;
+  const bool kills_caller = victims.has(caller, caller.id);
+  context.engine.on_every_shard<int64_t>(
+      [victims, id = caller.id](ShardEngine& engine) { return kill_clients(engine, victims, id); },
+      [by_address, kills_caller, &caller,
+       finish = std::make_shared<Finish>(context.defer())](const std::vector<int64_t>& killed) {
+        const int64_t all = std::accumulate(killed.begin(), killed.end(), int64_t{0});
+        if (kills_caller) caller.close_after_reply = true;
+        (*finish)([&](ReplyWriter& reply) {
+          if (!by_address) return reply.integer(all);
+          all == 0 ? reply.error("ERR No such client") : reply.ok();
+        });
+      });
+}
+
+void client_list_command(CommandContext& context) {
+  const Args args = context.args;
+  if (args.size() == 4 && same_name(args[2], "TYPE")) return list_by_type(context);
+  if (args.size() > 3 && same_name(args[2], "ID")) return list_by_id(context);
+  if (args.size() != 2) return context.reply.error(kSyntaxError);
+  reply_lines(context, all_lines);
+}
+
+// Source: what redis-py, node-redis, Lettuce and go-redis send when they connect.
+void client_maint_notifications_command(CommandContext& context) {
+  if (!context.reply.resp3()) {
+    return context.reply.error("ERR notifications need RESP3: send HELLO 3 before");
+  }
+  set_flag(context, context.client->follows);
+}
+
+void client_no_evict_command(CommandContext& context) {
+  set_flag(context, context.client->no_evict);
+}
+
+void client_no_touch_command(CommandContext& context) {
+  set_flag(context, context.client->no_touch);
+}
+
+void client_pause_command(CommandContext& context) {
+  const Args args = context.args;
+  const bool only_writes = args.size() == 4 && same_name(args[3], "WRITE");
+  if (args.size() > 4 || (args.size() == 4 && !only_writes && !same_name(args[3], "ALL"))) {
+    return context.reply.error("ERR CLIENT PAUSE mode must be WRITE or ALL");
+  }
+  const auto timeout_ms = object::parse_integer(args[2]);
+  if (!timeout_ms) return context.reply.error("ERR timeout is not an integer or out of range");
+  if (*timeout_ms < 0) return context.reply.error("ERR timeout is negative");
+  do_on_all_shards(context,
+                   [only_writes, until_ms = context.now_ms() + static_cast<uint64_t>(*timeout_ms)](
+                       ShardEngine& engine) { engine.pause_clients(until_ms, only_writes); });
+}
+
+void client_unpause_command(CommandContext& context) {
+  do_on_all_shards(context, [](ShardEngine& engine) { engine.unpause_clients(); });
+}
+
+// Answers only ON (Session::run_requests).
+void client_reply_command(CommandContext& context) {
+  ClientState& client = *context.client;
+  const std::string_view mode = context.args[2];
+  if (same_name(mode, "ON")) {
+    client.replies = Replies::all;
+    context.reply.ok();
+  } else if (same_name(mode, "OFF")) {
+    client.replies = Replies::none;
+  } else if (same_name(mode, "SKIP")) {
+    if (client.replies == Replies::all) client.replies = Replies::all_but_next;
+  } else {
+    context.reply.error(kSyntaxError);
+  }
+}
+
+void client_setinfo_command(CommandContext& context) {
+  const std::string_view option = context.args[2];
+  const bool is_name = same_name(option, "LIB-NAME");
+  if (!is_name && !same_name(option, "LIB-VER")) {
+    return context.reply.error("ERR Unrecognized option '" + std::string(option) + "'");
+  }
+  if (!is_client_name(context.args[3])) {
+    return context.reply.error("ERR " + std::string(option) +
+                               " cannot contain spaces, newlines or special characters.");
+  }
+  (is_name ? context.client->library_name : context.client->library_version) = context.args[3];
+  context.reply.ok();
+}
+
+void client_unblock_command(CommandContext& context) {
+  const Args args = context.args;
+  const bool as_error = args.size() == 4 && same_name(args[3], "ERROR");
+  if (args.size() > 4 || (args.size() == 4 && !as_error && !same_name(args[3], "TIMEOUT"))) {
+    return context.reply.error("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
+  }
+  const auto id = integer_argument(context, 2);
+  if (!id) return;
+  context.engine.on_every_shard<bool>(
+      [id = static_cast<uint64_t>(*id), as_error](ShardEngine& engine) {
+        const auto at = engine.sessions().find(id);
+        return at != engine.sessions().end() && at->second->unblock_client(as_error);
+      },
+      [finish = std::make_shared<Finish>(context.defer())](const std::vector<bool>& unblocked) {
+        const bool any = std::ranges::find(unblocked, true) != unblocked.end();
+        (*finish)([&](ReplyWriter& reply) { reply.integer(any ? 1 : 0); });
+      });
+}
+
+void client_help_command(CommandContext& context) {
+  context.reply.array(kClientHelp.size());
+  for (const std::string_view line : kClientHelp) context.reply.simple(line);
+}
+
+// ---- the table's entries
+
+using command_flag::kAdmin;
+using command_flag::kAllowBusy;
+using command_flag::kLoading;
+using command_flag::kNoScript;
+using command_flag::kStale;
+
+constexpr HistoryEntry kClientPauseHistory[] = {
+    {"6.2.0", "`CLIENT PAUSE WRITE` mode added along with the `mode` option."},
+};
+
+constexpr HistoryEntry kClientListHistory[] = {
+    {"2.8.12", "Added unique client `id` field."},
+    {"5.0.0", "Added optional `TYPE` filter."},
+    {"6.0.0", "Added `user` field."},
+    {"6.2.0",
+     "Added `argv-mem`, `tot-mem`, `laddr` and `redir` fields and the optional `ID` filter."},
+    {"7.0.0", "Added `resp`, `multi-mem`, `rbs` and `rbp` fields."},
+    {"7.0.3", "Added `ssub` field."},
+    {"7.2.0", "Added `lib-name` and `lib-ver` fields."},
+    {"7.4.0", "Added `watch` field."},
+};
+
+constexpr HistoryEntry kClientKillHistory[] = {
+    {"2.8.12", "Added new filter format."},
+    {"2.8.12", "`ID` option."},
+    {"3.2.0", "Added `master` type in for `TYPE` option."},
+    {"5.0.0",
+     "Replaced `slave` `TYPE` with `replica`. `slave` still supported for backward compatibility."},
+    {"6.2.0", "`LADDR` option."},
+    {"7.4.0", "`MAXAGE` option."},
+};
+
+constexpr CommandSpec kClientSubcommands[] = {
+    CommandSpec("capa", -3, kNoScript | kLoading | kStale | command_flag::kAllowBusy, {},
+                &client_capa_command, "capability*", "8.0.0", "O(1)",
+                "A client claims its capability."),
+    CommandSpec("getname", 2, kNoScript | kLoading | kStale, {}, &client_getname_command, "",
+                "2.6.9", "O(1)", "Returns the name of the connection."),
+    CommandSpec("help", 2, kLoading | kStale, {}, &client_help_command, "", "5.0.0", "O(1)",
+                "Returns helpful text about the different subcommands."),
+    CommandSpec("id", 2, kNoScript | kLoading | kStale, {}, &client_id_command, "", "5.0.0", "O(1)",
+                "Returns the unique client ID of the connection."),
+    CommandSpec("info", 2, kNoScript | kLoading | kStale, {}, &client_info_command, "", "6.2.0",
+                "O(1)", "Returns information about the connection.",
+                {.tips = kNondeterministicTips}),
+    CommandSpec("kill", -3, kAdmin | kNoScript | kLoading | kStale, {}, &client_kill_command,
+                "filter<old-format/ip:port|new-format<ID=client-id:integer?|"
+                "TYPE=client-type<NORMAL|MASTER|SLAVE|REPLICA|PUBSUB>?|USER=username?|"
+                "ADDR=addr/ip:port?|LADDR=laddr/ip:port?|SKIPME=skipme<YES|NO>?|"
+                "MAXAGE=maxage:integer?@7.4.0>+>",
+                "2.4.0", "O(N) where N is the number of client connections",
+                "Terminates open connections.", {.history = kClientKillHistory}),
+    CommandSpec(
+        "list", -2, kAdmin | kNoScript | kLoading | kStale, {}, &client_list_command,
+        "TYPE=client-type<NORMAL|MASTER|REPLICA|PUBSUB>?@5.0.0 ID=client-id:integer?*@6.2.0",
+        "2.4.0", "O(N) where N is the number of client connections", "Lists open connections.",
+        {.tips = kNondeterministicTips, .history = kClientListHistory}),
+    CommandSpec("maint_notifications", -3, kNoScript | kLoading | kStale, {},
+                &client_maint_notifications_command, "enabled<ON|OFF> moving-endpoint-type=type?",
+                "8.0.0", "O(1)",
+                "Controls whether the connection is told when another node is to serve it."),
+    CommandSpec("no-evict", 3, kAdmin | kNoScript | kLoading | kStale, {}, &client_no_evict_command,
+                "enabled<ON|OFF>", "7.0.0", "O(1)",
+                "Sets the client eviction mode of the connection."),
+    CommandSpec(
+        "no-touch", 3, kNoScript | kLoading | kStale, {}, &client_no_touch_command,
+        "enabled<ON|OFF>", "7.2.0", "O(1)",
+        "Controls whether commands sent by the client affect the LRU/LFU of accessed keys."),
+    CommandSpec("pause", -3, kAdmin | kNoScript | kLoading | kStale, {}, &client_pause_command,
+                "timeout:integer mode<WRITE|ALL>?@6.2.0", "2.9.50", "O(1)",
+                "Suspends commands processing.", {.history = kClientPauseHistory}),
+    CommandSpec("reply", 3, kNoScript | kLoading | kStale, {}, &client_reply_command,
+                "on-off-skip<ON|OFF|SKIP>", "3.2.0", "O(1)",
+                "Instructs the server whether to reply to commands."),
+    CommandSpec("setinfo", 4, kNoScript | kLoading | kStale, {}, &client_setinfo_command,
+                "attr<LIB-NAME=libname|LIB-VER=libver>", "7.2.0", "O(1)",
+                "Sets information specific to the client or connection.",
+                {.tips = kAllNodesSucceedTips}),
+    CommandSpec("setname", 3, kNoScript | kLoading | kStale, {}, &client_setname_command,
+                "connection-name", "2.6.9", "O(1)", "Sets the connection name.",
+                {.tips = kAllNodesSucceedTips}),
+    CommandSpec("unblock", -3, kAdmin | kNoScript | kLoading | kStale, {}, &client_unblock_command,
+                "client-id:integer unblock-type<TIMEOUT|ERROR>?", "5.0.0",
+                "O(log N) where N is the number of client connections",
+                "Unblocks a client blocked by a blocking command from a different connection."),
+    CommandSpec("unpause", 2, kAdmin | kNoScript | kLoading | kStale, {}, &client_unpause_command,
+                "", "6.2.0", "O(N) Where N is the number of paused clients",
+                "Resumes processing commands from paused clients."),
+};
+
+constexpr CommandSpec kClientCommands[] = {
+    CommandSpec("client", -2, 0, {}, nullptr, "", "2.4.0", "Depends on subcommand.",
+                "A container for client connection commands.", {.subcommands = kClientSubcommands}),
+};
+
+}  // namespace
+
+void register_client_commands(CommandTable& table) {
+  table.add("connection", acl_category::kConnection, kClientCommands);
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,496 @@
+// CLUSTER and its subcommands. What they say comes from the view that the shard has; what changes
+// the cluster goes to the control thread. Source: Redis 7.2 cluster.c.
+#include <algorithm>
+#include <array>
+#include <fmt/format.h>
+#include <memory>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/ask_control.h"
+#include "quorate/dispatch/engine/cluster_admin.h"
+#include "quorate/dispatch/engine/cluster_replies.h"
+#include "quorate/dispatch/engine/help.h"
+#include "quorate/dispatch/engine/key_walk.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/protocol/table/spec_parts.h"
+#include "quorate/runtime/connector.h"
+
+namespace quorate::redis {
+namespace {
+
+using cluster::ClusterView;
+
+constexpr int64_t kPeerPortOffset = 10'000;
+constexpr int64_t kPortMax = 65'535;
+
+constexpr std::array<std::string_view, 30> kClusterHelp{
+    "COUNTKEYSINSLOT <slot>",
+    "    Return the number of keys in <slot>.",
+    "FORGET <node-id>",
+    "    Remove a node from the cluster.",
+    "GETKEYSINSLOT <slot> <count>",
+    "    Return key names stored by current node in a slot.",
+    "INFO",
+    "    Return information about the cluster.",
+    "KEYSLOT <key>",
+    "    Return the hash slot for <key>.",
+    "MEET <ip> <port> [<bus-port>]",
+    "    Connect nodes into a working cluster.",
+    "MYID",
+    "    Return the node id.",
+    "MYSHARDID",
+    "    Return the node's shard id.",
+    "NODES",
+    "    Return cluster configuration seen by node. Output format:",
+    "    <id> <ip:port> <flags> <master> <pings> <pongs> <epoch> <link> <slot> ...",
+    "REPLICAS <node-id>",
+    "    Return <node-id> replicas.",
+    "SLOTS",
+    "    Return information about slots range mappings. Each range is made of:",
+    "    start, end, master and replicas IP addresses, ports and ids",
+    "SHARDS",
+    "    Return information about slot range mappings and the nodes associated with them.",
+    "LINKS",
+    "    Return information about all network links between this node and its peers.",
+    "SAVECONFIG",
+    "    Force saving cluster configuration on disk.",
+};
+
+struct Refused {
+  std::string_view subcommand, reason;
+};
+constexpr std::string_view kSlotsFollow =
+    "which node holds which slot follows from the members alone";
+constexpr std::string_view kNoRoles = "no node is a replica of another as a whole";
+constexpr std::string_view kNoConfigEpochs = "there are no config epochs";
+constexpr Refused kRefused[] = {
+    {"addslots", kSlotsFollow},
+    {"addslotsrange", kSlotsFollow},
+    {"bumpepoch", kNoConfigEpochs},
+    {"delslots", kSlotsFollow},
+    {"delslotsrange", kSlotsFollow},
+    {"failover", kNoRoles},
+    {"flushslots", kSlotsFollow},
+    {"replicate", kNoRoles},
+    {"reset", "CLUSTER FORGET at another member removes a node from its cluster"},
+    {"set-config-epoch", kNoConfigEpochs},
+    {"setslot", kSlotsFollow},
+};
+
+using Make = ClusterReplies::Text (ClusterReplies::*)(const ClusterReplies::Asker&) const;
+
+// Clients that ask a lone node whether it is a cluster would treat it as one, and use fewer keys
+// at once and database 0 alone.
+bool is_cluster(CommandContext& context) {
+  const bool is = context.engine.is_cluster();
+  if (!is) context.reply.error("ERR This instance has cluster support disabled");
+  return is;
+}
+
+void set_of_cluster(CommandContext& context, bool& flag, bool value) {
+  if (!is_cluster(context)) return;
+  flag = value;
+  context.reply.ok();
+}
+
+void reply_shared(CommandContext& context, Make make) {
+  if (!is_cluster(context)) return;
+  const std::string_view own_ip = ip_part(context.client->local_address);
+  context.reply.raw(*(context.engine.cluster().*
+                      make)({context.reply.resp3(), context.client->encrypted, own_ip}));
+}
+
+std::string info_text(const ClusterView& view, const ClusterTraffic& traffic) {
+  // By liveness of their coordinators.
+  std::array<unsigned, static_cast<size_t>(cluster::Liveness::dead) + 1> slots{};
+  std::set<ClusterView::Place> coordinators;
+  for (unsigned slot = 0; slot < object::kSlots; ++slot) {
+    const auto place = view.coordinator(static_cast<uint16_t>(slot));
+    if (place == ClusterView::kNobody) continue;
+    ++slots[static_cast<size_t>(view.member(place).liveness)];
+    coordinators.insert(place);
+  }
+  uint32_t epoch = 0;
+  for (const auto& node : view.members()) epoch = std::max(epoch, node.epoch);
+  const bool own = view.self() != ClusterView::kNobody;
+  const unsigned needed = std::max(view.quorum().read, view.quorum().write);
+  const auto of = [&slots](cluster::Liveness state) { return slots[static_cast<size_t>(state)]; };
+  const unsigned ok = of(cluster::Liveness::alive) + of(cluster::Liveness::returning) +
+                      of(cluster::Liveness::impaired);
+  const unsigned suspected = of(cluster::Liveness::suspected), dead = of(cluster::Liveness::dead);
+  return fmt::format(
+      "cluster_state:{}\r\ncluster_slots_assigned:{}\r\ncluster_slots_ok:{}\r\n"
+      "cluster_slots_pfail:{}\r\ncluster_slots_fail:{}\r\ncluster_known_nodes:{}\r\n"
+      "cluster_size:{}\r\ncluster_current_epoch:{}\r\ncluster_my_epoch:{}\r\n"
+      "cluster_stats_messages_sent:{}\r\ncluster_stats_messages_received:{}\r\n"
+      "total_cluster_links_buffer_limit_exceeded:0\r\n",
+      view.healthy_members() >= needed ? "ok" : "fail", ok + suspected + dead, ok, suspected, dead,
+      view.members().size(), coordinators.size(), epoch, own ? view.member(view.self()).epoch : 0,
+      traffic.messages_sent, traffic.messages_received);
+}
+
+// Collects `wanted` answers of the shard that owns the slot.
+template <class Result>
+void on_slots_shard(CommandContext& context, uint16_t slot,
+                    std::function<void(ShardEngine&, ShardEngine::Continuation<Result>)> work,
+                    std::function<void(ReplyWriter&, const Result&)> reply) {
+  context.engine.on_every_shard_async<Result>(
+      [slot, work = std::move(work)](ShardEngine& engine, ShardEngine::Continuation<Result> done) {
+        if (!engine.store().shape().owns(slot)) return done({});
+        work(engine, std::move(done));
+      },
+      [owner = context.engine.engine_of(slot).shard(), reply = std::move(reply),
+       finish = std::make_shared<Finish>(context.defer())](const std::vector<Result>& results) {
+        (*finish)([&](ReplyWriter& to) { reply(to, results[owner]); });
+      });
+}
+
+uint64_t keys_in(ShardEngine& engine, uint16_t db, uint16_t slot) {
+  const storage::Table& table = engine.store().table();
+  return table.has_database(db) ? table.counts(db, slot).live : 0;
+}
+
+struct SlotKeys {
+  std::vector<std::string> names;
+  runtime::Status status;
+};
+
+void cluster_help_command(CommandContext& context) {
+  reply_help(context.reply, "CLUSTER", kClusterHelp);
+}
+
+void cluster_myid_command(CommandContext& context) {
+  context.reply.bulk(context.engine.control().facts().node_id);
+}
+
+void cluster_slots_command(CommandContext& context) {
+  reply_shared(context, &ClusterReplies::slots);
+}
+
+void cluster_shards_command(CommandContext& context) {
+  reply_shared(context, &ClusterReplies::shards);
+}
+
+void cluster_nodes_command(CommandContext& context) {
+  reply_shared(context, &ClusterReplies::nodes);
+}
+
+void cluster_info_command(CommandContext& context) {
+  if (!is_cluster(context)) return;
+  ask_control(
+      context, [](ServerControl& control) { return control.cluster().traffic(); },
+      [view = context.engine.cluster().shared_view()](ReplyWriter& reply,
+                                                      const ClusterTraffic& traffic) {
+        reply.verbatim("txt", info_text(*view, traffic));
+      });
+}
+
+void cluster_links_command(CommandContext& context) {
+  ask_control(
+      context, [](ServerControl& control) { return control.cluster().links(); },
+      [](ReplyWriter& reply, const std::vector<ClusterLinkFacts>& links) {
+        reply.array(links.size());
+        for (const ClusterLinkFacts& link : links) {
+          reply.map(6);
+          reply.bulk("direction");
+          reply.bulk(link.outgoing ? "to" : "from");
+          reply.bulk("node");
+          reply.bulk(object::node_id_text(link.node));
+          reply.bulk("create-time");
+          reply.integer(static_cast<int64_t>(link.created_ms));
+          reply.bulk("events");
+          reply.bulk(link.queued_bytes == 0 ? "r" : "rw");
+          reply.bulk("send-buffer-allocated");
+          reply.integer(static_cast<int64_t>(link.queued_bytes));
+          reply.bulk("send-buffer-used");
+          reply.integer(static_cast<int64_t>(link.queued_bytes));
+        }
+      });
+}
+
+void cluster_keyslot_command(CommandContext& context) {
+  context.reply.integer(object::key_slot(context.args[2]));
+}
+
+void cluster_countkeysinslot_command(CommandContext& context) {
+  const auto slot = integer_argument(context, 2);
+  if (!slot) return;
+  if (*slot < 0 || *slot >= object::kSlots) return context.reply.error("ERR Invalid slot");
+  const auto wanted = static_cast<uint16_t>(*slot);
+  on_slots_shard<uint64_t>(
+      context, wanted,
+      [db = context.db, wanted](ShardEngine& engine, ShardEngine::Continuation<uint64_t> done) {
+        done(keys_in(engine, db, wanted));
+      },
+      [](ReplyWriter& reply, const uint64_t& keys) { reply.integer(static_cast<int64_t>(keys)); });
+}
+
+void cluster_getkeysinslot_command(CommandContext& context) {
+  const auto slot = integer_argument(context, 2);
+  if (!slot) return;
+  const auto count = integer_argument(context, 3);
+  if (!count) return;
+  if (*slot < 0 || *slot >= object::kSlots || *count < 0) {
+    return context.reply.error("ERR Invalid slot or number of keys");
+  }
+  const auto wanted = static_cast<uint16_t>(*slot);
+  on_slots_shard<SlotKeys>(
+      context, wanted,
+      [db = context.db, wanted, limit = static_cast<uint64_t>(*count)](
+          ShardEngine& engine, ShardEngine::Continuation<SlotKeys> done) {
+        const uint64_t most = std::min(limit, keys_in(engine, db, wanted));
+        if (most == 0) return done({});
+        auto found = std::make_shared<SlotKeys>();
+        KeyWalk::start(
+            engine, {db, slot_begin(wanted), most},
+            [found, wanted, most](Position position, std::string_view name, storage::ElementType) {
+              const bool fits = slot_of(position) == wanted && found->names.size() < most;
+              if (fits) found->names.emplace_back(name);
+            },
+            [found, done = std::move(done)](const runtime::Result<Position>& reached) mutable {
+              if (!reached) found->status = std::unexpected(reached.error());
+              done(std::move(*found));
+            });
+      },
+      [](ReplyWriter& reply, const SlotKeys& keys) {
+        if (!keys.status) {
+          return reply.error("ERR the keys could not be read from disk: " +
+                             keys.status.error().message);
+        }
+        reply.array(keys.names.size());
+        for (const std::string& name : keys.names) reply.bulk(name);
+      });
+}
+
+void cluster_meet_command(CommandContext& context) {
+  const Args args = context.args;
+  if (args.size() > 5) return reply_wrong_subcommand(context, "CLUSTER");
+  const std::string ip(args[2]);
+  const std::string port_text(args[3]);
+  const auto port = integer_argument(context, 3, "ERR Invalid base port specified: " + port_text);
+  if (!port) return;
+  int64_t peer_port = *port + kPeerPortOffset;
+  if (args.size() == 5) {
+    const auto given =
+        integer_argument(context, 4, "ERR Invalid bus port specified: " + std::string(args[4]));
+    if (!given) return;
+    peer_port = *given;
+  }
+  const auto fits = [](int64_t of) { return of > 0 && of <= kPortMax; };
+  if (!runtime::is_ip_address(ip) || !fits(*port) || !fits(peer_port)) {
+    return context.reply.error("ERR Invalid node address specified: " + ip + ":" + port_text);
+  }
+  ask_control(
+      context,
+      [ip, peer_port = static_cast<uint16_t>(peer_port)](ServerControl& control) {
+        return control.cluster().meet(ip, peer_port);
+      },
+      reply_status);
+}
+
+void cluster_forget_command(CommandContext& context) {
+  ask_control(
+      context,
+      [node = std::string(context.args[2])](ServerControl& control) {
+        return control.cluster().forget(node);
+      },
+      reply_status);
+}
+
+// What it keeps for others must not go with it.
+void dyn_leave_command(CommandContext& context) {
+  context.engine.on_every_shard<bool>(
+      [](ShardEngine& engine) {
+        return engine.clustered() && engine.shard_cluster()->keeps_hints();
+      },
+      [&engine = context.engine,
+       finish = std::make_shared<Finish>(context.defer())](const std::vector<bool>& keep) {
+        if (std::ranges::find(keep, true) != keep.end()) {
+          return (*finish)([](ReplyWriter& reply) {
+            reply.error("TRYAGAIN this node still keeps keys for others, see DYN.HINTS");
+          });
+        }
+        ask_control(
+            engine, std::move(*finish),
+            [](ServerControl& control) { return control.cluster().leave(); }, reply_status);
+      });
+}
+
+// No node is a replica of another as a whole.
+void cluster_replicas_command(CommandContext& context) {
+  const auto node = object::parse_node_id(context.args[2]);
+  const ClusterView& view = context.engine.cluster().view();
+  if (!node || view.find(*node) == ClusterView::kNobody) {
+    return context.reply.error("ERR Unknown node " + std::string(context.args[2]));
+  }
+  context.reply.array(0);
+}
+
+// It is on disk before anyone acts upon it.
+void cluster_saveconfig_command(CommandContext& context) { context.reply.ok(); }
+
+void cluster_refused_command(CommandContext& context) {
+  const std::string_view name = context.spec.name;
+  const auto* const refused = std::ranges::find(kRefused, name, &Refused::subcommand);
+  std::string upper(name);
+  for (char& c : upper) c = c >= 'a' && c <= 'z' ? static_cast<char>(c - 'a' + 'A') : c;
+  context.reply.error(
+      fmt::format("ERR CLUSTER {} has no meaning here: {}", upper, refused->reason));
+}
+
+// Every node serves every key: this matters only where cluster-enabled asks for redirections.
+void readonly_command(CommandContext& context) {
+  set_of_cluster(context, context.client->reads_replicas, true);
+}
+
+void readwrite_command(CommandContext& context) {
+  set_of_cluster(context, context.client->reads_replicas, false);
+}
+
+void asking_command(CommandContext& context) {
+  set_of_cluster(context, context.client->asking, true);
+}
+
+// ---- the table's entries
+
+using command_flag::kAdmin;
+using command_flag::kFast;
+using command_flag::kLoading;
+using command_flag::kNoAsyncLoading;
+using command_flag::kNoScript;
+using command_flag::kStale;
+
+constexpr Bits kChanges = kAdmin | kStale | kNoAsyncLoading;
+
+constexpr std::string_view kOverSlots =
+    "O(N) where N is the total number of the slots between the start slot and end slot arguments.";
+
+constexpr HistoryEntry kMeetHistory[] = {
+    {"4.0.0", "Added the optional `cluster_bus_port` argument."},
+};
+
+constexpr HistoryEntry kSlotsHistory[] = {
+    {"4.0.0", "Added node IDs."},
+    {"7.0.0", "Added additional networking metadata field."},
+};
+
+constexpr CommandSpec kClusterSubcommands[] = {
+    CommandSpec("addslots", -3, kChanges, {}, &cluster_refused_command, "slot:integer*", "3.0.0",
+                "O(N) where N is the total number of hash slot arguments",
+                "Assigns new hash slots to a node."),
+    CommandSpec("addslotsrange", -4, kChanges, {}, &cluster_refused_command,
+                "range(start-slot:integer end-slot:integer)*", "7.0.0", kOverSlots,
+                "Assigns new hash slot ranges to a node."),
+    CommandSpec("bumpepoch", 2, kChanges, {}, &cluster_refused_command, "", "3.0.0", "O(1)",
+                "Advances the cluster config epoch.", {.tips = kNondeterministicTips}),
+    CommandSpec("countkeysinslot", 3, kStale, {}, &cluster_countkeysinslot_command, "slot:integer",
+                "3.0.0", "O(1)", "Returns the number of keys in a hash slot."),
+    CommandSpec("delslots", -3, kChanges, {}, &cluster_refused_command, "slot:integer*", "3.0.0",
+                "O(N) where N is the total number of hash slot arguments",
+                "Sets hash slots as unbound for a node."),
+    CommandSpec("delslotsrange", -4, kChanges, {}, &cluster_refused_command,
+                "range(start-slot:integer end-slot:integer)*", "7.0.0", kOverSlots,
+                "Sets hash slot ranges as unbound for a node."),
+    CommandSpec("failover", -2, kChanges, {}, &cluster_refused_command, "options<FORCE|TAKEOVER>?",
+                "3.0.0", "O(1)", "Forces a replica to perform a manual failover of its master."),
+    CommandSpec("flushslots", 2, kChanges, {}, &cluster_refused_command, "", "3.0.0", "O(1)",
+                "Deletes all slots information from a node."),
+    CommandSpec("forget", 3, kChanges, {}, &cluster_forget_command, "node-id", "3.0.0", "O(1)",
+                "Removes a node from the nodes table."),
+    CommandSpec("getkeysinslot", 4, kStale, {}, &cluster_getkeysinslot_command,
+                "slot:integer count:integer", "3.0.0",
+                "O(N) where N is the number of requested keys",
+                "Returns the key names in a hash slot.", {.tips = kNondeterministicTips}),
+    CommandSpec("help", 2, kLoading | kStale, {}, &cluster_help_command, "", "5.0.0", "O(1)",
+                "Returns helpful text about the different subcommands."),
+    CommandSpec("info", 2, kStale, {}, &cluster_info_command, "", "3.0.0", "O(1)",
+                "Returns information about the state of a node.", {.tips = kNondeterministicTips}),
+    CommandSpec("keyslot", 3, kStale, {}, &cluster_keyslot_command, "key:string", "3.0.0",
+                "O(N) where N is the number of bytes in the key",
+                "Returns the hash slot for a key."),
+    CommandSpec("links", 2, kStale, {}, &cluster_links_command, "", "7.0.0", kOverNodes,
+                "Returns a list of all TCP links to and from peer nodes.",
+                {.tips = kNondeterministicTips}),
+    CommandSpec("meet", -4, kChanges, {}, &cluster_meet_command,
+                "ip port:integer cluster-bus-port:integer?@4.0.0", "3.0.0", "O(1)",
+                "Forces a node to handshake with another node.", {.history = kMeetHistory}),
+    CommandSpec("myid", 2, kStale, {}, &cluster_myid_command, "", "3.0.0", "O(1)",
+                "Returns the ID of a node."),
+    CommandSpec("myshardid", 2, kStale, {}, &cluster_myid_command, "", "7.2.0", "O(1)",
+                "Returns the shard ID of a node.", {.tips = kNondeterministicTips}),
+    CommandSpec("nodes", 2, kStale, {}, &cluster_nodes_command, "", "3.0.0", kOverNodes,
+                "Returns the cluster configuration for a node.", {.tips = kNondeterministicTips}),
+    CommandSpec("replicas", 3, kAdmin | kStale, {}, &cluster_replicas_command, "node-id", "5.0.0",
+                "O(N) where N is the number of replicas.",
+                "Lists the replica nodes of a master node.", {.tips = kNondeterministicTips}),
+    CommandSpec("replicate", 3, kChanges, {}, &cluster_refused_command, "node-id", "3.0.0", "O(1)",
+                "Configure a node as replica of a master node."),
+    CommandSpec("reset", -2, kAdmin | kNoScript | kStale, {}, &cluster_refused_command,
+                "reset-type<HARD|SOFT>?", "3.0.0",
+                "O(N) where N is the number of known nodes. The command may execute a FLUSHALL "
+                "as a side effect.",
+                "Resets a node."),
+    CommandSpec("saveconfig", 2, kChanges, {}, &cluster_saveconfig_command, "", "3.0.0", "O(1)",
+                "Forces a node to save the cluster configuration to disk."),
+    CommandSpec("set-config-epoch", 3, kChanges, {}, &cluster_refused_command,
+                "config-epoch:integer", "3.0.0", "O(1)",
+                "Sets the configuration epoch for a new node."),
+    CommandSpec("setslot", -4, kChanges, {}, &cluster_refused_command,
+                "slot:integer "
+                "subcommand<IMPORTING=importing/node-id|MIGRATING=migrating/node-id|NODE=node/"
+                "node-id|STABLE>",
+                "3.0.0", "O(1)", "Binds a hash slot to a node."),
+    CommandSpec("shards", 2, kLoading | kStale, {}, &cluster_shards_command, "", "7.0.0",
+                "O(N) where N is the total number of cluster nodes",
+                "Returns the mapping of cluster slots to shards.", {.tips = kNondeterministicTips}),
+    CommandSpec("slaves", 3, kAdmin | kStale, {}, &cluster_replicas_command, "node-id", "3.0.0",
+                "O(N) where N is the number of replicas.",
+                "Lists the replica nodes of a master node.",
+                {.tips = kNondeterministicTips,
+                 .doc_flags = doc_flag::kDeprecated,
+                 .deprecated_since = "5.0.0",
+                 .replaced_by = "`CLUSTER REPLICAS`"}),
+    CommandSpec("slots", 2, kLoading | kStale, {}, &cluster_slots_command, "", "3.0.0", kOverNodes,
+                "Returns the mapping of cluster slots to nodes.",
+                {.tips = kNondeterministicTips,
+                 .history = kSlotsHistory,
+                 .doc_flags = doc_flag::kDeprecated,
+                 .deprecated_since = "7.0.0",
+                 .replaced_by = "`CLUSTER SHARDS`"}),
+};
+
+constexpr CommandSpec kClusterClusterCommands[] = {
+    CommandSpec("asking", 1, kFast, {}, &asking_command, "", "3.0.0", "O(1)",
+                "Signals that a cluster client is following an -ASK redirect.",
+                {.categories = acl_category::kConnection}),
+    CommandSpec("cluster", -2, 0, {}, nullptr, "", "3.0.0", "Depends on subcommand.",
+                "A container for Redis Cluster commands.", {.subcommands = kClusterSubcommands}),
+    CommandSpec("readonly", 1, kLoading | kStale | kFast, {}, &readonly_command, "", "3.0.0",
+                "O(1)",
+                "Enables read-only queries for a connection to a Redis Cluster replica node.",
+                {.categories = acl_category::kConnection}),
+    CommandSpec("readwrite", 1, kLoading | kStale | kFast, {}, &readwrite_command, "", "3.0.0",
+                "O(1)",
+                "Enables read-write queries for a connection to a Reids Cluster replica node.",
+                {.categories = acl_category::kConnection}),
+};
+
+constexpr CommandSpec kClusterDynamoCommands[] = {
+    CommandSpec("dyn.leave", 1, kAdmin | kStale, {}, &dyn_leave_command, "", "0.1.0",
+                "O(N) where N is the number of keys of the node",
+                "Hands all slots of this node to others, then ends it."),
+};
+
+}  // namespace
+
+void register_cluster_commands(CommandTable& table) {
+  table.add("cluster", 0, kClusterClusterCommands);
+  table.add("dynamo", 0, kClusterDynamoCommands);
+}
+
+}  // namespace quorate::redis

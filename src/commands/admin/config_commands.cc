@@ -1,0 +1,180 @@
+// CONFIG and its subcommands. The settings live on the control thread, so every answer comes from
+// there. Source: Redis 7.2 config.c.
+#include <array>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "quorate/dispatch/acl/acl_text.h"
+#include "quorate/dispatch/acl/acl_users.h"
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/ask_control.h"
+#include "quorate/dispatch/engine/help.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/scripts/script_library.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/protocol/table/spec_parts.h"
+
+#include "commands/admin/user_changes.h"
+
+namespace quorate::redis {
+namespace {
+
+constexpr size_t kArgumentsBegin = 2;
+
+constexpr std::array<std::string_view, 8> kConfigHelp{
+    "GET <pattern>",
+    "    Return parameters matching the glob-like <pattern> and their values.",
+    "SET <directive> <value>",
+    "    Set the configuration <directive> to <value>.",
+    "RESETSTAT",
+    "    Reset statistics reported by the INFO command.",
+    "REWRITE",
+    "    Rewrite the configuration file.",
+};
+
+using Words = std::vector<std::string>;
+using Pairs = std::vector<std::pair<std::string, std::string>>;
+
+// What follows CONFIG GET or SET, to be taken to the control thread.
+Words arguments_of(const CommandContext& context) {
+  const Args args = context.args.subspan(kArgumentsBegin);
+  return {args.begin(), args.end()};
+}
+
+Pairs matching(const Settings& settings, const Words& patterns) {
+  Pairs found;
+  const std::vector<std::string_view> views(patterns.begin(), patterns.end());
+  settings.get(views, [&](std::string_view name, std::string_view value) {
+    found.emplace_back(name, value);
+  });
+  return found;
+}
+
+runtime::Status change(Settings& settings, const Words& words) {
+  std::vector<Settings::Change> changes;
+  for (size_t i = 0; i < words.size(); i += 2) changes.emplace_back(words[i], words[i + 1]);
+  return settings.set(changes);
+}
+
+// If requirepass changes, and the default user has rules that say what his password is. In a
+// cluster another node may have changed it.
+std::optional<std::string> new_password(const CommandContext& context) {
+  if (!context.engine.cluster().view().users()->contains(kDefaultUser)) return std::nullopt;
+  for (size_t i = kArgumentsBegin; i < context.args.size(); i += 2) {
+    const bool changes =
+        context.engine.clustered() || context.args[i + 1] != context.engine.settings().password;
+    if (same_name(context.args[i], "requirepass") && changes) {
+      return std::string(context.args[i + 1]);
+    }
+  }
+  return std::nullopt;
+}
+
+// Sets all that the command sets, and changes these rules.
+void change_password(CommandContext& context, const std::string& password) {
+  auto change_both =
+      [&engine = context.engine, changes = arguments_of(context),
+       password](const cluster::SharedTexts& users) -> runtime::Result<cluster::SharedTexts> {
+    if (auto status = change(engine.control().settings(), changes); !status) {
+      return std::unexpected(status.error());
+    }
+    const auto user = users.find(kDefaultUser);
+    if (user == users.end()) return cluster::SharedTexts();
+    return cluster::SharedTexts{
+        {user->first, rules_with_password(user->second, password, engine.commands())}};
+  };
+  change_user(context, std::string(kDefaultUser), std::move(change_both));
+}
+
+void config_get_command(CommandContext& context) {
+  ask_control(
+      context,
+      [patterns = arguments_of(context)](ServerControl& control) {
+        return matching(control.settings(), patterns);
+      },
+      [](ReplyWriter& reply, const Pairs& found) {
+        reply.map(found.size());
+        for (const auto& [name, value] : found) {
+          reply.bulk(name);
+          reply.bulk(value);
+        }
+      });
+}
+
+void config_set_command(CommandContext& context) {
+  if (context.args.size() % 2 != 0) return context.reply.error(kSyntaxError);
+  if (const auto password = new_password(context)) return change_password(context, *password);
+  ask_control(
+      context,
+      [changes = arguments_of(context)](ServerControl& control) {
+        return change(control.settings(), changes);
+      },
+      &reply_status);
+}
+
+void config_resetstat_command(CommandContext& context) {
+  do_on_all_shards(context, [](ShardEngine& engine) {
+    engine.reset_statistics();
+    engine.scripts().reset_statistics();
+  });
+}
+
+void config_rewrite_command(CommandContext& context) {
+  ask_control(
+      context, [](ServerControl& control) { return control.settings().rewrite(); }, &reply_status);
+}
+
+void config_help_command(CommandContext& context) {
+  reply_help(context.reply, "CONFIG", kConfigHelp);
+}
+
+// ---- the table's entries
+
+using command_flag::kAdmin;
+using command_flag::kLoading;
+using command_flag::kNoScript;
+using command_flag::kStale;
+
+constexpr HistoryEntry kConfigGetHistory[] = {
+    {"7.0.0", "Added the ability to pass multiple pattern parameters in one call"},
+};
+
+constexpr HistoryEntry kConfigSetHistory[] = {
+    {"7.0.0", "Added the ability to set multiple parameters in one call."},
+};
+
+constexpr CommandSpec kConfigSubcommands[] = {
+    CommandSpec("get", -3, kAdmin | kNoScript | kLoading | kStale, {}, &config_get_command,
+                "parameter*", "2.0.0",
+                "O(N) when N is the number of configuration parameters provided",
+                "Returns the effective values of configuration parameters.",
+                {.history = kConfigGetHistory}),
+    CommandSpec("help", 2, kLoading | kStale, {}, &config_help_command, "", "5.0.0", "O(1)",
+                "Returns helpful text about the different subcommands."),
+    CommandSpec("resetstat", 2, kAdmin | kNoScript | kLoading | kStale, {},
+                &config_resetstat_command, "", "2.0.0", "O(1)", "Resets the server's statistics.",
+                {.tips = kAllNodesSucceedTips}),
+    CommandSpec("rewrite", 2, kAdmin | kNoScript | kLoading | kStale, {}, &config_rewrite_command,
+                "", "2.8.0", "O(1)", "Persists the effective configuration to file.",
+                {.tips = kAllNodesSucceedTips}),
+    CommandSpec("set", -4, kAdmin | kNoScript | kLoading | kStale, {}, &config_set_command,
+                "data(parameter value)*", "2.0.0",
+                "O(N) when N is the number of configuration parameters provided",
+                "Sets configuration parameters in-flight.",
+                {.tips = kAllNodesSucceedTips, .history = kConfigSetHistory}),
+};
+
+constexpr CommandSpec kConfigCommands[] = {
+    CommandSpec("config", -2, 0, {}, nullptr, "", "2.0.0", "Depends on subcommand.",
+                "A container for server configuration commands.",
+                {.subcommands = kConfigSubcommands}),
+};
+
+}  // namespace
+
+void register_config_commands(CommandTable& table) { table.add("server", 0, kConfigCommands); }
+
+}  // namespace quorate::redis

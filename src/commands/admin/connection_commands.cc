@@ -1,0 +1,237 @@
+// Commands about the connection itself; CLIENT is in client_commands.cc. They run on the
+// connection's own shard. Source: Redis 7.2 networking.c, acl.c, server.c and db.c.
+#include <limits>
+#include <string>
+#include <utility>
+
+#include "quorate/dispatch/acl/acl_log.h"
+#include "quorate/dispatch/acl/acl_users.h"
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/client_line.h"
+#include "quorate/dispatch/engine/client_names.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/listeners/subscriptions.h"
+#include "quorate/dispatch/listeners/tracking.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/protocol/table/spec_parts.h"
+
+namespace quorate::redis {
+namespace {
+
+constexpr int64_t kNewestProtocol = 3;
+
+// False: the error is written.
+bool authenticate(CommandContext& context, std::string_view name, std::string_view password) {
+  const AclUsers& users = context.engine.users();
+  auto user = users.find(name);
+  if (user == nullptr || !user->accepts(password)) {
+    log_acl_event(context.engine, {.reason = "auth",
+                                   .context = "toplevel",
+                                   .object = std::string(context.args[0]),
+                                   .user = std::string(name),
+                                   .client = client_line(context.engine, context.client->id)});
+    context.reply.error("WRONGPASS invalid username-password pair or user is disabled.");
+    return false;
+  }
+  users.log_in(*context.client, std::move(user));
+  return true;
+}
+
+struct HelloOptions {
+  bool authenticates = false, names = false;
+  std::string_view user, password, name;
+};
+
+bool parse_hello(CommandContext& context, HelloOptions& options) {
+  const Args args = context.args;
+  for (size_t at = 2; at < args.size(); ++at) {
+    const size_t left = args.size() - 1 - at;
+    if (same_name(args[at], "AUTH") && left >= 2) {
+      options.authenticates = true;
+      options.user = args[at + 1];
+      options.password = args[at + 2];
+      at += 2;
+    } else if (same_name(args[at], "SETNAME") && left >= 1) {
+      options.names = true;
+      options.name = args[++at];
+      if (!is_client_name(options.name)) {
+        context.reply.error(kBadClientName);
+        return false;
+      }
+    } else {
+      context.reply.error("ERR Syntax error in HELLO option '" + std::string(args[at]) + "'");
+      return false;
+    }
+  }
+  return true;
+}
+
+std::string_view mode_for(const CommandContext& context) {
+  if (context.engine.is_sentinel_for(*context.client)) return "sentinel";
+  return context.engine.control().facts().cluster_enabled ? "cluster" : "standalone";
+}
+
+void reply_hello(CommandContext& context) {
+  const ClientState& client = *context.client;
+  ReplyWriter reply(context.reply.buffer(), client.protocol);
+  const std::string& zone = context.engine.settings().availability_zone;
+  reply.map(zone.empty() ? 7 : 8);
+  reply.bulk("server");
+  reply.bulk("redis");
+  reply.bulk("version");
+  reply.bulk(context.engine.control().facts().redis_version);
+  reply.bulk("proto");
+  reply.integer(client.protocol);
+  reply.bulk("id");
+  reply.integer(static_cast<int64_t>(client.id));
+  reply.bulk("mode");
+  reply.bulk(mode_for(context));
+  reply.bulk("role");
+  reply.bulk(context.engine.follows() ? "replica" : "master");
+  reply.bulk("modules");
+  reply.array(0);
+  if (zone.empty()) return;
+  reply.bulk("availability_zone");
+  reply.bulk(zone);
+}
+
+void ping_command(CommandContext& context) {
+  if (context.args.size() > 2) return reply_wrong_arity(context);
+  if (context.client != nullptr && is_subscriber(*context.client) && !context.reply.resp3()) {
+    context.reply.array(2);  // as the messages that the client reads
+    context.reply.bulk("pong");
+    return context.reply.bulk(context.args.size() == 2 ? context.args[1] : std::string_view());
+  }
+  if (context.args.size() == 2) return context.reply.bulk(context.args[1]);
+  context.reply.raw(reply::kPong);
+}
+
+void echo_command(CommandContext& context) { context.reply.bulk(context.args[1]); }
+
+void quit_command(CommandContext& context) {
+  context.client->close_after_reply = true;
+  context.reply.ok();
+}
+
+void auth_command(CommandContext& context) {
+  const Args args = context.args;
+  if (args.size() > 3) return context.reply.error(kSyntaxError);
+  if (args.size() == 2 && context.engine.users().default_user()->needs_no_password()) {
+    return context.reply.error(
+        "ERR AUTH <password> called without any password configured for the default user. Are you "
+        "sure your configuration is correct?");
+  }
+  const std::string_view user = args.size() == 2 ? kDefaultUser : args[1];
+  if (authenticate(context, user, args.back())) context.reply.ok();
+}
+
+void hello_command(CommandContext& context) {
+  ClientState& client = *context.client;
+  int64_t protocol = client.protocol;
+  if (context.args.size() >= 2) {
+    const auto version =
+        integer_argument(context, 1, "ERR Protocol version is not an integer or out of range");
+    if (!version) return;
+    if (*version < 2 || *version > kNewestProtocol) {
+      return context.reply.error("NOPROTO unsupported protocol version");
+    }
+    protocol = *version;
+  }
+  HelloOptions options;
+  if (!parse_hello(context, options)) return;
+  if (options.authenticates && !authenticate(context, options.user, options.password)) return;
+  if (!client.authenticated) {
+    return context.reply.error(
+        "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO "
+        "<proto> AUTH <user> <pass> option can be used to authenticate the client and select the "
+        "RESP protocol version at the same time");
+  }
+  if (options.names) client.name = options.name;
+  client.protocol = static_cast<int>(protocol);
+  reply_hello(context);
+}
+
+void select_command(CommandContext& context) {
+  const auto index = integer_argument(context, 1);
+  if (!index) return;
+  if (*index < std::numeric_limits<int>::min() || *index > std::numeric_limits<int>::max()) {
+    return context.reply.error(
+        "ERR value is out of range, value must between -2147483648 and 2147483647");
+  }
+  if (*index < 0 || *index >= static_cast<int64_t>(context.engine.settings().databases)) {
+    return context.reply.error("ERR DB index is out of range");
+  }
+  ClientState& client = *context.client;
+  const auto shown = static_cast<uint16_t>(*index);
+  client.db = client.sees_stored ? shown : context.engine.databases().stored(shown);
+  context.reply.ok();
+}
+
+// The library's name and version stay: they are still what is behind the connection.
+void reset_command(CommandContext& context) {
+  ClientState& client = *context.client;
+  client.db = context.engine.databases().stored(uint16_t{0});
+  client.protocol = 2;
+  context.engine.users().begin(client);
+  client.no_evict = client.no_touch = client.reads_replicas = client.asking = false;
+  client.transaction = nullptr;
+  client.watched.clear();
+  context.engine.subscriptions().remove_all(client);
+  context.engine.tracking().stop(client);
+  client.quorums = {};
+  client.replies = Replies::all;
+  client.follows = false;
+  client.name.clear();
+  context.reply.simple("RESET");
+}
+
+// ---- the table's entries
+
+using command_flag::kAllowBusy;
+using command_flag::kFast;
+using command_flag::kLoading;
+using command_flag::kNoAuth;
+using command_flag::kNoScript;
+using command_flag::kStale;
+
+constexpr HistoryEntry kAuthHistory[] = {
+    {"6.0.0", "Added ACL style (username and password)."},
+};
+
+constexpr HistoryEntry kHelloHistory[] = {
+    {"6.2.0",
+     "`protover` made optional; when called without arguments the command reports the current "
+     "connection's context."},
+};
+
+constexpr CommandSpec kConnectionCommands[] = {
+    CommandSpec("auth", -2, kNoScript | kLoading | kStale | kFast | kNoAuth | kAllowBusy, {},
+                &auth_command, "username?@6.0.0 password", "1.0.0",
+                "O(N) where N is the number of passwords defined for the user",
+                "Authenticates the connection.", {.history = kAuthHistory}),
+    CommandSpec("echo", 2, kLoading | kStale | kFast, {}, &echo_command, "message", "1.0.0", "O(1)",
+                "Returns the given string."),
+    CommandSpec("hello", -1, kNoScript | kLoading | kStale | kFast | kNoAuth | kAllowBusy, {},
+                &hello_command,
+                "arguments(protover:integer AUTH=auth(username password)? SETNAME=clientname?)?",
+                "6.0.0", "O(1)", "Handshakes with the Redis server.", {.history = kHelloHistory}),
+    CommandSpec("ping", -1, kFast, {}, &ping_command, "message?", "1.0.0", "O(1)",
+                "Returns the server's liveliness response.", {.tips = kAllShardsSucceedTips}),
+    CommandSpec("quit", -1, kNoScript | kLoading | kStale | kFast | kNoAuth | kAllowBusy, {},
+                &quit_command, "", "1.0.0", "O(1)", "Closes the connection.",
+                {.doc_flags = doc_flag::kDeprecated,
+                 .deprecated_since = "7.2.0",
+                 .replaced_by = "just closing the connection"}),
+    CommandSpec("reset", 1, kNoScript | kLoading | kStale | kFast | kNoAuth | kAllowBusy, {},
+                &reset_command, "", "6.2.0", "O(1)", "Resets the connection."),
+    CommandSpec("select", 2, kLoading | kStale | kFast, {}, &select_command, "index:integer",
+                "1.0.0", "O(1)", "Changes the selected database."),
+};
+
+}  // namespace
+
+void register_connection_commands(CommandTable& table) {
+  table.add("connection", acl_category::kConnection, kConnectionCommands);
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,395 @@
+// What Quorate's own commands tell operators of the cluster, and the quorums of a connection.
+// See docs/cluster.md.
+#include <algorithm>
+#include <fmt/format.h>
+#include <iterator>
+#include <string>
+#include <utility>
+
+#include "quorate/commands/admin/info.h"
+#include "quorate/dispatch/engine/cluster_replies.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/routing/node_requests.h"
+#include "quorate/object/string_object.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/protocol/table/spec_parts.h"
+#include "quorate/storage/value/stored_object.h"
+
+#include "commands/generic/dyn_options.h"
+
+namespace quorate::redis {
+namespace {
+
+using cluster::ClusterView;
+using cluster::Liveness;
+
+constexpr uint64_t kRepairUs = 3'600'000'000;
+
+void write_text(ReplyWriter& reply, std::string_view name, std::string_view value) {
+  reply.bulk(name);
+  reply.bulk(value);
+}
+
+void write_number(ReplyWriter& reply, std::string_view name, uint64_t value) {
+  reply.bulk(name);
+  reply.integer(static_cast<int64_t>(value));
+}
+
+void write_ids(ReplyWriter& reply, const ClusterView& view, uint16_t slot) {
+  const auto list = view.preference_list(slot);
+  reply.array(list.size());
+  for (const auto place : list) reply.bulk(object::node_id_text(view.member(place).id));
+}
+
+bool same_list(const ClusterView& view, uint16_t a, uint16_t b) {
+  return std::ranges::equal(view.preference_list(a), view.preference_list(b));
+}
+
+// What this node has of the key, which is in memory if it could be read.
+std::string describe(ShardEngine& engine, const object::Key& key, unsigned protocol,
+                     const runtime::Status& read) {
+  const ClusterView& view = engine.cluster().view();
+  const bool belongs = view.self() != ClusterView::kNobody;
+  const auto address = belongs ? view.member(view.self()).address : cluster::NodeAddress();
+  const storage::Entry* const entry = engine.store().find(key);
+  const bool removed = entry != nullptr && entry->form() == storage::Form::tombstone;
+  std::string_view state = entry == nullptr ? "absent" : removed ? "removed" : "value";
+  if (!read) state = "unreadable";
+  std::string_view role = view.holds(key.slot, view.self()) ? "replica" : "none";
+  if (view.self_coordinates(key.slot)) role = "coordinator";
+  OutputBuffer out;
+  ReplyWriter reply(out, protocol);
+  reply.map(entry == nullptr ? 4 : 8);
+  write_text(reply, "node", object::node_id_text(view.self_id()));
+  write_text(reply, "address", fmt::format("{}:{}", address.ip, address.port));
+  write_text(reply, "role", role);
+  write_text(reply, "state", state);
+  if (entry != nullptr) {
+    const object::Actor& writer = *engine.coordinator().keys().actors().actor(entry->dot().actor);
+    size_t values = removed ? 0 : 1;
+    if (entry->form() == storage::Form::encoded) {
+      values = object::count_values(storage::object_of(entry->state()));
+    }
+    write_text(reply, "changed-by", object::node_id_text(writer.node));
+    write_number(reply, "changed-ms", object::hlc_ms(entry->hlc()));
+    write_number(reply, "expiry-ms", entry->expiry_ms());
+    write_number(reply, "values", values);
+  }
+  return std::string(out.view());
+}
+
+// What each node says, perhaps of a key.
+struct Accounts {
+  Accounts(CommandContext& context, std::string_view of)
+      : finish(context.defer()),
+        is_part(context.slots != nullptr),
+        name(of),
+        key(object::Key::of(name, context.db, context.engine.hash_seed())),
+        missing(is_part ? 1 : 2) {}
+  // Asks the other nodes.
+  static std::shared_ptr<Accounts> begin(CommandContext& context, std::string_view key = {},
+                                         uint64_t timeout_us = kNodeAnswerUs) {
+    const auto accounts = std::make_shared<Accounts>(context, key);
+    if (accounts->is_part) return accounts;
+    ask_other_nodes(
+        context.engine, context.request(),
+        [accounts](const NodeReplies& others) {
+          accounts->others = others;
+          accounts->one_came();
+        },
+        timeout_us);
+    return accounts;
+  }
+
+  void one_came() {
+    if (--missing != 0) return;
+    finish([this](ReplyWriter& reply) {
+      if (!is_part) reply.array(1 + others.size());
+      reply.raw(own);
+      for (const std::string& other : others) reply.raw(other);
+    });
+  }
+
+  Finish finish;
+  const bool is_part;  // for another node, which puts them together
+  const std::string name;
+  const object::Key key;
+  int missing;  // this node's, and those of all others
+  std::string own;
+  NodeReplies others;
+};
+
+// What this node keeps for members that are away, or have not taken it yet.
+std::string hints_of(ShardEngine& engine, const coordinator::ClusterFacts& facts,
+                     unsigned protocol) {
+  using Peer = coordinator::ClusterFacts::Peer;
+  std::vector<Peer> waited_for;
+  std::ranges::copy_if(facts.peers, std::back_inserter(waited_for), [](const Peer& peer) {
+    return peer.hints != 0 || (!peer.healthy && peer.unacknowledged_bytes != 0);
+  });
+  OutputBuffer out;
+  ReplyWriter reply(out, protocol);
+  reply.map(2);
+  write_text(reply, "node", object::node_id_text(engine.cluster().view().self_id()));
+  reply.bulk("hints");
+  reply.array(waited_for.size());
+  for (const Peer& peer : waited_for) {
+    reply.map(4);
+    write_text(reply, "for", object::node_id_text(peer.id));
+    write_number(reply, "keys", peer.hints);
+    write_number(reply, "queued-bytes", peer.unacknowledged_bytes);
+    write_number(reply, "oldest-ms", peer.lag_us / 1000);
+  }
+  return std::string(out.view());
+}
+
+void dyn_hints_command(CommandContext& context) {
+  using Facts = coordinator::ClusterFacts;
+  context.engine.on_every_shard<Facts>(
+      [](ShardEngine& engine) {
+        return engine.clustered() ? engine.shard_cluster()->facts() : Facts();
+      },
+      [accounts = Accounts::begin(context), &engine = context.engine,
+       protocol = context.request().protocol](const std::vector<Facts>& shards) {
+        Facts all;
+        for (const Facts& shard : shards) all.add(shard);
+        accounts->own = hints_of(engine, all, protocol);
+        accounts->one_came();
+      });
+}
+
+void dyn_progress_command(CommandContext& context) {
+  const auto tell = [accounts = Accounts::begin(context),
+                     protocol = context.request().protocol](const NodeFacts& facts) {
+    const std::vector<LongWork> all = long_work(facts);
+    OutputBuffer out;
+    ReplyWriter reply(out, protocol);
+    reply.map(3);
+    write_text(reply, "node", object::node_id_text(facts.view.self_id()));
+    write_text(reply, "readiness", facts.readiness);
+    reply.bulk("work");
+    reply.array(all.size());
+    for (const auto& [name, unit, progress] : all) {
+      const auto left = progress.seconds_left();
+      reply.map(5);
+      write_text(reply, "name", name);
+      write_number(reply, "done", progress.done);
+      write_number(reply, "all", progress.all);
+      write_text(reply, "unit", unit);
+      reply.bulk("seconds-left");
+      left ? reply.integer(static_cast<int64_t>(*left)) : reply.null();
+    }
+    accounts->own = out.view();
+    accounts->one_came();
+  };
+  gather_node_facts(context.engine, KeysOf::node, tell);
+}
+
+void dyn_repair_command(CommandContext& context) {
+  using Report = repair::SlotComparison::Report;
+  std::optional<int64_t> only;
+  if (context.args.size() == 2) {
+    only = object::parse_integer(context.args[1]);
+    if (!only || *only < 0 || *only >= object::kSlots) {
+      return context.reply.error("ERR Invalid or out of range slot");
+    }
+  } else if (context.args.size() > 2) {
+    return context.reply.error("ERR syntax error");
+  }
+  context.engine.on_every_shard_async<Report>(
+      [only](ShardEngine& engine, ShardEngine::Continuation<Report> done) {
+        if (!engine.clustered()) return done({});
+        std::deque<uint16_t> slots;
+        for (unsigned slot = 0; slot < object::kSlots; ++slot) {
+          const auto number = static_cast<uint16_t>(slot);
+          const bool wanted = !only || *only == slot;
+          if (wanted && engine.store().shape().owns(number)) slots.push_back(number);
+        }
+        engine.shard_cluster()->comparison().compare(std::move(slots), std::move(done));
+      },
+      [accounts = Accounts::begin(context, {}, kRepairUs), &engine = context.engine,
+       protocol = context.request().protocol](const std::vector<Report>& shards) {
+        Report all;
+        for (const Report& shard : shards) all.add(shard);
+        OutputBuffer out;
+        ReplyWriter reply(out, protocol);
+        reply.map(5);
+        write_text(reply, "node", object::node_id_text(engine.cluster().view().self_id()));
+        write_number(reply, "slots", all.slots);
+        write_number(reply, "keys", all.keys);
+        write_number(reply, "differing", all.differing);
+        write_number(reply, "left-out", all.left_out);
+        accounts->own = out.view();
+        accounts->one_came();
+      });
+}
+
+void dyn_why_command(CommandContext& context) {
+  ShardEngine& home = context.engine;
+  auto accounts = Accounts::begin(context, context.args[1]);
+  ShardEngine& engine = home.engine(home.coordinator().shard_of(accounts->key.slot));
+  auto look = [accounts = std::move(accounts), &home, &engine,
+               protocol = context.request().protocol]() mutable {
+    const object::Key& key = accounts->key;
+    engine.coordinator().when_ready(
+        key, [accounts = std::move(accounts), &home, &engine, protocol](const auto& read) mutable {
+          std::string own = describe(engine, accounts->key, protocol, read);
+          home.loop().post([accounts = std::move(accounts), own = std::move(own)]() mutable {
+            accounts->own = std::move(own);
+            accounts->one_came();
+          });
+        });
+  };
+  engine.loop().post(std::move(look));
+}
+
+void dyn_members_command(CommandContext& context) {
+  const ClusterView& view = context.engine.cluster().view();
+  ReplyWriter& reply = context.reply;
+  reply.array(view.members().size());
+  for (const ClusterView::Node& node : view.members()) {
+    reply.map(11);
+    write_text(reply, "id", object::node_id_text(node.id));
+    write_text(reply, "ip", node.address.ip);
+    write_number(reply, "port", node.address.port);
+    write_number(reply, "bus-port", node.address.peer_port);
+    write_text(reply, "zone", node.zone);
+    write_text(reply, "host", node.host);
+    write_text(reply, "status", member_status_text(node.status));
+    write_text(reply, "liveness", liveness_text(node.liveness));
+    write_number(reply, "weight", node.weight);
+    write_number(reply, "epoch", node.epoch);
+    write_number(reply, "myself", node.id == view.self_id() ? 1 : 0);
+  }
+}
+
+void dyn_ring_command(CommandContext& context) {
+  const ClusterView& view = context.engine.cluster().view();
+  ReplyWriter& reply = context.reply;
+  reply.map(6);
+  write_number(reply, "version", view.version());
+  write_text(reply, "digest", fmt::format("{:016x}", view.ring_digest()));
+  write_number(reply, "n", view.quorum().replicas);
+  write_number(reply, "r", view.quorum().read);
+  write_number(reply, "w", view.quorum().write);
+  reply.bulk("ranges");
+  std::vector<uint16_t> begins;
+  for (unsigned number = 0; number < object::kSlots; ++number) {
+    const auto slot = static_cast<uint16_t>(number);
+    if (begins.empty() || !same_list(view, begins.back(), slot)) begins.push_back(slot);
+  }
+  reply.array(begins.size());
+  for (size_t i = 0; i < begins.size(); ++i) {
+    const unsigned end = i + 1 < begins.size() ? begins[i + 1] : object::kSlots;
+    reply.array(3);
+    reply.integer(begins[i]);
+    reply.integer(end - 1);
+    write_ids(reply, view, begins[i]);
+  }
+}
+
+void dyn_preflist_command(CommandContext& context) {
+  const ClusterView& view = context.engine.cluster().view();
+  const uint16_t slot = object::key_slot(context.args[1], context.db);
+  const auto coordinator = view.coordinator(slot);
+  const auto list = view.preference_list(slot);
+  ReplyWriter& reply = context.reply;
+  reply.map(3);
+  write_number(reply, "slot", slot);
+  reply.bulk("coordinator");
+  if (coordinator == ClusterView::kNobody) {
+    reply.null();
+  } else {
+    reply.bulk(object::node_id_text(view.member(coordinator).id));
+  }
+  reply.bulk("nodes");
+  reply.array(list.size());
+  for (const auto place : list) {
+    const ClusterView::Node& node = view.member(place);
+    reply.array(4);
+    reply.bulk(object::node_id_text(node.id));
+    reply.bulk(node.address.ip);
+    reply.integer(node.address.port);
+    reply.bulk(liveness_text(node.liveness));
+  }
+}
+
+// As options are checked before any takes effect, so both numbers are.
+void dyn_quorum_command(CommandContext& context) {
+  const Args args = context.args;
+  coordinator::QuorumChoice& own = context.client->quorums;
+  if (args.size() == 1) {
+    const cluster::Quorum& configured = context.engine.cluster().view().configured();
+    context.reply.map(2);
+    write_number(context.reply, "R", own.read != 0 ? own.read : configured.read);
+    write_number(context.reply, "W", own.write != 0 ? own.write : configured.write);
+    return;
+  }
+  if (args.size() == 2 && same_name(args[1], "DEFAULT")) {
+    own = {};
+    return context.reply.ok();
+  }
+  const auto options = parse_dyn_options(args, 1, DynOptions::kRead | DynOptions::kWrite);
+  if (!options) return context.reply.error(kSyntaxError);
+  coordinator::QuorumChoice wanted;
+  for (const auto& [argument, quorum] : {std::pair(options->read_argument, &wanted.read),
+                                         std::pair(options->write_argument, &wanted.write)}) {
+    if (argument == 0) continue;
+    const auto number = quorum_argument(context, argument);
+    if (!number) return;
+    *quorum = *number;
+  }
+  own = own.with(wanted);
+  context.reply.ok();
+}
+
+// ---- the table's entries
+
+using command_flag::kAdmin;
+using command_flag::kFast;
+using command_flag::kLoading;
+using command_flag::kNoScript;
+using command_flag::kStale;
+
+constexpr CommandSpec kDynCommands[] = {
+    CommandSpec("dyn.hints", 1, kAdmin | kNoScript | command_flag::kNoMulti, {}, &dyn_hints_command,
+                "", "0.1.0", "O(N) where N is the number of slots",
+                "Tells what each member keeps for others until they take it.",
+                {.tips = kNondeterministicTips, .everywhere = true}),
+    CommandSpec("dyn.members", 1, kAdmin | kLoading | kStale, {}, &dyn_members_command, "", "0.1.0",
+                "O(N) where N is the number of members",
+                "Lists the members of the cluster as this node sees them.",
+                {.tips = kNondeterministicTips}),
+    CommandSpec("dyn.preflist", 2, kAdmin | kLoading | kStale, {}, &dyn_preflist_command,
+                "key:string", "0.1.0", "O(1)",
+                "Names the members that hold a key, in order of preference.",
+                {.tips = kNondeterministicTips}),
+    CommandSpec("dyn.progress", 1, kAdmin | kLoading | kStale | kNoScript | command_flag::kNoMulti,
+                {}, &dyn_progress_command, "", "0.2.0", "O(N) where N is the number of members",
+                "Tells whether each member is ready, and how far its long work is.",
+                {.tips = kNondeterministicTips, .everywhere = true}),
+    CommandSpec("dyn.repair", -1, kAdmin | kNoScript | command_flag::kNoMulti, {},
+                &dyn_repair_command, "slot:integer?", "0.1.0", "O(N) where N is the number of keys",
+                "Compares what replicas hold, and makes those that differ equal.",
+                {.tips = kNondeterministicTips, .everywhere = true}),
+    CommandSpec("dyn.ring", 1, kAdmin | kLoading | kStale, {}, &dyn_ring_command, "", "0.1.0",
+                "O(N) where N is the number of slots",
+                "Returns which members hold which slots, in order of preference.",
+                {.tips = kNondeterministicTips}),
+    CommandSpec("dyn.why", 2, kAdmin | kNoScript | command_flag::kNoMulti, {}, &dyn_why_command,
+                "key:string", "0.1.0", "O(N) where N is the number of members",
+                "Tells what each member has of a key, and who changed it last and when.",
+                {.tips = kNondeterministicTips, .everywhere = true}),
+    CommandSpec("dyn.quorum", -1, kLoading | kStale | kFast, {}, &dyn_quorum_command,
+                "quorums<numbers(R=read-quorum:integer? W=write-quorum:integer?)|DEFAULT>?",
+                "0.1.0", "O(1)",
+                "Sets or shows how many replicas answer the connection's reads and confirm its "
+                "writes.",
+                {.categories = acl_category::kConnection}),
+};
+
+}  // namespace
+
+void register_dyn_commands(CommandTable& table) { table.add("dynamo", 0, kDynCommands); }
+
+}  // namespace quorate::redis

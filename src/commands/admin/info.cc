@@ -1,0 +1,329 @@
+#include "quorate/commands/admin/info.h"
+
+#include <algorithm>
+#include <memory>
+#include <set>
+#include <string_view>
+#include <utility>
+
+#include "quorate/commands/admin/readiness.h"
+#include "quorate/coordinator/shard_cluster.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/listeners/subscriptions.h"
+#include "quorate/dispatch/listeners/tracking.h"
+#include "quorate/dispatch/routing/gathered_request.h"
+#include "quorate/dispatch/scripts/function_libraries.h"
+#include "quorate/dispatch/scripts/script_library.h"
+#include "quorate/dispatch/session/session.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/protocol/table/spec_parts.h"
+#include "quorate/psync/master/replication_stream.h"
+
+namespace quorate::redis {
+namespace {
+
+void add_counters(std::vector<uint64_t>& to, const std::vector<uint64_t>& from) {
+  to.resize(std::max(to.size(), from.size()));
+  for (size_t i = 0; i < from.size(); ++i) to[i] += from[i];
+}
+
+void add_statistics(EngineStatistics& to, const EngineStatistics& from) {
+  to.commands += from.commands;
+  to.forwarded_commands += from.forwarded_commands;
+  to.peer_commands += from.peer_commands;
+  to.keyspace_hits += from.keyspace_hits;
+  to.keyspace_misses += from.keyspace_misses;
+  to.input_bytes += from.input_bytes;
+  to.output_bytes += from.output_bytes;
+  to.reads += from.reads;
+  to.writes += from.writes;
+  to.error_replies += from.error_replies;
+  to.evicted_clients += from.evicted_clients;
+  to.query_buffer_disconnections += from.query_buffer_disconnections;
+  to.output_buffer_disconnections += from.output_buffer_disconnections;
+  to.siblings_made += from.siblings_made;
+  to.siblings_refused += from.siblings_refused;
+  to.commands_per_s += from.commands_per_s;
+  to.input_bytes_per_s += from.input_bytes_per_s;
+  to.output_bytes_per_s += from.output_bytes_per_s;
+  add_counters(to.calls, from.calls);
+  add_counters(to.rejected, from.rejected);
+  add_counters(to.failed, from.failed);
+  add_counters(to.took_us, from.took_us);
+  for (const auto& [code, count] : from.errors) to.errors[code] += count;
+}
+
+void add_statistics(storage::StoreStatistics& to, const storage::StoreStatistics& from) {
+  to.expired_keys += from.expired_keys;
+  to.evicted_keys += from.evicted_keys;
+  to.demoted_keys += from.demoted_keys;
+  to.segments_released += from.segments_released;
+  to.segments_loaded += from.segments_loaded;
+  to.segments_waited_for += from.segments_waited_for;
+  to.loaded_keys += from.loaded_keys;
+  to.damaged_rows += from.damaged_rows;
+  to.checkpoint_failures += from.checkpoint_failures;
+  to.checkpoint_rows_last += from.checkpoint_rows_last;
+  to.checkpoints_completed = std::min(to.checkpoints_completed, from.checkpoints_completed);
+  to.checkpoint_us_last = std::max(to.checkpoint_us_last, from.checkpoint_us_last);
+}
+
+void add_statistics(storage::CompressionStatistics& to,
+                    const storage::CompressionStatistics& from) {
+  to.values += from.values;
+  to.saved_bytes += from.saved_bytes;
+  to.waiting_values += from.waiting_values;
+  to.dictionaries = from.dictionaries;
+  to.dictionary_bytes = from.dictionary_bytes;
+}
+
+uint64_t sync_lag_ms(const storage::Journal& journal, uint64_t now_us) {
+  if (journal.synced_position() >= journal.written_position()) return 0;
+  const uint64_t since_us = journal.statistics().unsynced_since_monotonic_us;
+  return now_us > since_us ? (now_us - since_us) / 1000 : 0;
+}
+
+void count_all_keys(const storage::ShardStore& store, ShardFacts& facts) {
+  const storage::Table& table = store.table();
+  const storage::ShardStore::Shape& shape = store.shape();
+  const auto databases = static_cast<uint16_t>(shape.databases);
+  for (uint16_t db = 0; db < databases; ++db) {
+    facts.databases.push_back(count_and_sample(store, db, nullptr));
+    facts.cells.push_back(table.size(db));
+  }
+}
+
+void count_client_buffers(const ShardEngine& engine, ShardFacts& facts) {
+  std::set<std::pair<uint16_t, std::string_view>> watched;
+  for (const auto& [id, session] : engine.sessions()) {
+    facts.input_bytes_max = std::max<uint64_t>(facts.input_bytes_max, session->input_bytes());
+    facts.output_bytes_max = std::max<uint64_t>(facts.output_bytes_max, session->output_bytes());
+    facts.client_bytes += session->memory_bytes();
+    facts.blocked_clients += session->waits() ? 1 : 0;
+    const ClientState& client = session->client();
+    facts.pubsub_clients += client.topics != nullptr ? 1 : 0;
+    facts.watching_clients += client.watched.empty() ? 0 : 1;
+    for (const WatchedKey& key : client.watched) watched.emplace(key.db, key.name);
+  }
+  facts.watched_keys = watched.size();
+  facts.blocked_clients += engine.held_clients();
+}
+
+}  // namespace
+
+uint64_t last_save_ms(const ServerControl& control) {
+  const uint64_t saved_ms = control.dump().saved_ms;
+  return saved_ms != 0 ? saved_ms : control.facts().started_ms;
+}
+
+ShardFacts shard_facts(ShardEngine& engine) {
+  storage::ShardStore& store = engine.store();
+  const storage::Journal& journal = store.journal();
+  const storage::Journal::Statistics written = journal.statistics();
+  ShardFacts facts;
+  facts.engine = engine.statistics();
+  facts.latencies = engine.times().latencies();
+  facts.store = store.statistics();
+  facts.compression = store.compression_statistics();
+  facts.map = engine.databases();
+  count_all_keys(store, facts);
+  count_client_buffers(engine, facts);
+  if (engine.clustered()) facts.cluster = engine.shard_cluster()->facts();
+  facts.siblings_seen = engine.coordinator().keys().siblings_seen();
+  facts.dirty_bytes = store.dirty_bytes();
+  facts.cold_keys = store.cold_rows();
+  facts.table_bytes = store.table().memory_bytes();
+  facts.journal_bytes = written.bytes;
+  facts.journal_segments = written.segments;
+  facts.journal_memory_bytes = written.memory_bytes;
+  facts.journal_syncs = written.syncs;
+  facts.journal_sync_lag_ms = sync_lag_ms(journal, engine.loop().clock().monotonic_us());
+  facts.checkpoint_running = store.checkpoint_running();
+  facts.checkpoint_failing = store.checkpoint_failing();
+  facts.lua_bytes = engine.scripts().memory_bytes();
+  facts.script_bytes = engine.scripts().text_bytes();
+  facts.scripts = engine.scripts().size();
+  facts.evicted_scripts = engine.scripts().evicted();
+  for (const auto& [name, library] : engine.functions().all()) {
+    facts.library_bytes += library->code.size();
+  }
+  facts.functions = engine.functions().functions();
+  facts.libraries = engine.functions().all().size();
+  facts.channels = engine.subscriptions().names(Topic::channel);
+  facts.patterns = engine.subscriptions().names(Topic::pattern);
+  facts.shard_channels = engine.subscriptions().names(Topic::shard_channel);
+  facts.tracking_clients = engine.tracking().clients();
+  facts.tracked_keys = engine.tracking().keys();
+  facts.tracked_readers = engine.tracking().readers();
+  facts.tracked_prefixes = engine.tracking().prefixes();
+  facts.writes_refused = !store.write_refusal().empty();
+  facts.following = engine.following();
+  if (engine.shard() == 0) facts.outgoing = engine.outgoing().facts();
+  return facts;
+}
+
+void ShardFacts::add(const ShardFacts& other) {
+  add_statistics(engine, other.engine);
+  for (const auto& [id, latency] : other.latencies) latencies[id].add(latency);
+  add_statistics(store, other.store);
+  databases.resize(std::max(databases.size(), other.databases.size()));
+  for (size_t db = 0; db < other.databases.size(); ++db) {
+    databases[db].add(other.databases[db]);
+  }
+  add_counters(cells, other.cells);
+  add_statistics(compression, other.compression);
+  cluster.add(other.cluster);
+  siblings_seen += other.siblings_seen;
+  dirty_bytes += other.dirty_bytes;
+  cold_keys += other.cold_keys;
+  table_bytes += other.table_bytes;
+  journal_bytes += other.journal_bytes;
+  journal_segments += other.journal_segments;
+  journal_memory_bytes += other.journal_memory_bytes;
+  journal_syncs += other.journal_syncs;
+  journal_sync_lag_ms = std::max(journal_sync_lag_ms, other.journal_sync_lag_ms);
+  input_bytes_max = std::max(input_bytes_max, other.input_bytes_max);
+  output_bytes_max = std::max(output_bytes_max, other.output_bytes_max);
+  client_bytes += other.client_bytes;
+  blocked_clients += other.blocked_clients;
+  pubsub_clients += other.pubsub_clients;
+  watching_clients += other.watching_clients;
+  watched_keys += other.watched_keys;
+  tracking_clients += other.tracking_clients;
+  tracked_keys += other.tracked_keys;
+  tracked_readers += other.tracked_readers;
+  tracked_prefixes += other.tracked_prefixes;
+  lua_bytes += other.lua_bytes;
+  script_bytes += other.script_bytes;
+  library_bytes += other.library_bytes;
+  checkpoint_running = checkpoint_running || other.checkpoint_running;
+  checkpoint_failing = checkpoint_failing || other.checkpoint_failing;
+  writes_refused = writes_refused || other.writes_refused;
+  if (other.following.link != FollowingFacts::Link::none) following = other.following;
+  if (!other.outgoing.replication_id.empty()) outgoing = other.outgoing;
+}
+
+namespace {
+
+using Counts = std::vector<KeyCounts>;  // by database
+
+// The part of an answer (Gather::sums): the members of each database's counts.
+constexpr size_t kCountsMembers = 4;
+void reply_key_counts(CommandContext& context) {
+  context.engine.on_every_shard<Counts>(
+      [slots = context.slots](ShardEngine& engine) {
+        Counts counts;
+        const auto databases = static_cast<uint16_t>(engine.store().shape().databases);
+        for (uint16_t db = 0; db < databases; ++db) {
+          counts.push_back(count_and_sample(engine.store(), db, slots));
+        }
+        return counts;
+      },
+      [finish = std::make_shared<Finish>(context.defer())](std::vector<Counts> shards) {
+        Counts& all = shards[0];
+        for (size_t i = 1; i < shards.size(); ++i) {
+          for (size_t db = 0; db < all.size(); ++db) all[db].add(shards[i][db]);
+        }
+        (*finish)([&](ReplyWriter& reply) {
+          reply.array(all.size() * kCountsMembers);
+          for (const KeyCounts& of : all) {
+            for (const uint64_t count :
+                 {of.keys, of.volatile_keys, of.sampled_ttls, of.sampled_ttl_ms}) {
+              reply.integer(static_cast<int64_t>(count));
+            }
+          }
+        });
+      });
+}
+
+// Replaces what this node has by what the cluster has, as far as it can be reached.
+void with_keys_of_cluster(ShardEngine& engine, ShardFacts shards,
+                          std::move_only_function<void(ShardFacts)> done) {
+  Request request;  // its one argument is static
+  request.spec = engine.commands().find("info");
+  request.args = {&request.spec->name, 1};
+  GatheredRequest::start(
+      engine, request, GatheredRequest::Missing::leave_out,
+      [shards = std::move(shards), done = std::move(done)](const runtime::Status&,
+                                                           const GatheredReply& reply) mutable {
+        const std::vector<uint64_t>& sums = reply.sums();
+        shards.databases.clear();
+        for (size_t i = 0; i + kCountsMembers <= sums.size(); i += kCountsMembers) {
+          shards.databases.push_back({sums[i], sums[i + 1], sums[i + 2], sums[i + 3]});
+        }
+        done(std::move(shards));
+      });
+}
+
+void info_command(CommandContext& context) {
+  if (context.slots != nullptr) return reply_key_counts(context);
+  const Args args = context.args.subspan(1);
+  const bool is_sentinel =
+      context.client != nullptr && context.engine.is_sentinel_for(*context.client);
+  std::vector<std::string> names(args.begin(), args.end());
+  const KeysOf keys = asks_for_keyspace(names) ? KeysOf::cluster : KeysOf::node;
+  gather_node_facts(
+      context.engine, keys,
+      [is_sentinel, names = std::move(names),
+       finish = std::make_shared<Finish>(context.defer())](NodeFacts facts) {
+        facts.for_sentinels = is_sentinel;
+        (*finish)([&](ReplyWriter& to) { to.verbatim("txt", info_text(facts, names)); });
+      });
+}
+
+// ---- the table's entries
+
+using command_flag::kLoading;
+using command_flag::kStale;
+
+constexpr HistoryEntry kInfoHistory[] = {
+    {"7.0.0", "Added support for taking multiple section arguments."},
+};
+
+constexpr CommandSpec kInfoCommands[] = {
+    CommandSpec("info", -1, kLoading | kStale, {}, &info_command, "section?*", "1.0.0", "O(1)",
+                "Returns information and statistics about the server.",
+                {.categories = acl_category::kDangerous,
+                 .tips = kInfoTips,
+                 .history = kInfoHistory,
+                 .gather = Gather::sums}),
+};
+
+}  // namespace
+
+void gather_node_facts(ShardEngine& engine, KeysOf keys, std::function<void(NodeFacts)> done) {
+  auto finish = [&engine, done = std::move(done)](ShardFacts all) {
+    const ServerControl& control = engine.control();
+    done({control.facts(), control.memory(), control.cpu(), control.connections(),
+          control.loading(), control.dump(), std::move(all), engine.commands(), engine.settings(),
+          engine.cluster().view(), readiness_of(engine), engine.loop().clock().wall_ms(),
+          engine.is_cluster(), engine.loading()});
+  };
+  engine.on_every_shard<ShardFacts>(
+      shard_facts, [&engine, keys, finish = std::move(finish)](std::vector<ShardFacts> shards) {
+        for (size_t i = 1; i < shards.size(); ++i) shards[0].add(shards[i]);
+        if (!engine.clustered() || keys == KeysOf::node) return finish(std::move(shards[0]));
+        with_keys_of_cluster(engine, std::move(shards[0]), finish);
+      });
+}
+
+std::vector<LongWork> long_work(const NodeFacts& facts) {
+  const LoadingFacts& loading = facts.keys_loading;
+  const coordinator::ClusterFacts& cluster = facts.shards.cluster;
+  std::vector<LongWork> all{
+      {"loading",
+       "bytes",
+       {loading.began_ms != 0, loading.loaded_bytes, loading.all_bytes,
+        facts.now_ms - std::min(facts.now_ms, loading.began_ms)}},
+      {"following", "bytes", facts.shards.following.receiving},
+      {"moving", "slots", cluster.moving},
+      {"catching_up", "slots", cluster.catching_up},
+      {"repair", "slots", cluster.repair},
+  };
+  std::erase_if(all, [](const LongWork& work) { return !work.progress.running; });
+  return all;
+}
+
+void register_info_commands(CommandTable& table) { table.add("server", 0, kInfoCommands); }
+
+}  // namespace quorate::redis

@@ -1,0 +1,88 @@
+// The sections of INFO about other nodes.
+#include "commands/admin/info_cluster.h"
+
+#include <algorithm>
+#include <fmt/format.h>
+
+#include "quorate/commands/admin/info_section.h"
+
+namespace quorate::redis {
+namespace {
+
+// As Redis writes the fields of its section Latencystats.
+std::string percentiles(const coordinator::LatencyHistogram& of) {
+  return fmt::format("p50={},p99={},p99.9={}", of.percentile_us(0.5), of.percentile_us(0.99),
+                     of.percentile_us(0.999));
+}
+
+}  // namespace
+
+void write_cluster(const NodeFacts& facts, InfoSection& out) {
+  out.field("cluster_enabled", facts.is_cluster ? 1 : 0);
+}
+
+void write_quorum(const NodeFacts& facts, InfoSection& out) {
+  const coordinator::ClusterFacts& cluster = facts.shards.cluster;
+  uint64_t without_quorum = 0;
+  for (uint16_t slot = 0; slot < object::kSlots; ++slot) {
+    without_quorum += facts.view.healthy_replicas(slot) < facts.view.quorum().write ? 1 : 0;
+  }
+  out.field("members", facts.view.members().size());
+  out.field("members_healthy", facts.view.healthy_members());
+  out.field("slots_without_quorum", without_quorum);
+  out.field("coordinated_slots", cluster.coordinated_slots);
+  out.field("settled_slots", cluster.settled_slots);
+  out.field("read_lease_slots", cluster.read_lease_slots);
+  out.field("read_lease_revocations", cluster.read_lease_revocations);
+  out.field("joining_slots", cluster.slots_to_take);
+  out.field("joining_slots_taken", cluster.slots_taken);
+  out.field("compared_slots", cluster.compared.slots);
+  out.field("compared_slots_differing", cluster.compared.differing);
+  out.field("changes_sent", cluster.changes_sent);
+  out.field("changes_applied", cluster.changes_applied);
+  out.field("quorum_reads", cluster.reads);
+  out.field("quorum_reads_failed", cluster.reads_failed);
+  out.field("quorum_reads_hedged", cluster.reads_hedged);
+  out.field("quorum_reads_repaired_here", cluster.repaired_here);
+  out.field("quorum_reads_repaired_there", cluster.repaired_there);
+  out.field("quorum_writes_uncertain", cluster.uncertain_writes);
+  out.field("quorum_read_waits", cluster.read_latency.total());
+  out.field("quorum_read_wait_usec", cluster.read_latency.sum_us());
+  out.field("quorum_write_waits", cluster.write_latency.total());
+  out.field("quorum_write_wait_usec", cluster.write_latency.sum_us());
+  out.field("latency_percentiles_usec_quorum_read", percentiles(cluster.read_latency));
+  out.field("latency_percentiles_usec_quorum_write", percentiles(cluster.write_latency));
+}
+
+// What is kept for members that cannot be reached, until they can: queues in memory, and keys for
+// which this node stands in.
+void write_hints(const NodeFacts& facts, InfoSection& out) {
+  uint64_t targets = 0, bytes = 0, oldest_us = 0, dropped = 0, keys = 0;
+  for (const auto& peer : facts.shards.cluster.peers) {
+    if (peer.behind) ++dropped;
+    keys += peer.hints;
+    if (peer.healthy || peer.unacknowledged_bytes == 0) continue;
+    ++targets;
+    bytes += peer.unacknowledged_bytes;
+    oldest_us = std::max(oldest_us, peer.lag_us);
+  }
+  out.field("hints_targets", targets);
+  out.field("hints_bytes", bytes);
+  out.field("hints_oldest_ms", oldest_us / 1000);
+  out.field("hints_keys", keys);
+  out.field("hints_dropped_targets", dropped);
+}
+
+void write_peers(const NodeFacts& facts, InfoSection& out) {
+  for (const auto& peer : facts.shards.cluster.peers) {
+    const auto place = facts.view.find(peer.id);
+    if (place == cluster::ClusterView::kNobody) continue;
+    const cluster::NodeAddress& address = facts.view.member(place).address;
+    out.field("peer_" + object::node_id_text(peer.id),
+              fmt::format("healthy={},behind={},unacknowledged_bytes={},lag_ms={},address={}:{}",
+                          peer.healthy ? 1 : 0, peer.behind ? 1 : 0, peer.unacknowledged_bytes,
+                          peer.lag_us / 1000, address.ip, address.port));
+  }
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,143 @@
+// DYN.LARGEST: the keys that take most of this node's memory.
+#include <algorithm>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/own_key.h"
+#include "quorate/dispatch/engine/read_key.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/protocol/table/spec_parts.h"
+#include "quorate/storage/value/stored_object.h"
+
+namespace quorate::redis {
+namespace {
+
+constexpr int64_t kLargestNormally = 10, kLargestMax = 100;
+
+struct LargeKey {
+  uint64_t bytes = 0;
+  uint16_t db = 0;
+  storage::ElementType type{};
+  std::string name;
+};
+using LargeKeys = std::vector<LargeKey>;  // the largest first
+
+void keep_largest(LargeKeys& keys, LargeKey key, size_t count) {
+  const auto at = std::ranges::upper_bound(keys, key.bytes, std::greater(), &LargeKey::bytes);
+  keys.insert(at, std::move(key));
+  if (keys.size() > count) keys.pop_back();
+}
+
+// Looks at the entries of a shard, some in each turn. It reads nothing from the disk.
+class LargestSearch : public std::enable_shared_from_this<LargestSearch> {
+ public:
+  LargestSearch(ShardEngine& engine, size_t count, ShardEngine::Continuation<LargeKeys> done)
+      : engine_(engine), count_(count), done_(std::move(done)), slot_(engine.shard()) {}
+
+  void go_on() {
+    const storage::Table& table = engine_.store().table();
+    for (budget_ = kPerTurn; db_ < table.databases(); next_place()) {
+      const auto look = [this](uint64_t hash, const storage::Entry* entry) {
+        return look_at(hash, *entry);
+      };
+      if (budget_ != 0 && table.visit_slot(db_, static_cast<uint16_t>(slot_), hash_, look))
+        continue;
+      return engine_.loop().post([self = shared_from_this()] { self->go_on(); });
+    }
+    done_(std::move(found_));
+  }
+
+ private:
+  static constexpr size_t kPerTurn = 1000;  // entries and slots
+
+  void next_place() {
+    budget_ -= std::min<size_t>(budget_, 1);
+    hash_ = 0;
+    slot_ += static_cast<unsigned>(engine_.shards());
+    if (slot_ < object::kSlots && engine_.store().table().size(db_) != 0) return;
+    slot_ = engine_.shard();
+    ++db_;
+  }
+
+  bool look_at(uint64_t hash, const storage::Entry& entry) {
+    if (budget_ == 0 && hash != hash_) {  // keys with one hash are met in one turn
+      hash_ = hash;
+      return false;
+    }
+    budget_ -= std::min<size_t>(budget_, 1);
+    hash_ = hash;
+    const uint64_t bytes = sizeof(storage::Cell) + entry.memory_bytes();
+    if (found_.size() == count_ && bytes <= found_.back().bytes) return true;
+    const bool there = storage::is_visible(&entry) && entry.live_at(engine_.store().due_ms());
+    if (!there || entry.key() == kOwnKey) return true;
+    keep_largest(found_, {bytes, db_, storage::type_of(entry.state()), std::string(entry.key())},
+                 count_);
+    return true;
+  }
+
+  ShardEngine& engine_;
+  const size_t count_;
+  ShardEngine::Continuation<LargeKeys> done_;
+  LargeKeys found_;
+  uint16_t db_ = 0;
+  unsigned slot_;
+  uint64_t hash_ = 0;
+  size_t budget_ = 0;
+};
+
+void reply_largest(ReplyWriter& reply, const LargeKeys& keys, const cluster::DatabaseMap& map) {
+  reply.array(keys.size());
+  for (const LargeKey& key : keys) {
+    reply.map(4);
+    reply.bulk("key");
+    reply.bulk(key.name);
+    reply.bulk("db");
+    reply.integer(static_cast<int64_t>(map.shown(key.db)));
+    reply.bulk("type");
+    reply.bulk(type_name(key.type));
+    reply.bulk("bytes");
+    reply.integer(static_cast<int64_t>(key.bytes));
+  }
+}
+
+void dyn_largest_command(CommandContext& context) {
+  if (context.args.size() > 2) return context.reply.error(kSyntaxError);
+  const auto wanted = context.args.size() == 2 ? integer_argument(context, 1) : kLargestNormally;
+  if (!wanted) return;
+  if (*wanted < 1 || *wanted > kLargestMax) {
+    return context.reply.error("ERR count must be between 1 and " + std::to_string(kLargestMax));
+  }
+  const auto count = static_cast<size_t>(*wanted);
+  context.engine.on_every_shard_async<LargeKeys>(
+      [count](ShardEngine& engine, ShardEngine::Continuation<LargeKeys> done) {
+        std::make_shared<LargestSearch>(engine, count, std::move(done))->go_on();
+      },
+      [count, &engine = context.engine,
+       finish = std::make_shared<Finish>(context.defer())](std::vector<LargeKeys> shards) {
+        LargeKeys all;
+        for (LargeKeys& shard : shards) {
+          for (LargeKey& key : shard) keep_largest(all, std::move(key), count);
+        }
+        (*finish)([&](ReplyWriter& reply) { reply_largest(reply, all, engine.databases()); });
+      });
+}
+
+// ---- the table's entries
+
+constexpr CommandSpec kLargestCommands[] = {
+    CommandSpec(
+        "dyn.largest", -1, command_flag::kAdmin | command_flag::kNoScript | command_flag::kNoMulti,
+        {}, &dyn_largest_command, "count:integer?", "0.2.0",
+        "O(N) where N is the number of keys in memory",
+        "Lists the keys that take most of this node's memory.", {.tips = kNondeterministicTips}),
+};
+
+}  // namespace
+
+void register_largest_commands(CommandTable& table) { table.add("dynamo", 0, kLargestCommands); }
+
+}  // namespace quorate::redis

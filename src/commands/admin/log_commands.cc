@@ -1,0 +1,219 @@
+// SLOWLOG and COMMANDLOG: commands of this node that took long, or were or answered much. Source:
+// Redis 7.2 slowlog.c; the documentation of Valkey 9.1.
+#include <algorithm>
+#include <array>
+#include <functional>
+#include <iterator>
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/ask_control.h"
+#include "quorate/dispatch/engine/help.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/scripts/command_times.h"
+#include "quorate/object/counter.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/protocol/table/spec_parts.h"
+
+namespace quorate::redis {
+namespace {
+
+constexpr int64_t kShown = 10;
+
+constexpr std::array<std::string_view, 11> kSlowlogHelp{
+    "GET [<count>]",
+    "    Return top <count> entries from the slowlog (default: 10, -1 mean all).",
+    "    Entries are made of:",
+    "    id, timestamp, time in microseconds, arguments array, client IP and port,",
+    "    client name",
+    "    Commands that take the same time whatever the data are timed one in sixteen,",
+    "    unless slowlog-log-slower-than is below a millisecond.",
+    "LEN",
+    "    Return the length of the slowlog.",
+    "RESET",
+    "    Reset the slowlog.",
+};
+
+constexpr std::array<std::string_view, 12> kCommandLogHelp{
+    "GET <count> <type>",
+    "    Return top <count> entries of the specified <type> from the commandlog (-1 mean all).",
+    "    Entries are made of:",
+    "    id, timestamp,",
+    "        time in microseconds for type of slow,",
+    "        or size in bytes for types of large-request and large-reply",
+    "    arguments array, client IP and port,",
+    "    client name",
+    "LEN <type>",
+    "    Return the length of the specified type of commandlog.",
+    "RESET <type>",
+    "    Reset the specified type of commandlog.",
+};
+
+// The last argument's; nothing: the error is written.
+std::optional<CommandLog> log_argument(CommandContext& context) {
+  constexpr std::array<std::string_view, kCommandLogs> kNames{"slow", "large-request",
+                                                              "large-reply"};
+  for (size_t i = 0; i < kNames.size(); ++i) {
+    if (same_name(context.args.back(), kNames[i])) return static_cast<CommandLog>(i);
+  }
+  context.reply.error("ERR type should be one of the following: slow, large-request, large-reply");
+  return std::nullopt;
+}
+
+void reply_entry(const LoggedCommand& command, ReplyWriter& reply) {
+  reply.array(6);
+  reply.integer(static_cast<int64_t>(command.id));
+  reply.integer(static_cast<int64_t>(command.ended_s));
+  reply.integer(static_cast<int64_t>(command.amount));
+  reply.array(command.args.size());
+  for (const std::string& arg : command.args) reply.bulk(arg);
+  reply.bulk(command.client_address);
+  reply.bulk(command.client_name);
+}
+
+void reply_log(CommandContext& context, CommandLog log, int64_t count) {
+  const uint64_t kept = logged_max(context.engine.settings(), log);
+  const uint64_t shown = count < 0 ? kept : std::min(kept, static_cast<uint64_t>(count));
+  using Logged = std::vector<LoggedCommand>;
+  context.engine.on_every_shard<Logged>(
+      [log](ShardEngine& engine) {
+        const auto& logged = engine.times().log(log);
+        return Logged(logged.begin(), logged.end());
+      },
+      [shown, finish = std::make_shared<Finish>(context.defer())](std::vector<Logged> shards) {
+        Logged all;
+        for (Logged& of : shards) std::ranges::move(of, std::back_inserter(all));
+        std::ranges::sort(all, std::greater(), &LoggedCommand::id);
+        all.resize(std::min<size_t>(all.size(), shown));
+        (*finish)([&](ReplyWriter& reply) {
+          reply.array(all.size());
+          for (const LoggedCommand& command : all) reply_entry(command, reply);
+        });
+      });
+}
+
+// The number in that argument; nothing: the error is written.
+std::optional<int64_t> shown_argument(CommandContext& context, size_t index) {
+  const auto wanted = object::parse_integer(context.args[index]);
+  if (wanted && *wanted >= -1) return wanted;
+  context.reply.error("ERR count should be greater than or equal to -1");
+  return std::nullopt;
+}
+
+void reply_length(CommandContext& context, CommandLog log) {
+  context.engine.on_every_shard<size_t>(
+      [log](ShardEngine& engine) { return engine.times().log(log).size(); },
+      [kept = logged_max(context.engine.settings(), log),
+       finish = std::make_shared<Finish>(context.defer())](const std::vector<size_t>& sizes) {
+        size_t all = 0;
+        for (const size_t size : sizes) all += size;
+        (*finish)([&](ReplyWriter& reply) {
+          reply.integer(static_cast<int64_t>(std::min<uint64_t>(all, kept)));
+        });
+      });
+}
+
+void reset(CommandContext& context, CommandLog log) {
+  do_on_all_shards(context, [log](ShardEngine& engine) { engine.times().log(log).clear(); });
+}
+
+void slowlog_get_command(CommandContext& context) {
+  if (context.args.size() > 3) return reply_wrong_subcommand(context, "SLOWLOG");
+  const auto count = context.args.size() > 2 ? shown_argument(context, 2) : std::optional(kShown);
+  if (count) reply_log(context, CommandLog::slow, *count);
+}
+
+void slowlog_len_command(CommandContext& context) { reply_length(context, CommandLog::slow); }
+void slowlog_reset_command(CommandContext& context) { reset(context, CommandLog::slow); }
+
+void slowlog_help_command(CommandContext& context) {
+  reply_help(context.reply, "SLOWLOG", kSlowlogHelp);
+}
+
+void commandlog_get_command(CommandContext& context) {
+  const auto count = shown_argument(context, 2);
+  const auto log = count ? log_argument(context) : std::nullopt;
+  if (log) reply_log(context, *log, *count);
+}
+
+void commandlog_len_command(CommandContext& context) {
+  if (const auto log = log_argument(context)) reply_length(context, *log);
+}
+
+void commandlog_reset_command(CommandContext& context) {
+  if (const auto log = log_argument(context)) reset(context, *log);
+}
+
+void commandlog_help_command(CommandContext& context) {
+  reply_help(context.reply, "COMMANDLOG", kCommandLogHelp);
+}
+
+// ---- the table's entries
+
+using command_flag::kAdmin;
+using command_flag::kLoading;
+using command_flag::kStale;
+
+constexpr std::string_view kSumOfAllNodesTips[] = {
+    "request_policy:all_nodes",
+    "response_policy:agg_sum",
+    "nondeterministic_output",
+};
+
+constexpr std::string_view kOfAllNodesTips[] = {
+    "request_policy:all_nodes",
+    "nondeterministic_output",
+};
+
+constexpr HistoryEntry kSlowlogGetHistory[] = {
+    {"4.0.0", "Added client IP address, port and name to the reply."},
+};
+
+constexpr std::string_view kLogType = "type<SLOW|LARGE-REQUEST|LARGE-REPLY>";
+
+constexpr CommandSpec kCommandLogSubcommands[] = {
+    CommandSpec("get", 4, kAdmin | kLoading | kStale, {}, &commandlog_get_command,
+                "count:integer type<SLOW|LARGE-REQUEST|LARGE-REPLY>", "8.1.0",
+                "O(N) where N is the number of entries returned",
+                "Returns the specified command log's entries.", {.tips = kOfAllNodesTips}),
+    CommandSpec("help", 2, kLoading | kStale, {}, &commandlog_help_command, "", "8.1.0", "O(1)",
+                "Show helpful text about the different subcommands"),
+    CommandSpec("len", 3, kAdmin | kLoading | kStale, {}, &commandlog_len_command, kLogType,
+                "8.1.0", "O(1)",
+                "Returns the number of entries in the specified type of command log.",
+                {.tips = kSumOfAllNodesTips}),
+    CommandSpec("reset", 3, kAdmin | kLoading | kStale, {}, &commandlog_reset_command, kLogType,
+                "8.1.0", "O(N) where N is the number of entries in the commandlog",
+                "Clears all entries from the specified type of command log.",
+                {.tips = kAllNodesSucceedTips}),
+};
+
+constexpr CommandSpec kSlowlogSubcommands[] = {
+    CommandSpec("get", -2, kAdmin | kLoading | kStale, {}, &slowlog_get_command, "count:integer?",
+                "2.2.12", "O(N) where N is the number of entries returned",
+                "Returns the slow log's entries.",
+                {.tips = kOfAllNodesTips, .history = kSlowlogGetHistory}),
+    CommandSpec("help", 2, kLoading | kStale, {}, &slowlog_help_command, "", "6.2.0", "O(1)",
+                "Show helpful text about the different subcommands"),
+    CommandSpec("len", 2, kAdmin | kLoading | kStale, {}, &slowlog_len_command, "", "2.2.12",
+                "O(1)", "Returns the number of entries in the slow log.",
+                {.tips = kSumOfAllNodesTips}),
+    CommandSpec("reset", 2, kAdmin | kLoading | kStale, {}, &slowlog_reset_command, "", "2.2.12",
+                "O(N) where N is the number of entries in the slowlog",
+                "Clears all entries from the slow log.", {.tips = kAllNodesSucceedTips}),
+};
+
+constexpr CommandSpec kLogCommands[] = {
+    CommandSpec("commandlog", -2, 0, {}, nullptr, "", "8.1.0", "Depends on subcommand.",
+                "A container for command log commands.", {.subcommands = kCommandLogSubcommands}),
+    CommandSpec("slowlog", -2, 0, {}, nullptr, "", "2.2.12", "Depends on subcommand.",
+                "A container for slow log commands.", {.subcommands = kSlowlogSubcommands}),
+};
+
+}  // namespace
+
+void register_log_commands(CommandTable& table) { table.add("server", 0, kLogCommands); }
+
+}  // namespace quorate::redis

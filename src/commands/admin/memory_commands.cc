@@ -1,0 +1,236 @@
+// MEMORY and its subcommands, but for MEMORY USAGE, which is about a key (object_commands.cc).
+// Source: Redis 7.2 object.c.
+#include <algorithm>
+#include <array>
+#include <fmt/format.h>
+#include <functional>
+#include <initializer_list>
+#include <iterator>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "quorate/commands/admin/info.h"
+#include "quorate/commands/admin/info_section.h"
+#include "quorate/dispatch/engine/ask_control.h"
+#include "quorate/dispatch/engine/help.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/protocol/table/spec_parts.h"
+#include "quorate/runtime/process.h"
+#include "quorate/storage/table/table.h"
+
+namespace quorate::redis {
+namespace {
+
+constexpr std::array<std::string_view, 11> kMemoryHelp{
+    "DOCTOR",
+    "    Return memory problems reports.",
+    "MALLOC-STATS",
+    "    Return internal statistics report from the memory allocator.",
+    "PURGE",
+    "    Attempt to purge dirty pages for reclamation by the allocator.",
+    "STATS",
+    "    Return information about the memory usage of the server.",
+    "USAGE <key> [SAMPLES <count>]",
+    "    Return memory in bytes used by <key> and its value. Nothing is sampled:",
+    "    every element counts.",
+};
+
+struct MemoryUse {
+  MemoryFacts process;
+  uint64_t startup_bytes = 0;
+  uint64_t clients = 0;
+  ShardFacts shards;
+
+  // As in INFO.
+  uint64_t dataset() const { return std::min(shards.table_bytes, process.allocated); }
+};
+
+// Calls `answer` with what the whole process uses.
+void with_memory_use(CommandContext& context,
+                     std::function<void(const MemoryUse&, ReplyWriter&)> answer) {
+  context.engine.on_every_shard<ShardFacts>(
+      shard_facts,
+      [answer = std::move(answer), &control = context.engine.control(),
+       finish = std::make_shared<Finish>(context.defer())](std::vector<ShardFacts> shards) {
+        for (size_t i = 1; i < shards.size(); ++i) shards[0].add(shards[i]);
+        const MemoryUse use{control.memory(), control.facts().startup_bytes,
+                            control.connections().connected, std::move(shards[0])};
+        (*finish)([&](ReplyWriter& reply) { answer(use, reply); });
+      });
+}
+
+// A field of MEMORY STATS is a count, a ratio or, of a database, a map of counts.
+void reply_fields(ReplyWriter& reply,
+                  std::initializer_list<std::pair<std::string_view, uint64_t>> fields) {
+  for (const auto& [name, value] : fields) {
+    reply.bulk(name);
+    reply.integer(static_cast<int64_t>(value));
+  }
+}
+
+void reply_ratio(ReplyWriter& reply, std::string_view name, double ratio) {
+  reply.bulk(name);
+  reply.double_(ratio);
+}
+
+// Expiry times and slots are in the cells and entries themselves.
+void reply_databases(const ShardFacts& shards, ReplyWriter& reply) {
+  for (size_t db = 0; db < shards.databases.size(); ++db) {
+    const size_t stored = shards.map.stored(db);
+    if (shards.databases[stored].keys == 0) continue;
+    reply.bulk("db." + std::to_string(db));
+    reply.map(3);
+    reply_fields(reply, {{"overhead.hashtable.main", shards.cells[stored] * sizeof(storage::Cell)},
+                         {"overhead.hashtable.expires", 0},
+                         {"overhead.hashtable.slot-to-keys", 0}});
+  }
+}
+
+void reply_memory_stats(const MemoryUse& use, ReplyWriter& reply) {
+  constexpr size_t kFieldsBefore = 10, kFieldsBehind = 17;
+  const MemoryFacts& process = use.process;
+  const uint64_t used = process.allocated;
+  const uint64_t net = used - std::min(used, use.startup_bytes);
+  uint64_t keys = 0, databases = 0;
+  for (const KeyCounts& counts : use.shards.databases) {
+    keys += counts.keys;
+    databases += counts.keys == 0 ? 0 : 1;
+  }
+  reply.map(kFieldsBefore + databases + kFieldsBehind);
+  reply_fields(reply, {{"peak.allocated", process.peak},
+                       {"total.allocated", used},
+                       {"startup.allocated", use.startup_bytes},
+                       {"replication.backlog", 0},
+                       {"clients.slaves", 0},
+                       {"clients.normal", use.shards.client_bytes},
+                       {"cluster.links", 0},
+                       {"aof.buffer", use.shards.journal_memory_bytes},
+                       {"lua.caches", use.shards.script_bytes},
+                       {"functions.caches", use.shards.library_bytes}});
+  reply_databases(use.shards, reply);
+  reply_fields(reply, {{"overhead.total", used - use.dataset()},
+                       {"keys.count", keys},
+                       {"keys.bytes-per-key", keys == 0 ? 0 : net / keys},
+                       {"dataset.bytes", use.dataset()}});
+  reply_ratio(reply, "dataset.percentage", percent(use.dataset(), net));
+  reply_ratio(reply, "peak.percentage", percent(used, process.peak));
+  reply_fields(reply, {{"allocator.allocated", used},
+                       {"allocator.active", process.active},
+                       {"allocator.resident", process.mapped}});
+  const auto reply_share = [&](const std::string& name, uint64_t a, uint64_t b) {
+    reply_ratio(reply, name + ".ratio", quotient(a, b));
+    reply.bulk(name + ".bytes");
+    reply.integer(over(a, b));
+  };
+  reply_share("allocator-fragmentation", process.active, used);
+  reply_share("allocator-rss", process.mapped, process.active);
+  reply_share("rss-overhead", process.resident, process.mapped);
+  reply_ratio(reply, "fragmentation", quotient(process.resident, used));
+  reply.bulk("fragmentation.bytes");
+  reply.integer(over(process.resident, used));
+}
+
+// From which shares on Redis speaks of a problem. Source: Redis 7.2 getMemoryDoctorReport.
+std::string memory_diagnosis(const MemoryUse& use) {
+  constexpr uint64_t kLittle = 5 << 20, kMuchLost = 10 << 20, kClientBytes = 200 << 10;
+  const MemoryFacts& process = use.process;
+  if (process.allocated < kLittle) return "There is hardly anything in memory yet.\n";
+  std::string text;
+  const auto tell_if = [&](bool found, std::string_view advice) {
+    if (found) fmt::format_to(std::back_inserter(text), "* {}\n", advice);
+  };
+  const auto loses = [&](uint64_t a, uint64_t b, double ratio) {
+    return quotient(a, b) > ratio && over(a, b) > static_cast<int64_t>(kMuchLost);
+  };
+  tell_if(
+      quotient(process.peak, process.allocated) > 1.5,
+      "Peak: there was half as much again in memory, or more. Part of what was freed may still be "
+      "held of the system; MEMORY PURGE gives it back.");
+  tell_if(
+      loses(process.active, process.allocated, 1.1),
+      "Fragmentation: more than a tenth of the allocator's pages is free space between values.");
+  tell_if(
+      loses(process.mapped, process.active, 1.1),
+      "Free pages: the allocator holds pages that are free. It gives them back after ten seconds, "
+      "at once after MEMORY PURGE.");
+  tell_if(
+      loses(process.resident, process.mapped, 1.1),
+      "Beyond the allocator: the process holds much memory that is not the allocator's, as pages "
+      "of the files that keys on disk are read from.");
+  tell_if(use.clients > 0 && use.shards.client_bytes / use.clients > kClientBytes,
+          "Clients: their buffers take more than 200 KiB each. CLIENT LIST shows whose (tot-mem).");
+  tell_if(
+      use.shards.cold_keys > 0 && process.limit != 0 && process.allocated * 10 > process.limit * 9,
+      "Maxmemory: it is nearly reached, and some keys are on disk only. Commands on them wait for "
+      "the disk.");
+  return text.empty() ? "No problem was found.\n" : "What was found:\n\n" + text;
+}
+
+void memory_stats_command(CommandContext& context) {
+  with_memory_use(context, &reply_memory_stats);
+}
+
+void memory_doctor_command(CommandContext& context) {
+  with_memory_use(context, [](const MemoryUse& use, ReplyWriter& reply) {
+    reply.verbatim("txt", memory_diagnosis(use));
+  });
+}
+
+// The control thread does what may take long.
+void memory_malloc_stats_command(CommandContext& context) {
+  ask_control(
+      context, [](ServerControl&) { return runtime::allocator_report(); },
+      [](ReplyWriter& reply, const std::string& report) {
+        reply.verbatim("txt", report.empty() ? "Stats not supported for the current allocator"
+                                             : std::string_view(report));
+      });
+}
+
+void memory_purge_command(CommandContext& context) {
+  ask_control(
+      context,
+      [](ServerControl&) {
+        runtime::release_free_memory();
+        return true;
+      },
+      [](ReplyWriter& reply, bool) { reply.ok(); });
+}
+
+void memory_help_command(CommandContext& context) {
+  reply_help(context.reply, "MEMORY", kMemoryHelp);
+}
+
+// ---- the table's entries
+
+using command_flag::kLoading;
+using command_flag::kStale;
+
+constexpr CommandSpec kMemorySubcommands[] = {
+    CommandSpec("doctor", 2, 0, {}, &memory_doctor_command, "", "4.0.0", "O(1)",
+                "Outputs a memory problems report.", {.tips = kInfoTips}),
+    CommandSpec("help", 2, kLoading | kStale, {}, &memory_help_command, "", "4.0.0", "O(1)",
+                "Returns helpful text about the different subcommands."),
+    CommandSpec("malloc-stats", 2, 0, {}, &memory_malloc_stats_command, "", "4.0.0",
+                "Depends on how much memory is allocated, could be slow",
+                "Returns the allocator statistics.", {.tips = kInfoTips}),
+    CommandSpec("purge", 2, 0, {}, &memory_purge_command, "", "4.0.0",
+                "Depends on how much memory is allocated, could be slow",
+                "Asks the allocator to release memory.", {.tips = kAllShardsSucceedTips}),
+    CommandSpec("stats", 2, 0, {}, &memory_stats_command, "", "4.0.0", "O(1)",
+                "Returns details about memory usage.", {.tips = kInfoTips}),
+};
+
+constexpr CommandSpec kMemoryCommands[] = {
+    CommandSpec("memory", -2, 0, {}, nullptr, "", "4.0.0", "Depends on subcommand.",
+                "A container for memory diagnostics commands.",
+                {.subcommands = kMemorySubcommands}),
+};
+
+}  // namespace
+
+void register_memory_commands(CommandTable& table) { table.add("server", 0, kMemoryCommands); }
+
+}  // namespace quorate::redis

@@ -1,0 +1,266 @@
+// PUBLISH, SUBSCRIBE and their kin. Source: Redis 7.2 pubsub.c.
+#include <algorithm>
+#include <array>
+#include <cstdlib>
+#include <memory>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/help.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/listeners/subscriptions.h"
+#include "quorate/dispatch/routing/gathered_reply.h"
+#include "quorate/dispatch/routing/node_requests.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/protocol/table/glob.h"
+#include "quorate/protocol/table/spec_parts.h"
+
+namespace quorate::redis {
+namespace {
+
+constexpr std::array<std::string_view, 10> kPubsubHelp{
+    "CHANNELS [<pattern>]",
+    "    Return the currently active channels matching a <pattern> (default: '*').",
+    "NUMPAT",
+    "    Return number of subscriptions to patterns.",
+    "NUMSUB [<channel> ...]",
+    "    Return the number of subscribers for the specified channels, excluding",
+    "    pattern subscriptions(default: no channels).",
+    "SHARDCHANNELS [<pattern>]",
+    "    Return the currently active shard level channels matching a <pattern> (default: '*').",
+    "SHARDNUMSUB [<shardchannel> ...]",
+};
+
+size_t count_of(const ClientState& client, Topic topic) {
+  return client.topics == nullptr ? 0 : client.topics->count(topic);
+}
+
+void subscribe(CommandContext& context, Topic topic, std::string_view kind) {
+  for (const std::string_view name : context.args.subspan(1)) {
+    context.engine.subscriptions().add(*context.client, topic, name);
+    context.reply.push(3);
+    context.reply.bulk(kind);
+    context.reply.bulk(name);
+    context.reply.integer(static_cast<int64_t>(count_of(*context.client, topic)));
+  }
+}
+
+// Without names, from all.
+void unsubscribe(CommandContext& context, Topic topic, std::string_view kind) {
+  const ClientState& client = *context.client;
+  std::vector<std::string> names(context.args.begin() + 1, context.args.end());
+  if (names.empty() && client.topics != nullptr) {
+    names.assign(client.topics->of(topic).begin(), client.topics->of(topic).end());
+  }
+  const auto answer = [&](const std::string* name) {
+    context.reply.push(3);
+    context.reply.bulk(kind);
+    name != nullptr ? context.reply.bulk(*name) : context.reply.null();
+    context.reply.integer(static_cast<int64_t>(count_of(client, topic)));
+  };
+  for (const std::string& name : names) {
+    context.engine.subscriptions().remove(*context.client, topic, name);
+    answer(&name);
+  }
+  if (names.empty()) answer(nullptr);
+}
+
+void publish(CommandContext& context, Topic topic) {
+  const Args args = context.args;
+  const size_t receivers = context.engine.subscriptions().publish(topic, args[1], args[2]);
+  context.reply.integer(static_cast<int64_t>(receivers));
+  if (context.slots == nullptr) tell_other_nodes(context.engine, args);
+}
+
+// The names in an array of bulks that another node has answered.
+void add_names(std::string_view reply, std::set<std::string, std::less<>>& names) {
+  const auto line = [&reply] {
+    const std::string_view text = reply.substr(0, reply.find('\r'));
+    reply.remove_prefix(std::min(reply.size(), text.size() + 2));
+    return text;
+  };
+  if (!line().starts_with('*')) return;
+  while (reply.starts_with('$')) {
+    const size_t size = std::strtoull(std::string(line().substr(1)).c_str(), nullptr, 10);
+    if (reply.size() < size) return;
+    names.emplace(reply.substr(0, size));
+    reply.remove_prefix(std::min(reply.size(), size + 2));
+  }
+}
+
+// The active channels of all nodes.
+void reply_channels(CommandContext& context, Topic topic) {
+  if (context.args.size() > 3) return reply_wrong_arity(context);
+  std::set<std::string, std::less<>> names;
+  context.engine.subscriptions().visit(topic, [&](std::string_view name) {
+    if (context.args.size() < 3 || glob_match(context.args[2], name)) names.emplace(name);
+  });
+  const auto write = [](ReplyWriter& reply, const auto& all) {
+    reply.array(all.size());
+    for (const std::string& name : all) reply.bulk(name);
+  };
+  if (context.slots != nullptr || !context.engine.clustered()) return write(context.reply, names);
+  ask_other_nodes(context.engine, context.request(),
+                  [names = std::move(names), write,
+                   finish = context.defer()](const NodeReplies& others) mutable {
+                    for (const std::string& reply : others) add_names(reply, names);
+                    finish([&](ReplyWriter& reply) { write(reply, names); });
+                  });
+}
+
+// How many clients of all nodes listen to each of the channels. Another node answers the numbers
+// alone.
+void reply_counts(CommandContext& context, Topic topic) {
+  const Args names = context.args.subspan(2);
+  std::vector<uint64_t> counts;
+  for (const std::string_view name : names) {
+    counts.push_back(context.engine.subscriptions().subscribers(topic, name));
+  }
+  if (context.slots != nullptr) {
+    context.reply.array(counts.size());
+    for (const uint64_t count : counts) context.reply.integer(static_cast<int64_t>(count));
+    return;
+  }
+  const auto write = [](ReplyWriter& reply, const auto& channels, const auto& numbers) {
+    reply.array(2 * numbers.size());
+    for (size_t i = 0; i < numbers.size(); ++i) {
+      reply.bulk(channels[i]);
+      reply.integer(static_cast<int64_t>(numbers[i]));
+    }
+  };
+  if (!context.engine.clustered()) return write(context.reply, names, counts);
+  ask_other_nodes(context.engine, context.request(),
+                  [channels = std::vector<std::string>(names.begin(), names.end()), counts, write,
+                   &random = context.engine.random(),
+                   finish = context.defer()](const NodeReplies& others) mutable {
+                    for (const std::string& reply : others) {
+                      GatheredReply part(Gather::sums, random);
+                      if (!part.add(reply) || part.sums().size() != counts.size()) continue;
+                      for (size_t i = 0; i < counts.size(); ++i) counts[i] += part.sums()[i];
+                    }
+                    finish([&](ReplyWriter& reply) { write(reply, channels, counts); });
+                  });
+}
+
+void publish_command(CommandContext& context) { publish(context, Topic::channel); }
+void spublish_command(CommandContext& context) { publish(context, Topic::shard_channel); }
+
+void subscribe_command(CommandContext& context) { subscribe(context, Topic::channel, "subscribe"); }
+void psubscribe_command(CommandContext& context) {
+  subscribe(context, Topic::pattern, "psubscribe");
+}
+void ssubscribe_command(CommandContext& context) {
+  subscribe(context, Topic::shard_channel, "ssubscribe");
+}
+void unsubscribe_command(CommandContext& context) {
+  unsubscribe(context, Topic::channel, "unsubscribe");
+}
+void punsubscribe_command(CommandContext& context) {
+  unsubscribe(context, Topic::pattern, "punsubscribe");
+}
+void sunsubscribe_command(CommandContext& context) {
+  unsubscribe(context, Topic::shard_channel, "sunsubscribe");
+}
+
+void pubsub_channels_command(CommandContext& context) { reply_channels(context, Topic::channel); }
+void pubsub_shardchannels_command(CommandContext& context) {
+  reply_channels(context, Topic::shard_channel);
+}
+void pubsub_numsub_command(CommandContext& context) { reply_counts(context, Topic::channel); }
+void pubsub_shardnumsub_command(CommandContext& context) {
+  reply_counts(context, Topic::shard_channel);
+}
+
+void pubsub_numpat_command(CommandContext& context) {
+  context.reply.integer(static_cast<int64_t>(context.engine.subscriptions().names(Topic::pattern)));
+}
+
+void pubsub_help_command(CommandContext& context) {
+  reply_help(context.reply, "PUBSUB", kPubsubHelp);
+}
+
+// ---- the table's entries
+
+using command_flag::kFast;
+using command_flag::kLoading;
+using command_flag::kMayReplicate;
+using command_flag::kNoScript;
+using command_flag::kPubsub;
+using command_flag::kStale;
+
+constexpr Bits kPublishes = kPubsub | kLoading | kStale | kFast | kMayReplicate;
+
+constexpr Bits kSubscribes = kPubsub | kNoScript | kLoading | kStale;
+
+constexpr Bits kAsks = kPubsub | kLoading | kStale;
+
+constexpr KeySpec kShardChannel[] = {{.flags = key_flag::kNotKey}};
+
+constexpr KeySpec kShardChannels[] = {{.flags = key_flag::kNotKey, .last_key = -1}};
+
+constexpr CommandSpec kPubsubSubcommands[] = {
+    CommandSpec("channels", -2, kAsks, {}, &pubsub_channels_command, "pattern:pattern?", "2.8.0",
+                "O(N) where N is the number of active channels, and assuming constant time pattern "
+                "matching (relatively short channels and patterns)",
+                "Returns the active channels.", {.everywhere = true}),
+    CommandSpec("help", 2, kLoading | kStale, {}, &pubsub_help_command, "", "6.2.0", "O(1)",
+                "Returns helpful text about the different subcommands."),
+    CommandSpec("numpat", 2, kAsks, {}, &pubsub_numpat_command, "", "2.8.0", "O(1)",
+                "Returns a count of unique pattern subscriptions."),
+    CommandSpec("numsub", -2, kAsks, {}, &pubsub_numsub_command, "channel?*", "2.8.0",
+                "O(N) for the NUMSUB subcommand, where N is the number of requested channels",
+                "Returns a count of subscribers to channels.", {.everywhere = true}),
+    CommandSpec("shardchannels", -2, kAsks, {}, &pubsub_shardchannels_command, "pattern:pattern?",
+                "7.0.0",
+                "O(N) where N is the number of active shard channels, and assuming constant time "
+                "pattern matching (relatively short shard channels).",
+                "Returns the active shard channels.", {.everywhere = true}),
+    CommandSpec(
+        "shardnumsub", -2, kAsks, {}, &pubsub_shardnumsub_command, "shardchannel?*", "7.0.0",
+        "O(N) for the SHARDNUMSUB subcommand, where N is the number of requested shard channels",
+        "Returns the count of subscribers of shard channels.", {.everywhere = true}),
+};
+
+constexpr CommandSpec kPubsubCommands[] = {
+    CommandSpec("psubscribe", -2, kSubscribes, {}, &psubscribe_command, "pattern:pattern*", "2.0.0",
+                "O(N) where N is the number of patterns to subscribe to.",
+                "Listens for messages published to channels that match one or more patterns."),
+    CommandSpec("publish", 3, kPublishes, {}, &publish_command, "channel message", "2.0.0",
+                "O(N+M) where N is the number of clients subscribed to the receiving channel and M "
+                "is the total number of subscribed patterns (by any client).",
+                "Posts a message to a channel.", {.everywhere = true}),
+    CommandSpec("pubsub", -2, 0, {}, nullptr, "", "2.8.0", "Depends on subcommand.",
+                "A container for Pub/Sub commands.", {.subcommands = kPubsubSubcommands}),
+    CommandSpec(
+        "punsubscribe", -1, kSubscribes, {}, &punsubscribe_command, "pattern:pattern?*", "2.0.0",
+        "O(N) where N is the number of patterns to unsubscribe.",
+        "Stops listening to messages published to channels that match one or more patterns."),
+    CommandSpec("spublish", 3, kPublishes, kShardChannel, &spublish_command, "shardchannel message",
+                "7.0.0",
+                "O(N) where N is the number of clients subscribed to the receiving shard channel.",
+                "Post a message to a shard channel", {.everywhere = true}),
+    CommandSpec("ssubscribe", -2, kSubscribes, kShardChannels, &ssubscribe_command, "shardchannel*",
+                "7.0.0", "O(N) where N is the number of shard channels to subscribe to.",
+                "Listens for messages published to shard channels."),
+    CommandSpec("subscribe", -2, kSubscribes, {}, &subscribe_command, "channel*", "2.0.0",
+                "O(N) where N is the number of channels to subscribe to.",
+                "Listens for messages published to channels."),
+    CommandSpec("sunsubscribe", -1, kSubscribes, kShardChannels, &sunsubscribe_command,
+                "shardchannel?*", "7.0.0",
+                "O(N) where N is the number of shard channels to unsubscribe.",
+                "Stops listening to messages posted to shard channels."),
+    CommandSpec("unsubscribe", -1, kSubscribes, {}, &unsubscribe_command, "channel?*", "2.0.0",
+                "O(N) where N is the number of channels to unsubscribe.",
+                "Stops listening to messages posted to channels."),
+};
+
+}  // namespace
+
+void register_pubsub_commands(CommandTable& table) {
+  table.add("pubsub", acl_category::kPubsub, kPubsubCommands);
+}
+
+}  // namespace quorate::redis

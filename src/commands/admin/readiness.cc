@@ -1,0 +1,36 @@
+#include "quorate/commands/admin/readiness.h"
+
+#include <algorithm>
+
+#include "quorate/dispatch/engine/shard_engine.h"
+
+namespace quorate::redis {
+namespace {
+
+// Some slot is enough: if only a part has lost its quorum, all nodes must go on serving the rest.
+bool reaches_a_quorum(const cluster::ClusterView& view) {
+  const unsigned needed = std::max(view.quorum().read, view.quorum().write);
+  for (uint16_t slot = 0; slot < object::kSlots; ++slot) {
+    if (view.healthy_replicas(slot) >= needed) return true;
+  }
+  return false;
+}
+
+}  // namespace
+
+std::string_view readiness_of(ShardEngine& engine) {
+  const cluster::ClusterView& view = engine.cluster().view();
+  if (view.yet_to_join()) return "joining";
+  if (view.load_interrupted()) return "load_interrupted";
+  if (engine.loading()) return "loading";
+  if (view.seed_conflict()) return "conflict";
+  if (view.self() == cluster::ClusterView::kNobody) return "leaving";
+  const cluster::ClusterView::Node& self = view.member(view.self());
+  if (self.status < cluster::MemberStatus::normal) return "joining";
+  if (self.status > cluster::MemberStatus::normal) return "leaving";
+  if (!view.self_is_alive()) return liveness_text(self.liveness);
+  if (engine.clustered() && !engine.shard_cluster()->caught_up()) return "joining";
+  return reaches_a_quorum(view) ? kReady : "cut_off";
+}
+
+}  // namespace quorate::redis

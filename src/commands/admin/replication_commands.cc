@@ -1,0 +1,190 @@
+// REPLICAOF, ROLE and DYN.LEFTOUT: the Redis that the cluster follows. Source: Redis 7.2
+// replication.c.
+#include <algorithm>
+#include <cctype>
+#include <charconv>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "quorate/cluster/left_out.h"
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/ask_control.h"
+#include "quorate/dispatch/engine/promotion.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/object/codec.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/protocol/table/spec_parts.h"
+#include "quorate/psync/master/replication_stream.h"
+
+namespace quorate::redis {
+namespace {
+
+using cluster::FollowedMaster;
+
+constexpr size_t kHostBytesMax = 255;
+
+bool is_host(std::string_view text) {
+  const auto fits = [](unsigned char c) { return std::isgraph(c) != 0; };
+  return !text.empty() && text.size() <= kHostBytesMax && std::ranges::all_of(text, fits);
+}
+
+void change_and_reply(CommandContext& context, SettingsChange change) {
+  change_settings(context.engine, std::move(change),
+                  [finish = context.defer()](const auto& status) mutable {
+                    finish([&](ReplyWriter& reply) { reply_status(reply, status); });
+                  });
+}
+
+// The promotion is checked on the control thread, which has by then recorded every write that this
+// node has acknowledged.
+void follow(CommandContext& context, const std::string& host, uint16_t port) {
+  const ClientState* const client = context.client;  // `finish` keeps its session alive
+  const bool by_sentinel =
+      client != nullptr && is_demotion_by_sentinel(*client, context.spec, context.args);
+  const auto refused = std::make_shared<bool>(false);
+  change_settings(
+      context.engine,
+      [host, port, by_sentinel, refused](const cluster::MemberList& members) {
+        *refused = by_sentinel && promotion_of(members) == cluster::Promotion::written;
+        if (*refused) return std::vector<cluster::Setting>();
+        return std::vector{FollowedMaster::setting(members, host, port)};
+      },
+      [client, refused, finish = context.defer()](const runtime::Status& status) mutable {
+        finish([&](ReplyWriter& reply) {
+          *refused ? reply.error(refuse_demotion(*client)) : reply_status(reply, status);
+        });
+      });
+}
+
+void replicaof_command(CommandContext& context) {
+  const std::string_view host = context.args[1];
+  const auto& followed = context.engine.cluster().view().followed();
+  if (same_name(host, "NO") && same_name(context.args[2], "ONE")) {
+    if (!followed) return context.reply.ok();
+    return change_and_reply(context, [](const cluster::MemberList& members) {
+      return std::vector{FollowedMaster::none(members)};
+    });
+  }
+  const auto port = object::parse_integer(context.args[2]);
+  if (!port || *port < 1 || *port > UINT16_MAX) {
+    return context.reply.error("ERR Invalid master port");
+  }
+  if (!is_host(host)) return context.reply.error("ERR Invalid master host");
+  if (followed && followed->host == host && followed->port == *port) {
+    return context.reply.simple("OK Already connected to specified master");
+  }
+  follow(context, std::string(host), static_cast<uint16_t>(*port));
+}
+
+void dyn_leftout_command(CommandContext& context) {
+  if (context.args.size() == 2 && same_name(context.args[1], "RESET")) {
+    return change_and_reply(context, [](const cluster::MemberList& members) {
+      return std::vector{cluster::LeftOut().setting(members)};
+    });
+  }
+  if (context.args.size() != 1) return context.reply.error(kSyntaxError);
+  const cluster::LeftOut& counts = context.engine.cluster().view().left_out();
+  context.reply.map(2);
+  context.reply.bulk("commands");
+  context.reply.integer(static_cast<int64_t>(counts.commands));
+  context.reply.bulk("keys");
+  context.reply.integer(static_cast<int64_t>(counts.keys));
+}
+
+std::string_view state_text(const FollowedMaster& master, FollowingFacts::Link link) {
+  switch (link) {
+    case FollowingFacts::Link::none:  // another node follows it
+      return master.linked ? "connected" : "connect";
+    case FollowingFacts::Link::connecting:
+      return "connecting";
+    case FollowingFacts::Link::syncing:
+    case FollowingFacts::Link::loading:
+      return "sync";
+    case FollowingFacts::Link::up:
+      break;
+  }
+  return "connected";
+}
+
+void reply_as_master(CommandContext& context) {
+  context.engine.on_every_shard<OutgoingFacts>(
+      [](ShardEngine& engine) {
+        return engine.shard() == 0 ? engine.outgoing().facts() : OutgoingFacts();
+      },
+      [finish = std::make_shared<Finish>(context.defer())](const auto& shards) {
+        const OutgoingFacts& outgoing = shards[0];
+        (*finish)([&](ReplyWriter& reply) {
+          reply.array(3);
+          reply.bulk("master");
+          reply.integer(static_cast<int64_t>(outgoing.offset));
+          reply.array(outgoing.readers.size());
+          for (const OutgoingFacts::Reader& reader : outgoing.readers) {
+            reply.array(3);
+            reply.bulk(reader.address);
+            reply.bulk(std::to_string(reader.port));
+            reply.bulk(std::to_string(reader.offset));
+          }
+        });
+      });
+}
+
+void role_command(CommandContext& context) {
+  const auto& followed = context.engine.cluster().view().followed();
+  if (!followed) return reply_as_master(context);
+  context.engine.on_every_shard<FollowingFacts>(
+      [](ShardEngine& engine) { return engine.following(); },
+      [master = *followed, finish = std::make_shared<Finish>(context.defer())](const auto& shards) {
+        (*finish)([&](ReplyWriter& reply) {
+          reply.array(5);
+          reply.bulk("slave");
+          reply.bulk(master.host);
+          reply.integer(master.port);
+          reply.bulk(state_text(master, shards[0].link));
+          reply.integer(static_cast<int64_t>(shards[0].offset));
+        });
+      });
+}
+
+// ---- the table's entries
+
+using command_flag::kAdmin;
+using command_flag::kFast;
+using command_flag::kLoading;
+using command_flag::kNoAsyncLoading;
+using command_flag::kNoScript;
+using command_flag::kStale;
+
+constexpr std::string_view kReplicaofSyntax = "args<host-port(host port:integer)|no-one(NO ONE)>";
+
+constexpr CommandSpec kReplicationCommands[] = {
+    CommandSpec("replicaof", 3, kAdmin | kNoScript | kStale | kNoAsyncLoading, {},
+                &replicaof_command, kReplicaofSyntax, "5.0.0", "O(1)",
+                "Configures a server as replica of another, or promotes it to a master."),
+    CommandSpec("role", 1, kNoScript | kLoading | kStale | kFast, {}, &role_command, "", "2.8.12",
+                "O(1)", "Returns the replication role.",
+                {.categories = acl_category::kAdmin | acl_category::kDangerous}),
+    CommandSpec("slaveof", 3, kAdmin | kNoScript | kStale | kNoAsyncLoading, {}, &replicaof_command,
+                kReplicaofSyntax, "1.0.0", "O(1)",
+                "Sets a Redis server as a replica of another, or promotes it to being a master.",
+                {.doc_flags = doc_flag::kDeprecated,
+                 .deprecated_since = "5.0.0",
+                 .replaced_by = "`REPLICAOF`"}),
+};
+
+constexpr CommandSpec kLeftOutCommands[] = {
+    CommandSpec("dyn.leftout", -1, kAdmin | kNoScript | kStale | command_flag::kNoMulti, {},
+                &dyn_leftout_command, "RESET?", "0.3.0", "O(1)",
+                "Returns or resets the counts of what replication and loading have left out.",
+                {.tips = kNondeterministicTips}),
+};
+
+}  // namespace
+
+void register_replication_commands(CommandTable& table) {
+  table.add("server", 0, kReplicationCommands);
+  table.add("dynamo", 0, kLeftOutCommands);
+}
+
+}  // namespace quorate::redis

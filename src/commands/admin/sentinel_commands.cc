@@ -1,0 +1,199 @@
+// SENTINEL, for clients that ask Sentinels where the master is. At `sentinel-port` every node names
+// the same member as the master, until that fails: some clients change their master whenever two
+// Sentinels differ. There are no replicas, since every node says that it is a master if it is
+// asked. At other ports there is no such command. Source: Redis 7.2 sentinel.c, which has more
+// fields.
+#include <algorithm>
+#include <fmt/format.h>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/cluster_replies.h"
+#include "quorate/dispatch/engine/sentinel.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/engine/slot_ranges.h"
+#include "quorate/dispatch/listeners/subscriptions.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/protocol/table/spec_parts.h"
+
+namespace quorate::redis {
+namespace {
+
+using cluster::ClusterView;
+
+// Whether the client is at that port, and this node one of the cluster.
+bool is_sentinel(CommandContext& context) {
+  const bool is = context.engine.is_sentinel_for(*context.client) &&
+                  context.engine.cluster().view().self() != ClusterView::kNobody;
+  if (!is) context.reply.error("ERR unknown command 'sentinel'");
+  return is;
+}
+
+bool names_master(const CommandContext& context) {
+  return context.args[2] == context.engine.settings().sentinel_master;
+}
+
+bool is_about_master(CommandContext& context) {
+  if (!is_sentinel(context)) return false;
+  if (!names_master(context)) context.reply.error("ERR No such master with that name");
+  return names_master(context);
+}
+
+cluster::NodeAddress address_of(const CommandContext& context, ClusterView::Place place) {
+  const ClusterView::Node& node = context.engine.cluster().view().member(place);
+  cluster::NodeAddress address = node.address;
+  address.port = node.port_for(context.client->encrypted);
+  if (address.ip.empty()) address.ip = ip_part(context.client->local_address);
+  return address;
+}
+
+bool serves(const ShardEngine& engine) {
+  return !engine.loading() && sees_quorum(engine.cluster().view());
+}
+
+// The first that is well.
+ClusterView::Place master_of(const ClusterView& view) {
+  for (ClusterView::Place place = 0; place < view.members().size(); ++place) {
+    const ClusterView::Node& node = view.member(place);
+    if (node.healthy() && node.status == cluster::MemberStatus::normal) return place;
+  }
+  return view.self();
+}
+
+std::vector<ClusterView::Place> others(const ClusterView& view) {
+  std::vector<ClusterView::Place> places;
+  for (ClusterView::Place place = 0; place < view.members().size(); ++place) {
+    if (place != view.self() && view.member(place).answers()) places.push_back(place);
+  }
+  return places;
+}
+
+void reply_node(CommandContext& context, ClusterView::Place place, std::string_view flags) {
+  const ClusterView& view = context.engine.cluster().view();
+  const EngineSettings& settings = context.engine.settings();
+  const auto [ip, client_port, peer_port] = address_of(context, place);
+  const std::string port =
+      std::to_string(flags == "sentinel" ? settings.sentinel_port : client_port);
+  const std::string number = std::to_string(others(view).size());
+  const std::pair<std::string_view, std::string> fields[] = {
+      {"name", flags == "sentinel" ? ip + ":" + port : settings.sentinel_master},
+      {"ip", ip},
+      {"port", port},
+      {"runid", object::node_id_text(view.member(place).id)},
+      {"flags", std::string(flags)},
+      {"num-slaves", "0"},
+      {"num-other-sentinels", number},
+      {"quorum", "1"},
+      {"master-link-status", "ok"},
+  };
+  context.reply.map(std::size(fields));
+  for (const auto& [name, value] : fields) {
+    context.reply.bulk(name);
+    context.reply.bulk(value);
+  }
+}
+
+void reply_master(CommandContext& context) {
+  reply_node(context, master_of(context.engine.cluster().view()),
+             serves(context.engine) ? "master" : "master,s_down");
+}
+
+void sentinel_ckquorum_command(CommandContext& context) {
+  if (!is_about_master(context)) return;
+  const size_t usable = others(context.engine.cluster().view()).size() + 1;
+  if (serves(context.engine)) {
+    return context.reply.simple(fmt::format(
+        "OK {} usable Sentinels. Quorum and failover authorization can be reached", usable));
+  }
+  context.reply.error(fmt::format(
+      "NOQUORUM {} usable Sentinels. Not enough available Sentinels to reach the majority and "
+      "authorize a failover",
+      usable));
+}
+
+// Who cannot serve sends the client to the next Sentinel.
+void sentinel_address_command(CommandContext& context) {
+  if (!is_sentinel(context)) return;
+  if (!serves(context.engine) || !names_master(context)) return context.reply.null_array();
+  const auto address = address_of(context, master_of(context.engine.cluster().view()));
+  context.reply.array(2);
+  context.reply.bulk(address.ip);
+  context.reply.bulk(std::to_string(address.port));
+}
+
+void sentinel_master_command(CommandContext& context) {
+  if (is_about_master(context)) reply_master(context);
+}
+
+void sentinel_masters_command(CommandContext& context) {
+  if (!is_sentinel(context)) return;
+  context.reply.array(1);
+  reply_master(context);
+}
+
+void sentinel_replicas_command(CommandContext& context) {
+  if (is_about_master(context)) context.reply.array(0);
+}
+
+void sentinel_sentinels_command(CommandContext& context) {
+  if (!is_about_master(context)) return;
+  const auto places = others(context.engine.cluster().view());
+  context.reply.array(places.size());
+  for (const ClusterView::Place place : places) reply_node(context, place, "sentinel");
+}
+
+// ---- the table's entries
+
+using command_flag::kLoading;
+using command_flag::kStale;
+
+constexpr Bits kOfSentinel = kLoading | kStale | command_flag::kNoAuth;
+
+constexpr CommandSpec kSentinelSubcommands[] = {
+    CommandSpec("ckquorum", 3, kOfSentinel, {}, &sentinel_ckquorum_command, "master-name:string",
+                "2.8.4", "O(1)", "Tells whether enough nodes are well."),
+    CommandSpec("get-master-addr-by-name", 3, kOfSentinel, {}, &sentinel_address_command,
+                "master-name:string", "2.8.4", "O(1)",
+                "Returns the address of a node that serves."),
+    CommandSpec("master", 3, kOfSentinel, {}, &sentinel_master_command, "master-name:string",
+                "2.8.4", "O(1)", "Returns the state of the master."),
+    CommandSpec("masters", 2, kOfSentinel, {}, &sentinel_masters_command, "", "2.8.4", "O(1)",
+                "Returns a list with the master."),
+    CommandSpec("replicas", 3, kOfSentinel, {}, &sentinel_replicas_command, "master-name:string",
+                "5.0.0", kOverNodes, "Returns the other nodes."),
+    CommandSpec("sentinels", 3, kOfSentinel, {}, &sentinel_sentinels_command, "master-name:string",
+                "2.8.4", kOverNodes, "Returns the other nodes as Sentinels."),
+    CommandSpec("slaves", 3, kOfSentinel, {}, &sentinel_replicas_command, "master-name:string",
+                "2.8.0", kOverNodes, "Returns the other nodes."),
+};
+
+constexpr CommandSpec kSentinelCommands[] = {
+    CommandSpec("sentinel", -2, 0, {}, nullptr, "", "2.8.4", "Depends on subcommand.",
+                "A container for Redis Sentinel commands.", {.subcommands = kSentinelSubcommands}),
+};
+
+}  // namespace
+
+void tell_of_new_master(ShardEngine& engine, const ClusterView& before) {
+  const ClusterView& view = engine.cluster().view();
+  const EngineSettings& settings = engine.settings();
+  const bool tells = settings.sentinel_port != 0 && engine.shard() == 0;
+  if (!tells || view.self() == ClusterView::kNobody || !serves(engine)) return;
+  if (before.self() == ClusterView::kNobody) return;
+  const ClusterView::Node &was = before.member(master_of(before)),
+                          &is = view.member(master_of(view));
+  if (was.id == is.id) return;
+  const std::string message =
+      fmt::format("{} {} {} {} {}", settings.sentinel_master, was.address.ip, was.address.port,
+                  is.address.ip, is.address.port);
+  engine.subscriptions().publish(Topic::channel, "+switch-master", message);
+  engine.subscriptions().deliver();
+}
+
+void register_sentinel_commands(CommandTable& table) {
+  table.add("sentinel", 0, kSentinelCommands);
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,308 @@
+// Commands about the server as a whole: saving, stopping, its time, debugging.
+// Source: Redis 7.2 rdb.c, db.c and debug.c.
+#include <algorithm>
+#include <array>
+#include <cmath>
+#include <cstdlib>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "quorate/commands/admin/info.h"
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/ask_control.h"
+#include "quorate/dispatch/engine/help.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/routing/request_checks.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/protocol/table/spec_parts.h"
+
+namespace quorate::redis {
+namespace {
+
+constexpr uint64_t kSecondUs = 1'000'000;
+constexpr double kSleepSecondsMax = 1e9;
+
+constexpr std::array<std::string_view, 4> kDebugHelp{
+    "COLD-READ-DELAY <microseconds>",
+    "    Make every read from disk take this much longer, as a slow disk would. 0 ends it.",
+    "SLEEP <seconds>",
+    "    Answer after <seconds>. Decimals allowed. Other clients are served meanwhile.",
+};
+
+constexpr std::string_view kSaveInProgress = "ERR Background save already in progress";
+
+void debug_sleep(CommandContext& context) {
+  const double seconds = std::strtod(std::string(context.args[2]).c_str(), nullptr);
+  const double bounded = std::isnan(seconds) ? 0 : std::clamp(seconds, 0.0, kSleepSecondsMax);
+  context.engine.run_after(
+      static_cast<uint64_t>(bounded * kSecondUs),
+      [finish = context.defer()]() mutable { finish([](ReplyWriter& reply) { reply.ok(); }); });
+}
+
+void debug_cold_read_delay(CommandContext& context) {
+  const auto delay_us = integer_argument(context, 2);
+  if (!delay_us) return;
+  if (*delay_us < 0) return context.reply.error(kNotAnInteger);
+  context.engine.store().cold_reader().set_delay_us(static_cast<uint64_t>(*delay_us));
+  context.reply.ok();
+}
+
+struct ShutdownOptions {
+  bool save = false, nosave = false, now = false, force = false, abort = false;
+};
+
+bool parse_shutdown(Args args, ShutdownOptions& options) {
+  for (const std::string_view word : args.subspan(1)) {
+    if (same_name(word, "SAVE")) {
+      options.save = true;
+    } else if (same_name(word, "NOSAVE")) {
+      options.nosave = true;
+    } else if (same_name(word, "NOW")) {
+      options.now = true;
+    } else if (same_name(word, "FORCE")) {
+      options.force = true;
+    } else if (same_name(word, "ABORT")) {
+      options.abort = true;
+    } else {
+      return false;
+    }
+  }
+  if (options.save && options.nosave) return false;
+  return !options.abort || !(options.save || options.nosave || options.now || options.force);
+}
+
+void save_command(CommandContext& context) {
+  ServerControl& control = context.engine.control();
+  control.executor().post([&control, &loop = context.engine.loop(),
+                           finish = std::make_shared<Finish>(context.defer())] {
+    const auto answer = [&loop, finish](std::string_view error) {
+      loop.post([finish, error] {
+        (*finish)([&](ReplyWriter& reply) { error.empty() ? reply.ok() : reply.error(error); });
+      });
+    };
+    const bool begun = control.save_dump([answer](const runtime::Status& status) {
+      answer(status ? "" : "ERR the keys could not be saved. Check logs.");
+    });
+    if (!begun) answer(kSaveInProgress);
+  });
+}
+
+void accept_partial_load(CommandContext& context) {
+  const Args args = context.args;
+  if (args.size() != 3 || !same_name(args[1], "ACCEPT") || !same_name(args[2], "PARTIAL")) {
+    return context.reply.error(kSyntaxError);
+  }
+  const cluster::ClusterView& view = context.engine.cluster().view();
+  if (!view.load_interrupted()) return context.reply.error("ERR No load was interrupted");
+  change_settings(
+      context.engine,
+      [load = view.load(), self = view.self_id()](const cluster::MemberList& members) {
+        std::vector<cluster::Setting> ended;  // unless another load has begun meanwhile
+        const auto now = cluster::LoadState::of(members);
+        if (now && (now->failed || now == load)) {
+          ended.push_back(cluster::LoadState::none(members, self));
+        }
+        return ended;
+      },
+      [finish = context.defer()](const auto& status) mutable {
+        finish([&](ReplyWriter& reply) { reply_status(reply, status); });
+      });
+}
+
+void dyn_load_command(CommandContext& context) {
+  if (context.args.size() > 2) return accept_partial_load(context);
+  const std::string_view file = context.args[1];
+  if (file.empty() || file.find('/') != std::string_view::npos) {
+    return context.reply.error("ERR a file of the data directory is named without a path");
+  }
+  if (context.engine.follows()) return context.reply.error(kReadOnlyReplica);
+  ServerControl& control = context.engine.control();
+  control.executor().post([&control, &loop = context.engine.loop(), name = std::string(file),
+                           finish = std::make_shared<Finish>(context.defer())] {
+    control.load_dump(name, [&loop, finish](runtime::Status status) {
+      loop.post([finish, status = std::move(status)] {
+        (*finish)([&](ReplyWriter& reply) {
+          status ? reply.ok() : reply.error("ERR " + status.error().message);
+        });
+      });
+    });
+  });
+}
+
+void bgsave_command(CommandContext& context) {
+  const bool schedule = context.args.size() == 2 && same_name(context.args[1], "SCHEDULE");
+  if (context.args.size() > 1 && !schedule) return context.reply.error(kSyntaxError);
+  ask_control(
+      context, [](ServerControl& control) { return control.save_dump([](runtime::Status) {}); },
+      [](ReplyWriter& reply, bool begun) {
+        begun ? reply.simple("Background saving started") : reply.error(kSaveInProgress);
+      });
+}
+
+// Rows are what Redis calls the base of the AOF.
+void bgrewriteaof_command(CommandContext& context) {
+  context.engine.on_every_shard<bool>(
+      [](ShardEngine& engine) {
+        const bool running = engine.store().checkpoint_running();
+        if (!running) engine.store().checkpoint([] {});
+        return running;
+      },
+      [finish = std::make_shared<Finish>(context.defer())](const std::vector<bool>& running) {
+        const bool all_ran = std::ranges::find(running, false) == running.end();
+        (*finish)([&](ReplyWriter& reply) {
+          if (!all_ran) return reply.simple("Background append only file rewriting started");
+          reply.error("ERR Background append only file rewriting already in progress");
+        });
+      });
+}
+
+void module_list_command(CommandContext& context) { context.reply.array(0); }
+
+void module_help_command(CommandContext& context) {
+  constexpr std::array<std::string_view, 2> kLines{"LIST", "    Return a list of loaded modules."};
+  reply_help(context.reply, "MODULE", kLines);
+}
+
+// A maze of random diagonals, as home computers drew it in one line of BASIC.
+void lolwut_command(CommandContext& context) {
+  constexpr size_t kColumns = 40, kRows = 6;
+  const Args args = context.args;
+  if (args.size() > 2 && same_name(args[1], "VERSION") && !integer_argument(context, 2)) return;
+  std::string text;
+  for (size_t row = 0; row < kRows; ++row) {
+    uint64_t bits = context.engine.random().next();
+    for (size_t column = 0; column < kColumns; ++column, bits >>= 1) {
+      text += (bits & 1) != 0 ? '/' : '\\';
+    }
+    text += '\n';
+  }
+  const ServerFacts& server = context.engine.control().facts();
+  context.reply.verbatim(
+      "txt", text + "\nRedis ver. " + server.redis_version + " (Quorate " + server.version + ")\n");
+}
+
+void lastsave_command(CommandContext& context) {
+  context.reply.integer(static_cast<int64_t>(last_save_ms(context.engine.control()) / 1000));
+}
+
+void time_command(CommandContext& context) {
+  constexpr int64_t kSecond = 1'000'000;
+  const auto now_us = static_cast<int64_t>(context.engine.loop().clock().latest_wall_us());
+  context.reply.array(2);
+  context.reply.bulk_integer(now_us / kSecond);
+  context.reply.bulk_integer(now_us % kSecond);
+}
+
+void shutdown_command(CommandContext& context) {
+  ShutdownOptions options;
+  if (!parse_shutdown(context.args, options)) return context.reply.error(kSyntaxError);
+  if (options.abort) return context.reply.error("ERR No shutdown in progress.");
+  ServerControl& control = context.engine.control();
+  // Nothing that the client sends behind it runs. Without a dump that was asked for the server goes
+  // on.
+  context.client->shuts_down = true;
+  control.executor().post([&control, &loop = context.engine.loop(), options,
+                           client = context.client,
+                           finish = std::make_shared<Finish>(context.defer())] {
+    const bool saves = options.save || (!options.nosave && control.saves_at_end());
+    if (!saves) return control.shutdown();
+    control.save_and_shutdown([&control, &loop, client, finish, force = options.force] {
+      if (force) return control.shutdown();
+      loop.post([client, finish] {
+        client->shuts_down = false;
+        (*finish)(
+            [](ReplyWriter& reply) { reply.error("ERR Errors trying to SHUTDOWN. Check logs."); });
+      });
+    });
+  });
+}
+
+void debug_command(CommandContext& context) {
+  const Args args = context.args;
+  if (args.size() == 3 && same_name(args[1], "SLEEP")) return debug_sleep(context);
+  if (args.size() == 3 && same_name(args[1], "COLD-READ-DELAY")) {
+    return debug_cold_read_delay(context);
+  }
+  if (args.size() == 2 && same_name(args[1], "HELP")) {
+    return reply_help(context.reply, "DEBUG", kDebugHelp);
+  }
+  reply_wrong_subcommand(context, "DEBUG");
+}
+
+// ---- the table's entries
+
+using command_flag::kAdmin;
+using command_flag::kAllowBusy;
+using command_flag::kFast;
+using command_flag::kLoading;
+using command_flag::kNoAsyncLoading;
+using command_flag::kNoMulti;
+using command_flag::kNoScript;
+using command_flag::kProtected;
+using command_flag::kReadonly;
+using command_flag::kStale;
+
+constexpr HistoryEntry kBgsaveHistory[] = {
+    {"3.2.2", "Added the `SCHEDULE` option."},
+};
+
+constexpr HistoryEntry kShutdownHistory[] = {
+    {"7.0.0", "Added the `NOW`, `FORCE` and `ABORT` modifiers."},
+};
+
+constexpr CommandSpec kModuleSubcommands[] = {
+    CommandSpec("help", 2, kLoading | kStale, {}, &module_help_command, "", "5.0.0", "O(1)",
+                "Returns helpful text about the different subcommands."),
+    CommandSpec("list", 2, kAdmin | kNoScript, {}, &module_list_command, "", "4.0.0",
+                "O(N) where N is the number of loaded modules.", "Returns all loaded modules.",
+                {.tips = kNondeterministicOrderTips}),
+};
+
+constexpr CommandSpec kServerServerCommands[] = {
+    CommandSpec("bgrewriteaof", 1, kAdmin | kNoScript | kNoAsyncLoading, {}, &bgrewriteaof_command,
+                "", "1.0.0", "O(1)", "Asynchronously rewrites the append-only file to disk."),
+    CommandSpec("bgsave", -1, kAdmin | kNoScript | kNoAsyncLoading, {}, &bgsave_command,
+                "SCHEDULE?@3.2.2", "1.0.0", "O(1)", "Asynchronously saves the database(s) to disk.",
+                {.history = kBgsaveHistory}),
+    CommandSpec("debug", -2, kAdmin | kNoScript | kLoading | kStale | kProtected, {},
+                &debug_command, "", "1.0.0", "Depends on subcommand.",
+                "A container for debugging commands.", {.doc_flags = doc_flag::kSyscmd}),
+    CommandSpec("lastsave", 1, kLoading | kStale | kFast, {}, &lastsave_command, "", "1.0.0",
+                "O(1)", "Returns the Unix timestamp of the last successful save to disk.",
+                {.categories = acl_category::kAdmin | acl_category::kDangerous,
+                 .tips = kNondeterministicTips}),
+    CommandSpec("lolwut", -1, kReadonly | kFast, {}, &lolwut_command, "VERSION=version:integer?",
+                "5.0.0", "O(1)", "Displays computer art and the Redis version"),
+    CommandSpec("module", -2, 0, {}, nullptr, "", "4.0.0", "Depends on subcommand.",
+                "A container for module commands.", {.subcommands = kModuleSubcommands}),
+    CommandSpec("save", 1, kAdmin | kNoScript | kNoAsyncLoading | kNoMulti, {}, &save_command, "",
+                "1.0.0", "O(N) where N is the total number of keys in all databases",
+                "Synchronously saves the database(s) to disk."),
+    CommandSpec("shutdown", -1, kAdmin | kNoScript | kLoading | kStale | kNoMulti | kAllowBusy, {},
+                &shutdown_command,
+                "save-selector<NOSAVE|SAVE>? NOW?@7.0.0 FORCE?@7.0.0 ABORT?@7.0.0", "1.0.0",
+                "O(N) when saving, where N is the total number of keys in all databases when "
+                "saving data, otherwise O(1)",
+                "Synchronously saves the database(s) to disk and shuts down the Redis server.",
+                {.history = kShutdownHistory}),
+    CommandSpec("time", 1, kLoading | kStale | kFast, {}, &time_command, "", "2.6.0", "O(1)",
+                "Returns the server time.", {.tips = kNondeterministicTips}),
+};
+
+constexpr CommandSpec kServerDynamoCommands[] = {
+    CommandSpec("dyn.load", -2, kAdmin | kNoScript | kNoMulti, {}, &dyn_load_command,
+                "what<file:string|accept-partial(ACCEPT PARTIAL)>", "0.1.0",
+                "O(N) where N is the number of keys",
+                "Replaces all keys and functions by those of an RDB file in the data directory."),
+};
+
+}  // namespace
+
+void register_server_commands(CommandTable& table) {
+  table.add("server", 0, kServerServerCommands);
+  table.add("dynamo", 0, kServerDynamoCommands);
+}
+
+}  // namespace quorate::redis

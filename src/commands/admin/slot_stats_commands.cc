@@ -1,0 +1,158 @@
+// CLUSTER SLOT-STATS: how many keys the slots have that this node coordinates. Source: the
+// documentation of Valkey 9.1, as it answers with cluster-slot-stats-enabled no.
+#include <algorithm>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/cluster_replies.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/object/counter.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/protocol/table/spec_parts.h"
+
+namespace quorate::redis {
+namespace {
+
+struct SlotCount {
+  uint16_t slot = 0;
+  uint64_t keys = 0;
+};
+
+struct SlotQuery {
+  uint16_t first = 0, last = object::kSlots - 1;
+  bool ordered = false, ascending = false;
+  size_t limit = object::kSlots;
+};
+
+std::optional<uint16_t> range_slot(CommandContext& context, size_t index) {
+  const auto slot = object::parse_integer(context.args[index]);
+  if (slot && *slot >= 0 && *slot < object::kSlots) return static_cast<uint16_t>(*slot);
+  context.reply.error("ERR Invalid or out of range slot");
+  return std::nullopt;
+}
+
+// SLOTSRANGE first last
+std::optional<SlotQuery> range_query(CommandContext& context) {
+  const auto first = range_slot(context, 3);
+  const auto last = first ? range_slot(context, 4) : std::nullopt;
+  if (!last) return std::nullopt;
+  if (*first <= *last) return SlotQuery{.first = *first, .last = *last};
+  context.reply.error("ERR Start slot number " + std::to_string(*first) +
+                      " is greater than end slot number " + std::to_string(*last));
+  return std::nullopt;
+}
+
+// ORDERBY metric [LIMIT limit] [ASC|DESC]
+std::optional<SlotQuery> order_query(CommandContext& context) {
+  const Args args = context.args;
+  const auto refuse = [&context](std::string_view error) {
+    context.reply.error(error);
+    return std::nullopt;
+  };
+  if (!same_name(args[3], "key-count")) return refuse("ERR Unrecognized sort metric for ORDERBY.");
+  SlotQuery query{.ordered = true};
+  bool has_order = false, has_limit = false;
+  for (size_t at = 4; at < args.size(); ++at) {
+    const bool ascending = same_name(args[at], "ASC");
+    const bool is_order = ascending || same_name(args[at], "DESC");
+    const bool is_limit = same_name(args[at], "LIMIT") && at + 1 < args.size();
+    if (!is_order && !is_limit) return refuse(kSyntaxError);
+    if (std::exchange(is_order ? has_order : has_limit, true)) {
+      return refuse("ERR Multiple filters of the same type are disallowed.");
+    }
+    if (is_order) {
+      query.ascending = ascending;
+      continue;
+    }
+    const auto limit = object::parse_integer(args[++at]);
+    if (!limit || *limit < 1 || *limit > object::kSlots) {
+      return refuse("ERR Limit has to lie in between 1 and 16384 (maximum number of slots).");
+    }
+    query.limit = static_cast<size_t>(*limit);
+  }
+  return query;
+}
+
+// Of the slots that this shard has and this node coordinates.
+std::vector<SlotCount> count_keys(ShardEngine& engine, uint16_t db, const SlotQuery& query) {
+  std::vector<SlotCount> counted;
+  const cluster::ClusterView& view = engine.cluster().view();
+  const storage::Table& table = engine.store().table();
+  for (unsigned number = query.first; number <= query.last; ++number) {
+    const auto slot = static_cast<uint16_t>(number);
+    const bool coordinates = view.alone() || view.self_coordinates(slot);
+    if (!engine.store().shape().owns(slot) || !coordinates) continue;
+    counted.push_back({slot, table.has_database(db) ? table.counts(db, slot).live : 0});
+  }
+  return counted;
+}
+
+void arrange(std::vector<SlotCount>& slots, const SlotQuery& query) {
+  std::ranges::sort(slots, [&](const SlotCount& one, const SlotCount& other) {
+    if (!query.ordered || one.keys == other.keys) return one.slot < other.slot;
+    return query.ascending ? one.keys < other.keys : one.keys > other.keys;
+  });
+  if (slots.size() > query.limit) slots.resize(query.limit);
+}
+
+void cluster_slot_stats_command(CommandContext& context) {
+  if (!context.engine.is_cluster()) {
+    return context.reply.error("ERR This instance has cluster support disabled");
+  }
+  const Args args = context.args;
+  const bool by_range = args.size() == 5 && same_name(args[2], "SLOTSRANGE");
+  if (!by_range && !same_name(args[2], "ORDERBY")) {
+    return reply_wrong_subcommand(context, "CLUSTER");
+  }
+  const auto query = by_range ? range_query(context) : order_query(context);
+  if (!query) return;
+  using Counted = std::vector<SlotCount>;
+  context.engine.on_every_shard<Counted>(
+      [db = context.db, query = *query](ShardEngine& engine) {
+        return count_keys(engine, db, query);
+      },
+      [query = *query,
+       finish = std::make_shared<Finish>(context.defer())](const std::vector<Counted>& shards) {
+        Counted all;
+        for (const Counted& of : shards) all.insert(all.end(), of.begin(), of.end());
+        arrange(all, query);
+        (*finish)([&](ReplyWriter& reply) {
+          reply.array(all.size());
+          for (const SlotCount& of : all) {
+            reply.array(2);
+            reply.integer(of.slot);
+            reply.map(1);
+            reply.bulk("key-count");
+            reply.integer(static_cast<int64_t>(of.keys));
+          }
+        });
+      });
+}
+
+// ---- the table's entries
+
+using command_flag::kLoading;
+using command_flag::kStale;
+
+constexpr CommandSpec kSlotStatsSubcommands[] = {
+    CommandSpec("slot-stats", -4, kStale | kLoading, {}, &cluster_slot_stats_command,
+                "filter<slotsrange(SLOTSRANGE start-slot:integer end-slot:integer)|orderby(ORDERBY "
+                "metric:string LIMIT=limit:integer? order<ASC|DESC>?)>",
+                "8.2.0",
+                "O(N) where N is the total number of slots based on arguments. O(N*log(N)) with "
+                "ORDERBY subcommand.",
+                "Return an array of slot usage statistics for slots assigned to the current node.",
+                {.tips = kNondeterministicTips}),
+};
+
+}  // namespace
+
+void register_slot_stats_commands(CommandTable& table) {
+  table.add_to("cluster", 0, kSlotStatsSubcommands);
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,167 @@
+// REPLCONF, SYNC and PSYNC: what a server or tool sends that replicates this node, or gets a copy
+// of all keys (redis-cli --rdb). Source: Redis 7.2 replication.c.
+#include <algorithm>
+#include <memory>
+#include <span>
+#include <string>
+#include <utility>
+
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/session/session.h"
+#include "quorate/object/codec.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/psync/master/replication_stream.h"
+#include "quorate/psync/replica/replica_admission.h"
+
+namespace quorate::redis {
+namespace {
+
+// Ends on its session's thread, whoever has it last.
+std::shared_ptr<Finish> shared_finish(CommandContext& context) {
+  auto finish = std::make_unique<Finish>(context.defer());
+  return {finish.release(), [&home = context.engine](Finish* last) {
+            home.loop().post([ended = std::unique_ptr<Finish>(last)] {});
+          }};
+}
+
+void acknowledge(ShardEngine& first, uint64_t client, std::string_view offset) {
+  const auto number = object::parse_integer(offset);
+  if (!number || *number < 0) return;
+  first.loop().post([&first, client, to = static_cast<uint64_t>(*number)] {
+    first.outgoing().acknowledged(client, to);
+  });
+}
+
+void replconf_command(CommandContext& context) {
+  const Args args = context.args;
+  ClientState& client = *context.client;
+  if (args.size() % 2 == 0) return context.reply.error(kSyntaxError);
+  for (size_t i = 1; i < args.size(); i += 2) {
+    const std::string_view value = args[i + 1];
+    if (same_name(args[i], "ACK")) {  // which has no answer
+      return acknowledge(context.engine.engine(0), client.id, value);
+    }
+    if (same_name(args[i], "listening-port")) {
+      client.listening_port = static_cast<uint16_t>(object::parse_integer(value).value_or(0));
+    }
+    if (same_name(args[i], "rdb-only")) client.wants_dump_only = value == "1";
+    if (same_name(args[i], "rdb-filter-only") && !value.empty()) {
+      return context.reply.error("ERR all keys are sent, and no part of them");
+    }
+  }
+  context.reply.ok();
+}
+
+// ---- a copy, and no more
+
+void send_dump(ShardEngine& engine, uint64_t client, Finish& finish, const std::string& head,
+               runtime::Result<std::shared_ptr<runtime::File>> dump) {
+  const auto bytes = dump ? (*dump)->size() : std::unexpected(dump.error());
+  const auto at = engine.sessions().find(client);
+  const std::shared_ptr<Session> session = at == engine.sessions().end() ? nullptr : at->second;
+  finish([&](ReplyWriter& reply) {
+    if (!bytes) return reply.error("ERR the keys could not be saved: " + bytes.error().message);
+    reply.raw(head + "$" + std::to_string(*bytes) + "\r\n");
+  });
+  if (!bytes || session == nullptr) return;
+  session->send_from(FilePieces(*std::move(dump), *bytes, [&engine, client](bool whole) {
+    if (whole) return;
+    engine.loop().post([&engine, client] {
+      const auto still = engine.sessions().find(client);
+      if (still != engine.sessions().end()) std::shared_ptr(still->second)->close();
+    });
+  }));
+}
+
+// `head`: what stands before the file.
+void send_copy_only(CommandContext& context, const std::string& head) {
+  ServerControl& control = context.engine.control();
+  const auto finish = shared_finish(context);
+  context.client->replies = Replies::none;  // to what it sends from now on
+  control.executor().post(
+      [&control, &engine = context.engine, client = context.client->id, finish, head] {
+        control.make_dump(DumpFor::tool, [&engine, client, finish, head](auto dump) {
+          engine.loop().post([&engine, client, finish, head, dump = std::move(dump)]() mutable {
+            send_dump(engine, client, *finish, head, std::move(dump));
+          });
+        });
+      });
+}
+
+// ---- a copy and the stream
+
+void join_stream(CommandContext& context, std::string_view replication_id, uint64_t offset,
+                 bool failover) {
+  ClientState& client = *context.client;  // `finish` keeps its session alive
+  ShardEngine& home = context.engine;
+  const auto finish = shared_finish(context);
+  const std::string_view address = client.peer_address;
+  NewReader reader{.client = client.id,
+                   .shard = home.shard(),
+                   .address = std::string(address.substr(0, address.rfind(':'))),
+                   .port = client.listening_port,
+                   .replication_id = std::string(replication_id),
+                   .offset = offset,
+                   .early = replication_id.empty()};
+  reader.answer = [&home, finish](const std::string& text) {
+    home.loop().post([finish, text] { (*finish)([&](ReplyWriter& reply) { reply.raw(text); }); });
+  };
+  SyncRequest request{reader.address, reader.port, reader.replication_id, failover};
+  if (request.ip.starts_with('[')) request.ip = request.ip.substr(1, request.ip.size() - 2);
+  admit_replica(home, request, [&home, &client, reader](const std::string& error) {
+    if (!error.empty()) return reader.answer("-" + error + "\r\n");
+    if (home.client(client.id) == nullptr) return;  // It has disconnected meanwhile.
+    client.replicates = true;
+    client.replies = Replies::none;  // to what it sends from now on
+    ShardEngine& first = home.engine(0);
+    first.loop().post([&first, reader] { first.outgoing().join(reader); });
+  });
+}
+
+void sync_command(CommandContext& context) {
+  if (context.client->wants_dump_only) return send_copy_only(context, "");
+  join_stream(context, {}, 0, false);
+}
+
+void psync_command(CommandContext& context) {
+  if (context.client->wants_dump_only) {
+    const std::string& id = context.engine.control().facts().run_id;
+    return send_copy_only(context, "+FULLRESYNC " + id + " 0\r\n");
+  }
+  const auto offset = integer_argument(context, 2);
+  if (!offset) return;
+  const bool failover = context.args.size() > 3 && same_name(context.args[3], "FAILOVER");
+  // It names the first byte that it lacks, and counts from 1.
+  join_stream(context, context.args[1], *offset < 1 ? 0 : static_cast<uint64_t>(*offset - 1),
+              failover);
+}
+
+// ---- the table's entries
+
+using command_flag::kAdmin;
+using command_flag::kAllowBusy;
+using command_flag::kLoading;
+using command_flag::kNoAsyncLoading;
+using command_flag::kNoMulti;
+using command_flag::kNoScript;
+using command_flag::kStale;
+
+constexpr CommandSpec kSyncCommands[] = {
+    CommandSpec("psync", -3, kAdmin | kNoScript | kNoAsyncLoading | kNoMulti, {}, &psync_command,
+                "replicationid:string offset:integer", "2.8.0",
+                "O(N) where N is the number of keys", "Internal command used for replication"),
+    CommandSpec("replconf", -1, kAdmin | kNoScript | kLoading | kStale | kAllowBusy, {},
+                &replconf_command, "", "3.0.0", "O(1)",
+                "An internal command for configuring the replication stream",
+                {.doc_flags = doc_flag::kSyscmd}),
+    CommandSpec("sync", 1, kAdmin | kNoScript | kNoAsyncLoading | kNoMulti, {}, &sync_command, "",
+                "1.0.0", "O(N) where N is the number of keys",
+                "Internal command used for replication"),
+};
+
+}  // namespace
+
+void register_sync_commands(CommandTable& table) { table.add("server", 0, kSyncCommands); }
+
+}  // namespace quorate::redis

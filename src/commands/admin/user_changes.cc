@@ -1,0 +1,47 @@
+#include "commands/admin/user_changes.h"
+
+#include <algorithm>
+#include <iterator>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "quorate/dispatch/acl/acl_text.h"
+#include "quorate/dispatch/acl/acl_users.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/routing/node_requests.h"
+
+namespace quorate::redis {
+namespace {
+
+// Gives the user the same rules on other nodes: all of them, since a node may have heard of the
+// change already.
+void tell_of_user(ShardEngine& engine, const std::string& name,
+                  std::move_only_function<void(const NodeReplies&)> done) {
+  const auto user = engine.users().find(name);
+  const std::string rules = user == nullptr ? "off" : user->text();
+  std::vector<std::string_view> words{"acl", "setuser", name, "reset"};
+  std::ranges::copy(rules_in(rules), std::back_inserter(words));
+  Request request;
+  request.args = words;
+  request.spec = engine.commands().find(request.args);
+  ask_other_nodes(engine, request, std::move(done));
+}
+
+}  // namespace
+
+void change_user(CommandContext& context, const std::string& name, TextChange change) {
+  auto changed = [&engine = context.engine, name, is_asked = context.slots != nullptr,
+                  finish = context.defer()](const auto& changes) mutable {
+    if (!changes) {
+      return finish([&](ReplyWriter& reply) { reply.error("ERR " + changes.error().message); });
+    }
+    auto answer = [finish = std::move(finish)](const NodeReplies&) mutable {
+      finish([](ReplyWriter& reply) { reply.ok(); });
+    };
+    is_asked ? answer({}) : tell_of_user(engine, name, std::move(answer));
+  };
+  change_texts_here(context.engine, cluster::TextKind::user, std::move(change), std::move(changed));
+}
+
+}  // namespace quorate::redis

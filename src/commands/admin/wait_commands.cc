@@ -1,0 +1,160 @@
+// WAIT and WAITAOF. Source: Redis 7.2 replication.c (waitCommand, waitaofCommand) and timeout.c.
+#include <algorithm>
+#include <functional>
+#include <limits>
+#include <memory>
+#include <optional>
+#include <utility>
+
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/cluster_replies.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/routing/node_requests.h"
+#include "quorate/dispatch/routing/request_copies.h"
+#include "quorate/dispatch/session/wait_request.h"
+#include "quorate/object/counter.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/protocol/table/spec_parts.h"
+
+namespace quorate::redis {
+namespace {
+
+std::optional<uint64_t> milliseconds_argument(CommandContext& context, size_t index) {
+  const auto timeout =
+      integer_argument(context, index, "ERR timeout is not an integer or out of range");
+  if (!timeout) return std::nullopt;
+  if (*timeout < 0) {
+    context.reply.error("ERR timeout is negative");
+    return std::nullopt;
+  }
+  const int64_t now = static_cast<int64_t>(context.now_ms());
+  if (*timeout > std::numeric_limits<int64_t>::max() - now) {
+    context.reply.error("ERR timeout is out of range");
+    return std::nullopt;
+  }
+  return static_cast<uint64_t>(*timeout);
+}
+
+bool may_wait(const CommandContext& context) {
+  return context.make_deferred && context.client != nullptr && context.client->id != 0;
+}
+
+// Calls `synced` when the disk has all that this node has written so far.
+void sync_node(ShardEngine& engine, std::function<void()> synced) {
+  engine.on_every_shard_async<bool>(
+      [](ShardEngine& each, ShardEngine::Continuation<bool> done) {
+        each.coordinator().when_synced([done = std::move(done)]() mutable { done(true); });
+      },
+      [synced = std::move(synced)](const auto&) { synced(); });
+}
+
+// What a WAITAOF under way knows, once all nodes have synced or failed to.
+struct SyncedCopies {
+  Finish finish;
+  unsigned copies = 0;
+  size_t missing = 2;  // this node, and the others
+
+  void one_ended() {
+    if (--missing != 0) return;
+    finish([this](ReplyWriter& reply) {
+      reply.array(2);
+      reply.integer(1);
+      reply.integer(copies);
+    });
+  }
+};
+
+constexpr uint64_t kSyncUs = 5'000'000;
+
+// Every node syncs, so it need not be known which has which copy.
+void sync_all(ShardEngine& engine, const Request& request, unsigned copies, Finish finish) {
+  const auto synced = std::make_shared<SyncedCopies>(std::move(finish), copies);
+  sync_node(engine, [synced] { synced->one_ended(); });
+  const size_t others = engine.clustered() ? engine.cluster().view().members().size() - 1 : 0;
+  ask_other_nodes(
+      engine, request,
+      [synced, others](const NodeReplies& replies) {
+        const auto failed = static_cast<unsigned>(others - std::min(others, replies.size()));
+        synced->copies -= std::min(synced->copies, failed);
+        synced->one_ended();
+      },
+      kSyncUs);
+}
+
+void wait_command(CommandContext& context) {
+  const auto wanted = integer_argument(context, 1);
+  if (!wanted) return;
+  const auto timeout_ms = milliseconds_argument(context, 2);
+  if (!timeout_ms) return;
+  if (!may_wait(context)) {
+    return context.reply.integer(WaitRequest::replicas_at_hand(context.engine));
+  }
+  if (!context.engine.clustered() && *wanted <= 0) return context.reply.integer(0);
+  WaitRequest::start(context.engine, *context.client, *wanted, *timeout_ms,
+                     [finish = context.defer()](std::optional<unsigned> copies) mutable {
+                       finish([&](ReplyWriter& reply) {
+                         copies ? reply.integer(*copies) : reply.error(kUnblocked);
+                       });
+                     });
+}
+
+void waitaof_command(CommandContext& context) {
+  if (context.slots != nullptr) {  // another node's client waits
+    return sync_node(context.engine, [finish = std::make_shared<Finish>(context.defer())] {
+      (*finish)([](ReplyWriter& reply) { reply.integer(1); });
+    });
+  }
+  const auto here = integer_argument(context, 1);
+  if (!here) return;
+  if (*here < 0 || *here > 1) {
+    return context.reply.error("ERR value is out of range, value must between 0 and 1");
+  }
+  const auto wanted = object::parse_integer(context.args[2]);
+  if (!wanted || *wanted < 0) {
+    return context.reply.error("ERR value is out of range, must be positive");
+  }
+  const auto timeout_ms = milliseconds_argument(context, 3);
+  if (!timeout_ms) return;
+  if (!may_wait(context)) {
+    context.reply.array(2);
+    context.reply.integer(0);
+    return context.reply.integer(0);
+  }
+  const auto copies = std::make_shared<RequestCopies>();
+  copies->add(context.request());
+  copies->seal();
+  auto ended = [&engine = context.engine, copies,
+                finish = context.defer()](std::optional<unsigned> replicas) mutable {
+    if (replicas) return sync_all(engine, copies->request(0), *replicas, std::move(finish));
+    finish([](ReplyWriter& reply) { reply.error(kUnblocked); });
+  };
+  if (!context.engine.clustered() && *wanted == 0) return ended(0);
+  WaitRequest::start(context.engine, *context.client, *wanted, *timeout_ms, std::move(ended));
+}
+
+// ---- the table's entries
+
+using command_flag::kBlocking;
+
+constexpr CommandSpec kWaitCommands[] = {
+    CommandSpec("wait", 3, kBlocking, {}, &wait_command, "numreplicas:integer timeout:integer",
+                "3.0.0", "O(1)",
+                "Blocks until the asynchronous replication of all preceding write commands sent by "
+                "the connection is completed.",
+                {.categories = acl_category::kConnection, .tips = kLeastOfAllShardsTips}),
+    CommandSpec("waitaof", 4, kBlocking, {}, &waitaof_command,
+                "numlocal:integer numreplicas:integer timeout:integer", "7.2.0", "O(1)",
+                "Blocks until all of the preceding write commands sent by the connection are "
+                "written to the append-only file of the master and/or replicas.",
+                {.categories = acl_category::kConnection,
+                 .tips = kLeastOfAllShardsTips,
+                 .everywhere = true}),
+};
+
+}  // namespace
+
+void register_wait_commands(CommandTable& table) {
+  table.add("generic", acl_category::kKeyspace, kWaitCommands);
+}
+
+}  // namespace quorate::redis

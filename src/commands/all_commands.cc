@@ -1,0 +1,102 @@
+// The families of commands: each file that has some ends with their entries and this function.
+#include "quorate/protocol/table/command_table.h"
+
+namespace quorate::redis {
+
+void register_acl_commands(CommandTable& table);
+void register_client_commands(CommandTable& table);
+void register_cluster_commands(CommandTable& table);
+void register_command_commands(CommandTable& table);
+void register_config_commands(CommandTable& table);
+void register_connection_commands(CommandTable& table);
+void register_dyn_commands(CommandTable& table);
+void register_largest_commands(CommandTable& table);
+void register_latency_commands(CommandTable& table);
+void register_log_commands(CommandTable& table);
+void register_memory_commands(CommandTable& table);
+void register_pubsub_commands(CommandTable& table);
+void register_sentinel_commands(CommandTable& table);
+void register_replication_commands(CommandTable& table);
+void register_server_commands(CommandTable& table);
+void register_siblings_commands(CommandTable& table);
+void register_wait_commands(CommandTable& table);
+void register_info_commands(CommandTable& table);
+void register_bitmap_commands(CommandTable& table);
+void register_dump_commands(CommandTable& table);
+void register_function_commands(CommandTable& table);
+void register_generic_commands(CommandTable& table);
+void register_geo_commands(CommandTable& table);
+void register_hash_commands(CommandTable& table);
+void register_hyperloglog_commands(CommandTable& table);
+void register_keyspace_commands(CommandTable& table);
+void register_lcs_commands(CommandTable& table);
+void register_list_commands(CommandTable& table);
+void register_scan_commands(CommandTable& table);
+void register_set_commands(CommandTable& table);
+void register_sort_commands(CommandTable& table);
+void register_sorted_set_commands(CommandTable& table);
+void register_sorted_set_algebra_commands(CommandTable& table);
+void register_sorted_set_range_commands(CommandTable& table);
+void register_stream_commands(CommandTable& table);
+void register_stream_claim_commands(CommandTable& table);
+void register_stream_group_commands(CommandTable& table);
+void register_stream_info_commands(CommandTable& table);
+void register_string_commands(CommandTable& table);
+void register_transaction_commands(CommandTable& table);
+void register_monitor_commands(CommandTable& table);
+void register_slot_stats_commands(CommandTable& table);
+void register_sync_commands(CommandTable& table);
+void register_tracking_commands(CommandTable& table);
+void register_object_commands(CommandTable& table);
+void register_script_commands(CommandTable& table);
+
+void register_all_commands(CommandTable& table) {
+  register_acl_commands(table);
+  register_client_commands(table);
+  register_cluster_commands(table);
+  register_command_commands(table);
+  register_config_commands(table);
+  register_connection_commands(table);
+  register_dyn_commands(table);
+  register_largest_commands(table);
+  register_latency_commands(table);
+  register_log_commands(table);
+  register_memory_commands(table);
+  register_pubsub_commands(table);
+  register_sentinel_commands(table);
+  register_replication_commands(table);
+  register_server_commands(table);
+  register_siblings_commands(table);
+  register_wait_commands(table);
+  register_info_commands(table);
+  register_bitmap_commands(table);
+  register_dump_commands(table);
+  register_function_commands(table);
+  register_generic_commands(table);
+  register_geo_commands(table);
+  register_hash_commands(table);
+  register_hyperloglog_commands(table);
+  register_keyspace_commands(table);
+  register_lcs_commands(table);
+  register_list_commands(table);
+  register_scan_commands(table);
+  register_set_commands(table);
+  register_sort_commands(table);
+  register_sorted_set_commands(table);
+  register_sorted_set_algebra_commands(table);
+  register_sorted_set_range_commands(table);
+  register_stream_commands(table);
+  register_stream_claim_commands(table);
+  register_stream_group_commands(table);
+  register_stream_info_commands(table);
+  register_string_commands(table);
+  register_transaction_commands(table);
+  register_monitor_commands(table);
+  register_slot_stats_commands(table);
+  register_sync_commands(table);
+  register_tracking_commands(table);
+  register_object_commands(table);
+  register_script_commands(table);
+}
+
+}  // namespace quorate::redis

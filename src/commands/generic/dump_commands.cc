@@ -1,0 +1,386 @@
+// DUMP and RESTORE. Source: Redis 7.2 cluster.c.
+#include <algorithm>
+#include <boost/unordered/unordered_flat_set.hpp>
+#include <optional>
+#include <string>
+
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/read_key.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/transactions/key_lock.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/protocol/table/spec_parts.h"
+#include "quorate/psync/master/change_feeds.h"
+#include "quorate/rdb/dump_payload.h"
+#include "quorate/rdb/rdb_file.h"
+#include "quorate/rdb/rdb_keys.h"
+#include "quorate/rdb/rdb_reader.h"
+#include "quorate/storage/table/eviction.h"
+
+namespace quorate::redis {
+namespace {
+
+using coordinator::KeyRef;
+
+struct RestoreOptions {
+  bool replace = false;
+  bool from_epoch = false;
+  std::optional<int64_t> idle_s, frequency;
+};
+
+// The number behind an option; nothing if it is none from 0 to `most`: then the error is written.
+std::optional<int64_t> option_value(CommandContext& context, size_t at, int64_t most,
+                                    std::string_view error) {
+  const auto value = integer_argument(context, at);
+  if (!value || (*value >= 0 && *value <= most)) return value;
+  context.reply.error(error);
+  return std::nullopt;
+}
+
+// Nothing: the error is written.
+std::optional<RestoreOptions> restore_options(CommandContext& context, size_t first) {
+  const Args args = context.args;
+  RestoreOptions options;
+  for (size_t at = first; at < args.size(); ++at) {
+    const bool has_value = at + 1 < args.size();
+    if (same_name(args[at], "REPLACE")) {
+      options.replace = true;
+    } else if (same_name(args[at], "ABSTTL")) {
+      options.from_epoch = true;
+    } else if (same_name(args[at], "IDLETIME") && has_value && !options.frequency) {
+      options.idle_s =
+          option_value(context, ++at, INT64_MAX, "ERR Invalid IDLETIME value, must be >= 0");
+      if (!options.idle_s) return std::nullopt;
+    } else if (same_name(args[at], "FREQ") && has_value && !options.idle_s) {
+      options.frequency =
+          option_value(context, ++at, UINT8_MAX, "ERR Invalid FREQ value, must be >= 0 and <= 255");
+      if (!options.frequency) return std::nullopt;
+    } else {
+      context.reply.error(kSyntaxError);
+      return std::nullopt;
+    }
+  }
+  return options;
+}
+
+// Looks at a whole value before any of it is kept: Redis takes no empty collection and none in
+// which something stands twice.
+class ValueCheck final : public RdbVisitor {
+ public:
+  explicit ValueCheck(uint64_t text_bytes_max) : text_bytes_max_(text_bytes_max) {}
+
+  bool passed() const { return good_ && parts_ > 0; }
+  // Fields or members; 0 for a list or stream.
+  size_t names() const { return names_.size(); }
+
+  void type(ValueType type) override { type_ = type; }
+  void string(std::string_view text) override { count(text); }
+  void element(std::string_view text) override {
+    type_ == ValueType::set ? name(text) : count(text);
+  }
+  void member(std::string_view text, double) override { name(text); }
+  void field(std::string_view text, std::string_view value, uint64_t) override {
+    name(text);
+    count(value);
+  }
+  void stream(StreamValue&& value) override {
+    ++parts_;
+    for (const StreamGroup& group : value.groups) {
+      good_ = good_ && group.name.size() <= coordinator::StreamRef::kGroupBytesMax;
+    }
+  }
+
+ private:
+  void count(std::string_view text) {
+    ++parts_;
+    if (text.size() > text_bytes_max_) good_ = false;
+  }
+  void name(std::string_view text) {
+    count(text);
+    if (good_ && !names_.emplace(text).second) good_ = false;
+  }
+
+  uint64_t text_bytes_max_;
+  ValueType type_{};
+  uint64_t parts_ = 0;
+  bool good_ = true;
+  boost::unordered_flat_set<std::string> names_;
+};
+
+// Returns ValueCheck::names(), or nothing for a bad value.
+std::optional<size_t> check_value(CommandContext& context, const OpenPayload& payload) {
+  RdbInput input(payload.value);
+  const RdbEncoding encoding = encoding_in(payload.dialect, input.byte());
+  ValueCheck check(static_cast<uint64_t>(context.engine.settings().bulk_bytes_max));
+  if (input.ok()) read_value(input, encoding, check);
+  if (!input.ok() || !check.passed()) return std::nullopt;
+  return check.names();
+}
+
+void set_access(CommandContext& context, const KeyRef& key, const RestoreOptions& options) {
+  const storage::EvictionSettings& eviction = context.engine.store().settings().eviction;
+  const uint64_t now_ms = context.now_ms();
+  if (eviction.uses_lfu() && options.frequency) {
+    // The minute, and the counter below it.
+    const uint32_t minute = storage::initial_access(eviction, now_ms) & ~uint32_t{UINT8_MAX};
+    key.entry->set_access(minute | static_cast<uint32_t>(*options.frequency));
+  } else if (!eviction.uses_lfu() && options.idle_s) {
+    constexpr int64_t kIdleMaxS = storage::Entry::kAccessMax / 2;  // so that it can still age
+    const auto idle_s = static_cast<uint32_t>(std::min(*options.idle_s, kIdleMaxS));
+    key.entry->set_access(storage::initial_access(eviction, now_ms) - idle_s);
+  }
+}
+
+// A moment beyond what Redis can say is past there, too.
+bool is_past_expiry(const CommandContext& context, uint64_t expiry_ms) {
+  return expiry_ms > INT64_MAX || (expiry_ms != 0 && expiry_ms <= context.due_ms());
+}
+
+void fill_key(CommandContext& context, const OpenPayload& payload, uint64_t expiry_ms,
+              const RestoreOptions& options) {
+  RdbInput input(payload.value);
+  const RdbEncoding encoding = encoding_in(payload.dialect, input.byte());
+  KeyFiller filler(context.space, context.keys[0], expiry_ms);
+  read_value(input, encoding, filler);
+  const KeyRef key = filler.finish();
+  if (key.exists) set_access(context, key, options);
+}
+
+void dump_command(CommandContext& context) {
+  const KeyRef key = read_key(context, 0);
+  if (!key.exists) return context.reply.null();
+  RdbOutput output;
+  const RdbEncoding encoding = encoding_of(context.space, key);
+  output.encoding(encoding);
+  write_value(output, context.space, key, encoding);
+  context.reply.bulk(seal_payload(output.take()));
+}
+
+// ---- DYN.DUMP
+
+struct DumpOptions {
+  bool early = false, small = false;
+  std::optional<std::string_view> cursor;
+};
+
+std::optional<DumpOptions> dump_options(Args args) {
+  DumpOptions options;
+  size_t at = 2;
+  options.early = at < args.size() && same_name(args[at], "EARLY");
+  if (options.early) ++at;
+  options.small = at + 1 == args.size() && same_name(args[at], "SMALL");
+  if (at + 2 == args.size() && same_name(args[at], "FROM")) options.cursor = args[at + 1];
+  if (at != args.size() && !options.small && !options.cursor) return std::nullopt;
+  return options;
+}
+
+bool is_large_collection(CommandContext& context, const KeyRef& key) {
+  const storage::Collection* const elements = key.entry->collection();
+  return key.type() != storage::ElementType::string && elements != nullptr &&
+         context.engine.store().is_large(*elements);
+}
+
+RdbKey file_key(const KeyRef& key, RdbEncoding encoding) {
+  return {.name = std::string(key.key.name), .encoding = encoding, .expiry_ms = key.expiry_ms()};
+}
+
+// The reply: the head if the cursor is empty, the number of items, their bytes, and the next
+// cursor, which is empty after the last piece.
+void dump_piece(CommandContext& context, const KeyRef& key, RdbEncoding encoding,
+                std::string_view from) {
+  PieceCursor cursor{.encoding = encoding};
+  RdbOutput head, body, next;
+  if (from.empty()) {
+    begin_key(head, file_key(key, encoding));
+    write_piece_head(head, encoding);
+  } else {
+    RdbInput input(from);
+    cursor.encoding = static_cast<RdbEncoding>(input.byte());
+    cursor.position.ms = input.fixed64();
+    cursor.position.sequence = input.fixed64();
+    if (!input.ok() || type_of(cursor.encoding) != type_of(encoding)) {
+      return context.reply.error("ERR invalid cursor");
+    }
+  }
+  const WrittenPiece piece =
+      write_piece(body, context.space, key, cursor, 2 * piece_bytes(context.engine));
+  if (!piece.last) {
+    next.encoding(cursor.encoding);
+    next.fixed64(cursor.position.ms);
+    next.fixed64(cursor.position.sequence);
+  }
+  context.reply.array(4);
+  context.reply.bulk(head.take());
+  context.reply.integer(static_cast<int64_t>(piece.items));
+  context.reply.bulk(body.take());
+  context.reply.bulk(next.take());
+}
+
+// The key as it stands in an RDB file. EARLY: in one of version 9. SMALL: for a large collection
+// the reply is an integer instead, which is the version of a list or stream and otherwise 0. FROM:
+// a piece of a collection.
+void dyn_dump_command(CommandContext& context) {
+  const auto options = dump_options(context.args);
+  if (!options) return context.reply.error(kSyntaxError);
+  const KeyRef key = context.open(0);  // no hit: clients have no part in it
+  if (!key.exists) return context.reply.null();
+  const storage::ElementType type = key.type();
+  if (options->cursor && type == storage::ElementType::string) return context.reply.null();
+  const bool in_pieces = options->cursor || (options->small && is_large_collection(context, key));
+  const RdbEncoding own =
+      in_pieces ? encoding_of_pieces(context.space, key) : encoding_of(context.space, key);
+  const RdbEncoding encoding = options->early ? early_encoding(own) : own;
+  if (options->cursor) return dump_piece(context, key, encoding, *options->cursor);
+  if (encoding != own) context.engine.outlets().note_details(context.keys[0]);
+  if (in_pieces) {
+    const bool ordered = type == storage::ElementType::list || type == storage::ElementType::stream;
+    return context.reply.integer(ordered ? static_cast<int64_t>(context.space.version(key) >> 1)
+                                         : 0);
+  }
+  RdbOutput output;
+  begin_key(output, file_key(key, encoding));
+  write_value(output, context.space, key, encoding);
+  context.reply.bulk(output.take());
+}
+
+// ---- RESTORE and DYN.RESTORE
+
+constexpr std::string_view kBadDataFormat = "ERR Bad data format";
+
+struct RestoreValue {
+  OpenPayload payload{};
+  uint64_t expiry_ms = 0;
+  size_t names = 0;  // ValueCheck::names()
+};
+
+// Nothing: the error is written.
+std::optional<RestoreValue> value_to_restore(CommandContext& context,
+                                             const RestoreOptions& options) {
+  const auto ttl_ms = option_value(context, 2, INT64_MAX, "ERR Invalid TTL value, must be >= 0");
+  if (!ttl_ms) return std::nullopt;
+  const auto payload = open_payload(context.args[3]);
+  const auto names = payload ? check_value(context, *payload) : std::nullopt;
+  if (!payload || !names) {
+    context.reply.error(payload ? kBadDataFormat
+                                : "ERR DUMP payload version or checksum are wrong");
+    return std::nullopt;
+  }
+  const uint64_t from_ms = *ttl_ms == 0 || options.from_epoch ? 0 : context.now_ms();
+  return RestoreValue{*payload, from_ms + static_cast<uint64_t>(*ttl_ms), *names};
+}
+
+void restore_key(CommandContext& context, size_t first_option) {
+  const auto options = restore_options(context, first_option);
+  if (!options) return;
+  KeyRef old = context.open(0);
+  if (old.exists && !options->replace) {
+    return context.reply.error("BUSYKEY Target key name already exists.");
+  }
+  const auto value = value_to_restore(context, *options);
+  if (!value) return;
+  if (old.exists) context.space.remove(old);
+  if (!is_past_expiry(context, value->expiry_ms)) {
+    fill_key(context, value->payload, value->expiry_ms, *options);
+  }
+  context.reply.ok();
+}
+
+void restore_command(CommandContext& context) { restore_key(context, 4); }
+
+void add_piece(CommandContext& context, const RestoreOptions& options) {
+  const auto value = value_to_restore(context, options);
+  if (!value) return;
+  const RdbEncoding encoding =
+      encoding_in(value->payload.dialect, static_cast<uint8_t>(value->payload.value.front()));
+  // All fields of the earlier pieces may have expired.
+  const bool expiring = encoding == RdbEncoding::hash_expiring;
+  KeyRef key = context.open(0);
+  if (!key.exists && !expiring) {
+    return context.reply.error("ERR the key was removed before its last piece");
+  }
+  const auto type = type_of(encoding);
+  if (type == ValueType::string ||
+      (key.exists && type != type_of(encoding_of_pieces(context.space, key)))) {
+    return context.reply.error(kBadDataFormat);
+  }
+  if (is_past_expiry(context, value->expiry_ms)) {
+    if (key.exists) context.space.remove(key);
+    return context.reply.ok();
+  }
+  const size_t before = key.exists ? context.space.size(key) : 0;
+  fill_key(context, value->payload, value->expiry_ms, options);
+  key = context.open(0);
+  const bool repeats = !expiring && key.exists && context.space.size(key) < before + value->names;
+  repeats ? context.reply.error(kBadDataFormat) : context.reply.ok();
+}
+
+// The session holds a lock on the key from the first piece to the last (piece_restore.h).
+void dyn_restore_command(CommandContext& context) {
+  constexpr size_t kFirstOption = 5;
+  const std::string_view position = context.args[4];
+  if (same_name(position, "FIRST")) return restore_key(context, kFirstOption);
+  if (!same_name(position, "NEXT") && !same_name(position, "LAST")) {
+    return context.reply.error(kSyntaxError);
+  }
+  if (const auto options = restore_options(context, kFirstOption)) add_piece(context, *options);
+}
+
+// ---- the table's entries
+
+using command_flag::kAsking;
+using command_flag::kDenyOom;
+using command_flag::kNoMulti;
+using command_flag::kNoScript;
+using command_flag::kReadonly;
+using command_flag::kWrite;
+
+constexpr CommandSpec kDumpGenericCommands[] = {
+    CommandSpec("dump", 2, kReadonly, kKeyRead, &dump_command, "key", "2.6.0",
+                "O(1) to access the key and additional O(N*M) to serialize it, where N is the "
+                "number of Redis objects composing the value and M their average size. For small "
+                "string values the time complexity is thus O(1)+O(1*M) where M is small, so simply "
+                "O(1).",
+                "Returns a serialized representation of the value stored at a key.",
+                {.tips = kNondeterministicTips}),
+    CommandSpec("restore", -4, kWrite | kDenyOom, kKeyOverwritten, &restore_command, kRestoreSyntax,
+                "2.6.0", kRestoreComplexity,
+                "Creates a key from the serialized representation of a value.",
+                {.categories = acl_category::kKeyspace | acl_category::kDangerous,
+                 .history = kRestoreHistory,
+                 .restores = true}),
+};
+
+constexpr CommandSpec kDumpServerCommands[] = {
+    CommandSpec("restore-asking", -4, kWrite | kDenyOom | kAsking, kKeyOverwritten,
+                &restore_command, kRestoreSyntax, "3.0.0", kRestoreComplexity,
+                "An internal command for migrating keys in a cluster.",
+                {.categories = acl_category::kKeyspace | acl_category::kDangerous,
+                 .history = kRestoreHistory,
+                 .doc_flags = doc_flag::kSyscmd,
+                 .restores = true}),
+};
+
+constexpr CommandSpec kDumpDynamoCommands[] = {
+    CommandSpec("dyn.dump", -2, kReadonly, kKeyRead, &dyn_dump_command,
+                "key EARLY? part<SMALL|FROM=cursor>?", "0.1.0",
+                "O(N) where N is the number of elements",
+                "Returns a key with its expiry and value as it stands in an RDB file."),
+    CommandSpec(
+        "dyn.restore", -5, kWrite | kDenyOom | kNoMulti | kNoScript, kKeyOverwritten,
+        &dyn_restore_command,
+        "key ttl:integer serialized-value position<FIRST|NEXT|LAST> REPLACE? ABSTTL? "
+        "IDLETIME=seconds:integer? FREQ=frequency:integer?",
+        "0.5.0", "O(N) where N is the number of elements in the piece",
+        "Restores a collection in pieces. The key is locked from the first to the last.",
+        {.categories = acl_category::kKeyspace | acl_category::kDangerous, .restores = true}),
+};
+
+}  // namespace
+
+void register_dump_commands(CommandTable& table) {
+  table.add("generic", acl_category::kKeyspace, kDumpGenericCommands);
+  table.add("server", 0, kDumpServerCommands);
+  table.add("dynamo", 0, kDumpDynamoCommands);
+}
+
+}  // namespace quorate::redis

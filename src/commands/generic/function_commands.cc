@@ -1,0 +1,361 @@
+// FUNCTION: the libraries of functions of the whole cluster; FCALL is in script_commands.cc.
+// Source: Redis 7.2 functions.c.
+#include <algorithm>
+#include <array>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/ask_control.h"
+#include "quorate/dispatch/engine/help.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/routing/node_requests.h"
+#include "quorate/dispatch/routing/request_checks.h"
+#include "quorate/dispatch/scripts/command_times.h"
+#include "quorate/dispatch/scripts/function_libraries.h"
+#include "quorate/dispatch/session/script_run.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/protocol/table/glob.h"
+#include "quorate/protocol/table/spec_parts.h"
+#include "quorate/rdb/dump_payload.h"
+#include "quorate/rdb/rdb_file.h"
+
+namespace quorate::redis {
+namespace {
+
+using LibraryChanges = cluster::SharedTexts;  // without code: deleted
+using LoadedLibraries = std::vector<std::shared_ptr<const FunctionLibrary>>;
+
+constexpr std::array<std::string_view, 37> kFunctionHelp{
+    "LOAD [REPLACE] <FUNCTION CODE>",
+    "    Create a new library with the given library name and code.",
+    "DELETE <LIBRARY NAME>",
+    "    Delete the given library.",
+    "LIST [LIBRARYNAME PATTERN] [WITHCODE]",
+    "    Return general information on all the libraries:",
+    "    * Library name",
+    "    * The engine used to run the Library",
+    "    * Library description",
+    "    * Functions list",
+    "    * Library code (if WITHCODE is given)",
+    "    It also possible to get only function that matches a pattern using LIBRARYNAME argument.",
+    "STATS",
+    "    Return information about the current function running:",
+    "    * Function name",
+    "    * Command used to run the function",
+    "    * Duration in MS that the function is running",
+    "    If no function is running, return nil",
+    "    In addition, returns a list of available engines.",
+    "KILL",
+    "    Kill the current running function.",
+    "FLUSH [ASYNC|SYNC]",
+    "    Delete all the libraries.",
+    "    When called without the optional mode argument, the behavior is determined by the",
+    "    lazyfree-lazy-user-flush configuration directive. Valid modes are:",
+    "    * ASYNC: Asynchronously flush the libraries.",
+    "    * SYNC: Synchronously flush the libraries.",
+    "DUMP",
+    "    Return a serialized payload representing the current libraries, can be restored using "
+    "FUNCTION RESTORE command",
+    "RESTORE <PAYLOAD> [FLUSH|APPEND|REPLACE]",
+    "    Restore the libraries represented by the given payload, it is possible to give a restore "
+    "policy to",
+    "    control how to handle existing libraries (default APPEND):",
+    "    * FLUSH: delete all existing libraries.",
+    "    * APPEND: appends the restored libraries to the existing libraries. On collision, abort.",
+    "    * REPLACE: appends the restored libraries to the existing libraries, On collision, "
+    "replace the old",
+    "      libraries with the new libraries (notice that even on this option there is a chance of "
+    "failure",
+    "      in case of functions name collision with another library).",
+};
+
+void change_libraries(CommandContext& context, LibraryChanges changes, std::string reply) {
+  change_texts(
+      context, cluster::TextKind::function_library,
+      [changes = std::move(changes)](const auto&) { return changes; }, std::move(reply));
+}
+
+LibraryChanges deletion_of_all(ShardEngine& engine) {
+  LibraryChanges changes;
+  for (const auto& [name, library] : engine.functions().all()) changes[name] = {};
+  return changes;
+}
+
+enum class RestorePolicy : uint8_t { append, replace, flush };
+
+std::optional<RestorePolicy> restore_policy(CommandContext& context) {
+  if (context.args.size() == 3 || same_name(context.args[3], "APPEND"))
+    return RestorePolicy::append;
+  if (same_name(context.args[3], "REPLACE")) return RestorePolicy::replace;
+  if (same_name(context.args[3], "FLUSH")) return RestorePolicy::flush;
+  context.reply.error(
+      "ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.");
+  return std::nullopt;
+}
+
+// The libraries of a payload. The error is the text of a reply.
+runtime::Result<LoadedLibraries> load_payload(ShardEngine& engine, std::string_view payload) {
+  const auto bytes = open_payload(payload);
+  if (!bytes) return runtime::fail("ERR DUMP payload version or checksum are wrong");
+  LoadedLibraries libraries;
+  RdbInput input(bytes->value);
+  std::string scratch;
+  while (input.remaining() > 0) {
+    if (input.byte() != kFunctionsInFile) return runtime::fail("ERR given type is not a function");
+    const std::string code(input.string(scratch));
+    if (!input.ok()) return runtime::fail("ERR Failed loading library");
+    auto library = engine.functions().load(code, FunctionLibraries::Replace::yes);
+    if (!library) return std::unexpected(library.error());
+    libraries.push_back(*std::move(library));
+  }
+  return libraries;
+}
+
+// Why they cannot be added to those there are; nothing if they can.
+std::optional<std::string> collision(ShardEngine& engine, const LoadedLibraries& libraries,
+                                     RestorePolicy policy) {
+  if (policy == RestorePolicy::flush) return std::nullopt;
+  const auto& known = engine.functions().all();
+  std::set<std::string> replaced;
+  for (const auto& library : libraries) {
+    if (policy == RestorePolicy::append && known.contains(library->name)) {
+      return "ERR Library " + library->name + " already exists";
+    }
+    replaced.insert(library->name);
+  }
+  for (const auto& library : libraries) {
+    const auto taken = engine.functions().taken_name(*library, replaced);
+    if (taken) return "ERR Function " + *taken + " already exists";
+  }
+  return std::nullopt;
+}
+
+void write_library(ReplyWriter& reply, const FunctionLibrary& library, bool with_code) {
+  reply.map(with_code ? 4 : 3);
+  reply.bulk("library_name");
+  reply.bulk(library.name);
+  reply.bulk("engine");
+  reply.bulk("LUA");
+  reply.bulk("functions");
+  reply.array(library.functions.size());
+  for (const auto& [script, description] : library.functions) {
+    reply.map(3);
+    reply.bulk("name");
+    reply.bulk(script->name);
+    reply.bulk("description");
+    description ? reply.bulk(*description) : reply.null();
+    reply.bulk("flags");
+    const auto has = [&](const NamedBit& flag) { return script->has(flag.bit); };
+    reply.set(static_cast<size_t>(std::ranges::count_if(kScriptFlags, has)));
+    for (const NamedBit& flag : kScriptFlags) {
+      if (has(flag)) reply.simple(flag.name);
+    }
+  }
+  if (!with_code) return;
+  reply.bulk("library_code");
+  reply.bulk(library.code);
+}
+
+// A script that is busy.
+struct BusyScript {
+  bool is_function = false;
+  std::string name;
+  std::vector<std::string> command;
+  uint64_t us = 0;
+};
+
+std::optional<BusyScript> busy_script_of(ShardEngine& engine) {
+  const std::shared_ptr<ScriptRun> run = engine.scripts().busy();
+  if (run == nullptr) return std::nullopt;
+  const Args command = run->command();
+  return BusyScript{run->script().is_function, run->script().name,
+                    std::vector<std::string>(command.begin(), command.end()),
+                    engine.times().now_us() - run->began_us()};
+}
+
+void write_busy_script(ReplyWriter& reply, const std::optional<BusyScript>& running) {
+  reply.bulk("running_script");
+  if (!running) return reply.null();
+  reply.map(3);
+  reply.bulk("name");
+  reply.bulk(running->name);
+  reply.bulk("command");
+  reply.array(running->command.size());
+  for (const std::string& word : running->command) reply.bulk(word);
+  reply.bulk("duration_ms");
+  reply.integer(static_cast<int64_t>(running->us / 1000));
+}
+
+void function_load_command(CommandContext& context) {
+  using Replace = FunctionLibraries::Replace;
+  auto replace = Replace::no;
+  for (const std::string_view option : context.args.subspan(2, context.args.size() - 3)) {
+    if (!same_name(option, "REPLACE")) {
+      return context.reply.error("ERR Unknown option given: " + std::string(option));
+    }
+    replace = Replace::yes;
+  }
+  const std::string code(context.args.back());
+  const auto library = context.engine.functions().load(code, replace);
+  if (!library) return context.reply.error(library.error().message);
+  const std::string& name = (*library)->name;
+  if (const auto taken = context.engine.functions().taken_name(**library, {name})) {
+    return context.reply.error("ERR Function " + *taken + " already exists");
+  }
+  change_libraries(context, {{name, code}},
+                   "$" + std::to_string(name.size()) + "\r\n" + name + "\r\n");
+}
+
+void function_delete_command(CommandContext& context) {
+  const std::string name(context.args[2]);
+  if (!context.engine.functions().all().contains(name)) {
+    return context.reply.error("ERR Library not found");
+  }
+  change_libraries(context, {{name, {}}}, std::string(reply::kOk));
+}
+
+void function_flush_command(CommandContext& context) {
+  const Args args = context.args;
+  if (args.size() > 3) return reply_wrong_subcommand(context, "FUNCTION");
+  if (args.size() == 3 && !same_name(args[2], "SYNC") && !same_name(args[2], "ASYNC")) {
+    return context.reply.error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
+  }
+  change_libraries(context, deletion_of_all(context.engine), std::string(reply::kOk));
+}
+
+void function_list_command(CommandContext& context) {
+  const Args args = context.args;
+  std::optional<std::string_view> pattern;
+  bool with_code = false;
+  for (size_t i = 2; i < args.size(); ++i) {
+    if (!with_code && same_name(args[i], "WITHCODE")) {
+      with_code = true;
+    } else if (!pattern && same_name(args[i], "LIBRARYNAME")) {
+      if (++i == args.size()) {
+        return context.reply.error("ERR library name argument was not given");
+      }
+      pattern = args[i];
+    } else {
+      return context.reply.error("ERR Unknown argument " + std::string(args[i]));
+    }
+  }
+  LoadedLibraries libraries;
+  for (const auto& [name, library] : context.engine.functions().all()) {
+    if (!pattern || glob_match(*pattern, name, true)) libraries.push_back(library);
+  }
+  context.reply.array(libraries.size());
+  for (const auto& library : libraries) write_library(context.reply, *library, with_code);
+}
+
+void function_stats_command(CommandContext& context) {
+  context.engine.on_every_shard<std::optional<BusyScript>>(
+      busy_script_of, [libraries = context.engine.functions().all().size(),
+                       functions = context.engine.functions().functions(),
+                       finish = std::make_shared<Finish>(context.defer())](const auto& shards) {
+        const auto found = std::ranges::find_if(shards, &std::optional<BusyScript>::has_value);
+        const auto running = found == shards.end() ? std::nullopt : *found;
+        (*finish)([&](ReplyWriter& reply) {
+          if (running && !running->is_function) return reply.error(busy_text("SCRIPT KILL"));
+          reply.map(2);
+          write_busy_script(reply, running);
+          reply.bulk("engines");
+          reply.map(1);
+          reply.bulk("LUA");
+          reply.map(2);
+          reply.bulk("libraries_count");
+          reply.integer(static_cast<int64_t>(libraries));
+          reply.bulk("functions_count");
+          reply.integer(static_cast<int64_t>(functions));
+        });
+      });
+}
+
+void function_dump_command(CommandContext& context) {
+  RdbOutput output;
+  for (const auto& [name, library] : context.engine.functions().all()) {
+    output.byte(kFunctionsInFile);
+    output.text(library->code);
+  }
+  context.reply.bulk(seal_payload(output.take()));
+}
+
+void function_restore_command(CommandContext& context) {
+  if (context.args.size() > 4) return reply_wrong_subcommand(context, "FUNCTION");
+  const auto policy = restore_policy(context);
+  if (!policy) return;
+  const auto libraries = load_payload(context.engine, context.args[2]);
+  if (!libraries) return context.reply.error(libraries.error().message);
+  const auto problem = collision(context.engine, *libraries, *policy);
+  if (problem) return context.reply.error(*problem);
+  LibraryChanges changes;
+  if (*policy == RestorePolicy::flush) changes = deletion_of_all(context.engine);
+  for (const auto& library : *libraries) changes[library->name] = library->code;
+  change_libraries(context, std::move(changes), std::string(reply::kOk));
+}
+
+void function_help_command(CommandContext& context) {
+  reply_help(context.reply, "FUNCTION", kFunctionHelp);
+}
+
+// ---- the table's entries
+
+using command_flag::kAllowBusy;
+using command_flag::kDenyOom;
+using command_flag::kLoading;
+using command_flag::kNoScript;
+using command_flag::kStale;
+using command_flag::kWrite;
+
+constexpr std::string_view kListTips[] = {"nondeterministic_output_order"};
+
+constexpr std::string_view kStatsTips[] = {"nondeterministic_output", "request_policy:all_shards",
+                                           "response_policy:special"};
+
+constexpr CommandSpec kFunctionSubcommands[] = {
+    CommandSpec("delete", 3, kNoScript | kWrite, {}, &function_delete_command, "library-name",
+                "7.0.0", "O(1)", "Deletes a library and its functions.",
+                {.tips = kAllNodesSucceedTips, .everywhere = true}),
+    CommandSpec("dump", 2, kNoScript, {}, &function_dump_command, "", "7.0.0",
+                "O(N) where N is the number of functions",
+                "Dumps all libraries into a serialized binary payload."),
+    CommandSpec("flush", -2, kNoScript | kWrite, {}, &function_flush_command,
+                "flush-type<ASYNC|SYNC>?", "7.0.0",
+                "O(N) where N is the number of functions deleted", "Deletes all libraries.",
+                {.tips = kAllNodesSucceedTips, .everywhere = true}),
+    CommandSpec("help", 2, kLoading | kStale, {}, &function_help_command, "", "7.0.0", "O(1)",
+                "Returns helpful text about the different subcommands."),
+    CommandSpec("list", -2, kNoScript, {}, &function_list_command,
+                "LIBRARYNAME=library-name-pattern? WITHCODE?", "7.0.0",
+                "O(N) where N is the number of functions",
+                "Returns information about all libraries.", {.tips = kListTips}),
+    CommandSpec("load", -3, kNoScript | kWrite | kDenyOom, {}, &function_load_command,
+                "REPLACE? function-code", "7.0.0",
+                "O(1) (considering compilation time is redundant)", "Creates a library.",
+                {.tips = kAllNodesSucceedTips, .everywhere = true}),
+    CommandSpec("restore", -3, kNoScript | kWrite | kDenyOom, {}, &function_restore_command,
+                "serialized-value policy<FLUSH|APPEND|REPLACE>?", "7.0.0",
+                "O(N) where N is the number of functions on the payload",
+                "Restores all libraries from a payload.",
+                {.tips = kAllNodesSucceedTips, .everywhere = true}),
+    CommandSpec("stats", 2, kNoScript | kAllowBusy, {}, &function_stats_command, "", "7.0.0",
+                "O(1)", "Returns information about a function during execution.",
+                {.tips = kStatsTips}),
+};
+
+constexpr CommandSpec kFunctionCommands[] = {
+    CommandSpec("function", -2, 0, {}, nullptr, "", "7.0.0", "Depends on subcommand.",
+                "A container for function commands.", {.subcommands = kFunctionSubcommands}),
+};
+
+}  // namespace
+
+void register_function_commands(CommandTable& table) {
+  table.add("scripting", acl_category::kScripting, kFunctionCommands);
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,368 @@
+// Commands on keys of any type. Source: Redis 7.2 db.c and expire.c.
+#include <optional>
+#include <string>
+
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/read_key.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/routing/request_checks.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/protocol/table/spec_parts.h"
+
+namespace quorate::redis {
+namespace {
+
+using coordinator::KeyRef;
+using Touch = coordinator::KeySpace::Touch;
+
+constexpr size_t kExpireOptionsBegin = 3;
+constexpr int64_t kNoKey = -2;
+constexpr int64_t kNoExpiry = -1;
+
+struct ExpireOptions {
+  bool nx = false, xx = false, gt = false, lt = false;
+};
+
+std::optional<ExpireOptions> expire_options(CommandContext& context) {
+  ExpireOptions options;
+  for (const std::string_view option : context.args.subspan(kExpireOptionsBegin)) {
+    if (same_name(option, "NX")) {
+      options.nx = true;
+    } else if (same_name(option, "XX")) {
+      options.xx = true;
+    } else if (same_name(option, "GT")) {
+      options.gt = true;
+    } else if (same_name(option, "LT")) {
+      options.lt = true;
+    } else {
+      context.reply.error("ERR Unsupported option " + std::string(option));
+      return std::nullopt;
+    }
+  }
+  if (options.nx && (options.xx || options.gt || options.lt)) {
+    context.reply.error("ERR NX and XX, GT or LT options at the same time are not compatible");
+    return std::nullopt;
+  }
+  if (options.gt && options.lt) {
+    context.reply.error("ERR GT and LT options at the same time are not compatible");
+    return std::nullopt;
+  }
+  return options;
+}
+
+// Whether a key that expires at `current_ms` (0: never) may get the expiry `wanted_ms`.
+bool allows(const ExpireOptions& options, uint64_t current_ms, int64_t wanted_ms) {
+  const bool persistent = current_ms == 0;
+  const auto current = static_cast<int64_t>(current_ms);
+  if (options.nx && !persistent) return false;
+  if (options.xx && persistent) return false;
+  if (options.gt && (persistent || wanted_ms <= current)) return false;
+  if (options.lt && !persistent && wanted_ms >= current) return false;
+  return true;
+}
+
+void expire(CommandContext& context, TimeForm form) {
+  const auto options = expire_options(context);
+  if (!options) return;
+  const auto moment = expiry_argument(context, 2, form);
+  if (!moment) return;
+  KeyRef key = context.open(0);
+  if (!key.exists || !allows(*options, key.expiry_ms(), *moment)) return context.reply.integer(0);
+  if (*moment <= static_cast<int64_t>(context.due_ms())) {
+    context.space.remove(key);
+  } else {
+    context.space.set_expiry(key, static_cast<uint64_t>(*moment));
+  }
+  context.reply.integer(1);
+}
+
+// Answers when the key expires, in `form`.
+void reply_expiry(CommandContext& context, TimeForm form) {
+  const KeyRef key = examine_key(context, 0);
+  if (!key.exists) return context.reply.integer(kNoKey);
+  if (key.expiry_ms() == 0) return context.reply.integer(kNoExpiry);
+  uint64_t ms = key.expiry_ms();
+  if (form.from == TimeForm::From::now) ms -= context.now_ms();  // a key that exists has time left
+  const bool seconds = form.unit == TimeForm::Unit::seconds;
+  context.reply.integer(static_cast<int64_t>(seconds ? (ms + 500) / 1000 : ms));
+}
+
+enum class Existing : uint8_t { replaced, kept };
+
+enum class Source : uint8_t { kept, removed };
+
+// The value of the first key, or the part of it that is here, goes to the second. Whether it did.
+bool give_value(CommandContext& context, KeyRef& from, Existing existing, Source source) {
+  if (!from.exists) return context.goes_on();  // its time has come meanwhile
+  KeyRef to = context.open(1);
+  if (!context.goes_on()) {
+    if (to.exists && existing == Existing::kept) return false;
+    if (to.exists) context.space.remove(to);
+  }
+  const bool removes = source == Source::removed;
+  if (!context.is_away(0)) {
+    removes ? context.space.rename(from, to) : context.space.copy(from, to);
+    return true;
+  }
+  const bool all = context.give_part(from, to) == CommandContext::Part::last;
+  if (all && removes) {
+    const bool moves = context.spec.second_database != nullptr;
+    context.then({"dyn.remove", std::string(context.args[1]), moves ? "move_from" : "rename_from"});
+  }
+  return true;
+}
+
+// Nothing if the error is written, else whether the key has its new name.
+std::optional<bool> rename_key(CommandContext& context, Existing existing) {
+  KeyRef from = context.open(0);
+  if (!from.exists && !context.goes_on()) {
+    context.reply.error("ERR no such key");
+    return std::nullopt;
+  }
+  if (context.args[1] == context.args[2]) return existing == Existing::replaced;
+  return give_value(context, from, existing, Source::removed);
+}
+
+void rename_command(CommandContext& context) {
+  if (rename_key(context, Existing::replaced)) context.reply.ok();
+}
+
+void renamenx_command(CommandContext& context) {
+  if (const auto renamed = rename_key(context, Existing::kept)) {
+    context.reply.integer(*renamed ? 1 : 0);
+  }
+}
+
+void copy_command(CommandContext& context) {
+  Existing existing = Existing::kept;
+  const Args args = context.args;
+  for (size_t at = 3; at < args.size(); ++at) {
+    if (same_name(args[at], "REPLACE")) {
+      existing = Existing::replaced;
+    } else if (same_name(args[at], "DB") && at + 1 < args.size()) {
+      const auto db = integer_argument(context, ++at);
+      if (!db) return;
+      if (*db < 0 || *db >= static_cast<int64_t>(context.engine.settings().databases)) {
+        return context.reply.error("ERR DB index is out of range");
+      }
+    } else {
+      return context.reply.error(kSyntaxError);
+    }
+  }
+  if (args[1] == args[2] && context.keys[0].db == context.keys[1].db) {
+    return context.reply.error("ERR source and destination objects are the same");
+  }
+  KeyRef from = context.open(0);
+  const bool copied = give_value(context, from, existing, Source::kept);
+  context.reply.integer(copied ? 1 : 0);
+}
+
+void move_command(CommandContext& context) {
+  const auto db = integer_argument(context, 2);
+  if (!db) return;
+  if (*db < 0 || *db >= static_cast<int64_t>(context.engine.settings().databases)) {
+    return context.reply.error("ERR DB index is out of range");
+  }
+  if (context.keys[0].db == context.keys[1].db) {
+    return context.reply.error("ERR source and destination objects are the same");
+  }
+  KeyRef from = context.open(0);
+  const bool moves = give_value(context, from, Existing::kept, Source::removed);
+  context.reply.integer(moves ? 1 : 0);
+}
+
+void del_command(CommandContext& context) {
+  int64_t removed = 0;
+  for (const object::Key& name : context.keys) {
+    KeyRef key = context.space.open(name, Touch::no);
+    if (!key.exists) continue;
+    context.space.remove(key);
+    ++removed;
+  }
+  context.reply.integer(removed);
+}
+
+void exists_command(CommandContext& context) {
+  int64_t found = 0;
+  for (size_t i = 0; i < context.keys.size(); ++i) found += examine_key(context, i).exists ? 1 : 0;
+  context.reply.integer(found);
+}
+
+// Its purpose is to leave a trace, so CLIENT NO-TOUCH does not concern it.
+void touch_command(CommandContext& context) {
+  int64_t found = 0;
+  for (const object::Key& name : context.keys) {
+    found += counted(context, context.space.open(name, Touch::yes)).exists ? 1 : 0;
+  }
+  context.reply.integer(found);
+}
+
+void type_command(CommandContext& context) {
+  const KeyRef key = examine_key(context, 0);
+  context.reply.simple(key.exists ? type_name(key.type()) : "none");
+}
+
+void expire_command(CommandContext& context) { expire(context, kSecondsFromNow); }
+void pexpire_command(CommandContext& context) { expire(context, kMillisecondsFromNow); }
+void expireat_command(CommandContext& context) { expire(context, kUnixSeconds); }
+void pexpireat_command(CommandContext& context) { expire(context, kUnixMilliseconds); }
+
+void ttl_command(CommandContext& context) { reply_expiry(context, kSecondsFromNow); }
+void pttl_command(CommandContext& context) { reply_expiry(context, kMillisecondsFromNow); }
+void expiretime_command(CommandContext& context) { reply_expiry(context, kUnixSeconds); }
+void pexpiretime_command(CommandContext& context) { reply_expiry(context, kUnixMilliseconds); }
+
+void persist_command(CommandContext& context) {
+  KeyRef key = context.open(0);
+  const bool expires = key.exists && key.expiry_ms() != 0;
+  if (expires) context.space.set_expiry(key, 0);
+  context.reply.integer(expires ? 1 : 0);
+}
+
+// ---- the table's entries
+
+using command_flag::kDenyOom;
+using command_flag::kFast;
+using command_flag::kNoScript;
+using command_flag::kReadonly;
+using command_flag::kSkipSlowlog;
+using command_flag::kWrite;
+
+constexpr HistoryEntry kExistsHistory[] = {
+    {"3.0.3", "Accepts multiple `key` arguments."},
+};
+
+constexpr HistoryEntry kExpireHistory[] = {
+    {"7.0.0", "Added options: `NX`, `XX`, `GT` and `LT`."},
+};
+
+constexpr HistoryEntry kPttlHistory[] = {
+    {"2.8.0", "Added the -2 reply."},
+};
+
+constexpr KeySpec kCopyKeys[] = {
+    {.flags = key_flag::kRo | key_flag::kAccess},
+    {.flags = key_flag::kOw | key_flag::kUpdate, .index = 2},
+};
+
+constexpr KeySpec kMoveKeys[] = {
+    // in two databases
+    {.flags = key_flag::kRw | key_flag::kAccess | key_flag::kDelete},
+    {.flags = key_flag::kOw | key_flag::kUpdate},
+};
+
+constexpr KeySpec kRenameKeys[] = {
+    {.flags = key_flag::kRw | key_flag::kAccess | key_flag::kDelete},
+    {.flags = key_flag::kOw | key_flag::kUpdate, .index = 2},
+};
+
+constexpr KeySpec kRenamenxKeys[] = {
+    {.flags = key_flag::kRw | key_flag::kAccess | key_flag::kDelete},
+    {.flags = key_flag::kOw | key_flag::kInsert, .index = 2},
+};
+
+constexpr HistoryEntry kRenameHistory[] = {
+    {"3.2.0",
+     "The command no longer returns an error when source and destination names are the "
+     "same."},
+};
+
+int64_t database_in_move(Args args, uint16_t) {
+  return object::parse_integer(args[2]).value_or(-1);
+}
+
+int64_t database_in_copy(Args args, uint16_t of_client) {
+  int64_t database = of_client;
+  for (size_t at = 3; at + 1 < args.size(); ++at) {
+    if (same_name(args[at], "DB")) database = object::parse_integer(args[at + 1]).value_or(-1);
+  }
+  return database;
+}
+
+constexpr CommandSpec kGenericGenericCommands[] = {
+    CommandSpec("copy", -3, kWrite | kDenyOom, kCopyKeys, &copy_command,
+                "source:key destination:key DB=destination-db:integer? REPLACE?", "6.2.0",
+                "O(N) worst case for collections, where N is the number of nested items. O(1) for "
+                "string values.",
+                "Copies the value of a key to a new key.",
+                {.second_database = &database_in_copy, .gives_value = true}),
+    CommandSpec("move", 3, kWrite | kFast, kMoveKeys, &move_command, "key db:integer", "1.0.0",
+                "O(1)", "Moves a key to another database.",
+                {.second_database = &database_in_move, .gives_value = true}),
+    CommandSpec("del", -2, kWrite, kKeysRemoved, &del_command, "key*", "1.0.0",
+                "O(N) where N is the number of keys that will be removed. When a key to remove "
+                "holds a value other than a string, the individual complexity for this key is "
+                "O(M) where M is the number of elements in the list, set, sorted set or hash. "
+                "Removing a single key that holds a string value is O(1).",
+                "Deletes one or more keys.",
+                {.tips = kSumOverShardsTips, .per_key = "del", .combine = Combine::sum}),
+    CommandSpec("exists", -2, kReadonly | kFast, kKeysExamined, &exists_command, "key*", "1.0.0",
+                "O(N) where N is the number of keys to check.",
+                "Determines whether one or more keys exist.",
+                {.tips = kSumOverShardsTips,
+                 .history = kExistsHistory,
+                 .per_key = "exists",
+                 .combine = Combine::sum}),
+    CommandSpec("expire", -3, kWrite | kFast, kKeyRetimed, &expire_command,
+                "key seconds:integer condition<NX|XX|GT|LT>?@7.0.0", "1.0.0", "O(1)",
+                "Sets the expiration time of a key in seconds.", {.history = kExpireHistory}),
+    CommandSpec("expireat", -3, kWrite | kFast, kKeyRetimed, &expireat_command,
+                "key unix-time-seconds:unix-time condition<NX|XX|GT|LT>?@7.0.0", "1.2.0", "O(1)",
+                "Sets the expiration time of a key to a Unix timestamp.",
+                {.history = kExpireHistory}),
+    CommandSpec("expiretime", 2, kReadonly | kFast, kKeyRead, &expiretime_command, "key", "7.0.0",
+                "O(1)", "Returns the expiration time of a key as a Unix timestamp."),
+    CommandSpec("persist", 2, kWrite | kFast, kKeyRetimed, &persist_command, "key", "2.2.0", "O(1)",
+                "Removes the expiration time of a key."),
+    CommandSpec("pexpire", -3, kWrite | kFast, kKeyRetimed, &pexpire_command,
+                "key milliseconds:integer condition<NX|XX|GT|LT>?@7.0.0", "2.6.0", "O(1)",
+                "Sets the expiration time of a key in milliseconds.", {.history = kExpireHistory}),
+    CommandSpec("pexpireat", -3, kWrite | kFast, kKeyRetimed, &pexpireat_command,
+                "key unix-time-milliseconds:unix-time condition<NX|XX|GT|LT>?@7.0.0", "2.6.0",
+                "O(1)", "Sets the expiration time of a key to a Unix milliseconds timestamp.",
+                {.history = kExpireHistory}),
+    CommandSpec("pexpiretime", 2, kReadonly | kFast, kKeyRead, &pexpiretime_command, "key", "7.0.0",
+                "O(1)", "Returns the expiration time of a key as a Unix milliseconds timestamp."),
+    CommandSpec("pttl", 2, kReadonly | kFast, kKeyRead, &pttl_command, "key", "2.6.0", "O(1)",
+                "Returns the expiration time in milliseconds of a key.",
+                {.tips = kNondeterministicTips, .history = kPttlHistory}),
+    CommandSpec("rename", 3, kWrite, kRenameKeys, &rename_command, "key newkey:key", "1.0.0",
+                "O(1)", "Renames a key and overwrites the destination.",
+                {.history = kRenameHistory, .gives_value = true}),
+    CommandSpec("renamenx", 3, kWrite | kFast, kRenamenxKeys, &renamenx_command, "key newkey:key",
+                "1.0.0", "O(1)", "Renames a key only when the target key name doesn't exist.",
+                {.history = kRenameHistory, .gives_value = true}),
+    CommandSpec("touch", -2, kReadonly | kFast, kKeysExamined, &touch_command, "key*", "3.2.1",
+                "O(N) where N is the number of keys that will be touched.",
+                "Returns the number of existing keys out of those specified after updating the "
+                "time they were last accessed.",
+                {.tips = kSumOverShardsTips, .per_key = "touch", .combine = Combine::sum}),
+    CommandSpec("ttl", 2, kReadonly | kFast, kKeyRead, &ttl_command, "key", "1.0.0", "O(1)",
+                "Returns the expiration time in seconds of a key.",
+                {.tips = kNondeterministicTips, .history = kPttlHistory}),
+    CommandSpec("type", 2, kReadonly | kFast, kKeyExamined, &type_command, "key", "1.0.0", "O(1)",
+                "Determines the type of value stored at a key."),
+    CommandSpec("unlink", -2, kWrite | kFast, kKeysRemoved, &del_command, "key*", "4.0.0",
+                "O(1) for each key removed regardless of its size. Then the command does O(N) "
+                "work in a different thread in order to reclaim memory, where N is the number "
+                "of allocations the deleted objects where composed of.",
+                "Asynchronously deletes one or more keys.",
+                {.tips = kSumOverShardsTips, .per_key = "unlink", .combine = Combine::sum}),
+};
+
+constexpr CommandSpec kGenericTransactionsCommands[] = {
+    CommandSpec(
+        "dyn.remove", 3, command_flag::kWrite | kNoScript | kSkipSlowlog, kKeyDeletedFrom,
+        &del_command, "key event", "0.1.0", "O(1)",
+        "Removes a key whose value another one has got. Sent by commands over several keys.",
+        {.doc_flags = doc_flag::kSyscmd}),
+};
+
+}  // namespace
+
+void register_generic_commands(CommandTable& table) {
+  table.add("generic", acl_category::kKeyspace, kGenericGenericCommands);
+  table.add("transactions", acl_category::kTransaction, kGenericTransactionsCommands);
+}
+
+}  // namespace quorate::redis

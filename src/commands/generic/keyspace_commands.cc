@@ -1,0 +1,403 @@
+// Commands about all keys of a database, wherever they live; SCAN is in scan_commands.cc.
+// Source: Redis 7.2 db.c.
+#include <algorithm>
+#include <array>
+#include <cstdlib>
+#include <limits>
+#include <memory>
+#include <numeric>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/ask_control.h"
+#include "quorate/dispatch/engine/key_counts.h"
+#include "quorate/dispatch/engine/key_walk.h"
+#include "quorate/dispatch/engine/own_key.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/listeners/key_waits.h"
+#include "quorate/dispatch/listeners/tracking_feed.h"
+#include "quorate/dispatch/routing/request_checks.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/protocol/table/glob.h"
+#include "quorate/protocol/table/spec_parts.h"
+
+namespace quorate::redis {
+namespace {
+
+using Databases = std::vector<uint16_t>;
+
+// A slot with at most so many keys is walked from its beginning to find a random one.
+constexpr uint64_t kSmallSlotKeys = 128;
+constexpr uint64_t kLargeSlotSteps = 16;
+
+void reply_unreadable(ReplyWriter& reply, const runtime::Error& error) {
+  reply.error("ERR the keys could not be read from disk: " + error.message);
+}
+
+// What of a shard a command is about.
+struct Scope {
+  uint16_t db = 0;
+  const object::SlotSet* slots = nullptr;  // null: all
+};
+
+// The keys of a shard that match, encoded as replies, so that no shard has to do that for all in
+// one turn.
+struct Matches {
+  static constexpr size_t kChunkBytes = 64 * 1024;
+  uint64_t count = 0;
+  std::vector<std::string> chunks;
+  runtime::Status status;
+
+  void add(std::string_view name) {
+    ++count;
+    if (chunks.empty() || chunks.back().size() >= kChunkBytes) chunks.emplace_back();
+    std::string& chunk = chunks.back();
+    chunk += "$" + std::to_string(name.size()) + "\r\n";
+    chunk += name;
+    chunk += "\r\n";
+  }
+};
+
+void match_keys(ShardEngine& engine, const Scope& scope, const std::string& pattern,
+                ShardEngine::Continuation<Matches> finish) {
+  auto matches = std::make_shared<Matches>();
+  KeyWalk::start(
+      engine, {.db = scope.db, .slots = scope.slots},
+      [matches, pattern, all = pattern == "*"](Position, std::string_view name,
+                                               storage::ElementType) {
+        if (all || glob_match(pattern, name)) matches->add(name);
+      },
+      [matches, finish = std::move(finish)](const runtime::Result<Position>& reached) mutable {
+        if (!reached) matches->status = std::unexpected(reached.error());
+        finish(std::move(*matches));
+      });
+}
+
+void reply_keys(ReplyWriter& reply, const std::vector<Matches>& shards) {
+  uint64_t count = 0;
+  for (const Matches& shard : shards) {
+    if (!shard.status) return reply_unreadable(reply, shard.status.error());
+    count += shard.count;
+  }
+  reply.array(count);
+  for (const Matches& shard : shards) {
+    for (const std::string& chunk : shard.chunks) reply.raw(chunk);
+  }
+}
+
+// A key of one shard, and how many it was picked from.
+struct Pick {
+  uint64_t keys = 0;
+  std::optional<std::string> name;
+  runtime::Status status;
+};
+
+// Walks `steps` keys from a place; the last one that is met is the pick. Where none is left (the
+// others have expired) the first of all is.
+void pick_by_walk(ShardEngine& engine, const Scope& scope, Position from, uint64_t steps,
+                  ShardEngine::Continuation<Pick> finish) {
+  auto pick = std::make_shared<Pick>();
+  pick->keys = count_keys(engine.store(), scope.db, scope.slots).keys;
+  KeyWalk::start(
+      engine, {.db = scope.db, .from = from, .keys_max = steps, .slots = scope.slots},
+      [pick, left = steps](Position, std::string_view name, storage::ElementType) mutable {
+        if (left == 0) return;
+        --left;
+        pick->name = std::string(name);
+      },
+      [&engine, scope, from, pick,
+       finish = std::move(finish)](const runtime::Result<Position>& reached) mutable {
+        if (reached && !pick->name && from != 0) {
+          return pick_by_walk(engine, scope, 0, 1, std::move(finish));
+        }
+        if (!reached) pick->status = std::unexpected(reached.error());
+        finish(std::move(*pick));
+      });
+}
+
+// Picks the slot by how many keys it has, then the key in it by its rank or, in a large slot, by
+// its hash.
+void pick_anywhere(ShardEngine& engine, const Scope& scope, uint64_t keys,
+                   ShardEngine::Continuation<Pick> finish) {
+  storage::ShardStore& store = engine.store();
+  const auto& shape = store.shape();
+  runtime::Random& random = engine.random();
+  uint64_t rank = random.below(keys);
+  for (unsigned number = shape.shard; number < object::kSlots; number += shape.shards) {
+    const auto slot = static_cast<uint16_t>(number);
+    if (scope.slots != nullptr && !scope.slots->contains(slot)) continue;
+    const uint64_t live = store.table().counts(scope.db, slot).live;
+    if (rank >= live) {
+      rank -= live;
+      continue;
+    }
+    if (live <= kSmallSlotKeys) {
+      return pick_by_walk(engine, scope, slot_begin(slot), rank + 1, std::move(finish));
+    }
+    const Position from = position_of(slot, random.next());
+    return pick_by_walk(engine, scope, from, 1 + random.below(kLargeSlotSteps), std::move(finish));
+  }
+  finish({});
+}
+
+void pick_key(ShardEngine& engine, const Scope& scope, ShardEngine::Continuation<Pick> finish) {
+  constexpr unsigned kTries = 100;
+  storage::ShardStore& store = engine.store();
+  const uint64_t keys = count_keys(store, scope.db, scope.slots).keys;
+  if (keys == 0) return finish({});
+  if (store.cold_rows() != 0 || scope.slots != nullptr) {
+    return pick_anywhere(engine, scope, keys, std::move(finish));
+  }
+  for (unsigned i = 0; i < kTries; ++i) {
+    object::Key key;
+    const storage::Entry* entry = store.table().sample(scope.db, engine.random().next(), &key);
+    if (entry == nullptr || !entry->live_at(store.now_ms()) || entry->key() == kOwnKey) continue;
+    return finish({keys, std::string(entry->key()), {}});
+  }
+  pick_by_walk(engine, scope, 0, 1, std::move(finish));
+}
+
+// Chooses among the shards' picks by how many keys each was picked from. A part of an answer
+// (Gather::pick) says first how many that were.
+void reply_random_key(ReplyWriter& reply, const std::vector<Pick>& picks, bool part,
+                      runtime::Random& random) {
+  uint64_t all = 0;
+  for (const Pick& pick : picks) {
+    if (!pick.status) return reply_unreadable(reply, pick.status.error());
+    if (pick.name) all += pick.keys;
+  }
+  if (part) {
+    reply.array(2);
+    reply.integer(static_cast<int64_t>(all));
+  }
+  if (all == 0) return reply.null();
+  uint64_t rank = random.below(all);
+  for (const Pick& pick : picks) {
+    if (!pick.name) continue;
+    if (rank < pick.keys) return reply.bulk(*pick.name);
+    rank -= pick.keys;
+  }
+}
+
+// The options change nothing here: what was flushed is freed in slices in any case.
+bool parse_flush(CommandContext& context) {
+  const Args args = context.args;
+  if (args.size() == 1) return true;
+  if (args.size() == 2 && (same_name(args[1], "SYNC") || same_name(args[1], "ASYNC"))) return true;
+  context.reply.error(kSyntaxError);
+  return false;
+}
+
+// Why the shard would not flush; empty if it would.
+std::string flush_refusal(ShardEngine& engine, const object::SlotSet* slots) {
+  const std::string& refusal = engine.store().write_refusal();
+  if (slots == nullptr) return refusal.empty() ? std::string() : misconf_text(refusal);
+  const runtime::Status may = engine.shard_cluster()->admission().may_change(*slots);
+  return may ? std::string() : may.error().message;
+}
+
+// Flushes a shard; `done` is told, once the changes may be answered for, whether they have their
+// copies.
+void flush_shard(ShardEngine& engine, const Databases& databases, const object::SlotSet* slots,
+                 ShardEngine::Continuation<bool> done) {
+  const uint64_t begin = engine.store().journal().end_position();
+  if (slots != nullptr) {
+    slots->for_each([&](uint16_t slot) {
+      if (engine.store().shape().owns(slot)) engine.shard_cluster()->replicator().rely(slot);
+    });
+  }
+  for (const uint16_t db : databases) engine.store().flush(db, slots);
+  const uint64_t end = engine.store().journal().end_position();
+  engine.key_waits().wake_all();
+  if (engine.key_waits().ready()) engine.loop().post([&engine] { engine.key_waits().serve(); });
+  engine.coordinator().after_turn(
+      engine.loop(), [&engine, begin, end, done = std::move(done)]() mutable {
+        const auto* const cluster = engine.shard_cluster();
+        done(cluster == nullptr || !cluster->replicator().window().given_up(begin, end));
+      });
+}
+
+// The second half of a flush: every shard has said that it takes writes.
+void flush_every_shard(ShardEngine& engine, Databases databases, const object::SlotSet* slots,
+                       std::shared_ptr<Finish> finish) {
+  engine.on_every_shard_async<bool>(
+      [databases = std::move(databases), slots](ShardEngine& each,
+                                                ShardEngine::Continuation<bool> done) {
+        flush_shard(each, databases, slots, std::move(done));
+      },
+      [&engine, whole = slots == nullptr,
+       finish = std::move(finish)](const std::vector<bool>& copied) {
+        if (whole) engine.tracking_feed().flushed();
+        (*finish)([&](ReplyWriter& reply) {
+          if (std::ranges::find(copied, false) == copied.end()) return reply.ok();
+          reply.error(
+              "UNCERTAIN the flush is on too few replicas to be promised and may take effect");
+        });
+      });
+}
+
+// All shards or none: asked before, because a shard cannot take back what it has flushed.
+void flush(CommandContext& context, Databases databases) {
+  context.engine.on_every_shard<std::string>(
+      [slots = context.slots](ShardEngine& engine) { return flush_refusal(engine, slots); },
+      [&engine = context.engine, databases = std::move(databases), slots = context.slots,
+       finish =
+           std::make_shared<Finish>(context.defer())](const std::vector<std::string>& refusals) {
+        for (const std::string& refusal : refusals) {
+          if (refusal.empty()) continue;
+          return (*finish)([&](ReplyWriter& reply) { reply.error(refusal); });
+        }
+        flush_every_shard(engine, databases, slots, finish);
+      });
+}
+
+void dbsize_command(CommandContext& context) {
+  context.engine.on_every_shard<uint64_t>(
+      [db = context.db, slots = context.slots](ShardEngine& engine) {
+        return count_keys(engine.store(), db, slots).keys;
+      },
+      [finish = std::make_shared<Finish>(context.defer())](const std::vector<uint64_t>& keys) {
+        const uint64_t all = std::accumulate(keys.begin(), keys.end(), uint64_t{0});
+        (*finish)([&](ReplyWriter& reply) { reply.integer(static_cast<int64_t>(all)); });
+      });
+}
+
+void keys_command(CommandContext& context) {
+  context.engine.on_every_shard_async<Matches>(
+      [scope = Scope{context.db, context.slots}, pattern = std::string(context.args[1])](
+          ShardEngine& engine, ShardEngine::Continuation<Matches> finish) {
+        match_keys(engine, scope, pattern, std::move(finish));
+      },
+      [finish = std::make_shared<Finish>(context.defer())](const std::vector<Matches>& shards) {
+        (*finish)([&](ReplyWriter& reply) { reply_keys(reply, shards); });
+      });
+}
+
+void randomkey_command(CommandContext& context) {
+  context.engine.on_every_shard_async<Pick>(
+      [scope = Scope{context.db, context.slots}](ShardEngine& engine,
+                                                 ShardEngine::Continuation<Pick> finish) {
+        pick_key(engine, scope, std::move(finish));
+      },
+      [&random = context.engine.random(), part = context.slots != nullptr,
+       finish = std::make_shared<Finish>(context.defer())](const std::vector<Pick>& picks) {
+        (*finish)([&](ReplyWriter& reply) { reply_random_key(reply, picks, part, random); });
+      });
+}
+
+void flushdb_command(CommandContext& context) {
+  if (parse_flush(context)) flush(context, {context.db});
+}
+
+void swapdb_command(CommandContext& context) {
+  // What a server does that is no cluster is repeated.
+  if (context.engine.is_cluster() && !context.engine.loading() && !context.engine.follows()) {
+    return context.reply.error("ERR SWAPDB is not allowed in cluster mode");
+  }
+  std::array<uint16_t, 2> shown{};
+  bool in_range = true;
+  const auto databases = static_cast<int64_t>(context.engine.settings().databases);
+  for (size_t i = 0; i < shown.size(); ++i) {
+    const auto index = object::parse_integer(context.args[i + 1]);
+    if (!index || std::abs(*index) > std::numeric_limits<int32_t>::max()) {
+      return context.reply.error(i == 0 ? "ERR invalid first DB index"
+                                        : "ERR invalid second DB index");
+    }
+    in_range = in_range && *index >= 0 && *index < databases;
+    shown[i] = static_cast<uint16_t>(*index);
+  }
+  if (!in_range) return context.reply.error("ERR DB index is out of range");
+  if (shown[0] == shown[1]) return context.reply.ok();
+  const auto swap = [shown](const cluster::MemberList& members) {
+    auto map = cluster::DatabaseMap::of(members);
+    map.swap(shown[0], shown[1]);
+    return std::vector{map.setting(members)};
+  };
+  change_settings(context.engine, swap, [finish = context.defer()](const auto& status) mutable {
+    finish([&](ReplyWriter& reply) { reply_status(reply, status); });
+  });
+}
+
+void flushall_command(CommandContext& context) {
+  if (!parse_flush(context)) return;
+  Databases all(context.engine.store().shape().databases);
+  std::iota(all.begin(), all.end(), uint16_t{0});
+  flush(context, std::move(all));
+}
+
+// ---- the table's entries
+
+using command_flag::kFast;
+using command_flag::kReadonly;
+using command_flag::kTouchesArbitraryKeys;
+using command_flag::kWrite;
+
+constexpr std::string_view kKeysTips[] = {
+    "request_policy:all_shards",
+    "nondeterministic_output_order",
+};
+
+constexpr std::string_view kRandomkeyTips[] = {
+    "request_policy:all_shards",
+    "response_policy:special",
+    "nondeterministic_output",
+};
+
+constexpr HistoryEntry kFlushallHistory[] = {
+    {"4.0.0", "Added the `ASYNC` flushing mode modifier."},
+    {"6.2.0", "Added the `SYNC` flushing mode modifier."},
+};
+
+constexpr CommandSpec kKeyspaceGenericCommands[] = {
+    CommandSpec("keys", 2, kReadonly, {}, &keys_command, "pattern:pattern", "1.0.0",
+                "O(N) with N being the number of keys in the database, under the assumption "
+                "that the key names in the database and the given pattern have limited length.",
+                "Returns all key names that match a pattern.",
+                {.categories = acl_category::kKeyspace | acl_category::kDangerous,
+                 .tips = kKeysTips,
+                 .gather = Gather::elements}),
+    CommandSpec("randomkey", 1, kReadonly | kTouchesArbitraryKeys, {}, &randomkey_command, "",
+                "1.0.0", "O(1)", "Returns a random key name from the database.",
+                {.tips = kRandomkeyTips, .gather = Gather::pick}),
+};
+
+constexpr CommandSpec kKeyspaceServerCommands[] = {
+    CommandSpec("dbsize", 1, kReadonly | kFast, {}, &dbsize_command, "", "1.0.0", "O(1)",
+                "Returns the number of keys in the database.",
+                {.categories = acl_category::kKeyspace,
+                 .tips = kSumOfAllShardsTips,
+                 .gather = Gather::sum}),
+    CommandSpec("flushall", -1, kWrite, {}, &flushall_command,
+                "flush-type<ASYNC@4.0.0|SYNC@6.2.0>?", "1.0.0",
+                "O(N) where N is the total number of keys in all databases",
+                "Removes all keys from all databases.",
+                {.categories = acl_category::kKeyspace | acl_category::kDangerous,
+                 .tips = kAllShardsSucceedTips,
+                 .history = kFlushallHistory,
+                 .gather = Gather::ok}),
+    CommandSpec("flushdb", -1, kWrite, {}, &flushdb_command, "flush-type<ASYNC@4.0.0|SYNC@6.2.0>?",
+                "1.0.0", "O(N) where N is the number of keys in the selected database",
+                "Remove all keys from the current database.",
+                {.categories = acl_category::kKeyspace | acl_category::kDangerous,
+                 .tips = kAllShardsSucceedTips,
+                 .history = kFlushallHistory,
+                 .gather = Gather::ok}),
+    CommandSpec("swapdb", 3, kWrite | kFast, {}, &swapdb_command, "index1:integer index2:integer",
+                "4.0.0",
+                "O(N) where N is the count of clients watching or blocking on keys from both "
+                "databases.",
+                "Swaps two Redis databases.",
+                {.categories = acl_category::kKeyspace | acl_category::kDangerous}),
+};
+
+}  // namespace
+
+void register_keyspace_commands(CommandTable& table) {
+  table.add("generic", acl_category::kKeyspace, kKeyspaceGenericCommands);
+  table.add("server", 0, kKeyspaceServerCommands);
+}
+
+}  // namespace quorate::redis

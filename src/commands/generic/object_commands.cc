@@ -1,0 +1,151 @@
+// What Redis tells of how it keeps a key. Source: Redis 7.2 object.c.
+//
+// Encodings are those that Redis would choose for the same value: client libraries and tests ask
+// for them.
+#include <algorithm>
+#include <array>
+#include <string>
+
+#include "quorate/coordinator/values/collection_ref.h"
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/elements.h"
+#include "quorate/dispatch/engine/help.h"
+#include "quorate/dispatch/engine/read_key.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/protocol/table/spec_parts.h"
+
+namespace quorate::redis {
+namespace {
+
+constexpr std::array<std::string_view, 12> kObjectHelp{
+    "ENCODING <key>",
+    "    Return the kind of internal representation used in order to store the value",
+    "    associated with a <key>.",
+    "FREQ <key>",
+    "    Return the access frequency index of the <key>. The returned integer is",
+    "    proportional to the logarithm of the recent access frequency of the key.",
+    "IDLETIME <key>",
+    "    Return the idle time of the <key>, that is the approximated number of",
+    "    seconds elapsed since the last access to the key.",
+    "REFCOUNT <key>",
+    "    Return the number of references of the value associated with the specified",
+    "    <key>.",
+};
+
+constexpr size_t kEmbeddedBytesMax = 44, kIntegerBytesMax = 20;
+
+std::string_view encoding_of_text(std::string_view text) {
+  if (text.size() <= kIntegerBytesMax && object::parse_integer(text)) return "int";
+  return text.size() <= kEmbeddedBytesMax ? "embstr" : "raw";
+}
+
+// The second argument's key, looked at without a trace. Null is answered if it is absent.
+std::optional<coordinator::KeyRef> examined(CommandContext& context) {
+  coordinator::KeyRef key = examine_key(context, 0);
+  if (key.exists) return key;
+  context.reply.null();
+  return std::nullopt;
+}
+
+void object_encoding_command(CommandContext& context) {
+  const auto key = examined(context);
+  if (!key) return;
+  if (const auto type = key->type(); type != storage::ElementType::string) {
+    return context.reply.bulk(
+        encoding_of(coordinator::CollectionRef(context.space, *key, type), type));
+  }
+  std::string scratch;
+  context.reply.bulk(encoding_of_text(context.space.text(*key, scratch)));
+}
+
+void object_freq_command(CommandContext& context) {
+  const auto key = examined(context);
+  if (!key) return;
+  const storage::EvictionSettings& eviction = context.engine.store().settings().eviction;
+  if (!eviction.uses_lfu()) {
+    return context.reply.error(
+        "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note "
+        "that when switching between policies at runtime LRU and LFU data will take some time to "
+        "adjust.");
+  }
+  context.reply.integer(storage::lfu_counter(eviction, key->entry->access(), context.now_ms()));
+}
+
+void object_idletime_command(CommandContext& context) {
+  const auto key = examined(context);
+  if (!key) return;
+  if (context.engine.store().settings().eviction.uses_lfu()) {
+    return context.reply.error(
+        "ERR An LFU maxmemory policy is selected, idle time not tracked. Please note that when "
+        "switching between policies at runtime LRU and LFU data will take some time to adjust.");
+  }
+  context.reply.integer(storage::idle_s(key->entry->access(), context.now_ms()));
+}
+
+void object_refcount_command(CommandContext& context) {
+  if (examined(context)) context.reply.integer(1);
+}
+
+void object_help_command(CommandContext& context) {
+  reply_help(context.reply, "OBJECT", kObjectHelp);
+}
+
+void memory_usage_command(CommandContext& context) {
+  const Args args = context.args;
+  if (args.size() != 3) {
+    if (args.size() != 5 || !same_name(args[3], "SAMPLES"))
+      return context.reply.error(kSyntaxError);
+    const auto samples = integer_argument(context, 4);
+    if (!samples) return;
+    if (*samples < 0) return context.reply.error(kSyntaxError);
+  }
+  const auto key = examined(context);
+  if (!key) return;
+  constexpr size_t kCellBytes = sizeof(storage::Cell);
+  context.reply.integer(static_cast<int64_t>(kCellBytes + key->entry->memory_bytes()));
+}
+
+// ---- the table's entries
+
+using command_flag::kLoading;
+using command_flag::kReadonly;
+using command_flag::kStale;
+
+constexpr CommandSpec kObjectSubcommands[] = {
+    CommandSpec("encoding", 3, kReadonly, kKeyOfSubcommand, &object_encoding_command, "key",
+                "2.2.3", "O(1)", "Returns the internal encoding of a Redis object.",
+                {.tips = kNondeterministicTips}),
+    CommandSpec("freq", 3, kReadonly, kKeyOfSubcommand, &object_freq_command, "key", "4.0.0",
+                "O(1)", "Returns the logarithmic access frequency counter of a Redis object.",
+                {.tips = kNondeterministicTips, .on_coordinator = true}),
+    CommandSpec("help", 2, kLoading | kStale, {}, &object_help_command, "", "6.2.0", "O(1)",
+                "Returns helpful text about the different subcommands."),
+    CommandSpec("idletime", 3, kReadonly, kKeyOfSubcommand, &object_idletime_command, "key",
+                "2.2.3", "O(1)", "Returns the time since the last access to a Redis object.",
+                {.tips = kNondeterministicTips, .on_coordinator = true}),
+    CommandSpec("refcount", 3, kReadonly, kKeyOfSubcommand, &object_refcount_command, "key",
+                "2.2.3", "O(1)", "Returns the reference count of a value of a key.",
+                {.tips = kNondeterministicTips}),
+};
+
+constexpr CommandSpec kMemoryUsage[] = {
+    CommandSpec("usage", -3, kReadonly, kKeyOfSubcommand, &memory_usage_command,
+                "key SAMPLES=count:integer?", "4.0.0", "O(N) where N is the number of samples.",
+                "Estimates the memory usage of a key."),
+};
+
+constexpr CommandSpec kObjectCommands[] = {
+    CommandSpec("object", -2, 0, {}, nullptr, "", "2.2.3", "Depends on subcommand.",
+                "A container for object introspection commands.",
+                {.subcommands = kObjectSubcommands}),
+};
+
+}  // namespace
+
+void register_object_commands(CommandTable& table) {
+  table.add("generic", acl_category::kKeyspace, kObjectCommands);
+  table.add_to("memory", 0, kMemoryUsage);
+}
+
+}  // namespace quorate::redis

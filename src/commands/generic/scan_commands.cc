@@ -1,0 +1,182 @@
+// SCAN: every shard walks its keys from the cursor on, and the first COUNT of them all are
+// answered.
+//
+// The cursor has the position up to which everything was met, on every shard; it is 0 at the start
+// and at the end. Source: Redis 7.2 db.c scanGenericCommand.
+#include <algorithm>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/key_walk.h"
+#include "quorate/dispatch/engine/read_key.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/routing/cluster_scan.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/protocol/table/glob.h"
+#include "quorate/protocol/table/spec_parts.h"
+
+namespace quorate::redis {
+namespace {
+
+// Expired keys and tombstones that a call passes by for each key it is asked for.
+constexpr uint64_t kPlacesPerKey = 10;
+
+struct ScanRequest {
+  uint16_t db = 0;
+  Position from = 0;
+  uint64_t count = kScanCountUnlessGiven;
+  const object::SlotSet* slots = nullptr;
+  std::optional<std::string> pattern, type;
+
+  bool wants(std::string_view name, storage::ElementType its_type) const {
+    if (type && !same_name(*type, type_name(its_type))) return false;
+    return !pattern || glob_match(*pattern, name);
+  }
+};
+
+// What one shard has met.
+struct ShardScan {
+  std::vector<Position> met;  // of all keys, also those that are not wanted
+  std::vector<std::pair<Position, std::string>> wanted;
+  runtime::Result<Position> reached = kWalkEnd;
+};
+
+bool parse_options(CommandContext& context, ScanRequest& request) {
+  const Args args = context.args;
+  for (size_t at = kScanOptionsBegin; at < args.size(); at += 2) {
+    const bool has_value = at + 1 < args.size();
+    if (has_value && same_name(args[at], "COUNT")) {
+      const auto count = integer_argument(context, at + 1);
+      if (!count) return false;
+      if (*count < 1) {
+        context.reply.error(kSyntaxError);
+        return false;
+      }
+      request.count = static_cast<uint64_t>(*count);
+    } else if (has_value && same_name(args[at], "MATCH")) {
+      request.pattern = std::string(args[at + 1]);
+    } else if (has_value && same_name(args[at], "TYPE")) {
+      request.type = std::string(args[at + 1]);
+    } else {
+      context.reply.error(kSyntaxError);
+      return false;
+    }
+  }
+  if (request.pattern == "*") request.pattern.reset();
+  return true;
+}
+
+void scan_shard(ShardEngine& engine, const ScanRequest& request,
+                ShardEngine::Continuation<ShardScan> finish) {
+  auto scan = std::make_shared<ShardScan>();
+  const uint64_t places = std::min(request.count, UINT64_MAX / kPlacesPerKey) * kPlacesPerKey;
+  KeyWalk::start(
+      engine, {request.db, request.from, request.count, places, request.slots},
+      [scan, request](Position position, std::string_view name, storage::ElementType type) {
+        scan->met.push_back(position);
+        if (request.wants(name, type)) scan->wanted.emplace_back(position, name);
+      },
+      [scan, finish = std::move(finish)](runtime::Result<Position> reached) mutable {
+        scan->reached = std::move(reached);
+        finish(std::move(*scan));
+      });
+}
+
+// Where the answer ends: no shard has come less far, and COUNT keys lie before it, if there are as
+// many.
+Position common_end(const std::vector<ShardScan>& shards, uint64_t count) {
+  Position end = kWalkEnd;
+  std::vector<Position> met;
+  for (const ShardScan& shard : shards) {
+    end = std::min(end, *shard.reached);
+    met.insert(met.end(), shard.met.begin(), shard.met.end());
+  }
+  if (met.size() < count) return end;
+  const auto last = met.begin() + static_cast<ptrdiff_t>(count - 1);
+  std::ranges::nth_element(met, last);
+  return std::min(end, *last + 1);
+}
+
+Position begin_of(uint64_t cursor, uint64_t hash_seed) {
+  const Position position = place_in(cursor);
+  if (position >= kWalkEnd || is_cursor_of(cursor, hash_seed)) return position;
+  return slot_begin(slot_of(position));
+}
+
+void reply_scan(ReplyWriter& reply, const ScanRequest& request, uint64_t hash_seed,
+                std::vector<ShardScan> shards) {
+  for (const ShardScan& shard : shards) {
+    if (shard.reached) continue;
+    return reply.error("ERR the keys could not be read from disk: " +
+                       shard.reached.error().message);
+  }
+  const Position end = common_end(shards, request.count);
+  std::vector<std::pair<Position, std::string>> found;
+  for (ShardScan& shard : shards) {
+    for (auto& key : shard.wanted) {
+      if (key.first < end) found.push_back(std::move(key));
+    }
+  }
+  std::ranges::sort(found);
+  reply.array(2);
+  reply.bulk(std::to_string(end == kWalkEnd ? 0 : cursor_at(end, hash_seed)));
+  reply.array(found.size());
+  for (const auto& [position, name] : found) reply.bulk(name);
+}
+
+void scan_command(CommandContext& context) {
+  ScanRequest request;
+  const auto cursor = parse_cursor(context.args[1]);
+  if (!cursor) return context.reply.error("ERR invalid cursor");
+  if (!parse_options(context, request)) return;
+  request.db = context.db;
+  const uint64_t hash_seed = context.engine.hash_seed();
+  request.from = begin_of(*cursor, hash_seed);
+  request.slots = context.slots;
+  context.engine.on_every_shard_async<ShardScan>(
+      [request](ShardEngine& engine, ShardEngine::Continuation<ShardScan> finish) {
+        scan_shard(engine, request, std::move(finish));
+      },
+      [request, hash_seed,
+       finish = std::make_shared<Finish>(context.defer())](std::vector<ShardScan> shards) {
+        (*finish)(
+            [&](ReplyWriter& reply) { reply_scan(reply, request, hash_seed, std::move(shards)); });
+      });
+}
+
+// ---- the table's entries
+
+using command_flag::kReadonly;
+using command_flag::kTouchesArbitraryKeys;
+
+constexpr std::string_view kScanTips[] = {
+    "nondeterministic_output",
+    "request_policy:special",
+    "response_policy:special",
+};
+
+constexpr HistoryEntry kScanHistory[] = {
+    {"6.0.0", "Added the `TYPE` subcommand."},
+};
+
+constexpr CommandSpec kScanCommands[] = {
+    CommandSpec(
+        "scan", -2, kReadonly | kTouchesArbitraryKeys, {}, &scan_command,
+        "cursor:integer MATCH=pattern:pattern? COUNT=count:integer? TYPE=type?@6.0.0", "2.8.0",
+        "O(1) for every call. O(N) for a complete iteration, including enough command calls for "
+        "the cursor to return back to 0. N is the number of elements inside the collection.",
+        "Iterates over the key names in the database.",
+        {.tips = kScanTips, .history = kScanHistory, .gather = Gather::pages}),
+};
+
+}  // namespace
+
+void register_scan_commands(CommandTable& table) {
+  table.add("generic", acl_category::kKeyspace, kScanCommands);
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,399 @@
+// EVAL, EVALSHA and SCRIPT; FCALL, which goes the same way. Source: Redis 7.2 eval.c, script.c.
+#include <algorithm>
+#include <array>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/help.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/routing/node_requests.h"
+#include "quorate/dispatch/routing/request_checks.h"
+#include "quorate/dispatch/routing/request_copies.h"
+#include "quorate/dispatch/scripts/function_libraries.h"
+#include "quorate/dispatch/scripts/script_library.h"
+#include "quorate/dispatch/session/script_run.h"
+#include "quorate/protocol/resp/reply_reader.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/protocol/table/spec_parts.h"
+
+namespace quorate::redis {
+namespace {
+
+constexpr std::string_view kNoSuchScript = "NOSCRIPT No matching script. Please use EVAL.";
+constexpr std::string_view kNoFunction = "ERR Function not found";
+
+constexpr std::array<std::string_view, 14> kScriptHelp{
+    "DEBUG (YES|SYNC|NO)",
+    "    Set the debug mode for subsequent scripts executed.",
+    "EXISTS <sha1> [<sha1> ...]",
+    "    Return information about the existence of the scripts in the script cache.",
+    "FLUSH [ASYNC|SYNC]",
+    "    Flush the Lua scripts cache. Very dangerous on replicas.",
+    "    When called without the optional mode argument, the behavior is determined",
+    "    by the lazyfree-lazy-user-flush configuration directive.",
+    "KILL",
+    "    Kill the currently executing Lua script.",
+    "LOAD <script>",
+    "    Load a script into the scripts cache without executing it.",
+    "SHOW <sha1>",
+    "    Return the text of a script in the script cache.",
+};
+
+using Keep = ScriptLibrary::Keep;
+
+// Notes a call of a script and, if need be, lets all other shards of the cluster know it. Between
+// nodes, SCRIPT LOAD with no_touch brings a script that may be evicted; older releases keep it.
+void note_script_call(ShardEngine& engine, Script& script) {
+  if (!engine.scripts().note_call(script)) return;
+  for (unsigned i = 0; i < engine.shards(); ++i) {
+    ShardEngine& there = engine.engine(i);
+    if (&there == &engine) continue;
+    there.loop().post(
+        [&there, text = script.text] { there.scripts().learn(text, Keep::until_evicted); });
+  }
+  const std::string_view load[] = {"script", "load", script.text};
+  Request request;
+  request.spec = engine.commands().find(load);
+  request.args = load;
+  request.no_touch = true;
+  ask_other_nodes(engine, request, nullptr);
+}
+
+bool checks_key_count(CommandContext& context, std::string_view error = kNotAnInteger) {
+  const auto keys = integer_argument(context, ScriptRun::kKeyCount, error);
+  if (!keys) return false;
+  if (*keys > static_cast<int64_t>(context.args.size() - ScriptRun::kKeyCount - 1)) {
+    context.reply.error("ERR Number of keys can't be greater than number of args");
+    return false;
+  }
+  if (*keys < 0) context.reply.error("ERR Number of keys can't be negative");
+  return *keys >= 0;
+}
+
+// Where the keys are: another shard of this process.
+void run_elsewhere(CommandContext& context, ShardEngine& there, const Script& script,
+                   bool read_only) {
+  const auto copies = std::make_shared<RequestCopies>();
+  copies->add(context.request());
+  copies->seal();
+  there.loop().post([&there, &home = context.engine, copies, name = script.name,
+                     is_function = script.is_function, read_only,
+                     finish = context.defer()]() mutable {
+    auto ended = [finish = std::move(finish)](std::string_view reply) mutable {
+      finish([&](ReplyWriter& writer) { writer.raw(reply); });
+    };
+    std::shared_ptr<Script> here =
+        is_function ? there.functions().find(name) : there.scripts().find(name);
+    // EVAL has the text, whatever SCRIPT FLUSH does.
+    const std::string_view text = copies->request(0).args[1];
+    if (here == nullptr && !is_function && ScriptLibrary::digest_of(text) == name) {
+      here = there.scripts().add(text, Keep::until_evicted).value_or(nullptr);
+    }
+    if (here == nullptr) {
+      return home.loop().post([ended = std::move(ended), is_function]() mutable {
+        ended("-" + std::string(is_function ? kNoFunction : kNoSuchScript) + "\r\n");
+      });
+    }
+    const auto run = std::make_shared<ScriptRun>(there, here, ScriptRun::Caller::waits);
+    run->start(copies->request(0), read_only);
+    run->wait(home.loop(), std::move(ended));
+  });
+}
+
+// Why what the script says of itself forbids this call; empty: it may run.
+std::string_view refusal_of(ShardEngine& engine, const Script& script, bool read_only) {
+  if (!script.flags) return {};
+  if (script.has(script_flag::kNoCluster) && engine.is_cluster()) {
+    return "ERR Can not run script on cluster, 'no-cluster' flag is set.";
+  }
+  if (script.has(script_flag::kNoWrites)) return {};
+  if (read_only) return "ERR Can not execute a script with write flag using *_ro command.";
+  if (engine.store().out_of_memory() && !script.has(script_flag::kAllowOom)) {
+    return "OOM allow-oom flag is not set on the script, can not run it when used memory > "
+           "'maxmemory'";
+  }
+  return {};
+}
+
+void run_script(CommandContext& context, const std::shared_ptr<Script>& script) {
+  const bool read_only = context.spec.has(command_flag::kReadonly);
+  const std::string_view refusal = refusal_of(context.engine, *script, read_only);
+  if (!refusal.empty()) return context.reply.error(refusal);
+  const bool may_wait = static_cast<bool>(context.make_deferred);
+  ShardEngine& home = context.engine;
+  if (may_wait && !home.clustered() && !context.keys.empty()) {
+    ShardEngine& there = home.engine_of(context.keys[0].slot);
+    if (&there != &home) return run_elsewhere(context, there, *script, read_only);
+  }
+  const auto run = std::make_shared<ScriptRun>(
+      home, script, may_wait ? ScriptRun::Caller::waits : ScriptRun::Caller::cannot_wait);
+  if (run->start(context.request(), read_only)) return context.reply.raw(run->reply());
+  run->wait(home.loop(), [finish = context.defer()](std::string_view reply) mutable {
+    finish([&](ReplyWriter& writer) { writer.raw(reply); });
+  });
+}
+
+// A node that has started anew knows no scripts, while its clients were told by others that they
+// are loaded. What it fetches may be evicted: those that have loaded it keep it.
+void run_script_of_others(CommandContext& context) {
+  ShardEngine& engine = context.engine;
+  if (!engine.clustered() || !context.make_deferred) return context.reply.error(kNoSuchScript);
+  const std::string_view show[] = {"script", "show", context.args[1]};
+  Request question;
+  question.spec = engine.commands().find(show);
+  question.args = show;
+  const auto copies = std::make_shared<RequestCopies>();
+  copies->add(context.request());
+  copies->seal();
+  ask_other_nodes(engine, question,
+                  [&engine, copies, read_only = context.spec.has(command_flag::kReadonly),
+                   finish = context.defer()](const NodeReplies& replies) mutable {
+                    std::shared_ptr<Script> script;
+                    for (const std::string_view reply : replies) {
+                      ReplyReader reader(reply);
+                      const std::string_view text = reader.bulk();
+                      if (reader.ok())
+                        script = engine.scripts().add(text, Keep::until_evicted).value_or(nullptr);
+                    }
+                    const std::string_view refusal =
+                        script == nullptr ? kNoSuchScript : refusal_of(engine, *script, read_only);
+                    if (!refusal.empty()) {  // not at once, also if nobody could be asked
+                      return engine.loop().post([finish = std::move(finish), refusal]() mutable {
+                        finish([&](ReplyWriter& writer) { writer.error(refusal); });
+                      });
+                    }
+                    const auto run =
+                        std::make_shared<ScriptRun>(engine, script, ScriptRun::Caller::waits);
+                    run->start(copies->request(0), read_only);
+                    run->wait(engine.loop(), [finish = std::move(finish)](auto reply) mutable {
+                      finish([&](ReplyWriter& writer) { writer.raw(reply); });
+                    });
+                  });
+}
+
+// Does the work on all shards of this node and, if a client asks, on all nodes; then replies.
+void do_everywhere(CommandContext& context, std::function<void(ShardEngine&)> work,
+                   std::string reply) {
+  auto here = [&engine = context.engine, work = std::move(work), reply = std::move(reply),
+               finish = std::make_shared<Finish>(context.defer())](const NodeReplies&) {
+    engine.on_every_shard<bool>(
+        [work](ShardEngine& each) {
+          work(each);
+          return true;
+        },
+        [reply, finish](const std::vector<bool>&) {
+          (*finish)([&](ReplyWriter& writer) { writer.raw(reply); });
+        });
+  };
+  if (context.slots != nullptr) return here({});
+  Request request = context.request();
+  request.no_touch = false;  // whatever CLIENT NO-TOUCH says: see note_script_call()
+  ask_other_nodes(context.engine, request, std::move(here));
+}
+
+void eval_command(CommandContext& context) {  // and EVAL_RO
+  if (!checks_key_count(context)) return;
+  const auto script = context.engine.scripts().add(context.args[1], Keep::until_evicted);
+  if (!script) return context.reply.error(script.error().message);
+  note_script_call(context.engine, **script);
+  run_script(context, *script);
+}
+
+void evalsha_command(CommandContext& context) {  // and EVALSHA_RO
+  if (!checks_key_count(context)) return;
+  const std::shared_ptr<Script> script = context.engine.scripts().find(context.args[1]);
+  if (script == nullptr) return run_script_of_others(context);
+  note_script_call(context.engine, *script);
+  run_script(context, script);
+}
+
+void fcall_command(CommandContext& context) {  // and FCALL_RO
+  const std::shared_ptr<Script> function = context.engine.functions().find(context.args[1]);
+  if (function == nullptr) return context.reply.error(kNoFunction);
+  if (checks_key_count(context, "ERR Bad number of keys provided")) run_script(context, function);
+}
+
+void script_debug_command(CommandContext& context) {
+  const std::string_view mode = context.args[2];
+  if (same_name(mode, "NO")) return context.reply.ok();
+  const bool known = same_name(mode, "YES") || same_name(mode, "SYNC");
+  context.reply.error(known ? "ERR scripts cannot be debugged on this server"
+                            : "ERR Use SCRIPT DEBUG YES/SYNC/NO");
+}
+
+void script_load_command(CommandContext& context) {
+  const bool by_node = context.slots != nullptr;
+  const Keep keep = by_node && context.no_touch ? Keep::until_evicted : Keep::until_flushed;
+  const auto script = context.engine.scripts().add(context.args[2], keep);
+  if (!script) return context.reply.error(script.error().message);
+  const std::string& digest = (*script)->name;
+  do_everywhere(
+      context,
+      [text = (*script)->text, keep](ShardEngine& engine) { engine.scripts().learn(text, keep); },
+      "$" + std::to_string(digest.size()) + "\r\n" + digest + "\r\n");
+}
+
+void script_exists_command(CommandContext& context) {
+  const Args digests = context.args.subspan(2);
+  context.reply.array(digests.size());
+  for (const std::string_view digest : digests) {
+    context.reply.integer(context.engine.scripts().find(digest) != nullptr ? 1 : 0);
+  }
+}
+
+void script_flush_command(CommandContext& context) {
+  const Args args = context.args;
+  const bool good =
+      args.size() == 2 ||
+      (args.size() == 3 && (same_name(args[2], "SYNC") || same_name(args[2], "ASYNC")));
+  if (!good) {
+    return context.reply.error("ERR SCRIPT FLUSH only support SYNC|ASYNC option");
+  }
+  do_everywhere(
+      context, [](ShardEngine& engine) { engine.scripts().clear(); }, std::string(reply::kOk));
+}
+
+void script_kill_command(CommandContext& context) {  // and FUNCTION KILL
+  enum class Found : uint8_t { none, killed, other, has_written };
+  const bool functions = context.spec.container->name == "function";
+  context.engine.on_every_shard<Found>(
+      [functions](ShardEngine& engine) {
+        const std::shared_ptr<ScriptRun> run = engine.scripts().busy();
+        if (run == nullptr) return Found::none;
+        if (run->script().is_function != functions) return Found::other;
+        return run->kill() ? Found::killed : Found::has_written;
+      },
+      [functions,
+       finish = std::make_shared<Finish>(context.defer())](const std::vector<Found>& shards) {
+        const Found found = *std::ranges::max_element(shards);
+        (*finish)([&](ReplyWriter& reply) {
+          if (found == Found::killed) return reply.ok();
+          if (found == Found::none) {
+            return reply.error("NOTBUSY No scripts in execution right now.");
+          }
+          if (found == Found::other) {
+            return reply.error(busy_text(functions ? "SCRIPT KILL" : "FUNCTION KILL"));
+          }
+          reply.error(
+              "UNKILLABLE Sorry the script already executed write commands against the "
+              "dataset. You can either wait the script termination or kill the server in a "
+              "hard way using the SHUTDOWN NOSAVE command.");
+        });
+      });
+}
+
+void script_show_command(CommandContext& context) {
+  const std::shared_ptr<Script> script = context.engine.scripts().find(context.args[2]);
+  if (script == nullptr) return context.reply.error(kNoSuchScript);
+  context.reply.bulk(script->text);
+}
+
+void script_help_command(CommandContext& context) {
+  reply_help(context.reply, "SCRIPT", kScriptHelp);
+}
+
+// ---- the table's entries
+
+using command_flag::kAllowBusy;
+using command_flag::kLoading;
+using command_flag::kMayReplicate;
+using command_flag::kNoMandatoryKeys;
+using command_flag::kReadonly;
+using command_flag::kSkipMonitor;
+using command_flag::kStale;
+
+constexpr Bits kCalled = command_flag::kNoScript | kSkipMonitor | kNoMandatoryKeys | kStale;
+
+constexpr KeySpec kKeysWritten[] = {
+    {.flags = key_flag::kRw | key_flag::kAccess | key_flag::kUpdate,
+     .index = 2,
+     .find = KeySpec::Find::keynum,
+     .notes = "We cannot tell how the keys will be used so we assume the worst, RW and UPDATE"}};
+
+constexpr KeySpec kKeysOnlyRead[] = {
+    {.flags = key_flag::kRo | key_flag::kAccess,
+     .index = 2,
+     .find = KeySpec::Find::keynum,
+     .notes = "We cannot tell how the keys will be used so we assume the worst, RO and ACCESS"}};
+
+constexpr std::string_view kDependsOnScript = "Depends on the script that is executed.";
+
+constexpr std::string_view kScriptSyntax = "script numkeys:integer key?* arg?*";
+
+constexpr std::string_view kDependsOnFunction = "Depends on the function that is executed.";
+
+constexpr std::string_view kFunctionSyntax = "function numkeys:integer key?* arg?*";
+
+constexpr std::string_view kDigestSyntax = "sha1 numkeys:integer key?* arg?*";
+
+constexpr HistoryEntry kFlushHistory[] = {
+    {"6.2.0", "Added the `ASYNC` and `SYNC` flushing mode modifiers."}};
+
+constexpr std::string_view kExistsTips[] = {"request_policy:all_shards",
+                                            "response_policy:agg_logical_and"};
+
+constexpr std::string_view kKillTips[] = {"request_policy:all_shards",
+                                          "response_policy:one_succeeded"};
+
+constexpr CommandSpec kScriptSubcommands[] = {
+    CommandSpec("debug", 3, command_flag::kNoScript, {}, &script_debug_command, "mode<YES|SYNC|NO>",
+                "3.2.0", "O(1)", "Sets the debug mode of server-side Lua scripts."),
+    CommandSpec("exists", -3, command_flag::kNoScript, {}, &script_exists_command, "sha1*", "2.6.0",
+                "O(N) with N being the number of scripts to check (so checking a single script is "
+                "an O(1) operation).",
+                "Determines whether server-side Lua scripts exist in the script cache.",
+                {.tips = kExistsTips}),
+    CommandSpec("flush", -2, command_flag::kNoScript, {}, &script_flush_command,
+                "flush-type<ASYNC|SYNC>?@6.2.0", "2.6.0",
+                "O(N) with N being the number of scripts in cache",
+                "Removes all server-side Lua scripts from the script cache.",
+                {.tips = kAllNodesSucceedTips, .history = kFlushHistory, .everywhere = true}),
+    CommandSpec("help", 2, kLoading | kStale, {}, &script_help_command, "", "5.0.0", "O(1)",
+                "Returns helpful text about the different subcommands."),
+    CommandSpec("kill", 2, command_flag::kNoScript | kAllowBusy, {}, &script_kill_command, "",
+                "2.6.0", "O(1)", "Terminates a server-side Lua script during execution.",
+                {.tips = kKillTips}),
+    CommandSpec("load", 3, command_flag::kNoScript | kStale, {}, &script_load_command, "script",
+                "2.6.0", "O(N) with N being the length in bytes of the script body.",
+                "Loads a server-side Lua script to the script cache.",
+                {.tips = kAllNodesSucceedTips, .everywhere = true}),
+    CommandSpec("show", 3, command_flag::kNoScript, {}, &script_show_command, "sha1", "0.1.0",
+                "O(1)", "Returns the text of a script in the script cache.", {.everywhere = true}),
+};
+
+constexpr CommandSpec kFunctionKill[] = {
+    CommandSpec("kill", 2, command_flag::kNoScript | kAllowBusy, {}, &script_kill_command, "",
+                "7.0.0", "O(1)", "Terminates a function during execution.", {.tips = kKillTips}),
+};
+
+constexpr CommandSpec kScriptCommands[] = {
+    CommandSpec("eval", -3, kCalled | kMayReplicate, kKeysWritten, &eval_command, kScriptSyntax,
+                "2.6.0", kDependsOnScript, "Executes a server-side Lua script."),
+    CommandSpec("eval_ro", -3, kCalled | kReadonly, kKeysOnlyRead, &eval_command, kScriptSyntax,
+                "7.0.0", kDependsOnScript, "Executes a read-only server-side Lua script."),
+    CommandSpec("evalsha", -3, kCalled | kMayReplicate, kKeysWritten, &evalsha_command,
+                kDigestSyntax, "2.6.0", kDependsOnScript,
+                "Executes a server-side Lua script by SHA1 digest."),
+    CommandSpec("evalsha_ro", -3, kCalled | kReadonly, kKeysOnlyRead, &evalsha_command,
+                kDigestSyntax, "7.0.0", kDependsOnScript,
+                "Executes a read-only server-side Lua script by SHA1 digest."),
+    CommandSpec("fcall", -3, kCalled | kMayReplicate, kKeysWritten, &fcall_command, kFunctionSyntax,
+                "7.0.0", kDependsOnFunction, "Invokes a function."),
+    CommandSpec("fcall_ro", -3, kCalled | kReadonly, kKeysOnlyRead, &fcall_command, kFunctionSyntax,
+                "7.0.0", kDependsOnFunction, "Invokes a read-only function."),
+    CommandSpec("script", -2, 0, {}, nullptr, "", "2.6.0", "Depends on subcommand.",
+                "A container for Lua scripts management commands.",
+                {.subcommands = kScriptSubcommands}),
+};
+
+}  // namespace
+
+void register_script_commands(CommandTable& table) {
+  table.add_to("function", acl_category::kScripting, kFunctionKill);
+  table.add("scripting", acl_category::kScripting, kScriptCommands);
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,277 @@
+// SORT and SORT_RO. Source: Redis 7.2 sort.c.
+//
+// Keys that a pattern names are no arguments: they are read if they are at hand on the shard of the
+// key that is sorted. Where they may not be, a script sorts (sort_script.h).
+#include <algorithm>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "quorate/coordinator/values/hash_ref.h"
+#include "quorate/coordinator/values/list_ref.h"
+#include "quorate/coordinator/values/sorted_set_ref.h"
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/read_key.h"
+#include "quorate/dispatch/engine/reply_limit.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/scripts/script_library.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/protocol/table/spec_parts.h"
+
+namespace quorate::redis {
+namespace {
+
+using storage::ElementType;
+using Text = std::optional<std::string>;
+
+struct SortOptions {
+  std::string_view by;
+  std::vector<std::string_view> get;
+  int64_t offset = 0, count = -1;
+  bool descending = false, alphabetic = false, stores = false;
+
+  bool sorts() const { return by.empty() || by.contains('*'); }
+};
+
+// Nothing if the error is written.
+std::optional<SortOptions> sort_options(CommandContext& context) {
+  const Args args = context.args;
+  const bool may_store = context.spec.has(command_flag::kWrite);
+  SortOptions options;
+  for (size_t at = 2; at < args.size(); ++at) {
+    const size_t left = args.size() - at - 1;
+    if (same_name(args[at], "ASC") || same_name(args[at], "DESC")) {
+      options.descending = same_name(args[at], "DESC");
+    } else if (same_name(args[at], "ALPHA")) {
+      options.alphabetic = true;
+    } else if (same_name(args[at], "LIMIT") && left >= 2) {
+      const auto offset = integer_argument(context, at + 1);
+      const auto count = offset ? integer_argument(context, at + 2) : std::nullopt;
+      if (!count) return std::nullopt;
+      options.offset = *offset;
+      options.count = *count;
+      at += 2;
+    } else if (may_store && same_name(args[at], "STORE") && left >= 1) {
+      options.stores = true;
+      ++at;
+    } else if (same_name(args[at], "BY") && left >= 1) {
+      options.by = args[++at];
+    } else if (same_name(args[at], "GET") && left >= 1) {
+      options.get.push_back(args[++at]);
+    } else {
+      context.reply.error(kSyntaxError);
+      return std::nullopt;
+    }
+  }
+  return options;
+}
+
+// Values of keys, or fields of hashes, whose names come from a pattern and an element.
+class Patterns {
+ public:
+  // `sorted`: the key whose elements these are.
+  Patterns(CommandContext& context, const object::Key& sorted)
+      : context_(context), sorted_(sorted) {}
+
+  // False once a key was not at hand.
+  bool complete() const { return complete_; }
+  Text value(std::string_view pattern, const std::string& element) {
+    if (pattern == "#") return element;
+    const size_t star = pattern.find('*');
+    if (star == std::string_view::npos) return std::nullopt;
+    const size_t arrow = pattern.find("->", star);
+    const bool of_hash = arrow != std::string_view::npos && arrow + 2 < pattern.size();
+    const std::string_view end = pattern.substr(star + 1, of_hash ? arrow - star - 1 : arrow);
+    const std::string name = std::string(pattern.substr(0, star)) + element + std::string(end);
+    const object::Key key = object::Key::of(name, context_.db, context_.engine.hash_seed());
+    storage::ShardStore& store = context_.engine.store();
+    const coordinator::SlotGates& gates = context_.engine.coordinator().gates();
+    // Who may use a key may use its slot, but for keys that a long operation has.
+    const bool closed = key.slot == sorted_.slot ? gates.kept(key) : gates.closed(key);
+    const bool here = store.shape().owns(key.slot) && !closed && store.load_here(key).has_value();
+    if (!here) {
+      complete_ = false;
+      return std::nullopt;
+    }
+    const coordinator::KeyRef ref = context_.space.open(key);
+    const ElementType type = of_hash ? ElementType::hash : ElementType::string;
+    if (!ref.exists || ref.type() != type) return std::nullopt;
+    std::string scratch;
+    if (!of_hash) return std::string(context_.space.text(ref, scratch));
+    const auto field =
+        coordinator::HashRef(context_.space, ref).get(pattern.substr(arrow + 2), scratch);
+    return field ? Text(*field) : std::nullopt;
+  }
+
+ private:
+  CommandContext& context_;
+  const object::Key& sorted_;
+  bool complete_ = true;
+};
+
+// In the order that they have; that of a sorted set is turned round for DESC if nothing else sorts.
+std::vector<std::string> elements_to_sort(CommandContext& context, const coordinator::KeyRef& key,
+                                          const SortOptions& options) {
+  std::vector<std::string> elements;
+  if (!key.exists) return elements;
+  const auto add = [&](std::string_view element, auto&&...) {
+    elements.emplace_back(element);
+    return true;
+  };
+  if (key.type() == ElementType::list) {
+    coordinator::ListRef(context.space, key).visit_from(0, coordinator::ListRef::Way::on, add);
+  } else if (key.type() == ElementType::sorted_set) {
+    const coordinator::SortedSetRef set(context.space, key);
+    const bool back = options.descending && !options.sorts();
+    set.visit_from(back ? set.size() - 1 : 0,
+                   back ? coordinator::SortedSetRef::Way::back : coordinator::SortedSetRef::Way::on,
+                   add);
+  } else {
+    coordinator::CollectionRef(context.space, key, ElementType::set).visit(add);
+  }
+  return elements;
+}
+
+struct Weighed {
+  std::string element;
+  Text text;          // to be compared alphabetically
+  double weight = 0;  // else
+};
+
+// False if a weight is no number.
+bool weigh(Patterns& patterns, const SortOptions& options, Weighed& of) {
+  Text by = options.by.empty() ? Text(of.element) : patterns.value(options.by, of.element);
+  if (options.alphabetic) {
+    of.text = std::move(by);
+    return true;
+  }
+  const auto weight = by && !by->empty() ? parse_float(*by) : std::optional(0.0L);
+  of.weight = static_cast<double>(weight.value_or(0));
+  return weight.has_value();
+}
+
+bool sort_elements(Patterns& patterns, const SortOptions& options,
+                   std::vector<std::string>& elements) {
+  std::vector<Weighed> weighed;
+  weighed.reserve(elements.size());
+  for (std::string& element : elements) {
+    weighed.push_back({std::move(element), {}, 0});
+    if (!weigh(patterns, options, weighed.back())) return false;
+  }
+  const auto before = [&](const Weighed& a, const Weighed& b) {
+    if (options.alphabetic) return a.text < b.text;
+    return a.weight == b.weight ? a.element < b.element : a.weight < b.weight;
+  };
+  std::ranges::stable_sort(weighed, [&](const Weighed& a, const Weighed& b) {
+    return options.descending ? before(b, a) : before(a, b);
+  });
+  std::ranges::transform(weighed, elements.begin(),
+                         [](Weighed& of) { return std::move(of.element); });
+  return true;
+}
+
+void cut_to_limit(const SortOptions& options, std::vector<std::string>& elements) {
+  const auto size = static_cast<int64_t>(elements.size());
+  const int64_t first = std::clamp<int64_t>(options.offset, 0, size);
+  const int64_t count = options.count < 0 ? size - first : std::min(options.count, size - first);
+  elements.erase(elements.begin() + first + count, elements.end());
+  elements.erase(elements.begin(), elements.begin() + first);
+}
+
+void store_list(CommandContext& context, const std::vector<Text>& values) {
+  coordinator::KeyRef key = context.open(1);
+  if (key.exists) context.space.remove(key);
+  coordinator::ListRef list(context.space, key);
+  for (const Text& value : values) list.push(coordinator::ListRef::End::back, value.value_or(""));
+  context.reply.integer(static_cast<int64_t>(values.size()));
+}
+
+void sort_command(CommandContext& context) {
+  auto options = sort_options(context);
+  if (!options) return;
+  const coordinator::KeyRef key = read_key(context, 0);
+  const bool plain = key.exists && key.type() == ElementType::set;
+  const bool list = !key.exists || key.type() == ElementType::list;
+  if (!plain && !list && !is_of(context, key, ElementType::sorted_set)) return;
+  // What is stored must not depend on the order that a set happens to have, nor what scripts do.
+  const bool by_script = context.client == &context.engine.scripts().client();
+  if (plain && (options->stores || by_script) && !options->sorts()) {
+    options->by = {};
+    options->alphabetic = true;
+  }
+  Patterns patterns(context, context.keys[0]);
+  std::vector<std::string> elements = elements_to_sort(context, key, *options);
+  if (options->sorts() && !sort_elements(patterns, *options, elements)) {
+    return context.reply.error("ERR One or more scores can't be converted into double");
+  }
+  cut_to_limit(*options, elements);
+  // Without GET the reply repeats nothing.
+  const size_t bytes_max = options->get.empty() ? kUnlimitedBytes : reply_bytes_max(context.engine);
+  if (options->get.empty()) options->get.emplace_back("#");
+  std::vector<Text> values;
+  size_t bytes = 0;
+  for (const std::string& element : elements) {
+    for (const std::string_view pattern : options->get) {
+      const Text& value = values.emplace_back(patterns.value(pattern, element));
+      bytes += sizeof(Text) + (value ? value->size() : 0);
+      if (bytes > bytes_max) return context.reply.error(kReplyTooLarge);
+    }
+  }
+  if (!patterns.complete()) {
+    return context.reply.error(
+        "ERR BY and GET of SORT need their keys beside the one that is sorted");
+  }
+  if (options->stores) return store_list(context, values);
+  context.reply.array(values.size());
+  for (const Text& value : values) value ? context.reply.bulk(*value) : context.reply.null();
+}
+
+// ---- the table's entries
+
+using command_flag::kDenyOom;
+using command_flag::kMovableKeys;
+using command_flag::kReadonly;
+using command_flag::kWrite;
+
+constexpr KeySpec kSortKeys[] = {
+    {.flags = key_flag::kRo | key_flag::kAccess},
+    {.flags = key_flag::kOw | key_flag::kUpdate,
+     .begin = KeySpec::Begin::keyword,
+     .keyword = "STORE",
+     .start_from = -2},
+};
+
+constexpr std::string_view kSortSyntax =
+    "key BY=pattern:pattern? LIMIT(offset:integer count:integer)? GET=get-pattern:pattern?* "
+    "order<ASC|DESC>? ALPHA? STORE=destination:key?";
+
+constexpr std::string_view kSortComplexity =
+    "O(N+M*log(M)) where N is the number of elements in the list or set to sort, and M the number "
+    "of returned elements. When the elements are not sorted, complexity is O(N).";
+
+constexpr Bits kSortCategories =
+    acl_category::kSet | acl_category::kSortedSet | acl_category::kList | acl_category::kDangerous;
+
+constexpr CommandSpec kSortCommands[] = {
+    CommandSpec("sort", -2, kWrite | kDenyOom, kSortKeys, &sort_command, kSortSyntax, "1.0.0",
+                kSortComplexity,
+                "Sorts the elements in a list, a set, or a sorted set, optionally storing the "
+                "result.",
+                {.categories = kSortCategories}),
+    CommandSpec("sort_ro", -2, kReadonly | kMovableKeys, kKeyRead, &sort_command,
+                "key BY=pattern:pattern? LIMIT(offset:integer count:integer)? "
+                "GET=get-pattern:pattern?* order<ASC|DESC>? ALPHA?",
+                "7.0.0", kSortComplexity,
+                "Returns the sorted elements of a list, a set, or a sorted set.",
+                {.categories = kSortCategories}),
+};
+
+}  // namespace
+
+void register_sort_commands(CommandTable& table) {
+  table.add("generic", acl_category::kKeyspace, kSortCommands);
+}
+
+}  // namespace quorate::redis

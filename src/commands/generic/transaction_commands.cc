@@ -1,0 +1,143 @@
+// MULTI, EXEC, DISCARD, WATCH and UNWATCH, and DYN.EXEC, which EXEC sends to the keys
+// (multi_transaction.h). Source: Redis 7.2 multi.c.
+#include "quorate/coordinator/values/stream_ref.h"
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/remote_keys.h"
+#include "quorate/dispatch/engine/reply_limit.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/routing/multi_transaction.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/protocol/table/spec_parts.h"
+
+namespace quorate::redis {
+namespace {
+
+uint64_t version_of(CommandContext& context, const object::Key& key) {
+  const coordinator::KeyRef ref = context.space.open(key, coordinator::KeySpace::Touch::no);
+  const bool is_stream =
+      ref.exists && storage::type_of(ref.entry->state()) == storage::ElementType::stream;
+  return is_stream ? coordinator::StreamRef(context.space, ref).version()
+                   : context.space.version(ref);
+}
+
+void multi_command(CommandContext& context) {
+  ClientState& client = *context.client;
+  if (client.transaction != nullptr) {
+    return context.reply.error("ERR MULTI calls can not be nested");
+  }
+  client.transaction = std::make_shared<Transaction>(client.db);
+  context.reply.ok();
+}
+
+// Within a transaction the session carries it out (session_transaction.cc).
+void exec_command(CommandContext& context) { context.reply.error("ERR EXEC without MULTI"); }
+
+void discard_command(CommandContext& context) {
+  ClientState& client = *context.client;
+  if (client.transaction == nullptr) return context.reply.error("ERR DISCARD without MULTI");
+  client.db = client.transaction->db;
+  client.transaction = nullptr;
+  client.watched.clear();
+  context.reply.ok();
+}
+
+// Always runs on the connection's shard (CommandSpec::at_home).
+void watch_command(CommandContext& context) {
+  ClientState& client = *context.client;
+  for (const object::Key& key : context.keys) {
+    client.watched.push_back({key.db, std::string(key.name), version_of(context, key)});
+  }
+  context.reply.ok();
+}
+
+void unwatch_command(CommandContext& context) {
+  if (context.client != nullptr) context.client->watched.clear();  // EXEC has compared them
+  context.reply.ok();
+}
+
+void dyn_version_command(CommandContext& context) {
+  context.reply.raw(version_reply(version_of(context, context.keys[0])));
+}
+
+void dyn_guest_command(CommandContext& context) {
+  GuestKeys::Content content;
+  if (same_name(context.args[2], "TYPE")) content.what = GuestKeys::Content::What::type;
+  if (same_name(context.args[2], "PART")) content.what = GuestKeys::Content::What::part;
+  if (context.args.size() > 3) content.from = context.args[3];
+  context.reply.bulk(GuestKeys::copy_of(context.space, context.keys[0], content));
+}
+
+void dyn_exec_command(CommandContext& context) {
+  ExecPlan plan;
+  if (!plan.parse(context.request(), context.engine)) return context.reply.error(kSyntaxError);
+  for (const ExecPlan::Watched& of : plan.watched) {
+    if (!is_unchanged(version_of(context, of.key), of.version)) return context.reply.null_array();
+  }
+  OutputBuffer& out = context.reply.buffer();
+  const size_t begin = out.size();
+  context.reply.array(plan.commands.size());
+  for (const Request& command : plan.commands) {
+    if (out.size() - begin > reply_bytes_max(context.engine) && is_refusable_read(*command.spec)) {
+      context.reply.error(kReplyTooLarge);
+    } else {
+      context.engine.run(command, out, context.client, {});
+    }
+  }
+}
+
+// ---- the table's entries
+
+using command_flag::kAllowBusy;
+using command_flag::kFast;
+using command_flag::kLoading;
+using command_flag::kNoScript;
+using command_flag::kSkipSlowlog;
+using command_flag::kStale;
+
+// What EXEC becomes: the keys stand first, behind their number.
+constexpr KeySpec kExecKeys[] = {{.flags = key_flag::kRw | key_flag::kAccess | key_flag::kUpdate,
+                                  .find = KeySpec::Find::keynum}};
+
+constexpr CommandSpec kTransactionCommands[] = {
+    CommandSpec("discard", 1, kNoScript | kLoading | kStale | kFast | kAllowBusy, {},
+                &discard_command, "", "2.0.0", "O(N), when N is the number of queued commands",
+                "Discards a transaction."),
+    CommandSpec(
+        "dyn.exec", -4, command_flag::kWrite | kNoScript | kSkipSlowlog, kExecKeys,
+        &dyn_exec_command,
+        "numkeys:integer key* numwatched:integer version:integer?* numcommands:integer command?*",
+        "0.1.0", "Depends on commands in the transaction",
+        "Executes a whole transaction, given with all its keys. Sent by EXEC.",
+        {.doc_flags = doc_flag::kSyscmd}),
+    CommandSpec(
+        "dyn.guest", -3, command_flag::kReadonly | kNoScript | kSkipSlowlog, kKeyExamined,
+        &dyn_guest_command, "key content<value|type|part> from?", "0.1.0",
+        "O(N) where N is the size of what is returned",
+        "Returns a copy of the key for a command that runs elsewhere. Sent by commands over "
+        "several keys.",
+        {.doc_flags = doc_flag::kSyscmd}),
+    CommandSpec("dyn.version", 2, command_flag::kReadonly | kNoScript, kKeyExamined,
+                &dyn_version_command, "key", "0.1.0", "O(1)",
+                "Returns a number that changes with the key. Sent by WATCH.",
+                {.doc_flags = doc_flag::kSyscmd, .on_coordinator = true}),
+    CommandSpec("exec", 1, kNoScript | kLoading | kStale | kSkipSlowlog, {}, &exec_command, "",
+                "1.2.0", "Depends on commands in the transaction",
+                "Executes all commands in a transaction."),
+    CommandSpec("multi", 1, kNoScript | kLoading | kStale | kFast | kAllowBusy, {}, &multi_command,
+                "", "1.2.0", "O(1)", "Starts a transaction."),
+    CommandSpec("unwatch", 1, kNoScript | kLoading | kStale | kFast | kAllowBusy, {},
+                &unwatch_command, "", "2.2.0", "O(1)",
+                "Forgets about watched keys of a transaction."),
+    CommandSpec("watch", -2, kNoScript | kLoading | kStale | kFast | kAllowBusy, kKeysExamined,
+                &watch_command, "key*", "2.2.0", "O(1) for every key.",
+                "Monitors changes to keys to determine the execution of a transaction.",
+                {.per_key = "dyn.version", .combine = Combine::array, .at_home = true}),
+};
+
+}  // namespace
+
+void register_transaction_commands(CommandTable& table) {
+  table.add("transactions", acl_category::kTransaction, kTransactionCommands);
+}
+
+}  // namespace quorate::redis

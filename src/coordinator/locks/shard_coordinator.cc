@@ -1,0 +1,85 @@
+#include "quorate/coordinator/locks/shard_coordinator.h"
+
+#include <utility>
+
+namespace quorate::coordinator {
+
+ShardCoordinator::ShardCoordinator(runtime::Loop& loop, storage::ShardStore& store,
+                                   const object::ActorTable& actors)
+    : loop_(loop), store_(store), keys_(store, actors) {
+  store.take_turns_by([this](uint16_t slot, runtime::Task task) {
+    gates_.arrive([this, slot, task = std::move(task)]() mutable {
+      gates_.acquire(slot, {}, [this, slot, task = std::move(task)]() mutable {
+        task();
+        gates_.release(slot);
+        gates_.depart();
+      });
+    });
+  });
+}
+
+bool ShardCoordinator::ready_slowly(std::span<const object::Key> keys) const {
+  for (const object::Key& key : keys) {
+    if (!store_.shape().owns(key.slot) || gates_.closed(key)) return false;
+    if (store_.needs_load(key)) return false;
+  }
+  return true;
+}
+
+void ShardCoordinator::when_ready(const object::Key& key, Run run) {
+  if (!gates_.closed(key)) return admitted(key, std::move(run));
+  gates_.wait(key, [this, key, run = std::move(run)]() mutable { admitted(key, std::move(run)); });
+}
+
+void ShardCoordinator::admitted(const object::Key& key, Run run) {
+  if (!store_.needs_load(key)) return run({});
+  gates_.enter(key.slot);
+  store_.load(key, [this, slot = key.slot, run = std::move(run)](runtime::Status status) mutable {
+    run(std::move(status));
+    gates_.leave(slot);
+  });
+}
+
+void ShardCoordinator::after_turn(runtime::Executor& receiver, runtime::Task task) {
+  held_.push_back({store_.journal().end_position(), &receiver, std::move(task)});
+}
+
+void ShardCoordinator::after_journal(runtime::Task task) {
+  journal_waiters_.emplace_back(store_.journal().end_position(), std::move(task));
+}
+
+void ShardCoordinator::when_synced(runtime::Task task) {
+  sync_waiters_.emplace_back(store_.journal().end_position(), std::move(task));
+  after_journal([this] {
+    store_.journal().request_sync();
+    loop_.post([this] { release_held(); });  // in case that there is nothing to be synced
+  });
+}
+
+runtime::Status ShardCoordinator::end_turn() {
+  runtime::Status status = store_.end_turn();
+  // What could not be written must not reach others either: it will be with a later turn.
+  if (barrier_ != nullptr && status) barrier_->end_turn(store_.journal().written_position());
+  if (!held_.empty() || !journal_waiters_.empty()) release_held();
+  return status;
+}
+
+void ShardCoordinator::release(Waiters& waiters, uint64_t position) {
+  while (!waiters.empty() && waiters.front().first <= position) {
+    runtime::Task task = std::move(waiters.front().second);
+    waiters.pop_front();
+    task();
+  }
+}
+
+void ShardCoordinator::release_held() {
+  release(journal_waiters_, journaled());
+  if (!sync_waiters_.empty()) release(sync_waiters_, store_.journal().synced_position());
+  const uint64_t position = answerable();
+  while (!held_.empty() && held_.front().position <= position) {
+    held_.front().receiver->post(std::move(held_.front().task));
+    held_.pop_front();
+  }
+}
+
+}  // namespace quorate::coordinator

@@ -1,0 +1,150 @@
+#include "quorate/coordinator/locks/slot_lock_table.h"
+
+#include <algorithm>
+#include <cassert>
+#include <utility>
+
+namespace quorate::coordinator {
+
+void SlotGates::enter(uint16_t slot) {
+  ++gates_[slot].in_flight;
+  ++inside_;
+}
+
+void SlotGates::leave(uint16_t slot) {
+  const auto at = gates_.find(slot);
+  assert(at != gates_.end() && at->second.in_flight > 0);
+  --at->second.in_flight;
+  pump(slot);
+  left();
+}
+
+void SlotGates::wait(const object::Key& key, runtime::Task command) {
+  Waiting waiting{.task = std::move(command), .slot = key.slot, .keys = {id_of(key)}};
+  if (!shut_) return queue(std::move(waiting));
+  arrivals_.push_back(
+      {[this, waiting = std::move(waiting)]() mutable { queue(std::move(waiting)); }});
+}
+
+void SlotGates::queue(Waiting waiting) {
+  const uint16_t slot = waiting.slot;
+  gates_[slot].queue.push_back(std::move(waiting));
+  pump(slot);
+}
+
+void SlotGates::arrive(runtime::Task admitted, Stay stay) {
+  arrivals_.push_back({[this, admitted = std::move(admitted), stay]() mutable {
+                         ++inside_;
+                         if (stay == Stay::extended) ++long_inside_;
+                         admitted();
+                       },
+                       false, stay});
+  pump_arrivals();
+}
+
+void SlotGates::depart(Stay stay) {
+  if (stay == Stay::extended) --long_inside_;
+  left();
+}
+
+void SlotGates::left() {
+  assert(inside_ > 0);
+  --inside_;
+  if (!arrivals_.empty()) pump_arrivals();
+}
+
+void SlotGates::acquire(uint16_t slot, std::span<const object::Key> keys, runtime::Task granted) {
+  Waiting waiting{.task = std::move(granted), .exclusive = true, .slot = slot};
+  for (const object::Key& key : keys) {
+    if (key.slot == slot) waiting.keys.push_back(id_of(key));
+  }
+  queue(std::move(waiting));
+}
+
+void SlotGates::release(uint16_t slot) {
+  const auto at = gates_.find(slot);
+  assert(at != gates_.end() && at->second.held);
+  at->second.held = false;
+  pump(slot);
+}
+
+void SlotGates::keep(const KeyIds& keys) {
+  for (const uint64_t key : keys) ++kept_[key].times;
+}
+
+// Who waited for a key came before all that wait for its slot now.
+void SlotGates::let_go(const KeyIds& keys) {
+  for (const uint64_t key : keys) {
+    const auto at = kept_.find(key);
+    assert(at != kept_.end());
+    if (--at->second.times != 0) continue;
+    std::deque<Waiting> waiting = std::move(at->second.queue);
+    kept_.erase(at);
+    std::vector<uint16_t> slots;
+    for (; !waiting.empty(); waiting.pop_back()) {
+      slots.push_back(waiting.back().slot);
+      gates_[slots.back()].queue.push_front(std::move(waiting.back()));
+    }
+    for (const uint16_t slot : slots) pump(slot);
+  }
+}
+
+void SlotGates::acquire_all(runtime::Task granted) {
+  arrivals_.push_back({std::move(granted), true});
+  pump_arrivals();
+}
+
+void SlotGates::release_all() {
+  assert(all_held_);
+  all_held_ = false;
+  pump_arrivals();
+}
+
+// Lets in whoever is next. Tasks may change the gates, so nothing is kept across a call.
+void SlotGates::pump(uint16_t slot) {
+  auto at = gates_.find(slot);
+  if (at == gates_.end() || at->second.pumping) return;
+  at->second.pumping = true;
+  while (!at->second.held && !at->second.queue.empty()) {
+    Waiting& next = at->second.queue.front();
+    const auto key =
+        std::ranges::find_if(next.keys, [&](uint64_t id) { return kept_.contains(id); });
+    if (key != next.keys.end()) {
+      kept_[*key].queue.push_back(std::move(next));
+      at->second.queue.pop_front();
+      continue;
+    }
+    if (next.exclusive && at->second.in_flight != 0) break;
+    at->second.held = next.exclusive;
+    runtime::Task task = std::move(next.task);
+    at->second.queue.pop_front();
+    task();
+    at = gates_.find(slot);
+  }
+  at->second.pumping = false;
+  const Gate& gate = at->second;
+  if (!gate.held && gate.in_flight == 0 && gate.queue.empty()) gates_.erase(at);
+}
+
+void SlotGates::pump_arrivals() {
+  shut_ = true;
+  if (std::exchange(pumping_arrivals_, true)) return;
+  while (!all_held_ && !arrivals_.empty()) {
+    auto next = arrivals_.begin();
+    if (next->exclusive && inside_ != 0) {
+      if (long_inside_ == 0) break;
+      next = std::ranges::find_if(
+          arrivals_, [](const Waiting& of) { return !of.exclusive && of.stay == Stay::brief; });
+      if (next == arrivals_.end()) break;
+    }
+    all_held_ = next->exclusive;
+    runtime::Task task = std::move(next->task);
+    arrivals_.erase(next);
+    shut_ = is_shut();
+    task();
+  }
+  pumping_arrivals_ = false;
+  shut_ = is_shut();
+}
+
+}  // namespace quorate::coordinator

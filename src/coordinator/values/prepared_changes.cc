@@ -1,0 +1,105 @@
+#include "quorate/coordinator/values/prepared_changes.h"
+
+#include <algorithm>
+#include <cassert>
+#include <map>
+#include <utility>
+
+namespace quorate::coordinator {
+
+void encode_changes(std::span<const SlotChanges> changes, object::ByteWriter& out) {
+  out.varint(changes.size());
+  for (const SlotChanges& of : changes) {
+    out.varint(of.slot);
+    out.sized(of.batch);
+  }
+}
+
+std::vector<SlotChanges> decode_changes(object::ByteReader& in) {
+  std::vector<SlotChanges> changes;
+  for (uint64_t left = in.count(2); left > 0 && in.ok(); --left) {
+    const uint64_t slot = in.varint();
+    if (slot >= object::kSlots) in.reject();
+    changes.push_back({static_cast<uint16_t>(slot), std::string(in.sized())});
+  }
+  return changes;
+}
+
+void TriedChanges::used(const object::Key& key) {
+  const auto at = keys_.find(key.hash + key.db);
+  if (at == keys_.end() || std::exchange(at->second.trial, trials_) == trials_) return;
+  OfKey& of = at->second;
+  if (of.kept != nullptr) return lend_kept(key, std::move(of.kept));
+  of.applied += of.changes.size();
+  resume_work_ += of.changes.size();
+  const storage::Entry* const entry = store_.find(key);
+  const storage::Collection* const elements = entry == nullptr ? nullptr : entry->collection();
+  if (elements != nullptr && of.applied > elements->tree().size()) {
+    resume_work_ += elements->tree().size();
+    store_.lend(key, nullptr, {});
+  }
+  for (const size_t i : of.changes) {
+    const auto applied = store_.apply(changes_[i].change);
+    assert(applied);
+    static_cast<void>(applied);
+  }
+}
+
+void TriedChanges::lend_kept(const object::Key& key, storage::OwnedEntry entry) {
+  OfSlot& slot = slots_[key.slot];
+  if (std::exchange(slot.trial, trials_) == trials_) return store_.lend(key, std::move(entry), {});
+  resume_work_ += slot.dots.runs().size();
+  store_.lend(key, std::move(entry), slot.dots);
+}
+
+void TriedChanges::changed(const object::Change& change) {
+  const uint64_t hash = object::key_hash(change.key, store_.shape().hash_seed);
+  OfKey& key = keys_[hash + change.db];
+  key.changes.push_back(changes_.size());
+  key.trial = trials_;
+  changes_.emplace_back(change);
+}
+
+void TriedChanges::given_back(const object::Key& key, storage::OwnedEntry entry) {
+  const auto at = keys_.find(key.hash + key.db);
+  if (at == keys_.end() || at->second.trial != trials_) return;  // it has none of the changes
+  OfKey& of = at->second;
+  of.kept = std::move(entry);
+  newly_kept_.insert(newly_kept_.end(), of.changes.begin(), of.changes.end());
+  of.changes.clear();
+}
+
+void TriedChanges::end() {
+  store_.end_trial();
+  std::ranges::sort(newly_kept_);  // in this order each dot extends a run, or follows the last
+  std::map<uint16_t, object::CausalContext> by_slot;
+  for (const size_t i : newly_kept_) {
+    const object::Change& change = changes_[i].change;
+    by_slot[change.slot].add(change.dot);
+  }
+  for (const auto& [slot, dots] : by_slot) slots_[slot].dots.join(dots);
+  newly_kept_.clear();
+}
+
+std::vector<SlotChanges> TriedChanges::take_new() {
+  std::map<uint16_t, std::vector<size_t>> by_slot;
+  for (size_t i = taken_; i < changes_.size(); ++i) by_slot[changes_[i].change.slot].push_back(i);
+  std::vector<SlotChanges> taken;
+  for (const auto& [slot, places] : by_slot) {
+    object::ChangeWriter writer(actors_);
+    for (const size_t i : places) writer.add(changes_[i].change);
+    taken.push_back({slot, {}});
+    writer.finish(taken.back().batch);
+  }
+  taken_ = changes_.size();
+  return taken;
+}
+
+void TriedChanges::clear() {
+  changes_.clear();
+  keys_.clear();
+  slots_.clear();
+  taken_ = 0;
+}
+
+}  // namespace quorate::coordinator

@@ -1,0 +1,137 @@
+#include "quorate/dispatch/acl/acl_users.h"
+
+#include <spdlog/spdlog.h>
+#include <utility>
+
+#include "quorate/dispatch/acl/acl_log.h"
+#include "quorate/dispatch/acl/acl_text.h"
+#include "quorate/dispatch/engine/client_line.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+
+namespace quorate::redis {
+namespace {
+
+std::string_view reason_text(AclDenial::Reason reason) {
+  switch (reason) {
+    case AclDenial::Reason::key:
+      return "key";
+    case AclDenial::Reason::channel:
+      return "channel";
+    case AclDenial::Reason::command:
+      break;
+  }
+  return "command";
+}
+
+void log_denial(ShardEngine& engine, const AclDenial& denial, const CommandSpec& spec, Args args,
+                AclEvent event) {
+  event.reason = reason_text(denial.reason);
+  event.object =
+      denial.reason == AclDenial::Reason::command ? spec.full_name : args[denial.argument];
+  log_acl_event(engine, std::move(event));
+}
+
+}  // namespace
+
+bool AclUsers::take(std::shared_ptr<const cluster::SharedTexts> texts,
+                    const std::string& password) {
+  if (default_ != nullptr && texts == taken_ && password == password_) return false;
+  taken_ = std::move(texts);
+  password_ = password;
+  const ByName known = std::exchange(users_, {});
+  if (taken_ != nullptr) {
+    for (const auto& [name, rules] : *taken_) add(name, rules, known);
+  }
+  if (!users_.contains(kDefaultUser)) {
+    add(std::string(kDefaultUser), default_rules(password), known);
+  }
+  default_ = users_.find(kDefaultUser)->second;
+  by_number_.clear();
+  for (const auto& [name, user] : users_) by_number_.emplace(user->number(), user);
+  return true;
+}
+
+// Who has not changed stays the same object.
+void AclUsers::add(const std::string& name, const std::string& rules, const ByName& known) {
+  const auto before = known.find(name);
+  if (before != known.end() && before->second->text() == rules) {
+    users_.emplace(*before);
+    return;
+  }
+  auto user = user_of(name, rules, commands_);
+  // Of another release: who is not understood may do nothing.
+  if (!user) spdlog::warn("The user '{}' is off: {}", name, user.error().message);
+  users_.emplace(name,
+                 std::make_shared<const AclUser>(user ? *std::move(user) : AclUser(name, false)));
+}
+
+std::shared_ptr<const AclUser> AclUsers::find(std::string_view name) const {
+  const auto at = users_.find(name);
+  return at == users_.end() ? nullptr : at->second;
+}
+
+std::shared_ptr<const AclUser> AclUsers::find(uint64_t number) const {
+  const auto at = by_number_.find(number);
+  return at == by_number_.end() ? nullptr : at->second;
+}
+
+void AclUsers::begin(ClientState& client) const {
+  client.authenticated = false;
+  follow(client, default_);
+}
+
+void AclUsers::log_in(ClientState& client, std::shared_ptr<const AclUser> user) const {
+  client.authenticated = true;
+  follow(client, std::move(user));
+}
+
+void AclUsers::follow(ClientState& client, std::shared_ptr<const AclUser> user) const {
+  const bool open = default_->enabled() && default_->needs_no_password();
+  client.authenticated = client.authenticated || open;
+  client.was_known = client.was_known || client.authenticated;
+  client.restricted_as = client.authenticated && user->may_do_all() ? 0 : user->number();
+  client.user = std::move(user);
+}
+
+std::string denial_of(ShardEngine& engine, const ClientState& client, const Request& request) {
+  const CommandSpec& spec = *request.spec;
+  const auto denial = client.user->denial(spec, request.args);
+  if (!denial) return std::string(client.user->sort_denial(spec, request.args));
+  log_denial(engine, *denial, spec, request.args,
+             {.context = client.transaction == nullptr ? "toplevel" : "multi",
+              .user = client.user->name(),
+              .client = client_line(engine, client.id)});
+  switch (denial->reason) {
+    case AclDenial::Reason::key:
+      return "NOPERM this user has no permissions to access one of the keys used as arguments";
+    case AclDenial::Reason::channel:
+      return "NOPERM this user has no permissions to access one of the channels used as arguments";
+    case AclDenial::Reason::command:
+      break;
+  }
+  return "NOPERM this user has no permissions to run the '" + std::string(spec.full_name) +
+         "' command";
+}
+
+std::string_view denial_in_script(ShardEngine& engine, uint64_t restricted_as,
+                                  const CommandSpec& spec, Args args) {
+  if (restricted_as == 0) return {};
+  const auto user = engine.users().find(restricted_as);
+  const auto denial = user == nullptr ? AclDenial{} : user->denial(spec, args);
+  if (!denial) return user->sort_denial(spec, args);
+  log_denial(engine, *denial, spec, args,
+             {.context = "lua", .user = user == nullptr ? "" : user->name(), .client = {}});
+  switch (denial->reason) {
+    case AclDenial::Reason::key:
+      return "ERR The user executing the script can't access at least one of the keys mentioned in "
+             "the command arguments";
+    case AclDenial::Reason::channel:
+      return "ERR The user executing the script can't publish to the channel mentioned in the "
+             "command";
+    case AclDenial::Reason::command:
+      break;
+  }
+  return "ERR The user executing the script can't run this command or subcommand";
+}
+
+}  // namespace quorate::redis

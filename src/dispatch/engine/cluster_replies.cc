@@ -1,0 +1,168 @@
+#include "quorate/dispatch/engine/cluster_replies.h"
+
+#include <fmt/format.h>
+#include <iterator>
+#include <utility>
+#include <vector>
+
+#include "quorate/dispatch/engine/slot_ranges.h"
+#include "quorate/protocol/resp/reply_writer.h"
+
+namespace quorate::redis {
+namespace {
+
+using cluster::ClusterView;
+using cluster::Liveness;
+using MemberPlace = ClusterView::Place;
+
+std::string_view ip_of(const ClusterView& view, MemberPlace place, const std::string& own_ip) {
+  const std::string& known = view.member(place).address.ip;
+  return known.empty() && place == view.self() ? own_ip : known;
+}
+
+void write_slots(ReplyWriter& reply, const ClusterView& view, const std::string& own_ip, bool tls) {
+  const auto ranges = slot_ranges(view, Listed::reachable);
+  reply.array(ranges.size());
+  for (const SlotRange& range : ranges) {
+    reply.array(2 + range.members.size());
+    reply.integer(range.first);
+    reply.integer(range.last);
+    for (const MemberPlace place : range.members) {
+      reply.array(4);
+      reply.bulk(ip_of(view, place, own_ip));
+      reply.integer(view.member(place).port_for(tls));
+      reply.bulk(object::node_id_text(view.member(place).id));
+      reply.map(0);  // no other names of the node
+    }
+  }
+}
+
+void write_shard_node(ReplyWriter& reply, const ClusterView& view, MemberPlace place, bool first,
+                      const std::string& own_ip) {
+  const ClusterView::Node& node = view.member(place);
+  const std::string_view ip = ip_of(view, place, own_ip);
+  const bool beside = node.tls_port != 0 && node.tls_port != node.address.port;
+  reply.map(beside ? 8 : 7);
+  reply.bulk("id");
+  reply.bulk(object::node_id_text(node.id));
+  reply.bulk(node.tls_port == node.address.port ? "tls-port" : "port");
+  reply.integer(node.address.port);
+  if (beside) {
+    reply.bulk("tls-port");
+    reply.integer(node.tls_port);
+  }
+  reply.bulk("ip");
+  reply.bulk(ip);
+  reply.bulk("endpoint");
+  reply.bulk(ip);
+  reply.bulk("role");
+  reply.bulk(first ? "master" : "replica");
+  reply.bulk("replication-offset");
+  reply.integer(0);
+  reply.bulk("health");
+  reply.bulk(node.liveness == Liveness::dead && !is_cut_off(view) ? "fail" : "online");
+}
+
+// A shard is what has the same members in the same order.
+void write_shards(ReplyWriter& reply, const ClusterView& view, const std::string& own_ip) {
+  std::map<Places, std::vector<SlotRange>> shards;
+  for (SlotRange& range : slot_ranges(view, Listed::everyone)) {
+    shards[range.members].push_back(std::move(range));
+  }
+  reply.array(shards.size());
+  for (const auto& [members, ranges] : shards) {
+    reply.map(2);
+    reply.bulk("slots");
+    reply.array(ranges.size() * 2);
+    for (const SlotRange& range : ranges) {
+      reply.integer(range.first);
+      reply.integer(range.last);
+    }
+    reply.bulk("nodes");
+    reply.array(members.size());
+    for (const MemberPlace place : members) {
+      write_shard_node(reply, view, place, place == members.front(), own_ip);
+    }
+  }
+}
+
+// What a node is first for. Redis lists slots of masters only, and who cannot be reached has none
+// here.
+std::string slots_text(const ClusterView& view, MemberPlace place) {
+  const bool cut_off = is_cut_off(view);
+  const auto is_first = [&](unsigned number) {
+    const auto slot = static_cast<uint16_t>(number);
+    return place == (cut_off ? view.preference_list(slot).front() : view.coordinator(slot));
+  };
+  std::string text;
+  for (unsigned slot = 0; slot < object::kSlots; ++slot) {
+    if (!is_first(slot)) continue;
+    const unsigned first = slot;
+    while (slot + 1 < object::kSlots && is_first(slot + 1)) ++slot;
+    text += first == slot ? fmt::format(" {}", first) : fmt::format(" {}-{}", first, slot);
+  }
+  return text;
+}
+
+// Of others a node that is cut off is not certain.
+std::string_view failure_flag(Liveness liveness, bool cut_off) {
+  if (liveness <= Liveness::impaired) return "";
+  return liveness == Liveness::dead && !cut_off ? ",fail" : ",fail?";
+}
+
+std::string nodes_text(const ClusterView& view, const std::string& own_ip, bool tls) {
+  const bool cut_off = is_cut_off(view);
+  std::string text;
+  for (MemberPlace place = 0; place < view.members().size(); ++place) {
+    const ClusterView::Node& node = view.member(place);
+    cluster::NodeAddress address = node.address;
+    address.ip = ip_of(view, place, own_ip);
+    address.port = node.port_for(tls);
+    fmt::format_to(std::back_inserter(text), "{} {} {}master{} - 0 0 {} {}{}\n",
+                   object::node_id_text(node.id), node_address_text(address),
+                   place == view.self() ? "myself," : "", failure_flag(node.liveness, cut_off),
+                   node.epoch, node.healthy() ? "connected" : "disconnected",
+                   slots_text(view, place));
+  }
+  return text;
+}
+
+}  // namespace
+
+ClusterReplies::Text ClusterReplies::slots(const Asker& asker) const {
+  return made(Kind::slots, asker);
+}
+
+ClusterReplies::Text ClusterReplies::shards(const Asker& asker) const {
+  return made(Kind::shards, asker);
+}
+
+ClusterReplies::Text ClusterReplies::nodes(const Asker& asker) const {
+  return made(Kind::nodes, asker);
+}
+
+ClusterReplies::Text ClusterReplies::made(Kind kind, const Asker& asker) const {
+  const MemberPlace self = view_->self();
+  const bool asked = self != ClusterView::kNobody && view_->member(self).address.ip.empty();
+  const std::string ip(asked ? asker.own_ip : std::string_view());
+  const std::scoped_lock lock(mutex_);
+  Text& text = texts_[{kind, asker.resp3, asker.tls, ip}];
+  if (text) return text;
+  OutputBuffer buffer;
+  ReplyWriter reply(buffer, asker.resp3 ? 3 : 2);
+  switch (kind) {
+    case Kind::slots:
+      write_slots(reply, *view_, ip, asker.tls);
+      break;
+    case Kind::shards:
+      write_shards(reply, *view_, ip);
+      break;
+    case Kind::nodes:
+      reply.verbatim("txt", nodes_text(*view_, ip, asker.tls));
+      break;
+  }
+  text = std::make_shared<const std::string>(buffer.view());
+  return text;
+}
+
+}  // namespace quorate::redis

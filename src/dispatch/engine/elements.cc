@@ -1,0 +1,319 @@
+#include "quorate/dispatch/engine/elements.h"
+
+#include <algorithm>
+#include <boost/unordered/unordered_flat_map.hpp>
+#include <boost/unordered/unordered_flat_set.hpp>
+#include <fmt/format.h>
+#include <iterator>
+#include <limits>
+#include <optional>
+#include <utility>
+
+#include "quorate/coordinator/values/sorted_set_ref.h"
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/read_key.h"
+#include "quorate/dispatch/engine/reply_limit.h"
+#include "quorate/dispatch/engine/scan_cursor.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/object/counter.h"
+#include "quorate/object/score.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/protocol/table/glob.h"
+
+namespace quorate::redis {
+namespace {
+
+using coordinator::CollectionRef;
+using storage::ElementType;
+
+constexpr size_t kPackedElementsMax = 128, kPackedBytesMax = 64, kIntegersMax = 512;
+constexpr size_t kPackedListBytesMax = 8192;
+constexpr int64_t kScanCount = 10;
+static_assert(CollectionRef::kPlaceBits == kCursorPlaceBits);
+
+std::optional<CollectionRef> read_collection(CommandContext& context, ElementType type) {
+  const coordinator::KeyRef key = read_key(context, 0);
+  if (!is_of(context, key, type)) return std::nullopt;
+  return CollectionRef(context.space, key, type);
+}
+
+// Live elements; their number is known only when all have been met.
+std::vector<NamedValue> all_elements(const CollectionRef& collection) {
+  std::vector<NamedValue> elements;
+  elements.reserve(collection.size());
+  collection.visit([&](std::string_view name, std::string_view value, uint64_t) {
+    elements.push_back({std::string(name), std::string(value)});
+    return true;
+  });
+  return elements;
+}
+
+// Each as likely as another; nothing if that one has expired.
+std::optional<NamedValue> random_element(CommandContext& context, const CollectionRef& collection) {
+  const storage::Collection& elements = collection.elements();
+  const auto element = elements.tree().at(context.engine.random().below(elements.tree().size()));
+  if (!elements.is_shown(element) || !collection.is_live(element.state)) return {};
+  std::string scratch;
+  return NamedValue{std::string(CollectionRef::name_of(element)),
+                    std::string(context.space.text(element.state, scratch))};
+}
+
+// Random elements that may repeat. Each distinct one is copied once.
+struct RepeatedElements {
+  std::vector<NamedValue> distinct;
+  std::vector<uint32_t> order;  // indexes into `distinct`
+};
+
+// Picks `count` live elements, or none if there is none. Returns nothing if their reply would
+// exceed `bytes_max`.
+std::optional<RepeatedElements> any_elements(CommandContext& context,
+                                             const CollectionRef& collection, uint64_t count,
+                                             bool with_values, size_t bytes_max) {
+  constexpr int kMisses = 100;
+  constexpr size_t kFramingBytes = 6;  // of an empty bulk string
+  RepeatedElements found;
+  size_t bytes = 0;
+  const auto pick = [&](size_t index) {
+    const NamedValue& element = found.distinct[index];
+    bytes += kFramingBytes + element.name.size() + (with_values ? element.value.size() : 0);
+    found.order.push_back(static_cast<uint32_t>(index));
+  };
+  const auto wants_more = [&] { return found.order.size() < count && bytes <= bytes_max; };
+  boost::unordered_flat_map<std::string, size_t> indexes;
+  for (int misses = 0; wants_more() && misses < kMisses;) {
+    auto element = random_element(context, collection);
+    if (!element) {
+      ++misses;
+      continue;
+    }
+    const auto [at, fresh] = indexes.try_emplace(element->name, found.distinct.size());
+    if (fresh) found.distinct.push_back(*std::move(element));
+    pick(at->second);
+  }
+  const size_t first = found.distinct.size();
+  if (wants_more()) std::ranges::move(all_elements(collection), std::back_inserter(found.distinct));
+  while (wants_more() && found.distinct.size() > first) {
+    pick(first + context.engine.random().below(found.distinct.size() - first));
+  }
+  if (bytes > bytes_max) return std::nullopt;
+  return found;
+}
+
+// Returns one live element, if there is any.
+std::optional<NamedValue> any_element(CommandContext& context, const CollectionRef& collection) {
+  if (auto element = random_element(context, collection)) return element;
+  const auto found = any_elements(context, collection, 1, false, kUnlimitedBytes);
+  if (!found || found->order.empty()) return std::nullopt;
+  return found->distinct[found->order[0]];
+}
+
+void reply_value(ReplyWriter& reply, ElementType type, std::string_view value) {
+  const bool score = type == ElementType::sorted_set && reply.resp3();
+  score ? reply.double_(object::score_of(value)) : reply.bulk(value);
+}
+
+// `element_at(i)` returns the i-th of `count` elements.
+template <class ElementAt>
+void reply_elements(ReplyWriter& reply, ElementType type, size_t count, bool with_values,
+                    const ElementAt& element_at) {
+  const bool nested = with_values && reply.resp3();
+  reply.array(with_values && !nested ? 2 * count : count);
+  for (size_t i = 0; i < count; ++i) {
+    const NamedValue& element = element_at(i);
+    if (nested) reply.array(2);
+    reply.bulk(element.name);
+    if (with_values) reply_value(reply, type, element.value);
+  }
+}
+
+// Whether Redis would keep so few and small elements in one piece.
+bool is_packed(const CollectionRef& collection) {
+  bool packed = collection.size() <= kPackedElementsMax;
+  if (!packed) return false;
+  collection.visit([&](std::string_view name, std::string_view value, uint64_t) {
+    packed = name.size() <= kPackedBytesMax && value.size() <= kPackedBytesMax;
+    return packed;
+  });
+  return packed;
+}
+
+bool is_of_integers(const CollectionRef& set) {
+  bool integers = set.size() <= kIntegersMax;
+  if (!integers) return false;
+  set.visit([&](std::string_view member, std::string_view, uint64_t) {
+    integers = object::parse_integer(member).has_value();
+    return integers;
+  });
+  return integers;
+}
+
+// In the order of the commands that give all of them.
+template <class Visit>
+void visit_in_order(coordinator::KeySpace& space, const coordinator::KeyRef& key, ElementType type,
+                    Visit&& visit) {
+  if (type != ElementType::sorted_set) {
+    return CollectionRef(space, key, type).visit([&](auto name, auto value, uint64_t) {
+      visit(name, value);
+      return true;
+    });
+  }
+  using coordinator::SortedSetRef;
+  SortedSetRef(space, key).visit_from(0, SortedSetRef::Way::on, [&](auto member, double score) {
+    char text[object::kDoubleBytesMax];
+    visit(member, std::string_view(text, object::format_double(score, text)));
+    return true;
+  });
+}
+
+struct ScanOptions {
+  int64_t count = kScanCount;
+  std::string_view pattern = "*";
+  bool with_values = true;
+};
+
+// Nothing if the error is written.
+std::optional<ScanOptions> scan_options(CommandContext& context, ElementType type) {
+  const Args args = context.args;
+  ScanOptions options{.with_values = type != ElementType::set};
+  for (size_t at = 3; at < args.size(); ++at) {
+    const bool has_value = at + 1 < args.size();
+    if (has_value && same_name(args[at], "COUNT")) {
+      const auto wanted = integer_argument(context, ++at);
+      if (!wanted) return std::nullopt;
+      options.count = *wanted;
+    } else if (has_value && same_name(args[at], "MATCH")) {
+      options.pattern = args[++at];
+    } else if (type == ElementType::hash && same_name(args[at], "NOVALUES")) {
+      options.with_values = false;
+    } else {
+      options.count = 0;
+    }
+    if (options.count < 1) {
+      context.reply.error(kSyntaxError);
+      return std::nullopt;
+    }
+  }
+  return options;
+}
+
+}  // namespace
+
+std::string_view encoding_of(const CollectionRef& collection, ElementType type) {
+  size_t bytes = 0;
+  switch (type) {
+    case ElementType::list:
+      collection.visit([&](std::string_view, std::string_view value, uint64_t) {
+        bytes += value.size();
+        return bytes <= kPackedListBytesMax;
+      });
+      return bytes <= kPackedListBytesMax ? "listpack" : "quicklist";
+    case ElementType::set:
+      if (is_of_integers(collection)) return "intset";
+      break;
+    case ElementType::stream:
+      return "stream";
+    case ElementType::sorted_set:
+      return is_packed(collection) ? "listpack" : "skiplist";
+    default:
+      break;
+  }
+  return is_packed(collection) ? "listpack" : "hashtable";
+}
+
+std::vector<NamedValue> random_elements(CommandContext& context, const CollectionRef& collection,
+                                        uint64_t count) {
+  std::vector<NamedValue> found;
+  if (count < collection.size() / 3) {
+    boost::unordered_flat_set<std::string> seen;
+    for (uint64_t tries = 4 * count; found.size() < count && tries > 0; --tries) {
+      auto element = random_element(context, collection);
+      if (element && seen.insert(element->name).second) found.push_back(*std::move(element));
+    }
+    if (found.size() == count) return found;
+  }
+  found = all_elements(collection);
+  for (size_t i = 0; i < std::min<uint64_t>(count, found.size()); ++i) {
+    std::swap(found[i], found[i + context.engine.random().below(found.size() - i)]);
+  }
+  if (found.size() > count) found.resize(count);
+  return found;
+}
+
+// How often a reply may repeat elements: one that nobody can take must not use up the memory.
+constexpr int64_t kRepeatedMax = int64_t{1} << 24;
+constexpr std::string_view kOutOfRange = "ERR value is out of range";
+
+void reply_random(CommandContext& context, ElementType type, std::string_view with) {
+  const Args args = context.args;
+  if (args.size() == 2) {
+    const auto collection = read_collection(context, type);
+    if (!collection) return;
+    const auto found = collection->exists() ? any_element(context, *collection) : std::nullopt;
+    return found ? context.reply.bulk(found->name) : context.reply.null();
+  }
+  if (args.size() > 3 && with.empty()) return context.reply.error(kSyntaxError);
+  const auto count = integer_argument(context, 2);
+  if (!count) return;
+  const bool with_values = args.size() == 4 && !with.empty() && same_name(args[3], with);
+  if (args.size() > 3 && !with_values) return context.reply.error(kSyntaxError);
+  constexpr int64_t kMost = std::numeric_limits<int64_t>::max();
+  if (*count < -kMost) {
+    return context.reply.error(
+        fmt::format("ERR value is out of range, value must between {} and {}", -kMost, kMost));
+  }
+  if (with_values && (*count < -kMost / 2 || *count > kMost / 2)) {
+    return context.reply.error(kOutOfRange);
+  }
+  const auto collection = read_collection(context, type);
+  if (!collection) return;
+  if (!collection->exists() || *count == 0) return context.reply.array(0);
+  if (*count > 0) {
+    const auto found = random_elements(context, *collection, static_cast<uint64_t>(*count));
+    return reply_elements(context.reply, type, found.size(), with_values,
+                          [&](size_t i) -> const NamedValue& { return found[i]; });
+  }
+  if (*count < -kRepeatedMax) return context.reply.error(kOutOfRange);
+  const auto found = any_elements(context, *collection, static_cast<uint64_t>(-*count), with_values,
+                                  reply_bytes_max(context.engine));
+  if (!found) return context.reply.error(kReplyTooLarge);
+  reply_elements(context.reply, type, found->order.size(), with_values,
+                 [&](size_t i) -> const NamedValue& { return found->distinct[found->order[i]]; });
+}
+
+void reply_scan(CommandContext& context, ElementType type) {
+  const auto cursor = parse_cursor(context.args[2]);
+  if (!cursor) return context.reply.error("ERR invalid cursor");
+  const coordinator::KeyRef key = read_key(context, 0);
+  if (!is_of(context, key, type)) return;
+  const CollectionRef collection(context.space, key, type);
+  std::vector<NamedValue> found;
+  uint64_t next = 0;
+  bool with_values = false;
+  if (collection.exists()) {
+    const auto options = scan_options(context, type);
+    if (!options) return;
+    with_values = options->with_values;
+    const auto take = [&](std::string_view name, std::string_view value) {
+      if (options->pattern != "*" && !glob_match(options->pattern, name)) return;
+      found.push_back({std::string(name), std::string(value)});
+    };
+    const std::string_view encoding = encoding_of(collection, type);
+    if (encoding == "listpack" || encoding == "intset") {
+      visit_in_order(context.space, key, type, take);
+    } else {
+      const uint64_t hash_seed = context.engine.hash_seed();
+      next = collection.scan(is_cursor_of(*cursor, hash_seed) ? place_in(*cursor) : 0,
+                             static_cast<uint64_t>(options->count), take);
+      if (next != 0) next = cursor_at(next, hash_seed);
+    }
+  }
+  context.reply.array(2);
+  context.reply.bulk(std::to_string(next));
+  context.reply.array(with_values ? 2 * found.size() : found.size());
+  for (const auto& [name, value] : found) {
+    context.reply.bulk(name);
+    if (with_values) context.reply.bulk(value);
+  }
+}
+
+}  // namespace quorate::redis

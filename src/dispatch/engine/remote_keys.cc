@@ -1,0 +1,243 @@
+#include "quorate/dispatch/engine/remote_keys.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "quorate/dispatch/engine/command_context.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/storage/value/entry_codec.h"
+
+namespace quorate::redis {
+namespace {
+
+// Nobody asks who wrote what a guest has.
+constexpr object::Dot kAnyDot{object::ActorId{0}, 1};
+// A part has this fraction of StoreSettings::large_collection_bytes: adding it takes milliseconds.
+constexpr size_t kPartsOfLarge = 64;
+
+// Calls visit(id, expiry_ms, value) for each that GuestKeys::list_elements() wrote.
+template <class Visit>
+void visit_elements(std::string_view listed, Visit&& visit) {
+  object::ByteReader in(listed);
+  while (in.ok() && in.remaining() > 0) {
+    const std::string_view id = in.sized();
+    const uint64_t expiry_ms = in.varint();
+    const std::string_view value = in.sized();
+    if (in.ok() && !id.empty()) visit(id, expiry_ms, value);
+  }
+}
+
+}  // namespace
+
+GuestKeys::GuestKeys(const Request& request,
+                     const std::function<size_t(const object::Key&)>& place_of, std::string from)
+    : guests_(request.keys.size()), from_(std::move(from)) {
+  KeyReferences references;
+  (void)find_keys(*request.spec, request.args, references);
+  const auto first_with = [&](Bits flags) {
+    const auto has = [flags](const KeyReference& of) { return (of.flags & flags) != 0; };
+    return std::ranges::find_if(references, has);
+  };
+  const auto overwritten = first_with(key_flag::kOw);
+  const bool overwrites = overwritten != references.end();
+  const auto written = overwrites ? overwritten : first_with(key_flag::kRw | key_flag::kRm);
+  const auto host =
+      written == references.end() ? 0 : static_cast<size_t>(written - references.begin());
+  host_ = place_of(request.keys[host]);
+  for (size_t i = 0; i < guests_.size(); ++i) {
+    Guest& guest = guests_[i];
+    if (request.spec->gives_value && i == 0) {
+      guest.away = from_.empty() ? Away::first_part : Away::later_part;
+      guest.what = Content::What::part;
+      continue;
+    }
+    if (place_of(request.keys[i]) != host_) guest.away = Away::yes;
+    const bool is_read = (references[i].flags & (key_flag::kRo | key_flag::kAccess)) != 0;
+    if (!overwrites && !is_read) guest.what = Content::What::type;
+  }
+}
+
+std::vector<std::string_view> GuestKeys::question(size_t i, std::string_view name) const {
+  constexpr std::string_view kWhat[] = {"value", "type", "part"};
+  return {"dyn.guest", name, kWhat[static_cast<size_t>(guests_[i].what)], from_};
+}
+
+// A row as on disk. Hashes and handles of actors mean something on one node only: for others the
+// elements stand behind it, one by one. So do those of a part.
+std::string GuestKeys::copy_of(coordinator::KeySpace& space, const object::Key& key,
+                               const Content& content) {
+  using What = Content::What;
+  const coordinator::KeyRef ref = space.open(key, coordinator::KeySpace::Touch::yes);
+  if (!ref.exists) return {};
+  storage::EntryState state = space.state(ref);
+  state.expiry_ms = ref.expiry_ms();
+  const bool of_elements = ref.type() != storage::ElementType::string;
+  const storage::Collection* const elements = of_elements ? &space.elements(ref) : nullptr;
+  const bool one_by_one = elements != nullptr && content.what != What::type &&
+                          (content.what == What::part || space.store().replicated());
+  std::string scratch, next, listed;
+  if (one_by_one) next = list_elements(space, *elements, content, listed);
+  if (elements == nullptr) {
+    state.form = storage::Form::raw;
+    state.payload = content.what == What::type ? std::string_view() : space.text(ref, scratch);
+    state.collection = nullptr;
+  } else if (content.what == What::type || one_by_one) {
+    scratch = storage::Collection::encoded_type(elements->type());
+    state.payload = scratch;
+    state.collection = nullptr;
+  }
+  if (space.store().replicated()) state.dot = kAnyDot;
+  storage::RowBytes row;
+  storage::append_row_entry(row, key.name, state);
+  std::string copy;
+  object::ByteWriter out(copy);
+  out.sized(next);
+  out.raw({row.data(), row.size()});
+  out.raw(listed);
+  return copy;
+}
+
+// Returns where the next part begins. A block that has grown meanwhile may come twice.
+std::string GuestKeys::list_elements(coordinator::KeySpace& space,
+                                     const storage::Collection& elements, const Content& content,
+                                     std::string& listed) {
+  const storage::ElementTree& tree = elements.tree();
+  const size_t large = space.store().settings().large_collection_bytes;
+  const size_t bytes_max = content.what == Content::What::part ? large / kPartsOfLarge : SIZE_MAX;
+  const std::string first = content.from.empty() ? elements.first_id() : std::string(content.from);
+  std::string scratch, next;
+  object::ByteWriter out(listed);
+  tree.visit_blocks_from(first, [&](const storage::ElementBlock& block) {
+    if (!listed.empty() && listed.size() >= bytes_max) {
+      next = tree.first_of(block).id;
+      return false;
+    }
+    for (size_t i = 0; i < block.size(); ++i) {
+      const storage::ElementView element = block.at(i);
+      if (!elements.is_shown(element)) continue;
+      out.sized(element.id);
+      out.varint(element.state.expiry_ms);
+      out.sized(space.text(element.state, scratch));
+    }
+    return true;
+  });
+  return next;
+}
+
+void GuestKeys::accept(size_t i, std::string_view reply) {
+  if (reply.starts_with('-')) {
+    error_reply_ = reply;
+    return;
+  }
+  reply.remove_prefix(reply.find('\n') + 1);
+  reply.remove_suffix(std::min<size_t>(reply.size(), 2));
+  if (reply.empty()) return;  // there is no such key
+  object::ByteReader in(reply);
+  guests_[i].next = in.sized();
+  guests_[i].copy = in.raw(in.remaining());
+}
+
+coordinator::KeyRef GuestKeys::open(size_t i, const object::Key& key,
+                                    const storage::ShardStore& store) {
+  Guest& guest = guests_[i];
+  std::string_view bytes = guest.copy;
+  const auto row =
+      guest.entry == nullptr && !bytes.empty() ? storage::decode_row_entry(bytes) : std::nullopt;
+  if (row && !row->state.compressed) {
+    guest.entry.reset(store.make_entry(key.name, row->state));
+    storage::Collection* const elements = guest.entry->collection();
+    if (guest.away != Away::yes) {
+      guest.elements = bytes;
+    } else if (elements != nullptr) {
+      visit_elements(bytes,
+                     [elements](std::string_view id, uint64_t expiry_ms, std::string_view value) {
+                       elements->set(id, {storage::Form::raw, kAnyDot, 0, expiry_ms, value});
+                     });
+    }
+  }
+  return {key, guest.entry.get(), guest.entry != nullptr};
+}
+
+void GuestKeys::give_part(const coordinator::KeyRef& from, coordinator::KeyRef& to,
+                          coordinator::KeySpace& space) {
+  const uint64_t due_ms = space.due_ms(), key_expiry_ms = from.expiry_ms();
+  const auto is_due = [due_ms](uint64_t expiry_ms) {
+    return expiry_ms != 0 && expiry_ms <= due_ms;
+  };
+  wants_more_ = !next_part().empty() && !is_due(key_expiry_ms);
+  if (is_due(key_expiry_ms)) return;
+  if (from.entry->collection() == nullptr) return space.copy(from, to);
+  visit_elements(guests_[0].elements,
+                 [&](std::string_view id, uint64_t expiry_ms, std::string_view value) {
+                   if (!is_due(expiry_ms)) space.note_element(to, id, value, expiry_ms);
+                 });
+  if (to.exists && to.expiry_ms() != key_expiry_ms) space.set_expiry(to, key_expiry_ms);
+  if (!goes_on()) space.tell(to.key);
+}
+
+// ---- on their way to another node, and back
+
+void GuestKeys::encode(object::ByteWriter& out) const {
+  out.varint(guests_.size());
+  for (const Guest& guest : guests_) {
+    out.byte(static_cast<uint8_t>(guest.away));
+    if (guest.away == Away::no) continue;
+    out.sized(guest.next);
+    out.sized(guest.copy);
+  }
+}
+
+std::unique_ptr<GuestKeys> GuestKeys::decode(object::ByteReader& in) {
+  std::unique_ptr<GuestKeys> keys(new GuestKeys);
+  for (uint64_t left = in.count(1); left > 0 && in.ok(); --left) {
+    Guest& guest = keys->guests_.emplace_back();
+    guest.away = static_cast<Away>(std::min<uint8_t>(in.byte(), 3));
+    if (guest.away == Away::no) continue;
+    guest.next = in.sized();
+    guest.copy = in.sized();
+  }
+  return keys;
+}
+
+void GuestKeys::encode_requests(object::ByteWriter& out) const {
+  out.byte(wants_more_ ? 1 : 0);
+  for (const Words& words : requests_) {
+    out.varint(words.size());
+    for (const std::string& word : words) out.sized(word);
+  }
+}
+
+void GuestKeys::decode_requests(object::ByteReader& in) {
+  wants_more_ = in.byte() != 0;
+  while (in.ok() && in.remaining() > 0) {
+    Words words;
+    for (uint64_t left = in.count(1); left > 0 && in.ok(); --left) words.emplace_back(in.sized());
+    if (in.ok() && words.size() > 1) requests_.push_back(std::move(words));
+  }
+}
+
+bool CommandContext::is_away(size_t i) const { return guests != nullptr && guests->away(i); }
+
+bool CommandContext::goes_on() const { return guests != nullptr && guests->goes_on(); }
+
+CommandContext::Part CommandContext::give_part(const coordinator::KeyRef& from,
+                                               coordinator::KeyRef& to) {
+  guests->give_part(from, to, space);
+  return guests->wants_more() ? Part::one_of_many : Part::last;
+}
+
+void CommandContext::then(std::vector<std::string> request) { guests->then(std::move(request)); }
+
+Request CommandContext::request() const {
+  Request request{&spec,    args, keys,   db,           reply.resp3() ? 3 : 2,
+                  no_touch, {},   origin, restricted_as};
+  request.hold = hold;
+  request.may_exceed_memory = request.by_insider = client != nullptr && client->is_insider;
+  return request;
+}
+
+coordinator::KeyRef CommandContext::open_guest(size_t i) {
+  return guests->open(i, keys[i], space.store());
+}
+
+}  // namespace quorate::redis

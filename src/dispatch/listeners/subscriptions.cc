@@ -1,0 +1,145 @@
+#include "quorate/dispatch/listeners/subscriptions.h"
+
+#include <algorithm>
+#include <numeric>
+#include <utility>
+
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/protocol/table/glob.h"
+
+namespace quorate::redis {
+
+void Subscriptions::add(ClientState& client, Topic topic, std::string_view name) {
+  if (client.topics == nullptr) client.topics = std::make_shared<ClientTopics>();
+  if (!client.topics->names[static_cast<size_t>(topic)].emplace(name).second) return;
+  count(topic, name, engine_.shard(), 1);
+  index_[static_cast<size_t>(topic)].find(name)->second.here.push_back(client.id);
+  tell_others(topic, name, 1);
+}
+
+void Subscriptions::remove(ClientState& client, Topic topic, std::string_view name) {
+  if (client.topics == nullptr) return;
+  auto& names = client.topics->names[static_cast<size_t>(topic)];
+  const auto at = names.find(name);
+  if (at == names.end()) return;
+  const std::string kept(name);  // which may be the set's own
+  names.erase(at);
+  if (client.topics->empty()) client.topics = nullptr;
+  std::erase(index_[static_cast<size_t>(topic)].find(kept)->second.here, client.id);
+  count(topic, kept, engine_.shard(), -1);
+  tell_others(topic, kept, -1);
+}
+
+void Subscriptions::remove_all(ClientState& client) {
+  for (const Topic topic :
+       {Topic::channel, Topic::pattern, Topic::shard_channel, Topic::requests}) {
+    while (client.topics != nullptr && !client.topics->of(topic).empty()) {
+      remove(client, topic, *client.topics->of(topic).begin());
+    }
+  }
+}
+
+void Subscriptions::count(Topic topic, std::string_view name, unsigned shard, int change) {
+  Index& index = index_[static_cast<size_t>(topic)];
+  const auto at = index.try_emplace(std::string(name)).first;
+  std::vector<uint32_t>& clients = at->second.clients;
+  clients.resize(engine_.shards());
+  clients[shard] += static_cast<uint32_t>(change);
+  if (std::ranges::all_of(clients, [](uint32_t of) { return of == 0; })) index.erase(at);
+}
+
+void Subscriptions::tell_others(Topic topic, std::string_view name, int change) {
+  for (unsigned i = 0; i < engine_.shards(); ++i) {
+    ShardEngine& there = engine_.engine(i);
+    if (&there == &engine_) continue;
+    there.loop().post([&there, topic, name = std::string(name), shard = engine_.shard(), change] {
+      there.subscriptions().count(topic, name, shard, change);
+    });
+  }
+}
+
+size_t Subscriptions::subscribers(Topic topic, std::string_view name) const {
+  const auto at = index(topic).find(name);
+  if (at == index(topic).end()) return 0;
+  return std::accumulate(at->second.clients.begin(), at->second.clients.end(), size_t{0});
+}
+
+void Subscriptions::visit(Topic topic,
+                          const std::function<void(std::string_view name)>& visitor) const {
+  for (const auto& [name, audience] : index(topic)) visitor(name);
+}
+
+// ---- messages
+
+size_t Subscriptions::publish(Topic topic, std::string_view channel, std::string_view message) {
+  size_t receivers = 0;
+  std::vector<bool> wanted(engine_.shards());
+  const auto note = [&](const Audience& audience) {
+    for (size_t i = 0; i < audience.clients.size(); ++i) {
+      receivers += audience.clients[i];
+      wanted[i] = wanted[i] || audience.clients[i] != 0;
+    }
+  };
+  if (const auto at = index(topic).find(channel); at != index(topic).end()) note(at->second);
+  if (topic == Topic::channel) {
+    for (const auto& [pattern, audience] : index(Topic::pattern)) {
+      if (glob_match(pattern, channel)) note(audience);
+    }
+  }
+  for (unsigned i = 0; i < wanted.size(); ++i) {
+    if (!wanted[i]) continue;
+    Message copy{topic, std::string(channel), std::string(message)};
+    ShardEngine& there = engine_.engine(i);
+    if (&there == &engine_) {
+      messages_.push_back(std::move(copy));
+      continue;
+    }
+    there.loop().post([&there, copy = std::move(copy)] { there.subscriptions().deliver(copy); });
+  }
+  return receivers;
+}
+
+void Subscriptions::deliver() {
+  for (const Message& message : std::exchange(messages_, {})) deliver(message);
+}
+
+void Subscriptions::deliver(const Message& message) {
+  const Index& direct = index(message.topic);
+  if (const auto at = direct.find(message.channel); at != direct.end()) {
+    push(at->second, message.topic, {}, message);
+  }
+  if (message.topic != Topic::channel) return;
+  for (const auto& [pattern, audience] : index(Topic::pattern)) {
+    if (!audience.here.empty() && glob_match(pattern, message.channel)) {
+      push(audience, Topic::pattern, pattern, message);
+    }
+  }
+}
+
+void Subscriptions::push(const Audience& audience, Topic topic, std::string_view pattern,
+                         const Message& message) {
+  std::array<OutputBuffer, 2> encoded;  // in RESP2 and RESP3, if anybody needs it
+  for (const uint64_t id : audience.here) {
+    const ClientState* const client = engine_.client(id);
+    if (client == nullptr) continue;
+    if (topic == Topic::requests) {
+      engine_.push(id, message.text);
+      continue;
+    }
+    const int protocol = client->protocol;
+    OutputBuffer& bytes = encoded[protocol == 3 ? 1 : 0];
+    if (bytes.empty()) {
+      ReplyWriter writer(bytes, protocol);
+      writer.push(topic == Topic::pattern ? 4 : 3);
+      writer.bulk(topic == Topic::pattern         ? "pmessage"
+                  : topic == Topic::shard_channel ? "smessage"
+                                                  : "message");
+      if (topic == Topic::pattern) writer.bulk(pattern);
+      writer.bulk(message.channel);
+      writer.bulk(message.text);
+    }
+    engine_.push(id, bytes.view());
+  }
+}
+
+}  // namespace quorate::redis

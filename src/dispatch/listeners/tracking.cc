@@ -1,0 +1,224 @@
+#include "quorate/dispatch/listeners/tracking.h"
+
+#include <memory>
+#include <utility>
+#include <vector>
+
+#include "quorate/dispatch/engine/shard_engine.h"
+
+namespace quorate::redis {
+namespace {
+
+constexpr std::string_view kInvalidationChannel = "__redis__:invalidate";
+
+// `redirected`: to a client that may have subscribed to the channel instead of speaking RESP3.
+void push_invalidation(ShardEngine& engine, const ClientState& client,
+                       std::span<const std::string_view> names, bool redirected) {
+  OutputBuffer message;
+  ReplyWriter writer(message, client.protocol);
+  if (writer.resp3()) {
+    writer.push(2);
+    writer.bulk("invalidate");
+  } else if (redirected && client.topics != nullptr) {
+    writer.push(3);
+    writer.bulk("message");
+    writer.bulk(kInvalidationChannel);
+  } else {
+    return;
+  }
+  if (names.empty()) {
+    writer.null();
+  } else {
+    writer.array(names.size());
+    for (const std::string_view name : names) writer.bulk(name);
+  }
+  engine.push(client.id, message.view());
+}
+
+}  // namespace
+
+// ---- clients
+
+void Tracking::start(ClientState& client, ClientTracking wanted, TrackingFeed::Done done) {
+  if (client.tracking == nullptr) ++clients_;
+  for (const std::string& prefix : wanted.prefixes) prefixes_[prefix].insert(client.id);
+  client.origin = wanted.no_loop ? engine_.random().next() : 0;
+  client.tracking = std::make_shared<ClientTracking>(std::move(wanted));
+  engine_.on_every_shard_async<bool>(
+      [home = engine_.shard()](ShardEngine& each, ShardEngine::Continuation<bool> told) {
+        each.tracking_feed().add_shard(home, [told = std::move(told)]() mutable { told(true); });
+      },
+      [done = std::make_shared<TrackingFeed::Done>(std::move(done))](const auto&) { (*done)(); });
+}
+
+void Tracking::stop(ClientState& client) {
+  if (client.tracking == nullptr) return;
+  for (const std::string& prefix : client.tracking->prefixes) {
+    const auto at = prefixes_.find(prefix);
+    at->second.erase(client.id);
+    if (at->second.empty()) prefixes_.erase(at);
+  }
+  client.tracking = nullptr;
+  client.origin = 0;
+  if (--clients_ != 0) return;
+  readers_.clear();
+  readers_count_ = 0;
+  for (unsigned i = 0; i < engine_.shards(); ++i) {
+    ShardEngine& there = engine_.engine(i);
+    if (&there == &engine_) {
+      there.tracking_feed().remove_shard(i);
+    } else {
+      there.loop().post(
+          [&there, home = engine_.shard()] { there.tracking_feed().remove_shard(home); });
+    }
+  }
+}
+
+// ---- what they read
+
+void Tracking::sent(ClientState& client, const Request& request) {
+  if (client.transaction != nullptr || request.spec == nullptr) return;
+  remember(client, request);
+  const CommandSpec* const container = request.spec->container;
+  if (container == nullptr || container->name != "client") client.tracking->caching = false;
+}
+
+void Tracking::remember(const ClientState& client, const Request& request) {
+  const ClientTracking& tracking = *client.tracking;
+  const CommandSpec& spec = *request.spec;
+  if (spec.may_write() && engine_.clustered()) invalidate_own(client, request);
+  // What a script reads is known where it runs: it counts as a reader of all its keys.
+  const bool reads = spec.has(command_flag::kReadonly | command_flag::kNoMandatoryKeys);
+  const bool wanted = tracking.opt_in ? tracking.caching : !(tracking.opt_out && tracking.caching);
+  if (!reads || !wanted || tracking.broadcast) return;
+  for (const object::Key& key : request.keys) {
+    auto at = readers_.find(key.name);
+    if (at == readers_.end()) at = readers_.try_emplace(std::string(key.name)).first;
+    if (at->second.insert(client.id).second) ++readers_count_;
+  }
+  forget_surplus();
+}
+
+void Tracking::replied_late(const ClientState& client, const Request& request,
+                            uint64_t invalidations_before) {
+  if (request.spec->may_write() || invalidations_of(client) == invalidations_before) return;
+  for (const object::Key& key : request.keys) tell(client.id, {&key.name, 1});
+}
+
+// In a cluster the change may be heard of after the reply to who made it. So it is told already
+// now, behind the reply: by then the client has what it has read before in its cache.
+void Tracking::invalidate_own(const ClientState& client, const Request& request) {
+  if (client.origin != 0) return;  // NOLOOP
+  for (const object::Key& key : request.keys) {
+    const auto at = readers_.find(key.name);
+    if (at == readers_.end() || at->second.erase(client.id) == 0) continue;
+    --readers_count_;
+    if (at->second.empty()) readers_.erase(at);
+    tell(client.id, {&key.name, 1});
+  }
+}
+
+// Any of them, so that no order has to be kept.
+void Tracking::forget_surplus() {
+  const uint64_t keys_max = engine_.settings().tracked_keys_max;
+  while (keys_max != 0 && readers_.size() > keys_max) {
+    size_t bucket = engine_.random().next() % readers_.bucket_count();
+    while (readers_.bucket_size(bucket) == 0) bucket = (bucket + 1) % readers_.bucket_count();
+    const std::string name = readers_.begin(bucket)->first;
+    invalidate(name, 0);
+  }
+}
+
+// ---- invalidations
+
+void Tracking::invalidate(const ChangedKeys& changed) {
+  if (changed.all) return invalidate_all();
+  for (const std::string& name : changed.names) invalidate(name, changed.origin);
+  if (!prefixes_.empty()) broadcast(changed);
+}
+
+const ClientState* Tracking::find(uint64_t client) const {
+  const ClientState* const state = engine_.client(client);
+  return state == nullptr || state->tracking == nullptr ? nullptr : state;
+}
+
+void Tracking::invalidate(std::string_view name, uint64_t origin) {
+  const auto at = readers_.find(name);
+  if (at == readers_.end()) return;
+  const Ids ids = std::move(at->second);
+  readers_count_ -= ids.size();
+  readers_.erase(at);
+  for (const uint64_t id : ids) {
+    const ClientState* const client = find(id);
+    if (client == nullptr || client->tracking->broadcast) continue;
+    if (origin == 0 || client->origin != origin) {
+      tell(id, {&name, 1});
+      continue;
+    }
+    // It has not been told, so it must hear of the next change by others.
+    readers_[std::string(name)].insert(id);
+    ++readers_count_;
+  }
+}
+
+void Tracking::broadcast(const ChangedKeys& changed) {
+  for (const auto& [prefix, clients] : prefixes_) {
+    std::vector<std::string_view> names;
+    for (const std::string& name : changed.names) {
+      if (name.starts_with(prefix)) names.push_back(name);
+    }
+    if (names.empty()) continue;
+    for (const uint64_t id : clients) {
+      const ClientState* const client = find(id);
+      const bool own = changed.origin != 0 && client != nullptr && client->origin == changed.origin;
+      if (!own) tell(id, names);
+    }
+  }
+}
+
+void Tracking::invalidate_all() {
+  readers_.clear();
+  readers_count_ = 0;
+  for (const auto& [id, _] : engine_.sessions()) tell(id, {});
+}
+
+void Tracking::tell(uint64_t client, Names names) {
+  const ClientState* const state = find(client);
+  if (state == nullptr) return;
+  ++state->tracking->invalidations;
+  const uint64_t to = state->tracking->redirect;
+  if (to == 0) return push_invalidation(engine_, *state, names, false);
+  ShardEngine& there = engine_.engine(state->tracking->redirect_home);
+  if (&there == &engine_) {
+    if (!tell_instead(to, names)) redirect_broken(client);
+    return;
+  }
+  there.loop().post([&there, &home = engine_, client, to,
+                     kept = std::vector<std::string>(names.begin(), names.end())] {
+    const std::vector<std::string_view> views(kept.begin(), kept.end());
+    if (there.tracking().tell_instead(to, views)) return;
+    home.loop().post([&home, client] { home.tracking().redirect_broken(client); });
+  });
+}
+
+bool Tracking::tell_instead(uint64_t client, Names names) {
+  const ClientState* const state = engine_.client(client);
+  if (state == nullptr) return false;
+  push_invalidation(engine_, *state, names, true);
+  return true;
+}
+
+void Tracking::redirect_broken(uint64_t client) {
+  const ClientState* const state = find(client);
+  if (state == nullptr) return;
+  state->tracking->broken = true;
+  if (state->protocol < 3) return;
+  OutputBuffer message;
+  ReplyWriter writer(message, 3);
+  writer.push(2);
+  writer.bulk("tracking-redir-broken");
+  writer.integer(static_cast<int64_t>(state->tracking->redirect));
+  engine_.push(client, message.view());
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,246 @@
+#include "quorate/dispatch/notifications/key_events.h"
+
+#include <algorithm>
+#include <array>
+#include <utility>
+
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/listeners/subscriptions.h"
+#include "quorate/dispatch/routing/node_requests.h"
+#include "quorate/protocol/table/command_table.h"
+
+namespace quorate::redis {
+namespace {
+
+constexpr std::string_view kAllClasses = "g$lshzxet";
+
+struct EventName {
+  std::string_view command, event;
+  std::string_view of_second = {};  // if the command changes two keys
+};
+
+constexpr std::string_view kNewConsumer = "xgroup-createconsumer";
+
+// Of the commands whose event is not their own name.
+constexpr std::array<EventName, 54> kEventNames{{
+    {"bitfield", "setbit"},
+    {"bitop", "set"},
+    {"blmove", "lmove"},
+    {"blmpop", "lmpop"},
+    {"blpop", "lpop"},
+    {"brpop", "rpop"},
+    {"brpoplpush", "rpop", "lpush"},
+    {"bzmpop", "zmpop"},
+    {"bzpopmax", "zpopmax"},
+    {"bzpopmin", "zpopmin"},
+    {"copy", "copy_to", "copy_to"},
+    {"decr", "incrby"},
+    {"decrby", "incrby"},
+    {"dyn.restore", "restore"},
+    {"expireat", "expire"},
+    {"geoadd", "zadd"},
+    {"georadius", "georadiusstore"},
+    {"georadiusbymember", "georadiusstore"},
+    {"getdel", "del"},
+    {"getex", "expire"},
+    {"getset", "set"},
+    {"hexpireat", "hexpire"},
+    {"hmset", "hset"},
+    {"hpexpire", "hexpire"},
+    {"hpexpireat", "hexpire"},
+    {"hsetnx", "hset"},
+    {"incr", "incrby"},
+    {"lpushx", "lpush"},
+    {"move", "move_from", "move_to"},
+    {"mset", "set"},
+    {"msetex", "set"},
+    {"msetnx", "set"},
+    {"pexpire", "expire"},
+    {"pexpireat", "expire"},
+    {"pfmerge", "pfadd"},
+    {"psetex", "set"},
+    {"rename", "rename_from", "rename_to"},
+    {"renamenx", "rename_from", "rename_to"},
+    {"rpoplpush", "rpop", "lpush"},
+    {"rpushx", "rpush"},
+    {"setex", "set"},
+    {"setnx", "set"},
+    {"smove", "srem", "sadd"},
+    {"sort", "sortstore"},
+    {"unlink", "del"},
+    {"xautoclaim", kNewConsumer},
+    {"xclaim", kNewConsumer},
+    {"xgroup|create", "xgroup-create"},
+    {"xgroup|createconsumer", kNewConsumer},
+    {"xgroup|delconsumer", "xgroup-delconsumer"},
+    {"xgroup|destroy", "xgroup-destroy"},
+    {"xgroup|setid", "xgroup-setid"},
+    {"xreadgroup", kNewConsumer},
+    {"zincrby", "zincr"},
+}};
+
+// Which way the elements go that LMOVE and its kin take or add.
+std::string_view end_of(std::string_view word, bool takes) {
+  const bool left = same_name(word, "LEFT");
+  if (takes) return left ? "lpop" : "rpop";
+  return left ? "lpush" : "rpush";
+}
+
+// Whether a word stands among the options in front of a command's values.
+bool has_option(Args args, std::string_view name) {
+  const auto is_value = [](std::string_view word) {
+    return word.find_first_not_of("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz") !=
+           std::string_view::npos;
+  };
+  const Args options = args.subspan(2);
+  const auto end = std::ranges::find_if(options, is_value);
+  return std::any_of(options.begin(), end, [&](auto word) { return same_name(word, name); });
+}
+
+std::string_view event_of(const CommandSpec& spec, Args args, bool second) {
+  if (spec.full_name == "dyn.remove") return args[2];
+  if (spec.full_name == "zadd" && has_option(args, "INCR")) return "zincr";
+  const auto* const known = std::ranges::find(kEventNames, spec.full_name, &EventName::command);
+  const std::string_view event = known == kEventNames.end() ? spec.name : known->event;
+  if (event == "lmove" && args.size() > 4) return end_of(args[second ? 4 : 3], !second);
+  if (event == "lmpop") {
+    const bool left = std::ranges::any_of(args, [](auto word) { return same_name(word, "LEFT"); });
+    return left ? "lpop" : "rpop";
+  }
+  if (event == "zmpop") {
+    const bool least = std::ranges::any_of(args, [](auto word) { return same_name(word, "MIN"); });
+    return least ? "zpopmin" : "zpopmax";
+  }
+  return second && known != kEventNames.end() && !known->of_second.empty() ? known->of_second
+                                                                           : event;
+}
+
+char class_of(const CommandSpec& spec) {
+  constexpr std::array<std::pair<std::string_view, char>, 9> kClasses{{{"string", '$'},
+                                                                       {"bitmap", '$'},
+                                                                       {"hyperloglog", '$'},
+                                                                       {"list", 'l'},
+                                                                       {"set", 's'},
+                                                                       {"hash", 'h'},
+                                                                       {"sorted-set", 'z'},
+                                                                       {"geo", 'z'},
+                                                                       {"stream", 't'}}};
+  for (const auto& [group, letter] : kClasses) {
+    if (spec.group == group) return letter;
+  }
+  return 'g';
+}
+
+bool is_of_any_type(std::string_view event) {
+  return event == "del" || event == "expire" || event.starts_with("rename_") ||
+         event.starts_with("move_");
+}
+
+bool is_removal(std::string_view event) {
+  return event == "del" || event == "rename_from" || event == "move_from";
+}
+
+}  // namespace
+
+void KeyEvents::apply(const std::string& classes) {
+  const bool before = !classes_.empty();
+  classes_ = classes;
+  if (tells('A')) classes_ += kAllClasses;
+  if (!tells('K') && !tells('E')) classes_.clear();
+  follows_absence_ = tells('n') || tells('m');
+  if (before == !classes_.empty()) return;
+  coordinator::KeySpace& keys = engine_.coordinator().keys();
+  before ? keys.stop_telling(*this) : keys.tell_of_changes(*this);
+}
+
+void KeyEvents::run(CommandContext& context) {
+  const CommandSpec& spec = context.spec;
+  const auto exists = [&](const object::Key& key) {
+    return context.space.open(key, coordinator::KeySpace::Touch::no).exists;
+  };
+  std::vector<Changed> absent;
+  for (size_t i = 0; i < context.keys.size(); ++i) {
+    const object::Key& key = context.keys[i];
+    if (!context.is_away(i) && !exists(key)) absent.push_back({key, std::string(key.name)});
+  }
+  spec.handler(context);
+  // OBJECT and WATCH look at a key without reading it.
+  const bool reads = spec.has(command_flag::kReadonly) && spec.container == nullptr &&
+                     spec.full_name != "dyn.version";
+  for (Changed& of : absent) {
+    of.key.name = of.name;
+    if (reads) {
+      tell(of, "keymiss", 'm');
+    } else if (exists(of.key)) {
+      tell(of, "new", 'n');
+    }
+  }
+}
+
+void KeyEvents::changed(const object::Key& key) {
+  // A command is done with one key before it goes on to the next.
+  const Changed* const last = changed_.empty() ? nullptr : &changed_.back();
+  if (last != nullptr && last->key.db == key.db && last->name == key.name) return;
+  changed_.push_back({key, std::string(key.name)});
+  changed_.back().key.name = {};
+}
+
+void KeyEvents::tell(const CommandSpec& spec, Args args) {
+  std::vector<Changed> changed = std::exchange(changed_, {});
+  if (spec.full_name == "dyn.restore" && !same_name(args[4], "LAST")) return;
+  // RENAME and MOVE make the new key first, and tell of the old one first.
+  if (event_of(spec, args, true).ends_with("_to")) std::ranges::reverse(changed);
+  for (const Changed& of : changed) {
+    const uint16_t db = engine_.databases().shown(of.key.db);
+    const bool second = spec.second_database != nullptr
+                            ? spec.second_database(args, db) == db
+                            : spec.first_key == 1 && args.size() > 2 && of.name != args[1];
+    const std::string_view event = event_of(spec, args, second);
+    object::Key key = of.key;
+    key.name = of.name;
+    const auto now = engine_.coordinator().keys().open(key, coordinator::KeySpace::Touch::no);
+    const bool removed_by_expiry = !now.exists && event == "expire";
+    const bool persists = now.exists && event == "expire" && now.expiry_ms() == 0;  // GETEX
+    if (persists) {
+      tell(of, "persist", 'g');
+      continue;
+    }
+    const bool stored_nothing = !now.exists && event.ends_with("store");
+    if (!removed_by_expiry && !stored_nothing)
+      tell(of, event, is_of_any_type(event) ? 'g' : class_of(spec));
+    if (!now.exists && !is_removal(event)) tell(of, "del", 'g');
+    if (!of.also.empty()) tell(of, of.also, class_of(spec));
+    const bool sets_expiry = event == "set" && now.exists && now.expiry_ms() != 0;
+    const auto keeps = [](std::string_view word) { return same_name(word, "KEEPTTL"); };
+    if (sets_expiry && std::ranges::none_of(args.subspan(2), keeps)) tell(of, "expire", 'g');
+  }
+}
+
+void KeyEvents::lost(const object::Key& key, storage::ShardStore::Loss loss) {
+  using Loss = storage::ShardStore::Loss;
+  const char event_class = loss == Loss::expired ? 'x' : loss == Loss::evicted ? 'e' : 'h';
+  if (!tells(event_class)) return;
+  tell({key, std::string(key.name)},
+       loss == Loss::expired   ? "expired"
+       : loss == Loss::evicted ? "evicted"
+                               : "hexpired",
+       event_class);
+  engine_.loop().post([&subscriptions = engine_.subscriptions()] { subscriptions.deliver(); });
+}
+
+void KeyEvents::tell(const Changed& of, std::string_view event, char event_class) {
+  if (!tells(event_class)) return;
+  const std::string db = std::to_string(engine_.databases().shown(of.key.db));
+  if (tells('K')) publish("__keyspace@" + db + "__:" + of.name, event);
+  if (tells('E')) publish("__keyevent@" + db + "__:" + std::string(event), of.name);
+}
+
+void KeyEvents::publish(const std::string& channel, std::string_view message) {
+  engine_.subscriptions().publish(Topic::channel, channel, message);
+  if (engine_.settings().redirects) return;  // who listens listens everywhere
+  const std::string_view request[] = {"publish", channel, message};
+  tell_other_nodes(engine_, request);
+}
+
+}  // namespace quorate::redis

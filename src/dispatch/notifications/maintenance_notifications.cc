@@ -1,0 +1,38 @@
+#include "dispatch/notifications/maintenance_notifications.h"
+
+#include <vector>
+
+#include "quorate/protocol/resp/reply_writer.h"
+
+namespace quorate::redis {
+
+std::string moving_target(const cluster::ClusterView& view, const ClientState& client) {
+  const uint16_t own_port = view.member(view.self()).port_for(client.encrypted);
+  const bool keeps_port = client.library_name.starts_with("redis-py");
+  std::vector<std::string> targets;
+  for (size_t place = 0; place < view.members().size(); ++place) {
+    const auto& node = view.members()[place];
+    const std::string& ip = node.address.ip;
+    const uint16_t port = node.port_for(client.encrypted);
+    const bool serves = node.status == cluster::MemberStatus::normal && node.healthy();
+    // Libraries take what stands before the first colon for the host.
+    const bool can_be_read = !ip.empty() && ip.find(':') == std::string::npos;
+    const bool speaks = !client.encrypted || node.tls_port != 0;
+    if (place == view.self() || !serves || !can_be_read || !speaks) continue;
+    if (!keeps_port || port == own_port) targets.push_back(ip + ":" + std::to_string(port));
+  }
+  return targets.empty() ? std::string() : targets[client.id % targets.size()];
+}
+
+std::string moving_message(uint64_t seconds, const std::string& target) {
+  OutputBuffer message;
+  ReplyWriter writer(message, 3);
+  writer.push(4);
+  writer.bulk("MOVING");
+  writer.integer(1);  // the first and last such message
+  writer.integer(static_cast<int64_t>(seconds));
+  writer.bulk(target);
+  return std::string(message.view());
+}
+
+}  // namespace quorate::redis

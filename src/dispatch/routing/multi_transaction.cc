@@ -1,0 +1,183 @@
+#include "quorate/dispatch/routing/multi_transaction.h"
+
+#include <algorithm>
+#include <charconv>
+#include <iterator>
+
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/object/counter.h"
+#include "quorate/protocol/resp/reply_reader.h"
+
+namespace quorate::redis {
+namespace {
+
+// Reads the arguments of DYN.EXEC in their order. After the first malformed one ok() is false, and
+// every further read gives nothing.
+class ExecArgs {
+ public:
+  explicit ExecArgs(Args args) : rest_(args) {}
+
+  bool ok() const { return ok_; }
+  bool finished() const { return ok_ && rest_.empty(); }
+  uint64_t number() {
+    const Args text = take(1);
+    uint64_t value = 0;
+    if (!ok_) return 0;
+    const char* const end = text[0].data() + text[0].size();
+    const auto [stop, problem] = std::from_chars(text[0].data(), end, value);
+    ok_ = problem == std::errc() && stop == end;
+    return ok_ ? value : 0;
+  }
+  Args take(uint64_t count) {
+    ok_ = ok_ && count <= rest_.size();
+    if (!ok_) return {};
+    const Args taken = rest_.first(count);
+    rest_ = rest_.subspan(count);
+    return taken;
+  }
+
+ private:
+  Args rest_;
+  bool ok_ = true;
+};
+
+// Whether it answers without any data, wherever it runs.
+bool needs_no_data(const CommandSpec& spec) {
+  constexpr std::string_view kNames[] = {"echo", "ping",    "publish", "spublish",
+                                         "time", "unwatch", "wait"};
+  return spec.keys.empty() && std::ranges::find(kNames, spec.full_name) != std::end(kNames);
+}
+
+bool is_about_server(const CommandSpec& spec) {
+  // What changes how later requests or replies are read has no place among requests read before.
+  constexpr std::string_view kOfTheConnection[] = {"client|caching", "client|reply",
+                                                   "client|tracking", "monitor"};
+  const bool about_keys = !spec.keys.empty() || spec.gather != Gather::none;
+  if (about_keys || needs_no_data(spec) || spec.has(command_flag::kNoMulti)) return false;
+  if (spec.full_name == "select" || spec.full_name == "auth") return true;
+  if (spec.full_name.ends_with("subscribe")) return true;
+  return (spec.group == "server" || spec.container != nullptr) && spec.group != "cluster" &&
+         std::ranges::find(kOfTheConnection, spec.full_name) == std::end(kOfTheConnection);
+}
+
+}  // namespace
+
+bool is_about_all(const CommandSpec& spec) {
+  return spec.gather != Gather::none || is_about_server(spec);
+}
+
+bool runs_script(const CommandSpec& spec) { return spec.has(command_flag::kNoMandatoryKeys); }
+
+bool may_be_queued(const CommandSpec& spec) {
+  const bool of_keys =
+      !spec.keys.empty() && spec.group != "transactions" && !spec.has(command_flag::kNoMulti);
+  return of_keys || is_about_all(spec) || needs_no_data(spec);
+}
+
+std::optional<uint16_t> selected_database(const ShardEngine& engine, const ClientState& client,
+                                          std::string_view index) {
+  const auto number = object::parse_integer(index);
+  if (!number || *number < 0 || *number >= static_cast<int64_t>(engine.settings().databases)) {
+    return std::nullopt;
+  }
+  const auto shown = static_cast<uint16_t>(*number);
+  return client.sees_stored ? shown : engine.databases().stored(shown);
+}
+
+ExecRequest::ExecRequest(ClientState& client, const Request& exec, const ShardEngine& engine)
+    : request_(exec) {
+  const RequestCopies& queued = client.transaction->commands;
+  request_.client = &client;
+  request_.db = client.transaction->db;
+  numbers_.reserve(3 + client.watched.size() + queued.size());
+  for (const WatchedKey& of : client.watched) {
+    keys_.push_back(object::Key::of(of.name, of.db, engine.hash_seed()));
+  }
+  std::vector<const Request*> commands;
+  for (size_t i = 0; i < queued.size(); ++i) {
+    const Request* command = &queued.request(i);
+    if (is_sort(*command->spec)) {
+      const SortScript& sort = sorts_.emplace_back(*command, engine);
+      if (sort) command = &sort.request();
+    }
+    commands.push_back(command);
+    about_all_ = about_all_ || redis::is_about_all(*command->spec);
+    runs_script_ = runs_script_ || redis::runs_script(*command->spec);
+    may_write_ = may_write_ || command->spec->may_write();
+    keys_.insert(keys_.end(), command->keys.begin(), command->keys.end());
+  }
+  args_.emplace_back("dyn.exec");
+  add_number(keys_.size());
+  for (const object::Key& key : keys_) args_.push_back(key.name);
+  add_number(client.watched.size());
+  for (const WatchedKey& of : client.watched) add_number(of.version);
+  add_number(queued.size());
+  for (const Request* const command : commands) {
+    add_number(command->args.size());
+    args_.insert(args_.end(), command->args.begin(), command->args.end());
+  }
+  request_.spec = engine.commands().find(args_);
+  request_.args = args_;
+  request_.keys = keys_;
+}
+
+void ExecRequest::add_number(size_t number) {
+  args_.push_back(numbers_.emplace_back(std::to_string(number)));
+}
+
+bool ExecPlan::parse(const Request& exec, const ShardEngine& engine) {
+  ExecArgs args(exec.args.subspan(1));
+  args.take(args.number());  // the keys, which the request has
+  const uint64_t watched_keys = args.number();
+  if (!args.ok() || watched_keys > exec.keys.size()) return false;
+  for (const object::Key& key : exec.keys.first(watched_keys)) {
+    watched.push_back({key, args.number()});
+  }
+  keys.assign(exec.keys.begin() + static_cast<ptrdiff_t>(watched_keys), exec.keys.end());
+  size_t next_key = 0;
+  uint16_t db = exec.db;
+  for (uint64_t left = args.number(); left > 0 && args.ok(); --left) {
+    Request& command = commands.emplace_back(exec);
+    command.args = args.take(args.number());
+    if (!args.ok() || command.args.empty()) return false;
+    command.spec = engine.commands().find(command.args);
+    command.db = db;
+    const bool known = command.spec != nullptr && command.spec->handler != nullptr &&
+                       command.spec->arity_fits(command.args.size()) &&
+                       may_be_queued(*command.spec) &&
+                       (exec.client != nullptr || !redis::is_about_all(*command.spec));
+    KeyIndexes indexes;  // none if the arguments do not say which: its function answers that
+    if (!known) return false;
+    if (command.spec->full_name == "select") {
+      db = selected_database(engine, *exec.client, command.args[1]).value_or(db);
+    }
+    (void)keys_of(*command.spec, command.args, indexes);
+    if (indexes.size() > keys.size() - next_key) return false;
+    command.keys = std::span(keys).subspan(next_key, indexes.size());
+    for (const size_t index : indexes) {
+      object::Key& key = keys[next_key++];
+      if (key.name != command.args[index]) return false;
+      key.name = command.args[index];
+    }
+  }
+  return args.finished() && next_key == keys.size();
+}
+
+std::string version_reply(uint64_t version) {
+  const std::string text = std::to_string(version);
+  return "$" + std::to_string(text.size()) + "\r\n" + text + "\r\n";
+}
+
+bool is_unchanged(uint64_t version, uint64_t watched) {
+  const bool any_absent = watched == WatchedKey::kAbsent;
+  return any_absent ? version <= coordinator::KeySpace::kAbsentMax : version == watched;
+}
+
+bool is_unchanged(std::string_view version_reply, uint64_t watched) {
+  const std::string_view text = ReplyReader(version_reply).bulk();
+  uint64_t version = WatchedKey::kReplaced;
+  std::from_chars(text.data(), text.data() + text.size(), version);
+  return is_unchanged(version, watched);
+}
+
+}  // namespace quorate::redis

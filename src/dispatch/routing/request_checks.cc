@@ -1,0 +1,112 @@
+#include "quorate/dispatch/routing/request_checks.h"
+
+#include <string>
+
+#include "quorate/dispatch/acl/acl_users.h"
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/listeners/subscriptions.h"
+
+namespace quorate::redis {
+namespace {
+
+constexpr size_t kShownBytesMax = 128;
+
+// As Redis shows an argument: as a C string.
+std::string shown_part(std::string_view arg, size_t bytes_max) {
+  return std::string(arg.substr(0, arg.find('\0')).substr(0, bytes_max));
+}
+
+// "ERR unknown command 'foo', with args beginning with: 'a' 'b' "
+std::string unknown_command(Args args) {
+  std::string text = "ERR unknown command '" + shown_part(args[0], kShownBytesMax) +
+                     "', with args beginning with: ";
+  std::string shown;
+  for (size_t i = 1; i < args.size() && shown.size() < kShownBytesMax; ++i) {
+    shown += "'" + shown_part(args[i], kShownBytesMax - shown.size()) + "' ";
+  }
+  return text + shown;
+}
+
+std::string upper(std::string_view name) {
+  std::string text(name);
+  for (char& c : text) {
+    if (c >= 'a' && c <= 'z') c = static_cast<char>(c - 'a' + 'A');
+  }
+  return text;
+}
+
+std::string unknown(const CommandTable& commands, Args args) {
+  std::string_view name = args[0];
+  const CommandSpec* container = commands.find_for_client(args.first(1), name);
+  if (container == nullptr) return unknown_command(args);
+  return "ERR unknown subcommand '" + shown_part(args[1], kShownBytesMax) + "'. Try " +
+         upper(container->name) + " HELP.";
+}
+
+// In RESP2 a subscriber could not tell a reply from a message.
+bool is_for_subscribers(const CommandSpec& spec) {
+  return spec.name.ends_with("subscribe") || spec.name == "ping" || spec.name == "quit" ||
+         spec.name == "reset";
+}
+
+bool is_local(const ClientState& client) {
+  return client.peer_address.starts_with("127.") || client.peer_address.starts_with("[::1]") ||
+         client.peer_address.starts_with("/");
+}
+
+}  // namespace
+
+bool is_http(Args args) { return same_name(args[0], "POST") || same_name(args[0], "Host:"); }
+
+bool check_request(const Request& request, const ClientState& client, ShardEngine& engine,
+                   ReplyWriter& reply) {
+  const CommandSpec* spec = request.spec;
+  const auto refuse = [&](const std::string& text) {
+    engine.statistics().count_error(text);
+    if (spec != nullptr) ++engine.statistics().rejected[spec->id];
+    reply.error(text);
+    return false;
+  };
+  if (spec == nullptr) return refuse(unknown(engine.commands(), request.args));
+  if (!spec->arity_fits(request.args.size())) return refuse(wrong_arity_text(*spec));
+  if (!client.authenticated && !spec->has(command_flag::kNoAuth)) {
+    return refuse("NOAUTH Authentication required.");
+  }
+  if (client.restricted_as != 0) {
+    const std::string denial = denial_of(engine, client, request);
+    if (!denial.empty()) return refuse(denial);
+  }
+  if (!engine.killer().empty() && !spec->has(command_flag::kAllowBusy)) {
+    return refuse(busy_text(engine.killer()));
+  }
+  if (is_subscriber(client) && client.protocol == 2 && !is_for_subscribers(*spec)) {
+    return refuse(
+        "ERR Can't execute '" + std::string(spec->full_name) +
+        "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this "
+        "context");
+  }
+  const EngineSettings& settings = engine.settings();
+  if (spec->has(command_flag::kProtected) && !settings.debug_allowed &&
+      !(settings.debug_allowed_local && is_local(client))) {
+    return refuse(
+        "ERR " + upper(spec->name) +
+        " command not allowed. If the enable-debug-command option is set to \"local\", you "
+        "can run it from a local connection, otherwise you need to set this option in the "
+        "configuration file, and then restart the server.");
+  }
+  if (engine.is_read_only() && spec->has(command_flag::kWrite) && !client.is_insider) {
+    return refuse(std::string(kReadOnlyReplica));
+  }
+  if (engine.refuses_as_loading(*spec, client.id, client.is_insider && !client.sees_stored)) {
+    if (engine.cluster().view().load_interrupted()) {
+      return refuse(
+          "LOADING a load was interrupted and keys are missing: repeat it with DYN.LOAD, or keep "
+          "what is there with DYN.LOAD ACCEPT PARTIAL");
+    }
+    return refuse("LOADING Redis is loading the dataset in memory");
+  }
+  return true;
+}
+
+}  // namespace quorate::redis

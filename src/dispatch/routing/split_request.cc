@@ -1,0 +1,98 @@
+#include "dispatch/routing/split_request.h"
+
+#include <algorithm>
+#include <cassert>
+#include <charconv>
+#include <string>
+#include <utility>
+
+#include "quorate/dispatch/engine/reply_limit.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/protocol/table/command_table.h"
+
+namespace quorate::redis {
+namespace {
+
+int64_t integer_of(std::string_view reply) {
+  int64_t value = 0;
+  if (reply.starts_with(':')) std::from_chars(reply.data() + 1, reply.data() + reply.size(), value);
+  return value;
+}
+
+}  // namespace
+
+CombinedReply::CombinedReply(Combine how, size_t keys) : how_(how) {
+  if (how == Combine::array) text_ = "*" + std::to_string(keys) + "\r\n";
+}
+
+void CombinedReply::add(std::string_view reply) {
+  if (text_.starts_with('-')) return;
+  if (reply.starts_with('-')) {
+    text_ = reply;
+  } else if (how_ == Combine::array) {
+    // Of an array of one, its element.
+    text_ += reply.starts_with('*') ? reply.substr(reply.find('\n') + 1) : reply;
+  } else {
+    sum_ += integer_of(reply);
+  }
+}
+
+std::string CombinedReply::finish() && {
+  if (!text_.empty()) return std::move(text_);
+  return how_ == Combine::sum ? ":" + std::to_string(sum_) + "\r\n" : "+OK\r\n";
+}
+
+bool SplitRequest::divides(const Request& request) {
+  const CommandSpec& spec = *request.spec;
+  const auto step = static_cast<size_t>(spec.key_step);
+  return !spec.per_key.empty() &&
+         static_cast<size_t>(spec.first_key) + request.keys.size() * step == request.args.size();
+}
+
+bool SplitRequest::must_run_per_key(ShardEngine& engine, const Request& request) {
+  const cluster::ClusterView& view = *engine.shard_cluster()->view();
+  const cluster::Quorum& quorum = view.quorum();
+  const bool may_be_stale =
+      !request.spec->may_write() && quorum.read + quorum.write <= quorum.replicas;
+  const auto has_stand_ins = [&](const object::Key& key) { return !view.stand_ins(key).empty(); };
+  return request.quorums.in(quorum) != quorum || may_be_stale ||
+         std::ranges::any_of(request.keys, has_stand_ins);
+}
+
+bool SplitRequest::may_retry(ShardEngine& engine, const Request& request, std::string_view error) {
+  const auto& policies = engine.shard_cluster()->view()->conflict_policies();
+  const auto is_sloppy = [&](const object::Key& key) { return policies.sloppy(key.name); };
+  return error.starts_with("TRYAGAIN") ||
+         (error.starts_with("NOQUORUM") && std::ranges::any_of(request.keys, is_sloppy));
+}
+
+SplitRequest::SplitRequest(const ShardEngine& engine, const Request& request,
+                           std::shared_ptr<ReplySink> whole)
+    : request_(request), part_spec_(engine.commands().find(Args(&request.spec->per_key, 1))) {
+  assert(part_spec_ != nullptr);
+  const Combine how = request.spec->combine;
+  auto budget = whole->budget();
+  parts_ = std::make_shared<ReplyParts>(request.keys.size(),
+                                        [how, whole = std::move(whole)](const auto& replies) {
+                                          CombinedReply combined(how, replies.size());
+                                          for (const std::string& reply : replies)
+                                            combined.add(reply);
+                                          whole->replied(std::move(combined).finish());
+                                        });
+  if (how == Combine::array) parts_->limit(reply_bytes_max(engine), std::move(budget));
+}
+
+Request SplitRequest::part(size_t i) {
+  const auto step = static_cast<size_t>(request_.spec->key_step);
+  const auto first = static_cast<size_t>(request_.spec->first_key) + i * step;
+  part_args_.assign({request_.spec->per_key});
+  const Args of_key = request_.args.subspan(first, step);
+  part_args_.insert(part_args_.end(), of_key.begin(), of_key.end());
+  Request part = request_;
+  part.spec = part_spec_;
+  part.args = part_args_;
+  part.keys = request_.keys.subspan(i, 1);
+  return part;
+}
+
+}  // namespace quorate::redis

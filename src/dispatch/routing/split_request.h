@@ -1,0 +1,67 @@
+// SplitRequest: a request over several keys as requests of one key each, which run where their keys
+// are at home.
+//
+// The replies of the parts are put together as CommandSpec::combine says. If a part fails, its
+// error is the reply, and other parts may have been done. Thread: the connection's shard.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "quorate/dispatch/engine/request.h"
+#include "quorate/protocol/resp/reply_sink.h"
+#include "quorate/protocol/table/command_table.h"
+
+namespace quorate::redis {
+
+class ShardEngine;
+
+// Sends each key of a request its own way. The request is then not atomic.
+using RunPerKey = std::function<void(const Request& request, std::shared_ptr<ReplySink> whole)>;
+
+// The reply to a request over several keys, made of the replies for each key in their order.
+class CombinedReply {
+ public:
+  CombinedReply(Combine how, size_t keys);
+  void add(std::string_view reply);
+  std::string finish() &&;
+
+ private:
+  const Combine how_;
+  std::string text_;  // the array so far, or the first error
+  int64_t sum_ = 0;
+};
+
+class SplitRequest {
+ public:
+  // Whether the command can be divided, and its arguments are so many for each key; else its
+  // function says what is wrong with them.
+  static bool divides(const Request& request);
+  // Whether the request cannot be atomic in the cluster as it is now: its connection has quorums of
+  // its own, it is a read that need not see the latest writes, or one of its keys has stand-ins.
+  static bool must_run_per_key(ShardEngine& engine, const Request& request);
+  // Whether a later attempt may succeed after this error. Sloppy keys get stand-ins as soon as the
+  // failure of their replicas is detected.
+  static bool may_retry(ShardEngine& engine, const Request& request, std::string_view error);
+  // `whole` gets the reply. What the request views must stay until the last part() is used.
+  // REQUIRES: divides(request).
+  SplitRequest(const ShardEngine& engine, const Request& request, std::shared_ptr<ReplySink> whole);
+
+  size_t size() const { return request_.keys.size(); }
+  // Valid until the next call.
+  Request part(size_t i);
+  std::shared_ptr<ReplySink> sink(size_t i) { return parts_->sink(i); }
+
+ private:
+  const Request request_;
+  const CommandSpec* part_spec_;
+  std::vector<std::string_view> part_args_;
+  std::shared_ptr<ReplyParts> parts_;
+};
+
+}  // namespace quorate::redis

@@ -1,0 +1,37 @@
+#include "dispatch/routing/turn_batches.h"
+
+#include <cstddef>
+#include <utility>
+
+#include "quorate/dispatch/routing/batch_run.h"
+
+namespace quorate::redis {
+namespace {
+
+// A run of this size takes no further group. What it prefetches must fit into the core's cache.
+constexpr size_t kSharedRequests = 48;
+constexpr size_t kSharedBytes = size_t{8} * 1024;
+
+}  // namespace
+
+const std::shared_ptr<BatchRun>& TurnBatches::open(ShardEngine& engine,
+                                                   const std::optional<object::NodeId>& asker) {
+  if (!runs_.empty()) {
+    const BatchRun& last = *runs_.back();
+    const bool has_room = last.size() < kSharedRequests && last.question().size() < kSharedBytes;
+    if (has_room && last.asker() == asker) return runs_.back();
+  }
+  const auto& run = runs_.emplace_back(std::make_shared<BatchRun>(engine));
+  // The last group usually reaches beyond the limits.
+  run->reserve(kSharedRequests * 3 / 2, kSharedBytes * 3 / 2);
+  if (asker) run->set_asker(*asker);
+  return run;
+}
+
+void TurnBatches::start() {
+  while (!runs_.empty()) {
+    for (const auto& run : std::exchange(runs_, {})) run->start();
+  }
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,116 @@
+#include "quorate/dispatch/scripts/command_times.h"
+
+#include <algorithm>
+#include <array>
+#include <atomic>
+
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/scripts/script_library.h"
+
+namespace quorate::redis {
+namespace {
+
+constexpr size_t kShownArgsMax = 32, kShownArgBytesMax = 128;
+constexpr size_t kSpikesMax = 160;
+// Of all shards: the higher an id the later its command ended.
+std::atomic<uint64_t> next_id = 0;
+constexpr int64_t kSampledUs = 1000;  // what a command that is not always timed takes at most
+
+std::string shown(std::string_view arg) {
+  if (arg.size() <= kShownArgBytesMax) return std::string(arg);
+  return std::string(arg.substr(0, kShownArgBytesMax)) + "... (" +
+         std::to_string(arg.size() - kShownArgBytesMax) + " more bytes)";
+}
+
+// The arguments as a person reads them.
+std::vector<std::string> shown_args(const CommandSpec& spec, Args args) {
+  std::vector<std::string> all;
+  const size_t size = std::min(args.size(), kShownArgsMax);
+  for (size_t i = 0; i < size; ++i) {
+    if (i + 1 == kShownArgsMax && args.size() > kShownArgsMax) {
+      all.push_back("... (" + std::to_string(args.size() - i) + " more arguments)");
+    } else {
+      all.push_back(is_secret(spec, args, i) ? std::string(kRedacted) : shown(args[i]));
+    }
+  }
+  return all;
+}
+
+}  // namespace
+
+uint64_t logged_max(const EngineSettings& settings, CommandLog log) {
+  if (log == CommandLog::slow) return settings.slow_commands_max;
+  return log == CommandLog::large_request ? settings.large_requests_max
+                                          : settings.large_replies_max;
+}
+
+bool is_secret(const CommandSpec& spec, Args args, size_t i) {
+  if (spec.full_name == "auth") return i > 0;
+  if (spec.full_name == "acl|setuser") return i > 1;
+  if (spec.full_name == "hello") {
+    return (i > 1 && same_name(args[i - 1], "AUTH")) || (i > 2 && same_name(args[i - 2], "AUTH"));
+  }
+  if (spec.full_name != "config|set" || i < 3 || i % 2 == 0) return false;
+  constexpr std::array<std::string_view, 6> kSecrets{"requirepass",    "masterauth",
+                                                     "masteruser",     "tls-key-file-pass",
+                                                     "cluster-secret", "tls-client-key-file-pass"};
+  return std::ranges::any_of(kSecrets, [&](auto name) { return same_name(args[i - 1], name); });
+}
+
+void LatencyEvent::add(const Spike& spike) {
+  longest_ms = std::max(longest_ms, spike.ms);
+  if (!spikes.empty() && spikes.back().at_s == spike.at_s) {
+    spikes.back().ms = std::max(spikes.back().ms, spike.ms);
+    return;
+  }
+  spikes.push_back(spike);
+  if (spikes.size() > kSpikesMax) spikes.pop_front();
+}
+
+void CommandTimes::took(const Request& request, const ClientState* client, uint64_t us,
+                        unsigned weight) {
+  const CommandSpec& spec = *request.spec;
+  const EngineSettings& settings = engine_.settings();
+  engine_.statistics().took_us[spec.id] += us * weight;
+  if (settings.latency_tracking) latencies_[spec.id].record(us, weight);
+  const bool by_script = client == &engine_.scripts().client();
+  if (by_script || spec.has(command_flag::kSkipSlowlog)) return;
+  note(spec.has(command_flag::kFast) ? "fast-command" : "command", us);
+  if (settings.slow_command_us >= 0 && us >= static_cast<uint64_t>(settings.slow_command_us)) {
+    keep(CommandLog::slow, request, client, us);
+  }
+}
+
+void CommandTimes::keep(CommandLog log, const Request& request, const ClientState* client,
+                        uint64_t amount) {
+  if (request.spec->has(command_flag::kSkipSlowlog)) return;
+  std::deque<LoggedCommand>& logged = this->log(log);
+  LoggedCommand& command = logged.emplace_front();
+  command.id = next_id++;
+  command.ended_s = engine_.loop().clock().wall_ms() / 1000;
+  command.amount = amount;
+  command.args = shown_args(*request.spec, request.args);
+  if (client != nullptr) {
+    command.client_address = client->peer_address;
+    command.client_name = client->name;
+  }
+  if (logged.size() > logged_max(engine_.settings(), log)) logged.pop_back();
+}
+
+void CommandTimes::note(std::string_view event, uint64_t us) {
+  const uint64_t threshold_ms = engine_.settings().latency_threshold_ms;
+  if (threshold_ms == 0 || us < threshold_ms * 1000) return;
+  events_[std::string(event)].add({engine_.loop().clock().wall_ms() / 1000, us / 1000});
+}
+
+void CommandTimes::apply(const EngineSettings& settings) {
+  times_all_ = settings.slow_command_us >= 0 && settings.slow_command_us < kSampledUs;
+  for (size_t i = 0; i < kCommandLogs; ++i) {
+    const uint64_t most = logged_max(settings, static_cast<CommandLog>(i));
+    if (logs_[i].size() > most) logs_[i].resize(most);
+  }
+  if (!settings.latency_tracking) latencies_.clear();
+}
+
+}  // namespace quorate::redis

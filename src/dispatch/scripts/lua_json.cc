@@ -1,0 +1,153 @@
+// cjson: Debian's, behind checks of size.
+//
+// cjson counts bytes in an int, and writes beyond its buffer or ends the process when they are too
+// many (CVE-2022-24834). Its buffers lie outside Lua's heap and leak if an allocation is refused
+// there. So the size of a result is estimated first, and cjson then runs without the memory limit.
+#include <algorithm>
+#include <cstdint>
+
+#include "quorate/dispatch/scripts/lua_heap.h"
+
+#include "dispatch/scripts/lua_libraries.h"
+
+extern "C" {
+#include <lua-cjson.h>
+}
+
+namespace quorate::redis {
+namespace {
+
+constexpr uint64_t kJsonBytesMax = 1u << 30;
+constexpr uint64_t kEscapedBytes = 6;  // of one: \u0000
+constexpr uint64_t kOtherBytes = 32;   // of a number, or of what stands around a value
+constexpr uint64_t kAbsentBytes = 5;   // of an element that an array lacks: null and a comma
+constexpr int kJsonDepthMax = 1000;
+// Up to this size a result needs no close estimate.
+constexpr uint64_t kSmallJsonBytes = 1u << 20;
+
+uint64_t worst_json_bytes(std::string_view text) { return kEscapedBytes * text.size(); }
+
+uint64_t escaped_json_bytes(std::string_view text) {
+  uint64_t bytes = 0;
+  for (const char c : text) {
+    const bool is_control = static_cast<unsigned char>(c) < ' ' || c == '\x7f';
+    bytes += is_control ? kEscapedBytes : c == '"' || c == '\\' || c == '/' ? 2 : 1;
+  }
+  return bytes;
+}
+
+// An upper bound for the text of a value. It stops counting beyond kJsonBytesMax.
+struct JsonSize {
+  uint64_t (*of_string)(std::string_view) = nullptr;
+  uint64_t bytes = 0;
+
+  // Adds the value at the top.
+  void add(lua_State* lua, int depth) {
+    bytes += kOtherBytes;
+    if (lua_type(lua, -1) == LUA_TSTRING) bytes += of_string(lua_text(lua, -1));
+    if (!lua_istable(lua, -1)) return;
+    if (depth > kJsonDepthMax) luaL_error(lua, "Cannot serialise, excessive nesting (%d)", depth);
+    luaL_checkstack(lua, kTablePlaces, "too many tables within tables");
+    uint64_t length = 0;
+    for (lua_pushnil(lua); lua_next(lua, -2) != 0; lua_pop(lua, 1)) {
+      if (lua_type(lua, -2) == LUA_TSTRING) bytes += of_string(lua_text(lua, -2));
+      if (lua_type(lua, -2) == LUA_TNUMBER) {
+        const double place = std::clamp<double>(lua_tonumber(lua, -2), 0, kJsonBytesMax);
+        length = std::max(length, static_cast<uint64_t>(place));
+      }
+      add(lua, depth + 1);
+      if (bytes > kJsonBytesMax) return lua_pop(lua, 2);
+    }
+    bytes += kAbsentBytes * length;
+  }
+};
+
+// About what the values in a text take in Lua's heap.
+uint64_t decoded_json_bytes(std::string_view text) {
+  constexpr uint64_t kTableBytes = 64, kFieldBytes = 48, kElementBytes = 32;
+  uint64_t bytes = text.size();
+  for (const char c : text) {
+    bytes += c == '[' || c == '{' ? kTableBytes : c == ':' ? kFieldBytes : 0;
+    bytes += c == ',' ? kElementBytes : 0;
+  }
+  return bytes;
+}
+
+// The upvalues of encode and decode are cjson's settings, where it expects them, and its function.
+constexpr int kCjsonFunction = lua_upvalueindex(2);
+
+// Lets cjson raise its error about the arguments, with the name that the script has called.
+int refuse_json_arguments(lua_State* lua) { return lua_tocfunction(lua, kCjsonFunction)(lua); }
+
+// Calls cjson with the only argument, if a result of that size fits into the heap.
+int call_cjson(lua_State* lua, uint64_t result_bytes) {
+  LuaHeap& heap = LuaHeap::of(lua);
+  heap.require(lua, result_bytes);
+  lua_pushvalue(lua, kCjsonFunction);
+  lua_insert(lua, 1);
+  const bool enforced = heap.set_enforced(false);
+  const int status = lua_pcall(lua, 1, 1, 0);
+  heap.set_enforced(enforced);
+  if (status != 0) return luaL_error(lua, "%s", lua_tostring(lua, -1));
+  heap.require(lua, 0);
+  return 1;
+}
+
+int encode_json(lua_State* lua) {
+  if (lua_gettop(lua) != 1) return refuse_json_arguments(lua);
+  JsonSize size{.of_string = &worst_json_bytes};
+  size.add(lua, 1);
+  if (size.bytes > kJsonBytesMax) {
+    return luaL_error(lua, "Cannot serialise: the text could be too long");
+  }
+  if (size.bytes > kSmallJsonBytes) {
+    size = {.of_string = &escaped_json_bytes};
+    size.add(lua, 1);
+  }
+  return call_cjson(lua, size.bytes);
+}
+
+int decode_json(lua_State* lua) {
+  if (lua_gettop(lua) != 1 || lua_isstring(lua, 1) == 0) return refuse_json_arguments(lua);
+  const std::string_view text = lua_text(lua, 1);
+  if (text.size() > kJsonBytesMax) return luaL_error(lua, "Cannot parse: the text is too long");
+  const bool is_small = text.size() <= kSmallJsonBytes / kOtherBytes;
+  return call_cjson(lua, is_small ? text.size() : decoded_json_bytes(text));
+}
+
+void wrap_cjson(lua_State* lua, const char* name, lua_CFunction wrapper) {
+  lua_getfield(lua, -1, name);
+  lua_getupvalue(lua, -1, 1);
+  lua_insert(lua, -2);
+  lua_pushcclosure(lua, wrapper, 2);
+  lua_setfield(lua, -2, name);
+}
+
+// A kept buffer would stay as large as the longest text, outside the heap. Scripts get the setting
+// of a second instance, which encodes nothing.
+void keep_no_json_buffer(lua_State* lua) {
+  constexpr const char* kSetting = "encode_keep_buffer";
+  lua_getfield(lua, -1, kSetting);
+  lua_pushboolean(lua, 0);
+  lua_call(lua, 1, 0);
+  lua_pushcfunction(lua, &luaopen_cjson);
+  lua_call(lua, 0, 1);
+  lua_getfield(lua, -1, kSetting);
+  lua_setfield(lua, -3, kSetting);
+  lua_pop(lua, 1);
+}
+
+}  // namespace
+
+int open_json(lua_State* lua) {
+  lua_pushcfunction(lua, &luaopen_cjson);
+  lua_call(lua, 0, 1);
+  keep_no_json_buffer(lua);
+  wrap_cjson(lua, "encode", &encode_json);
+  wrap_cjson(lua, "decode", &decode_json);
+  lua_pushcfunction(lua, &open_json);
+  lua_setfield(lua, -2, "new");
+  return 1;
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,41 @@
+#include "dispatch/session/client_memory.h"
+
+#include <algorithm>
+#include <cstdint>
+#include <vector>
+
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/session/session.h"
+
+namespace quorate::redis {
+namespace {
+
+// As in Redis, a limit that is set too low must not lock out the client that would correct it.
+constexpr uint64_t kClientMemoryBytesMin = uint64_t{128} * 1024;
+
+}  // namespace
+
+size_t ClientMemory::bytes_max(const ShardEngine& engine) {
+  const uint64_t all = engine.settings().client_memory_bytes_max;
+  if (all == 0) return kUnlimitedBytes;
+  return std::clamp<uint64_t>(all / engine.shards(), kClientMemoryBytesMin, kUnlimitedBytes);
+}
+
+void ClientMemory::evict_if_needed(const ShardEngine& engine) {
+  const size_t limit = bytes_max(engine);
+  if (bytes_ <= limit) return;
+  std::vector<Session*> candidates;
+  for (const auto& [id, session] : engine.sessions()) {
+    session->release_idle_memory();
+    session->count_memory();
+    if (session->counted_bytes_ != 0) candidates.push_back(session.get());
+  }
+  std::ranges::make_heap(candidates, {}, &Session::counted_bytes_);
+  while (bytes_ > limit && !candidates.empty()) {
+    std::ranges::pop_heap(candidates, {}, &Session::counted_bytes_);
+    candidates.back()->disconnect(Session::Limit::client_memory);
+    candidates.pop_back();
+  }
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,73 @@
+#include "quorate/dispatch/session/propagated_command.h"
+
+#include <cstddef>
+
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/protocol/table/command_table.h"
+
+namespace quorate::redis {
+namespace {
+
+struct PropagatedOption {
+  size_t words = 0;  // 0: there is no known option at this place
+  bool dropped = false;
+};
+
+// An option of XADD or XTRIM.
+PropagatedOption stream_option_at(Args rest) {
+  const std::string_view name = rest[0];
+  if (same_name(name, "MAXLEN") || same_name(name, "MINID")) {
+    const bool signed_threshold = rest.size() > 1 && (rest[1] == "=" || rest[1] == "~");
+    return {.words = signed_threshold ? 3U : 2U};
+  }
+  if (same_name(name, "NOMKSTREAM")) return {.words = 1};
+  // The master replaces "~ n" by "= the resulting length" but keeps LIMIT, which needs "~".
+  if (same_name(name, "LIMIT")) return {.words = 2, .dropped = true};
+  // This is the default: trimming leaves pending entries alone.
+  if (same_name(name, "KEEPREF")) return {.words = 1, .dropped = true};
+  // The master has found that the entry is no duplicate.
+  if (same_name(name, "IDMPAUTO")) return {.words = 2, .dropped = true};
+  if (same_name(name, "IDMP")) return {.words = 3, .dropped = true};
+  return {};
+}
+
+// An option of SET, or the number after one. A master passes on only a SET whose condition held.
+PropagatedOption set_option_at(Args rest) {
+  for (const std::string_view condition : {"IFEQ", "IFNE", "IFDEQ", "IFDNE"}) {
+    if (same_name(rest[0], condition)) return {.words = 2, .dropped = true};
+  }
+  return {.words = 1};
+}
+
+std::optional<std::vector<std::string_view>> drop_options(Args command, size_t first_option,
+                                                          PropagatedOption (*option_at)(Args)) {
+  std::vector<std::string_view> words;
+  size_t copied = 0;  // Words before this index are in `words`, or were dropped.
+  for (size_t at = first_option; at < command.size();) {
+    const PropagatedOption option = option_at(command.subspan(at));
+    if (option.words == 0 || at + option.words > command.size()) break;
+    if (option.dropped) {
+      const Args kept = command.subspan(copied, at - copied);
+      words.insert(words.end(), kept.begin(), kept.end());
+      copied = at + option.words;
+    }
+    at += option.words;
+  }
+  if (copied == 0) return std::nullopt;
+  const Args rest = command.subspan(copied);
+  words.insert(words.end(), rest.begin(), rest.end());
+  return words;
+}
+
+}  // namespace
+
+std::optional<std::vector<std::string_view>> client_form_of(Args command) {
+  if (command.empty()) return std::nullopt;
+  if (same_name(command[0], "SET")) return drop_options(command, 3, &set_option_at);
+  if (same_name(command[0], "XADD") || same_name(command[0], "XTRIM")) {
+    return drop_options(command, 2, &stream_option_at);
+  }
+  return std::nullopt;
+}
+
+}  // namespace quorate::redis

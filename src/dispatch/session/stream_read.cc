@@ -1,0 +1,56 @@
+#include "quorate/dispatch/session/stream_read.h"
+
+#include <utility>
+
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/object/counter.h"
+#include "quorate/protocol/table/command_table.h"
+
+namespace quorate::redis {
+
+std::expected<StreamReadOptions, std::string> parse_stream_read(Args args, bool of_group) {
+  const std::string name = of_group ? "xreadgroup" : "xread";
+  const auto fail = [](std::string error) { return std::unexpected(std::move(error)); };
+  StreamReadOptions options;
+  bool has_group = false;
+  for (size_t at = 1; at < args.size() && options.keys == 0; ++at) {
+    const bool more = at + 1 < args.size();
+    if (same_name(args[at], "BLOCK") && more) {
+      const auto ms = object::parse_integer(args[++at]);
+      if (!ms) return fail("ERR timeout is not an integer or out of range");
+      if (*ms < 0) return fail("ERR timeout is negative");
+      options.block_ms = static_cast<uint64_t>(*ms);
+    } else if (same_name(args[at], "COUNT") && more) {
+      const auto count = object::parse_integer(args[++at]);
+      if (!count) return fail(std::string(kNotAnInteger));
+      options.count = *count > 0 ? static_cast<uint64_t>(*count) : UINT64_MAX;
+    } else if (same_name(args[at], "STREAMS") && more) {
+      options.first_key = at + 1;
+      options.keys = (args.size() - options.first_key) / 2;
+      if ((args.size() - options.first_key) % 2 == 0) continue;
+      return fail("ERR Unbalanced '" + name + "' list of streams: for each stream key an ID or '" +
+                  (of_group ? ">" : "$") + "' must be specified.");
+    } else if (same_name(args[at], "GROUP") && at + 2 < args.size()) {
+      if (!of_group) {
+        return fail(
+            "ERR The GROUP option is only supported by XREADGROUP. You called XREAD instead.");
+      }
+      options.group = args[++at];
+      options.consumer = args[++at];
+      has_group = true;
+    } else if (same_name(args[at], "NOACK")) {
+      if (!of_group) {
+        return fail(
+            "ERR The NOACK option is only supported by XREADGROUP. You called XREAD instead.");
+      }
+      options.acknowledged = true;
+    } else {
+      return fail(std::string(kSyntaxError));
+    }
+  }
+  if (options.keys == 0) return fail(std::string(kSyntaxError));
+  if (of_group && !has_group) return fail("ERR Missing GROUP option for XREADGROUP");
+  return options;
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,92 @@
+#include "dispatch/transactions/change_applier.h"
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include "quorate/coordinator/shard_cluster.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/listeners/key_waits.h"
+#include "quorate/dispatch/listeners/tracking_feed.h"
+
+namespace quorate::redis {
+
+void ChangeMaking::prepare(std::move_only_function<void(runtime::Status)> prepared) {
+  std::vector<object::Actor> actors;  // each once
+  for (const coordinator::SlotChanges& of : slots_) {
+    const auto reader = object::ChangeReader::open(of.batch);
+    if (!reader) return prepared(std::unexpected(reader.error()));
+    for (const object::Actor& actor : reader->actors()) {
+      const auto known = std::ranges::find(actors, actor);
+      actors_.push_back(static_cast<size_t>(known - actors.begin()));
+      if (known == actors.end()) actors.push_back(actor);
+    }
+  }
+  engine_.shard_cluster()->replicator().intern(
+      std::move(actors),
+      [self = shared_from_this(), prepared = std::move(prepared)](const auto& handles) mutable {
+        prepared(handles ? self->decode(*handles) : std::unexpected(handles.error()));
+      });
+}
+
+runtime::Status ChangeMaking::decode(std::span<const object::ActorId> handles) {
+  const storage::ShardStore::Shape& shape = engine_.store().shape();
+  std::vector<object::ActorId> all;
+  all.reserve(actors_.size());
+  for (const size_t actor : actors_) all.push_back(handles[actor]);
+  std::set<std::pair<uint16_t, std::string_view>> known;  // keys, by database and name
+  size_t first = 0;
+  for (const coordinator::SlotChanges& of : slots_) {
+    auto reader = object::ChangeReader::open(of.batch);
+    const auto own = std::span(all).subspan(first, reader->actors().size());
+    first += own.size();
+    object::Change change;
+    for (;;) {
+      const auto more = reader->next(own, change);
+      if (!more) return std::unexpected(more.error());
+      if (!*more) break;
+      if (change.slot != of.slot || !shape.owns(change.slot) || change.db >= shape.databases ||
+          object::is_flush(change.kind)) {
+        return runtime::fail("a change is not of the slot that it is to be made in");
+      }
+      const std::string_view name = changes_.emplace_back(change).key;
+      const object::Key key{name, object::key_hash(name, shape.hash_seed), change.slot, change.db};
+      if (known.emplace(key.db, name).second) keys_.push_back(key);
+    }
+  }
+  return {};
+}
+
+std::vector<uint16_t> ChangeMaking::slots() const {
+  std::vector<uint16_t> slots;
+  slots.reserve(slots_.size());
+  for (const coordinator::SlotChanges& of : slots_) slots.push_back(of.slot);
+  return slots;
+}
+
+void ChangeMaking::apply_here() {
+  storage::ShardStore& store = engine_.store();
+  if (!store.write_refusal().empty()) return;
+  for (const object::KeptChange& of : changes_) {
+    const uint64_t position = store.journal().end_position();
+    if (!store.apply(of.change)) return;  // make() will say why
+    if (store.journal().end_position() == position) continue;
+    engine_.shard_cluster()->replica_reads().merged(of.change.slot);
+  }
+}
+
+runtime::Status ChangeMaking::make(uint64_t origin) {
+  for (const object::KeptChange& of : changes_) {
+    if (auto made = engine_.store().make_tried(of.change); !made) return made;
+  }
+  for (const object::Key& key : keys_) {
+    engine_.key_waits().wake(key);
+    engine_.tracking_feed().note(key, origin);
+  }
+  if (engine_.key_waits().ready()) {
+    engine_.loop().post([&waits = engine_.key_waits()] { waits.serve(); });
+  }
+  return {};
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,172 @@
+#include "quorate/dispatch/transactions/key_lock.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "quorate/coordinator/shard_cluster.h"
+#include "quorate/dispatch/routing/batch_run.h"
+#include "quorate/dispatch/routing/request_checks.h"
+#include "quorate/protocol/resp/reply_sink.h"
+
+#include "dispatch/transactions/distributed_transaction.h"
+
+namespace quorate::redis {
+namespace {
+
+// Its requests and responses are empty. An older release responds that it does not know it.
+constexpr uint8_t kPieceSupportService = 47;
+constexpr uint64_t kPieceSupportUs = 2'000'000;
+
+}  // namespace
+
+KeyLock::KeyLock(ShardEngine& home, const Request& request, Crash crash)
+    : home_(home),
+      name_(request.keys[0].name),
+      key_(request.keys[0]),
+      options_(request),
+      crash_(crash) {
+  key_.name = name_;
+  options_.args = {};
+  options_.keys = {&key_, 1};
+}
+
+ShardEngine& KeyLock::owner() const {
+  return home_.engine(home_.coordinator().shard_of(key_.slot));
+}
+
+Request KeyLock::request_of(Args words) const {
+  Request request = options_;
+  request.spec = home_.commands().find(words);
+  request.args = words;
+  return request;
+}
+
+KeyLock::Replied KeyLock::while_busy(Replied replied) {
+  busy_ = true;
+  return [self = shared_from_this(), replied = std::move(replied)](std::string_view reply) mutable {
+    self->busy_ = false;
+    self->abandoned_ ? self->abandon() : replied(reply);
+  };
+}
+
+void KeyLock::abandon() {
+  abandoned_ = true;
+  if (!busy_ && (hold_ != nullptr || cluster_hold_ != nullptr)) release([](std::string_view) {});
+}
+
+void KeyLock::take(Replied taken) {
+  taken = while_busy(std::move(taken));
+  if (!home_.clustered()) return take_on_lone_node(std::move(taken));
+  std::make_shared<ClusterHold>(home_, options_.keys, false)
+      ->take([self = shared_from_this(), taken = std::move(taken)](const runtime::Status& status,
+                                                                   const auto& hold) mutable {
+        if (!status) return taken("-" + status.error().message + "\r\n");
+        self->cluster_hold_ = hold;
+        hold->set_tries(false);
+        taken({});
+      });
+}
+
+void KeyLock::take_on_lone_node(Replied taken) {
+  const auto hold = std::make_shared<coordinator::SlotHold>(home_.coordinator(), options_.keys,
+                                                            coordinator::SlotGates::Stay::extended);
+  hold->take(false, [self = shared_from_this(), taken = std::move(taken)](
+                        const runtime::Status& status, const auto& held) mutable {
+    const std::string error = status ? "" : "-" + unread_text(status.error()) + "\r\n";
+    if (status) {
+      self->hold_ = held;
+      held->keep_keys();
+    } else {
+      held->end();
+    }
+    if (status && self->crash_ == Crash::any_prefix) {
+      // The hold has pinned the slot, which would delay checkpoints.
+      self->owner().loop().post([&store = self->owner().store(), slot = self->key_.slot] {
+        store.keep(slot);
+        store.unpin(slot);
+      });
+    }
+    self->home_.loop().post([error, taken = std::move(taken)]() mutable { taken(error); });
+  });
+}
+
+void KeyLock::run(Args words, Replied replied) {
+  const auto batch = std::make_shared<BatchRun>(cluster_hold_ != nullptr ? home_ : owner());
+  batch->add(request_of(words));
+  auto ran = [batch, replied = while_busy(std::move(replied))]() mutable {
+    replied(batch->reply(0));
+  };
+  if (cluster_hold_ != nullptr) {
+    return cluster_hold_->run(cluster_hold_->place_of(key_.slot), batch, nullptr, std::move(ran));
+  }
+  owner().loop().post([batch, &home = home_.loop(), ran = std::move(ran),
+                       hold = crash_ == Crash::all_or_nothing ? hold_ : nullptr]() mutable {
+    const auto start = [&] { batch->start_held(home, std::move(ran)); };
+    hold == nullptr ? start() : hold->work_on(batch->engine().coordinator(), start);
+  });
+}
+
+void KeyLock::release(Replied released) {
+  if (cluster_hold_ != nullptr) {
+    return std::exchange(cluster_hold_, nullptr)
+        ->end([released = std::move(released)](ClusterHold::Outcome outcome) mutable {
+          released(outcome == ClusterHold::Outcome::uncertain ? kInPart : std::string_view());
+        });
+  }
+  if (crash_ == Crash::any_prefix) {
+    const auto pin_again = [&store = owner().store(), slot = key_.slot] {
+      store.pin(slot);
+      store.let_go(slot);
+    };
+    &owner() == &home_ ? pin_again() : owner().loop().post(pin_again);
+  }
+  std::exchange(hold_, nullptr)->end();
+  home_.coordinator().after_turn(home_.loop(),
+                                 [released = std::move(released)]() mutable { released({}); });
+}
+
+void KeyLock::run_unlocked(Args words, Replied replied) {
+  auto done = [replied = std::move(replied)](const auto& replies) mutable { replied(replies[0]); };
+  Operation::start(home_, request_of(words),
+                   std::make_shared<ReplyParts>(1, std::move(done))->sink(0));
+}
+
+size_t piece_bytes(ShardEngine& engine) {
+  return std::max<size_t>(engine.store().settings().large_collection_bytes / 4, 1);
+}
+
+void check_piece_support(ShardEngine& engine, std::move_only_function<void(bool)> done) {
+  struct Check {
+    std::move_only_function<void(bool)> done = {};
+    size_t missing = 1;
+    bool supported = true;
+  };
+  const auto check = std::make_shared<Check>();
+  check->done = std::move(done);
+  const auto count = [check] {
+    if (--check->missing == 0) check->done(check->supported);
+  };
+  if (engine.clustered()) {
+    coordinator::ShardCluster& cluster = *engine.shard_cluster();
+    for (const auto& node : cluster.view()->members()) {
+      if (node.id == cluster.view()->self_id() || !cluster.seems_there(node.id)) continue;
+      ++check->missing;
+      cluster.calls().call(
+          node.id, kPieceSupportService, {}, cluster::Patience::while_healthy(kPieceSupportUs),
+          [check, count](cluster::PeerCalls::Answer answer) {
+            if (!answer && answer.error() == cluster::CallFailure::unknown_service) {
+              check->supported = false;
+            }
+            count();
+          });
+    }
+  }
+  engine.loop().post(count);
+}
+
+void serve_piece_support(cluster::PeerCalls& calls) {
+  calls.serve(kPieceSupportService, [](const object::NodeId&, std::string_view,
+                                       cluster::PeerCalls::Reply reply) { reply({}); });
+}
+
+}  // namespace quorate::redis

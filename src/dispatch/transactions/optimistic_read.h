@@ -1,0 +1,62 @@
+// OptimisticRead: runs MGET, EXISTS or TOUCH atomically in a cluster, without locks if it can.
+//
+// It reads all keys with their versions (versioned_reads.h), and then validates the versions. If
+// none has changed, the replies were all true at the moment between the two rounds. If one key has
+// changed, its new reply is kept and a third round validates the others around it, so one hot key
+// causes no locking. In all other cases the command runs as a distributed transaction (Operation).
+// Keys that one shard has read in one turn need no validation.
+//
+// A read that is refused with -TRYAGAIN begins again, for five seconds at most.
+// It owns itself. Thread: the connection's shard. During a round each KeyRead belongs to the shard
+// of its key.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <vector>
+
+#include "quorate/dispatch/engine/request.h"
+#include "quorate/dispatch/routing/request_copies.h"
+#include "quorate/protocol/resp/reply_sink.h"
+
+#include "dispatch/routing/split_request.h"
+#include "dispatch/transactions/versioned_reads.h"
+
+namespace quorate::redis {
+
+class ShardEngine;
+
+class OptimisticRead : public std::enable_shared_from_this<OptimisticRead> {
+ public:
+  // REQUIRES: the command does not write, and SplitRequest::divides(request).
+  static void start(ShardEngine& home, const Request& request, std::shared_ptr<ReplySink> whole,
+                    RunPerKey run_per_key);
+
+  OptimisticRead(ShardEngine& home, const Request& request, std::shared_ptr<ReplySink> whole,
+                 RunPerKey run_per_key);
+
+ private:
+  enum class Round : uint8_t { read, validate, validate_others };
+
+  // `except` is a key that is left out, or null.
+  void begin(Round round, const KeyRead* except = nullptr);
+  void read_on(ShardEngine& shard, VersionedReads reads);
+  void end_round();
+  void retry_or_fail();
+  void lock();
+  void reply();
+  const Request& request() const { return request_.request(0); }
+
+  ShardEngine& home_;
+  RequestCopies request_;
+  const std::shared_ptr<ReplySink> whole_;
+  const RunPerKey run_per_key_;
+  const uint64_t deadline_us_;
+  std::vector<KeyRead> keys_;
+  Round round_ = Round::read;
+  size_t missing_ = 0;  // shards
+  ReadResult result_;   // of the round
+};
+
+}  // namespace quorate::redis

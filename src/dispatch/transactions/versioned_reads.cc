@@ -1,0 +1,304 @@
+#include "dispatch/transactions/versioned_reads.h"
+
+#include <algorithm>
+#include <fmt/format.h>
+#include <memory>
+#include <optional>
+#include <string_view>
+#include <utility>
+
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/routing/request_checks.h"
+#include "quorate/dispatch/routing/request_codec.h"
+#include "quorate/object/codec.h"
+#include "quorate/protocol/resp/output_buffer.h"
+
+namespace quorate::redis {
+namespace {
+
+using ReadOutcome = ReadResult::Outcome;
+using ReadDone = std::move_only_function<void(ReadResult)>;
+using ReadCertainty = coordinator::Admission::Certainty;
+
+// Larger replies are left to a transaction, which applies the limits on replies and reads once.
+constexpr size_t kVersionedReplyBytesMax = size_t{4} << 20;
+constexpr size_t kVersionedQueueBytesMax = size_t{32} << 20;
+constexpr uint64_t kVersionedReadTimeoutUs = 5'000'000;
+
+constexpr const char* kReadMoved = "TRYAGAIN the coordinator of the keys has just changed";
+constexpr const char* kReadUnreachable = "TRYAGAIN the coordinator of the key cannot be reached";
+constexpr const char* kReadUncommitted = "TRYAGAIN a write of the keys has not reached its quorum";
+constexpr const char* kReadCongested = "TRYAGAIN too many responses wait for the node that asks";
+constexpr const char* kReadMalformed = "ERR a node cannot decode a read of several keys";
+
+ReadResult read_failure(std::string error) { return {ReadOutcome::failed, std::move(error)}; }
+
+bool is_readable_now(ShardEngine& engine, const object::Key& key) {
+  return engine.coordinator().ready({&key, 1}) &&
+         engine.shard_cluster()->admission().has_everything(key, ReadCertainty::to_answer);
+}
+
+// A key that was created and removed may have left no trace but in the clock of its slot.
+uint64_t current_version(ShardEngine& engine, const object::Key& key) {
+  coordinator::KeySpace& space = engine.coordinator().keys();
+  const coordinator::KeyRef ref = space.open(key, coordinator::KeySpace::Touch::no);
+  if (ref.exists) return space.version(ref);
+  const object::CausalContext clock = engine.store().clocks().clock(key.slot);
+  uint64_t digest = 0;
+  for (const auto& run : clock.runs()) {
+    digest += space.actors().digest({run.actor, run.first}) +
+              2 * space.actors().digest({run.actor, run.last});
+  }
+  return digest;
+}
+
+// Reads keys on this shard, each as soon as it is admitted. Waiting for a moment at which none of
+// them is locked could take for ever.
+class LocalReads : public std::enable_shared_from_this<LocalReads> {
+ public:
+  LocalReads(ShardEngine& engine, VersionedReads reads, ReadDone done)
+      : engine_(engine),
+        cluster_(*engine.shard_cluster()),
+        reads_(std::move(reads)),
+        done_(std::move(done)),
+        committed_(std::min(engine.store().journal().written_position(),
+                            cluster_.replicator().decided())) {}
+
+  void start() {
+    for (KeyRead* const key : reads_.keys) {
+      is_readable_now(engine_, key->key) ? read(*key) : admit(*key);
+    }
+    if (missing_ > 1) result_.add({ReadOutcome::read});
+    one_done();
+  }
+
+ private:
+  using Need = coordinator::Admission::Need;
+
+  // A new coordinator finds the changes of recorded transactions only at the replicas that have
+  // promised it the slot. Where no promises can be had, no transaction can commit either.
+  void admit(KeyRead& key) {
+    const cluster::ClusterView& view = *cluster_.view();
+    const uint16_t slot = key.key.slot;
+    if (!view.self_coordinates(slot)) return result_.add(read_failure(kReadMoved));
+    const auto reachable = static_cast<unsigned>(std::ranges::count_if(
+        view.preference_list(slot), [&](auto place) { return view.member(place).answers(); }));
+    if (reachable < view.quorum().read) {
+      return result_.add(read_failure(
+          fmt::format("NOQUORUM not enough replicas of the key answer: {} are needed to read it",
+                      view.quorum().read)));
+    }
+    const bool settled = is_settled(key.key);
+    const bool writable = view.healthy_replicas(slot) >= view.quorum().write &&
+                          engine_.store().write_refusal().empty();
+    ++missing_;
+    awaits_commit_ = true;
+    cluster_.admission().admit(
+        {&key.key, 1}, !settled && writable ? Need::read_and_change : Need::read, {},
+        [self = shared_from_this(), &key, settled](const runtime::Status& status) {
+          if (!status) {
+            const runtime::Error& error = status.error();
+            self->result_.add(read_failure(error.code != 0 ? unread_text(error) : error.message));
+          } else if (settled && !self->is_settled(key.key)) {
+            self->result_.add(read_failure(kReadMoved));
+          } else {
+            self->read(key);
+          }
+          self->one_done();
+        });
+  }
+
+  bool is_settled(const object::Key& key) const {
+    return cluster_.admission().has_everything(key, ReadCertainty::to_change);
+  }
+
+  void read(KeyRead& key) {
+    if (result_.outcome > ReadOutcome::read) return;
+    key.changed = !reads_.validates || key.version != current_version(engine_, key.key);
+    if (!key.changed) return;
+    const std::string_view args[] = {reads_.command.spec->name, key.key.name};
+    Request request = reads_.command;
+    request.args = args;
+    request.keys = {&key.key, 1};
+    buffer_.truncate(0);
+    engine_.run(request, buffer_, nullptr, nullptr);
+    key.version = current_version(engine_, key.key);
+    reply_bytes_ += buffer_.size();
+    if (reply_bytes_ > kVersionedReplyBytesMax) return result_.add({ReadOutcome::needs_locks});
+    key.reply = buffer_.view();
+  }
+
+  void one_done() {
+    if (--missing_ != 0) return;
+    const bool waits = awaits_commit_ || engine_.coordinator().syncs_always();
+    if (!waits || result_.outcome > ReadOutcome::read) return finish();
+    const uint64_t end = engine_.store().journal().end_position();
+    engine_.coordinator().after_turn(engine_.loop(), [self = shared_from_this(), end] {
+      if (self->awaits_commit_ &&
+          self->cluster_.replicator().window().given_up(self->committed_, end)) {
+        self->result_.add(read_failure(kReadUncommitted));
+      }
+      self->finish();
+    });
+  }
+  void finish() { std::exchange(done_, nullptr)(std::move(result_)); }
+
+  ShardEngine& engine_;
+  coordinator::ShardCluster& cluster_;
+  const VersionedReads reads_;
+  ReadDone done_;
+  const uint64_t committed_;  // journal position
+  ReadResult result_;
+  OutputBuffer buffer_;
+  size_t missing_ = 1, reply_bytes_ = 0;
+  bool awaits_commit_ = false;  // of writes that it may have read
+};
+
+// ---- messages
+
+std::string encode_read_request(const VersionedReads& reads) {
+  const std::string_view args[] = {reads.command.spec->name, reads.keys[0]->key.name};
+  Request command = reads.command;
+  command.args = args;
+  std::string request;
+  encode_request(command, request);
+  object::ByteWriter out(request);
+  out.byte(reads.validates ? 1 : 0);
+  for (const KeyRead* const key : reads.keys) {
+    out.sized(key->key.name);
+    if (reads.validates) out.fixed64(key->version);
+  }
+  return request;
+}
+
+// A request of another node, with the memory that its reads refer to.
+struct PeerReads {
+  std::string request;
+  std::vector<KeyRead> keys;
+
+  std::optional<VersionedReads> decode(ShardEngine& engine) {
+    object::ByteReader in(request);
+    std::vector<std::string_view> args;
+    const auto command = decode_request(in, engine, args);
+    if (!command) return std::nullopt;
+    const CommandSpec& spec = *command->spec;
+    if (spec.may_write() || spec.per_key != spec.full_name) return std::nullopt;
+    VersionedReads reads{*command, in.byte() != 0};
+    while (in.ok() && in.remaining() > 0) {
+      const auto key = object::Key::of(in.sized(), command->db, engine.hash_seed());
+      if (!engine.store().shape().owns(key.slot)) return std::nullopt;
+      keys.push_back({key, reads.validates ? in.fixed64() : 0});
+    }
+    if (!in.ok() || keys.empty()) return std::nullopt;
+    reads.keys.reserve(keys.size());
+    for (KeyRead& key : keys) reads.keys.push_back(&key);
+    return reads;
+  }
+
+  std::string response(const ReadResult& result) const {
+    std::string bytes;
+    object::ByteWriter out(bytes);
+    out.byte(static_cast<uint8_t>(result.outcome));
+    if (result.outcome > ReadOutcome::read) return bytes + result.error;
+    for (const KeyRead& key : keys) {
+      out.byte(key.changed ? 1 : 0);
+      if (!key.changed) continue;
+      out.fixed64(key.version);
+      out.sized(key.reply);
+    }
+    return bytes;
+  }
+};
+
+ReadResult decode_read_response(std::string_view response, const VersionedReads& reads) {
+  object::ByteReader in(response);
+  const auto outcome = static_cast<ReadOutcome>(in.byte());
+  if (outcome == ReadOutcome::needs_locks) return {outcome};
+  if (outcome >= ReadOutcome::failed) return read_failure(std::string(in.raw(in.remaining())));
+  for (KeyRead* const key : reads.keys) {
+    key->changed = in.byte() != 0 || !reads.validates;
+    if (!key->changed) continue;
+    key->version = in.fixed64();
+    key->reply = in.sized();
+    if (key->reply.empty()) in.reject();
+  }
+  return in.finished() ? ReadResult{outcome} : read_failure(kReadMalformed);
+}
+
+void read_at(ShardEngine& engine, const std::optional<object::NodeId>& node, VersionedReads reads,
+             ReadDone done) {
+  if (!node) {
+    return std::make_shared<LocalReads>(engine, std::move(reads), std::move(done))->start();
+  }
+  if (!engine.shard_cluster()->seems_there(*node)) return done(read_failure(kReadUnreachable));
+  if (!reads.validates) engine.statistics().forwarded_commands += reads.keys.size();
+  const std::string request = encode_read_request(reads);
+  engine.shard_cluster()->calls().call(
+      *node, kVersionedReadService, request,
+      cluster::Patience::while_healthy(kVersionedReadTimeoutUs),
+      [reads = std::move(reads),
+       done = std::move(done)](cluster::PeerCalls::Answer response) mutable {
+        if (response) return done(decode_read_response(*response, reads));
+        const bool older = response.error() == cluster::CallFailure::unknown_service;
+        done(older ? ReadResult{ReadOutcome::needs_locks} : read_failure(kReadUnreachable));
+      });
+}
+
+}  // namespace
+
+void ReadResult::add(ReadResult other) {
+  if (other.outcome > outcome) *this = std::move(other);
+}
+
+void read_versioned(ShardEngine& engine, VersionedReads reads, ReadDone done) {
+  struct AtNode {
+    std::optional<object::NodeId> node;
+    VersionedReads reads;
+  };
+  struct Results {
+    size_t missing = 0;
+    ReadResult all;
+    ReadDone done;
+  };
+  coordinator::ShardCluster& cluster = *engine.shard_cluster();
+  cluster.admission().requests_came();
+  std::vector<AtNode> nodes;
+  for (KeyRead* const key : reads.keys) {
+    std::optional<object::NodeId> node;
+    if (!is_readable_now(engine, key->key)) {
+      node = cluster.route(key->key.slot, coordinator::Access::change);
+    }
+    auto at = std::ranges::find(nodes, node, &AtNode::node);
+    if (at == nodes.end()) at = nodes.insert(at, {node, {reads.command, reads.validates}});
+    at->reads.keys.push_back(key);
+  }
+  if (nodes.size() == 1) return read_at(engine, nodes[0].node, std::move(reads), std::move(done));
+  const auto results =
+      std::make_shared<Results>(Results{nodes.size(), {ReadOutcome::read}, std::move(done)});
+  for (AtNode& at : nodes) {
+    read_at(engine, at.node, std::move(at.reads), [results](ReadResult result) {
+      results->all.add(std::move(result));
+      if (--results->missing == 0) results->done(std::move(results->all));
+    });
+  }
+}
+
+void serve_versioned_reads(ShardEngine& engine, cluster::PeerCalls& calls) {
+  calls.serve(kVersionedReadService,
+              [&engine, &calls](const object::NodeId& from, std::string_view request,
+                                cluster::PeerCalls::Reply reply) {
+                const auto peer = std::make_shared<PeerReads>();
+                peer->request = request;
+                auto reads = peer->decode(engine);
+                if (!reads) return reply(peer->response(read_failure(kReadMalformed)));
+                if (calls.links().queued_bytes(from) > kVersionedQueueBytesMax) {
+                  return reply(peer->response(read_failure(kReadCongested)));
+                }
+                if (!reads->validates) engine.statistics().peer_commands += reads->keys.size();
+                engine.shard_cluster()->admission().requests_came();
+                read_at(engine, std::nullopt, std::move(*reads),
+                        [peer, reply](const ReadResult& result) { reply(peer->response(result)); });
+              });
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,67 @@
+// Versioned reads: the participant's side of an OptimisticRead. They run a read command for each of
+// some keys of one shard, and return each reply with the version of its key. They lock nothing.
+//
+// A key is read on this node if Admission lets it answer alone, and otherwise at the key's
+// coordinator, which waits while a transaction has locked the key. So a read that begins after any
+// change of a transaction was visible finds all its other changes, too.
+//
+//   request  = the command for the first key (request_codec.h), validates u8,
+//              (name sized, version fixed64 if it validates) …
+//   response = outcome u8, then the text of an error, or for each key:
+//              changed u8, and if it is 1: version fixed64, reply sized
+//
+// Decoding trusts nothing. Thread: the shard's.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "quorate/cluster/peer_calls.h"
+#include "quorate/dispatch/engine/request.h"
+#include "quorate/object/key.h"
+
+namespace quorate::redis {
+
+class ShardEngine;
+
+inline constexpr uint8_t kVersionedReadService = 41;
+
+struct KeyRead {
+  object::Key key;
+  uint64_t version = 0;  // the same on all nodes, and another one after each change of the key
+  std::string reply = {};
+  bool changed = false;  // the last read has set the version and the reply
+};
+
+struct VersionedReads {
+  Request command;         // its arguments and keys are ignored
+  bool validates = false;  // the command runs only for keys whose version has changed
+  std::vector<KeyRead*> keys = {};
+};
+
+struct ReadResult {
+  // Of several results, the one that comes last here counts.
+  enum class Outcome : uint8_t {
+    snapshot,     // all keys were read in one turn of one shard
+    read,         // they were read at different times
+    needs_locks,  // the replies are too large, or the coordinator is of an older release
+    failed,
+  };
+  Outcome outcome = Outcome::snapshot;
+  std::string error = {};  // if it has failed: the text of the reply
+
+  // Combines the result for other keys with this one.
+  void add(ReadResult other);
+};
+
+// `done` may be called before this returns. REQUIRES: there are keys, all of this shard, and they
+// stay valid as long as `done` exists.
+void read_versioned(ShardEngine& engine, VersionedReads reads,
+                    std::move_only_function<void(ReadResult)> done);
+
+// Serves the requests of other nodes.
+void serve_versioned_reads(ShardEngine& engine, cluster::PeerCalls& calls);
+
+}  // namespace quorate::redis

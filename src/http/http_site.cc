@@ -1,0 +1,237 @@
+#include "quorate/http/http_site.h"
+
+#include <algorithm>
+#include <map>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "quorate/commands/admin/info.h"
+#include "quorate/commands/admin/readiness.h"
+#include "quorate/dispatch/acl/acl_log.h"
+#include "quorate/dispatch/acl/acl_users.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/object/counter.h"
+#include "quorate/protocol/resp/reply_reader.h"
+
+#include "http/http_exchange.h"
+#include "http/metric_history.h"
+#include "http/metrics.h"
+#include "http/page_files.h"
+#include "http/reply_json.h"
+
+namespace quorate::redis {
+namespace {
+
+constexpr size_t kExchangesMax = 128;
+constexpr std::string_view kJsonType = "application/json";
+
+// A path that answers with what a command does, to users who may run that command.
+struct CommandPath {
+  std::string_view path, command;
+  bool takes_key = false;
+};
+constexpr CommandPath kCommandPaths[] = {
+    {"/api/clients", "client list"}, {"/api/largest", "dyn.largest"},
+    {"/api/members", "dyn.members"}, {"/api/progress", "dyn.progress"},
+    {"/api/ring", "dyn.ring"},       {"/api/slowlog", "slowlog get 128"},
+    {"/api/why", "dyn.why", true},
+};
+
+std::string_view content_type(std::string_view name) {
+  if (name.ends_with(".html")) return "text/html; charset=utf-8";
+  return name.ends_with(".css") ? "text/css; charset=utf-8" : "text/javascript; charset=utf-8";
+}
+
+// Under any other name a foreign site could make a browser read the page for it (DNS rebinding).
+bool is_address_or_localhost(std::string_view host) {
+  const bool is_address =
+      host.starts_with('[') || host.find_first_not_of("0123456789.") == std::string_view::npos;
+  return is_address || same_name(host, "localhost");
+}
+
+class Site final : public HttpSite {
+ public:
+  explicit Site(ShardEngine& engine)
+      : engine_(engine),
+        sampling_(engine.loop().start_timer(0, MetricHistory::kIntervalUs, [this] { sample(); })) {}
+
+  void accept(std::unique_ptr<runtime::Stream> stream, Guards guards) override;
+
+ private:
+  using User = std::shared_ptr<const AclUser>;
+  // What a command needs until it has answered.
+  struct Call {
+    std::string key;
+    std::vector<std::string_view> args;
+    ClientState client;
+    OutputBuffer reply;
+  };
+
+  void serve(uint64_t id, const HttpRequest& request, Guards guards);
+  std::expected<User, HttpResponse> user_of(const runtime::Stream& stream,
+                                            const HttpRequest& request, Guards guards);
+  bool may_run(uint64_t id, const AclUser& user, Args args);
+  void serve_metrics(uint64_t id);
+  void serve_command(uint64_t id, const HttpRequest& request, const CommandPath& path,
+                     const AclUser& user);
+  void run(uint64_t id, const std::shared_ptr<Call>& call);
+  void respond(uint64_t id, const HttpResponse& response);
+  void sample();
+
+  ShardEngine& engine_;
+  std::map<uint64_t, HttpExchange> exchanges_;  // the oldest first
+  uint64_t accepted_ = 0;
+  MetricHistory history_;
+  bool is_sampling_ = false;
+  const std::unique_ptr<runtime::Timer> sampling_;
+};
+
+// Connections that say nothing must not keep a health check out: the oldest one goes.
+void Site::accept(std::unique_ptr<runtime::Stream> stream, Guards guards) {
+  if (exchanges_.size() >= kExchangesMax) {
+    std::next(exchanges_.rbegin(), kExchangesMax - 1)->second.close();
+  }
+  const uint64_t id = ++accepted_;
+  HttpExchange::Handler handler{
+      [this, id, guards](const HttpRequest& request) { serve(id, request, guards); },
+      [this, id] { exchanges_.erase(id); }};
+  exchanges_.try_emplace(id, engine_.loop(), std::move(stream), std::move(handler));
+}
+
+void Site::respond(uint64_t id, const HttpResponse& response) {
+  const auto at = exchanges_.find(id);
+  if (at != exchanges_.end()) at->second.respond(response);
+}
+
+void Site::serve(uint64_t id, const HttpRequest& request, Guards guards) {
+  const std::string_view path = request.path;
+  if (path == "/healthz" || path == "/readyz") {
+    const bool yes = path == "/healthz" || readiness_of(engine_) == kReady;
+    return respond(id, yes ? HttpResponse{200, "yes\n"} : HttpResponse{503, "no\n"});
+  }
+  const auto user = user_of(exchanges_.at(id).stream(), request, guards);
+  if (!user) return respond(id, user.error());
+  if (path == "/metrics" || path == "/api/history") {
+    constexpr std::string_view kInfo[] = {"info"};
+    if (!may_run(id, **user, kInfo)) return;
+    return path == "/metrics" ? serve_metrics(id) : respond(id, {200, history_.json(), kJsonType});
+  }
+  const auto* const command = std::ranges::find(kCommandPaths, path, &CommandPath::path);
+  if (command != std::end(kCommandPaths)) return serve_command(id, request, *command, **user);
+  const std::string_view name =
+      path == "/" ? "index.html" : path.substr(path.starts_with('/') ? 1 : 0);
+  const std::string_view file = page_file(name);
+  if (file.empty()) return respond(id, {404, "There is /, /metrics, /healthz and /readyz.\n"});
+  respond(id, {200, std::string(file), content_type(name)});
+}
+
+std::expected<Site::User, HttpResponse> Site::user_of(const runtime::Stream& stream,
+                                                      const HttpRequest& request, Guards guards) {
+  const auto refuse = [](unsigned status, std::string why) {
+    return std::unexpected(HttpResponse{status, std::move(why)});
+  };
+  if (guards.needs_tls && !stream.is_encrypted()) {
+    return refuse(403, "This node has TLS: use https:// at this port.\n");
+  }
+  const User& anybody = engine_.users().default_user();
+  const bool is_open = anybody->needs_no_password();
+  if (is_open && guards.protected_mode && !guards.is_local) {
+    return refuse(403, "Protected mode: without a password only this machine is served.\n");
+  }
+  if (is_open && request.path != "/metrics" && !is_address_or_localhost(request.host)) {
+    return refuse(403,
+                  "Without a password the page is served only under localhost or an IP address.\n");
+  }
+  if (!request.credentials) {
+    if (is_open && anybody->enabled()) return anybody;
+    return refuse(401, "A password is needed.\n");
+  }
+  const auto& [name, password] = *request.credentials;
+  User user = name.empty() ? anybody : engine_.users().find(name);
+  if (user != nullptr && user->accepts(password)) return user;
+  log_acl_event(engine_, {.reason = "auth",
+                          .context = "toplevel",
+                          .object = "HTTP",
+                          .user = name.empty() ? anybody->name() : name,
+                          .client = "addr=" + stream.peer_address()});
+  return refuse(401, "The user or the password is wrong.\n");
+}
+
+// False: the refusal is sent. A command that rename-command has hidden stays hidden.
+bool Site::may_run(uint64_t id, const AclUser& user, Args args) {
+  std::string_view name = args[0];
+  const CommandSpec* const spec = engine_.commands().find_for_client(args, name);
+  if (spec != nullptr && !user.denial(*spec, args)) return true;
+  const CommandSpec& wanted = *engine_.commands().find(args);
+  respond(id, {403, "This user may not run '" + std::string(wanted.full_name) + "'.\n"});
+  return false;
+}
+
+void Site::serve_metrics(uint64_t id) {
+  gather_node_facts(engine_, KeysOf::cluster, [this, id](const NodeFacts& facts) {
+    respond(id, {200, metrics_text(all_info_fields(facts)), "text/plain; version=0.0.4"});
+  });
+}
+
+void Site::sample() {
+  if (std::exchange(is_sampling_, true)) return;
+  gather_node_facts(engine_, KeysOf::node, [this](const NodeFacts& facts) {
+    is_sampling_ = false;
+    history_.add(facts.now_ms, all_info_fields(facts));
+  });
+}
+
+void Site::serve_command(uint64_t id, const HttpRequest& request, const CommandPath& path,
+                         const AclUser& user) {
+  const auto call = std::make_shared<Call>();
+  call->args = rules_in(path.command);
+  call->client.protocol = 3;
+  if (path.takes_key) {
+    const auto key = request.query.find("key"), db = request.query.find("db");
+    const int64_t shown =
+        db == request.query.end() ? 0 : object::parse_integer(db->second).value_or(-1);
+    if (key == request.query.end() || shown < 0 || shown >= engine_.settings().databases) {
+      return respond(id, {400, "Name a key, and perhaps a database: ?key=name&db=0\n"});
+    }
+    call->key = key->second;
+    call->args.emplace_back(call->key);
+    call->client.db = engine_.databases().stored(static_cast<uint16_t>(shown));
+  }
+  if (may_run(id, user, call->args)) run(id, call);
+}
+
+void Site::run(uint64_t id, const std::shared_ptr<Call>& call) {
+  Request request;
+  request.spec = engine_.commands().find(call->args);
+  request.args = call->args;
+  request.db = call->client.db;
+  request.protocol = call->client.protocol;
+  if (engine_.loading() && !request.spec->has(command_flag::kLoading)) {
+    return respond(id, {503, "The node is loading its keys.\n"});
+  }
+  const auto answer = [this, id, call] {
+    const std::string_view reply = call->reply.view();
+    respond(id, is_error(reply) ? HttpResponse{503, std::string(reason_of(reply)) + "\n"}
+                                : HttpResponse{200, json_of_reply(reply), kJsonType});
+  };
+  bool deferred = false;
+  engine_.run(request, call->reply, &call->client, [&] {
+    deferred = true;
+    return Finish([call, answer](const std::function<void(ReplyWriter&)>& write) {
+      ReplyWriter writer(call->reply, call->client.protocol);
+      write(writer);
+      answer();
+    });
+  });
+  if (!deferred) answer();
+}
+
+}  // namespace
+
+std::unique_ptr<HttpSite> HttpSite::make(ShardEngine& engine) {
+  return std::make_unique<Site>(engine);
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,68 @@
+#include "http/reply_json.h"
+
+#include <algorithm>
+#include <fmt/format.h>
+#include <iterator>
+
+#include "quorate/object/counter.h"
+
+namespace quorate::redis {
+namespace {
+
+constexpr unsigned kJsonDepthMax = 8;
+
+void append_json_string(std::string& json, std::string_view text) {
+  json += '"';
+  for (const char byte : text) {
+    if (byte == '"' || byte == '\\' || static_cast<unsigned char>(byte) < ' ') {
+      fmt::format_to(std::back_inserter(json), "\\u{:04x}", static_cast<unsigned>(byte));
+    } else {
+      json += byte;
+    }
+  }
+  json += '"';
+}
+
+// Takes the first reply from `rest`.
+bool append_json(std::string& json, std::string_view& rest, unsigned depth) {
+  const size_t end = rest.find("\r\n");
+  if (end == std::string_view::npos || end == 0 || depth > kJsonDepthMax) return false;
+  const char type = rest.front();
+  const std::string_view line = rest.substr(1, end - 1);
+  rest.remove_prefix(end + 2);
+  const auto number = object::parse_integer(line);
+  const auto size = static_cast<uint64_t>(number.value_or(-1));
+  if (type == '_') {
+    json += "null";
+  } else if (type == ':' && number) {
+    json += line;
+  } else if (type == '$' || type == '=') {
+    if (size > rest.size() || rest.size() - size < 2) return false;
+    const size_t format_bytes = type == '=' ? std::min<size_t>(size, 4) : 0;  // "txt:"
+    append_json_string(json, rest.substr(format_bytes, size - format_bytes));
+    rest.remove_prefix(size + 2);
+  } else if (type == '*' || type == '~' || type == '%') {
+    json += type == '%' ? '{' : '[';
+    for (uint64_t i = 0; i < size; ++i) {
+      if (i != 0) json += ',';
+      if (type == '%') {
+        if (!rest.starts_with('$') || !append_json(json, rest, depth + 1)) return false;
+        json += ':';
+      }
+      if (!append_json(json, rest, depth + 1)) return false;
+    }
+    json += type == '%' ? '}' : ']';
+  } else {
+    append_json_string(json, line);
+  }
+  return true;
+}
+
+}  // namespace
+
+std::string json_of_reply(std::string_view reply) {
+  std::string json;
+  return append_json(json, reply, 0) ? json : "null";
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,24 @@
+#include "quorate/protocol/resp/quoted_text.h"
+
+#include <fmt/format.h>
+#include <iterator>
+
+namespace quorate::redis {
+
+std::string quoted(std::string_view argument) {
+  std::string text = "\"";
+  for (const char c : argument) {
+    constexpr std::string_view kEscaped = "\\\"\n\r\t\a\b", kLetters = "\\\"nrtab";
+    const size_t at = kEscaped.find(c);
+    if (at != std::string_view::npos) {
+      text += {'\\', kLetters[at]};
+    } else if (c >= ' ' && c <= '~') {
+      text += c;
+    } else {
+      fmt::format_to(std::back_inserter(text), "\\x{:02x}", static_cast<unsigned char>(c));
+    }
+  }
+  return text + '"';
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,275 @@
+// quorate-server --import: see quorate/psync/import/import_tool.h.
+#include <algorithm>
+#include <boost/unordered/unordered_flat_map.hpp>
+#include <cstddef>
+#include <cstdint>
+#include <fmt/format.h>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/protocol/resp/reply_reader.h"
+#include "quorate/psync/import/import_tool.h"
+#include "quorate/rdb/dump_payload.h"
+#include "quorate/rdb/rdb_reader.h"
+#include "quorate/rdb/value_pieces.h"
+
+#include "psync/import/copied_value.h"
+#include "psync/import/findings.h"
+#include "psync/import/key_pages.h"
+#include "psync/import/libraries.h"
+#include "psync/import/reply_parts.h"
+
+namespace quorate::redis {
+namespace {
+
+constexpr uint64_t kProgressUs = 5'000'000;
+constexpr unsigned kImportPassesMax = 3;
+constexpr size_t kImportPieceBytes = size_t{128} << 10;
+
+class Import {
+ public:
+  explicit Import(const Copying& copying)
+      : copying_(copying),
+        began_us_(now_us()),
+        progress_(copying.loop.start_timer(kProgressUs, kProgressUs, [this] { say_progress(); })) {}
+
+  // The copy is known to be complete only when a pass finds that nothing has changed.
+  runtime::Status run(Work& work) {
+    const auto both = read_topologies(work, copying_);
+    if (!both) return std::unexpected(both.error());
+    while (pass_ < 2 || (pass_ < kImportPassesMax && changed_.count() != 0)) {
+      if (auto status = run_pass(work, *both); !status) return status;
+    }
+    if (auto status = copy_libraries(work, *both); !status) return status;
+    report();
+    return conclude(copying_, {&failed_, &changed_, &failed_libraries_});
+  }
+
+ private:
+  // What was copied of a key, by the hash of its name.
+  struct Copy {
+    uint64_t payload_hash = 0;  // 0: the target may not have the value
+    uint64_t digest = 0;
+    uint64_t expiry_ms = 0;
+    unsigned pass = 0;  // The last one that found the key at the source.
+  };
+  // A RESTORE that was sent.
+  struct Restore {
+    std::string_view key = {};
+    Copy copy = {};
+    bool is_change = false;  // Otherwise only the order of elements or the like is new.
+  };
+
+  runtime::Status run_pass(Work& work, const Topologies& both) {
+    ++pass_;
+    seen_ = 0;
+    failed_.clear();
+    changed_.clear();
+    if (pass_ == 2) copying_.say("All keys were read once. What has changed meanwhile follows");
+    auto status = for_each_page(work, copying_, both, Side::source,
+                                [this](Work& own, Servers& servers, const KeyPage& page) {
+                                  return copy(own, servers, page);
+                                });
+    const auto gone = [this](const auto& of) { return of.second.pass < pass_; };
+    if (!status || std::ranges::none_of(copies_, gone)) return status;
+    status = for_each_page(work, copying_, both, Side::target,
+                           [this](Work& own, Servers& servers, const KeyPage& page) {
+                             return remove_gone(own, servers, page);
+                           });
+    boost::unordered::erase_if(copies_, gone);
+    return status;
+  }
+
+  runtime::Status copy(Work& work, Servers& servers, const KeyPage& page) {
+    const auto values = read_values(work, servers.source, page.db, page.keys);
+    if (!values) return std::unexpected(values.error());
+    seen_ += page.keys.size();
+    Questions writes;
+    std::vector<Restore> restores;
+    for (size_t i = 0; i < page.keys.size(); ++i) {
+      const CopiedValue& value = (*values)[i];
+      if (value.payload.empty() && value.error.empty()) continue;  // gone meanwhile
+      Copy& before = copies_[hash_of(page.keys[i], page.db)];
+      before.pass = pass_;
+      if (!value.error.empty()) {
+        note_failure(page.db, page.keys[i], value.error);
+        continue;
+      }
+      const uint64_t payload_hash = hash_of(value.payload) | 1;
+      const bool same_expiry = is_same_expiry(before.expiry_ms, value.expiry_ms);
+      if (before.payload_hash == payload_hash && same_expiry) continue;
+      const uint64_t digest = digest_of_payload(value.payload).value_or(payload_hash);
+      const Restore restore{page.keys[i],
+                            {payload_hash, digest, value.expiry_ms, pass_},
+                            before.digest != digest || !same_expiry};
+      const auto reply = restore_in_pieces(work, servers.target, page.db, page.keys[i], value);
+      if (!reply) return std::unexpected(reply.error());
+      if (!reply->empty()) {
+        note(page.db, restore, *reply);
+        continue;
+      }
+      restores.push_back(restore);
+      writes.add({"RESTORE", page.keys[i], std::to_string(ttl_ms_until(value.expiry_ms)),
+                  value.payload, "REPLACE"});
+    }
+    if (restores.empty()) return {};
+    const auto replies = servers.target.ask(work, page.db, writes);
+    if (!replies) return std::unexpected(replies.error());
+    for (size_t i = 0; i < restores.size(); ++i) note(page.db, restores[i], (*replies)->each[i]);
+    return {};
+  }
+
+  // Returns the reply to the last piece that was sent. It is empty if the value needs a plain
+  // RESTORE, because it is small or the target has refused the first piece, as a Redis does.
+  runtime::Result<std::string> restore_in_pieces(Work& work, RemoteServer& target, unsigned db,
+                                                 std::string_view key, const CopiedValue& value) {
+    if (value.payload.size() <= kImportPieceBytes) return std::string();
+    const auto opened = open_payload(value.payload);
+    if (!opened) return std::string();
+    RdbInput input(opened->value);
+    const RdbEncoding encoding = encoding_in(opened->dialect, input.byte());
+    if (encoding == RdbEncoding::string) return std::string();
+    ValuePieces pieces;
+    pieces.begin([&](RdbVisitor& visitor) { read_value(input, encoding, visitor); },
+                 kImportPieceBytes);
+    while (true) {
+      ValuePiece piece = pieces.next();
+      if (piece.is_whole()) return std::string();
+      if (!input.ok()) piece.payload.clear();  // The target refuses it and removes the key.
+      const std::string ttl = std::to_string(piece.last ? ttl_ms_until(value.expiry_ms) : 0);
+      const auto replies = target.ask(
+          work, db, {"DYN.RESTORE", key, ttl, piece.payload, piece.position(), "REPLACE"});
+      if (!replies) return std::unexpected(replies.error());
+      const std::string_view reply = (*replies)->each[0];
+      if (piece.first && is_error(reply)) return std::string();
+      if (piece.last || is_error(reply)) return std::string(reply);
+    }
+  }
+
+  void note(unsigned db, const Restore& restore, std::string_view reply) {
+    Copy& copy = copies_[hash_of(restore.key, db)];
+    if (text_in_reply(reply) != "OK") {
+      copy = {.pass = pass_};
+      return note_failure(db, restore.key, failure_of("RESTORE", reply));
+    }
+    ++copied_;
+    if (copy.payload_hash != 0) ++copied_again_;
+    copy = restore.copy;
+    if (restore.is_change && pass_ > 1) note_change(db, restore.key);
+  }
+
+  // Removes the keys that were copied, were not found in this pass, and are gone at the source.
+  runtime::Status remove_gone(Work& work, Servers& servers, const KeyPage& page) {
+    std::vector<std::string_view> missed, gone;
+    Questions questions, removals;
+    for (const std::string& key : page.keys) {
+      const auto copy = copies_.find(hash_of(key, page.db));
+      if (copy == copies_.end() || copy->second.pass == pass_) continue;
+      missed.emplace_back(key);
+      questions.add({"PTTL", key});
+    }
+    if (missed.empty()) return {};
+    const auto ttls = servers.source.ask(work, page.db, questions);
+    if (!ttls) return std::unexpected(ttls.error());
+    for (size_t i = 0; i < missed.size(); ++i) {
+      Copy& copy = copies_[hash_of(missed[i], page.db)];
+      const bool is_gone = integer_in_reply((*ttls)->each[i]) == -2;
+      const bool expired =
+          copy.expiry_ms != 0 && ttl_ms_until(copy.expiry_ms) <= kExpiryToleranceMs;
+      if (!is_gone || !expired) note_change(page.db, missed[i]);
+      if (!is_gone) {
+        copy.pass = pass_;
+        continue;
+      }
+      gone.push_back(missed[i]);
+      removals.add({"DEL", missed[i]});
+    }
+    if (gone.empty()) return {};
+    const auto removed = servers.target.ask(work, page.db, removals);
+    if (!removed) return std::unexpected(removed.error());
+    for (size_t i = 0; i < gone.size(); ++i) {
+      if (integer_in_reply((*removed)->each[i])) {
+        ++removed_;
+        continue;
+      }
+      copies_[hash_of(gone[i], page.db)] = {.pass = pass_};
+      note_failure(page.db, gone[i], failure_of("DEL", (*removed)->each[i]));
+    }
+    return {};
+  }
+
+  runtime::Status copy_libraries(Work& work, const Topologies& both) {
+    const auto libraries = read_libraries(work, both.source);
+    if (!libraries) {
+      failed_libraries_.add("Not copied: the functions: " + libraries.error().message);
+      return {};
+    }
+    if (libraries->empty()) return {};
+    Questions loads;
+    for (const auto& [name, code] : *libraries) loads.add({"FUNCTION", "LOAD", "REPLACE", code});
+    for (const ServerUrl& url : both.target.nodes) {
+      RemoteServer node(*copying_.target.connector, url);
+      const auto replies = node.ask(work, 0, loads);
+      if (!replies) return std::unexpected(replies.error());
+      size_t next = 0;
+      for (const auto& [name, code] : *libraries) {
+        const std::string_view reply = (*replies)->each[next++];
+        if (!is_error(reply)) continue;
+        failed_libraries_.add(fmt::format("Not copied: the function library {}: {}",
+                                          redis::quoted(name), reason_of(reply)));
+      }
+      if (failed_libraries_.count() != 0) return {};
+    }
+    copying_.say(fmt::format("{} function libraries were copied", libraries->size()));
+    return {};
+  }
+
+  void note_failure(unsigned db, std::string_view key, std::string_view reason) {
+    failed_.add(fmt::format("Not copied: {}: {}", name_of_key(db, key), reason));
+  }
+  void note_change(unsigned db, std::string_view key) {
+    changed_.add("Still being written: " + name_of_key(db, key));
+  }
+
+  void say_progress() {
+    copying_.say(fmt::format("Pass {}: {} keys read, {} copied in all", pass_, seen_, copied_));
+  }
+  void report() {
+    const auto is_copied = [](const auto& of) { return of.second.payload_hash != 0; };
+    copying_.say(fmt::format(
+        "{} keys in {} s; of these {} had changed and were copied again, {} had gone and were "
+        "removed",
+        std::ranges::count_if(copies_, is_copied), (now_us() - began_us_) / 1'000'000,
+        copied_again_, removed_));
+  }
+
+  uint64_t now_us() const { return copying_.loop.clock().monotonic_us(); }
+  // As RESTORE takes it: 0 for no expiry, and otherwise at least 1.
+  uint64_t ttl_ms_until(uint64_t expiry_ms) const {
+    const uint64_t now_ms = now_us() / 1000;
+    return expiry_ms == 0 ? 0 : std::max(expiry_ms, now_ms + 1) - now_ms;
+  }
+
+  const Copying copying_;
+  boost::unordered_flat_map<uint64_t, Copy> copies_;
+  unsigned pass_ = 0;
+  uint64_t seen_ = 0, copied_ = 0, copied_again_ = 0, removed_ = 0;
+  // Of the current pass: the next one tries these keys again.
+  Findings failed_{"keys could not be copied"};
+  Findings changed_{"keys changed during the last pass: stop the writes and import again"};
+  Findings failed_libraries_{"errors in copying functions"};
+  const uint64_t began_us_;
+  std::unique_ptr<runtime::Timer> progress_;
+};
+
+}  // namespace
+
+void import_keys(const Copying& copying, CopyingDone done) {
+  run_job(std::make_shared<Import>(copying), copying.loop, std::move(done));
+}
+
+}  // namespace quorate::redis

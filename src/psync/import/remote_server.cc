@@ -1,0 +1,227 @@
+#include "psync/import/remote_server.h"
+
+#include <algorithm>
+#include <optional>
+#include <utility>
+
+#include "quorate/object/counter.h"
+#include "quorate/protocol/resp/reply_reader.h"
+#include "quorate/runtime/tls.h"
+
+namespace quorate::redis {
+namespace {
+
+bool is_redirection(std::string_view reply) {
+  return reply.starts_with("-MOVED ") || reply.starts_with("-ASK ");
+}
+
+bool has_unknown_host(std::string_view address) {
+  const std::string_view host = address.substr(0, address.rfind(':'));
+  return host.empty() || host == "?";
+}
+
+// Copies the replies, which may view other texts, into the text of `answers`.
+void take_over_replies(Answers& answers) {
+  std::string text;
+  for (const std::string_view reply : answers.each) text += reply;
+  answers.text = std::move(text);
+  std::string_view rest = answers.text;
+  for (std::string_view& reply : answers.each) {
+    reply = rest.substr(0, reply.size());
+    rest.remove_prefix(reply.size());
+  }
+}
+
+}  // namespace
+
+std::string failure_of(std::string_view command, std::string_view reply) {
+  if (!is_error(reply)) return "the reply to " + std::string(command) + " is malformed";
+  return std::string(command) + " was refused: " + std::string(reason_of(reply));
+}
+
+ServerUrl url_of_node(const ServerUrl& sender, std::string_view address) {
+  const size_t colon = address.rfind(':');
+  ServerUrl url = sender;
+  if (!has_unknown_host(address)) url.host = address.substr(0, colon);
+  url.port = static_cast<uint16_t>(object::parse_integer(address.substr(colon + 1)).value_or(0));
+  return url;
+}
+
+RemoteServer::~RemoteServer() { drop(); }
+
+runtime::Result<std::unique_ptr<Answers>> RemoteServer::ask(Work& work, unsigned db,
+                                                            const Questions& questions) {
+  auto answers = ask_here(work, db, questions);
+  if (!answers || std::ranges::none_of((*answers)->each, is_redirection)) return answers;
+  const runtime::Status followed = follow_redirections(work, db, questions, **answers);
+  if (!followed) return std::unexpected(followed.error());
+  return answers;
+}
+
+runtime::Result<std::unique_ptr<Answers>> RemoteServer::ask_here(Work& work, unsigned db,
+                                                                 const Questions& questions) {
+  for (unsigned tries = 1;; ++tries) {
+    runtime::Status status = stream_ != nullptr ? runtime::Status() : connect(work);
+    if (status && selected_ != db) {
+      Questions select;
+      select.add({"SELECT", std::to_string(db)});
+      status = exchange(work, select);
+      if (status && is_error(replies_->text)) {
+        return refusal("SELECT " + std::to_string(db), replies_->text);
+      }
+      if (status) selected_ = db;
+    }
+    if (status) status = exchange(work, questions);
+    if (status) return std::move(replies_);
+    drop();
+    if (refused_ || !reached_ || tries == kTries) {
+      return runtime::fail(url_.address() + ": " + status.error().message);
+    }
+    work.sleep(kAgainUs);
+  }
+}
+
+runtime::Status RemoteServer::connect(Work& work) {
+  std::optional<runtime::Result<std::unique_ptr<runtime::Stream>>> made;
+  const auto pending = connector_.connect_tcp(url_.host, url_.port, kConnectUs, [&](auto stream) {
+    made = std::move(stream);
+    work.go_on();
+  });
+  while (!made) work.wait();
+  if (!*made) return std::unexpected(made->error());
+  stream_ = std::move(**made);
+  stream_->start(*this);
+  selected_ = 0;
+  return greet(work);
+}
+
+runtime::Status RemoteServer::greet(Work& work) {
+  Questions questions;
+  if (!url_.user.empty()) {
+    questions.add({"AUTH", url_.user, url_.password});
+  } else if (!url_.password.empty()) {
+    questions.add({"AUTH", url_.password});
+  }
+  questions.add({"PING"});
+  if (auto status = exchange(work, questions); !status) {
+    if (reached_ || url_.tls) return status;
+    return runtime::fail(status.error().message + "; if this port needs TLS, use rediss://");
+  }
+  reached_ = true;
+  for (const std::string_view reply : replies_->each) {
+    // Like redis-cli, this goes on if the server needs no password.
+    if (!is_error(reply) || reply.contains("without any password configured")) continue;
+    const std::string_view reason = reason_of(reply);
+    refused_ = !reason.starts_with("LOADING") && !reason.starts_with("BUSY");
+    return runtime::fail(std::string(reason));
+  }
+  return {};
+}
+
+runtime::Status RemoteServer::exchange(Work& work, const Questions& questions) {
+  replies_ = std::make_unique<Answers>();
+  parsed_ = 0;
+  missing_ = questions.count();
+  work_ = &work;
+  const size_t sent = stream_->try_write(questions.text);
+  unsent_ = questions.text.substr(sent);
+  if (!unsent_.empty()) stream_->write(unsent_);
+  bool late = false;
+  uint64_t heard = received_bytes_;
+  const auto timer = work.loop().start_timer(kAnswerUs, kAnswerUs, [&] {
+    late = std::exchange(heard, received_bytes_) == received_bytes_;
+    if (late) work.go_on();
+  });
+  while (missing_ != 0 && stream_ != nullptr && !late) work.wait();
+  work_ = nullptr;
+  if (late) return runtime::fail("it does not answer");
+  if (stream_ == nullptr) return runtime::fail(close_reason_);
+  // Only now the text stays where it is.
+  std::string_view rest = replies_->text;
+  for (size_t i = 0; i < questions.count(); ++i) {
+    const size_t size = reply_bytes(rest);
+    replies_->each.push_back(rest.substr(0, size));
+    rest.remove_prefix(size);
+  }
+  return {};
+}
+
+// A request that is still redirected after the last attempt keeps the redirection as its reply.
+runtime::Status RemoteServer::follow_redirections(Work& work, unsigned db,
+                                                  const Questions& questions, Answers& answers) {
+  const size_t attempts = 5 + 2 * nodes_.size();
+  std::vector<std::unique_ptr<Answers>> kept;
+  std::vector<bool> asking(questions.count());  // The key has left the owner of its slot.
+  for (size_t attempt = 0; attempt < attempts; ++attempt) {
+    std::map<RemoteServer*, std::vector<size_t>> redirected;
+    for (size_t i = 0; i < questions.count(); ++i) {
+      if (!is_redirection(answers.each[i])) continue;
+      if (answers.each[i].starts_with("-ASK ")) asking[i] = true;
+      redirected[&node_named_in(answers.each[i], attempt)].push_back(i);
+    }
+    if (redirected.empty()) break;
+    for (const auto& [node, places] : redirected) {
+      Questions again;
+      for (const size_t i : places) {
+        if (asking[i]) again.add({"ASKING"});
+        again.text += questions.each(i);
+        again.ends.push_back(again.text.size());
+      }
+      auto replies = node->ask_here(work, db, again);
+      if (!replies) return std::unexpected(replies.error());
+      size_t next = 0;
+      for (const size_t i : places) {
+        if (asking[i]) ++next;
+        answers.each[i] = (*replies)->each[next++];
+      }
+      kept.push_back(*std::move(replies));
+    }
+  }
+  take_over_replies(answers);
+  return {};
+}
+
+// If the redirection names no host, each attempt takes another of the nodes with its port.
+RemoteServer& RemoteServer::node_named_in(std::string_view redirection, size_t attempt) {
+  const std::string_view reason = reason_of(redirection);
+  const std::string_view address = reason.substr(reason.rfind(' ') + 1);
+  ServerUrl url = url_of_node(url_, address);
+  if (has_unknown_host(address)) {
+    std::vector<const ServerUrl*> candidates;
+    for (const ServerUrl& node : nodes_) {
+      if (node.port == url.port) candidates.push_back(&node);
+    }
+    if (!candidates.empty()) url = *candidates[attempt % candidates.size()];
+  }
+  std::unique_ptr<RemoteServer>& node = others_[url.address()];
+  if (node == nullptr) node = std::make_unique<RemoteServer>(connector_, url);
+  return *node;
+}
+
+void RemoteServer::on_read(size_t size) {
+  received_bytes_ += size;
+  if (replies_ == nullptr) return;
+  replies_->text.append(read_.data(), size);
+  if (!replies_->text.ends_with('\n')) return;  // where every reply ends
+  while (missing_ != 0) {
+    const size_t reply = reply_bytes(std::string_view(replies_->text).substr(parsed_));
+    if (reply == 0) return;
+    parsed_ += reply;
+    --missing_;
+  }
+  if (work_ != nullptr) work_->go_on();
+}
+
+void RemoteServer::on_closed() {
+  close_reason_ = runtime::close_reason(*stream_);
+  stream_ = nullptr;
+  if (work_ != nullptr) work_->go_on();
+}
+
+// The stream ends on a later turn, when this may be gone.
+void RemoteServer::drop() {
+  unsent_.clear();
+  stream_ = nullptr;
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,40 @@
+#include "psync/import/reply_parts.h"
+
+#include <cstddef>
+
+#include "quorate/object/counter.h"
+#include "quorate/protocol/resp/reply_reader.h"
+
+namespace quorate::redis {
+
+std::vector<std::string_view> elements_in_reply(std::string_view reply) {
+  ReplyReader reader(reply);
+  uint64_t left = reader.number('*');
+  std::vector<std::string_view> elements;
+  for (std::string_view rest = reader.rest(); left > 0; --left) {
+    const size_t size = reply_bytes(rest);
+    if (size == 0) return {};
+    elements.push_back(rest.substr(0, size));
+    rest.remove_prefix(size);
+  }
+  return elements;
+}
+
+std::string_view text_in_reply(std::string_view reply) {
+  return reply.starts_with('+') ? reply.substr(1, reply.find('\r') - 1) : ReplyReader(reply).bulk();
+}
+
+std::optional<int64_t> integer_in_reply(std::string_view reply) {
+  if (!reply.starts_with(':')) return std::nullopt;
+  return object::parse_integer(reply.substr(1, reply.find('\r') - 1));
+}
+
+std::string_view field_in_reply(std::string_view reply, std::string_view name) {
+  const std::vector<std::string_view> elements = elements_in_reply(reply);
+  for (size_t i = 0; i + 1 < elements.size(); i += 2) {
+    if (text_in_reply(elements[i]) == name) return elements[i + 1];
+  }
+  return {};
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,36 @@
+// Topology: the nodes that together hold all keys of a server or of a Redis Cluster.
+//
+// Thread: that of the works. Source: the documentation of CLUSTER SLOTS and CLUSTER NODES.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "quorate/psync/import/import_tool.h"
+#include "quorate/runtime/error.h"
+
+#include "psync/import/remote_server.h"
+
+namespace quorate::redis {
+
+struct Topology {
+  ServerAccess server;
+  // In the order in which to scan them. The destinations of migrating slots follow all masters, a
+  // second time if they are masters too, so that a key that moves during the scan is still found.
+  std::vector<ServerUrl> nodes = {};
+  // The owners of all slots and the migrations under way. It is only compared for equality.
+  std::string slot_state = {};
+  int64_t unassigned_slots = 0;
+};
+
+// Errors: a node cannot be reached, or does not say what is needed to find all nodes.
+runtime::Result<Topology> read_topology(Work& work, const ServerAccess& server);
+
+// Fails if a scan of `before.nodes` that has just ended may have missed keys.
+runtime::Status check_scan_was_complete(Work& work, const Topology& before);
+
+// The databases in which the node has keys. Empty ones may be among them.
+runtime::Result<std::vector<unsigned>> databases_of_node(Work& work, RemoteServer& node);
+
+}  // namespace quorate::redis

@@ -1,0 +1,279 @@
+#include "quorate/psync/master/shard_changes.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "quorate/dispatch/engine/own_key.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/transactions/key_lock.h"
+#include "quorate/psync/master/change_feeds.h"
+#include "quorate/storage/value/stored_object.h"
+
+#include "psync/master/stream_replication.h"
+
+namespace quorate::redis {
+namespace {
+
+using storage::Collection;
+using storage::ElementType;
+using storage::Entry;
+using storage::RecordType;
+
+// What comes within this time is sent together.
+constexpr uint64_t kGatheredUs = 1000;
+constexpr size_t kBatchBytesMax = size_t{1} << 20;
+// A list or stream above this waits for the end of a copy.
+constexpr size_t kSmallBytesMax = size_t{64} << 10;
+constexpr size_t kDbBytes = 2;
+
+void write_id(const object::Key& key, std::string& id) {
+  id.assign({static_cast<char>(key.db >> 8), static_cast<char>(key.db)});
+  id += key.name;
+}
+
+object::Key key_of(std::string_view id, uint64_t hash_seed) {
+  const auto high = static_cast<uint8_t>(id[0]), low = static_cast<uint8_t>(id[1]);
+  return object::Key::of(id.substr(kDbBytes), static_cast<uint16_t>(high << 8 | low), hash_seed);
+}
+
+// Whether the copy's elements are found by what was done to it before.
+bool is_in_order(ElementType type) {
+  return type == ElementType::list || type == ElementType::stream;
+}
+
+// Calls write(KeyCommands&) for the batch's commands of that database.
+template <class Write>
+void add_to_batch(ShardChanges::Batch& batch, uint16_t db, Write&& write) {
+  if (batch.parts.empty() || batch.parts.back().db != db) batch.parts.push_back({db, {}});
+  KeyCommands& commands = batch.parts.back().commands;
+  const size_t before = commands.text.size() + commands.newer.size();
+  write(commands);
+  batch.bytes += commands.text.size() + commands.newer.size() - before;
+}
+
+}  // namespace
+
+ShardChanges::ShardChanges(ShardEngine& engine, const object::SlotSet& slots, Send send)
+    : engine_(engine), slots_(slots), send_(std::move(send)) {
+  engine_.outlets().add(*this);
+}
+
+ShardChanges::~ShardChanges() { engine_.outlets().remove(*this); }
+
+// ---- changes
+
+void ShardChanges::hear(RecordType type, const object::Key& key, std::string_view element) {
+  if (!slots_.contains(key.slot)) return;
+  if (key.name.empty() && type == RecordType::flush) {
+    if (std::ranges::find(flushed_, key.db) == flushed_.end()) flushed_.push_back(key.db);
+    return wake();
+  }
+  if (type == RecordType::dropped) {
+    lost_ = true;
+    return wake();
+  }
+  const bool of_key = type == RecordType::put || type == RecordType::remove ||
+                      type == RecordType::merged || type == RecordType::joined;
+  if (!of_key || key.name == kOwnKey) return;
+  try {
+    note(key, element);
+  } catch (const storage::UnreadableSegment&) {
+    lost_ = true;  // The write goes on, and the replica starts over.
+    wake();
+  }
+}
+
+void ShardChanges::note(const object::Key& key, std::string_view element) {
+  Change& change = change_of(key);
+  if (change.whole) return;
+  Entry* const entry = engine_.store().find(key);
+  const bool ordered = storage::is_visible(entry) && is_in_order(storage::type_of(entry->state()));
+  if (element.empty() || !storage::is_visible(entry) || (ordered && copying_)) {
+    change.whole = true;
+    change.elements.clear();
+    return;
+  }
+  const auto at = change.elements.lower_bound(element);
+  if (at != change.elements.end() && at->first == element) return;
+  change.elements.emplace_hint(at, element, ordered && has(key, *entry, element));
+  if (ordered && is_stream_head(element)) {
+    change.copy_head =
+        coordinator::StreamRef(engine_.coordinator().keys(), {key, entry, true}).head();
+  }
+}
+
+ShardChanges::Change& ShardChanges::change_of(const object::Key& key) {
+  write_id(key, id_);
+  const auto [at, fresh] = changes_.try_emplace(id_);
+  if (fresh) {
+    order_.push_back(id_);
+    wake();
+  }
+  return at->second;
+}
+
+bool ShardChanges::has(const object::Key& key, Entry& entry, std::string_view element) const {
+  const coordinator::KeyRef ref{key, &entry, true};
+  return engine_.coordinator().keys().element(ref, element).has_value();
+}
+
+void ShardChanges::note_details(const object::Key& key) {
+  if (slots_.contains(key.slot)) change_of(key).details = true;
+}
+
+bool ShardChanges::note_all(uint16_t db) {
+  const storage::ShardStore& store = engine_.store();
+  if (!store.table().has_database(db)) return true;
+  const auto& shape = store.shape();
+  bool all = true;
+  for (unsigned number = shape.shard; number < object::kSlots; number += shape.shards) {
+    const auto slot = static_cast<uint16_t>(number);
+    if (!slots_.contains(slot)) continue;
+    const storage::SlotCounts& counts = store.table().counts(db, slot);
+    all = all && counts.cold == 0;
+    if (counts.live == 0) continue;
+    store.table().visit_slot(db, slot, 0, [&](uint64_t hash, const Entry* entry) {
+      if (storage::is_visible(entry) && entry->key() != kOwnKey) {
+        change_of({entry->key(), hash, slot, db}).whole = true;
+      }
+      return true;
+    });
+  }
+  return all;
+}
+
+// ---- copies
+
+void ShardChanges::begin_copy() {
+  copying_ = true;
+  // The new replica has missed the pieces so far.
+  if (transfer_) change_of(key_of(transfer_->id, engine_.hash_seed())).whole = true;
+  for (auto& [id, change] : changes_) {
+    const auto ordered = [](const auto& of) { return is_in_order(Collection::type_of(of.first)); };
+    if (!std::ranges::any_of(change.elements, ordered)) continue;
+    change.whole = true;
+    change.elements.clear();
+  }
+}
+
+void ShardChanges::end_copy() {
+  copying_ = false;
+  for (const std::string& id : postponed_) change_of(key_of(id, engine_.hash_seed()));
+  if (has_piece_to_send()) wake();
+}
+
+void ShardChanges::pause_pieces(bool paused) {
+  paused_ = paused;
+  if (has_piece_to_send()) wake();
+}
+
+// ---- sending
+
+void ShardChanges::wake() {
+  if (sending_ || std::exchange(woken_, true)) return;
+  engine_.run_after(kGatheredUs, [this, alive = std::weak_ptr(alive_)] {
+    if (!alive.expired()) send();
+  });
+}
+
+void ShardChanges::taken() {
+  sending_ = false;
+  if (!order_.empty() || !flushed_.empty() || lost_ || has_piece_to_send()) wake();
+}
+
+void ShardChanges::send() {
+  woken_ = false;
+  if (sending_) return;  // what has expired while that was written comes next
+  Batch batch;
+  batch.flushed = std::exchange(flushed_, {});
+  batch.lost = std::exchange(lost_, false);
+  try {
+    while (!order_.empty() && batch.bytes < kBatchBytesMax) {
+      const std::string id = std::move(order_.front());
+      order_.pop_front();
+      write(batch, id);
+    }
+    if (has_piece_to_send()) write_piece(batch);
+  } catch (const storage::UnreadableSegment&) {
+    batch.lost = true;  // the replica starts over, and its new copy reports the error
+  }
+  if (batch.parts.empty() && batch.flushed.empty() && !batch.lost) return;
+  sending_ = true;
+  send_(std::move(batch));
+}
+
+void ShardChanges::write(Batch& batch, const std::string& id) {
+  const object::Key key = key_of(id, engine_.hash_seed());
+  const auto at = changes_.find(id);
+  if (at->second.loading) return;
+  if (engine_.store().find(key) == nullptr && engine_.store().needs_load(key)) {
+    at->second.loading = true;
+    return load(key, id);
+  }
+  KeyChanges changes = std::move(at->second);
+  changes_.erase(at);  // what has expired is removed only now
+  coordinator::KeySpace& space = engine_.coordinator().keys();
+  add_to_batch(batch, key.db, [&](KeyCommands& commands) {
+    if (transfer_ && transfer_->id == id) {
+      const coordinator::KeyRef ref = space.open(key, coordinator::KeySpace::Touch::no);
+      if (transfer_->pieces.write_changes(commands, space, ref, changes)) return;
+      transfer_->pieces.cancel(commands);
+      transfer_.reset();
+      changes.whole = true;
+    }
+    if (postponed_.erase(id) != 0) changes.whole = true;
+    if (must_wait(key, changes) || !write_commands(commands, space, key, changes))
+      postponed_.insert(id);
+  });
+}
+
+bool ShardChanges::has_piece_to_send() const {
+  return !copying_ && !paused_ && (transfer_ || !postponed_.empty());
+}
+
+// If the key is not ready for a piece, write() deals with it first, and another batch follows.
+void ShardChanges::write_piece(Batch& batch) {
+  if (!transfer_) {
+    const auto next = postponed_.upper_bound(last_transferred_);
+    last_transferred_ = next == postponed_.end() ? *postponed_.begin() : *next;
+  }
+  const std::string& id = last_transferred_;
+  const object::Key key = key_of(id, engine_.hash_seed());
+  if (engine_.store().find(key) == nullptr) return void(change_of(key));
+  coordinator::KeySpace& space = engine_.coordinator().keys();
+  const coordinator::KeyRef ref = space.open(key, coordinator::KeySpace::Touch::no);
+  const bool ready =
+      transfer_ ? transfer_->pieces.can_continue(ref) : is_sent_in_pieces(space, ref);
+  if (!ready || changes_.contains(id)) return void(change_of(key));
+  if (!transfer_) {
+    transfer_ = Transfer{id, KeyTransfer(ref)};
+    postponed_.erase(id);
+  }
+  add_to_batch(batch, key.db, [&](KeyCommands& commands) {
+    if (transfer_->pieces.write_piece(commands, space, ref, piece_bytes(engine_)))
+      transfer_.reset();
+  });
+}
+
+bool ShardChanges::must_wait(const object::Key& key, const KeyChanges& changes) const {
+  const Entry* const entry = copying_ && changes.whole ? engine_.store().find(key) : nullptr;
+  return storage::is_visible(entry) && is_in_order(storage::type_of(entry->state())) &&
+         entry->memory_bytes() > kSmallBytesMax;
+}
+
+void ShardChanges::load(const object::Key& key, const std::string& id) {
+  engine_.store().load(key, [this, id, alive = std::weak_ptr(alive_)](const auto& status) {
+    if (alive.expired()) return;
+    if (!status) {  // nobody can read it
+      changes_.erase(id);
+      postponed_.erase(id);
+      if (transfer_ && transfer_->id == id) lost_ = true;
+      return wake();
+    }
+    changes_.at(id).loading = false;
+    order_.push_back(id);
+    wake();
+  });
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,48 @@
+#include "psync/replica/left_out_counter.h"
+
+#include <vector>
+
+#include "quorate/cluster/left_out.h"
+#include "quorate/dispatch/engine/ask_control.h"
+
+namespace quorate::redis {
+
+void LeftOutCounter::count() {
+  ++unsaved_;
+  if (timer_ == nullptr) save();
+}
+
+void LeftOutCounter::save() {
+  const uint64_t commands = std::exchange(unsaved_, 0);
+  if (commands == 0) return;
+  saving_ += commands;
+  save_later();
+  change_settings(
+      engine_,
+      [commands](const cluster::MemberList& members) {
+        cluster::LeftOut counts = cluster::LeftOut::of(members);
+        counts.commands += commands;
+        return std::vector{counts.setting(members)};
+      },
+      [this, commands, alive = std::weak_ptr(alive_)](const runtime::Status& status) {
+        if (alive.expired()) return;
+        saving_ -= commands;
+        if (status) return saved_();
+        unsaved_ += commands;
+        save_later();
+      });
+}
+
+void LeftOutCounter::save_later() {
+  constexpr uint64_t kIntervalUs = 1'000'000;
+  timer_ = engine_.loop().start_timer(kIntervalUs, 0, [this] {
+    const auto timer = std::move(timer_);
+    save();
+  });
+}
+
+bool LeftOutCounter::is_unreported() const {
+  return unsaved_ + saving_ != 0 && engine_.cluster().view().left_out().commands == 0;
+}
+
+}  // namespace quorate::redis

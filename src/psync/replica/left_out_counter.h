@@ -1,0 +1,41 @@
+// LeftOutCounter: adds the commands of a master that were left out to the cluster's count
+// (cluster/left_out.h).
+//
+// Each update rewrites the member list of every node, so the first command is saved at once and
+// later ones once a second. A failed update is retried. Thread: that of the engine, which outlives
+// the counter.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <utility>
+
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/runtime/loop.h"
+
+namespace quorate::redis {
+
+class LeftOutCounter {
+ public:
+  // `saved` is called after each update.
+  LeftOutCounter(ShardEngine& engine, std::function<void()> saved)
+      : engine_(engine), saved_(std::move(saved)) {}
+
+  void count();
+  // Starts to save what is counted without waiting for the next second.
+  void save();
+  // Whether commands were left out while the cluster's count is still 0.
+  bool is_unreported() const;
+
+ private:
+  void save_later();
+
+  ShardEngine& engine_;
+  const std::function<void()> saved_;
+  uint64_t unsaved_ = 0, saving_ = 0;
+  std::unique_ptr<runtime::Timer> timer_;  // runs for a second after each update
+  const std::shared_ptr<bool> alive_ = std::make_shared<bool>();
+};
+
+}  // namespace quorate::redis

@@ -1,0 +1,117 @@
+#include "quorate/psync/replica/replica_admission.h"
+
+#include <memory>
+#include <optional>
+#include <spdlog/spdlog.h>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "quorate/dispatch/engine/ask_control.h"
+#include "quorate/dispatch/engine/own_key.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/session/local_client.h"
+#include "quorate/protocol/resp/reply_reader.h"
+#include "quorate/runtime/connector.h"
+
+#include "psync/replica/stream_position.h"
+
+namespace quorate::redis {
+namespace {
+
+using cluster::FollowedMaster;
+
+// A Redis retries after this error code, and keeps its keys and its replication ID.
+constexpr const char* kNoMasterLink = "NOMASTERLINK Can't SYNC while not connected with my master";
+constexpr const char* kOwnMaster =
+    "NOMASTERLINK Can't SYNC with my own master: send me REPLICAOF NO ONE first";
+
+// Reads the position of the master's stream. There is none until all of the master's keys are
+// loaded.
+class PositionRead final : public LocalClient {
+ public:
+  using Done = std::function<void(const std::optional<StreamPosition>&)>;
+
+  static void start(ShardEngine& engine, uint64_t order, Done done) {
+    constexpr uint64_t kIdsFrom = uint64_t{3} << 61;  // above those of all other clients
+    engine.open_session(std::make_unique<PositionRead>(engine.loop(), order, std::move(done)),
+                        kIdsFrom + (engine.random().next() >> 3), Insider::yes);
+  }
+
+  PositionRead(runtime::Loop& loop, uint64_t order, Done done)
+      : LocalClient(loop, "master:0"), order_(order), done_(std::move(done)) {}
+
+ private:
+  void make_requests() override {
+    if (!std::exchange(requested_, true)) return request({"GET", kOwnKey});
+    if (unanswered() != 0) return;
+    close();
+    done_(position_);
+  }
+  void replied(std::string_view reply) override {
+    if (is_error(reply) || reply.starts_with("$-1")) return;
+    position_ = decode_position(ReplyReader(reply).bulk(), order_);
+  }
+  void closed() override {}
+
+  const uint64_t order_;
+  const Done done_;
+  bool requested_ = false;
+  std::optional<StreamPosition> position_;
+};
+
+// A master that has become a replica presents its own replication ID. So do its other replicas,
+// which only their address tells apart; that is known if REPLICAOF has named an IP address.
+bool is_from_master(const SyncRequest& request, const FollowedMaster& master,
+                    const StreamPosition& position) {
+  if (request.listening_port != master.port) return false;
+  if (runtime::is_ip_address(master.host)) return request.ip == master.host;
+  return request.replication_id == position.replication_id;
+}
+
+void fail_over(ShardEngine& engine, const SyncRequest& request,
+               const std::optional<StreamPosition>& position, const AdmissionDone& done) {
+  if (!position || position->replication_id != request.replication_id) {
+    return done("ERR PSYNC FAILOVER replid must match my replid.");
+  }
+  // The old master replaces its keys by ours, so it would lose what was left out here.
+  if (const uint64_t left_out = engine.cluster().view().left_out().total(); left_out != 0) {
+    spdlog::warn(
+        "FAILOVER is refused, because {} commands or keys of the master were left out. To accept "
+        "their loss: DYN.LEFTOUT RESET",
+        left_out);
+    return done("ERR PSYNC FAILOVER is refused: commands or keys of the master were left out");
+  }
+  change_settings(
+      engine,
+      [](const cluster::MemberList& members) { return std::vector{FollowedMaster::none(members)}; },
+      [done](const runtime::Status& status) {
+        if (!status) return done("ERR " + status.error().message);
+        spdlog::info("Promoted to master by the FAILOVER of the previous master");
+        done({});
+      });
+}
+
+}  // namespace
+
+void admit_replica(ShardEngine& engine, const SyncRequest& request, const AdmissionDone& done) {
+  const auto& followed = engine.cluster().view().followed();
+  if (!followed) {
+    return done(request.failover ? "ERR PSYNC FAILOVER can't be sent to a master." : "");
+  }
+  const auto decide = [&engine, request, done,
+                       master = *followed](const std::optional<StreamPosition>& position) {
+    if (request.failover) return fail_over(engine, request, position, done);
+    if (!position) return done(kNoMasterLink);
+    done(is_from_master(request, master, *position) ? kOwnMaster : "");
+  };
+  engine.on_every_shard<FollowingFacts>(
+      [](ShardEngine& each) { return each.following(); },
+      [&engine, failover = request.failover, done, decide, master = *followed](const auto& shards) {
+        // A master may close the link before it sends PSYNC FAILOVER.
+        if (!failover && !shards[0].is_link_up(master.linked)) return done(kNoMasterLink);
+        PositionRead::start(engine, master.order, decide);
+      });
+}
+
+}  // namespace quorate::redis

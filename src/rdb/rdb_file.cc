@@ -1,0 +1,240 @@
+#include "quorate/rdb/rdb_file.h"
+
+#include <array>
+#include <charconv>
+
+#include "quorate/object/counter.h"
+#include "quorate/protocol/resp/quoted_text.h"
+#include "quorate/rdb/rdb_reader.h"
+
+namespace quorate::redis {
+namespace {
+
+constexpr size_t kHeadBytes = 9;  // the dialect's name and the version in decimal
+constexpr std::string_view kRedis = "REDIS", kValkey = "VALKEY";
+// Written: the newest that Redis 7.0 reads. Redis 7.4 finds fields that expire in it, too.
+constexpr std::string_view kHead = "REDIS0010", kEarlyHead = "REDIS0009";
+constexpr int kChecksumSince = 5;
+
+// What stands where the encoding of a key would.
+constexpr uint8_t kNoEviction = 241, kHashTemplate = 242, kKeyFacts = 243;  // of Redis
+constexpr uint8_t kSlotImport = 243;                                        // of Valkey
+constexpr uint8_t kSlotInfo = 244;
+constexpr uint8_t kModuleData = 247;
+constexpr uint8_t kIdle = 248;
+constexpr uint8_t kFrequency = 249;
+constexpr uint8_t kAux = 250;
+constexpr uint8_t kSizes = 251;
+constexpr uint8_t kExpiryMs = 252;
+constexpr uint8_t kExpirySeconds = 253;
+constexpr uint8_t kDatabase = 254;
+constexpr uint8_t kFileEnd = 255;
+
+class ValueSkipper final : public RdbVisitor {
+ public:
+  void stream_entries(std::vector<StreamEntry>& entries) override { entries.clear(); }
+};
+
+}  // namespace
+
+// ---- reading
+
+bool RdbFileReader::begins(runtime::File& file) {
+  std::array<char, kValkey.size()> bytes{};
+  const auto read = file.read_at(0, bytes);
+  const std::string_view head(bytes.data(), read.value_or(0));
+  return head.starts_with(kRedis) || head == kValkey;
+}
+
+void RdbFileReader::read_head() {
+  const std::string_view head = input_.raw(kHeadBytes);
+  if (!input_.ok()) return;
+  const bool valkey = head.starts_with(kValkey);
+  if (!valkey && !head.starts_with(kRedis)) return input_.reject("no RDB file");
+  for (const char digit : head.substr(valkey ? kValkey.size() : kRedis.size())) {
+    if (digit < '0' || digit > '9') return input_.reject("no RDB file");
+    version_ = 10 * version_ + (digit - '0');
+  }
+  const auto dialect = dialect_of(version_);
+  if (!dialect || valkey != (*dialect == RdbDialect::valkey)) {
+    return input_.reject(std::string("an RDB file of the unknown version ") +
+                         std::to_string(version_) + " of " + (valkey ? "Valkey" : "Redis"));
+  }
+  dialect_ = *dialect;
+}
+
+runtime::Result<std::optional<RdbKey>> RdbFileReader::next() {
+  if (version_ == 0) read_head();
+  if (unread_) {
+    ValueSkipper nobody;
+    if (const auto skipped = read_value(nobody); !skipped) return std::unexpected(skipped.error());
+  }
+  RdbKey key;
+  bool found = false;
+  while (input_.ok() && !at_end_ && !found) found = read_part(input_.byte(), key);
+  if (!input_.ok()) return std::unexpected(input_.error());
+  if (!found) return std::nullopt;
+  return key;
+}
+
+// Returns whether it was a key that can be read.
+bool RdbFileReader::read_part(uint8_t part, RdbKey& key) {
+  switch (part) {
+    case kFileEnd:
+      check_sum();
+      return false;
+    case kDatabase:
+      db_ = input_.length();
+      return false;
+    case kExpiryMs:
+      key.expiry_ms = input_.fixed64();
+      return false;
+    case kExpirySeconds:
+      key.expiry_ms = uint64_t{1000} * input_.fixed32();
+      return false;
+    case kIdle:
+      key.idle_s = input_.length();
+      return false;
+    case kFrequency:
+      key.frequency = input_.byte();
+      return false;
+    case kSizes:
+      input_.length();
+      input_.length();
+      return false;
+    case kSlotInfo:
+      for (int i = 0; i < 3; ++i) input_.length();
+      return false;
+    case kAux:
+      read_fact();
+      return false;
+    case kFunctionsInFile:
+      libraries_.emplace_back(input_.string(scratch_));
+      return false;
+    case kModuleData:
+      for (int i = 0; i < 3; ++i) input_.length();  // the module, and when it wants the data
+      skip_module_data(input_);
+      return false;
+    default:
+      if (part < kOfValkey) {
+        read_key(part, key);
+      } else {
+        skip_own_part(part);
+      }
+      return unread_.has_value();
+  }
+}
+
+// What only one of the dialects has, and Quorate does not need.
+void RdbFileReader::skip_own_part(uint8_t part) {
+  const bool valkey = dialect_ == RdbDialect::valkey;
+  if (valkey && part == kSlotImport) {
+    input_.string(scratch_);
+    for (uint64_t left = input_.count(2); left > 0; --left) {
+      input_.length();
+      input_.length();
+    }
+  } else if (!valkey && part == kKeyFacts) {
+    constexpr uint64_t kFactBytes = 4;
+    for (uint64_t left = input_.count(kFactBytes); left > 0; --left) {
+      input_.raw(kFactBytes);
+      skip_module_data(input_);
+    }
+  } else if (!valkey && part == kHashTemplate) {
+    input_.length();
+    for (uint64_t left = input_.count(1); left > 0; --left) input_.string(scratch_);
+  } else if (valkey || part != kNoEviction) {
+    input_.reject("an unknown part " + std::to_string(part) + " of an RDB file" +
+                  (valkey ? " of Valkey" : ""));
+  }
+}
+
+void RdbFileReader::read_fact() {
+  const std::string name(input_.string(scratch_));
+  const std::string_view value = input_.string(scratch_);
+  uint64_t number = 0;
+  const char* const end = value.data() + value.size();
+  if (value.empty() || std::from_chars(value.data(), end, number).ptr != end) return;
+  if (name == "ctime") moment_s_ = number;
+  if (name == "repl-stream-db") stream_db_ = number;
+}
+
+void RdbFileReader::read_key(uint8_t encoding, RdbKey& key) {
+  if (!input_.ok()) return;
+  key.encoding = encoding_in(dialect_, encoding);
+  key.name = input_.string(scratch_);
+  if (!type_of(key.encoding) && key.encoding != RdbEncoding::module) {
+    return input_.reject("the key " + quoted(key.name) + " " + name_of_unknown(key.encoding));
+  }
+  key.db = db_;
+  if (key.encoding != RdbEncoding::module) {
+    unread_ = key.encoding;
+    return;
+  }
+  skip_module_value(input_);
+  ++skipped_.module_keys;
+  key = {};
+}
+
+runtime::Status RdbFileReader::read_value(RdbVisitor& visitor) {
+  if (unread_) redis::read_value(input_, *unread_, visitor);
+  unread_.reset();
+  if (!input_.ok()) return std::unexpected(input_.error());
+  return {};
+}
+
+void RdbFileReader::check_sum() {
+  at_end_ = true;
+  if (version_ < kChecksumSince) return;
+  const uint64_t computed = input_.checksum();
+  const uint64_t stored = input_.fixed64();
+  // Zero: Redis was told to write none (rdbchecksum no).
+  if (input_.ok() && stored != 0 && stored != computed) input_.reject("the checksum is wrong");
+}
+
+// ---- writing
+
+void begin_key(RdbOutput& output, const RdbKey& key) {
+  if (key.expiry_ms != 0) {
+    output.byte(kExpiryMs);
+    output.fixed64(key.expiry_ms);
+  }
+  if (key.idle_s) {
+    output.byte(kIdle);
+    output.length(*key.idle_s);
+  }
+  if (key.frequency) {
+    output.byte(kFrequency);
+    output.byte(*key.frequency);
+  }
+  output.encoding(key.encoding);
+  output.text(key.name);
+}
+
+RdbFileWriter::RdbFileWriter(runtime::File& file, bool early) : output_(file) {
+  output_.raw(early ? kEarlyHead : kHead);
+}
+
+void RdbFileWriter::keys(uint64_t db, std::string_view keys) {
+  if (db_ != db) {
+    db_ = db;
+    output_.byte(kDatabase);
+    output_.length(db);
+  }
+  output_.raw(keys);
+}
+
+void RdbFileWriter::begin_pieces(uint64_t db, std::string_view head) {
+  keys(db, {});
+  key_ = output_.mark();
+  output_.raw(head);
+  length_ = output_.open_length();
+}
+
+runtime::Status RdbFileWriter::finish() {
+  output_.byte(kFileEnd);
+  output_.fixed64(output_.checksum());
+  return output_.finish();
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,60 @@
+#include "server/node/drain.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "quorate/dispatch/engine/shard_engine.h"
+
+namespace quorate::server {
+namespace {
+
+// Docker kills a container ten seconds after it has asked it to stop.
+constexpr uint64_t kSeconds = 5;
+
+}  // namespace
+
+void Farewell::start(const std::vector<std::unique_ptr<ShardThread>>& shards,
+                     std::function<void()> ended) {
+  ended_ = std::move(ended);
+  shards_missing_ = shards.size();
+  timer_ = loop_.start_timer(kSeconds * 1'000'000, 0, [this] { all_gone(); });
+  for (const auto& shard : shards) {
+    shard->loop().post([this, &engine = shard->engine()] {
+      loop_.post([this, clients = engine.send_clients_away(kSeconds)] { told(clients); });
+    });
+  }
+}
+
+void Farewell::told(size_t clients) {
+  told_ += clients;
+  if (--shards_missing_ != 0 || !ended_) return;
+  const auto others = static_cast<int64_t>(connected_.load()) - static_cast<int64_t>(told_);
+  staying_ = std::max<int64_t>(0, others);
+  if (told_ == 0 || static_cast<int64_t>(connected_.load()) <= staying_) all_gone();
+}
+
+void Farewell::all_gone() {
+  if (const auto ended = std::exchange(ended_, nullptr)) ended();
+}
+
+void Farewell::end() {
+  staying_ = -1;
+  ended_ = nullptr;
+  timer_ = nullptr;
+}
+
+// Clients of one shard may need all others for their last replies.
+void Farewell::finish(const std::vector<std::unique_ptr<ShardThread>>& shards,
+                      std::function<void()> ended) {
+  const auto missing = std::make_shared<size_t>(shards.size());
+  const auto finished = [missing, ended = std::move(ended)] {
+    if (--*missing == 0) ended();
+  };
+  for (const auto& shard : shards) {
+    shard->loop().post([this, finished, &engine = shard->engine()] {
+      engine.finish([this, finished] { loop_.post(finished); });
+    });
+  }
+}
+
+}  // namespace quorate::server

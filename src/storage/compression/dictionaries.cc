@@ -1,0 +1,156 @@
+#include "quorate/storage/compression/dictionaries.h"
+
+#include <algorithm>
+#include <cstdlib>
+#include <spdlog/spdlog.h>
+#include <utility>
+
+#include "quorate/object/codec.h"
+
+#include "storage/value/terse_collection.h"
+
+namespace quorate::storage {
+namespace {
+
+constexpr std::string_view kRecordPrefix = "dictionary ";
+// Beside the bytes, twice: what zstd keeps to expand with them.
+constexpr size_t kTablesBytes = 27u << 10;
+
+std::string record_name(Dictionary::Id id) {
+  return std::string(kRecordPrefix) + std::to_string(id);
+}
+
+std::string encode_dictionary(const Dictionary& dictionary) {
+  std::string record;
+  object::ByteWriter out(record);
+  out.varint(dictionary.id);
+  out.varint(dictionary.family.db);
+  out.byte(static_cast<uint8_t>(dictionary.family.form));
+  out.sized(dictionary.family.prefix);
+  out.sized(dictionary.bytes);
+  return record;
+}
+
+std::shared_ptr<const Dictionary> decode_dictionary(std::string_view record) {
+  object::ByteReader in(record);
+  const uint64_t id = in.varint();
+  const uint64_t db = in.varint();
+  const auto form = static_cast<Form>(in.byte());
+  const std::string_view prefix = in.sized();
+  const std::string_view bytes = in.sized();
+  if (!in.finished() || id == Dictionary::kNone || id > UINT32_MAX || db > UINT16_MAX) {
+    return nullptr;
+  }
+  return Dictionary::make(static_cast<Dictionary::Id>(id),
+                          {static_cast<uint16_t>(db), form, std::string(prefix)},
+                          std::string(bytes));
+}
+
+}  // namespace
+
+bool DictionarySet::can_expand(const EntryState& state) const {
+  const auto value = CompressedValue::parse(state.form, state.payload);
+  return value && (value->dictionary == Dictionary::kNone || by_id.contains(value->dictionary));
+}
+
+EntryState DictionarySet::plain(const EntryState& state, std::string& scratch) const {
+  if (!state.compressed) return state;
+  if (is_terse(state)) {
+    expand_terse(state, scratch);
+  } else {
+    expand(state, scratch);
+  }
+  EntryState expanded = state;
+  expanded.compressed = false;
+  expanded.payload = scratch;
+  return expanded;
+}
+
+void DictionarySet::expand(const EntryState& state, std::string& scratch) const {
+  const auto value = CompressedValue::parse(state.form, state.payload);
+  const auto with = value ? by_id.find(value->dictionary) : by_id.end();
+  bool whole = value && (with != by_id.end() || value->dictionary == Dictionary::kNone);
+  if (whole) {
+    scratch.resize(value->plain_bytes());
+    whole = value->expand(with != by_id.end() ? with->second.get() : nullptr, scratch.data());
+  }
+  if (!whole) {
+    // Rows and dictionaries have checksums, so this process has damaged its memory.
+    spdlog::critical("A compressed value cannot be expanded");
+    std::abort();
+  }
+}
+
+size_t DictionarySet::memory_bytes() const {
+  size_t bytes = 0;
+  for (const auto& [id, dictionary] : by_id) bytes += 2 * dictionary->bytes.size() + kTablesBytes;
+  return bytes;
+}
+
+runtime::Status Dictionaries::load(RowStore& rows) {
+  auto reading = rows.begin_read();
+  if (!reading) return std::unexpected(reading.error());
+  DictionarySet loaded;
+  std::string malformed;
+  auto scanned =
+      (*reading)->scan_meta(kRecordPrefix, [&](std::string_view name, std::string_view record) {
+        auto dictionary = decode_dictionary(record);
+        if (dictionary == nullptr) {
+          malformed = name;
+          return;
+        }
+        saved_.insert(dictionary->id);
+        loaded.by_id.emplace(dictionary->id, dictionary);
+      });
+  if (!scanned) return scanned;
+  if (!malformed.empty()) return runtime::fail("the record of " + malformed + " is malformed");
+  if (!saved_.empty()) last_id_ = *saved_.rbegin();
+  all_ = std::make_shared<const DictionarySet>(std::move(loaded));
+  return {};
+}
+
+std::shared_ptr<const DictionarySet> Dictionaries::all() const {
+  const std::lock_guard lock(mutex_);
+  return all_;
+}
+
+std::shared_ptr<const Dictionary> Dictionaries::add(Family family, std::string bytes) {
+  const std::lock_guard lock(mutex_);
+  if (all_->by_id.size() >= kMax) return nullptr;
+  auto dictionary = Dictionary::make(last_id_ + 1, std::move(family), std::move(bytes));
+  if (dictionary == nullptr) return nullptr;
+  DictionarySet more = *all_;
+  more.by_id.emplace(++last_id_, dictionary);
+  all_ = std::make_shared<const DictionarySet>(std::move(more));
+  return dictionary;
+}
+
+void Dictionaries::remove(Dictionary::Id id) {
+  const std::lock_guard lock(mutex_);
+  DictionarySet fewer = *all_;
+  fewer.by_id.erase(id);
+  all_ = std::make_shared<const DictionarySet>(std::move(fewer));
+}
+
+runtime::Status Dictionaries::save(RowStore& rows) {
+  const auto now = all();
+  std::set<Dictionary::Id> ids;
+  for (const auto& [id, dictionary] : now->by_id) ids.insert(id);
+  if (ids == saved_) return {};
+  auto writing = rows.begin_write();
+  if (!writing) return std::unexpected(writing.error());
+  for (const Dictionary::Id id : saved_) {
+    if (ids.contains(id)) continue;
+    if (auto erased = (*writing)->erase_meta(record_name(id)); !erased) return erased;
+  }
+  for (const auto& [id, dictionary] : now->by_id) {
+    if (saved_.contains(id)) continue;
+    auto put = (*writing)->put_meta(record_name(id), encode_dictionary(*dictionary));
+    if (!put) return put;
+  }
+  if (auto committed = (*writing)->commit(); !committed) return committed;
+  saved_ = std::move(ids);
+  return {};
+}
+
+}  // namespace quorate::storage

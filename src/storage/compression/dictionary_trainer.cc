@@ -1,0 +1,187 @@
+#include "storage/compression/dictionary_trainer.h"
+
+#include <algorithm>
+#include <utility>
+#include <zdict.h>
+
+namespace quorate::storage {
+namespace {
+
+constexpr size_t kPrefixBytesMax = 64, kPartBytesMax = 24;
+constexpr size_t kLearnersMax = 32;
+constexpr size_t kRareMax = 256;
+constexpr unsigned kFrequent = 64;
+constexpr size_t kDictionaryBytesMax = 32u << 10;
+// The first dictionary comes soon; the next ones are better.
+constexpr size_t kFirstSamplesBytes = 64u << 10, kSamplesBytes = 1u << 20;
+constexpr size_t kSampleBytesMax = 8u << 10;
+constexpr size_t kSamplesMin = 32;
+constexpr size_t kSampleBytesPerByte = 8;  // of a dictionary
+constexpr size_t kTrainedPerTried = 7;
+constexpr double kBetter = 0.95, kWorse = 1.2;
+constexpr uint64_t kGrowthPerTrial = 16;
+// After a trial; twice as long after each one in vain.
+constexpr uint64_t kRestBytes = 2u << 20;
+constexpr unsigned kVainTrialsMax = 12;
+
+Family of_any_key(const Family& family) { return {family.db, family.form, {}}; }
+
+bool looks_like_id(std::string_view part) {
+  return part.size() > kPartBytesMax ||
+         std::ranges::any_of(part, [](char c) { return c >= '0' && c <= '9'; });
+}
+
+}  // namespace
+
+std::string prefix_of(std::string_view key) {
+  std::string prefix;
+  for (size_t colon = key.find(':'); colon != std::string_view::npos; colon = key.find(':')) {
+    if (prefix.size() + kPartBytesMax >= kPrefixBytesMax) break;
+    if (!looks_like_id(key.substr(0, colon))) prefix += key.substr(0, colon + 1);
+    key.remove_prefix(colon + 1);
+  }
+  return prefix;
+}
+
+DictionaryTrainer::DictionaryTrainer(Dictionaries& dictionaries) : dictionaries_(dictionaries) {
+  const auto all = dictionaries_.all();
+  for (const auto& [id, dictionary] : all->by_id) {
+    Learner& learner = learners_[dictionary->family];
+    learner.encoder = ValueEncoder(*dictionary);
+    learner.due_bytes = kRestBytes;
+  }
+}
+
+// Counts as Misra and Gries do, so that any number of rare prefixes takes little memory.
+bool DictionaryTrainer::is_frequent(const Family& family) {
+  if (const auto at = rare_.find(family); at != rare_.end()) {
+    if (++at->second < kFrequent) return false;
+    rare_.erase(at);
+    return true;
+  }
+  if (rare_.size() < kRareMax) {
+    rare_.emplace(family, 1);
+    return false;
+  }
+  for (auto at = rare_.begin(); at != rare_.end();) {
+    at = --at->second == 0 ? rare_.erase(at) : std::next(at);
+  }
+  return false;
+}
+
+// That of any key if the prefix is rare. Null if there are too many.
+DictionaryTrainer::Learner* DictionaryTrainer::learner_of(const Family& family) {
+  if (const auto at = learners_.find(family); at != learners_.end()) return &at->second;
+  if (learners_.size() >= kLearnersMax) return nullptr;
+  if (!family.prefix.empty() && !is_frequent(family)) return nullptr;
+  Learner& learner = learners_[family];
+  learner.wanted_bytes = kFirstSamplesBytes;
+  return &learner;
+}
+
+void DictionaryTrainer::learn(const Family& family, std::string_view plain) {
+  Learner* const learner = learner_of(family);
+  if (learner == nullptr) {
+    if (!family.prefix.empty()) learn(of_any_key(family), plain);
+    return;
+  }
+  learner->seen_bytes += plain.size();
+  if (learner->wanted_bytes == 0 && learner->seen_bytes < learner->due_bytes) return;
+  if (learner->wanted_bytes == 0) learner->wanted_bytes = kSamplesBytes;
+  const std::string_view sample = plain.substr(0, kSampleBytesMax);
+  learner->samples += sample;
+  learner->sample_sizes.push_back(sample.size());
+  if (learner->samples.size() >= learner->wanted_bytes &&
+      learner->sample_sizes.size() >= kSamplesMin) {
+    try_dictionary(family, *learner);
+  }
+}
+
+const ValueEncoder& DictionaryTrainer::encoder_of(const Family& family) const {
+  const auto at = learners_.find(family);
+  if (at != learners_.end() && at->second.encoder.dictionary() != Dictionary::kNone) {
+    return at->second.encoder;
+  }
+  return family.prefix.empty() ? without_dictionary_ : encoder_of(of_any_key(family));
+}
+
+void DictionaryTrainer::try_dictionary(const Family& family, Learner& learner) {
+  const std::string samples = std::exchange(learner.samples, {});
+  const std::vector<size_t> sizes = std::exchange(learner.sample_sizes, {});
+  std::string trained;
+  std::vector<size_t> trained_sizes;
+  std::vector<std::string_view> tried;
+  for (size_t i = 0, at = 0; i < sizes.size(); at += sizes[i++]) {
+    const std::string_view sample = std::string_view(samples).substr(at, sizes[i]);
+    if (i % (kTrainedPerTried + 1) == 0) {
+      tried.push_back(sample);
+    } else {
+      trained += sample;
+      trained_sizes.push_back(sample.size());
+    }
+  }
+  const auto ratio_with = [&](const ValueEncoder& encoder) {
+    Shrinking shrinking;
+    std::string payload;
+    for (const std::string_view sample : tried) {
+      payload.clear();
+      encoder.encode(family.form, sample, payload);
+      shrinking.plain_bytes += sample.size();
+      shrinking.compressed_bytes += payload.size();
+    }
+    return shrinking.ratio();
+  };
+  learner.ratio = ratio_with(encoder_of(family));
+  learner.vain_trials = std::min(learner.vain_trials + 1, kVainTrialsMax);
+
+  std::string bytes(std::min(kDictionaryBytesMax, trained.size() / kSampleBytesPerByte), '\0');
+  const size_t size =
+      ZDICT_trainFromBuffer(bytes.data(), bytes.size(), trained.data(), trained_sizes.data(),
+                            static_cast<unsigned>(trained_sizes.size()));
+  if (ZDICT_isError(size) == 0) {
+    bytes.resize(size);
+    const double ratio = ratio_with(ValueEncoder(Dictionary{.family = {}, .bytes = bytes}));
+    const bool helps = ratio < kBetter * std::min(learner.ratio, 1.0);
+    if (const auto added = helps ? dictionaries_.add(family, std::move(bytes)) : nullptr) {
+      learner.encoder = ValueEncoder(*added);
+      learner.ratio = ratio;
+      learner.vain_trials = 0;
+    }
+  }
+  const bool first = std::exchange(learner.wanted_bytes, 0) == kFirstSamplesBytes;
+  learner.due_bytes = first ? 0 : learner.seen_bytes * kGrowthPerTrial;
+  learner.rested_bytes = learner.seen_bytes + (kRestBytes << learner.vain_trials);
+  learner.lately = {};
+}
+
+Dictionary::Id DictionaryTrainer::compress(const Family& family, std::string_view plain,
+                                           std::string& out) {
+  const ValueEncoder& encoder = encoder_of(family);
+  const size_t before = out.size();
+  encoder.encode(family.form, plain, out);
+  auto at = learners_.find(family);
+  if (at == learners_.end()) at = learners_.find(of_any_key(family));
+  if (at == learners_.end()) return encoder.dictionary();
+  Learner& learner = at->second;
+  learner.lately.plain_bytes += plain.size();
+  learner.lately.compressed_bytes += out.size() - before;
+  if (learner.lately.plain_bytes >= kSamplesBytes) {
+    const double ratio = std::exchange(learner.lately, {}).ratio();
+    if (ratio > kWorse * learner.ratio && learner.seen_bytes >= learner.rested_bytes) {
+      learner.due_bytes = 0;
+    }
+  }
+  return encoder.dictionary();
+}
+
+void DictionaryTrainer::forget_database(uint16_t db) {
+  const auto is_of_database = [db](const auto& item) { return item.first.db == db; };
+  std::erase_if(learners_, is_of_database);
+  std::erase_if(rare_, is_of_database);
+}
+
+void DictionaryTrainer::forget_dictionary(Dictionary::Id id) {
+  std::erase_if(learners_, [id](const auto& of) { return of.second.encoder.dictionary() == id; });
+}
+
+}  // namespace quorate::storage

@@ -1,0 +1,32 @@
+// The keys of the rows in LMDB: slot, db and hash, big-endian, so that memcmp order is row order.
+#pragma once
+
+#include <array>
+#include <cstddef>
+
+#include "quorate/object/codec.h"
+#include "quorate/storage/lmdb/row_store.h"
+
+namespace quorate::storage {
+
+inline constexpr size_t kKeyBytes = 12;
+inline constexpr size_t kPrefixBytes = 4;  // slot and db
+
+using KeyBytes = std::array<unsigned char, kKeyBytes>;
+
+inline KeyBytes encode_key(const RowKey& key) {
+  KeyBytes bytes{};
+  object::put_big_endian(bytes.data(), key.slot);
+  object::put_big_endian(bytes.data() + 2, key.db);
+  object::put_big_endian(bytes.data() + kPrefixBytes, key.hash);
+  return bytes;
+}
+
+// REQUIRES: kKeyBytes bytes.
+inline RowKey decode_key(const void* from) {
+  const auto* bytes = static_cast<const unsigned char*>(from);
+  return {object::get_big_endian<uint16_t>(bytes), object::get_big_endian<uint16_t>(bytes + 2),
+          object::get_big_endian<uint64_t>(bytes + kPrefixBytes)};
+}
+
+}  // namespace quorate::storage

@@ -1,0 +1,557 @@
+// RowStore on LMDB: rows, checksums and transactions.
+//
+// Every value begins with a CRC32C of its key and the bytes behind it, so a flipped bit in either
+// shows.
+#include <cerrno>
+#include <chrono>
+#include <condition_variable>
+#include <cstring>
+#include <map>
+#include <mutex>
+#include <spdlog/spdlog.h>
+#include <string>
+#include <sys/mman.h>
+#include <utility>
+
+#include "quorate/object/codec.h"
+#include "quorate/runtime/crc32c.h"
+#include "quorate/storage/lmdb/row_store.h"
+
+#include "storage/lmdb/lmdb_environment.h"
+#include "storage/lmdb/lmdb_keys.h"
+#include "storage/lmdb/lmdb_tree.h"
+
+namespace quorate::storage {
+namespace {
+
+using object::get_big_endian;
+using object::put_big_endian;
+using runtime::Error;
+using runtime::Result;
+using runtime::Status;
+
+constexpr size_t kChecksumBytes = 4;
+constexpr size_t kReadAheadBytes = 16u << 10;
+constexpr unsigned kStepsMax = 4;  // a search costs about as much
+constexpr size_t kNodeBytes = 10;  // what LMDB adds per row: node header and its entry in the page
+
+// LMDB takes keys as pointers to mutable bytes, which it does not change.
+MDB_val value_of(const void* bytes, size_t size) { return {size, const_cast<void*>(bytes)}; }
+MDB_val value_of(const KeyBytes& key) { return value_of(key.data(), key.size()); }
+MDB_val value_of(std::string_view text) { return value_of(text.data(), text.size()); }
+
+std::string_view view_of(const MDB_val& value) {
+  return {static_cast<const char*>(value.mv_data), value.mv_size};
+}
+
+uint32_t checksum_of(std::string_view key, std::string_view bytes) {
+  return runtime::crc32c_extend(runtime::crc32c(key), bytes.data(), bytes.size());
+}
+
+void seal_into(void* out, const MDB_val& key, std::string_view bytes) {
+  auto* to = static_cast<unsigned char*>(out);
+  put_big_endian(to, checksum_of(view_of(key), bytes));
+  if (!bytes.empty()) std::memcpy(to + kChecksumBytes, bytes.data(), bytes.size());
+}
+
+// The bytes behind the checksum, or nothing if it is wrong.
+std::optional<std::string_view> unseal(const MDB_val& key, const MDB_val& value) {
+  if (value.mv_size < kChecksumBytes) return std::nullopt;
+  const std::string_view bytes = view_of(value).substr(kChecksumBytes);
+  const auto stored = get_big_endian<uint32_t>(static_cast<const unsigned char*>(value.mv_data));
+  if (stored != checksum_of(view_of(key), bytes)) return std::nullopt;
+  return bytes;
+}
+
+// The environment, for as long as a transaction needs it.
+using EnvironmentUse = std::shared_ptr<LmdbEnvironment>;
+
+class LmdbWriteTransaction final : public RowStore::WriteTransaction {
+ public:
+  // REQUIRES: environment.writing was set by the caller; it is cleared here.
+  LmdbWriteTransaction(EnvironmentUse use, MDB_txn* transaction, LmdbCursor cursor)
+      : use_(std::move(use)),
+        environment_(*use_),
+        transaction_(transaction),
+        cursor_(std::move(cursor)),
+        changes_(environment_.lost_pages.changes()) {}
+
+  ~LmdbWriteTransaction() override {
+    if (transaction_ != nullptr) abort();
+  }
+
+  Status put(const RowKey& key, std::string_view value) override {
+    const KeyBytes bytes = encode_key(key);
+    const size_t sealed_bytes = kChecksumBytes + value.size();
+    const bool on_leaf = sealed_bytes <= environment_.page_bytes / 2;
+    const auto before = seek(bytes);
+    if (!before) return std::unexpected(before.error());
+    if (*before != sealed_bytes || !on_leaf) new_bytes_ += kNodeBytes + kKeyBytes + sealed_bytes;
+    return before->has_value() && on_leaf ? replace_current(bytes, value) : insert(bytes, value);
+  }
+
+  Status erase(const RowKey& key) override {
+    const auto before = seek(encode_key(key));
+    if (!before) return std::unexpected(before.error());
+    if (!before->has_value()) return {};
+    return erase_current();
+  }
+
+  Result<uint64_t> erase_slot(uint16_t slot, uint16_t db, uint64_t rows_max) override {
+    const KeyBytes from = encode_key({slot, db, 0});
+    auto before = seek(from);
+    if (!before) return std::unexpected(before.error());
+    uint64_t erased = 0;
+    int result = 0;
+    if (auto forgotten = forget_lost(slot, db); !forgotten) {
+      return std::unexpected(forgotten.error());
+    }
+    MDB_val key{};
+    MDB_val value{};
+    for (auto step = MDB_GET_CURRENT; erased < rows_max && !at_end_; step = MDB_NEXT, ++erased) {
+      result = outcome(mdb_cursor_get(cursor_.get(), &key, &value, step));
+      if (result == MDB_NOTFOUND) break;
+      if (result != 0) return fail_for_good(result, "scan rows");
+      if (key.mv_size != kKeyBytes) return fail_for_good(MDB_CORRUPTED, "scan rows");
+      if (std::memcmp(key.mv_data, from.data(), kPrefixBytes) != 0) break;
+      at_ = decode_key(key.mv_data);
+      if (auto touched = count_touched(value); !touched) return std::unexpected(touched.error());
+      if (auto done = erase_current(); !done) return std::unexpected(done.error());
+    }
+    return erased;
+  }
+
+  Status put_meta(std::string_view name, std::string_view value) override {
+    if (failed_) return std::unexpected(*failed_);
+    MDB_val key = value_of(name);
+    MDB_val data{kChecksumBytes + value.size(), nullptr};
+    const int result = outcome(mdb_put(transaction_, environment_.meta, &key, &data, MDB_RESERVE));
+    if (result != 0) return fail_for_good(result, "put a meta record");
+    seal_into(data.mv_data, key, value);
+    new_bytes_ += kNodeBytes + name.size() + data.mv_size;
+    return {};
+  }
+
+  Status erase_meta(std::string_view name) override {
+    if (failed_) return std::unexpected(*failed_);
+    MDB_val key = value_of(name);
+    const int result = outcome(mdb_del(transaction_, environment_.meta, &key, nullptr));
+    if (result != 0 && result != MDB_NOTFOUND) {
+      return fail_for_good(result, "erase a meta record");
+    }
+    return {};
+  }
+
+  uint64_t dirty_bytes() const override {
+    return touched_pages_ * environment_.page_bytes + new_bytes_;
+  }
+
+  Status commit() override {
+    if (failed_) {
+      if (transaction_ != nullptr) abort();
+      return std::unexpected(*failed_);
+    }
+    cursor_.reset();
+    int result = mdb_txn_commit(std::exchange(transaction_, nullptr));
+    if (result == EIO) result = environment_.reason_of_failed_write();
+    environment_.lost_pages.restore();  // it may have written to some
+    environment_.writing.store(false, std::memory_order_release);
+    failed_ = Error{EINVAL, "the transaction in " + environment_.directory + " has ended"};
+    if (result != 0) {
+      environment_.note_failed_commit();
+      return environment_.failure(result, "commit");
+    }
+    if (lost_after_) environment_.lost_rows.set(*std::move(lost_after_));
+    return {};
+  }
+
+ private:
+  // With the rows of a slot goes what is not known of them.
+  Status forget_lost(uint16_t slot, uint16_t db) {
+    if (!environment_.lost_rows.any()) return {};
+    const LostRows::Ranges before = lost_after_ ? *lost_after_ : environment_.lost_rows.ranges();
+    LostRows::Ranges after = LostRows::without(before, slot, db);
+    if (after == before) return {};
+    lost_after_ = std::move(after);
+    return put_meta(LostRows::kRecord, LostRows::encode(*lost_after_));
+  }
+
+  // LMDB searches the page again, unless it is told that the cursor is there already; then it takes
+  // no reserved place.
+  Status replace_current(const KeyBytes& key, std::string_view value) {
+    MDB_val name = value_of(key);
+    scratch_.resize(kChecksumBytes + value.size());
+    seal_into(scratch_.data(), name, value);
+    MDB_val data = value_of(scratch_);
+    const int result = outcome(mdb_cursor_put(cursor_.get(), &name, &data, MDB_CURRENT));
+    if (result != 0) return fail_for_good(result, "put a row");
+    return {};
+  }
+
+  Status insert(const KeyBytes& key, std::string_view value) {
+    MDB_val name = value_of(key);
+    MDB_val data{kChecksumBytes + value.size(), nullptr};
+    const int result = outcome(mdb_cursor_put(cursor_.get(), &name, &data, MDB_RESERVE));
+    if (result != 0) return fail_for_good(result, "put a row");
+    seal_into(data.mv_data, name, value);
+    return {};
+  }
+
+  // Moves to the first row at or behind `key` and counts its page. Returns the bytes its value has
+  // if it is the row of this very key.
+  Result<std::optional<size_t>> seek(const KeyBytes& bytes) {
+    if (failed_) return std::unexpected(*failed_);
+    at_ = decode_key(bytes.data());
+    MDB_val key{};
+    MDB_val value{};
+    const int result = outcome(step_to(bytes, key, value));
+    at_end_ = result == MDB_NOTFOUND;
+    placed_ = result == 0;
+    if (at_end_) return std::nullopt;
+    if (result != 0) return fail_for_good(result, "find a row");
+    if (auto touched = count_touched(value); !touched) return std::unexpected(touched.error());
+    if (key.mv_size != kKeyBytes || std::memcmp(key.mv_data, bytes.data(), kKeyBytes) != 0) {
+      return std::nullopt;
+    }
+    return value.mv_size;
+  }
+
+  // A checkpoint puts rows in their order and most of those there are: the next one that is wanted
+  // is as a rule one of the next there are.
+  int step_to(const KeyBytes& bytes, MDB_val& key, MDB_val& value) {
+    for (unsigned steps = 0; placed_ && steps < kStepsMax; ++steps) {
+      const int result = mdb_cursor_get(cursor_.get(), &key, &value, MDB_NEXT);
+      if (result != 0 || key.mv_size != kKeyBytes) break;
+      const int order = std::memcmp(key.mv_data, bytes.data(), kKeyBytes);
+      if (order == 0) return 0;
+      if (order > 0) break;
+    }
+    key = value_of(bytes);
+    return mdb_cursor_get(cursor_.get(), &key, &value, MDB_SET_RANGE);
+  }
+
+  // A value in the map is on a page that this transaction has not written to yet but is about to:
+  // LMDB will copy that page. One row may thus cost a page, which is what has to be bounded.
+  Status count_touched(const MDB_val& value) {
+    if (!environment_.maps(value.mv_data)) return {};
+    const auto page = reinterpret_cast<uintptr_t>(value.mv_data) / environment_.page_bytes;
+    if (page == last_touched_) return {};
+    last_touched_ = page;
+    ++touched_pages_;
+    // A large value has pages of its own. LMDB frees as many as the first one says.
+    static_cast<void>(*static_cast<const volatile char*>(value.mv_data));
+    if (outcome(0) != 0) return fail_for_good(EIO, "read a row");
+    return {};
+  }
+
+  Status erase_current() {
+    placed_ = false;
+    const int result = outcome(mdb_cursor_del(cursor_.get(), 0));
+    if (result != 0) return fail_for_good(result, "erase a row");
+    return {};
+  }
+
+  // Once a page is lost it is not known what LMDB has made of it.
+  int outcome(int result) const {
+    return environment_.lost_pages.changes() == changes_ ? result : EIO;
+  }
+
+  // A transaction that failed once cannot be committed; every later call repeats the first reason.
+  std::unexpected<Error> fail_for_good(int result, const char* what) {
+    auto failure = environment_.failure(result, what);
+    failed_ = failure.error();
+    if (failed_->code == EIO || failed_->code == kDamaged) environment_.lost_rows.suspect(at_);
+    return failure;
+  }
+
+  void abort() {
+    cursor_.reset();
+    mdb_txn_abort(std::exchange(transaction_, nullptr));
+    environment_.writing.store(false, std::memory_order_release);
+  }
+
+  const EnvironmentUse use_;
+  LmdbEnvironment& environment_;
+  MDB_txn* transaction_;
+  LmdbCursor cursor_;
+  const uint64_t changes_;                      // of the lost pages, when it began
+  std::string scratch_;                         // a row to be put
+  RowKey at_;                                   // where the last call went
+  std::optional<LostRows::Ranges> lost_after_;  // the commit, if it changes them
+  bool placed_ = false;  // the cursor is at a row that was put or found, none was erased since
+  bool at_end_ = false;
+  uintptr_t last_touched_ = 0;
+  uint64_t touched_pages_ = 0;
+  uint64_t new_bytes_ = 0;
+  std::optional<Error> failed_;
+};
+
+class LmdbReadTransaction final : public RowStore::ReadTransaction {
+ public:
+  LmdbReadTransaction(EnvironmentUse use, MDB_txn* transaction)
+      : use_(std::move(use)), environment_(*use_), transaction_(transaction) {}
+  ~LmdbReadTransaction() override { mdb_txn_abort(transaction_); }
+
+  Result<std::optional<RowStore::Row>> get(const RowKey& key) override {
+    const KeyBytes bytes = encode_key(key);
+    MDB_val name = value_of(bytes);
+    MDB_val value{};
+    int result = 0;
+    uint64_t changes = 0;
+    do {
+      changes = environment_.lost_pages.changes();
+      result = mdb_get(transaction_, environment_.rows, &name, &value);
+    } while (result == MDB_NOTFOUND && environment_.lost_pages.changes() != changes);
+    if (result == MDB_NOTFOUND) {
+      if (!environment_.lost_rows.contains(key)) return std::nullopt;
+      return RowStore::Row{key, {}, true};
+    }
+    if (result == 0) return row_of(key, name, value);
+    const auto failure = environment_.failure(result, "get a row");
+    // LMDB takes no more questions in a transaction that has met damage.
+    if (auto renewed = refresh(); !renewed) return std::unexpected(renewed.error());
+    if (failure.error().code != kDamaged) return failure;
+    environment_.lost_rows.suspect(key);
+    return RowStore::Row{key, {}, true};
+  }
+
+  Status scan(const RowKey& from, const std::function<bool(const RowStore::Row&)>& visit) override {
+    const KeyBytes bytes = encode_key(from);
+    const uint64_t changes = environment_.lost_pages.changes();
+    auto cursor = environment_.open_cursor(transaction_, environment_.rows);
+    if (!cursor) return std::unexpected(cursor.error());
+    MDB_val key = value_of(bytes);
+    MDB_val value{};
+    RowKey at = from;
+    int result = mdb_cursor_get(cursor->get(), &key, &value, MDB_SET_RANGE);
+    while (result == 0) {
+      if (key.mv_size != kKeyBytes) return environment_.damage("a row key has a wrong size");
+      const RowKey found = decode_key(key.mv_data);
+      if (!visit_lost(at, found, visit) || !visit(row_of(found, key, value))) return {};
+      at = key_behind(found);
+      result = mdb_cursor_get(cursor->get(), &key, &value, MDB_NEXT);
+    }
+    const bool whole = environment_.lost_pages.changes() == changes;
+    if (result == MDB_NOTFOUND && whole) {
+      visit_lost(at, {UINT16_MAX, UINT16_MAX, UINT64_MAX}, visit);
+      return {};
+    }
+    environment_.lost_rows.suspect(at);
+    cursor->reset();
+    if (auto renewed = refresh(); !renewed) return renewed;
+    return result == MDB_NOTFOUND ? environment_.damage("a page is lost")
+                                  : environment_.failure(result, "scan rows");
+  }
+
+  Result<std::optional<std::string>> get_meta(std::string_view name) override {
+    MDB_val key = value_of(name);
+    MDB_val value{};
+    const int result = mdb_get(transaction_, environment_.meta, &key, &value);
+    if (result == MDB_NOTFOUND) return std::nullopt;
+    if (result != 0) return environment_.failure(result, "get a meta record");
+    const auto bytes = unseal(key, value);
+    if (!bytes) return environment_.damage("a meta record has a wrong checksum");
+    return std::string(*bytes);
+  }
+
+  Status scan_meta(std::string_view prefix,
+                   const std::function<void(std::string_view, std::string_view)>& visit) override {
+    auto cursor = environment_.open_cursor(transaction_, environment_.meta);
+    if (!cursor) return std::unexpected(cursor.error());
+    MDB_val key = value_of(prefix);
+    MDB_val value{};
+    auto step = prefix.empty() ? MDB_FIRST : MDB_SET_RANGE;
+    for (;; step = MDB_NEXT) {
+      const int result = mdb_cursor_get(cursor->get(), &key, &value, step);
+      if (result == MDB_NOTFOUND) return {};
+      if (result != 0) return environment_.failure(result, "scan meta records");
+      if (!view_of(key).starts_with(prefix)) return {};
+      const auto bytes = unseal(key, value);
+      if (!bytes) return environment_.damage("a meta record has a wrong checksum");
+      visit(view_of(key), *bytes);
+    }
+  }
+
+  Status refresh() override {
+    mdb_txn_reset(transaction_);
+    const int result = mdb_txn_renew(transaction_);
+    if (result != 0) return environment_.failure(result, "renew a read transaction");
+    return {};
+  }
+
+ private:
+  // Tells of lost rows as of one damaged one between two that are there. False: enough.
+  bool visit_lost(const RowKey& from, const RowKey& until,
+                  const std::function<bool(const RowStore::Row&)>& visit) const {
+    const auto lost = environment_.lost_rows.first(from, until);
+    return !lost || visit({*lost, {}, true});
+  }
+
+  // The map has no read-ahead, so each page of a large value would take a read of its own.
+  void read_ahead(const MDB_val& value) const {
+    const size_t offset = reinterpret_cast<uintptr_t>(value.mv_data) % environment_.page_bytes;
+    ::madvise(static_cast<char*>(value.mv_data) - offset, offset + value.mv_size, MADV_WILLNEED);
+  }
+
+  RowStore::Row row_of(const RowKey& key, const MDB_val& name, const MDB_val& value) const {
+    if (value.mv_size > kReadAheadBytes) read_ahead(value);
+    const auto bytes = unseal(name, value);
+    if (!bytes) environment_.lost_rows.suspect(key);
+    return {key, bytes.value_or(std::string_view()), !bytes.has_value()};
+  }
+
+  const EnvironmentUse use_;
+  LmdbEnvironment& environment_;
+  MDB_txn* transaction_;
+};
+
+Result<std::unique_ptr<LmdbWriteTransaction>> begin_change(EnvironmentUse use) {
+  LmdbEnvironment& environment = *use;
+  // LMDB would wait for the other writer, for ever if that is the same thread.
+  if (environment.writing.exchange(true, std::memory_order_acquire)) {
+    return environment.failure(EBUSY, "begin a second write transaction");
+  }
+  environment.lost_pages.restore();
+  MDB_txn* transaction = nullptr;
+  const int result = mdb_txn_begin(environment.handle.get(), nullptr, 0, &transaction);
+  if (result != 0) {
+    environment.writing.store(false, std::memory_order_release);
+    return environment.failure(result, "begin a write transaction");
+  }
+  auto cursor = environment.open_cursor(transaction, environment.rows);
+  if (!cursor) {
+    mdb_txn_abort(transaction);
+    environment.writing.store(false, std::memory_order_release);
+    return std::unexpected(cursor.error());
+  }
+  return std::make_unique<LmdbWriteTransaction>(std::move(use), transaction, std::move(*cursor));
+}
+
+Result<std::unique_ptr<LmdbReadTransaction>> begin_reading(EnvironmentUse use) {
+  MDB_txn* transaction = nullptr;
+  const int result = mdb_txn_begin(use->handle.get(), nullptr, MDB_RDONLY, &transaction);
+  if (result != 0) return use->failure(result, "begin a read transaction");
+  return std::make_unique<LmdbReadTransaction>(std::move(use), transaction);
+}
+
+Status note_lost(const EnvironmentUse& use, const LostRows::Ranges& ranges) {
+  use->lost_rows.set(ranges);
+  auto writing = begin_change(use);
+  if (!writing) return std::unexpected(writing.error());
+  if (auto put = (*writing)->put_meta(LostRows::kRecord, LostRows::encode(ranges)); !put) {
+    return put;
+  }
+  return (*writing)->commit();
+}
+
+// Replaces the lost pages that were met, or no row around them could be written.
+Status mend(const EnvironmentUse& use) {
+  LmdbEnvironment& environment = *use;
+  const std::set<RowKey> suspects = environment.lost_rows.take_suspects();
+  if (suspects.empty() || environment.writing) return {};
+  environment.lost_pages.restore();  // they may be readable again
+  LmdbTree tree(environment);
+  if (auto extended = environment.extend_to_last_page(); !extended) return extended;
+  if (auto opened = tree.open(); !opened) return opened;
+  std::map<uint64_t, LmdbTree::Leaf> lost;
+  LostRows::Ranges ranges = environment.lost_rows.ranges();
+  for (const RowKey& key : suspects) {
+    if (auto mended = tree.mend_value(key); !mended) return mended;
+    for (const LmdbTree::Leaf& leaf : tree.lost_leaves(key)) {
+      if (lost.emplace(leaf.page, leaf).second) ranges = LostRows::with(ranges, leaf.rows);
+    }
+  }
+  if (lost.empty()) return {};
+  spdlog::error("{} pages of the row store in {} cannot be read: their keys are damaged",
+                lost.size(), environment.directory);
+  // First of all, or their rows would be absent after a crash.
+  if (auto noted = note_lost(use, ranges); !noted) return noted;
+  for (const auto& [page, leaf] : lost) {
+    if (auto replaced = tree.replace(leaf); !replaced) return replaced;
+  }
+  return {};
+}
+
+Status load_lost(const EnvironmentUse& use) {
+  const auto reading = begin_reading(use);
+  if (!reading) return std::unexpected(reading.error());
+  const auto record = (*reading)->get_meta(LostRows::kRecord);
+  if (!record) return std::unexpected(record.error());
+  auto lost = LostRows::decode(record->value_or(""));
+  if (!lost) return use->damage("the list of lost rows is malformed");
+  use->lost_rows.set(*std::move(lost));
+  return {};
+}
+
+// After a write of its first pages has failed LMDB refuses everything until it is opened anew. That
+// has to wait for the transactions under way: two environments of one file would take each other's
+// readers for dead, and write over what they read.
+class LmdbRowStore final : public RowStore {
+ public:
+  explicit LmdbRowStore(Options options) : options_(std::move(options)) {}
+
+  Status open() {
+    auto opened = std::make_shared<LmdbEnvironment>();
+    if (auto status = opened->open(options_); !status) return status;
+    if (auto loaded = load_lost(opened); !loaded) return loaded;
+    environment_ = std::move(opened);
+    return {};
+  }
+
+  Result<std::unique_ptr<WriteTransaction>> begin_write() override {
+    const auto environment = use();
+    if (!environment) return std::unexpected(environment.error());
+    if (auto mended = mend(*environment); !mended) return std::unexpected(mended.error());
+    return begin_change(*environment);
+  }
+
+  Result<std::unique_ptr<ReadTransaction>> begin_read() override {
+    auto environment = use();
+    if (!environment) return std::unexpected(environment.error());
+    return begin_reading(*std::move(environment));
+  }
+
+  Statistics statistics() const override {
+    const std::lock_guard lock(mutex_);
+    return environment_ == nullptr ? Statistics() : environment_->statistics();
+  }
+
+ private:
+  static constexpr std::chrono::seconds kPatience{1};
+
+  Result<EnvironmentUse> use() {
+    std::unique_lock lock(mutex_);
+    if (environment_ != nullptr && environment_->broken) {
+      const auto unused = [this] { return uses_ == 0; };
+      if (!ended_.wait_for(lock, kPatience, unused)) {
+        return environment_->failure(EAGAIN, "open the row store anew");
+      }
+      if (environment_ != nullptr && environment_->broken) environment_.reset();
+    }
+    if (environment_ == nullptr) {
+      if (auto opened = open(); !opened) return std::unexpected(opened.error());
+      spdlog::info("The row store in {} was opened anew", options_.directory);
+    }
+    ++uses_;
+    return EnvironmentUse(environment_.get(), [this](LmdbEnvironment*) {
+      const std::lock_guard ending(mutex_);
+      if (--uses_ == 0) ended_.notify_all();
+    });
+  }
+
+  const Options options_;
+  mutable std::mutex mutex_;
+  std::condition_variable ended_;
+  unsigned uses_ = 0;
+  std::shared_ptr<LmdbEnvironment> environment_;  // none: it could not be opened anew yet
+};
+
+}  // namespace
+
+Result<std::unique_ptr<RowStore>> RowStore::open(const Options& options) {
+  auto store = std::make_unique<LmdbRowStore>(options);
+  if (auto opened = store->open(); !opened) return std::unexpected(opened.error());
+  return store;
+}
+
+}  // namespace quorate::storage

@@ -1,0 +1,74 @@
+// CheckpointBatch: rows that a checkpoint has copied, to be written together with the clocks and
+// counts of their slots (checkpointer.h). Thread: the shard's, and the checkpoint thread while it
+// writes.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "quorate/runtime/error.h"
+#include "quorate/storage/lmdb/row_store.h"
+#include "quorate/storage/value/entry_codec.h"
+
+namespace quorate::storage {
+
+struct CheckpointBatch {
+  struct Row {
+    RowKey key;
+    size_t offset = 0, bytes = 0;  // no bytes: the row goes
+  };
+  struct Meta {
+    std::string name, value;
+    size_t rows_end = 0;  // the rows before it belong to its slot or earlier ones
+  };
+  struct Stale {
+    RowKey of;              // (slot, db) whose rows predate a flush
+    size_t rows_begin = 0;  // to be erased before this row
+  };
+  struct Removed {
+    uint16_t slot = 0, db = 0;
+    std::string key;
+  };
+  // `full_bytes`: at which size it is written.
+  explicit CheckpointBatch(uint64_t full_bytes);
+
+  const uint64_t transaction_bytes;  // of dirty pages
+  RowBytes bytes;
+  std::vector<Row> rows;
+  std::vector<Meta> meta;
+  std::vector<Stale> stale;
+  std::vector<Removed> removed;  // tombstones to forget after the commit
+  std::vector<uint16_t> swept;   // complete slots whose unused segments are to be erased
+  bool sweep_failed = false;
+  uint64_t journal_position = 0;  // what must be synced before
+  unsigned slots_end = 0;         // slots below are complete
+  uint64_t disk_bytes_used = 0;   // after the commit
+  bool last = false;
+
+  // The row has the bytes from `begin` to the end.
+  void end_row(const RowKey& key, size_t begin) {
+    rows.push_back({key, begin, bytes.size() - begin});
+  }
+  void add_row(const RowKey& key, std::string_view value) {
+    bytes.insert(bytes.end(), value.begin(), value.end());
+    end_row(key, bytes.size() - value.size());
+  }
+  bool empty() const { return meta.empty() && swept.empty(); }
+  uint64_t memory_bytes() const {
+    return bytes.size() + rows.size() * sizeof(Row) + removed.size() * sizeof(Removed);
+  }
+  // For the next one, which is about as large: fresh memory costs a fault for each of its pages.
+  void clear();
+  // One or several transactions, none of which parts a slot's rows from its records. May be
+  // repeated.
+  runtime::Status write(RowStore& store);
+
+ private:
+  runtime::Status write_rows(RowStore::WriteTransaction& to, size_t& row, size_t& stale_done,
+                             size_t rows_end) const;
+};
+
+}  // namespace quorate::storage

@@ -1,0 +1,596 @@
+#include "storage/store/checkpointer.h"
+
+#include <algorithm>
+#include <boost/container/static_vector.hpp>
+#include <spdlog/spdlog.h>
+#include <utility>
+
+#include "quorate/runtime/mutants.h"
+#include "quorate/storage/compression/compressor.h"
+#include "quorate/storage/store/cache_budget.h"
+#include "quorate/storage/store/commit_records.h"
+#include "quorate/storage/table/table_run.h"
+
+#include "storage/store/checkpoint_batch.h"
+#include "storage/store/segment_pager.h"
+#include "storage/store/segment_rows.h"
+#include "storage/store/shard_store_spot.h"
+#include "storage/value/terse_collection.h"
+
+namespace quorate::storage {
+namespace {
+
+constexpr size_t kEntriesPerSlice = 256;
+// See residency.cc.
+constexpr uint64_t kSliceUs = 1000;
+constexpr size_t kEntriesPerLook = 16;
+constexpr int kEntryLines = 4;  // header, key and a payload of a hundred bytes, wherever it begins
+// By how much a slot that is taken in one turn may exceed a batch.
+constexpr uint64_t kWholeSlotBytes = 4ull << 20;
+constexpr uint64_t kSegmentsPerLarge = 4;  // of StoreSettings::large_collection_bytes
+constexpr size_t kSlotsPerSlice = 1024;
+constexpr uint64_t kRetryUs = 1'000'000;
+constexpr uint64_t kHeldUs = 200;  // after which a slot that an operation holds is looked at again
+constexpr unsigned kLooksMax = 100;
+// Over how much of the journal's growth from one to the next a checkpoint is spread, and over how
+// long at most.
+constexpr uint64_t kSpreadPercent = 75;
+constexpr uint64_t kSpreadUs = 10'000'000;
+
+void note_row_expiry(SlotCounts& counts, Entry* entry, bool expires) {
+  if (entry->row_expires() == expires) return;
+  counts.volatile_on_disk += expires ? 1 : UINT32_MAX;  // one more or, modulo 2^32, one less
+  entry->set_row_expires(expires);
+}
+
+void note_row_tombstone(SlotCounts& counts, Entry* entry, bool tombstone) {
+  if (entry->row_tombstone() == tombstone) return;
+  counts.tombstones_on_disk += tombstone ? 1 : UINT32_MAX;  // as above
+  entry->set_row_tombstone(tombstone);
+}
+
+// The entry has a row in the batch.
+void note_row(SlotCounts& counts, Entry* entry) {
+  if (!entry->stored()) {
+    ++counts.on_disk;
+    entry->set_stored(true);
+  }
+  note_row_expiry(counts, entry, entry->expiry_ms() != 0);
+  note_row_tombstone(counts, entry, entry->form() == Form::tombstone);
+}
+
+}  // namespace
+
+Checkpointer::Checkpointer(ShardStore& store, runtime::Executor& thread)
+    : store_(store), thread_(thread) {}
+Checkpointer::~Checkpointer() = default;
+
+bool Checkpointer::due() const {
+  if (running_) return false;
+  const uint64_t written = store_.journal().end_position() - journal_start_;
+  const uint64_t disk_max = store_.settings_.disk_bytes_max;
+  // Only when rows are gone is it known that there is room again.
+  const bool rested = store_.loop_.clock().monotonic_us() >= started_us_ + kRetryUs;
+  if (disk_max != 0 && store_.disk_bytes_used_ > disk_max && written != 0 && rested) return true;
+  return std::max(written, compressed_bytes_) >= store_.checkpoint_journal_bytes() ||
+         has_too_much_dirty() ||
+         (is_cache(store_.settings_) &&
+          new_tombstone_bytes() > CacheBudget(store_).tombstones_per_checkpoint());
+}
+
+uint64_t Checkpointer::new_tombstone_bytes() const {
+  const uint64_t bytes = store_.table_.tally().tombstone_bytes;
+  return bytes - std::min(bytes, saved_tombstone_bytes_);
+}
+
+void Checkpointer::note_released(const Entry& tombstone) {
+  saved_tombstone_bytes_ -= std::min(saved_tombstone_bytes_, tombstone.memory_bytes());
+}
+
+// Dirty entries cannot be demoted. That does not matter to a cache that has no need to demote, and
+// the later it saves a key, the more likely the key is gone by then.
+bool Checkpointer::has_too_much_dirty() const {
+  if (store_.dirty_bytes() < store_.checkpoint_dirty_bytes()) return false;
+  if (!is_cache(store_.settings_)) return true;
+  const CacheBudget budget(store_);
+  return budget.keys_overflow() || budget.is_exhausted();
+}
+
+void Checkpointer::start(std::function<void()> done) {
+  if (running_) {
+    again_ = again_ || done != nullptr;
+    if (done) done_next_.push_back(std::move(done));
+  } else {
+    if (done) done_.push_back(std::move(done));
+    begin();
+  }
+  hurry_ = true;
+  end_rest();
+}
+
+void Checkpointer::end_turn() {
+  saved_tombstone_bytes_ = std::min(saved_tombstone_bytes_, store_.table_.tally().tombstone_bytes);
+  if (due()) return begin();
+  if (pause_ != nullptr && !ahead()) end_rest();
+}
+
+void Checkpointer::end_rest() {
+  if (pause_ == nullptr) return;
+  pause_.reset();
+  store_.loop_.post([this] { go_on(); });  // after this turn's replies
+}
+
+bool Checkpointer::hurried() const {
+  if (is_cache(store_.settings_) &&
+      new_tombstone_bytes() > CacheBudget(store_).tombstone_allowance()) {
+    return true;
+  }
+  return hurry_ || has_too_much_dirty() || !store_.journal().accepts_writes();  // until segments go
+}
+
+// How long after its begin the checkpoint may be where it is, if nothing is written meanwhile.
+uint64_t Checkpointer::due_after_us() const {
+  return kSpreadUs / 100 * std::min<uint64_t>(taken_bytes_ * 100 / dirty_bytes_, 100);
+}
+
+bool Checkpointer::ahead() const {
+  if (hurried() || large_) return false;
+  const auto written = static_cast<double>(store_.journal().end_position() - journal_start_);
+  const double taken =
+      std::min(static_cast<double>(taken_bytes_) / static_cast<double>(dirty_bytes_), 1.0);
+  if (written >= taken * static_cast<double>(journal_bytes_)) return false;
+  return store_.loop_.clock().monotonic_us() < started_us_ + due_after_us();
+}
+
+void Checkpointer::begin() {
+  running_ = true;
+  hurry_ = false;
+  generation_ = (generation_ + 1) % Entry::kGenerations;
+  journal_start_ = store_.journal().end_position();
+  compressed_bytes_ = 0;
+  started_us_ = store_.loop_.clock().monotonic_us();
+  store_.statistics_.checkpoint_rows_last = 0;
+  dirty_bytes_ = std::max<uint64_t>(store_.dirty_bytes(), 1);
+  taken_bytes_ = 0;
+  journal_bytes_ = store_.checkpoint_journal_bytes() / 100 * kSpreadPercent;
+  slot_ = store_.shape().shard;
+  committed_slot_ = 0;
+  db_ = 0;
+  hash_ = touch_hash_ = 0;
+  touch_db_ = 0;
+  slot_touched_ = in_parts_ = false;
+  clock_.clear();
+  large_.reset();
+  abandonments_ = 0;
+  sweeps_all_ = std::exchange(sweeps_all_next_, false);
+  batch_ = std::make_shared<CheckpointBatch>(batch_bytes());
+  for (auto& [name, value] : store_.commit_records().take_for_checkpoint()) {
+    batch_->meta.push_back({std::move(name), std::move(value), 0});
+  }
+  store_.loop_.post([this] { slice(); });
+}
+
+// The keys of a cache take all of its limit. A batch, and LMDB's copy of it, come on top.
+uint64_t Checkpointer::batch_bytes() const {
+  constexpr uint64_t kOfCacheDivisor = 128, kOfCacheMin = 512u << 10;
+  const uint64_t bytes = store_.checkpoint_batch_bytes();
+  if (!is_cache(store_.settings_)) return bytes;
+  return std::min(bytes, std::max(store_.memory_bytes_max() / kOfCacheDivisor, kOfCacheMin));
+}
+
+bool Checkpointer::full() const { return batch_->memory_bytes() >= batch_bytes(); }
+
+// Only a backlog that shares its row with another key is read from disk.
+void Checkpointer::slice() {
+  try {
+    walk();
+  } catch (const UnreadableSegment& error) {
+    in_parts_ = true;
+    fail(error.what(), [this] { slice(); });
+  }
+}
+
+void Checkpointer::walk() {
+  waits_for_slot_ = false;
+  size_t budget = kEntriesPerSlice;
+  slice_until_us_ = store_.loop_.turn_us() + kSliceUs;
+  for (size_t slots = 0; slots < kSlotsPerSlice && budget > 0; ++slots) {
+    if (slot_ >= object::kSlots) {
+      batch_->last = true;
+      return send();
+    }
+    if (is_held(static_cast<uint16_t>(slot_))) return wait_for_slot();
+    if (large_ && !copy_large()) {
+      if (full()) save_counts(static_cast<uint16_t>(slot_));  // rows commit with a record
+      break;
+    }
+    if (!touch_slot(static_cast<uint16_t>(slot_))) break;
+    if (!walk_slot(static_cast<uint16_t>(slot_), budget)) break;
+    next_slot();
+    if (full()) return send();
+  }
+  if (full()) return send();
+  store_.loop_.post([this] { slice(); });
+}
+
+void Checkpointer::wait_for_slot() {
+  waits_for_slot_ = true;
+  retry_ = store_.loop_.start_timer(kHeldUs, 0, [this] { slice(); });
+  if (++looks_ <= kLooksMax || asked_ || !store_.take_turn_) return;
+  asked_ = true;
+  store_.take_turn_(static_cast<uint16_t>(slot_), [this] {
+    if (waits_for_slot_) {  // else it was free for a moment
+      retry_.reset();
+      slice();
+    }
+    asked_ = false;  // not before: who has the slot's gate open may still pin it
+  });
+}
+
+// An operation may have changed the slot. Its rows must not be on disk before it is done; but it is
+// done only when the journal has it, which may need this checkpoint.
+bool Checkpointer::is_held(uint16_t slot) const {
+  if (!store_.journal().accepts_writes()) return false;
+  return store_.pinned(slot) || store_.part_.operation != 0;
+}
+
+// Brings back into memory what a slot that will be taken in one turn has there, over several turns
+// if need be. True when it is done.
+bool Checkpointer::touch_slot(uint16_t slot) {
+  if (hash_ != 0 || db_ != 0 || !is_small(slot)) return true;
+  boost::container::static_vector<const Entry*, kEntriesPerLook> coming;
+  const auto touch_all = [&coming] {
+    for (const Entry* entry : coming) entry->touch_memory();
+    coming.clear();
+  };
+  for (; touch_db_ < store_.shape().databases; ++touch_db_, touch_hash_ = 0) {
+    if (!store_.table_.has_database(touch_db_)) continue;
+    if (std::as_const(store_.table_).counts(touch_db_, slot).dirty == 0) continue;
+    const bool complete =
+        store_.table_.visit_slot(touch_db_, slot, touch_hash_, [&](uint64_t hash, Entry* entry) {
+          if (coming.size() == coming.capacity()) {
+            touch_all();
+            if (hash != touch_hash_ && store_.loop_.turn_us() > slice_until_us_) {
+              touch_hash_ = hash;
+              return false;
+            }
+          }
+          prefetch_lines(entry, kEntryLines);
+          coming.push_back(entry);
+          return true;
+        });
+    touch_all();
+    if (!complete) return false;
+  }
+  return true;
+}
+
+// True when the whole slot is in the batch, false when the budget or the batch was full before.
+bool Checkpointer::walk_slot(uint16_t slot, size_t& budget) {
+  if (db_ == 0 && hash_ == 0 && clock_.empty() && store_.clocks().changed(slot)) {
+    note_clock(slot);
+    store_.clocks_.mark_saved(slot);
+  }
+  const unsigned databases = store_.shape().databases;
+  if (db_ == 0 && hash_ == 0) whole_ = is_small(slot);
+  for (; db_ < databases; ++db_, hash_ = 0) {
+    if (!store_.table_.has_database(db_)) continue;
+    SlotCounts& counts = store_.table_.counts(db_, slot);
+    if (counts.rows_stale) {
+      batch_->stale.push_back({{slot, db_, 0}, batch_->rows.size()});
+      counts.rows_stale = false;
+      slot_touched_ = true;
+    }
+    slot_touched_ = slot_touched_ || store_.flushes_to_save(slot, db_);
+    if (counts.dirty == 0 && hash_ == 0) continue;
+    slot_touched_ = true;
+    if (!walk_database(slot, db_, budget)) {
+      in_parts_ = true;
+      set_rows_ahead(slot, true);
+      save_counts(slot);
+      return false;
+    }
+  }
+  set_rows_ahead(slot, in_parts_);
+  if (slot_touched_) save_counts(slot);
+  if (slot_touched_ || sweeps_all_) batch_->swept.push_back(slot);
+  if (!clock_.empty()) {
+    if (runtime::mutant(runtime::Mutant::clock_without_rows)) {
+      note_clock(slot);
+    }
+    batch_->meta.push_back({clock_record_name(slot), clock_, batch_->rows.size()});
+  }
+  return true;
+}
+
+void Checkpointer::note_clock(uint16_t slot) {
+  const SlotClocks& clocks = store_.clocks();
+  clock_.clear();
+  encode_clock(clocks.clock(slot), clocks.forgotten(slot), clock_, clocks.ranges(slot));
+}
+
+bool Checkpointer::is_small(uint16_t slot) const {
+  uint64_t entries = 0;
+  for (unsigned db = 0; db < store_.shape().databases; ++db) {
+    const SlotCounts& counts = std::as_const(store_.table_).counts(static_cast<uint16_t>(db), slot);
+    if (counts.dirty != 0) entries += counts.resident;
+  }
+  return entries <= store_.settings_.checkpoint_whole_slot_keys;
+}
+
+bool Checkpointer::walk_database(uint16_t slot, uint16_t db, size_t& budget) {
+  std::vector<Entry*> group;  // the entries of one hash
+  uint64_t group_hash = 0;
+  const auto take = [&](uint64_t hash, Entry* entry) {
+    if (!group.empty() && hash != group_hash) {
+      if (!take_group(slot, db, group_hash, group)) return false;
+      group.clear();
+      if ((budget == 0 && !whole_) || batch_->memory_bytes() >= batch_bytes() + kWholeSlotBytes) {
+        hash_ = hash;
+        return false;
+      }
+    }
+    group_hash = hash;
+    group.push_back(entry);
+    if (budget > 0) --budget;
+    if (!whole_ && budget % kEntriesPerLook == 0 && store_.loop_.turn_us() > slice_until_us_)
+      budget = 0;
+    return true;
+  };
+  // Entries on their way from memory.
+  boost::container::static_vector<std::pair<uint64_t, Entry*>, kEntriesPerLook> coming;
+  const auto take_all = [&] {
+    for (const auto& [hash, entry] : coming) {
+      if (!take(hash, entry)) return false;
+    }
+    coming.clear();
+    return true;
+  };
+  const bool visited = store_.table_.visit_slot(db, slot, hash_, [&](uint64_t hash, Entry* entry) {
+    if (coming.size() == coming.capacity() && !take_all()) return false;
+    if (!whole_) prefetch_lines(entry, kEntryLines);  // else touch_slot() has
+    coming.emplace_back(hash, entry);
+    return true;
+  });
+  if (!visited || !take_all()) return false;
+  return group.empty() || take_group(slot, db, group_hash, group);
+}
+
+// False if it is a large collection, which copy_large() takes.
+bool Checkpointer::take_group(uint16_t slot, uint16_t db, uint64_t hash,
+                              const std::vector<Entry*>& group) {
+  bool dirty = false;
+  for (const Entry* entry : group) dirty = dirty || entry->dirty();
+  if (!dirty) return true;
+  if (group.size() == 1 && is_large(*group.front())) {
+    large_ = Large{{slot, db, hash}, std::string(group.front()->key())};
+    hash_ = hash;
+    return false;
+  }
+  for (Entry* entry : group) {
+    const Collection* const elements = entry->collection();
+    if (elements == nullptr || elements->segments() == nullptr) continue;
+    hash_ = hash;  // where the walk goes on if this throws
+    store_.pager_->unsegment({entry->key(), hash, slot, db}, entry);
+  }
+  SlotCounts& counts = store_.table_.counts(db, slot);
+  counts.rows_shared = counts.rows_shared || group.size() > 1;
+  CheckpointBatch::Row row{{slot, db, hash}, batch_->bytes.size(), 0};
+  for (Entry* entry : group) {
+    mark_taken(counts, entry);
+    if (entry->form() == Form::tombstone && !store_.keeps(slot, *entry)) {
+      // It stays `stored` until the commit: the row is there to be read until then.
+      if (entry->stored()) --counts.on_disk;
+      note_row_expiry(counts, entry, false);
+      note_row_tombstone(counts, entry, false);
+      batch_->removed.push_back({slot, db, std::string(entry->key())});
+      continue;
+    }
+    note_row(counts, entry);
+    if (batch_->bytes.size() == row.offset) append_row_header(batch_->bytes);
+    const EntryState state = entry->state();
+    append_row_entry(batch_->bytes, entry->key(),
+                     is_terse(state) ? store_.dictionaries_->plain(state, expanded_) : state);
+    pack({entry->key(), hash, slot, db}, entry);
+  }
+  row.bytes = batch_->bytes.size() - row.offset;
+  batch_->rows.push_back(row);
+  return true;
+}
+
+void Checkpointer::mark_taken(SlotCounts& counts, Entry* entry) {
+  if (!entry->dirty()) return;
+  const uint64_t dirty_bytes = store_.dirty_bytes();
+  store_.unmark_dirty(counts, entry);
+  taken_bytes_ += dirty_bytes - store_.dirty_bytes();
+  entry->set_generation(generation_);
+}
+
+bool Checkpointer::is_large(const Entry& entry) const {
+  return entry.collection() != nullptr && store_.is_large(*entry.collection());
+}
+
+// Copies more of the collection; true when nothing is left to copy. What is changed meanwhile the
+// journal says, too, behind the slot's clock: recovery replays it, and the key is dirty again.
+bool Checkpointer::copy_large() {
+  Large& large = *large_;
+  const object::Key key{large.key, large.row.hash, large.row.slot, large.row.db};
+  Entry* const entry = store_.find(key);
+  Collection* const elements = entry == nullptr ? nullptr : entry->collection();
+  // After a flush the walk must first erase the old rows.
+  SlotCounts& counts = store_.counts(key);
+  if (elements == nullptr || counts.rows_stale ||
+      (large.writer && !large.writer->is_of(elements))) {
+    abandon_large();
+    return true;
+  }
+  const uint64_t large_bytes = std::max(store_.settings_.large_collection_bytes, kSegmentsPerLarge);
+  if (!large.writer) {
+    mark_taken(counts, entry);
+    store_.resize(key, entry, [&] {
+      large.writer.emplace(key, *elements, store_.random_.next(), large_bytes / kSegmentsPerLarge);
+    });
+    store_.pager_->note(*elements);
+  }
+  // A key that is replaced faster than it is saved gets longer turns, until one is enough.
+  const unsigned doublings = abandoned_ == large.row ? std::min(3 * abandonments_, 30U) : 0;
+  bool complete = false;
+  store_.resize(key, entry, [&] {
+    complete =
+        large.writer->write_some(*elements, large_bytes << doublings, store_.commits_ + 1, *batch_);
+  });
+  if (!complete) return false;
+  const std::string payload = encode_segment_head(*elements);
+  const size_t begin = batch_->bytes.size();
+  append_row_header(batch_->bytes);
+  append_row_entry(batch_->bytes, key.name,
+                   {Form::collection, entry->dot(), entry->hlc(), entry->expiry_ms(), payload});
+  batch_->end_row(large.row, begin);
+  note_row(counts, entry);
+  hash_ = large.row.hash + 1;
+  large_.reset();
+  return true;
+}
+
+// The collection is gone: the walk goes on with what the key is now.
+void Checkpointer::abandon_large() {
+  abandonments_ = std::exchange(abandoned_, large_->row) == large_->row ? abandonments_ + 1 : 1;
+  large_.reset();
+}
+
+// Lets the entry that was appended last keep its collection as it stands there, if it is small.
+void Checkpointer::pack(const object::Key& key, Entry* entry) {
+  const Collection* const elements = entry->collection();
+  if (elements == nullptr || !elements->may_be_packed()) return;
+  const size_t bytes = elements->encoded_bytes();
+  store_.pack(key, entry, {batch_->bytes.data() + batch_->bytes.size() - bytes, bytes});
+}
+
+void Checkpointer::save_counts(uint16_t slot) {
+  std::vector<SavedCounts> saved;
+  const auto databases = static_cast<uint16_t>(store_.shape().databases);
+  for (uint16_t db = 0; db < databases; ++db) {
+    if (!store_.table_.has_database(db)) continue;
+    const SlotCounts& counts = store_.table_.counts(db, slot);
+    object::CausalContext flushed = store_.flushed_context(slot, db);
+    if (counts.on_disk == 0 && flushed.empty()) continue;
+    saved.push_back({db, counts.on_disk, std::min(counts.volatile_on_disk, counts.on_disk),
+                     counts.next_expiry_ms, counts.rows_ahead, counts.rows_shared,
+                     std::min(counts.tombstones_on_disk, counts.on_disk), std::move(flushed),
+                     store_.keys_see_ahead(slot, db)});
+  }
+  batch_->meta.push_back({count_record_name(slot), encode_counts(saved), batch_->rows.size()});
+}
+
+void Checkpointer::set_rows_ahead(uint16_t slot, bool ahead) {
+  const auto databases = static_cast<uint16_t>(store_.shape().databases);
+  for (uint16_t db = 0; db < databases; ++db) {
+    if (store_.table_.has_database(db)) store_.table_.counts(db, slot).rows_ahead = ahead;
+  }
+}
+
+void Checkpointer::next_slot() {
+  slot_ += store_.shape().shards;
+  db_ = 0;
+  hash_ = touch_hash_ = 0;
+  touch_db_ = 0;
+  slot_touched_ = in_parts_ = false;
+  looks_ = 0;
+  clock_.clear();
+}
+
+void Checkpointer::send() {
+  batch_->slots_end = std::min<unsigned>(slot_, object::kSlots);
+  batch_->journal_position = store_.journal().end_position();
+  memory_bytes_ = batch_->memory_bytes();
+  store_.statistics_.checkpoint_rows_last += batch_->rows.size();
+  if (batch_->empty()) return committed({});
+  // The rows say what the journal's end says: they must not be on disk before it is.
+  if (runtime::mutant(runtime::Mutant::checkpoint_ahead)) return transact();
+  waiting_for_sync_ = true;
+  store_.when_synced(batch_->journal_position, [this] { transact(); });
+}
+
+void Checkpointer::transact() {
+  waiting_for_sync_ = false;
+  thread_.post([this, batch = batch_, &rows = store_.rows_, &loop = store_.loop_,
+                compressor = store_.compressor_] {
+    runtime::Status status;
+    if (compressor != nullptr) status = compressor->dictionaries().save(rows);
+    if (status) status = batch->write(rows);
+    loop.post([this, status = std::move(status)]() mutable { committed(std::move(status)); });
+  });
+}
+
+void Checkpointer::fail(const std::string& reason, std::function<void()> retry) {
+  if (!std::exchange(failing_, true)) {
+    spdlog::warn("Checkpoint of shard {} failed, trying again: {}", store_.shape().shard, reason);
+  }
+  refusal_ = "the checkpoint cannot be written and too much waits for it: " + reason;
+  ++store_.statistics_.checkpoint_failures;
+  retry_ = store_.loop_.start_timer(kRetryUs, 0, std::move(retry));
+}
+
+void Checkpointer::committed(runtime::Status status) {
+  if (!status) return fail(status.error().message, [this] { transact(); });
+  if (failing_) spdlog::info("Checkpoint of shard {} goes on", store_.shape().shard);
+  failing_ = false;
+  ++store_.commits_;
+  if (!batch_->stale.empty()) ++store_.flushes_;
+  sweeps_all_next_ = sweeps_all_next_ || batch_->sweep_failed;
+  committed_slot_ = batch_->slots_end;
+  if (batch_->disk_bytes_used != 0) store_.disk_bytes_used_ = batch_->disk_bytes_used;
+  forget_tombstones();
+}
+
+void Checkpointer::go_on() {
+  const auto rest = std::move(pause_);  // which may be calling
+  if (batch_->last) return finish();
+  batch_->clear();
+  memory_bytes_ = 0;
+  if (ahead()) {
+    const uint64_t passed_us = store_.loop_.clock().monotonic_us() - started_us_;
+    pause_ = store_.loop_.start_timer(due_after_us() - passed_us, 0, [this] { go_on(); });
+    return;
+  }
+  slice();
+}
+
+// The rows of the batch's tombstones are gone now. A key that was written again meanwhile has no
+// row.
+void Checkpointer::forget_tombstones() {
+  auto& removed = batch_->removed;
+  for (size_t budget = kEntriesPerSlice; budget > 0 && !removed.empty(); --budget) {
+    const CheckpointBatch::Removed& of = removed.back();
+    const object::Key key{of.key, object::key_hash(of.key, store_.shape().hash_seed), of.slot,
+                          of.db};
+    if (Entry* entry = store_.find(key)) {  // none: flushed
+      entry->set_stored(false);
+      if (entry->form() == Form::tombstone && store_.keeps(of.slot, *entry)) {
+        store_.mark_dirty(store_.counts(key), entry);  // there are replicas now, or it is another
+      } else if (entry->form() == Form::tombstone) {
+        if (entry->dirty()) store_.unmark_dirty(store_.counts(key), entry);
+        store_.table_.erase(key, entry);
+      }
+    }
+    removed.pop_back();
+  }
+  if (removed.empty()) return go_on();
+  store_.loop_.post([this] { forget_tombstones(); });
+}
+
+void Checkpointer::finish() {
+  running_ = false;
+  batch_.reset();
+  memory_bytes_ = 0;
+  saved_tombstone_bytes_ = store_.table_.tally().tombstone_bytes;
+  StoreStatistics& statistics = store_.statistics_;
+  ++statistics.checkpoints_completed;
+  statistics.checkpoint_us_last = store_.loop_.clock().monotonic_us() - started_us_;
+  statistics.checkpoint_completed_ms = store_.now_ms();
+  store_.journal().remove_before(journal_start_);
+  for (auto& done : std::exchange(done_, std::exchange(done_next_, {}))) done();
+  if (std::exchange(again_, false) && !running_) start(nullptr);
+}
+
+}  // namespace quorate::storage

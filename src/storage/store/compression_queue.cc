@@ -1,0 +1,300 @@
+#include "storage/store/compression_queue.h"
+
+#include <algorithm>
+#include <boost/container/static_vector.hpp>
+#include <numeric>
+#include <utility>
+
+#include "storage/store/checkpointer.h"
+#include "storage/value/terse_collection.h"
+
+namespace quorate::storage {
+namespace {
+
+constexpr size_t kValuesPerBatch = 256;
+constexpr size_t kBatchBytes = 256u << 10;
+constexpr size_t kPlacesPerLook = 16;
+constexpr unsigned kBatchesMax = 4;
+// Every so many reads of compressed values, the one that is read stays expanded. So a value that is
+// used often soon is, and no read is counted.
+constexpr unsigned kExpansionsPerKept = 256;
+// Places beyond those of the keys that are there: of keys that have come and gone.
+constexpr size_t kStalePlacesMax = 65'536;
+// Of the memory limit. Plain values that are left behind keep their pages from other sizes, so
+// there must never be many.
+constexpr uint64_t kHurriedDivisor = 4;
+// Writers are not throttled while less than this part of the keys waits.
+constexpr size_t kBehindDivisor = 64;
+constexpr size_t kCellsWalkedPerTurn = 1024;
+constexpr uint64_t kTickUsMin = 1000;
+
+object::Key key_at(const RowKey& place, std::string_view name = {}) {
+  return {name, place.hash, place.slot, place.db};
+}
+
+}  // namespace
+
+RowKey CompressionQueue::Lane::take() {
+  const RowKey place = places.front();
+  places.pop_front();
+  due -= std::min<size_t>(due, 1);
+  due_next -= std::min<size_t>(due_next, 1);
+  return place;
+}
+
+void CompressionQueue::Lane::tick() { due = std::exchange(due_next, places.size()); }
+
+CompressionQueue::CompressionQueue(ShardStore& store, Compressor& compressor)
+    : store_(store),
+      compressor_(compressor),
+      compressing_(store.settings_.compression.on && !store.settings_.compression.automatic) {}
+
+void CompressionQueue::start() {
+  started_ = true;
+  compressor_.join({&store_.loop_, [this](auto done) { store_.checkpoint(std::move(done)); },
+                    [this](auto all) { store_.dictionaries_ = std::move(all); }},
+                   store_.shape().shards);
+  store_.loop_.post([] {});  // a turn, for what recovery has stored
+}
+
+uint64_t CompressionQueue::node_bytes() const {
+  if (store_.node_bytes_ == nullptr) return store_.memory_bytes() * store_.shape().shards;
+  return store_.node_bytes_->load(std::memory_order_relaxed);
+}
+
+bool CompressionQueue::should_compress() {
+  const StoreSettings& settings = store_.settings_;
+  if (!settings.compression.on || !settings.compression.automatic) return settings.compression.on;
+  const unsigned shards = store_.shape().shards;
+  const auto saved_bytes = static_cast<int64_t>(store_.table_.tally().saved_bytes);
+  pressure_.update(node_bytes(), static_cast<uint64_t>(std::max<int64_t>(saved_bytes, 0)) * shards,
+                   settings.memory_bytes_max * shards, settings.compression.usable_memory_bytes);
+  if (!pressure_.is_short()) return false;
+  const uint64_t now_us = store_.loop_.clock().monotonic_us();
+  if (turnover_.is_due(now_us)) {
+    const auto& keys = store_.key_counts_;
+    turnover_.update(now_us, std::accumulate(keys.begin(), keys.end(), uint64_t{0}),
+                     store_.created_keys());
+  }
+  return !turnover_.is_fast();
+}
+
+bool CompressionQueue::is_candidate(const Entry& entry) const {
+  const CompressionSettings& settings = store_.settings_.compression;
+  if (!settings.on || entry.compressed()) return false;
+  if (const Collection* const elements = entry.collection()) {
+    return elements->may_be_packed() && !store_.is_large(*elements);
+  }
+  const size_t bytes = entry.payload().size();
+  if (entry.packed()) return bytes <= PackedCollection::kBytesMax;
+  if (!compressing_ || entry.form() != Form::raw) return false;
+  return (bytes >= CompressionSettings::kBytesMin || settings.everything) &&
+         bytes <= CompressedValue::kPlainBytesMax;
+}
+
+bool CompressionQueue::is_hurried() const {
+  const uint64_t limit = store_.memory_bytes_max();
+  return (store_.settings_.compression.automatic && pressure_.is_urgent()) ||
+         (limit != 0 && store_.memory_bytes() > limit / kHurriedDivisor) ||
+         fresh_.places.size() > store_.table_.size() + kStalePlacesMax;
+}
+
+// An operation may point to the entry; and a clean one would give a failing checkpoint more to
+// write.
+bool CompressionQueue::may_replace(uint16_t slot, const Entry& entry) const {
+  return !entry.used() && !store_.stays(slot) && (entry.dirty() || !store_.checkpoint_failing());
+}
+
+void CompressionQueue::add(Lane& lane, const RowKey& place, Entry* entry) {
+  entry->set_queued(true);
+  entry->set_used(false);
+  lane.places.push_back(place);
+}
+
+void CompressionQueue::note_stored(const object::Key& key, Entry* entry) {
+  if (entry->queued()) return entry->set_used(true);
+  if (!is_candidate(*entry)) return;
+  add(fresh_, {key.slot, key.db, key.hash}, entry);
+  throttle_.note_queued();
+}
+
+void CompressionQueue::note_expanded(const object::Key& key) {
+  if (++expansions_ % kExpansionsPerKept == 0) read_often_.push_back({key.slot, key.db, key.hash});
+}
+
+void CompressionQueue::note_flushed(uint16_t db) {
+  if (std::ranges::find(flushed_, db) == flushed_.end()) flushed_.push_back(db);
+}
+
+void CompressionQueue::end_turn() {
+  compressing_ = should_compress();
+  if (!compressing_) unseen_from_ = RowKey{static_cast<uint16_t>(store_.shape().shard), 0, 0};
+  if (!started_) return;
+  for (const uint16_t db : flushed_) compressor_.flushed(db);
+  flushed_.clear();
+  for (const RowKey& place : read_often_) expand_for_good(place);
+  read_often_.clear();
+  if (compressing_ && unseen_from_) look_at_stored();
+  send_due();
+  throttle_writers();
+}
+
+void CompressionQueue::send_due() {
+  const CompressionSettings& settings = store_.settings_.compression;
+  if (fresh_.places.empty() && in_use_.places.empty()) return timer_.reset();
+  if (timer_ == nullptr || timer_ms_ != settings.delay_ms) {
+    timer_ms_ = settings.delay_ms;
+    const uint64_t tick_us = std::max(timer_ms_ * 1000, kTickUsMin);
+    const auto tick = [this] {
+      fresh_.tick();
+      in_use_.tick();
+    };
+    tick();
+    timer_ = store_.loop_.start_timer(tick_us, tick_us, tick);
+  }
+  if (fresh_.due < kValuesPerBatch && fresh_.places.size() >= kValuesPerBatch && is_hurried()) {
+    fresh_.due = fresh_.places.size();
+  }
+  // A turn may bring more values than one batch takes.
+  for (unsigned room = kBatchesMax - batches_; room > 0 && fresh_.due + in_use_.due != 0; --room) {
+    send_some();
+  }
+}
+
+void CompressionQueue::throttle_writers() {
+  const StoreSettings& settings = store_.settings_;
+  if (!compressing_ && !throttle_.pauses_writers()) return;
+  const uint64_t max_bytes = settings.memory_bytes_max * store_.shape().shards;
+  const bool is_cache = settings.eviction.policy != EvictionPolicy::noeviction &&
+                        settings.disk_bytes_max == 0 && max_bytes != 0;
+  const bool behind = settings.compression.automatic && is_cache && batches_ != 0 &&
+                      fresh_.places.size() > store_.table_.size() / kBehindDivisor &&
+                      node_bytes() > max_bytes - max_bytes / 4 && !store_.checkpoint_failing();
+  throttle_.update(store_.loop_.clock().monotonic_us(), behind);
+  if (!throttle_.pauses_writers()) {
+    pause_timer_.reset();
+  } else if (pause_timer_ == nullptr) {
+    // A turn that ends the pause, should no batch come back.
+    pause_timer_ = store_.loop_.start_timer(WriteThrottle::kPauseUsMax, kTickUsMin, [] {});
+  }
+}
+
+void CompressionQueue::send_some() {
+  CompressionBatch batch;
+  batch.now_us = store_.loop_.clock().monotonic_us();
+  for (size_t taken = 0; taken < kValuesPerBatch && batch.input.size() < kBatchBytes;) {
+    boost::container::static_vector<RowKey, kPlacesPerLook> places;
+    while (places.size() < places.capacity() && fresh_.due + in_use_.due != 0) {
+      places.push_back((in_use_.due != 0 ? in_use_ : fresh_).take());
+    }
+    if (places.empty()) break;
+    taken += places.size();
+    throttle_.note_dequeued(places.size());
+    store_.prefetch(0, places.size(), ShardStore::For::look_up,
+                    [&](size_t i) { return key_at(places[i]); });
+    for (const RowKey& place : places) {
+      store_.table_.visit_hash(key_at(place), [&](Entry* entry) { take(place, entry, batch); });
+    }
+  }
+  if (fresh_.due + in_use_.due != 0) store_.loop_.post([] {});  // another turn, to go on
+  if (batch.values.empty()) return;
+  ++batches_;
+  with_compressor_ += batch.values.size();
+  compressor_.compress(std::move(batch), store_.loop_,
+                       [this](const CompressionBatch& done) { replace_all(done); });
+}
+
+void CompressionQueue::take(const RowKey& place, Entry* entry, CompressionBatch& batch) {
+  if (!entry->queued()) return;
+  if (!is_candidate(*entry)) return entry->set_queued(false);
+  if (!may_replace(place.slot, *entry)) return add(in_use_, place, entry);
+  entry->set_queued(false);  // so other places that name the key are stale
+  if (entry->form() == Form::collection) entry = pack(place, entry);
+  if (entry == nullptr || !compressing_) return;
+  const bool automatic = store_.settings_.compression.automatic;
+  if (automatic && !backoff_.should_try(entry->payload().size())) return;
+  batch.values.push_back(
+      {place, entry->form(), batch.input.size(), entry->key().size(), entry->payload().size()});
+  batch.input.append(entry->key()).append(entry->payload());
+}
+
+// Returns the packed entry; null if there is nothing for the compressor to do.
+Entry* CompressionQueue::pack(const RowKey& place, Entry* entry) {
+  EntryState state = entry->state();
+  const Collection* const elements = std::exchange(state.collection, nullptr);
+  if (elements != nullptr) {
+    packed_.resize(elements->encoded_bytes());
+    elements->encode(packed_.data());
+    if (!PackedCollection::holds(packed_)) return nullptr;
+    state.payload = packed_;
+  }
+  state.compressed = make_terse(state, terse_);
+  if (state.compressed) state.payload = terse_;
+  if (state.compressed || elements != nullptr) {
+    entry = store_.restate(key_at(place, entry->key()), entry, state);
+  }
+  return state.compressed ? nullptr : entry;
+}
+
+void CompressionQueue::replace_all(const CompressionBatch& batch) {
+  --batches_;
+  throttle_.note_batch_done();
+  with_compressor_ -= batch.values.size();
+  store_.dictionaries_ = batch.dictionaries;
+  for (size_t i = 0; i < batch.values.size(); ++i) {
+    store_.prefetch_ahead(i, batch.values.size(), ShardStore::For::change,
+                          [&](size_t of) { return key_at(batch.values[of].row); });
+    replace(batch, batch.values[i]);
+  }
+}
+
+void CompressionQueue::replace(const CompressionBatch& batch,
+                               const CompressionBatch::Value& value) {
+  const object::Key key = key_at(value.row, batch.key(value));
+  Entry* const entry = store_.find(key);
+  if (entry == nullptr || entry->queued() || !is_candidate(*entry)) return;
+  const bool same = entry->form() == value.form && entry->state().payload == batch.plain(value);
+  if (!same || !may_replace(key.slot, *entry)) return add(in_use_, value.row, entry);
+  // Each read pays for it: an eighth less at least.
+  const size_t bytes = entry->memory_bytes_with(value.payload_bytes);
+  const bool shrinks = bytes <= entry->memory_bytes() - entry->memory_bytes() / 8;
+  backoff_.note_result(value.plain_bytes, shrinks);
+  if (!shrinks && !store_.settings_.compression.everything) return;
+  if (!entry->dirty()) store_.checkpointer_->note_compressed(value.plain_bytes);
+  EntryState state = entry->state();
+  state.payload = batch.payload(value);
+  state.compressed = true;
+  store_.mark_dirty(store_.counts(key), store_.restate(key, entry, state));
+}
+
+// Its row may stay compressed.
+void CompressionQueue::expand_for_good(const RowKey& place) {
+  if (store_.stays(place.slot)) return;
+  store_.table_.visit_hash(key_at(place), [&](Entry* entry) {
+    if (!entry->compressed()) return;
+    std::string scratch;
+    entry = store_.restate(key_at(place, entry->key()), entry,
+                           store_.dictionaries_->plain(entry->state(), scratch));
+    if (!entry->queued()) add(in_use_, place, entry);
+  });
+}
+
+void CompressionQueue::look_at_stored() {
+  const ShardStore::Shape& shape = store_.shape();
+  RowKey& at = *unseen_from_;
+  store_.loop_.post([] {});  // another turn, to go on
+  for (size_t cells = 0; at.slot < object::kSlots; ++cells) {
+    const auto look = [&](uint64_t hash, Entry* entry) {
+      if (hash != std::exchange(at.hash, hash) && cells >= kCellsWalkedPerTurn) return false;
+      ++cells;
+      if (!entry->queued() && is_candidate(*entry)) add(fresh_, at, entry);
+      return true;
+    };
+    if (!store_.table_.visit_slot(at.db, at.slot, at.hash, look)) return;
+    at = at.db + 1u < shape.databases ? RowKey{at.slot, static_cast<uint16_t>(at.db + 1), 0}
+                                      : RowKey{static_cast<uint16_t>(at.slot + shape.shards), 0, 0};
+  }
+  unseen_from_.reset();
+}
+
+}  // namespace quorate::storage

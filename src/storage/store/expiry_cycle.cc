@@ -1,0 +1,206 @@
+#include "storage/store/expiry_cycle.h"
+
+#include <algorithm>
+#include <string>
+
+namespace quorate::storage {
+namespace {
+
+constexpr uint64_t kCycleUs = 100'000;
+constexpr size_t kEntriesPerTurn = 2'000;
+constexpr size_t kEntriesPerCycle = 10'000;
+constexpr size_t kEntriesPerDue = 10;        // more to be looked at for each that was due
+constexpr uint64_t kScansUs = kCycleUs / 2;  // of a cycle
+constexpr uint64_t kRestPerScan = 50;  // before the same slot is read again, times what it took
+constexpr size_t kColdRowsPerScan = 1024;
+constexpr size_t kColdBytesPerScan = 1u << 20;
+constexpr uint64_t kUntilScannedMs = 10'000;  // if that is never done, the slot is looked at again
+
+}  // namespace
+
+void ExpiryCycle::start() {
+  at_.slot = static_cast<uint16_t>(store_.shape().shard);
+  timer_ = store_.loop_.start_timer(kCycleUs, kCycleUs, [this] { run(); });
+}
+
+void ExpiryCycle::run() {
+  if (!store_.write_refusal().empty()) return;  // a removal could not be recorded
+  if (store_.keeps_all()) return;
+  left_ = kEntriesPerCycle;
+  databases_left_ = store_.shape().databases + 1;  // the first one from the middle on
+  if (!looking_) look();
+  scans_until_us_ = store_.loop_.clock().monotonic_us() + kScansUs;
+  scan_next();
+}
+
+void ExpiryCycle::look() {
+  looking_ = false;
+  if (!store_.write_refusal().empty()) return;
+  const auto& shape = store_.shape();
+  size_t budget = std::min(left_, kEntriesPerTurn);
+  left_ -= budget;
+  while (databases_left_ > 0 && walk_database(budget)) {
+    --databases_left_;
+    at_ = {static_cast<uint16_t>(shape.shard),
+           static_cast<uint16_t>((at_.db + 1) % shape.databases), 0};
+  }
+  looking_ = databases_left_ > 0 && left_ > 0;
+  if (looking_) store_.loop_.post([this] { look(); });
+}
+
+// Whether the budget was enough for the rest of the database.
+bool ExpiryCycle::walk_database(size_t& budget) {
+  if (!store_.table().has_database(at_.db)) return true;
+  if (store_.volatile_keys(at_.db) == 0 && !store_.elements_expire()) return true;
+  for (unsigned slot = at_.slot; slot < object::kSlots; slot += store_.shape().shards) {
+    if (slot != at_.slot) at_ = {static_cast<uint16_t>(slot), at_.db, 0};
+    if (is_due({at_.slot, at_.db}) && !walk_slot(budget)) return false;
+  }
+  return true;
+}
+
+bool ExpiryCycle::is_due(const Place& place) const {
+  const auto [slot, db] = place;
+  return store_.table().counts(db, slot).next_expiry_ms <= store_.now_ms() &&
+         store_.may_expire(slot) && !store_.stays(slot);
+}
+
+bool ExpiryCycle::walk_slot(size_t& budget) {
+  if (budget == 0) return false;
+  const uint64_t now = store_.now_ms();
+  if (at_.hash == 0) {
+    next_ms_ = store_.soonest_expiry_ms_ = UINT64_MAX;
+    volatile_keys_ = 0;
+    at_once_ = true;
+  }
+  const bool whole =
+      store_.table().visit_slot(at_.db, at_.slot, at_.hash, [&](uint64_t hash, Entry* entry) {
+        if (budget == 0 && hash != at_.hash) {
+          at_.hash = hash;
+          return false;
+        }
+        budget -= budget > 0 ? 1 : 0;
+        if (const Collection* const elements = entry->collection()) {
+          if (elements->next_look_ms() <= now) with_due_elements_.push_back(entry);
+          next_ms_ = std::min(next_ms_, std::max(elements->next_look_ms(), now + 1));
+        }
+        if (entry->form() == Form::tombstone || entry->expiry_ms() == 0) return true;
+        if (!entry->live_at(now)) {
+          due_.push_back(entry);
+          return true;
+        }
+        ++volatile_keys_;
+        next_ms_ = std::min(next_ms_, entry->expiry_ms());
+        return true;
+      });
+  at_once_ = at_once_ && whole;
+  remove_due();
+  if (whole) end_walk();
+  return whole;
+}
+
+void ExpiryCycle::remove_due() {
+  const auto key_of = [&](const std::string& name) {
+    return object::Key{name, object::key_hash(name, store_.shape().hash_seed), at_.slot, at_.db};
+  };
+  left_ += kEntriesPerDue * (due_.size() + with_due_elements_.size());
+  for (Entry* const entry : with_due_elements_) {
+    if (!entry->live_at(store_.now_ms())) continue;
+    const std::string name(entry->key());
+    store_.expire_some(key_of(name), entry);
+  }
+  for (Entry* const entry : due_) {
+    const std::string name(entry->key());
+    store_.expire_if_due(key_of(name), entry);
+  }
+  due_.clear();
+  with_due_elements_.clear();
+}
+
+// The whole slot was looked at, but for what is not in memory.
+void ExpiryCycle::end_walk() {
+  const Place place{at_.slot, at_.db};
+  SlotCounts& counts = store_.table_.counts(at_.db, at_.slot);
+  counts.next_expiry_ms = std::min(next_ms_, store_.soonest_expiry_ms_);
+  if (counts.cold == 0 || (at_once_ && counts.volatile_keys <= volatile_keys_)) return;
+  const uint64_t now = store_.now_ms();
+  const auto known = cold_next_ms_.find(place);
+  const bool known_later = known != cold_next_ms_.end() && known->second > now;
+  if (!known_later) to_scan_.insert(place);
+  counts.next_expiry_ms =
+      std::min(counts.next_expiry_ms, known_later ? known->second : now + kUntilScannedMs);
+}
+
+// ---- what is not in memory
+
+void ExpiryCycle::note_demoted(uint16_t slot, uint16_t db, uint64_t expiry_ms) {
+  const auto known = cold_next_ms_.find({slot, db});
+  if (known != cold_next_ms_.end()) known->second = std::min(known->second, expiry_ms);
+}
+
+void ExpiryCycle::scan_next() {
+  if (scanning_ || to_scan_.empty()) return;
+  const auto [slot, db] = *to_scan_.begin();
+  scanning_ = true;
+  scan_ms_ = 0;
+  cold_next_ms_[{slot, db}] = UINT64_MAX;  // what leaves memory meanwhile lowers it
+  scan({slot, db, 0}, UINT64_MAX);
+}
+
+// Looks for due rows among those that are not in memory, loads them and removes their keys. Then it
+// goes on: nobody else must wait behind more of them.
+void ExpiryCycle::scan(RowKey from, uint64_t next_ms) {
+  store_.cold_reader_.scan(
+      from, kColdRowsPerScan, kColdBytesPerScan, store_.loop_,
+      [this, from, next_ms, began_ms = store_.now_ms()](const std::vector<ColdResult>& rows,
+                                                        bool more) {
+        const uint64_t now = store_.now_ms();
+        scan_ms_ += now - std::min(now, began_ms);
+        const auto stretch = std::make_shared<Stretch>(Stretch{from, next_ms});
+        stretch->last = !more || rows.empty();
+        if (!rows.empty()) stretch->from.hash = rows.back().key.hash + 1;
+        for (const ColdResult& row : rows) {
+          if (row.kind == ColdResult::Kind::failed) stretch->next_ms = now + kUntilScannedMs;
+          if (row.kind != ColdResult::Kind::found) continue;
+          visit_row(row.row, [&](const RowEntry& entry) {
+            const uint64_t expiry = entry.state.expiry_ms;
+            const object::Key key{entry.key, row.key.hash, row.key.slot, row.key.db};
+            if (expiry == 0 || store_.find(key) != nullptr || !store_.is_cold(key)) return;
+            if (expiry <= now) return remove_loaded(key, stretch);
+            stretch->next_ms = std::min(stretch->next_ms, expiry);
+          });
+        }
+        one_removed(*stretch);
+      });
+}
+
+void ExpiryCycle::one_removed(Stretch& of) {
+  if (--of.missing != 0) return;
+  of.last ? scanned({of.from.slot, of.from.db}, of.next_ms) : scan(of.from, of.next_ms);
+}
+
+void ExpiryCycle::scanned(const Place& place, uint64_t next_ms) {
+  scanning_ = false;
+  to_scan_.erase(place);
+  uint64_t& known = cold_next_ms_[place];
+  const uint64_t now = store_.now_ms();
+  known = std::max(std::min(known, next_ms), now + kRestPerScan * scan_ms_);
+  uint64_t& next = store_.table_.counts(place.second, place.first).next_expiry_ms;
+  next = std::min(next, known);
+  if (store_.loop_.clock().monotonic_us() < scans_until_us_) scan_next();
+}
+
+void ExpiryCycle::remove_loaded(const object::Key& key, const std::shared_ptr<Stretch>& of) {
+  ++of->missing;
+  store_.load(key, [this, of, at = key, name = std::string(key.name)](const runtime::Status&) {
+    const object::Key loaded{name, at.hash, at.slot, at.db};
+    Entry* const entry = store_.find(loaded);
+    const bool due = entry != nullptr && !entry->live_at(store_.now_ms());
+    if (due && (store_.stays(at.slot) || !store_.expire_if_due(loaded, entry))) {
+      store_.note_expiry(store_.counts(loaded), entry->expiry_ms());
+    }
+    one_removed(*of);
+  });
+}
+
+}  // namespace quorate::storage

@@ -1,0 +1,264 @@
+#include "quorate/storage/store/recovery.h"
+
+#include <algorithm>
+#include <boost/unordered/unordered_flat_set.hpp>
+#include <deque>
+#include <map>
+#include <spdlog/spdlog.h>
+#include <utility>
+
+#include "quorate/storage/store/commit_records.h"
+
+namespace quorate::storage {
+namespace {
+
+constexpr size_t kRowsFetchedMax = 1u << 18;
+constexpr size_t kRecordsMax = 1u << 18;  // of an operation, decoded at once
+
+class Replay {
+ public:
+  Replay(const RecoveryTask& task, RecoveryReport& report, CommitRecordRecovery& commits)
+      : task_(task), report_(report), commits_(commits) {}
+
+  // Keeps the batch's records until the window is full.
+  runtime::Status add(const RecoveredBatch& batch) {
+    if (!bytes_.empty() && bytes_.size() + batch.payload.size() > task_.window_bytes) {
+      if (auto status = apply(); !status) return status;
+    }
+    bytes_.append(batch.payload);
+    batches_.push_back({batch.generation, batch.shard, batch.position, bytes_.size()});
+    return {};
+  }
+
+  // Applies what was kept, and of operations that no journal calls done forgets the parts.
+  runtime::Status end() {
+    if (auto status = apply(); !status) return status;
+    if (auto status = end_generation(); !status) return status;
+    return apply();
+  }
+
+ private:
+  struct Batch {
+    uint64_t generation;
+    unsigned shard;
+    uint64_t position;
+    size_t end;  // in bytes_
+  };
+  struct PartOf {
+    uint64_t operation = 0;
+    unsigned shard = 0;  // whose journal has it
+    auto operator<=>(const PartOf&) const = default;
+  };
+
+  runtime::Status apply() {
+    if (auto status = decode(); !status) return status;
+    if (auto status = apply_records(); !status) return status;
+    batches_.clear();
+    bytes_.clear();
+    taken_parts_.clear();
+    return {};
+  }
+
+  runtime::Status apply_records() {
+    for (size_t done = 0; done < records_.size();) {
+      auto end = load_rows(done);
+      if (!end) return std::unexpected(end.error());
+      for (; done < *end; ++done) {
+        const auto& [record, shard] = records_[done];
+        if (auto status = replay(*shard, record); !status) return status;
+      }
+    }
+    report_.records += records_.size();
+    records_.clear();
+    return {};
+  }
+
+  // A damaged segment stays so, whatever the record has changed in it.
+  static runtime::Status replay(ShardStore& shard, const Record& record) {
+    try {
+      return shard.replay(record);
+    } catch (const UnreadableSegment& error) {
+      return shard.is_damaged(record.slot) ? runtime::Status() : runtime::fail(error.what());
+    }
+  }
+
+  runtime::Status decode() {
+    size_t begin = 0;
+    for (const Batch& batch : batches_) {
+      std::string_view rest = std::string_view(bytes_).substr(begin, batch.end - begin);
+      begin = batch.end;
+      if (std::exchange(generation_, batch.generation) != batch.generation) {
+        if (auto status = end_generation(); !status) return status;
+      }
+      PartOf part{0, batch.shard};
+      while (!rest.empty()) {
+        const std::string_view from = rest;
+        auto record = decode_record(rest);
+        const bool is_commit = record && record->type == RecordType::commit;
+        if (is_commit && commits_.replay(batch.shard, record->context)) continue;
+        if (!record || is_commit || record->slot >= object::kSlots) {
+          return runtime::fail("the journal of generation " + std::to_string(batch.generation) +
+                               ", shard " + std::to_string(batch.shard) +
+                               " has a malformed record in the batch at position " +
+                               std::to_string(batch.position));
+        }
+        ShardStore& shard = *task_.shards[record->slot % task_.shards.size()];
+        if (record->db >= shard.shape().databases) {
+          return runtime::fail("the journal holds keys of database " + std::to_string(record->db) +
+                               ": start with 'databases' at least " +
+                               std::to_string(record->db + 1));
+        }
+        if (record->type == RecordType::part) {
+          part.operation = record->state.hlc;
+        } else if (record->type == RecordType::done) {
+          done_.insert(record->state.hlc);
+          auto status = take_part(undecided_.find({record->state.hlc, batch.shard}));
+          if (!status) return status;
+        } else if (part.operation != 0) {
+          if (!shard.has(*record)) {
+            undecided_[part].append(from.substr(0, from.size() - rest.size()));
+          }
+        } else {
+          add(*record);
+        }
+      }
+    }
+    return {};
+  }
+
+  void add(Record record) {
+    // What a repair cuts away may be what later records speak of.
+    if (task_.repair) record.before = Before::unknown;
+    records_.emplace_back(record, task_.shards[record.slot % task_.shards.size()]);
+  }
+
+  using Parts = std::map<PartOf, std::string>;  // records
+
+  // The operation is done. Nobody has changed its keys since, but others of their slots.
+  runtime::Status take_part(Parts::iterator part) {
+    if (part == undecided_.end()) return {};
+    std::string_view rest = taken_parts_.emplace_back(std::move(part->second));
+    undecided_.erase(part);
+    while (!rest.empty()) {
+      Record record = *decode_record(rest);
+      record.late = true;
+      add(record);
+      if (records_.size() < kRecordsMax) continue;
+      if (auto status = apply_records(); !status) return status;
+    }
+    return {};
+  }
+
+  // The journals of one run of the process are complete.
+  runtime::Status end_generation() {
+    size_t undone = 0;
+    while (!undecided_.empty()) {
+      const auto part = undecided_.begin();
+      if (done_.contains(part->first.operation)) {
+        if (auto status = take_part(part); !status) return status;
+      } else {
+        undecided_.erase(part);
+        ++undone;
+      }
+    }
+    done_.clear();
+    if (undone != 0) spdlog::info("Undid {} parts of operations that a crash cut off", undone);
+    return {};
+  }
+
+  // Loads what the records from `begin` on need, as far as the result, which is behind the last of
+  // them.
+  runtime::Result<size_t> load_rows(size_t begin) {
+    std::vector<RowKey> wanted;
+    size_t end = begin;
+    for (; end < records_.size() && wanted.size() < rows_max_; ++end) {
+      const auto& [record, shard] = records_[end];
+      if (auto row = shard->row_to_replay(record)) wanted.push_back(*row);
+    }
+    if (wanted.empty()) return end;
+    std::sort(wanted.begin(), wanted.end());
+    wanted.erase(std::unique(wanted.begin(), wanted.end()), wanted.end());
+    size_t bytes = 0;
+    for (const ColdResult& result : task_.fetch(std::move(wanted))) {
+      bytes += result.row.size();
+      ShardStore& shard = *task_.shards[result.key.slot % task_.shards.size()];
+      if (auto status = shard.load_to_replay(result); !status) {
+        return std::unexpected(status.error());
+      }
+    }
+    rows_max_ = bytes > task_.window_bytes ? std::max<size_t>(rows_max_ / 2, 1)
+                                           : std::min(rows_max_ * 2, kRowsFetchedMax);
+    return end;
+  }
+
+  const RecoveryTask& task_;
+  RecoveryReport& report_;
+  CommitRecordRecovery& commits_;
+  std::string bytes_;
+  std::vector<Batch> batches_;
+  std::vector<std::pair<Record, ShardStore*>> records_;
+  uint64_t generation_ = 0;
+  Parts undecided_;
+  boost::unordered_flat_set<uint64_t> done_;  // operations of the generation
+  std::deque<std::string> taken_parts_;       // which records_ view
+  size_t rows_max_ = 64;  // fetched together; a small journal may speak of large rows
+};
+
+// A flush must not make forgotten what keys saw beyond their slot's clock, so they are in memory.
+runtime::Status load_contexts(RowStore& rows, ShardStore& shard) {
+  const std::vector<RowKey> places = shard.contexts_on_disk();
+  if (places.empty()) return {};
+  auto reading = rows.begin_read();
+  if (!reading) return std::unexpected(reading.error());
+  for (const RowKey& place : places) {
+    runtime::Status loaded;
+    auto status = (*reading)->scan(place, [&](const RowStore::Row& row) {
+      if (row.key.slot != place.slot || row.key.db != place.db) return false;
+      loaded = shard.load_ahead(row);
+      return loaded.has_value();
+    });
+    if (!status || !loaded) return status ? loaded : status;
+  }
+  return {};
+}
+
+}  // namespace
+
+runtime::Result<RecoveryReport> recover(const RecoveryTask& task) {
+  RecoveryReport report;
+  CommitRecordRecovery commits;
+  {
+    auto reading = task.rows.begin_read();
+    if (!reading) return std::unexpected(reading.error());
+    if (auto read = commits.read_saved(**reading); !read) return std::unexpected(read.error());
+    auto saved = read_saved_slots(**reading);
+    if (!saved) return std::unexpected(saved.error());
+    for (const SavedSlot& slot : *saved) {
+      auto status = task.shards[slot.slot % task.shards.size()]->restore_slot(slot);
+      if (!status) return std::unexpected(status.error());
+    }
+  }
+  Replay replay(task, report, commits);
+  auto survey = read_journals(
+      task.files, task.directory, task.generation, task.repair,
+      [&](const RecoveredBatch& batch) { return replay.add(batch); }, task.progress);
+  if (!survey) return std::unexpected(survey.error());
+  if (auto status = replay.end(); !status) return std::unexpected(status.error());
+  for (ShardStore* shard : task.shards) {
+    shard->commit_records().restore(commits);
+    if (auto status = load_contexts(task.rows, *shard); !status) {
+      return std::unexpected(status.error());
+    }
+  }
+  report.journal_bytes = survey->bytes;
+  report.torn = survey->torn;
+  report.found_journal = !survey->files.empty();
+  for (const ShardStore* shard : task.shards) {
+    for (unsigned db = 0; db < shard->shape().databases; ++db) {
+      report.keys += shard->keys(static_cast<uint16_t>(db));
+    }
+  }
+  return report;
+}
+
+}  // namespace quorate::storage

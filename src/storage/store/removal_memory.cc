@@ -1,0 +1,116 @@
+#include "storage/store/removal_memory.h"
+
+#include <utility>
+
+#include "quorate/storage/value/stored_object.h"
+
+#include "storage/store/checkpointer.h"
+
+namespace quorate::storage {
+namespace {
+
+constexpr size_t kEntriesForgottenPerTurn = 4096;
+
+bool is_worth_reading(const SlotCounts& counts) {
+  constexpr uint64_t kColdRowsPerTombstone = 4;
+  return counts.cold != 0 && counts.tombstones_on_disk * kColdRowsPerTombstone >= counts.cold;
+}
+
+}  // namespace
+
+bool RemovalMemory::all_had(uint16_t slot, object::Dot dot) const {
+  return !had_by_all_.empty() && had_by_all_[index_of(slot)].covers(dot);
+}
+
+bool RemovalMemory::must_stay(uint16_t slot, const EntryState& tombstone) const {
+  if (!all_had(slot, tombstone.dot)) return true;
+  if (tombstone.payload.empty()) return false;
+  const object::CausalContext& known = had_by_all_[index_of(slot)];
+  const object::Object object = object::at_rest(object_of(tombstone), object::SlotClock(known));
+  return !object.seen.empty() || !object.is_tombstone() ||
+         !object::uncovered_part(object, known).elements.empty();
+}
+
+void RemovalMemory::forget(uint16_t slot) {
+  if (!had_by_all_.empty()) had_by_all_[index_of(slot)] = {};
+}
+
+void RemovalMemory::let_go(uint16_t slot, const object::CausalContext& had_by_all,
+                           ShardStore::Forgotten done) {
+  had_by_all_.resize(store_.shape().slots());
+  had_by_all_[index_of(slot)].join(had_by_all);
+  go_on({{slot, 0, 0}, 0, std::move(done)});
+}
+
+// A small slot that is in memory is done before this returns.
+void RemovalMemory::go_on(Walk walk) {
+  RowKey& at = walk.at;
+  size_t budget = kEntriesForgottenPerTurn;
+  while (at.db < store_.shape().databases) {
+    const SlotCounts& counts = store_.table().counts(at.db, at.slot);
+    if (counts.resident + counts.cold == counts.live) {
+      at = {at.slot, static_cast<uint16_t>(at.db + 1), 0};
+    } else if (is_worth_reading(counts)) {
+      return load(std::move(walk));
+    } else if (budget == 0) {
+      return go_on_later(std::move(walk));
+    } else {
+      release(walk, std::nullopt, budget);
+    }
+  }
+  walk.done(walk.kept);
+}
+
+void RemovalMemory::go_on_later(Walk walk) {
+  store_.loop_.post([this, walk = std::move(walk)]() mutable { go_on(std::move(walk)); });
+}
+
+void RemovalMemory::load(Walk walk) {
+  // Writers must not wait for this: the next sweep goes on.
+  if (store_.backlogged()) return walk.done(walk.kept);
+  const RowKey at = walk.at;
+  store_.load_portion(at.slot, at.db, at.hash,
+                      [this, walk = std::move(walk)](const auto& portion) mutable {
+                        if (!portion) return walk.done(walk.kept);
+                        size_t budget = kEntriesForgottenPerTurn;
+                        release(walk, portion->end, budget);
+                        go_on_later(std::move(walk));
+                      });
+}
+
+// Releases the tombstones up to `end`, or until the budget is used up. Keys of one hash are not
+// parted.
+void RemovalMemory::release(Walk& walk, std::optional<uint64_t> end, size_t& budget) {
+  RowKey& at = walk.at;
+  SlotCounts& counts = store_.table_.counts(at.db, at.slot);
+  const bool may_erase = !store_.stays(at.slot);  // an operation may point to the entries
+  uint64_t last = at.hash;
+  store_.table_.visit_slot(at.db, at.slot, at.hash, [&](uint64_t hash, Entry* entry) {
+    if (end && hash >= *end) return false;
+    if (budget == 0 && hash != last) {
+      end = hash;
+      return false;
+    }
+    last = hash;
+    if (budget > 0) --budget;
+    if (entry->form() != Form::tombstone || !all_had(at.slot, entry->dot())) return true;
+    const bool stays = must_stay(at.slot, entry->state());
+    if (!stays && may_erase && !entry->stored()) {
+      without_row_.emplace_back(hash, entry);
+      return true;
+    }
+    ++walk.kept;
+    if (stays || entry->dirty()) return true;
+    store_.checkpointer_->note_released(*entry);
+    store_.mark_dirty(counts, entry);
+    return true;
+  });
+  for (const auto& [hash, entry] : without_row_) {
+    if (entry->dirty()) store_.unmark_dirty(counts, entry);
+    store_.table_.erase({entry->key(), hash, at.slot, at.db}, entry);
+  }
+  without_row_.clear();
+  at = end ? RowKey{at.slot, at.db, *end} : RowKey{at.slot, static_cast<uint16_t>(at.db + 1), 0};
+}
+
+}  // namespace quorate::storage

@@ -1,0 +1,560 @@
+#include "quorate/storage/value/element_tree.h"
+
+#include <cassert>
+#include <cstring>
+#include <ranges>
+#include <string>
+#include <utility>
+
+#include "quorate/object/codec.h"
+#include "quorate/object/key.h"
+#include "quorate/storage/value/key_digest.h"
+
+namespace quorate::storage {
+namespace {
+
+constexpr size_t kBranchBytes = sizeof(ElementBranch);
+// A leaf with less is merged with a neighbour if both then have at most the other.
+constexpr size_t kSmallBytes = ElementBlock::kBytesMax / 4;
+constexpr size_t kMergedBytesMax = ElementBlock::kBytesMax * 3 / 4;
+
+uint16_t tag_of(uint64_t number) { return static_cast<uint16_t>(number); }
+
+const ElementBlock& first_leaf(const void* node, unsigned height) {
+  for (; height > 0; --height) node = static_cast<const ElementBranch*>(node)->at[0];
+  return *static_cast<const ElementBlock*>(node);
+}
+
+// Of the ordered ids in a leaf, the first that is not lower.
+size_t lower_bound(const ElementBlock& leaf, std::string_view id) {
+  size_t index = 0;
+  for (size_t size = leaf.size(); size > 0;) {
+    const size_t half = size / 2;
+    const std::string_view here = leaf.id(index + half);
+    const bool lower = is_ordered(here) && here < id;
+    if (lower) index += half + 1;
+    size = lower ? size - half - 1 : half;
+  }
+  return index;
+}
+
+// Ordered elements that come at an end of a full leaf begin another: a list leaves full ones
+// behind.
+bool begins_leaf(const ElementPlace& place, const ElementView& element) {
+  constexpr size_t kNumbersBytes = 24;  // beside id and payload, nearly always
+  const ElementBlock* const leaf = place.leaf;
+  if (leaf == nullptr || !is_ordered(element.id)) return false;
+  const size_t bytes = element.id.size() + element.state.payload.size() + kNumbersBytes;
+  return leaf->bytes() + bytes > ElementBlock::kBytesMax && is_ordered(leaf->id(0)) &&
+         (place.index == 0 || place.index == leaf->size());
+}
+
+}  // namespace
+
+ElementTree::~ElementTree() {
+  if (root_ != nullptr) destroy_below(root_, height_);
+}
+
+void ElementTree::destroy_below(void* node, unsigned height) {
+  if (height == 0) return ElementBlock::destroy(static_cast<ElementBlock*>(node));
+  auto* const branch = static_cast<ElementBranch*>(node);
+  for (unsigned i = 0; i < branch->size; ++i) destroy_below(branch->at[i], height - 1);
+  delete branch;
+}
+
+uint64_t ElementTree::number_of(std::string_view id) const {
+  if (!is_ordered(id)) return (XXH3_64bits(id.data(), id.size()) & context_->hash_mask) | kHashed;
+  std::array<char, sizeof(uint64_t)> first{};
+  std::memcpy(first.data(), id.data(), std::min(id.size(), first.size()));
+  return object::get_big_endian<uint64_t>(first.data());
+}
+
+// `height`: of the branch. Among children that begin with the same number, their first ids decide.
+unsigned ElementTree::child_for(const ElementBranch& branch, unsigned height,
+                                const ElementOrder& point) const {
+  unsigned end = branch.child_for(point.number) + 1, begin = end;
+  while (begin > 1 && branch.low[begin - 1] == point.number) --begin;
+  while (begin < end) {
+    const unsigned middle = (begin + end) / 2;
+    if (first_of(first_leaf(branch.at[middle], height - 1)) > point) {
+      end = middle;
+    } else {
+      begin = middle + 1;
+    }
+  }
+  return end - 1;
+}
+
+// The first place of the leaf, which may be cold.
+ElementPlace ElementTree::leaf_of(const ElementOrder& point) const {
+  ElementPlace place;
+  place.number = point.number;
+  place.loads = loads_;
+  void* node = root_;
+  for (unsigned height = height_; height > 0; --height) {
+    auto* const branch = static_cast<ElementBranch*>(node);
+    place.path.push_back({branch, child_for(*branch, height, point)});
+    node = branch->at[place.path.back().child];
+  }
+  place.leaf = static_cast<ElementBlock*>(node);
+  return place;
+}
+
+// The same place with a path of now. A leaf that is in memory stays where it is when another loads.
+ElementPlace ElementTree::renewed(const ElementPlace& place) const {
+  ElementPlace now = place;
+  now.path = leaf_of(order_of(place.leaf->id(0))).path;
+  now.loads = loads_;
+  return now;
+}
+
+ElementPlace ElementTree::place_of(std::string_view id) const {
+  ElementPlace place = leaf_of(order_of(id));
+  if (place.leaf == nullptr) return place;
+  if (place.leaf->is_cold()) [[unlikely]] {
+    context_->cold_leaves->load(cold_leaf_of(*place.leaf));
+    place = leaf_of(order_of(id));
+  }
+  if (is_ordered(id)) {
+    place.index = lower_bound(*place.leaf, id);
+    place.found = place.index < place.leaf->size() && place.leaf->id(place.index) == id;
+  } else {
+    place.index = place.leaf->find(id, tag_of(place.number));
+    place.found = place.index < place.leaf->size();
+  }
+  return place;
+}
+
+std::optional<ElementTree::Search> ElementTree::search_for(std::string_view id) const {
+  if (height_ == 0 || is_ordered(id)) return std::nullopt;
+  const uint64_t number = number_of(id);
+  const auto* branch = static_cast<const ElementBranch*>(root_);
+  for (unsigned height = height_; height > 1; --height) {
+    branch = static_cast<const ElementBranch*>(branch->at[branch->child_for(number)]);
+  }
+  return Search{branch, number, tag_of(number)};
+}
+
+// The leaf may be cold.
+ElementPlace ElementTree::leaf_of_rank(size_t rank) const {
+  assert(rank < size_);
+  ElementPlace place;
+  place.loads = loads_;
+  void* node = root_;
+  for (unsigned height = height_; height > 0; --height) {
+    auto* const branch = static_cast<ElementBranch*>(node);
+    unsigned child = 0;
+    while (rank >= branch->elements[child]) rank -= branch->elements[child++];
+    place.path.push_back({branch, child});
+    node = branch->at[child];
+  }
+  place.leaf = static_cast<ElementBlock*>(node);
+  place.index = rank;
+  return place;
+}
+
+ElementPlace ElementTree::place_at(size_t rank) const {
+  ElementPlace place = leaf_of_rank(rank);
+  if (place.leaf->is_cold()) [[unlikely]] {
+    context_->cold_leaves->load(cold_leaf_of(*place.leaf));
+    place = leaf_of_rank(rank);
+  }
+  return place;
+}
+
+ElementTree::Leaf ElementTree::leaf_at(size_t rank) const {
+  const ElementPlace place = leaf_of_rank(rank);
+  const ElementBlock& leaf = *place.leaf;
+  const size_t begin = rank - place.index;
+  return {&leaf, begin, begin + (leaf.is_cold() ? cold_leaf_of(leaf).sum.count : leaf.size())};
+}
+
+size_t ElementTree::rank_of(const ElementPlace& place) const {
+  if (place.leaf != nullptr && place.loads != loads_) [[unlikely]]
+    return rank_of(renewed(place));
+  size_t rank = place.index;
+  for (const auto& [branch, child] : place.path) {
+    for (unsigned i = 0; i < child; ++i) rank += branch->elements[i];
+  }
+  return rank;
+}
+
+bool ElementTree::move(ElementPlace& place, Way way) const {
+  const bool on = way == Way::on;
+  if (on ? ++place.index < place.leaf->size() : place.index-- > 0) return true;
+  if (place.loads != loads_) [[unlikely]]
+    place = renewed(place);
+  size_t level = place.path.size();
+  const auto is_last = [&](const ElementPlace::Step& step) {
+    return on ? step.child + 1 == step.branch->size : step.child == 0;
+  };
+  while (level > 0 && is_last(place.path[level - 1])) --level;
+  if (level == 0) return false;
+  ElementPlace::Step& turn = place.path[level - 1];
+  turn.child = on ? turn.child + 1 : turn.child - 1;
+  void* node = turn.branch->at[turn.child];
+  for (; level < place.path.size(); ++level) {
+    auto* const branch = static_cast<ElementBranch*>(node);
+    place.path[level] = {branch, on ? 0 : branch->size - 1};
+    node = branch->at[place.path[level].child];
+  }
+  place.leaf = static_cast<ElementBlock*>(node);
+  const bool cold = place.leaf->is_cold();
+  place.index = on ? 0 : (cold ? cold_leaf_of(*place.leaf).sum.count : place.leaf->size()) - 1;
+  if (cold) place = place_at(rank_of(place));
+  return true;
+}
+
+ElementSum ElementTree::sum_of(const ElementView& element) const {
+  const bool is_rank = element.state.dot.n == 0;  // Collection::ranks()
+  return {1, is_rank ? 0 : versions_digest(element.state, context_->actors)};
+}
+
+ElementSum ElementTree::sum_below(const void* node, unsigned height) const {
+  if (height > 0) {
+    const auto& branch = *static_cast<const ElementBranch*>(node);
+    return branch.sum_before(branch.size);
+  }
+  const auto& leaf = *static_cast<const ElementBlock*>(node);
+  if (leaf.is_cold()) return cold_leaf_of(leaf).sum;
+  ElementSum sum;
+  for (size_t i = 0; i < leaf.size(); ++i) sum = sum + sum_of(leaf.at(i));
+  return sum;
+}
+
+ElementSum ElementTree::sum_before(const ElementOrder& point) const {
+  const ElementPlace place = leaf_of(point);
+  ElementSum sum;
+  if (place.leaf == nullptr) return sum;
+  for (const auto& [branch, child] : place.path) sum = sum + branch->sum_before(child);
+  if (place.leaf->is_cold()) {
+    const ColdLeaf cold = cold_leaf_of(*place.leaf);
+    if (point <= order_of(cold.from)) return sum;
+    if (point >= order_of(cold.until)) return sum + cold.sum;
+  }
+  visit_leaf(*place.leaf, Way::on, [&](const ElementBlock& block) {
+    for (size_t i = 0; i < block.size(); ++i) {
+      if (order_of(block.id(i)) < point) sum = sum + sum_of(block.at(i));
+    }
+    return true;
+  });
+  return sum;
+}
+
+void ElementTree::add_along(const Path& path, const ElementSum& sum) {
+  size_ += static_cast<uint32_t>(sum.count);
+  for (const auto& [branch, child] : path) branch->add(child, sum);
+}
+
+void ElementTree::shift_dots(uint64_t by) {
+  for (size_t rank = 0; rank < size_;) {
+    const ElementPlace place = leaf_of_rank(rank);
+    const ElementSum before = sum_below(place.leaf, 0);
+    place.leaf->shift_dots(by);
+    add_along(place.path, sum_below(place.leaf, 0) - before);
+    rank += before.count;
+  }
+}
+
+void ElementTree::append(ElementBlock*& block, const ElementView& element, uint64_t number) {
+  if (block != nullptr) memory_bytes_ -= block->memory_bytes();
+  block = ElementBlock::append(block, element, tag_of(number));
+  memory_bytes_ += block->memory_bytes();
+}
+
+void ElementTree::destroy(ElementBlock* block) {
+  memory_bytes_ -= block->memory_bytes();
+  ElementBlock::destroy(block);
+}
+
+void ElementTree::add_leaf(ElementBlock* leaf, uint64_t low, uint64_t highest) {
+  const auto last_id = [this] {
+    const ElementBlock& last = *leaf_at(size_ - 1).block;
+    return last.id(last.size() - 1);
+  };
+  const bool behind =
+      size_ == 0 || low > highest || (low == highest && low < kHashed && last_id() < leaf->id(0));
+  if (!behind) {
+    // Saved when numbers were others, or by a release that could have an element twice.
+    for (size_t i = 0; i < leaf->size(); ++i) {
+      const ElementView element = leaf->at(i);
+      const ElementPlace place = place_of(element.id);
+      const bool newer = place.found && place.element().state.hlc > element.state.hlc;
+      if (!newer) put(place, element);
+    }
+    return destroy(leaf);
+  }
+  add_leaf_behind(size_ == 0 ? Path() : leaf_of_rank(size_ - 1).path, leaf, low);
+}
+
+// Behind the leaf in which the path ends.
+void ElementTree::add_leaf_behind(const Path& path, ElementBlock* leaf, uint64_t low) {
+  if (root_ == nullptr && !leaf->is_cold()) {  // a small collection needs no digest
+    root_ = leaf;
+    size_ = static_cast<uint32_t>(leaf->size());
+    return;
+  }
+  const ElementSum sum = sum_below(leaf, 0);
+  add_along(path, sum);
+  if (root_ != nullptr) return add_behind(path, {low, sum, leaf});
+  root_ = leaf;
+}
+
+void ElementTree::relink(const Path& path, ElementBlock* leaf) {
+  (path.empty() ? root_ : path.back().branch->at[path.back().child]) = leaf;
+}
+
+void ElementTree::put(ElementPlace place, const ElementView& element) {
+  if (place.leaf != nullptr && place.loads != loads_) [[unlikely]]
+    place = renewed(place);
+  if (place.path.empty()) {
+    size_ += place.found ? 0 : 1;
+  } else {
+    add_along(place.path, sum_of(element) - (place.found ? sum_of(place.element()) : ElementSum{}));
+  }
+  if (place.found) {
+    // Room that was needed once is given back.
+    const bool much =
+        place.leaf->size() == 1 && place.leaf->memory_bytes() > 2 * ElementBlock::kBytesMax;
+    if (!much && place.leaf->overwrite(place.index, element)) return;
+    place.leaf->erase(place.index);
+    if (much) destroy(std::exchange(place.leaf, nullptr));
+  } else {
+    // Nothing may come behind an element that is larger than a block. A loaded leaf may be that
+    // large with many: its first element was newer when it was saved.
+    const bool alone = place.leaf != nullptr && place.leaf->size() == 1 &&
+                       place.leaf->bytes() > ElementBlock::kBytesMax;
+    if (alone || begins_leaf(place, element)) return put_beside(place, element);
+  }
+  append(place.leaf, element, place.number);
+  relink(place.path, place.leaf);
+  if (place.leaf->bytes() > ElementBlock::kBytesMax) {
+    if (place.leaf->size() > 1) split(place);
+    return;
+  }
+  // A small collection is shown in the order in which its elements came, as in Redis.
+  const bool has_place = is_ordered(element.id) || (place.found && height_ == 0);
+  if (has_place && place.index + 1 < place.leaf->size()) place.leaf->move_last_to(place.index);
+}
+
+// In a leaf of its own. REQUIRES: it belongs before or behind all that the place's leaf has.
+void ElementTree::put_beside(const ElementPlace& place, const ElementView& element) {
+  const std::string_view its_id = place.leaf->id(0);
+  const uint64_t its_number = number_of(its_id);
+  const bool behind = place.number == its_number ? element.id > its_id : place.number > its_number;
+  // More will follow at the end of a long list: its leaf need not grow step by step.
+  const bool goes_on = height_ > 1 && is_ordered(element.id) && place.leaf->size() > 1;
+  ElementBlock* fresh = goes_on ? ElementBlock::make_roomy() : nullptr;
+  if (goes_on) memory_bytes_ += fresh->memory_bytes();
+  append(fresh, element, place.number);
+  if (behind) return add_behind(place.path, {place.number, sum_of(element), fresh});
+  relink(place.path, fresh);
+  add_behind(place.path, {its_number, sum_below(place.leaf, 0), place.leaf});
+}
+
+ElementTree::Order ElementTree::sorted(const ElementBlock& leaf) const {
+  Order order;
+  for (uint32_t i = 0; i < leaf.size(); ++i) order.emplace_back(number_of(leaf.id(i)), i);
+  std::ranges::sort(order, [&](const auto& a, const auto& b) {
+    return a.first != b.first ? a.first < b.first : leaf.id(a.second) < leaf.id(b.second);
+  });
+  return order;
+}
+
+ElementOrder ElementTree::first_of(const ElementBlock& leaf) const {
+  ElementOrder first = order_of(leaf.id(0));
+  for (size_t i = 1; i < leaf.size() && first.number >= kHashed; ++i) {
+    first = std::min(first, order_of(leaf.id(i)));
+  }
+  return first;
+}
+
+// How many elements stay in a leaf that is too large: half of its bytes, so that full blocks are
+// not split in step.
+size_t ElementTree::cut_of(const ElementBlock& whole, const Order& order) {
+  size_t cut = 0;
+  for (size_t bytes = 0; cut < order.size() && bytes < whole.bytes() / 2; ++cut) {
+    bytes += whole.element_bytes(order[cut].second);
+  }
+  return std::clamp<size_t>(cut, 1, order.size() - 1);
+}
+
+void ElementTree::split(const ElementPlace& place) {
+  const Order order = sorted(*place.leaf);
+  split_at(place, order, cut_of(*place.leaf, order));
+}
+
+void ElementTree::split_at(const ElementPlace& place, const Order& order, size_t cut) {
+  ElementBlock* const whole = place.leaf;
+  ElementBlock* halves[2] = {nullptr, nullptr};
+  for (size_t i = 0; i < order.size(); ++i) {
+    append(halves[i < cut ? 0 : 1], whole->at(order[i].second), order[i].first);
+  }
+  destroy(whole);
+  relink(place.path, halves[0]);
+  add_behind(place.path, {order[cut].first, sum_below(halves[1], 0), halves[1]});
+  // With an element larger than a block a half may still be too large.
+  for (const ElementBlock* const half : halves) {
+    if (half->bytes() <= ElementBlock::kBytesMax || half->size() == 1) continue;
+    split(leaf_of(order_of(half->id(0))));
+  }
+}
+
+// The child takes its elements from the one in which the path ends.
+void ElementTree::add_behind(Path path, ElementBranch::Child child) {
+  if (path.empty()) {
+    auto* const root = new ElementBranch;
+    memory_bytes_ += kBranchBytes;
+    root->insert(0, {0, sum_below(root_, height_), root_});
+    root->insert(1, child);
+    root_ = root;
+    ++height_;
+    return;
+  }
+  auto [branch, at] = path.back();
+  path.pop_back();
+  branch->add(at, ElementSum{} - child.sum);
+  if (branch->size < ElementBranch::kChildrenMax) return branch->insert(at + 1, child);
+  constexpr unsigned kHalf = ElementBranch::kChildrenMax / 2;
+  auto* const right = new ElementBranch;
+  memory_bytes_ += kBranchBytes;
+  branch->split(kHalf, *right);
+  at < kHalf ? branch->insert(at + 1, child) : right->insert(at + 1 - kHalf, child);
+  add_behind(path, {right->low[0], right->sum_before(right->size), right});
+}
+
+void ElementTree::erase(const ElementPlace& place) {
+  if (place.loads != loads_) [[unlikely]]
+    return erase(renewed(place));
+  add_along(place.path,
+            ElementSum{} - (place.path.empty() ? ElementSum{1, 0} : sum_of(place.element())));
+  place.leaf->erase(place.index);
+  if (place.leaf->size() == 0) {
+    destroy(place.leaf);
+    remove_child(place.path);
+  } else if (place.leaf->bytes() < kSmallBytes && !place.path.empty()) {
+    merge_small(place);
+  }
+}
+
+// What the path ends in is gone.
+void ElementTree::remove_child(Path path) {
+  if (path.empty()) {
+    root_ = nullptr;
+    height_ = 0;
+    return;
+  }
+  const auto [branch, at] = path.back();
+  path.pop_back();
+  branch->erase(at);
+  if (branch->size == 0) {
+    delete branch;
+    memory_bytes_ -= kBranchBytes;
+    return remove_child(path);
+  }
+  while (height_ > 0 && static_cast<ElementBranch*>(root_)->size == 1) {
+    auto* const root = static_cast<ElementBranch*>(root_);
+    root_ = root->at[0];
+    delete root;
+    memory_bytes_ -= kBranchBytes;
+    --height_;
+  }
+}
+
+void ElementTree::merge_small(const ElementPlace& place) {
+  const auto [branch, at] = place.path.back();
+  if (branch->size == 1) return;
+  const unsigned left = at + 1 < branch->size ? at : at - 1;
+  auto* merged = static_cast<ElementBlock*>(branch->at[left]);
+  auto* const source = static_cast<ElementBlock*>(branch->at[left + 1]);
+  if (merged->is_cold() || source->is_cold()) return;
+  if (merged->bytes() + source->bytes() > kMergedBytesMax) return;
+  for (size_t i = 0; i < source->size(); ++i) {
+    const ElementView element = source->at(i);
+    append(merged, element, number_of(element.id));
+  }
+  branch->at[left] = merged;
+  branch->add(left, branch->sum_of(left + 1));
+  destroy(source);
+  Path path = place.path;
+  path.back().child = left + 1;
+  remove_child(path);
+}
+
+// ---- cold leaves
+
+// Its element's id is `from`, its dot and time have the sum, and its payload has the rest.
+ElementBlock* ElementTree::make_cold_block(const ColdLeaf& leaf) {
+  std::string payload(sizeof(void*), '\0');
+  std::memcpy(payload.data(), static_cast<const void*>(&leaf.directory), sizeof(void*));
+  payload += leaf.until;
+  const object::Dot count{ElementBlock::kColdActor, leaf.sum.count};
+  ElementBlock* block = nullptr;
+  append(block, {leaf.from, {Form::raw, count, leaf.sum.digest, 0, payload}}, 0);
+  return block;
+}
+
+ColdLeaf ElementTree::cold_leaf_of(const ElementBlock& block) {
+  const auto [from, state] = block.at(0);
+  ColdLeaf leaf{from, state.payload.substr(sizeof(void*)), {state.dot.n, state.hlc}};
+  std::memcpy(static_cast<void*>(&leaf.directory), state.payload.data(), sizeof(void*));
+  return leaf;
+}
+
+void ElementTree::add_cold_leaf(const ColdLeaf& leaf, uint64_t& highest) {
+  highest = number_of(leaf.from);
+  const Path last = size_ == 0 ? Path() : leaf_of_rank(size_ - 1).path;
+  add_leaf_behind(last, make_cold_block(leaf), highest);
+}
+
+// Makes the element of that rank the first of a leaf, to which all numbers above `low` lead.
+void ElementTree::begin_leaf_at(size_t rank, uint64_t low) {
+  ElementPlace place = leaf_of_rank(rank);
+  if (place.index != 0) {
+    split_at(place, sorted(*place.leaf), place.index);
+    place = leaf_of_rank(rank);
+  }
+  for (const auto& [branch, child] : place.path | std::views::reverse) {
+    branch->low[child] = low;
+    if (child != 0) return;
+  }
+}
+
+void ElementTree::make_cold(const ColdLeaf& leaf) {
+  const size_t begin = sum_before(order_of(leaf.from)).count;
+  assert(begin != 0 && begin + leaf.sum.count < size_);
+  begin_leaf_at(begin, number_of(leaf.from));
+  begin_leaf_at(begin + leaf.sum.count, number_of(leaf.until));
+  for (size_t left = leaf.sum.count; left > 0;) {
+    const ElementPlace place = leaf_of_rank(begin + left - 1);
+    left -= place.leaf->size();
+    const auto& [branch, child] = place.path.back();
+    add_along(place.path, (left == 0 ? leaf.sum : ElementSum{}) - branch->sum_of(child));
+    destroy(place.leaf);
+    left == 0 ? relink(place.path, make_cold_block(leaf)) : remove_child(place.path);
+  }
+  // The branch above the next leaf may have lost its first children.
+  begin_leaf_at(begin + leaf.sum.count, number_of(leaf.until));
+}
+
+void ElementTree::make_resident(std::string_view from, std::vector<OwnedBlock> blocks) {
+  const ElementPlace cold = leaf_of(order_of(from));
+  assert(cold.leaf->is_cold() && !blocks.empty());
+  size_t end = rank_of(cold);
+  for (OwnedBlock& block : blocks) {
+    const bool first = &block == &blocks.front();
+    ElementBlock* const leaf = block.release();
+    memory_bytes_ += leaf->memory_bytes();
+    if (first) {
+      add_along(cold.path, sum_below(leaf, 0) - sum_below(cold.leaf, 0));
+      relink(cold.path, leaf);
+    } else {
+      add_leaf_behind(leaf_of_rank(end - 1).path, leaf, number_of(leaf->id(0)));
+    }
+    end += leaf->size();
+  }
+  destroy(cold.leaf);
+  ++loads_;
+}
+
+}  // namespace quorate::storage

@@ -1,0 +1,524 @@
+// The hash commands. Source: Redis 7.2 t_hash.c; for the expiry of fields Redis 7.4, for HGETEX,
+// HSETEX and HGETDEL Redis 8.0.
+#include <algorithm>
+#include <cmath>
+#include <optional>
+#include <string>
+
+#include "quorate/coordinator/values/hash_ref.h"
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/elements.h"
+#include "quorate/dispatch/engine/read_key.h"
+#include "quorate/dispatch/engine/reply_limit.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/protocol/table/spec_parts.h"
+
+namespace quorate::redis {
+namespace {
+
+using coordinator::HashRef;
+
+void reply_field(CommandContext& context, HashRef& hash, std::string_view field) {
+  std::string scratch;
+  const auto value = hash.get(field, scratch);
+  value ? context.reply.bulk(*value) : context.reply.null();
+}
+
+enum class Parts : uint8_t { fields = 1, values = 2, both = 3 };
+
+void reply_all(CommandContext& context, Parts parts) {
+  const auto hash = read_as<HashRef>(context);
+  if (!hash) return;
+  ReplyWriter& reply = context.reply;
+  size_t live = hash->size();
+  const bool some_expire = hash->exists() && hash->elements().next_expiry_ms() <= context.due_ms();
+  if (some_expire) {
+    live = 0;
+    hash->visit([&](std::string_view, std::string_view, uint64_t) { return ++live != 0; });
+  }
+  parts == Parts::both ? reply.map(live) : reply.array(live);
+  hash->visit([&](std::string_view field, std::string_view value, uint64_t) {
+    if (parts != Parts::values) reply.bulk(field);
+    if (parts != Parts::fields) reply.bulk(value);
+    return true;
+  });
+}
+
+// HSET and HMSET; nothing if the arguments are wrong.
+std::optional<int64_t> set_pairs(CommandContext& context) {
+  if (context.args.size() % 2 != 0) {
+    reply_wrong_arity(context);
+    return std::nullopt;
+  }
+  auto hash = open_as<HashRef>(context);
+  if (!hash) return std::nullopt;
+  int64_t fresh = 0;
+  for (size_t i = 2; i < context.args.size(); i += 2) {
+    fresh += hash->set(context.args[i], context.args[i + 1]) ? 1 : 0;
+  }
+  return fresh;
+}
+
+// ---- FIELDS numfields field [field …]
+
+// The fields that arguments from `at` on name; each has `width` arguments. Nothing if they do not:
+// then the error is written.
+std::optional<Args> fields_argument(CommandContext& context, size_t at, size_t width = 1) {
+  const Args args = context.args;
+  if (at >= args.size() || !same_name(args[at], "FIELDS")) {
+    context.reply.error("ERR Mandatory argument FIELDS is missing or not at the right position");
+    return std::nullopt;
+  }
+  const auto count = at + 1 < args.size() ? object::parse_integer(args[at + 1]) : std::nullopt;
+  if (!count || *count < 1) {
+    context.reply.error("ERR Parameter `numFields` should be greater than 0");
+    return std::nullopt;
+  }
+  const Args fields = args.subspan(at + 2);
+  if (fields.size() % width != 0 || static_cast<uint64_t>(*count) != fields.size() / width) {
+    context.reply.error("ERR The `numfields` parameter must match the number of arguments");
+    return std::nullopt;
+  }
+  return fields;
+}
+
+// Answers an array of what reply_one(hash, field) says, if there is a hash.
+template <class ReplyOne>
+void reply_each(CommandContext& context, std::optional<HashRef> hash, Args fields,
+                ReplyOne&& reply_one) {
+  if (!hash) return;
+  context.reply.array(fields.size());
+  for (const std::string_view field : fields) reply_one(*hash, field);
+}
+
+// ---- expiry of fields
+
+constexpr int64_t kNoField = -2, kFieldLasts = -1;
+constexpr int64_t kFieldExpiryMaxMs = (int64_t{1} << 46) - 1;
+
+// The moment that an argument names; nothing if it names none: then the error is written.
+std::optional<uint64_t> field_expiry_argument(CommandContext& context, size_t at, TimeForm form) {
+  const auto number = integer_argument(context, at);
+  if (!number) return std::nullopt;
+  if (*number < 0) {
+    context.reply.error("ERR invalid expire time, must be >= 0");
+    return std::nullopt;
+  }
+  const int64_t unit = form.unit == TimeForm::Unit::seconds ? 1000 : 1;
+  const int64_t base =
+      form.from == TimeForm::From::now ? static_cast<int64_t>(context.now_ms()) : 0;
+  if (*number > (kFieldExpiryMaxMs - base) / unit) {
+    reply_invalid_expire_time(context);
+    return std::nullopt;
+  }
+  return static_cast<uint64_t>(*number * unit + base);
+}
+
+// Whether NX, XX, GT or LT lets a field that expires at `before` (0: never) get `after`.
+bool lets(std::string_view condition, uint64_t before, uint64_t after) {
+  if (same_name(condition, "NX")) return before == 0;
+  if (same_name(condition, "XX")) return before != 0;
+  if (same_name(condition, "GT")) return before != 0 && after > before;
+  if (same_name(condition, "LT")) return before == 0 || after < before;
+  return true;
+}
+
+// Returns whether the moment is past, and the field gone. 0: it lasts.
+bool expire_at(CommandContext& context, HashRef& hash, std::string_view field, uint64_t expiry_ms) {
+  const bool past = expiry_ms != 0 && expiry_ms <= context.due_ms();
+  past ? static_cast<void>(hash.remove(field)) : hash.set_expiry(field, expiry_ms);
+  return past;
+}
+
+void expire_fields(CommandContext& context, TimeForm form) {
+  const auto expiry_ms = field_expiry_argument(context, 2, form);
+  if (!expiry_ms) return;
+  const std::string_view word = context.args[3];
+  const bool conditional = same_name(word, "NX") || same_name(word, "XX") ||
+                           same_name(word, "GT") || same_name(word, "LT");
+  const auto fields = fields_argument(context, conditional ? 4 : 3);
+  if (!fields) return;
+  reply_each(context, open_as<HashRef>(context), *fields,
+             [&](HashRef& hash, std::string_view field) {
+               const auto before = hash.expiry_ms(field);
+               if (!before) return context.reply.integer(kNoField);
+               if (!lets(conditional ? word : "", *before, *expiry_ms))
+                 return context.reply.integer(0);
+               context.reply.integer(expire_at(context, hash, field, *expiry_ms) ? 2 : 1);
+             });
+}
+
+void reply_field_expiries(CommandContext& context, TimeForm form) {
+  const auto fields = fields_argument(context, 2);
+  if (!fields) return;
+  reply_each(context, read_as<HashRef>(context), *fields,
+             [&](HashRef& hash, std::string_view field) {
+               const auto expiry_ms = hash.expiry_ms(field);
+               if (!expiry_ms) return context.reply.integer(kNoField);
+               if (*expiry_ms == 0) return context.reply.integer(kFieldLasts);
+               const uint64_t ms =
+                   *expiry_ms - (form.from == TimeForm::From::now ? context.now_ms() : uint64_t{0});
+               const bool seconds = form.unit == TimeForm::Unit::seconds;
+               context.reply.integer(static_cast<int64_t>(seconds ? (ms + 999) / 1000 : ms));
+             });
+}
+
+// What HGETEX and HSETEX take before FIELDS.
+struct FieldOptions {
+  std::optional<uint64_t> expiry_ms;  // 0: PERSIST
+  bool keep_expiry = false;
+  std::string_view condition;  // FNX or FXX
+  size_t fields_at = 2;
+};
+
+// Nothing if the error is written. `also`: words without an argument that the command knows.
+std::optional<FieldOptions> field_options(CommandContext& context,
+                                          std::initializer_list<std::string_view> also) {
+  FieldOptions options;
+  const Args args = context.args;
+  size_t& at = options.fields_at;
+  for (; at < args.size() && !same_name(args[at], "FIELDS"); ++at) {
+    const std::string_view word = args[at];
+    const bool known =
+        std::ranges::any_of(also, [&](std::string_view of) { return same_name(word, of); });
+    const bool has_expiry = options.expiry_ms || options.keep_expiry;
+    const bool condition = same_name(word, "FNX") || same_name(word, "FXX");
+    std::optional<TimeForm> form;
+    if (same_name(word, "EX")) form = kSecondsFromNow;
+    if (same_name(word, "PX")) form = kMillisecondsFromNow;
+    if (same_name(word, "EXAT")) form = kUnixSeconds;
+    if (same_name(word, "PXAT")) form = kUnixMilliseconds;
+    if (known && condition && options.condition.empty()) {
+      options.condition = word;
+    } else if (known && !condition && !has_expiry) {
+      options.keep_expiry = same_name(word, "KEEPTTL");
+      if (!options.keep_expiry) options.expiry_ms = 0;
+    } else if (form && !has_expiry && at + 1 < args.size()) {
+      options.expiry_ms = field_expiry_argument(context, ++at, *form);
+      if (!options.expiry_ms) return std::nullopt;
+    } else {
+      context.reply.error(kSyntaxError);
+      return std::nullopt;
+    }
+  }
+  return options;
+}
+
+void hget_command(CommandContext& context) {
+  if (auto hash = read_as<HashRef>(context)) reply_field(context, *hash, context.args[2]);
+}
+
+void hmget_command(CommandContext& context) {
+  auto hash = read_as<HashRef>(context);
+  if (!hash) return;
+  const Args fields = context.args.subspan(2);
+  const auto write = [&](size_t i) { reply_field(context, *hash, fields[i]); };
+  reply_bounded_array(context, fields.size(), write, [&](size_t i) {
+    std::string scratch;
+    return hash->get(fields[i], scratch).value_or("").size();
+  });
+}
+
+void hexists_command(CommandContext& context) {
+  if (auto hash = read_as<HashRef>(context))
+    context.reply.integer(hash->has(context.args[2]) ? 1 : 0);
+}
+
+void hstrlen_command(CommandContext& context) {
+  auto hash = read_as<HashRef>(context);
+  if (!hash) return;
+  std::string scratch;
+  const auto value = hash->get(context.args[2], scratch);
+  context.reply.integer(static_cast<int64_t>(value ? value->size() : 0));
+}
+
+void hlen_command(CommandContext& context) {
+  if (const auto hash = read_as<HashRef>(context)) {
+    context.reply.integer(static_cast<int64_t>(hash->size()));
+  }
+}
+
+void hgetall_command(CommandContext& context) { reply_all(context, Parts::both); }
+void hkeys_command(CommandContext& context) { reply_all(context, Parts::fields); }
+void hvals_command(CommandContext& context) { reply_all(context, Parts::values); }
+
+void hset_command(CommandContext& context) {
+  if (const auto fresh = set_pairs(context)) context.reply.integer(*fresh);
+}
+
+void hmset_command(CommandContext& context) {
+  if (set_pairs(context)) context.reply.ok();
+}
+
+void hsetnx_command(CommandContext& context) {
+  auto hash = open_as<HashRef>(context);
+  if (!hash) return;
+  const bool absent = !hash->has(context.args[2]);
+  if (absent) hash->set(context.args[2], context.args[3]);
+  context.reply.integer(absent ? 1 : 0);
+}
+
+void hdel_command(CommandContext& context) {
+  auto hash = open_as<HashRef>(context);
+  if (!hash) return;
+  int64_t removed = 0;
+  for (const std::string_view field : context.args.subspan(2)) {
+    removed += hash->remove(field) ? 1 : 0;
+  }
+  context.reply.integer(removed);
+}
+
+void hincrby_command(CommandContext& context) {
+  const auto amount = integer_argument(context, 3);
+  if (!amount) return;
+  auto hash = open_as<HashRef>(context);
+  if (!hash) return;
+  const auto sum = hash->increment(context.args[2], *amount);
+  if (sum) return context.reply.integer(*sum);
+  const bool overflow = sum.error() == object::CounterError::overflow;
+  context.reply.error(overflow ? kWouldOverflow : "ERR hash value is not an integer");
+}
+
+void hincrbyfloat_command(CommandContext& context) {
+  const auto amount = parse_float(context.args[3]);
+  if (!amount) return context.reply.error(kNotAFloat);
+  if (std::isinf(*amount)) return context.reply.error("ERR value is NaN or Infinity");
+  auto hash = open_as<HashRef>(context);
+  if (!hash) return;
+  std::string scratch;
+  const auto text = hash->get(context.args[2], scratch);
+  const auto before = text ? parse_float(*text) : std::optional(0.0L);
+  if (!before) return context.reply.error("ERR hash value is not a float");
+  const long double sum = *before + *amount;
+  if (!std::isfinite(sum)) {
+    return context.reply.error("ERR increment would produce NaN or Infinity");
+  }
+  const std::string after = float_text(sum);
+  hash->set(context.args[2], after, hash->expiry_ms(context.args[2]).value_or(0));
+  context.reply.bulk(after);
+}
+
+void hrandfield_command(CommandContext& context) {
+  reply_random(context, HashRef::kType, "WITHVALUES");
+}
+
+void hscan_command(CommandContext& context) { reply_scan(context, HashRef::kType); }
+
+void hexpire_command(CommandContext& context) { expire_fields(context, kSecondsFromNow); }
+void hpexpire_command(CommandContext& context) { expire_fields(context, kMillisecondsFromNow); }
+void hexpireat_command(CommandContext& context) { expire_fields(context, kUnixSeconds); }
+void hpexpireat_command(CommandContext& context) { expire_fields(context, kUnixMilliseconds); }
+
+void httl_command(CommandContext& context) { reply_field_expiries(context, kSecondsFromNow); }
+void hpttl_command(CommandContext& context) { reply_field_expiries(context, kMillisecondsFromNow); }
+void hexpiretime_command(CommandContext& context) { reply_field_expiries(context, kUnixSeconds); }
+void hpexpiretime_command(CommandContext& context) {
+  reply_field_expiries(context, kUnixMilliseconds);
+}
+
+void hpersist_command(CommandContext& context) {
+  const auto fields = fields_argument(context, 2);
+  if (!fields) return;
+  reply_each(context, open_as<HashRef>(context), *fields,
+             [&](HashRef& hash, std::string_view field) {
+               const auto expiry_ms = hash.expiry_ms(field);
+               const bool expires = expiry_ms && *expiry_ms != 0;
+               if (expires) hash.set_expiry(field, 0);
+               context.reply.integer(expires ? 1 : expiry_ms ? kFieldLasts : kNoField);
+             });
+}
+
+void hgetdel_command(CommandContext& context) {
+  const auto fields = fields_argument(context, 2);
+  if (!fields) return;
+  reply_each(context, read_as<HashRef>(context), *fields,
+             [&](HashRef& hash, std::string_view field) {
+               reply_field(context, hash, field);
+               hash.remove(field);
+             });
+}
+
+void hgetex_command(CommandContext& context) {
+  const auto options = field_options(context, {"PERSIST"});
+  if (!options) return;
+  const auto fields = fields_argument(context, options->fields_at);
+  if (!fields) return;
+  reply_each(context, read_as<HashRef>(context), *fields,
+             [&](HashRef& hash, std::string_view field) {
+               reply_field(context, hash, field);
+               const auto before = hash.expiry_ms(field);
+               const auto& after = options->expiry_ms;
+               if (before && after && *before != *after) expire_at(context, hash, field, *after);
+             });
+}
+
+void hsetex_command(CommandContext& context) {
+  const auto options = field_options(context, {"FNX", "FXX", "KEEPTTL"});
+  if (!options) return;
+  const auto fields = fields_argument(context, options->fields_at, 2);
+  if (!fields) return;
+  auto hash = open_as<HashRef>(context);
+  if (!hash) return;
+  for (size_t i = 0; i < fields->size() && !options->condition.empty(); i += 2) {
+    if (hash->has((*fields)[i]) != same_name(options->condition, "FXX")) {
+      return context.reply.integer(0);
+    }
+  }
+  for (size_t i = 0; i < fields->size(); i += 2) {
+    const std::string_view field = (*fields)[i];
+    const uint64_t expiry_ms =
+        options->keep_expiry ? hash->expiry_ms(field).value_or(0) : options->expiry_ms.value_or(0);
+    if (expiry_ms != 0 && expiry_ms <= context.due_ms()) {
+      hash->remove(field);
+    } else {
+      hash->set(field, (*fields)[i + 1], expiry_ms);
+    }
+  }
+  context.reply.integer(1);
+}
+
+// ---- the table's entries
+
+using command_flag::kDenyOom;
+using command_flag::kFast;
+using command_flag::kReadonly;
+using command_flag::kWrite;
+
+constexpr KeySpec kKeyFilled[] = {{.flags = key_flag::kRw | key_flag::kInsert}};
+
+constexpr HistoryEntry kHdelHistory[] = {{"2.4.0", "Accepts multiple `field` arguments."}};
+
+constexpr HistoryEntry kHsetHistory[] = {
+    {"4.0.0", "Accepts multiple `field` and `value` arguments."}};
+
+constexpr CommandSpec kHashCommands[] = {
+    CommandSpec("hdel", -3, kWrite | kFast, kKeyDeletedFrom, &hdel_command, "key field*", "2.0.0",
+                "O(N) where N is the number of fields to be removed.",
+                "Deletes one or more fields and their values from a hash. Deletes the hash if no "
+                "fields remain.",
+                {.history = kHdelHistory}),
+    CommandSpec("hexists", 3, kReadonly | kFast, kKeyExamined, &hexists_command, "key field",
+                "2.0.0", "O(1)", "Determines whether a field exists in a hash."),
+    CommandSpec(
+        "hexpire", -6, kWrite | kDenyOom | kFast, kKeyRetimed, &hexpire_command,
+        "key seconds:integer condition<NX|XX|GT|LT>? fields(FIELDS=numfields:integer field*)",
+        "7.4.0", "O(N) where N is the number of specified fields",
+        "Set expiry for hash field using relative time to expire (seconds)"),
+    CommandSpec("hexpireat", -6, kWrite | kDenyOom | kFast, kKeyRetimed, &hexpireat_command,
+                "key unix-time-seconds:unix-time condition<NX|XX|GT|LT>? "
+                "fields(FIELDS=numfields:integer field*)",
+                "7.4.0", "O(N) where N is the number of specified fields",
+                "Set expiry for hash field using an absolute Unix timestamp (seconds)"),
+    CommandSpec("hexpiretime", -5, kReadonly | kFast, kKeyRead, &hexpiretime_command,
+                "key fields(FIELDS=numfields:integer field*)", "7.4.0",
+                "O(N) where N is the number of specified fields",
+                "Returns the expiration time of a hash field as a Unix timestamp, in seconds."),
+    CommandSpec("hget", 3, kReadonly | kFast, kKeyRead, &hget_command, "key field", "2.0.0", "O(1)",
+                "Returns the value of a field in a hash."),
+    CommandSpec("hgetall", 2, kReadonly, kKeyRead, &hgetall_command, "key", "2.0.0",
+                "O(N) where N is the size of the hash.", "Returns all fields and values in a hash.",
+                {.tips = kNondeterministicOrderTips}),
+    CommandSpec("hgetdel", -5, kWrite | kFast, kKeyTaken, &hgetdel_command,
+                "key fields(FIELDS=numfields:integer field*)", "8.0.0",
+                "O(N) where N is the number of specified fields",
+                "Returns the value of a field and deletes it from the hash."),
+    CommandSpec(
+        "hgetex", -5, kWrite | kFast, kKeyModified, &hgetex_command,
+        "key "
+        "expiration<EX=seconds:integer|PX=milliseconds:integer|EXAT=unix-time-seconds:unix-time|"
+        "PXAT=unix-time-milliseconds:unix-time|PERSIST>? fields(FIELDS=numfields:integer field*)",
+        "8.0.0", "O(N) where N is the number of specified fields",
+        "Get the value of one or more fields of a given hash key, and optionally set their "
+        "expiration."),
+    CommandSpec("hincrby", 4, kWrite | kDenyOom | kFast, kKeyModified, &hincrby_command,
+                "key field increment:integer", "2.0.0", "O(1)",
+                "Increments the integer value of a field in a hash by a number. Uses 0 as initial "
+                "value if the field doesn't exist."),
+    CommandSpec("hincrbyfloat", 4, kWrite | kDenyOom | kFast, kKeyModified, &hincrbyfloat_command,
+                "key field increment:double", "2.6.0", "O(1)",
+                "Increments the floating point value of a field by a number. Uses 0 as initial "
+                "value if the field doesn't exist."),
+    CommandSpec("hkeys", 2, kReadonly, kKeyRead, &hkeys_command, "key", "2.0.0",
+                "O(N) where N is the size of the hash.", "Returns all fields in a hash.",
+                {.tips = kNondeterministicOrderTips, .on_coordinator = true}),
+    CommandSpec("hlen", 2, kReadonly | kFast, kKeyExamined, &hlen_command, "key", "2.0.0", "O(1)",
+                "Returns the number of fields in a hash."),
+    CommandSpec("hmget", -3, kReadonly | kFast, kKeyRead, &hmget_command, "key field*", "2.0.0",
+                "O(N) where N is the number of fields being requested.",
+                "Returns the values of all fields in a hash."),
+    CommandSpec("hmset", -4, kWrite | kDenyOom | kFast, kKeyUpdated, &hmset_command,
+                "key data(field value)*", "2.0.0",
+                "O(N) where N is the number of fields being set.",
+                "Sets the values of multiple fields.",
+                {.doc_flags = doc_flag::kDeprecated,
+                 .deprecated_since = "4.0.0",
+                 .replaced_by = "`HSET` with multiple field-value pairs"}),
+    CommandSpec("hpersist", -5, kWrite | kFast, kKeyRetimed, &hpersist_command,
+                "key fields(FIELDS=numfields:integer field*)", "7.4.0",
+                "O(N) where N is the number of specified fields",
+                "Removes the expiration time for each specified field"),
+    CommandSpec(
+        "hpexpire", -6, kWrite | kDenyOom | kFast, kKeyRetimed, &hpexpire_command,
+        "key milliseconds:integer condition<NX|XX|GT|LT>? fields(FIELDS=numfields:integer field*)",
+        "7.4.0", "O(N) where N is the number of specified fields",
+        "Set expiry for hash field using relative time to expire (milliseconds)"),
+    CommandSpec("hpexpireat", -6, kWrite | kDenyOom | kFast, kKeyRetimed, &hpexpireat_command,
+                "key unix-time-milliseconds:unix-time condition<NX|XX|GT|LT>? "
+                "fields(FIELDS=numfields:integer field*)",
+                "7.4.0", "O(N) where N is the number of specified fields",
+                "Set expiry for hash field using an absolute Unix timestamp (milliseconds)"),
+    CommandSpec("hpexpiretime", -5, kReadonly | kFast, kKeyRead, &hpexpiretime_command,
+                "key fields(FIELDS=numfields:integer field*)", "7.4.0",
+                "O(N) where N is the number of specified fields",
+                "Returns the expiration time of a hash field as a Unix timestamp, in msec."),
+    CommandSpec("hpttl", -5, kReadonly | kFast, kKeyRead, &hpttl_command,
+                "key fields(FIELDS=numfields:integer field*)", "7.4.0",
+                "O(N) where N is the number of specified fields",
+                "Returns the TTL in milliseconds of a hash field.",
+                {.tips = kNondeterministicTips}),
+    CommandSpec("hrandfield", -2, kReadonly, kKeyRead, &hrandfield_command,
+                "key options(count:integer WITHVALUES?)?", "6.2.0",
+                "O(N) where N is the number of fields returned",
+                "Returns one or more random fields from a hash.", {.tips = kNondeterministicTips}),
+    CommandSpec(
+        "hscan", -3, kReadonly, kKeyRead, &hscan_command,
+        "key cursor:integer MATCH=pattern:pattern? COUNT=count:integer? NOVALUES?@7.4.0", "2.8.0",
+        "O(1) for every call. O(N) for a complete iteration, including enough command calls for "
+        "the cursor to return back to 0. N is the number of elements inside the collection.",
+        "Iterates over fields and values of a hash.",
+        {.tips = kNondeterministicTips, .on_coordinator = true}),
+    CommandSpec("hset", -4, kWrite | kDenyOom | kFast, kKeyUpdated, &hset_command,
+                "key data(field value)*", "2.0.0",
+                "O(1) for each field/value pair added, so O(N) to add N field/value pairs when the "
+                "command is called with multiple field/value pairs.",
+                "Creates or modifies the value of a field in a hash.", {.history = kHsetHistory}),
+    CommandSpec("hsetex", -6, kWrite | kDenyOom | kFast, kKeyUpdated, &hsetex_command,
+                "key condition<FNX|FXX>? "
+                "expiration<EX=seconds:integer|PX=milliseconds:integer|EXAT=unix-time-seconds:unix-"
+                "time|PXAT=unix-time-milliseconds:unix-time|KEEPTTL>? "
+                "fields(FIELDS=numfields:integer data(field value)*)",
+                "8.0.0", "O(N) where N is the number of fields being set.",
+                "Set the value of one or more fields of a given hash key, and optionally set their "
+                "expiration."),
+    CommandSpec("hsetnx", 4, kWrite | kDenyOom | kFast, kKeyFilled, &hsetnx_command,
+                "key field value", "2.0.0", "O(1)",
+                "Sets the value of a field in a hash only when the field doesn't exist."),
+    CommandSpec("hstrlen", 3, kReadonly | kFast, kKeyExamined, &hstrlen_command, "key field",
+                "3.2.0", "O(1)", "Returns the length of the value of a field."),
+    CommandSpec("httl", -5, kReadonly | kFast, kKeyRead, &httl_command,
+                "key fields(FIELDS=numfields:integer field*)", "7.4.0",
+                "O(N) where N is the number of specified fields",
+                "Returns the TTL in seconds of a hash field.", {.tips = kNondeterministicTips}),
+    CommandSpec("hvals", 2, kReadonly, kKeyRead, &hvals_command, "key", "2.0.0",
+                "O(N) where N is the size of the hash.", "Returns all values in a hash.",
+                {.tips = kNondeterministicOrderTips, .on_coordinator = true}),
+};
+
+}  // namespace
+
+void register_hash_commands(CommandTable& table) {
+  table.add("hash", acl_category::kHash, kHashCommands);
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,487 @@
+// The list commands. Source: Redis 7.2 t_list.c.
+//
+// Those that block do here what they do within a transaction: they answer null if there is nothing.
+// That the client then waits is the session's matter (session_blocking.cc).
+#include <fmt/format.h>
+#include <limits>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "quorate/coordinator/values/list_ref.h"
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/read_key.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/protocol/table/spec_parts.h"
+
+namespace quorate::redis {
+namespace {
+
+using coordinator::ListRef;
+using End = ListRef::End;
+using Way = ListRef::Way;
+
+constexpr std::string_view kNoSuchKey = "ERR no such key";
+
+enum class If : uint8_t { always, exists };
+
+void push_values(CommandContext& context, End end, If condition) {
+  auto list = open_as<ListRef>(context);
+  if (!list) return;
+  if (condition == If::exists && !list->exists()) return context.reply.integer(0);
+  for (const std::string_view value : context.args.subspan(2)) list->push(end, value);
+  context.reply.integer(static_cast<int64_t>(list->size()));
+}
+
+void reply_value_at(ReplyWriter& reply, const ListRef& list, size_t index) {
+  std::string scratch;
+  reply.bulk(list.value_at(index, scratch));
+}
+
+// An array of up to `count` values from that end on, which are removed.
+void reply_taken(ReplyWriter& reply, ListRef& list, End end, size_t count) {
+  count = std::min(count, list.size());
+  reply.array(count);
+  if (count == 0) return;
+  size_t left = count;
+  list.visit_from(list.index_of(end), end == End::front ? Way::on : Way::back,
+                  [&](std::string_view value) {
+                    reply.bulk(value);
+                    return --left > 0;
+                  });
+  list.remove(end == End::front ? 0 : list.size() - count, count);
+}
+
+void pop_list(CommandContext& context, End end) {
+  const Args args = context.args;
+  if (args.size() > 3) return reply_wrong_arity(context);
+  const auto count = args.size() == 3 ? count_argument(context, 2) : std::optional<size_t>(1);
+  if (!count) return;
+  auto list = read_as<ListRef>(context);
+  if (!list) return;
+  if (args.size() == 3) {
+    if (!list->exists()) return context.reply.null_array();
+    return reply_taken(context.reply, *list, end, *count);
+  }
+  if (!list->exists()) return context.reply.null();
+  const size_t index = list->index_of(end);
+  reply_value_at(context.reply, *list, index);
+  list->remove(index);
+}
+
+std::optional<End> end_argument(CommandContext& context, size_t index) {
+  const Args args = context.args;
+  if (index < args.size() && same_name(args[index], "LEFT")) return End::front;
+  if (index < args.size() && same_name(args[index], "RIGHT")) return End::back;
+  context.reply.error(kSyntaxError);
+  return std::nullopt;
+}
+
+// From the first key's list to the second's, which may be the same.
+void move_value(CommandContext& context, End from, End to) {
+  auto source = read_as<ListRef>(context, 0);
+  if (!source) return;
+  if (!source->exists()) return context.reply.null();
+  if (!open_as<ListRef>(context, 1)) return;
+  const size_t index = source->index_of(from);
+  std::string scratch;
+  const std::string value(source->value_at(index, scratch));
+  // Pushed first, a list of one element stays the same key.
+  if (context.args[1] == context.args[2]) {
+    if (from != to) {
+      source->push(to, value);
+      source->remove(from == End::front ? 0 : source->size() - 1);
+    }
+  } else {
+    source->remove(index);
+    if (context.is_away(1)) {
+      context.then({to == End::front ? "lpush" : "rpush", std::string(context.args[2]), value});
+    } else {
+      open_as<ListRef>(context, 1)->push(to, value);
+    }
+  }
+  context.reply.bulk(value);
+}
+
+// numkeys key [key …] LEFT|RIGHT [COUNT count], from the argument `at` on.
+void pop_first_list(CommandContext& context, size_t at) {
+  const Args args = context.args;
+  const auto keys = key_count_argument(context, at);
+  if (!keys) return;
+  const size_t where = *keys < args.size() ? at + *keys + 1 : args.size();
+  const auto end = end_argument(context, where);
+  if (!end) return;
+  const auto count = take_count_argument(context, where + 1);
+  if (!count) return;
+  for (size_t i = 0; i < context.keys.size(); ++i) {
+    auto list = read_as<ListRef>(context, i);
+    if (!list) return;
+    if (!list->exists()) continue;
+    context.reply.array(2);
+    context.reply.bulk(context.keys[i].name);
+    return reply_taken(context.reply, *list, *end, *count);
+  }
+  context.reply.null_array();
+}
+
+// key [key …] timeout
+void pop_one_list(CommandContext& context, End end) {
+  if (!timeout_argument(context, context.args.size() - 1)) return;
+  for (size_t i = 0; i < context.keys.size(); ++i) {
+    auto list = read_as<ListRef>(context, i);
+    if (!list) return;
+    if (!list->exists()) continue;
+    const size_t index = list->index_of(end);
+    context.reply.array(2);
+    context.reply.bulk(context.keys[i].name);
+    reply_value_at(context.reply, *list, index);
+    return list->remove(index);
+  }
+  context.reply.null_array();
+}
+
+// The index that an argument names; nothing if there is no such element.
+std::optional<size_t> index_in(const ListRef& list, int64_t index) {
+  const auto size = static_cast<int64_t>(list.size());
+  if (index < 0) index += size;
+  return index >= 0 && index < size ? std::optional(static_cast<size_t>(index)) : std::nullopt;
+}
+
+struct PositionOptions {
+  int64_t rank = 1;
+  std::optional<int64_t> count;  // else the first match alone is answered
+  int64_t most = 0;              // elements looked at; 0: all
+};
+
+std::optional<PositionOptions> position_options(CommandContext& context) {
+  const Args args = context.args;
+  PositionOptions options;
+  std::string_view error;
+  for (size_t at = 3; at < args.size() && error.empty(); at += 2) {
+    const bool rank = same_name(args[at], "RANK");
+    const bool count = same_name(args[at], "COUNT");
+    if (at + 1 == args.size() || !(rank || count || same_name(args[at], "MAXLEN"))) {
+      error = kSyntaxError;
+      break;
+    }
+    const std::string_view negative =
+        count ? "ERR COUNT can't be negative" : "ERR MAXLEN can't be negative";
+    const auto value = integer_argument(context, at + 1, rank ? kNotAnInteger : negative);
+    if (!value) return std::nullopt;
+    if (rank && *value == 0) {
+      error =
+          "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or "
+          "use negative to start from the end of the list";
+    }
+    if (!rank && *value < 0) error = negative;
+    (rank ? options.rank : count ? options.count.emplace() : options.most) = *value;
+  }
+  constexpr int64_t kMost = std::numeric_limits<int64_t>::max();
+  if (error.empty() && options.rank < -kMost) {
+    context.reply.error(
+        fmt::format("ERR value is out of range, value must between {} and {}", -kMost, kMost));
+    return std::nullopt;
+  }
+  if (error.empty()) return options;
+  context.reply.error(error);
+  return std::nullopt;
+}
+
+std::vector<size_t> positions_of(const ListRef& list, std::string_view value,
+                                 const PositionOptions& options) {
+  std::vector<size_t> found;
+  const bool on = options.rank > 0;
+  const auto wanted = static_cast<size_t>(options.count.value_or(1));
+  int64_t to_skip = std::abs(options.rank) - 1, looked_at = 0;
+  size_t index = list.index_of(on ? End::front : End::back);
+  list.search_from(index, on ? Way::on : Way::back, [&](std::string_view here) {
+    if (here == value && to_skip-- <= 0) found.push_back(index);
+    on ? ++index : --index;
+    const bool enough = wanted != 0 && found.size() == wanted;
+    return !enough && ++looked_at != options.most;
+  });
+  return found;
+}
+
+void lpush_command(CommandContext& context) { push_values(context, End::front, If::always); }
+void rpush_command(CommandContext& context) { push_values(context, End::back, If::always); }
+void lpushx_command(CommandContext& context) { push_values(context, End::front, If::exists); }
+void rpushx_command(CommandContext& context) { push_values(context, End::back, If::exists); }
+void lpop_command(CommandContext& context) { pop_list(context, End::front); }
+void rpop_command(CommandContext& context) { pop_list(context, End::back); }
+void lmpop_command(CommandContext& context) { pop_first_list(context, 1); }
+void blpop_command(CommandContext& context) { pop_one_list(context, End::front); }
+void brpop_command(CommandContext& context) { pop_one_list(context, End::back); }
+void rpoplpush_command(CommandContext& context) { move_value(context, End::back, End::front); }
+
+void blmpop_command(CommandContext& context) {
+  if (timeout_argument(context, 1)) pop_first_list(context, 2);
+}
+
+void lmove_command(CommandContext& context) {
+  const auto from = end_argument(context, 3);
+  const auto to = from ? end_argument(context, 4) : std::nullopt;
+  if (to) move_value(context, *from, *to);
+}
+
+void blmove_command(CommandContext& context) {
+  const auto from = end_argument(context, 3);
+  const auto to = from ? end_argument(context, 4) : std::nullopt;
+  if (to && timeout_argument(context, 5)) move_value(context, *from, *to);
+}
+
+void brpoplpush_command(CommandContext& context) {
+  if (timeout_argument(context, 3)) move_value(context, End::back, End::front);
+}
+
+void llen_command(CommandContext& context) {
+  if (const auto list = read_as<ListRef>(context)) {
+    context.reply.integer(static_cast<int64_t>(list->size()));
+  }
+}
+
+void lindex_command(CommandContext& context) {
+  const auto list = read_as<ListRef>(context);
+  if (!list) return;
+  if (!list->exists()) return context.reply.null();
+  const auto index = integer_argument(context, 2);
+  if (!index) return;
+  const auto at = index_in(*list, *index);
+  at ? reply_value_at(context.reply, *list, *at) : context.reply.null();
+}
+
+void lrange_command(CommandContext& context) {
+  const auto first = integer_argument(context, 2);
+  const auto last = first ? integer_argument(context, 3) : std::nullopt;
+  if (!last) return;
+  const auto list = read_as<ListRef>(context);
+  if (!list) return;
+  RankRange range = rank_range(*first, *last, list->size());
+  context.reply.array(range.count);
+  if (range.count == 0) return;
+  list->visit_from(range.first, Way::on, [&](std::string_view value) {
+    context.reply.bulk(value);
+    return --range.count > 0;
+  });
+}
+
+void lset_command(CommandContext& context) {
+  auto list = open_as<ListRef>(context);
+  if (!list) return;
+  if (!list->exists()) return context.reply.error(kNoSuchKey);
+  const auto index = integer_argument(context, 2);
+  if (!index) return;
+  const auto at = index_in(*list, *index);
+  if (!at) return context.reply.error("ERR index out of range");
+  list->set(*at, context.args[3]);
+  context.reply.ok();
+}
+
+void linsert_command(CommandContext& context) {
+  const Args args = context.args;
+  const bool behind = same_name(args[2], "AFTER");
+  if (!behind && !same_name(args[2], "BEFORE")) return context.reply.error(kSyntaxError);
+  auto list = open_as<ListRef>(context);
+  if (!list) return;
+  if (!list->exists()) return context.reply.integer(0);
+  const std::vector<size_t> pivot = positions_of(*list, args[3], {});
+  if (pivot.empty()) return context.reply.integer(-1);
+  list->insert(pivot[0] + (behind ? 1 : 0), args[4]);
+  context.reply.integer(static_cast<int64_t>(list->size()));
+}
+
+void lrem_command(CommandContext& context) {
+  const auto count = integer_argument(context, 2);
+  if (!count) return;
+  auto list = open_as<ListRef>(context);
+  if (!list) return;
+  if (!list->exists()) return context.reply.integer(0);
+  const bool from_back = *count < 0;
+  const PositionOptions options{.rank = from_back ? -1 : 1,
+                                .count = *count == INT64_MIN ? INT64_MAX : std::abs(*count)};
+  std::vector<size_t> found = positions_of(*list, context.args[3], options);
+  if (!from_back) std::ranges::reverse(found);
+  // The last ones first: the others keep their index.
+  for (const size_t index : found) list->remove(index);
+  context.reply.integer(static_cast<int64_t>(found.size()));
+}
+
+void ltrim_command(CommandContext& context) {
+  const auto first = integer_argument(context, 2);
+  const auto last = first ? integer_argument(context, 3) : std::nullopt;
+  if (!last) return;
+  auto list = open_as<ListRef>(context);
+  if (!list) return;
+  if (list->exists()) {
+    context.space.tell(context.keys[0]);  // also if all stay
+    const RankRange kept = rank_range(*first, *last, list->size());
+    const size_t end = kept.first + kept.count;
+    if (kept.count == 0) {
+      list->clear();
+    } else {
+      list->remove(end, list->size() - end);
+      list->remove(0, kept.first);
+    }
+  }
+  context.reply.ok();
+}
+
+void lpos_command(CommandContext& context) {
+  const auto options = position_options(context);
+  if (!options) return;
+  const auto list = read_as<ListRef>(context);
+  if (!list) return;
+  std::vector<size_t> found;
+  if (list->exists()) found = positions_of(*list, context.args[2], *options);
+  if (!options->count) {
+    return found.empty() ? context.reply.null()
+                         : context.reply.integer(static_cast<int64_t>(found[0]));
+  }
+  context.reply.array(found.size());
+  for (const size_t index : found) context.reply.integer(static_cast<int64_t>(index));
+}
+
+// ---- the table's entries
+
+using command_flag::kBlocking;
+using command_flag::kDenyOom;
+using command_flag::kFast;
+using command_flag::kReadonly;
+using command_flag::kWrite;
+
+constexpr HistoryEntry kPopHistory[] = {{"6.2.0", "Added the `count` argument."}};
+
+constexpr HistoryEntry kPushHistory[] = {{"2.4.0", "Accepts multiple `element` arguments."}};
+
+constexpr HistoryEntry kPushxHistory[] = {{"4.0.0", "Accepts multiple `element` arguments."}};
+
+constexpr std::string_view kPushComplexity =
+    "O(1) for each element added, so O(N) to add N elements when the command is called with "
+    "multiple arguments.";
+
+constexpr CommandSpec kListCommands[] = {
+    CommandSpec(
+        "blmove", 6, kWrite | kDenyOom | kBlocking, kKeysMoved, &blmove_command,
+        "source:key destination:key wherefrom<LEFT|RIGHT> whereto<LEFT|RIGHT> timeout:double",
+        "6.2.0", "O(1)",
+        "Pops an element from a list, pushes it to another list and returns it. Blocks until an "
+        "element is available otherwise. Deletes the list if the last element was moved."),
+    CommandSpec(
+        "blmpop", -5, kWrite | kBlocking, kCountedKeysWaitedFor, &blmpop_command,
+        "timeout:double numkeys:integer key* where<LEFT|RIGHT> COUNT=count:integer?", "7.0.0",
+        "O(N+M) where N is the number of provided keys and M is the number of elements returned.",
+        "Pops the first element from one of multiple lists. Blocks until an element is available "
+        "otherwise. Deletes the list if the last element was popped.",
+        {.takes_first = true}),
+    CommandSpec("blpop", -3, kWrite | kBlocking, kKeysWaitedFor, &blpop_command,
+                "key* timeout:double", "2.0.0", "O(N) where N is the number of provided keys.",
+                "Removes and returns the first element in a list. Blocks until an element is "
+                "available otherwise. Deletes the list if the last element was popped.",
+                {.history = kTimeoutHistory, .takes_first = true}),
+    CommandSpec("brpop", -3, kWrite | kBlocking, kKeysWaitedFor, &brpop_command,
+                "key* timeout:double", "2.0.0", "O(N) where N is the number of provided keys.",
+                "Removes and returns the last element in a list. Blocks until an element is "
+                "available otherwise. Deletes the list if the last element was popped.",
+                {.history = kTimeoutHistory, .takes_first = true}),
+    CommandSpec(
+        "brpoplpush", 4, kWrite | kDenyOom | kBlocking, kKeysMoved, &brpoplpush_command,
+        "source:key destination:key timeout:double", "2.2.0", "O(1)",
+        "Pops an element from a list, pushes it to another list and returns it. Block until an "
+        "element is available otherwise. Deletes the list if the last element was popped.",
+        {.history = kTimeoutHistory,
+         .doc_flags = doc_flag::kDeprecated,
+         .deprecated_since = "6.2.0",
+         .replaced_by = "`BLMOVE` with the `RIGHT` and `LEFT` arguments"}),
+    CommandSpec("lindex", 3, kReadonly, kKeyRead, &lindex_command, "key index:integer", "1.0.0",
+                "O(N) where N is the number of elements to traverse to get to the element at "
+                "index. This makes asking for the first or the last element of the list O(1).",
+                "Returns an element from a list by its index."),
+    CommandSpec("linsert", 5, kWrite | kDenyOom, kKeyAppended, &linsert_command,
+                "key where<BEFORE|AFTER> pivot element", "2.2.0",
+                "O(N) where N is the number of elements to traverse before seeing the value pivot. "
+                "This means that inserting somewhere on the left end on the list (head) can be "
+                "considered O(1) and inserting somewhere on the right end (tail) is O(N).",
+                "Inserts an element before or after another element in a list."),
+    CommandSpec("llen", 2, kReadonly | kFast, kKeyExamined, &llen_command, "key", "1.0.0", "O(1)",
+                "Returns the length of a list."),
+    CommandSpec("lmove", 5, kWrite | kDenyOom, kKeysMoved, &lmove_command,
+                "source:key destination:key wherefrom<LEFT|RIGHT> whereto<LEFT|RIGHT>", "6.2.0",
+                "O(1)",
+                "Returns an element after popping it from one list and pushing it to another. "
+                "Deletes the list if the last element was moved."),
+    CommandSpec(
+        "lmpop", -4, kWrite, kCountedKeysTaken, &lmpop_command,
+        "numkeys:integer key* where<LEFT|RIGHT> COUNT=count:integer?", "7.0.0",
+        "O(N+M) where N is the number of provided keys and M is the number of elements returned.",
+        "Returns multiple elements from a list after removing them. Deletes the list if the last "
+        "element was popped.",
+        {.takes_first = true}),
+    CommandSpec("lpop", -2, kWrite | kFast, kKeyTaken, &lpop_command, "key count:integer?@6.2.0",
+                "1.0.0", "O(N) where N is the number of elements returned",
+                "Returns the first elements in a list after removing it. Deletes the list if the "
+                "last element was popped.",
+                {.history = kPopHistory}),
+    CommandSpec("lpos", -3, kReadonly, kKeyRead, &lpos_command,
+                "key element RANK=rank:integer? COUNT=num-matches:integer? MAXLEN=len:integer?",
+                "6.0.6",
+                "O(N) where N is the number of elements in the list, for the average case. When "
+                "searching for elements near the head or the tail of the list, or when the MAXLEN "
+                "option is provided, the command may run in constant time.",
+                "Returns the index of matching elements in a list."),
+    CommandSpec("lpush", -3, kWrite | kDenyOom | kFast, kKeyAppended, &lpush_command,
+                "key element*", "1.0.0", kPushComplexity,
+                "Prepends one or more elements to a list. Creates the key if it doesn't exist.",
+                {.history = kPushHistory}),
+    CommandSpec("lpushx", -3, kWrite | kDenyOom | kFast, kKeyAppended, &lpushx_command,
+                "key element*", "2.2.0", kPushComplexity,
+                "Prepends one or more elements to a list only when the list exists.",
+                {.history = kPushxHistory}),
+    CommandSpec("lrange", 4, kReadonly, kKeyRead, &lrange_command, "key start:integer stop:integer",
+                "1.0.0",
+                "O(S+N) where S is the distance of start offset from HEAD for small lists, from "
+                "nearest end (HEAD or TAIL) for large lists; and N is the number of elements in "
+                "the specified range.",
+                "Returns a range of elements from a list."),
+    CommandSpec("lrem", 4, kWrite, kKeyDeletedFrom, &lrem_command, "key count:integer element",
+                "1.0.0",
+                "O(N+M) where N is the length of the list and M is the number of elements removed.",
+                "Removes elements from a list. Deletes the list if the last element was removed."),
+    CommandSpec("lset", 4, kWrite | kDenyOom, kKeyUpdated, &lset_command,
+                "key index:integer element", "1.0.0",
+                "O(N) where N is the length of the list. Setting either the first or the last "
+                "element of the list is O(1).",
+                "Sets the value of an element in a list by its index."),
+    CommandSpec(
+        "ltrim", 4, kWrite, kKeyDeletedFrom, &ltrim_command, "key start:integer stop:integer",
+        "1.0.0", "O(N) where N is the number of elements to be removed by the operation.",
+        "Removes elements from both ends a list. Deletes the list if all elements were trimmed."),
+    CommandSpec("rpop", -2, kWrite | kFast, kKeyTaken, &rpop_command, "key count:integer?@6.2.0",
+                "1.0.0", "O(N) where N is the number of elements returned",
+                "Returns and removes the last elements of a list. Deletes the list if the last "
+                "element was popped.",
+                {.history = kPopHistory}),
+    CommandSpec("rpoplpush", 3, kWrite | kDenyOom, kKeysMoved, &rpoplpush_command,
+                "source:key destination:key", "1.2.0", "O(1)",
+                "Returns the last element of a list after removing and pushing it to another list. "
+                "Deletes the list if the last element was popped.",
+                {.doc_flags = doc_flag::kDeprecated,
+                 .deprecated_since = "6.2.0",
+                 .replaced_by = "`LMOVE` with the `RIGHT` and `LEFT` arguments"}),
+    CommandSpec("rpush", -3, kWrite | kDenyOom | kFast, kKeyAppended, &rpush_command,
+                "key element*", "1.0.0", kPushComplexity,
+                "Appends one or more elements to a list. Creates the key if it doesn't exist.",
+                {.history = kPushHistory}),
+    CommandSpec("rpushx", -3, kWrite | kDenyOom | kFast, kKeyAppended, &rpushx_command,
+                "key element*", "2.2.0", kPushComplexity,
+                "Appends an element to a list only when the list exists.",
+                {.history = kPushxHistory}),
+};
+
+}  // namespace
+
+void register_list_commands(CommandTable& table) {
+  table.add("list", acl_category::kList, kListCommands);
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,319 @@
+// The set commands. Source: Redis 7.2 t_set.c.
+#include <algorithm>
+#include <boost/unordered/unordered_flat_set.hpp>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "quorate/coordinator/values/set_ref.h"
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/elements.h"
+#include "quorate/dispatch/engine/read_key.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/protocol/table/spec_parts.h"
+
+namespace quorate::redis {
+namespace {
+
+using coordinator::SetRef;
+using Members = std::vector<std::string_view>;  // view the sets
+
+// The sets that keys from the i-th on hold, in order; nothing if one holds something else: then the
+// error is written.
+std::optional<std::vector<SetRef>> read_sets(CommandContext& context, size_t i) {
+  std::vector<SetRef> sets;
+  sets.reserve(context.keys.size() - i);
+  for (; i < context.keys.size(); ++i) {
+    const auto set = read_as<SetRef>(context, i);
+    if (!set) return std::nullopt;
+    sets.push_back(*set);
+  }
+  return sets;
+}
+
+// Calls visit(member) for each until it returns false.
+template <class Visit>
+void visit_members(const SetRef& set, Visit&& visit) {
+  set.visit([&](std::string_view member, std::string_view, uint64_t) { return visit(member); });
+}
+
+Members intersection(std::vector<SetRef>& sets, size_t limit = SIZE_MAX) {
+  Members common;
+  const SetRef& smallest = *std::ranges::min_element(sets, {}, &SetRef::size);
+  visit_members(smallest, [&](std::string_view member) {
+    const auto has = [&](SetRef& set) { return &set == &smallest || set.has(member); };
+    if (std::ranges::all_of(sets, has)) common.push_back(member);
+    return common.size() < limit;
+  });
+  return common;
+}
+
+Members set_union(std::vector<SetRef>& sets) {
+  boost::unordered_flat_set<std::string_view> all;
+  for (const SetRef& set : sets) {
+    visit_members(set, [&](std::string_view member) {
+      all.insert(member);
+      return true;
+    });
+  }
+  return {all.begin(), all.end()};
+}
+
+Members difference(std::vector<SetRef>& sets) {
+  Members left;
+  visit_members(sets[0], [&](std::string_view member) {
+    const auto has = [&](SetRef& set) { return &set != sets.data() && set.has(member); };
+    if (std::ranges::none_of(sets, has)) left.push_back(member);
+    return true;
+  });
+  return left;
+}
+
+void reply_members(ReplyWriter& reply, const Members& members) {
+  reply.set(members.size());
+  for (const std::string_view member : members) reply.bulk(member);
+}
+
+template <class Combine>
+void reply_combined(CommandContext& context, Combine&& combine) {
+  if (auto sets = read_sets(context, 0)) reply_members(context.reply, combine(*sets));
+}
+
+// The first key becomes what the others are combined to.
+template <class Combine>
+void store_combined(CommandContext& context, Combine&& combine) {
+  auto sets = read_sets(context, 1);
+  if (!sets) return;
+  const Members members = combine(*sets);
+  const std::vector<std::string> copies(members.begin(), members.end());  // one set may be the key
+  coordinator::KeyRef key = context.open(0);
+  if (key.exists) context.space.remove(key);
+  SetRef stored(context.space, key);
+  for (const std::string& member : copies) stored.add(member);
+  context.reply.integer(static_cast<int64_t>(copies.size()));
+}
+
+Members intersect_all(std::vector<SetRef>& sets) { return intersection(sets); }
+
+void sadd_command(CommandContext& context) {
+  auto set = open_as<SetRef>(context);
+  if (!set) return;
+  int64_t fresh = 0;
+  for (const std::string_view member : context.args.subspan(2)) fresh += set->add(member) ? 1 : 0;
+  context.reply.integer(fresh);
+}
+
+void srem_command(CommandContext& context) {
+  auto set = open_as<SetRef>(context);
+  if (!set) return;
+  int64_t removed = 0;
+  for (const std::string_view member : context.args.subspan(2)) {
+    removed += set->remove(member) ? 1 : 0;
+  }
+  context.reply.integer(removed);
+}
+
+void scard_command(CommandContext& context) {
+  if (const auto set = read_as<SetRef>(context)) {
+    context.reply.integer(static_cast<int64_t>(set->size()));
+  }
+}
+
+void sismember_command(CommandContext& context) {
+  if (auto set = read_as<SetRef>(context)) {
+    context.reply.integer(set->has(context.args[2]) ? 1 : 0);
+  }
+}
+
+void smismember_command(CommandContext& context) {
+  auto set = read_as<SetRef>(context);
+  if (!set) return;
+  context.reply.array(context.args.size() - 2);
+  for (const std::string_view member : context.args.subspan(2)) {
+    context.reply.integer(set->has(member) ? 1 : 0);
+  }
+}
+
+void smembers_command(CommandContext& context) {
+  const auto set = read_as<SetRef>(context);
+  if (!set) return;
+  context.reply.set(set->size());
+  visit_members(*set, [&](std::string_view member) {
+    context.reply.bulk(member);
+    return true;
+  });
+}
+
+void smove_command(CommandContext& context) {
+  const std::string_view member = context.args[3];
+  auto from = open_as<SetRef>(context, 0);
+  if (!from) return;
+  if (!from->exists()) return context.reply.integer(0);
+  auto to = open_as<SetRef>(context, 1);
+  if (!to) return;
+  const bool moves = from->has(member);
+  if (moves && context.args[1] != context.args[2]) {
+    from->remove(member);
+    if (context.is_away(1)) {
+      context.then({"sadd", std::string(context.args[2]), std::string(member)});
+    } else {
+      to->add(member);
+    }
+  }
+  context.reply.integer(moves ? 1 : 0);
+}
+
+void spop_command(CommandContext& context) {
+  const Args args = context.args;
+  if (args.size() > 3) return context.reply.error(kSyntaxError);
+  const bool one = args.size() == 2;
+  const auto count = one ? std::optional<size_t>(1) : count_argument(context, 2);
+  if (!count) return;
+  auto set = read_as<SetRef>(context);
+  if (!set) return;
+  std::vector<NamedValue> popped;
+  if (set->exists() && *count > 0) popped = random_elements(context, *set, *count);
+  if (!popped.empty() && popped.size() == set->size()) {
+    set->clear();
+  } else {
+    for (const NamedValue& member : popped) set->remove(member.name);
+  }
+  if (one) return popped.empty() ? context.reply.null() : context.reply.bulk(popped[0].name);
+  context.reply.set(popped.size());
+  for (const NamedValue& member : popped) context.reply.bulk(member.name);
+}
+
+void srandmember_command(CommandContext& context) { reply_random(context, SetRef::kType, {}); }
+void sscan_command(CommandContext& context) { reply_scan(context, SetRef::kType); }
+
+void sinter_command(CommandContext& context) { reply_combined(context, intersect_all); }
+void sunion_command(CommandContext& context) { reply_combined(context, set_union); }
+void sdiff_command(CommandContext& context) { reply_combined(context, difference); }
+void sinterstore_command(CommandContext& context) { store_combined(context, intersect_all); }
+void sunionstore_command(CommandContext& context) { store_combined(context, set_union); }
+void sdiffstore_command(CommandContext& context) { store_combined(context, difference); }
+
+void sintercard_command(CommandContext& context) {
+  const auto keys = key_count_argument(context, 1);
+  if (!keys) return;
+  const Args args = context.args;
+  if (*keys > args.size() - 2) {
+    return context.reply.error("ERR Number of keys can't be greater than number of args");
+  }
+  int64_t limit = 0;
+  for (size_t at = 2 + *keys; at < args.size(); at += 2) {
+    if (!same_name(args[at], "LIMIT") || at + 1 == args.size()) {
+      return context.reply.error(kSyntaxError);
+    }
+    const auto given = integer_argument(context, at + 1, "ERR LIMIT can't be negative");
+    if (!given) return;
+    if (*given < 0) return context.reply.error("ERR LIMIT can't be negative");
+    limit = *given;
+  }
+  auto sets = read_sets(context, 0);
+  if (!sets) return;
+  const size_t most = limit == 0 ? SIZE_MAX : static_cast<size_t>(limit);
+  context.reply.integer(static_cast<int64_t>(intersection(*sets, most).size()));
+}
+
+// ---- the table's entries
+
+using command_flag::kDenyOom;
+using command_flag::kFast;
+using command_flag::kReadonly;
+using command_flag::kWrite;
+
+constexpr KeySpec kStoredFromKeys[] = {
+    {.flags = key_flag::kOw | key_flag::kUpdate},
+    {.flags = key_flag::kRo | key_flag::kAccess, .index = 2, .last_key = -1}};
+
+// Redis says that SINTERSTORE also reads its destination.
+constexpr KeySpec kSinterstoreKeys[] = {
+    {.flags = key_flag::kRw | key_flag::kUpdate},
+    {.flags = key_flag::kRo | key_flag::kAccess, .index = 2, .last_key = -1}};
+
+constexpr HistoryEntry kMembersHistory[] = {{"2.4.0", "Accepts multiple `member` arguments."}};
+
+constexpr HistoryEntry kSpopHistory[] = {{"3.2.0", "Added the `count` argument."}};
+
+constexpr HistoryEntry kSrandmemberHistory[] = {{"2.6.0", "Added the optional `count` argument."}};
+
+constexpr std::string_view kIntersectionComplexity =
+    "O(N*M) worst case where N is the cardinality of the smallest set and M is the number of sets.";
+
+constexpr CommandSpec kSetCommands[] = {
+    CommandSpec("sadd", -3, kWrite | kDenyOom | kFast, kKeyAppended, &sadd_command, "key member*",
+                "1.0.0",
+                "O(1) for each element added, so O(N) to add N elements when the command is called "
+                "with multiple arguments.",
+                "Adds one or more members to a set. Creates the key if it doesn't exist.",
+                {.history = kMembersHistory}),
+    CommandSpec("scard", 2, kReadonly | kFast, kKeyExamined, &scard_command, "key", "1.0.0", "O(1)",
+                "Returns the number of members in a set."),
+    CommandSpec("sdiff", -2, kReadonly, kKeysRead, &sdiff_command, "key*", "1.0.0",
+                "O(N) where N is the total number of elements in all given sets.",
+                "Returns the difference of multiple sets.", {.tips = kNondeterministicOrderTips}),
+    CommandSpec("sdiffstore", -3, kWrite | kDenyOom, kStoredFromKeys, &sdiffstore_command,
+                "destination:key key*", "1.0.0",
+                "O(N) where N is the total number of elements in all given sets.",
+                "Stores the difference of multiple sets in a key."),
+    CommandSpec("sinter", -2, kReadonly, kKeysRead, &sinter_command, "key*", "1.0.0",
+                kIntersectionComplexity, "Returns the intersect of multiple sets.",
+                {.tips = kNondeterministicOrderTips}),
+    CommandSpec("sintercard", -3, kReadonly, kCountedKeysRead, &sintercard_command,
+                "numkeys:integer key* LIMIT=limit:integer?", "7.0.0", kIntersectionComplexity,
+                "Returns the number of members of the intersect of multiple sets."),
+    CommandSpec("sinterstore", -3, kWrite | kDenyOom, kSinterstoreKeys, &sinterstore_command,
+                "destination:key key*", "1.0.0", kIntersectionComplexity,
+                "Stores the intersect of multiple sets in a key."),
+    CommandSpec("sismember", 3, kReadonly | kFast, kKeyExamined, &sismember_command, "key member",
+                "1.0.0", "O(1)", "Determines whether a member belongs to a set."),
+    CommandSpec("smembers", 2, kReadonly, kKeyRead, &smembers_command, "key", "1.0.0",
+                "O(N) where N is the set cardinality.", "Returns all members of a set.",
+                {.tips = kNondeterministicOrderTips}),
+    CommandSpec("smismember", -3, kReadonly | kFast, kKeyRead, &smismember_command, "key member*",
+                "6.2.0", "O(N) where N is the number of elements being checked for membership",
+                "Determines whether multiple members belong to a set."),
+    CommandSpec("smove", 4, kWrite | kFast, kKeysMoved, &smove_command,
+                "source:key destination:key member", "1.0.0", "O(1)",
+                "Moves a member from one set to another."),
+    CommandSpec(
+        "spop", -2, kWrite | kFast, kKeyTaken, &spop_command, "key count:integer?@3.2.0", "1.0.0",
+        "Without the count argument O(1), otherwise O(N) where N is the value of the passed count.",
+        "Returns one or more random members from a set after removing them. Deletes the set if the "
+        "last member was popped.",
+        {.tips = kNondeterministicTips, .history = kSpopHistory}),
+    CommandSpec("srandmember", -2, kReadonly, kKeyRead, &srandmember_command,
+                "key count:integer?@2.6.0", "1.0.0",
+                "Without the count argument O(1), otherwise O(N) where N is the absolute value of "
+                "the passed count.",
+                "Get one or multiple random members from a set",
+                {.tips = kNondeterministicTips, .history = kSrandmemberHistory}),
+    CommandSpec(
+        "srem", -3, kWrite | kFast, kKeyDeletedFrom, &srem_command, "key member*", "1.0.0",
+        "O(N) where N is the number of members to be removed.",
+        "Removes one or more members from a set. Deletes the set if the last member was removed.",
+        {.history = kMembersHistory}),
+    CommandSpec(
+        "sscan", -3, kReadonly, kKeyRead, &sscan_command,
+        "key cursor:integer MATCH=pattern:pattern? COUNT=count:integer?", "2.8.0",
+        "O(1) for every call. O(N) for a complete iteration, including enough command calls for "
+        "the cursor to return back to 0. N is the number of elements inside the collection.",
+        "Iterates over members of a set.", {.tips = kNondeterministicTips, .on_coordinator = true}),
+    CommandSpec("sunion", -2, kReadonly, kKeysRead, &sunion_command, "key*", "1.0.0",
+                "O(N) where N is the total number of elements in all given sets.",
+                "Returns the union of multiple sets.", {.tips = kNondeterministicOrderTips}),
+    CommandSpec("sunionstore", -3, kWrite | kDenyOom, kStoredFromKeys, &sunionstore_command,
+                "destination:key key*", "1.0.0",
+                "O(N) where N is the total number of elements in all given sets.",
+                "Stores the union of multiple sets in a key."),
+};
+
+}  // namespace
+
+void register_set_commands(CommandTable& table) {
+  table.add("set", acl_category::kSet, kSetCommands);
+}
+
+}  // namespace quorate::redis

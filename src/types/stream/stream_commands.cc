@@ -1,0 +1,375 @@
+// Commands on the entries of streams; those on consumer groups are in stream_group_commands.cc.
+// Source: Redis 7.2 t_stream.c.
+#include <algorithm>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "quorate/coordinator/values/stream_ref.h"
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/read_key.h"
+#include "quorate/dispatch/engine/reply_limit.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/notifications/key_events.h"
+#include "quorate/dispatch/session/stream_read.h"
+#include "quorate/object/codec.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/protocol/table/spec_parts.h"
+
+#include "types/stream/stream_options.h"
+
+namespace quorate::redis {
+namespace {
+
+using coordinator::StreamHead;
+using coordinator::StreamId;
+using coordinator::StreamRef;
+
+constexpr std::string_view kExhausted =
+    "ERR The stream has exhausted the last possible ID, unable to add more items";
+
+// The id that the server gives. On both sides of a cut it gives others: in a new millisecond the
+// sequence begins where nobody else's does.
+std::optional<StreamId> own_id(CommandContext& context, const StreamHead& head) {
+  const uint64_t now_ms = context.now_ms();
+  if (now_ms <= head.last_id.ms) return head.last_id.next();
+  const uint64_t mark = context.space.mark_of_next(context.space.open(context.keys[0]));
+  return StreamId{now_ms, mark & UINT32_MAX};
+}
+
+// The id of a new entry: "*", "ms-*" or a whole one. Nothing: the error is written.
+std::optional<StreamId> new_id(CommandContext& context, std::string_view text,
+                               const StreamHead& head) {
+  const auto refuse = [&context](std::string_view error) {
+    context.reply.error(error);
+    return std::nullopt;
+  };
+  if (head.last_id == StreamId::last()) return refuse(kExhausted);
+  if (text == "*") return own_id(context, head);
+  const bool any_sequence = text.ends_with("-*");
+  if (any_sequence) text.remove_suffix(2);
+  auto id = parse_stream_id(text);
+  if (!id || (any_sequence && text.find('-') != std::string_view::npos))
+    return refuse(kBadStreamId);
+  if (any_sequence && id->ms == head.last_id.ms) {
+    const auto next = head.last_id.next();
+    if (next && next->ms == id->ms) id = next;
+  }
+  if (!any_sequence && *id == StreamId{}) {
+    return refuse("ERR The ID specified in XADD must be greater than 0-0");
+  }
+  if (*id > head.last_id) return id;
+  return refuse("ERR The ID specified in XADD is equal or smaller than the target stream top item");
+}
+
+void reply_range(CommandContext& context, size_t from, size_t to, StreamRef::Way way) {
+  uint64_t count = UINT64_MAX;
+  const Args args = context.args;
+  for (size_t at = 4; at < args.size(); ++at) {
+    if (!same_name(args[at], "COUNT") || at + 1 == args.size()) {
+      return context.reply.error(kSyntaxError);
+    }
+    const auto given = integer_argument(context, ++at);
+    if (!given) return;
+    count = static_cast<uint64_t>(std::max<int64_t>(*given, 0));
+  }
+  const auto range = stream_range_arguments(context, from, to);
+  if (!range) return;
+  const auto stream = read_as<StreamRef>(context);
+  if (!stream) return;
+  if (stream->exists() && count == 0) return context.reply.null_array();
+  const bool any = stream->exists() && range->from <= range->to;
+  const size_t all = any ? stream->rank(range->to) + (stream->contains(range->to) ? 1 : 0) -
+                               stream->rank(range->from)
+                         : 0;
+  uint64_t left = std::min<uint64_t>(all, count);
+  context.reply.array(left);
+  if (left == 0) return;
+  stream->visit_entries(range->from, range->to, way, [&](StreamId id, std::string_view fields) {
+    reply_entry(context.reply, id, fields);
+    return --left > 0;
+  });
+}
+
+void xadd_command(CommandContext& context) {
+  const auto options = trim_options(context, true);
+  if (!options) return;
+  const Args args = context.args;
+  const size_t fields = args.size() - std::min(args.size(), options->end + 1);
+  if (fields < 2 || fields % 2 != 0) return reply_wrong_arity(context);
+  // A malformed id is refused before the key is looked at.
+  const std::string_view text = args[options->end];
+  const std::string_view whole = text.ends_with("-*") ? text.substr(0, text.size() - 2) : text;
+  if (text != "*" && !parse_stream_id(whole)) return context.reply.error(kBadStreamId);
+  auto stream = open_as<StreamRef>(context);
+  if (!stream) return;
+  if (!stream->exists() && !options->makes_stream) return context.reply.null();
+  StreamHead head = stream->head();
+  const auto id = new_id(context, text, head);
+  if (!id) return;
+  std::string bytes;
+  object::ByteWriter out(bytes);
+  for (const std::string_view word : args.subspan(options->end + 1)) out.sized(word);
+  head.last_id = *id;
+  ++head.entries_added;
+  stream->set_head(head);
+  stream->add(*id, bytes);
+  if (trim(*stream, *options, context.engine.settings()) > 0) {
+    context.engine.key_events().also("xtrim");
+  }
+  context.reply.bulk(stream_id_text(*id));
+}
+
+void xlen_command(CommandContext& context) {
+  const auto stream = read_as<StreamRef>(context);
+  if (stream) context.reply.integer(static_cast<int64_t>(stream->length()));
+}
+
+void xtrim_command(CommandContext& context) {
+  const auto options = trim_options(context, false);
+  if (!options) return;
+  auto stream = open_as<StreamRef>(context);
+  if (!stream) return;
+  const uint64_t removed = trim(*stream, *options, context.engine.settings());
+  context.reply.integer(static_cast<int64_t>(removed));
+}
+
+void xdel_command(CommandContext& context) {
+  std::vector<StreamId> ids;
+  for (size_t at = 2; at < context.args.size(); ++at) {
+    const auto id = stream_id_argument(context, at);
+    if (!id) return;
+    ids.push_back(*id);
+  }
+  auto stream = open_as<StreamRef>(context);
+  if (!stream) return;
+  int64_t removed = 0;
+  StreamId highest;
+  for (const StreamId id : ids) {
+    if (!stream->erase(id)) continue;
+    ++removed;
+    highest = std::max(highest, id);
+  }
+  if (removed > 0) {
+    StreamHead head = stream->head();
+    if (highest > head.max_deleted_id) {
+      head.max_deleted_id = highest;
+      stream->set_head(head);
+    }
+  }
+  context.reply.integer(removed);
+}
+
+void xrange_command(CommandContext& context) { reply_range(context, 2, 3, StreamRef::Way::on); }
+
+void xrevrange_command(CommandContext& context) {
+  reply_range(context, 3, 2, StreamRef::Way::back);
+}
+
+void xsetid_command(CommandContext& context) {
+  const Args args = context.args;
+  const auto id = stream_id_argument(context, 2);
+  if (!id) return;
+  std::optional<int64_t> added;
+  std::optional<StreamId> deleted;
+  for (size_t at = 3; at < args.size(); at += 2) {
+    const bool more = at + 1 < args.size();
+    if (more && same_name(args[at], "ENTRIESADDED")) {
+      added = integer_argument(context, at + 1);
+      if (!added) return;
+      if (*added < 0) return context.reply.error("ERR entries_added must be positive");
+    } else if (more && same_name(args[at], "MAXDELETEDID")) {
+      deleted = stream_id_argument(context, at + 1);
+      if (!deleted) return;
+      if (*id < *deleted) {
+        return context.reply.error(
+            "ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id");
+      }
+    } else {
+      return context.reply.error(kSyntaxError);
+    }
+  }
+  auto stream = open_as<StreamRef>(context);
+  if (!stream) return;
+  if (!stream->exists()) return context.reply.error("ERR no such key");
+  StreamHead head = stream->head();
+  const size_t length = stream->length();
+  if (length > 0 && stream->rank(*id) + (stream->contains(*id) ? 1 : 0) < length) {
+    return context.reply.error(
+        "ERR The ID specified in XSETID is smaller than the target stream top item");
+  }
+  if (*id < head.max_deleted_id) {
+    return context.reply.error(
+        "ERR The ID specified in XSETID is smaller than current max_deleted_entry_id");
+  }
+  if (added && length > 0 && static_cast<uint64_t>(*added) < length) {
+    return context.reply.error(
+        "ERR The entries_added specified in XSETID is smaller than the target stream length");
+  }
+  head.last_id = *id;
+  if (added) head.entries_added = static_cast<uint64_t>(*added);
+  if (deleted && *deleted != StreamId{}) head.max_deleted_id = *deleted;
+  stream->set_head(head);
+  context.reply.ok();
+}
+
+// The id after which XREAD reads if the argument is `text`. Empty if that is no id.
+std::optional<StreamId> xread_position(const StreamRef& stream, std::string_view text) {
+  if (text != "$" && text != "+") return parse_stream_id(text);
+  StreamId position = StreamId::last();
+  if (text == "$") return position;
+  // The stream's last id may be that of a deleted entry. No entry has the id 0-0.
+  stream.visit_entries({}, StreamId::last(), StreamRef::Way::back,
+                       [&](StreamId newest, std::string_view /*fields*/) {
+                         position = newest.previous().value_or(StreamId{});
+                         return false;
+                       });
+  return position;
+}
+
+// Of the streams that have entries behind the ids. Waiting is up to the session.
+void xread_command(CommandContext& context) {
+  const Args args = context.args;
+  const auto options = parse_stream_read(args, false);
+  if (!options) return context.reply.error(options.error());
+  struct Found {
+    size_t key;
+    StreamId from;
+  };
+  std::vector<Found> found;
+  std::vector<StreamRef> streams;
+  for (size_t i = 0; i < options->keys; ++i) {
+    const std::string_view text = args[options->first_key + options->keys + i];
+    if (text == ">") {
+      return context.reply.error(
+          "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> "
+          "<consumer> option.");
+    }
+    auto stream = read_as<StreamRef>(context, i);
+    if (!stream) return;
+    if (text == kLastStreamId) return context.reply.simple(stream_id_text(stream->head().last_id));
+    const auto id = xread_position(*stream, text);
+    if (!id) return context.reply.error(kBadStreamId);
+    const auto next = id->next();
+    if (next && stream->exists() && stream->rank(*next) < stream->length()) {
+      found.push_back({i, *next});
+      streams.push_back(*stream);
+    }
+  }
+  if (found.empty()) return context.reply.null_array();
+  const size_t begin = context.reply.buffer().size();
+  context.reply.resp3() ? context.reply.map(found.size()) : context.reply.array(found.size());
+  for (size_t i = 0; i < found.size(); ++i) {
+    // One stream may be named many times.
+    if (context.reply.buffer().size() - begin > reply_bytes_max(context.engine)) {
+      return refuse_large_reply(context, begin);
+    }
+    if (!context.reply.resp3()) context.reply.array(2);
+    context.reply.bulk(context.keys[found[i].key].name);
+    uint64_t left =
+        std::min<uint64_t>(streams[i].length() - streams[i].rank(found[i].from), options->count);
+    context.reply.array(left);
+    streams[i].visit_entries(found[i].from, StreamId::last(), StreamRef::Way::on,
+                             [&](StreamId id, std::string_view fields) {
+                               reply_entry(context.reply, id, fields);
+                               return --left > 0;
+                             });
+  }
+}
+
+// ---- the table's entries
+
+using command_flag::kBlocking;
+using command_flag::kDenyOom;
+using command_flag::kFast;
+using command_flag::kReadonly;
+using command_flag::kWrite;
+
+constexpr KeySpec kAdded[] = {
+    {.flags = key_flag::kRw | key_flag::kUpdate,
+     .notes = "UPDATE instead of INSERT because of the optional trimming feature"}};
+
+constexpr KeySpec kDeleted[] = {{.flags = key_flag::kRw | key_flag::kDelete}};
+
+constexpr KeySpec kStreams[] = {{.flags = key_flag::kRo | key_flag::kAccess,
+                                 .begin = KeySpec::Begin::keyword,
+                                 .keyword = "STREAMS",
+                                 .start_from = 1,
+                                 .last_key = -1,
+                                 .limit = 2}};
+
+constexpr HistoryEntry kAddHistory[] = {
+    {"6.2.0", "Added the `NOMKSTREAM` option, `MINID` trimming strategy and the `LIMIT` option."},
+    {"7.0.0", "Added support for the `<ms>-*` explicit ID form."}};
+
+constexpr HistoryEntry kXsetidHistory[] = {
+    {"7.0.0", "Added the `entries_added` and `max_deleted_entry_id` arguments."}};
+
+constexpr HistoryEntry kRangeHistory[] = {{"6.2.0", "Added exclusive ranges."}};
+
+constexpr HistoryEntry kTrimHistory[] = {
+    {"6.2.0", "Added the `MINID` trimming strategy and the `LIMIT` option."}};
+
+constexpr std::string_view kEntryRangeComplexity =
+    "O(N) with N being the number of elements being returned. If N is constant (e.g. always asking "
+    "for the first 10 elements with COUNT), you can consider it O(1).";
+
+constexpr CommandSpec kStreamCommands[] = {
+    CommandSpec(
+        "xadd", -5, kWrite | kDenyOom | kFast, kAdded, &xadd_command,
+        "key NOMKSTREAM?@6.2.0 trim(strategy<MAXLEN|MINID@6.2.0> operator? threshold "
+        "LIMIT=count:integer?@6.2.0)? id-selector data(field value)*",
+        "5.0.0",
+        "O(1) when adding a new entry, O(N) when trimming where N being the number of entries "
+        "evicted.",
+        "Appends a new message to a stream. Creates the key if it doesn't exist.",
+        {.tips = kNondeterministicTips, .history = kAddHistory}),
+    CommandSpec("xdel", -3, kWrite | kFast, kDeleted, &xdel_command, "key id*", "5.0.0",
+                "O(1) for each single item to delete in the stream, regardless of the stream size.",
+                "Returns the number of messages after removing them from a stream."),
+    CommandSpec("xlen", 2, kReadonly | kFast, kKeyExamined, &xlen_command, "key", "5.0.0", "O(1)",
+                "Return the number of messages in a stream."),
+    CommandSpec("xrange", -4, kReadonly, kKeyRead, &xrange_command,
+                "key start end COUNT=count:integer?", "5.0.0", kEntryRangeComplexity,
+                "Returns the messages from a stream within a range of IDs.",
+                {.history = kRangeHistory}),
+    CommandSpec("xread", -4, kReadonly | kBlocking, kStreams, &xread_command,
+                "COUNT=count:integer? BLOCK=milliseconds:integer? STREAMS=streams(key* id*)",
+                "5.0.0",
+                "For each stream mentioned: O(N) with N being the number of elements being "
+                "returned, it means that XREAD-ing with a fixed COUNT is O(1). Note that when the "
+                "BLOCK option is used, XADD will pay O(M) time in order to serve the M clients "
+                "blocked on the stream getting new data.",
+                "Returns messages from multiple streams with IDs greater than the ones requested. "
+                "Blocks until a message is available otherwise.",
+                {.takes_first = true}),
+    CommandSpec("xrevrange", -4, kReadonly, kKeyRead, &xrevrange_command,
+                "key end start COUNT=count:integer?", "5.0.0",
+                "O(N) with N being the number of elements returned. If N is constant (e.g. always "
+                "asking for the first 10 elements with COUNT), you can consider it O(1).",
+                "Returns the messages from a stream within a range of IDs in reverse order.",
+                {.history = kRangeHistory}),
+    CommandSpec("xsetid", -3, kWrite | kDenyOom | kFast, kKeyUpdated, &xsetid_command,
+                "key last-id ENTRIESADDED=entries-added:integer?@7.0.0 "
+                "MAXDELETEDID=max-deleted-id?@7.0.0",
+                "5.0.0", "O(1)", "An internal command for replicating stream values.",
+                {.history = kXsetidHistory}),
+    CommandSpec(
+        "xtrim", -4, kWrite, kDeleted, &xtrim_command,
+        "key trim(strategy<MAXLEN|MINID@6.2.0> operator? threshold "
+        "LIMIT=count:integer?@6.2.0)",
+        "5.0.0",
+        "O(N), with N being the number of evicted entries. Constant times are very small "
+        "however, since entries are organized in macro nodes containing multiple entries that "
+        "can be released with a single deallocation.",
+        "Deletes messages from the beginning of a stream.",
+        {.tips = kNondeterministicTips, .history = kTrimHistory}),
+};
+
+}  // namespace
+
+void register_stream_commands(CommandTable& table) {
+  table.add("stream", acl_category::kStream, kStreamCommands);
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,398 @@
+// Consumer groups of streams. Source: Redis 7.2 t_stream.c.
+#include <algorithm>
+#include <array>
+#include <fmt/format.h>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "quorate/coordinator/values/stream_ref.h"
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/help.h"
+#include "quorate/dispatch/engine/read_key.h"
+#include "quorate/dispatch/session/stream_read.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/protocol/table/spec_parts.h"
+
+#include "types/stream/stream_group.h"
+#include "types/stream/stream_lag.h"
+#include "types/stream/stream_options.h"
+
+namespace quorate::redis {
+namespace {
+
+using coordinator::StreamConsumerState;
+using coordinator::StreamDelivery;
+using coordinator::StreamGroupState;
+using coordinator::StreamHead;
+using coordinator::StreamId;
+using coordinator::StreamRef;
+
+constexpr std::array<std::string_view, 14> kGroupHelp{
+    "CREATE <key> <groupname> <id|$> [option]",
+    "    Create a new consumer group. Options are:",
+    "    * MKSTREAM",
+    "      Create the empty stream if it does not exist.",
+    "    * ENTRIESREAD entries_read",
+    "      Set the group's entries_read counter (internal use).",
+    "CREATECONSUMER <key> <groupname> <consumer>",
+    "    Create a new consumer in the specified group.",
+    "DELCONSUMER <key> <groupname> <consumer>",
+    "    Remove the specified consumer.",
+    "DESTROY <key> <groupname>",
+    "    Remove the specified group.",
+    "SETID <key> <groupname> <id|$> [ENTRIESREAD entries_read]",
+    "    Set the current group ID and entries_read counter.",
+};
+
+// The key of an XGROUP, which must exist, and its group, if it is wanted.
+std::optional<StreamRef> group_argument(CommandContext& context, bool must_exist) {
+  auto stream = open_as<StreamRef>(context);
+  if (!stream) return std::nullopt;
+  if (!stream->exists()) {
+    context.reply.error(
+        "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to "
+        "use the MKSTREAM option to create an empty stream automatically.");
+    return std::nullopt;
+  }
+  if (must_exist && !stream->group(context.args[3])) {
+    context.reply.error("NOGROUP No such consumer group '" + std::string(context.args[3]) +
+                        "' for key name '" + std::string(context.args[2]) + "'");
+    return std::nullopt;
+  }
+  return stream;
+}
+
+struct GroupOptions {
+  bool makes_stream = false;
+  uint64_t entries_read = StreamGroupState::kUnknown;
+};
+
+std::optional<GroupOptions> group_options(CommandContext& context, bool creates) {
+  const Args args = context.args;
+  GroupOptions options;
+  for (size_t at = 5; at < args.size(); ++at) {
+    if (creates && same_name(args[at], "MKSTREAM")) {
+      options.makes_stream = true;
+    } else if (same_name(args[at], "ENTRIESREAD") && at + 1 < args.size()) {
+      const auto read = integer_argument(context, ++at);
+      if (!read) return std::nullopt;
+      if (*read < -1) {
+        context.reply.error("ERR value for ENTRIESREAD must be positive or -1");
+        return std::nullopt;
+      }
+      options.entries_read = static_cast<uint64_t>(*read);
+    } else {
+      context.reply.error(kSyntaxError);
+      return std::nullopt;
+    }
+  }
+  return options;
+}
+
+// The id from which a group reads on: "$" is the stream's last one.
+std::optional<StreamId> group_begin(CommandContext& context, StreamRef& stream) {
+  if (context.args[4] == "$") return stream.head().last_id;
+  if (context.args[4] == "-") return StreamId{};
+  if (context.args[4] == "+") return StreamId::last();
+  return stream_id_argument(context, 4);
+}
+
+// ---- XREADGROUP
+
+struct GroupRead {
+  StreamRef& stream;
+  const StreamReadOptions& options;
+  uint64_t now_ms;
+};
+
+// Entries that nobody in the group has seen yet. Returns them, encoded for the reply.
+size_t deliver_new(const GroupRead& read, ReplyWriter& reply) {
+  StreamRef& stream = read.stream;
+  const std::string_view group = read.options.group;
+  StreamGroupState state = *stream.group(group);
+  const StreamHead head = stream.head();
+  std::vector<StreamId> ids;
+  if (const auto next = state.last_delivered.next()) {
+    stream.visit_entries(*next, StreamId::last(), StreamRef::Way::on,
+                         [&](StreamId id, std::string_view fields) {
+                           reply_entry(reply, id, fields);
+                           ids.push_back(id);
+                           return ids.size() < read.options.count;
+                         });
+  }
+  if (ids.empty()) return 0;
+  for (const StreamId id : ids) {
+    const bool counted = state.entries_read != StreamGroupState::kUnknown;
+    if (counted && !has_removed_since(stream, head, id)) {
+      ++state.entries_read;
+    } else if (head.entries_added > 0) {
+      state.entries_read = entries_up_to(stream, head, id);
+    }
+    state.last_delivered = id;
+  }
+  stream.set_group(group, state);
+  for (const StreamId id : ids) {
+    if (read.options.acknowledged) break;
+    stream.set_delivery(group, id, {read.now_ms, 1, std::string(read.options.consumer)});
+  }
+  return ids.size();
+}
+
+// What the consumer was given and has not acknowledged.
+size_t deliver_again(const GroupRead& read, StreamId after, ReplyWriter& reply) {
+  StreamRef& stream = read.stream;
+  const std::string_view group = read.options.group;
+  std::vector<std::pair<StreamId, StreamDelivery>> own;
+  if (const auto next = after.next()) {
+    stream.visit_deliveries(group, *next, StreamId::last(),
+                            [&](StreamId id, const StreamDelivery& delivery) {
+                              if (delivery.consumer != read.options.consumer) return true;
+                              own.emplace_back(id, delivery);
+                              return own.size() < read.options.count;
+                            });
+  }
+  std::string scratch;
+  for (auto& [id, delivery] : own) {
+    const auto fields = stream.fields(id, scratch);
+    if (!fields) {  // it was removed meanwhile
+      reply.array(2);
+      reply.bulk(stream_id_text(id));
+      reply.null_array();
+      continue;
+    }
+    reply_entry(reply, id, *fields);
+    delivery.delivered_ms = read.now_ms;
+    ++delivery.deliveries;
+    stream.set_delivery(group, id, delivery);
+  }
+  return own.size();
+}
+
+struct GroupIds {
+  std::vector<std::optional<StreamId>> ids;  // nothing: new entries
+};
+
+std::optional<GroupIds> group_ids(CommandContext& context, const StreamReadOptions& options) {
+  GroupIds result;
+  for (size_t i = 0; i < options.keys; ++i) {
+    const std::string_view text = context.args[options.first_key + options.keys + i];
+    if (text == "$" || text == "+") {
+      context.reply.error(fmt::format(
+          "ERR The {0} ID is meaningless in the context of XREADGROUP: you want to read the "
+          "history of this consumer by specifying a proper ID, or use the > ID to get new "
+          "messages. The {0} ID would just return an empty result set.",
+          text));
+      return std::nullopt;
+    }
+    const auto stream = open_as<StreamRef>(context, i);
+    if (!stream) return std::nullopt;
+    if (!stream->exists() || !StreamRef(*stream).group(options.group)) {
+      context.reply.error(no_group(context.keys[i].name, options.group) +
+                          " in XREADGROUP with GROUP option");
+      return std::nullopt;
+    }
+    const auto id = text == ">" ? std::optional<StreamId>() : parse_stream_id(text);
+    if (text != ">" && !id) {
+      context.reply.error(kBadStreamId);
+      return std::nullopt;
+    }
+    result.ids.push_back(id);
+  }
+  return result;
+}
+
+void xgroup_create_command(CommandContext& context) {
+  if (context.args[3].size() > StreamRef::kGroupBytesMax) {
+    return context.reply.error("ERR the name of the consumer group is too long");
+  }
+  const auto options = group_options(context, true);
+  if (!options) return;
+  auto stream =
+      options->makes_stream ? open_as<StreamRef>(context) : group_argument(context, false);
+  if (!stream) return;
+  const auto begin = group_begin(context, *stream);
+  if (!begin) return;
+  if (stream->exists() && stream->group(context.args[3])) {
+    return context.reply.error("BUSYGROUP Consumer Group name already exists");
+  }
+  if (!stream->exists()) stream->set_head({});
+  stream->set_group(context.args[3], {*begin, options->entries_read});
+  stream->tell();
+  context.reply.ok();
+}
+
+void xgroup_setid_command(CommandContext& context) {
+  const auto options = group_options(context, false);
+  if (!options) return;
+  auto stream = group_argument(context, true);
+  if (!stream) return;
+  const auto begin = group_begin(context, *stream);
+  if (!begin) return;
+  stream->set_group(context.args[3], {*begin, options->entries_read});
+  stream->tell();
+  context.reply.ok();
+}
+
+void xgroup_destroy_command(CommandContext& context) {
+  auto stream = group_argument(context, false);
+  if (!stream) return;
+  const bool there = stream->group(context.args[3]).has_value();
+  if (there) stream->remove_group(context.args[3]);
+  context.reply.integer(there ? 1 : 0);
+}
+
+void xgroup_createconsumer_command(CommandContext& context) {
+  auto stream = group_argument(context, true);
+  if (!stream) return;
+  const bool there = stream->consumer(context.args[3], context.args[4]).has_value();
+  if (!there) {
+    stream->set_consumer(context.args[3], context.args[4], {context.now_ms(), 0});
+    stream->tell();
+  }
+  context.reply.integer(there ? 0 : 1);
+}
+
+void xgroup_delconsumer_command(CommandContext& context) {
+  auto stream = group_argument(context, true);
+  if (!stream) return;
+  const std::string_view group = context.args[3], consumer = context.args[4];
+  std::vector<StreamId> ids;
+  stream->visit_deliveries(group, {}, StreamId::last(),
+                           [&](StreamId id, const StreamDelivery& delivery) {
+                             if (delivery.consumer == consumer) ids.push_back(id);
+                             return true;
+                           });
+  for (const StreamId id : ids) stream->remove_delivery(group, id);
+  stream->remove_consumer(group, consumer);
+  context.reply.integer(static_cast<int64_t>(ids.size()));
+}
+
+void xgroup_help_command(CommandContext& context) {
+  reply_help(context.reply, "XGROUP", kGroupHelp);
+}
+
+void xreadgroup_command(CommandContext& context) {
+  const auto options = parse_stream_read(context.args, true);
+  if (!options) return context.reply.error(options.error());
+  const auto ids = group_ids(context, *options);
+  if (!ids) return;
+  OutputBuffer parts;
+  ReplyWriter part(parts, context.reply.resp3() ? 3 : 2);
+  size_t streams = 0;
+  for (size_t i = 0; i < options->keys; ++i) {
+    StreamRef stream = *open_as<StreamRef>(context, i);
+    OutputBuffer entries;
+    ReplyWriter reply(entries, context.reply.resp3() ? 3 : 2);
+    const GroupRead read{stream, *options, context.now_ms()};
+    const size_t count =
+        ids->ids[i] ? deliver_again(read, *ids->ids[i], reply) : deliver_new(read, reply);
+    note_consumer(stream, options->group, options->consumer, context.now_ms(), count > 0);
+    if (count == 0 && !ids->ids[i]) continue;
+    ++streams;
+    if (!context.reply.resp3()) part.array(2);
+    part.bulk(context.keys[i].name);
+    part.array(count);
+    part.raw(entries.view());
+  }
+  if (streams == 0) return context.reply.null_array();
+  context.reply.resp3() ? context.reply.map(streams) : context.reply.array(streams);
+  context.reply.raw(parts.view());
+}
+
+void xack_command(CommandContext& context) {
+  auto stream = open_as<StreamRef>(context);
+  if (!stream) return;
+  std::vector<StreamId> ids;
+  for (size_t at = 3; at < context.args.size(); ++at) {
+    const auto id = parse_stream_id(context.args[at]);
+    if (!id) {
+      const bool any = stream->exists() && stream->group(context.args[2]);
+      return any ? context.reply.error(kBadStreamId) : context.reply.integer(0);
+    }
+    ids.push_back(*id);
+  }
+  int64_t acknowledged = 0;
+  for (const StreamId id : ids) {
+    if (stream->exists() && stream->remove_delivery(context.args[2], id)) ++acknowledged;
+  }
+  context.reply.integer(acknowledged);
+}
+
+// ---- the table's entries
+
+using command_flag::kBlocking;
+using command_flag::kDenyOom;
+using command_flag::kFast;
+using command_flag::kLoading;
+using command_flag::kReadonly;
+using command_flag::kStale;
+using command_flag::kWrite;
+
+constexpr KeySpec kGroupStreams[] = {{.flags = key_flag::kRo | key_flag::kAccess,
+                                      .begin = KeySpec::Begin::keyword,
+                                      .keyword = "STREAMS",
+                                      .start_from = 4,
+                                      .last_key = -1,
+                                      .limit = 2}};
+
+// Behind a subcommand.
+constexpr KeySpec kSecondInserted[] = {{.flags = key_flag::kRw | key_flag::kInsert, .index = 2}};
+
+constexpr KeySpec kSecondDeleted[] = {{.flags = key_flag::kRw | key_flag::kDelete, .index = 2}};
+
+constexpr KeySpec kSecondUpdated[] = {{.flags = key_flag::kRw | key_flag::kUpdate, .index = 2}};
+
+constexpr HistoryEntry kCreateHistory[] = {{"7.0.0", "Added the `entries_read` named argument."}};
+
+constexpr HistoryEntry kSetidHistory[] = {{"7.0.0", "Added the optional `entries_read` argument."}};
+
+constexpr CommandSpec kGroupSubcommands[] = {
+    CommandSpec("create", -5, kWrite | kDenyOom, kSecondInserted, &xgroup_create_command,
+                "key group id-selector MKSTREAM? ENTRIESREAD=entries-read:integer?@7.0.0", "5.0.0",
+                "O(1)", "Creates a consumer group.", {.history = kCreateHistory}),
+    CommandSpec("createconsumer", 5, kWrite | kDenyOom, kSecondInserted,
+                &xgroup_createconsumer_command, "key group consumer", "6.2.0", "O(1)",
+                "Creates a consumer in a consumer group."),
+    CommandSpec("delconsumer", 5, kWrite, kSecondDeleted, &xgroup_delconsumer_command,
+                "key group consumer", "5.0.0", "O(1)", "Deletes a consumer from a consumer group."),
+    CommandSpec("destroy", 4, kWrite, kSecondDeleted, &xgroup_destroy_command, "key group", "5.0.0",
+                "O(N) where N is the number of entries in the group's pending entries list (PEL).",
+                "Destroys a consumer group."),
+    CommandSpec("help", 2, kLoading | kStale, {}, &xgroup_help_command, "", "5.0.0", "O(1)",
+                "Returns helpful text about the different subcommands."),
+    CommandSpec("setid", -5, kWrite, kSecondUpdated, &xgroup_setid_command,
+                "key group id-selector ENTRIESREAD=entriesread:integer?@7.0.0", "5.0.0", "O(1)",
+                "Sets the last-delivered ID of a consumer group.", {.history = kSetidHistory}),
+};
+
+constexpr CommandSpec kStreamGroupCommands[] = {
+    CommandSpec(
+        "xack", -4, kWrite | kFast, kKeyUpdated, &xack_command, "key group id*", "5.0.0",
+        "O(1) for each message ID processed.",
+        "Returns the number of messages that were successfully acknowledged by the consumer "
+        "group member of a stream."),
+    CommandSpec("xgroup", -2, 0, {}, nullptr, "", "5.0.0", "Depends on subcommand.",
+                "A container for consumer groups commands.", {.subcommands = kGroupSubcommands}),
+    CommandSpec(
+        "xreadgroup", -7, kWrite | kBlocking, kGroupStreams, &xreadgroup_command,
+        "GROUP=group-block(group consumer) COUNT=count:integer? BLOCK=milliseconds:integer? "
+        "NOACK? STREAMS=streams(key* id*)",
+        "5.0.0",
+        "For each stream mentioned: O(M) with M being the number of elements returned. If M is "
+        "constant (e.g. always asking for the first 10 elements with COUNT), you can consider "
+        "it O(1). On the other side when XREADGROUP blocks, XADD will pay the O(N) time in "
+        "order to serve the N clients blocked on the stream getting new data.",
+        "Returns new or historical messages from a stream for a consumer in a group. Blocks "
+        "until a message is available otherwise.",
+        {.takes_first = true}),
+};
+
+}  // namespace
+
+void register_stream_group_commands(CommandTable& table) {
+  table.add("stream", acl_category::kStream, kStreamGroupCommands);
+}
+
+}  // namespace quorate::redis

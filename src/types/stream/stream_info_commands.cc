@@ -1,0 +1,322 @@
+// XINFO. Source: Redis 7.2 t_stream.c.
+#include <algorithm>
+#include <array>
+#include <optional>
+#include <span>
+#include <string>
+#include <unordered_map>
+#include <utility>
+#include <vector>
+
+#include "quorate/coordinator/values/stream_ref.h"
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/help.h"
+#include "quorate/dispatch/engine/read_key.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/protocol/table/spec_parts.h"
+
+#include "types/stream/stream_lag.h"
+#include "types/stream/stream_options.h"
+
+namespace quorate::redis {
+namespace {
+
+using coordinator::StreamConsumerState;
+using coordinator::StreamDelivery;
+using coordinator::StreamGroupState;
+using coordinator::StreamHead;
+using coordinator::StreamId;
+using coordinator::StreamRef;
+using Way = StreamRef::Way;
+
+constexpr uint64_t kEntriesShown = 10;
+
+constexpr std::array<std::string_view, 6> kInfoHelp{
+    "CONSUMERS <key> <groupname>",
+    "    Show consumers of <groupname>.",
+    "GROUPS <key>",
+    "    Show the stream consumer groups.",
+    "STREAM <key> [FULL [COUNT <count>]",
+    "    Show information about the stream.",
+};
+
+std::optional<StreamRef> existing_stream(CommandContext& context) {
+  auto stream = read_as<StreamRef>(context);
+  if (!stream || stream->exists()) return stream;
+  context.reply.error("ERR no such key");
+  return std::nullopt;
+}
+
+void reply_known(ReplyWriter& reply, uint64_t number) {
+  if (number == StreamGroupState::kUnknown) return reply.null();
+  reply.integer(static_cast<int64_t>(number));
+}
+
+// How many entries a group has still to deliver.
+uint64_t lag_of(const StreamRef& stream, const StreamHead& head, const StreamGroupState& group) {
+  const bool counted = group.entries_read != StreamGroupState::kUnknown &&
+                       !has_removed_since(stream, head, group.last_delivered);
+  if (head.entries_added == 0) return 0;
+  const uint64_t read =
+      counted ? group.entries_read : entries_up_to(stream, head, group.last_delivered);
+  return read == StreamGroupState::kUnknown ? read : head.entries_added - read;
+}
+
+void reply_edge(ReplyWriter& reply, const StreamRef& stream, Way way) {
+  if (stream.length() == 0) return reply.null();
+  stream.visit_entries({}, StreamId::last(), way, [&](StreamId id, std::string_view fields) {
+    reply_entry(reply, id, fields);
+    return false;
+  });
+}
+
+void reply_head(ReplyWriter& reply, const StreamRef& stream, const StreamHead& head) {
+  reply.bulk("length");
+  reply.integer(static_cast<int64_t>(stream.length()));
+  reply.bulk("radix-tree-keys");
+  reply.integer(static_cast<int64_t>((stream.length() + 99) / 100));
+  reply.bulk("radix-tree-nodes");
+  reply.integer(static_cast<int64_t>((stream.length() + 99) / 100 + 1));
+  reply.bulk("last-generated-id");
+  reply.bulk(stream_id_text(head.last_id));
+  reply.bulk("max-deleted-entry-id");
+  reply.bulk(stream_id_text(head.max_deleted_id));
+  reply.bulk("entries-added");
+  reply.integer(static_cast<int64_t>(head.entries_added));
+  reply.bulk("recorded-first-entry-id");
+  reply.bulk(stream_id_text(stream.first_id().value_or(StreamId{})));
+}
+
+std::vector<std::pair<std::string, StreamGroupState>> groups_of(const StreamRef& stream) {
+  std::vector<std::pair<std::string, StreamGroupState>> groups;
+  stream.visit_groups([&](const std::string& name, const StreamGroupState& state) {
+    groups.emplace_back(name, state);
+    return true;
+  });
+  return groups;
+}
+
+std::vector<std::pair<std::string, StreamConsumerState>> consumers_of(const StreamRef& stream,
+                                                                      std::string_view group) {
+  std::vector<std::pair<std::string, StreamConsumerState>> consumers;
+  stream.visit_consumers(group, [&](std::string_view name, const StreamConsumerState& state) {
+    consumers.emplace_back(name, state);
+    return true;
+  });
+  return consumers;
+}
+
+using Deliveries = std::vector<std::pair<StreamId, StreamDelivery>>;
+
+Deliveries deliveries_of(const StreamRef& stream, std::string_view group) {
+  Deliveries deliveries;
+  stream.visit_deliveries(group, {}, StreamId::last(),
+                          [&](StreamId id, const StreamDelivery& delivery) {
+                            deliveries.emplace_back(id, delivery);
+                            return true;
+                          });
+  return deliveries;
+}
+
+void reply_deliveries(ReplyWriter& reply, const Deliveries& deliveries, uint64_t count,
+                      bool with_consumer) {
+  const size_t shown = std::min<uint64_t>(deliveries.size(), count);
+  reply.array(shown);
+  for (const auto& [id, delivery] : std::span(deliveries).first(shown)) {
+    reply.array(with_consumer ? 4 : 3);
+    reply.bulk(stream_id_text(id));
+    if (with_consumer) reply.bulk(delivery.consumer);
+    reply.integer(static_cast<int64_t>(delivery.delivered_ms));
+    reply.integer(static_cast<int64_t>(delivery.deliveries));
+  }
+}
+
+void reply_whole_group(ReplyWriter& reply, const StreamRef& stream, const StreamHead& head,
+                       const std::string& name, const StreamGroupState& state, uint64_t count) {
+  const Deliveries all = deliveries_of(stream, name);
+  std::unordered_map<std::string_view, Deliveries> by_consumer;
+  for (const auto& delivery : all) by_consumer[delivery.second.consumer].push_back(delivery);
+  reply.map(7);
+  reply.bulk("name");
+  reply.bulk(name);
+  reply.bulk("last-delivered-id");
+  reply.bulk(stream_id_text(state.last_delivered));
+  reply.bulk("entries-read");
+  reply_known(reply, state.entries_read);
+  reply.bulk("lag");
+  reply_known(reply, lag_of(stream, head, state));
+  reply.bulk("pel-count");
+  reply.integer(static_cast<int64_t>(all.size()));
+  reply.bulk("pending");
+  reply_deliveries(reply, all, count, true);
+  reply.bulk("consumers");
+  const auto consumers = consumers_of(stream, name);
+  reply.array(consumers.size());
+  for (const auto& [consumer, seen] : consumers) {
+    const Deliveries& own = by_consumer[consumer];
+    reply.map(5);
+    reply.bulk("name");
+    reply.bulk(consumer);
+    reply.bulk("seen-time");
+    reply.integer(static_cast<int64_t>(seen.seen_ms));
+    reply.bulk("active-time");
+    reply.integer(seen.active_ms == 0 ? -1 : static_cast<int64_t>(seen.active_ms));
+    reply.bulk("pel-count");
+    reply.integer(static_cast<int64_t>(own.size()));
+    reply.bulk("pending");
+    reply_deliveries(reply, own, count, false);
+  }
+}
+
+void reply_whole_stream(ReplyWriter& reply, const StreamRef& stream, const StreamHead& head,
+                        uint64_t count) {
+  reply.map(9);
+  reply_head(reply, stream, head);
+  reply.bulk("entries");
+  uint64_t left = std::min<uint64_t>(stream.length(), count);
+  reply.array(left);
+  if (left > 0) {
+    stream.visit_entries({}, StreamId::last(), Way::on, [&](StreamId id, std::string_view fields) {
+      reply_entry(reply, id, fields);
+      return --left > 0;
+    });
+  }
+  reply.bulk("groups");
+  const auto groups = groups_of(stream);
+  reply.array(groups.size());
+  for (const auto& [name, state] : groups) {
+    reply_whole_group(reply, stream, head, name, state, count);
+  }
+}
+
+void xinfo_stream_command(CommandContext& context) {
+  const Args args = context.args;
+  uint64_t count = kEntriesShown;
+  const bool whole = args.size() > 3;
+  if (whole && !same_name(args[3], "FULL")) return reply_wrong_arity(context);
+  if (args.size() > 4) {
+    if (args.size() != 6 || !same_name(args[4], "COUNT")) {
+      return reply_wrong_subcommand(context, "XINFO");
+    }
+    const auto given = integer_argument(context, 5);
+    if (!given) return;
+    if (*given == 0) count = UINT64_MAX;
+    if (*given > 0) count = static_cast<uint64_t>(*given);
+  }
+  auto stream = existing_stream(context);
+  if (!stream) return;
+  const StreamHead head = stream->head();
+  if (whole) return reply_whole_stream(context.reply, *stream, head, count);
+  context.reply.map(10);
+  reply_head(context.reply, *stream, head);
+  context.reply.bulk("groups");
+  context.reply.integer(static_cast<int64_t>(groups_of(*stream).size()));
+  context.reply.bulk("first-entry");
+  reply_edge(context.reply, *stream, Way::on);
+  context.reply.bulk("last-entry");
+  reply_edge(context.reply, *stream, Way::back);
+}
+
+void xinfo_groups_command(CommandContext& context) {
+  auto stream = existing_stream(context);
+  if (!stream) return;
+  const StreamHead head = stream->head();
+  const auto groups = groups_of(*stream);
+  context.reply.array(groups.size());
+  for (const auto& [name, state] : groups) {
+    context.reply.map(6);
+    context.reply.bulk("name");
+    context.reply.bulk(name);
+    context.reply.bulk("consumers");
+    context.reply.integer(static_cast<int64_t>(consumers_of(*stream, name).size()));
+    context.reply.bulk("pending");
+    context.reply.integer(static_cast<int64_t>(stream->count_deliveries(name)));
+    context.reply.bulk("last-delivered-id");
+    context.reply.bulk(stream_id_text(state.last_delivered));
+    context.reply.bulk("entries-read");
+    reply_known(context.reply, state.entries_read);
+    context.reply.bulk("lag");
+    reply_known(context.reply, lag_of(*stream, head, state));
+  }
+}
+
+void xinfo_consumers_command(CommandContext& context) {
+  auto stream = existing_stream(context);
+  if (!stream) return;
+  const std::string_view group = context.args[3];
+  if (!stream->group(group)) {
+    return context.reply.error("NOGROUP No such consumer group '" + std::string(group) +
+                               "' for key name '" + std::string(context.args[2]) + "'");
+  }
+  const auto consumers = consumers_of(*stream, group);
+  std::unordered_map<std::string, int64_t> pending;
+  stream->visit_deliveries(group, {}, StreamId::last(),
+                           [&](StreamId, const StreamDelivery& delivery) {
+                             ++pending[delivery.consumer];
+                             return true;
+                           });
+  const uint64_t now_ms = context.now_ms();
+  const auto since = [now_ms](uint64_t ms) {
+    return static_cast<int64_t>(now_ms - std::min(now_ms, ms));
+  };
+  context.reply.array(consumers.size());
+  for (const auto& [name, state] : consumers) {
+    context.reply.map(4);
+    context.reply.bulk("name");
+    context.reply.bulk(name);
+    context.reply.bulk("pending");
+    context.reply.integer(pending[name]);
+    context.reply.bulk("idle");
+    context.reply.integer(since(state.seen_ms));
+    context.reply.bulk("inactive");
+    context.reply.integer(state.active_ms == 0 ? -1 : since(state.active_ms));
+  }
+}
+
+void xinfo_help_command(CommandContext& context) { reply_help(context.reply, "XINFO", kInfoHelp); }
+
+// ---- the table's entries
+
+using command_flag::kLoading;
+using command_flag::kReadonly;
+using command_flag::kStale;
+
+constexpr KeySpec kSecondRead[] = {{.flags = key_flag::kRo | key_flag::kAccess, .index = 2}};
+
+constexpr HistoryEntry kConsumersHistory[] = {{"7.2.0", "Added the `inactive` field."}};
+
+constexpr HistoryEntry kGroupsHistory[] = {{"7.0.0", "Added the `entries-read` and `lag` fields"}};
+
+constexpr HistoryEntry kStreamInfoHistory[] = {
+    {"6.0.0", "Added the `FULL` modifier."},
+    {"7.0.0",
+     "Added the `max-deleted-entry-id`, `entries-added`, `recorded-first-entry-id`, "
+     "`entries-read` and `lag` fields"},
+    {"7.2.0", "Added the `active-time` field, and changed the meaning of `seen-time`."}};
+
+constexpr CommandSpec kInfoSubcommands[] = {
+    CommandSpec("consumers", 4, kReadonly, kSecondRead, &xinfo_consumers_command, "key group",
+                "5.0.0", "O(1)", "Returns a list of the consumers in a consumer group.",
+                {.tips = kNondeterministicTips, .history = kConsumersHistory}),
+    CommandSpec("groups", 3, kReadonly, kSecondRead, &xinfo_groups_command, "key", "5.0.0", "O(1)",
+                "Returns a list of the consumer groups of a stream.", {.history = kGroupsHistory}),
+    CommandSpec("help", 2, kLoading | kStale, {}, &xinfo_help_command, "", "5.0.0", "O(1)",
+                "Returns helpful text about the different subcommands."),
+    CommandSpec("stream", -3, kReadonly, kSecondRead, &xinfo_stream_command,
+                "key full-block(FULL COUNT=count:integer?)?", "5.0.0", "O(1)",
+                "Returns information about a stream.", {.history = kStreamInfoHistory}),
+};
+
+constexpr CommandSpec kStreamInfoCommands[] = {
+    CommandSpec("xinfo", -2, 0, {}, nullptr, "", "5.0.0", "Depends on subcommand.",
+                "A container for stream introspection commands.",
+                {.subcommands = kInfoSubcommands}),
+};
+
+}  // namespace
+
+void register_stream_info_commands(CommandTable& table) {
+  table.add("stream", acl_category::kStream, kStreamInfoCommands);
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,212 @@
+#include "types/stream/stream_options.h"
+
+#include <algorithm>
+#include <charconv>
+#include <vector>
+
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/object/codec.h"
+#include "quorate/object/counter.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/rdb/rdb_packed.h"
+
+namespace quorate::redis {
+namespace {
+
+using coordinator::StreamId;
+using coordinator::StreamRef;
+
+// How many entries a trim that may leave some removes at most, in nodes.
+constexpr uint64_t kRoughNodes = 100;
+constexpr uint64_t kRoughLimitMax = 1'000'000, kRoughLimitMin = 10'000;  // with and without nodes
+
+bool parse_part(std::string_view text, uint64_t& part) {
+  const char* const end = text.data() + text.size();
+  const auto [stop, problem] = std::from_chars(text.data(), end, part);
+  return problem == std::errc() && stop == end && !text.empty();
+}
+
+std::optional<int64_t> not_negative(CommandContext& context, size_t index, std::string_view error) {
+  const auto value = integer_argument(context, index);
+  if (!value || *value >= 0) return value;
+  context.reply.error(error);
+  return std::nullopt;
+}
+
+// One end of a range; `beyond`: where an excluded one begins.
+std::optional<StreamId> range_end(CommandContext& context, size_t index, bool is_from) {
+  std::string_view text = context.args[index];
+  const bool excluded = text.size() > 1 && text.front() == '(';
+  if (excluded) text.remove_prefix(1);
+  if (!excluded && text == "-") return StreamId{};
+  if (!excluded && text == "+") return StreamId::last();
+  const auto id = parse_stream_id(text, is_from ? 0 : UINT64_MAX);
+  if (!id) {
+    context.reply.error(kBadStreamId);
+    return std::nullopt;
+  }
+  if (!excluded) return id;
+  const auto beside = is_from ? id->next() : id->previous();
+  if (!beside) {
+    context.reply.error(is_from ? "ERR invalid start ID for the interval"
+                                : "ERR invalid end ID for the interval");
+  }
+  return beside;
+}
+
+}  // namespace
+
+std::optional<StreamId> parse_stream_id(std::string_view text, uint64_t sequence_unless_given) {
+  const size_t dash = text.find('-');
+  StreamId id{0, sequence_unless_given};
+  if (!parse_part(text.substr(0, dash), id.ms)) return std::nullopt;
+  if (dash == std::string_view::npos) return id;
+  return parse_part(text.substr(dash + 1), id.sequence) ? std::optional(id) : std::nullopt;
+}
+
+std::optional<StreamId> stream_id_argument(CommandContext& context, size_t index) {
+  const auto id = parse_stream_id(context.args[index]);
+  if (!id) context.reply.error(kBadStreamId);
+  return id;
+}
+
+std::optional<StreamRange> stream_range_arguments(CommandContext& context, size_t from, size_t to) {
+  const auto first = range_end(context, from, true);
+  if (!first) return std::nullopt;
+  const auto last = range_end(context, to, false);
+  if (!last) return std::nullopt;
+  return StreamRange{*first, *last};
+}
+
+void reply_entry(ReplyWriter& reply, StreamId id, std::string_view fields) {
+  size_t count = 0;
+  for (object::ByteReader in(fields); in.ok() && in.remaining() > 0; ++count) in.sized();
+  reply.array(2);
+  reply.bulk(stream_id_text(id));
+  reply.array(count);
+  for (object::ByteReader in(fields); count > 0; --count) reply.bulk(in.sized());
+}
+
+// ---- trimming
+
+std::optional<TrimOptions> trim_options(CommandContext& context, bool adds) {
+  using By = TrimOptions::By;
+  const Args args = context.args;
+  const auto refuse = [&context](std::string_view error) {
+    context.reply.error(error);
+    return std::nullopt;
+  };
+  TrimOptions options;
+  bool limited = false;
+  size_t at = 2;
+  for (; at < args.size(); ++at) {
+    const bool more = at + 1 < args.size();
+    const bool by_length = same_name(args[at], "MAXLEN");
+    if (adds && args[at] == "*") break;
+    if ((by_length || same_name(args[at], "MINID")) && more) {
+      if (options.by != By::nothing) {
+        return refuse(
+            "ERR syntax error, MAXLEN and MINID options at the same time are not compatible");
+      }
+      options.by = by_length ? By::length : By::id;
+      options.roughly = at + 2 < args.size() && args[at + 1] == "~";
+      if (options.roughly || (at + 2 < args.size() && args[at + 1] == "=")) ++at;
+      ++at;
+      if (by_length) {
+        const auto length = not_negative(context, at, "ERR The MAXLEN argument must be >= 0.");
+        if (!length) return std::nullopt;
+        options.length = static_cast<uint64_t>(*length);
+      } else {
+        const auto id = stream_id_argument(context, at);
+        if (!id) return std::nullopt;
+        options.id = *id;
+      }
+    } else if (same_name(args[at], "LIMIT") && more) {
+      const auto limit = not_negative(context, ++at, "ERR The LIMIT argument must be >= 0.");
+      if (!limit) return std::nullopt;
+      options.limit = static_cast<uint64_t>(*limit);
+      limited = true;
+    } else if (adds && same_name(args[at], "NOMKSTREAM")) {
+      options.makes_stream = false;
+    } else if (adds) {
+      break;
+    } else {
+      return refuse(kSyntaxError);
+    }
+  }
+  if (limited && options.by == By::nothing) {
+    return refuse("ERR syntax error, LIMIT cannot be used without specifying a trimming strategy");
+  }
+  if (!adds && options.by == By::nothing) {
+    return refuse("ERR syntax error, XTRIM must be called with a trimming strategy");
+  }
+  if (limited && !options.roughly) {
+    return refuse("ERR syntax error, LIMIT cannot be used without the special ~ option");
+  }
+  if (options.roughly && !limited) {
+    const uint64_t nodes = kRoughNodes * context.engine.settings().stream_node_entries_max;
+    options.limit = nodes == 0 ? kRoughLimitMin : std::min(nodes, kRoughLimitMax);
+  }
+  options.end = at;
+  return options;
+}
+
+namespace {
+
+// Of entries like this one, how many Redis has in a node: a listpack that begins with the names of
+// the fields.
+uint64_t node_entries(std::string_view fields, const EngineSettings& settings) {
+  constexpr uint64_t kFrameBytes = 7, kNodeBytesMax = uint64_t{1} << 30;
+  ListpackWriter names, entry;
+  uint64_t text_bytes = 0;
+  for (int i = 0; i < 4; ++i) {
+    names.integer(0);  // how many there are, were removed, and have fields; the end of these
+    entry.integer(0);  // flags, the id, and how long it is
+  }
+  object::ByteReader in(fields);
+  for (bool is_name = true; in.remaining() > 0 && in.ok(); is_name = !is_name) {
+    const std::string_view text = in.sized();
+    text_bytes += text.size();
+    (is_name ? names : entry).text(text);
+  }
+  const uint64_t given = settings.stream_node_bytes_max;
+  const uint64_t bytes_max = given == 0 ? kNodeBytesMax : std::min(given, kNodeBytesMax);
+  const uint64_t first = kFrameBytes + names.bytes() + text_bytes;
+  const uint64_t room = bytes_max - std::min(bytes_max, first);
+  const uint64_t fit = room == 0 ? 1 : 1 + (room - 1) / entry.bytes();
+  const uint64_t most = settings.stream_node_entries_max;
+  return most == 0 ? fit : std::min(fit, most);
+}
+
+// Of so many entries that may go, those in whole nodes. REQUIRES: there are some.
+uint64_t in_whole_nodes(StreamRef& stream, uint64_t excess, const EngineSettings& settings) {
+  const uint64_t length = stream.length();
+  if (excess == length) return excess;
+  uint64_t in_node = 1;
+  stream.visit_entries({}, StreamId::last(), StreamRef::Way::on,
+                       [&](StreamId, std::string_view fields) {
+                         in_node = node_entries(fields, settings);
+                         return false;
+                       });
+  const uint64_t gone = stream.head().entries_added - length;
+  return excess - std::min(excess, (gone + excess) % in_node);
+}
+
+}  // namespace
+
+uint64_t trim(StreamRef& stream, const TrimOptions& options, const EngineSettings& settings) {
+  using By = TrimOptions::By;
+  if (options.by == By::nothing || !stream.exists()) return 0;
+  const uint64_t length = stream.length();
+  uint64_t excess =
+      options.by == By::id ? stream.rank(options.id) : length - std::min(length, options.length);
+  if (options.roughly && excess > 0) {
+    if (options.limit != 0) excess = std::min(excess, options.limit);
+    excess = in_whole_nodes(stream, excess, settings);
+  }
+  if (excess > 0) stream.remove_first(excess);
+  return excess;
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,469 @@
+// The bitmap commands. Source: Redis 7.2 bitops.c.
+#include <algorithm>
+#include <limits>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "quorate/coordinator/values/string_ref.h"
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/read_key.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/object/counter.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/protocol/table/spec_parts.h"
+
+#include "types/string/bit_string.h"
+
+namespace quorate::redis {
+namespace {
+
+using coordinator::KeyRef;
+using coordinator::StringRef;
+
+// "#3" is the third field of so many bits; 0: there are no fields. Empty: the error is written.
+std::optional<uint64_t> offset_argument(CommandContext& context, size_t index,
+                                        unsigned field_bits = 0) {
+  std::string_view word = context.args[index];
+  const bool counts_fields = field_bits != 0 && word.starts_with('#');
+  if (counts_fields) word.remove_prefix(1);
+  const auto number = object::parse_integer(word);
+  int64_t offset = -1;
+  const bool fits =
+      number && !__builtin_mul_overflow(*number, counts_fields ? field_bits : 1, &offset);
+  if (!fits || offset < 0 || offset / kByteBits >= context.engine.settings().bulk_bytes_max) {
+    context.reply.error("ERR bit offset is not an integer or out of range");
+    return std::nullopt;
+  }
+  return static_cast<uint64_t>(offset);
+}
+
+// ---- BITCOUNT and BITPOS
+
+struct BitRange {
+  IndexRange named;  // as the client names it: by default everything
+  bool in_bits = false;
+
+  // As bits of a string.
+  IndexRange within(uint64_t bytes) const {
+    const auto size = static_cast<int64_t>(bytes);
+    if (in_bits) return named.within(size * kByteBits);
+    const IndexRange range = named.within(size);
+    return {range.first * kByteBits, range.last * kByteBits + kByteBits - 1};
+  }
+};
+
+// The bytes that have these bits, which are then counted from the first of them.
+std::string_view bytes_with(const StringRef& string, IndexRange& bits, std::string& scratch) {
+  if (bits.empty()) return {};
+  const int64_t from = bits.first / kByteBits, to = bits.last / kByteBits;
+  bits = {bits.first - from * kByteBits, bits.last - from * kByteBits};
+  return string.read(static_cast<uint64_t>(from), static_cast<uint64_t>(to - from + 1), scratch);
+}
+
+// The argument behind a range, if there is one. False: the error is written.
+bool parse_unit(CommandContext& context, size_t index, BitRange& range) {
+  if (index >= context.args.size()) return true;
+  range.in_bits = same_name(context.args[index], "BIT");
+  if (range.in_bits || same_name(context.args[index], "BYTE")) return true;
+  context.reply.error(kSyntaxError);
+  return false;
+}
+
+// ---- BITOP
+
+enum class BitOperation : uint8_t { all, any, odd, invert };
+
+std::optional<BitOperation> bit_operation(std::string_view name) {
+  constexpr std::pair<std::string_view, BitOperation> kNames[] = {{"AND", BitOperation::all},
+                                                                  {"OR", BitOperation::any},
+                                                                  {"XOR", BitOperation::odd},
+                                                                  {"NOT", BitOperation::invert}};
+  for (const auto& [known, operation] : kNames) {
+    if (same_name(name, known)) return operation;
+  }
+  return std::nullopt;
+}
+
+// The shorter string goes on with zeros.
+void combine(std::string& bytes, std::string_view more, BitOperation operation) {
+  if (bytes.size() < more.size()) bytes.resize(more.size());
+  const auto apply = [&](auto&& function) {
+    std::transform(more.begin(), more.end(), bytes.begin(), bytes.begin(),
+                   [&](char a, char b) { return static_cast<char>(function(a, b)); });
+  };
+  switch (operation) {
+    case BitOperation::all:
+      apply([](int a, int b) { return a & b; });
+      std::fill(bytes.begin() + static_cast<ptrdiff_t>(more.size()), bytes.end(), '\0');
+      break;
+    case BitOperation::any:
+      apply([](int a, int b) { return a | b; });
+      break;
+    case BitOperation::odd:
+      apply([](int a, int b) { return a ^ b; });
+      break;
+    case BitOperation::invert:
+      break;
+  }
+}
+
+// ---- BITFIELD
+
+enum class Overflow : uint8_t { wrap, saturate, fail };
+
+struct FieldOperation {
+  enum class Kind : uint8_t { get, set, increase };
+
+  Kind kind = Kind::get;
+  Overflow overflow = Overflow::wrap;
+  bool is_signed = false;
+  unsigned bits = 0;
+  uint64_t at = 0;
+  int64_t number = 0;  // to set or to add
+
+  bool writes() const { return kind != Kind::get; }
+  // The first byte behind the field.
+  uint64_t end() const { return (at + bits + kByteBits - 1) / kByteBits; }
+
+  int64_t read(std::string_view bytes) const {
+    const uint64_t number = read_bits(bytes, at, bits);
+    const unsigned unused = 64 - bits;
+    return is_signed ? static_cast<int64_t>(number << unused) >> unused
+                     : static_cast<int64_t>(number);
+  }
+};
+
+// The sum as a field of these limits takes it; nothing if it does not fit and must.
+template <class Int>
+std::optional<uint64_t> fitting_sum(Int start, int64_t more, Int least, Int most,
+                                    Overflow overflow) {
+  Int sum = 0;
+  const bool lost = __builtin_add_overflow(start, more, &sum);
+  const bool above = lost ? more > 0 : sum > most;
+  const bool below = lost ? more < 0 : sum < least;
+  if ((!above && !below) || overflow == Overflow::wrap) return static_cast<uint64_t>(sum);
+  if (overflow == Overflow::fail) return std::nullopt;
+  return static_cast<uint64_t>(above ? most : least);
+}
+
+std::optional<uint64_t> changed_field(const FieldOperation& operation, int64_t before) {
+  const bool adds = operation.kind == FieldOperation::Kind::increase;
+  const int64_t start = adds ? before : operation.number;
+  const int64_t more = adds ? operation.number : 0;
+  if (!operation.is_signed) {
+    const uint64_t most = ~uint64_t{0} >> (64 - operation.bits);
+    return fitting_sum<uint64_t>(static_cast<uint64_t>(start), more, 0, most, operation.overflow);
+  }
+  const int64_t most = std::numeric_limits<int64_t>::max() >> (64 - operation.bits);
+  return fitting_sum<int64_t>(start, more, -most - 1, most, operation.overflow);
+}
+
+std::optional<Overflow> overflow_named(std::string_view name) {
+  if (same_name(name, "WRAP")) return Overflow::wrap;
+  if (same_name(name, "SAT")) return Overflow::saturate;
+  if (same_name(name, "FAIL")) return Overflow::fail;
+  return std::nullopt;
+}
+
+// "i16" or "u8".
+bool parse_type(std::string_view word, FieldOperation& operation) {
+  operation.is_signed = word.starts_with('i');
+  if (!operation.is_signed && !word.starts_with('u')) return false;
+  const auto bits = object::parse_integer(word.substr(1));
+  if (!bits || *bits < 1 || *bits > (operation.is_signed ? 64 : 63)) return false;
+  operation.bits = static_cast<unsigned>(*bits);
+  return true;
+}
+
+// Takes the operation at `at`, OVERFLOW excepted, and moves on. False: the error is written.
+bool parse_operation(CommandContext& context, size_t& at, FieldOperation& operation) {
+  using Kind = FieldOperation::Kind;
+  const Args args = context.args;
+  const size_t left = args.size() - at - 1;
+  if (same_name(args[at], "GET") && left >= 2) {
+    operation.kind = Kind::get;
+  } else if (same_name(args[at], "SET") && left >= 3) {
+    operation.kind = Kind::set;
+  } else if (same_name(args[at], "INCRBY") && left >= 3) {
+    operation.kind = Kind::increase;
+  } else {
+    context.reply.error(kSyntaxError);
+    return false;
+  }
+  if (!parse_type(args[at + 1], operation)) {
+    context.reply.error(
+        "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but "
+        "i64 is.");
+    return false;
+  }
+  const auto offset = offset_argument(context, at + 2, operation.bits);
+  if (!offset) return false;
+  operation.at = *offset;
+  at += 3;
+  if (!operation.writes()) return true;
+  const auto number = integer_argument(context, at++);
+  if (number) operation.number = *number;
+  return number.has_value();
+}
+
+// Empty: the error is written.
+std::optional<std::vector<FieldOperation>> parse_operations(CommandContext& context) {
+  const Args args = context.args;
+  std::vector<FieldOperation> operations;
+  Overflow overflow = Overflow::wrap;
+  for (size_t at = 2; at < args.size();) {
+    if (same_name(args[at], "OVERFLOW") && at + 1 < args.size()) {
+      const auto named = overflow_named(args[at + 1]);
+      if (!named) {
+        context.reply.error("ERR Invalid OVERFLOW type specified");
+        return std::nullopt;
+      }
+      overflow = *named;
+      at += 2;
+      continue;
+    }
+    FieldOperation& operation = operations.emplace_back();
+    operation.overflow = overflow;
+    if (!parse_operation(context, at, operation)) return std::nullopt;
+  }
+  return operations;
+}
+
+// Makes room for all fields that are written, whether they change or not, as Redis does.
+void make_room(StringRef& string, const std::vector<FieldOperation>& operations) {
+  uint64_t end = 0;
+  for (const FieldOperation& operation : operations) {
+    if (operation.writes()) end = std::max(end, operation.end());
+  }
+  if (end > string.size()) string.write(end - 1, std::string_view("\0", 1));
+}
+
+// Returns what the client is told; nothing if the field cannot take the number.
+std::optional<int64_t> run_operation(StringRef& string, FieldOperation operation) {
+  const uint64_t begin = operation.at / kByteBits;
+  const uint64_t size = operation.end() - begin;
+  std::string scratch;
+  std::string bytes(string.read(begin, size, scratch));
+  bytes.resize(size);
+  operation.at %= kByteBits;
+  const int64_t before = operation.read(bytes);
+  if (!operation.writes()) return before;
+  const auto after = changed_field(operation, before);
+  if (!after) return std::nullopt;
+  const std::string old = bytes;
+  write_bits(bytes, operation.at, operation.bits, *after);
+  if (bytes != old) string.write(begin, bytes);
+  return operation.kind == FieldOperation::Kind::increase ? operation.read(bytes) : before;
+}
+
+void run_operations(CommandContext& context, const std::vector<FieldOperation>& operations) {
+  const bool writes = std::ranges::any_of(operations, &FieldOperation::writes);
+  auto string = writes ? open_as<StringRef>(context) : read_as<StringRef>(context);
+  if (!string) return;
+  make_room(*string, operations);
+  context.reply.array(operations.size());
+  for (const FieldOperation& operation : operations) {
+    const auto answer = run_operation(*string, operation);
+    answer ? context.reply.integer(*answer) : context.reply.null();
+  }
+}
+
+void setbit_command(CommandContext& context) {
+  const auto at = offset_argument(context, 2);
+  if (!at) return;
+  constexpr std::string_view kNoBit = "ERR bit is not an integer or out of range";
+  const auto on = integer_argument(context, 3, kNoBit);
+  if (!on) return;
+  if (*on != 0 && *on != 1) return context.reply.error(kNoBit);
+  auto string = open_as<StringRef>(context);
+  if (!string) return;
+  std::string scratch;
+  const std::string_view held = string->read(*at / kByteBits, 1, scratch);
+  std::string byte(held.empty() ? std::string_view("\0", 1) : held);
+  const bool before = bit_at(byte, *at % kByteBits);
+  set_bit(byte, *at % kByteBits, *on == 1);
+  if (held != byte) string->write(*at / kByteBits, byte);
+  context.reply.integer(before ? 1 : 0);
+}
+
+void getbit_command(CommandContext& context) {
+  const auto at = offset_argument(context, 2);
+  if (!at) return;
+  const auto string = read_as<StringRef>(context);
+  if (!string) return;
+  std::string scratch;
+  const std::string_view byte = string->read(*at / kByteBits, 1, scratch);
+  context.reply.integer(bit_at(byte, *at % kByteBits) ? 1 : 0);
+}
+
+void bitcount_command(CommandContext& context) {
+  const size_t args = context.args.size();
+  if (args == 3 || args > 5) {
+    const auto key = read_string(context, 0);
+    if (!key) return;
+    return key->exists ? context.reply.error(kSyntaxError) : context.reply.integer(0);
+  }
+  BitRange range;
+  if (args > 3) {
+    const auto first = integer_argument(context, 2);
+    const auto last = first ? integer_argument(context, 3) : std::nullopt;
+    if (!last || !parse_unit(context, 4, range)) return;
+    range.named = {*first, *last};
+  }
+  const auto key = read_string(context, 0);
+  if (!key) return;
+  const StringRef string(context.space, *key);
+  IndexRange bits = range.within(string.size());
+  std::string scratch;
+  const std::string_view bytes = bytes_with(string, bits, scratch);
+  const bool nothing = args > 3 && range.named.reversed_at_end();
+  const uint64_t ones = nothing ? 0 : count_ones(bytes, bits);
+  context.reply.integer(static_cast<int64_t>(ones));
+}
+
+void bitpos_command(CommandContext& context) {
+  const size_t args = context.args.size();
+  const auto bit = integer_argument(context, 2);
+  if (!bit) return;
+  if (*bit != 0 && *bit != 1) return context.reply.error("ERR The bit argument must be 1 or 0.");
+  if (args > 6) return context.reply.error(kSyntaxError);
+  BitRange range;
+  if (args > 3) {
+    const auto first = integer_argument(context, 3);
+    if (!first || !parse_unit(context, 5, range)) return;
+    range.named.first = *first;
+  }
+  if (args > 4) {
+    const auto last = integer_argument(context, 4);
+    if (!last) return;
+    range.named.last = *last;
+  }
+  const auto key = read_string(context, 0);
+  if (!key) return;
+  if (!key->exists) return context.reply.integer(*bit == 0 ? 0 : -1);
+  // In parts: the first ones are often enough.
+  constexpr int64_t kPartBits = int64_t{64} << 13;
+  const StringRef string(context.space, *key);
+  const IndexRange bits = range.within(string.size());
+  std::string scratch;
+  for (int64_t first = bits.first; first <= bits.last;) {
+    const int64_t next = std::min(bits.last + 1, (first / kPartBits + 1) * kPartBits);
+    IndexRange part{first, next - 1};
+    const std::string_view bytes = bytes_with(string, part, scratch);
+    const auto found = find_bit(bytes, part, *bit == 1);
+    if (found) return context.reply.integer(first - part.first + *found);
+    first = next;
+  }
+  // Zeros follow the string, but not a range whose end is named.
+  const bool zeros_follow = *bit == 0 && args <= 4 && !bits.empty();
+  context.reply.integer(zeros_follow ? bits.last + 1 : -1);
+}
+
+void bitop_command(CommandContext& context) {
+  const auto operation = bit_operation(context.args[1]);
+  if (!operation) return context.reply.error(kSyntaxError);
+  if (*operation == BitOperation::invert && context.keys.size() != 2) {
+    return context.reply.error("ERR BITOP NOT must be called with a single source key.");
+  }
+  std::string result;
+  for (size_t i = 1; i < context.keys.size(); ++i) {
+    const auto key = read_string(context, i);
+    if (!key) return;
+    std::string scratch;
+    const std::string_view bytes = text_of(context, *key, scratch);
+    i == 1 ? void(result = bytes) : combine(result, bytes, *operation);
+  }
+  if (*operation == BitOperation::invert) {
+    for (char& byte : result) byte = static_cast<char>(~byte);
+  }
+  KeyRef to = context.open(0);
+  if (!result.empty()) {
+    context.space.put(to, result, 0);
+  } else if (to.exists) {
+    context.space.remove(to);
+  }
+  context.reply.integer(static_cast<int64_t>(result.size()));
+}
+
+void bitfield_command(CommandContext& context) {
+  if (const auto operations = parse_operations(context)) run_operations(context, *operations);
+}
+
+void bitfield_ro_command(CommandContext& context) {
+  const auto operations = parse_operations(context);
+  if (!operations) return;
+  if (std::ranges::any_of(*operations, &FieldOperation::writes)) {
+    return context.reply.error("ERR BITFIELD_RO only supports the GET subcommand");
+  }
+  run_operations(context, *operations);
+}
+
+// ---- the table's entries
+
+using command_flag::kDenyOom;
+using command_flag::kFast;
+using command_flag::kReadonly;
+using command_flag::kWrite;
+
+// BITFIELD may only read.
+Bits bitfield_key_flags(Args args) {
+  const bool writes = std::ranges::any_of(args.subspan(2), [](std::string_view word) {
+    return same_name(word, "SET") || same_name(word, "INCRBY");
+  });
+  return writes ? key_flag::kRw | key_flag::kAccess | key_flag::kUpdate
+                : key_flag::kRo | key_flag::kAccess;
+}
+
+constexpr KeySpec kBitfieldKeys[] = {
+    {.flags = key_flag::kRw | key_flag::kAccess | key_flag::kUpdate | key_flag::kVariableFlags,
+     .notes = "This command allows both access and modification of the key"},
+};
+
+constexpr KeySpec kBitopKeys[] = {
+    {.flags = key_flag::kOw | key_flag::kUpdate, .index = 2},
+    {.flags = key_flag::kRo | key_flag::kAccess, .index = 3, .last_key = -1},
+};
+
+constexpr HistoryEntry kUnitHistory[] = {{"7.0.0", "Added the `BYTE|BIT` option."}};
+
+constexpr CommandSpec kBitmapCommands[] = {
+    CommandSpec("bitcount", -2, kReadonly, kKeyRead, &bitcount_command,
+                "key range(start:integer end:integer unit<BYTE|BIT>?@7.0.0)?", "2.6.0", "O(N)",
+                "Counts the number of set bits (population counting) in a string.",
+                {.history = kUnitHistory}),
+    CommandSpec("bitfield", -2, kWrite | kDenyOom, kBitfieldKeys, &bitfield_command,
+                "key operation<GET=get-block(encoding offset:integer)|"
+                "write(OVERFLOW=overflow-block<WRAP|SAT|FAIL>? "
+                "write-operation<SET=set-block(encoding offset:integer value:integer)|"
+                "INCRBY=incrby-block(encoding offset:integer increment:integer)>)>?*",
+                "3.2.0", "O(1) for each subcommand specified",
+                "Performs arbitrary bitfield integer operations on strings.",
+                {.key_flags = &bitfield_key_flags}),
+    CommandSpec("bitfield_ro", -2, kReadonly | kFast, kKeyRead, &bitfield_ro_command,
+                "key GET=get-block(encoding offset:integer)?*+", "6.0.0",
+                "O(1) for each subcommand specified",
+                "Performs arbitrary read-only bitfield integer operations on strings."),
+    CommandSpec("bitop", -4, kWrite | kDenyOom, kBitopKeys, &bitop_command,
+                "operation<AND|OR|XOR|NOT> destkey:key key*", "2.6.0", "O(N)",
+                "Performs bitwise operations on multiple strings, and stores the result."),
+    CommandSpec("bitpos", -3, kReadonly, kKeyRead, &bitpos_command,
+                "key bit:integer "
+                "range(start:integer end-unit-block(end:integer unit<BYTE|BIT>?@7.0.0)?)?",
+                "2.8.7", "O(N)", "Finds the first set (1) or clear (0) bit in a string.",
+                {.history = kUnitHistory}),
+    CommandSpec("getbit", 3, kReadonly | kFast, kKeyRead, &getbit_command, "key offset:integer",
+                "2.2.0", "O(1)", "Returns a bit value by offset."),
+    CommandSpec("setbit", 4, kWrite | kDenyOom, kKeyModified, &setbit_command,
+                "key offset:integer value:integer", "2.2.0", "O(1)",
+                "Sets or clears the bit at offset of the string value. Creates the key if it "
+                "doesn't exist."),
+};
+
+}  // namespace
+
+void register_bitmap_commands(CommandTable& table) {
+  table.add("bitmap", acl_category::kBitmap, kBitmapCommands);
+}
+
+}  // namespace quorate::redis

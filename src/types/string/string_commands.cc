@@ -1,0 +1,545 @@
+// The string commands. Source: Redis 7.2 t_string.c.
+#include <algorithm>
+#include <cmath>
+#include <limits>
+#include <string>
+
+#include "quorate/coordinator/values/string_ref.h"
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/index_range.h"
+#include "quorate/dispatch/engine/read_key.h"
+#include "quorate/dispatch/engine/reply_limit.h"
+#include "quorate/dispatch/engine/set_options.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/protocol/table/spec_parts.h"
+
+namespace quorate::redis {
+namespace {
+
+using coordinator::KeyRef;
+using coordinator::StringRef;
+
+void reply_value(CommandContext& context, const KeyRef& key) {
+  if (!key.exists) return context.reply.null();
+  if (key.entry->form() == storage::Form::raw && !key.entry->compressed()) [[likely]] {
+    return context.reply.bulk(key.entry->payload());
+  }
+  std::string scratch;
+  context.reply.bulk(context.space.text(key, scratch));
+}
+
+bool holds(CommandContext& context, const KeyRef& key, std::string_view value) {
+  std::string scratch;
+  return key.exists && context.space.text(key, scratch) == value;
+}
+
+bool allows(CommandContext& context, const SetOptions& options, const KeyRef& key) {
+  switch (options.condition) {
+    case SetOptions::Condition::if_absent:
+      return !key.exists;
+    case SetOptions::Condition::if_present:
+      return key.exists;
+    case SetOptions::Condition::if_equal:
+      return holds(context, key, context.args[options.match_argument]);
+    case SetOptions::Condition::always:
+      break;
+  }
+  return true;
+}
+
+void set_with_options(CommandContext& context) {
+  const auto options = parse_set_options(context.args);
+  if (!options) return context.reply.error(kSyntaxError);
+  uint64_t expiry_ms = 0;
+  if (options->time_argument != 0) {
+    const auto moment =
+        positive_expiry_argument(context, options->time_argument, options->time_form());
+    if (!moment) return;
+    expiry_ms = *moment;
+  }
+  KeyRef key = options->get ? read_key(context, 0) : context.open(0);
+  const bool reads = options->get || options->condition == SetOptions::Condition::if_equal;
+  if (reads && !is_of(context, key, storage::ElementType::string)) return;
+  if (options->get) reply_value(context, key);
+  const bool refused = !allows(context, *options, key);
+  if (!refused) {
+    if (options->expiry == SetOptions::Expiry::keep && key.exists) expiry_ms = key.expiry_ms();
+    context.space.put(key, context.args[2], expiry_ms);
+  }
+  if (options->get) return;
+  if (refused) return context.reply.null();
+  context.reply.ok();
+}
+
+// Whether a string may grow to so many bytes; else the error is written.
+bool fits(CommandContext& context, uint64_t bytes) {
+  if (bytes <= static_cast<uint64_t>(context.engine.settings().bulk_bytes_max)) return true;
+  context.reply.error(kStringTooLong);
+  return false;
+}
+
+void remove_if_equal(CommandContext& context, std::string_view value, bool equal) {
+  KeyRef key = context.open(0);
+  if (!is_of(context, key, storage::ElementType::string)) return;
+  const bool removes = key.exists && holds(context, key, value) == equal;
+  if (removes) context.space.remove(key);
+  context.reply.integer(removes ? 1 : 0);
+}
+
+void set_with_expiry(CommandContext& context, TimeForm form) {
+  const auto expiry_ms = positive_expiry_argument(context, 2, form);
+  if (!expiry_ms) return;
+  KeyRef key = context.open(0);
+  context.space.put(key, context.args[3], *expiry_ms);
+  context.reply.ok();
+}
+
+void add_to_integer(CommandContext& context, int64_t amount) {
+  auto key = open_string(context, 0);
+  if (!key) return;
+  const auto sum = context.space.increment(*key, amount);
+  if (sum) return context.reply.integer(*sum);
+  const bool overflow = sum.error() == object::CounterError::overflow;
+  context.reply.error(overflow ? kWouldOverflow : kNotAnInteger);
+}
+
+void get_command(CommandContext& context) {
+  if (const auto key = read_string(context, 0)) reply_value(context, *key);
+}
+
+void set_command(CommandContext& context) {
+  if (context.args.size() != 3) return set_with_options(context);
+  KeyRef key = context.open(0);
+  context.space.put(key, context.args[2], 0);
+  context.reply.ok();
+}
+
+void setnx_command(CommandContext& context) {
+  KeyRef key = context.open(0);
+  const bool absent = !key.exists;
+  if (absent) context.space.put(key, context.args[2], 0);
+  context.reply.integer(absent ? 1 : 0);
+}
+
+void setex_command(CommandContext& context) { set_with_expiry(context, kSecondsFromNow); }
+void psetex_command(CommandContext& context) { set_with_expiry(context, kMillisecondsFromNow); }
+
+void getset_command(CommandContext& context) {
+  auto key = read_string(context, 0);
+  if (!key) return;
+  reply_value(context, *key);
+  context.space.put(*key, context.args[2], 0);
+}
+
+void getdel_command(CommandContext& context) {
+  auto key = read_string(context, 0);
+  if (!key) return;
+  reply_value(context, *key);
+  if (key->exists) context.space.remove(*key);
+}
+
+void getex_command(CommandContext& context) {
+  const auto options = parse_getex_options(context.args);
+  if (!options) return context.reply.error(kSyntaxError);
+  const auto found = read_string(context, 0);
+  if (!found) return;
+  KeyRef key = *found;
+  if (!key.exists) return context.reply.null();
+  if (options->time_argument == 0) {
+    reply_value(context, key);
+    const bool persist = options->expiry == SetOptions::Expiry::persist;
+    if (persist && key.expiry_ms() != 0) context.space.set_expiry(key, 0);
+    return;
+  }
+  const auto expiry_ms =
+      positive_expiry_argument(context, options->time_argument, options->time_form());
+  if (!expiry_ms) return;
+  reply_value(context, key);
+  if (*expiry_ms <= context.due_ms()) {
+    context.space.remove(key);
+  } else {
+    context.space.set_expiry(key, *expiry_ms);
+  }
+}
+
+void mget_command(CommandContext& context) {
+  const auto is_string = [](const KeyRef& key) {
+    return key.exists && key.type() == storage::ElementType::string;
+  };
+  const auto write = [&](size_t i) {
+    const KeyRef key = read_key(context, i);
+    is_string(key) ? reply_value(context, key) : context.reply.null();
+  };
+  reply_bounded_array(context, context.keys.size(), write, [&](size_t i) -> size_t {
+    const KeyRef key = context.space.open(context.keys[i], coordinator::KeySpace::Touch::no);
+    std::string scratch;
+    return is_string(key) ? context.space.text(key, scratch).size() : 0;
+  });
+}
+
+void mset_command(CommandContext& context) {
+  if (context.args.size() % 2 == 0) return reply_wrong_arity(context);
+  for (size_t i = 0; i < context.keys.size(); ++i) {
+    KeyRef key = context.open(i);
+    context.space.put(key, context.args[2 * i + 2], 0);
+  }
+  context.reply.ok();
+}
+
+void msetnx_command(CommandContext& context) {
+  if (context.args.size() % 2 == 0) return reply_wrong_arity(context);
+  for (size_t i = 0; i < context.keys.size(); ++i) {
+    if (context.open(i).exists) return context.reply.integer(0);
+  }
+  for (size_t i = 0; i < context.keys.size(); ++i) {
+    const std::string_view value = context.args[2 * i + 2];
+    if (context.is_away(i)) {
+      context.then({"set", std::string(context.keys[i].name), std::string(value)});
+      continue;
+    }
+    KeyRef key = context.open(i);
+    context.space.put(key, value, 0);
+  }
+  context.reply.integer(1);
+}
+
+// MSETEX numkeys key value [key value …] [NX|XX] [EX … | KEEPTTL]
+void msetex_command(CommandContext& context) {
+  const Args args = context.args;
+  const auto count = object::parse_integer(args[1]);
+  if (!count || *count <= 0 || *count > INT32_MAX) {
+    return context.reply.error("ERR invalid numkeys value or out of range");
+  }
+  const size_t options_begin = 2 + 2 * static_cast<size_t>(*count);
+  if (args.size() < options_begin) return context.reply.error(kSyntaxError);
+  const auto options = parse_set_options(args, options_begin);
+  using Condition = SetOptions::Condition;
+  if (!options || options->get || options->condition == Condition::if_equal) {
+    return context.reply.error(kSyntaxError);
+  }
+  uint64_t expiry_ms = 0;
+  if (options->time_argument != 0) {
+    const auto moment =
+        positive_expiry_argument(context, options->time_argument, options->time_form());
+    if (!moment) return;
+    expiry_ms = *moment;
+  }
+  const bool keeps = options->expiry == SetOptions::Expiry::keep;
+  for (size_t i = 0; i < context.keys.size() && options->condition != Condition::always; ++i) {
+    const bool wanted = options->condition == Condition::if_present;
+    if (context.open(i).exists != wanted) return context.reply.integer(0);
+  }
+  for (size_t i = 0; i < context.keys.size(); ++i) {
+    const std::string_view value = args[2 * i + 3];
+    if (context.is_away(i)) {
+      std::vector<std::string> set{"set", std::string(context.keys[i].name), std::string(value)};
+      if (keeps) set.emplace_back("KEEPTTL");
+      if (expiry_ms != 0) set.insert(set.end(), {"PXAT", std::to_string(expiry_ms)});
+      context.then(std::move(set));
+      continue;
+    }
+    KeyRef key = context.open(i);
+    context.space.put(key, value, keeps && key.exists ? key.expiry_ms() : expiry_ms);
+  }
+  context.reply.integer(1);
+}
+
+void delex_command(CommandContext& context) {
+  const Args args = context.args;
+  if (args.size() == 2) {
+    coordinator::KeyRef key = context.open(0);
+    context.reply.integer(key.exists ? 1 : 0);
+    if (key.exists) context.space.remove(key);
+    return;
+  }
+  if (args.size() != 4) return reply_wrong_arity(context);
+  const bool equal = same_name(args[2], "IFEQ");
+  if (!equal && !same_name(args[2], "IFNE")) {
+    return context.reply.error("ERR Invalid condition. Use IFEQ or IFNE");
+  }
+  KeyRef key = context.open(0);
+  if (key.exists && key.type() != storage::ElementType::string) {
+    return context.reply.error("ERR Key should be of string type if conditions are specified");
+  }
+  remove_if_equal(context, args[3], equal);
+}
+
+void delifeq_command(CommandContext& context) { remove_if_equal(context, context.args[2], true); }
+
+void incr_command(CommandContext& context) { add_to_integer(context, 1); }
+void decr_command(CommandContext& context) { add_to_integer(context, -1); }
+
+void incrby_command(CommandContext& context) {
+  const auto amount = integer_argument(context, 2);
+  if (amount) add_to_integer(context, *amount);
+}
+
+void decrby_command(CommandContext& context) {
+  const auto amount = integer_argument(context, 2);
+  if (!amount) return;
+  if (*amount == std::numeric_limits<int64_t>::min()) {
+    return context.reply.error("ERR decrement would overflow");
+  }
+  add_to_integer(context, -*amount);
+}
+
+void incrbyfloat_command(CommandContext& context) {
+  auto key = open_string(context, 0);
+  if (!key) return;
+  std::string scratch;
+  const auto before =
+      key->exists ? parse_float(context.space.text(*key, scratch)) : std::optional(0.0L);
+  const auto amount = parse_float(context.args[2]);
+  if (!before || !amount) return context.reply.error(kNotAFloat);
+  const long double sum = *before + *amount;
+  if (!std::isfinite(sum)) {
+    return context.reply.error("ERR increment would produce NaN or Infinity");
+  }
+  const std::string after = float_text(sum);
+  context.space.put(*key, after, key->exists ? key->expiry_ms() : 0);
+  context.reply.bulk(after);
+}
+
+void getrange_command(CommandContext& context) {
+  const auto first = integer_argument(context, 2);
+  const auto last = first ? integer_argument(context, 3) : std::nullopt;
+  if (!last) return;
+  const auto string = read_as<StringRef>(context);
+  if (!string) return;
+  const IndexRange named{*first, *last};
+  const IndexRange range = named.within(static_cast<int64_t>(string->size()));
+  if (named.reversed_at_end() || range.empty()) return context.reply.bulk("");
+  std::string scratch;
+  context.reply.bulk(string->read(static_cast<uint64_t>(range.first),
+                                  static_cast<uint64_t>(range.size()), scratch));
+}
+
+void setrange_command(CommandContext& context) {
+  const std::string_view part = context.args[3];
+  const auto offset = integer_argument(context, 2);
+  if (!offset) return;
+  if (*offset < 0) return context.reply.error("ERR offset is out of range");
+  auto string = open_as<StringRef>(context);
+  if (!string) return;
+  const uint64_t size = string->size();
+  if (part.empty()) return context.reply.integer(static_cast<int64_t>(size));
+  const uint64_t end = static_cast<uint64_t>(*offset) + part.size();
+  if (!fits(context, end)) return;
+  string->write(static_cast<uint64_t>(*offset), part);
+  context.reply.integer(static_cast<int64_t>(std::max(size, end)));
+}
+
+void append_command(CommandContext& context) {
+  const std::string_view addition = context.args[2];
+  auto string = open_as<StringRef>(context);
+  if (!string) return;
+  const uint64_t size = string->size();
+  if (!fits(context, size + addition.size())) return;
+  string->write(size, addition);
+  context.reply.integer(static_cast<int64_t>(size + addition.size()));
+}
+
+void strlen_command(CommandContext& context) {
+  const auto string = read_as<StringRef>(context);
+  if (string) context.reply.integer(static_cast<int64_t>(string->size()));
+}
+
+// ---- the table's entries
+
+using command_flag::kDenyOom;
+using command_flag::kFast;
+using command_flag::kReadonly;
+using command_flag::kWrite;
+
+// With GET, SET also answers the old value; with IFEQ it compares it.
+Bits set_key_flags(Args args) {
+  for (size_t at = 3; at < args.size(); ++at) {
+    if (same_name(args[at], "GET") || same_name(args[at], "IFEQ"))
+      return key_flag::kRw | key_flag::kAccess | key_flag::kUpdate;
+  }
+  return key_flag::kOw | key_flag::kUpdate;
+}
+
+// Without a condition it is DEL.
+Bits delex_key_flags(Args args) {
+  return args.size() == 2 ? key_flag::kRm | key_flag::kDelete
+                          : key_flag::kRw | key_flag::kAccess | key_flag::kDelete;
+}
+
+constexpr KeySpec kDelexKeys[] = {
+    {.flags = key_flag::kRw | key_flag::kDelete | key_flag::kVariableFlags},
+};
+
+constexpr KeySpec kDelifeqKeys[] = {
+    {.flags = key_flag::kRm | key_flag::kAccess | key_flag::kDelete},
+};
+
+constexpr KeySpec kMsetnxKeys[] = {
+    {.flags = key_flag::kOw | key_flag::kInsert, .last_key = -1, .key_step = 2},
+};
+
+constexpr KeySpec kGetexKeys[] = {
+    {.flags = key_flag::kRw | key_flag::kAccess | key_flag::kUpdate,
+     .notes = "RW and UPDATE because it changes the TTL"},
+};
+
+constexpr std::string_view kMgetTips[] = {
+    "request_policy:multi_shard",
+};
+
+constexpr std::string_view kMsetTips[] = {
+    "request_policy:multi_shard",
+    "response_policy:all_succeeded",
+};
+
+constexpr KeySpec kMsetexKeys[] = {
+    {.flags = key_flag::kOw | key_flag::kUpdate, .find = KeySpec::Find::keynum, .key_step = 2}};
+
+constexpr std::string_view kMsetnxTips[] = {
+    "request_policy:multi_shard",
+    "response_policy:agg_min",
+};
+
+constexpr KeySpec kSetKeys[] = {
+    {.flags = key_flag::kRw | key_flag::kAccess | key_flag::kUpdate | key_flag::kVariableFlags,
+     .notes = "RW and ACCESS due to the optional `GET` argument"},
+};
+
+constexpr HistoryEntry kSetHistory[] = {
+    {"2.6.12", "Added the `EX`, `PX`, `NX` and `XX` options."},
+    {"6.0.0", "Added the `KEEPTTL` option."},
+    {"6.2.0", "Added the `GET`, `EXAT` and `PXAT` option."},
+    {"7.0.0", "Allowed the `NX` and `GET` options to be used together."},
+    {"8.4.0", "Added the `IFEQ` option."},
+};
+
+constexpr std::string_view kGetrangeComplexity =
+    "O(N) where N is the length of the returned string. The complexity is ultimately determined by "
+    "the returned length, but because creating a substring from an existing string is very cheap, "
+    "it can be considered O(1) for small strings.";
+
+constexpr CommandSpec kStringCommands[] = {
+    CommandSpec(
+        "append", 3, kWrite | kDenyOom | kFast, kKeyAppended, &append_command, "key value", "2.0.0",
+        "O(1). The amortized time complexity is O(1) assuming the appended value is small and the "
+        "already present value is of any size, since the dynamic string library used by Redis "
+        "will double the free space available on every reallocation.",
+        "Appends a string to the value of a key. Creates the key if it doesn't exist."),
+    CommandSpec("decr", 2, kWrite | kDenyOom | kFast, kKeyModified, &decr_command, "key", "1.0.0",
+                "O(1)",
+                "Decrements the integer value of a key by one. Uses 0 as initial value if the key "
+                "doesn't exist."),
+    CommandSpec("decrby", 3, kWrite | kDenyOom | kFast, kKeyModified, &decrby_command,
+                "key decrement:integer", "1.0.0", "O(1)",
+                "Decrements a number from the integer value of a key. Uses 0 as initial value if "
+                "the key doesn't exist."),
+    CommandSpec("delex", -2, kWrite | kFast, kDelexKeys, &delex_command,
+                "key condition<IFEQ=ifeq-value|IFNE=ifne-value>?", "8.4.0", "O(1)",
+                "Conditionally removes the specified key based on value comparison.",
+                {.key_flags = &delex_key_flags}),
+    CommandSpec("delifeq", 3, kWrite, kDelifeqKeys, &delifeq_command, "key value", "9.0.0", "O(1)",
+                "Delete key if value matches string."),
+    CommandSpec("get", 2, kReadonly | kFast, kKeyRead, &get_command, "key", "1.0.0", "O(1)",
+                "Returns the string value of a key."),
+    CommandSpec("getdel", 2, kWrite | kFast, kKeyTaken, &getdel_command, "key", "6.2.0", "O(1)",
+                "Returns the string value of a key after deleting the key."),
+    CommandSpec("getex", -2, kWrite | kFast, kGetexKeys, &getex_command,
+                "key "
+                "expiration<EX=seconds:integer|PX=milliseconds:integer|EXAT=unix-time-seconds:unix-"
+                "time|PXAT=unix-time-milliseconds:unix-time|PERSIST>?",
+                "6.2.0", "O(1)",
+                "Returns the string value of a key after setting its expiration time."),
+    CommandSpec("getrange", 4, kReadonly, kKeyRead, &getrange_command,
+                "key start:integer end:integer", "2.4.0", kGetrangeComplexity,
+                "Returns a substring of the string stored at a key."),
+    CommandSpec("getset", 3, kWrite | kDenyOom | kFast, kKeyModified, &getset_command, "key value",
+                "1.0.0", "O(1)",
+                "Returns the previous string value of a key after setting it to a new value.",
+                {.doc_flags = doc_flag::kDeprecated,
+                 .deprecated_since = "6.2.0",
+                 .replaced_by = "`SET` with the `!GET` argument"}),
+    CommandSpec("incr", 2, kWrite | kDenyOom | kFast, kKeyModified, &incr_command, "key", "1.0.0",
+                "O(1)",
+                "Increments the integer value of a key by one. Uses 0 as initial value if the key "
+                "doesn't exist."),
+    CommandSpec("incrby", 3, kWrite | kDenyOom | kFast, kKeyModified, &incrby_command,
+                "key increment:integer", "1.0.0", "O(1)",
+                "Increments the integer value of a key by a number. Uses 0 as initial value if the "
+                "key doesn't exist."),
+    CommandSpec("incrbyfloat", 3, kWrite | kDenyOom | kFast, kKeyModified, &incrbyfloat_command,
+                "key increment:double", "2.6.0", "O(1)",
+                "Increment the floating point value of a key by a number. Uses 0 as initial value "
+                "if the key doesn't exist."),
+    CommandSpec("mget", -2, kReadonly | kFast, kKeysRead, &mget_command, "key*", "1.0.0",
+                "O(N) where N is the number of keys to retrieve.",
+                "Atomically returns the string values of one or more keys.",
+                {.tips = kMgetTips, .per_key = "mget", .combine = Combine::array}),
+    CommandSpec("mset", -3, kWrite | kDenyOom, kKeysOverwritten, &mset_command, "data(key value)*",
+                "1.0.1", "O(N) where N is the number of keys to set.",
+                "Atomically creates or modifies the string values of one or more keys.",
+                {.tips = kMsetTips, .per_key = "set", .combine = Combine::ok}),
+    CommandSpec("msetex", -4, kWrite | kDenyOom, kMsetexKeys, &msetex_command,
+                "numkeys:integer data(key value)* condition<NX|XX>? "
+                "expiration<EX=seconds:integer|PX=milliseconds:integer|EXAT=unix-time-seconds:unix-"
+                "time|PXAT=unix-time-milliseconds:unix-time|KEEPTTL>?",
+                "8.4.0", "O(N) where N is the number of keys to set.",
+                "Atomically sets multiple string keys with an optional shared expiration.",
+                {.tips = kMsetTips}),
+    CommandSpec("msetnx", -3, kWrite | kDenyOom, kMsetnxKeys, &msetnx_command, "data(key value)*",
+                "1.0.1", "O(N) where N is the number of keys to set.",
+                "Atomically modifies the string values of one or more keys only when all keys "
+                "don't exist.",
+                {.tips = kMsetnxTips}),
+    CommandSpec("psetex", 4, kWrite | kDenyOom, kKeyOverwritten, &psetex_command,
+                "key milliseconds:integer value", "2.6.0", "O(1)",
+                "Sets both string value and expiration time in milliseconds of a key. The key is "
+                "created if it doesn't exist.",
+                {.doc_flags = doc_flag::kDeprecated,
+                 .deprecated_since = "2.6.12",
+                 .replaced_by = "`SET` with the `PX` argument"}),
+    CommandSpec(
+        "set", -3, kWrite | kDenyOom, kSetKeys, &set_command,
+        "key value condition<NX|XX|IFEQ=ifeq-value@8.4.0>?@2.6.12 GET?@6.2.0 "
+        "expiration<EX=seconds:integer@2.6.12|PX=milliseconds:integer@2.6.12|EXAT=unix-time-"
+        "seconds:unix-time@6.2.0|PXAT=unix-time-milliseconds:unix-time@6.2.0|KEEPTTL@6.0.0>?",
+        "1.0.0", "O(1)",
+        "Sets the string value of a key, ignoring its type. The key is created if it "
+        "doesn't exist.",
+        {.key_flags = &set_key_flags, .history = kSetHistory}),
+    CommandSpec(
+        "setex", 4, kWrite | kDenyOom, kKeyOverwritten, &setex_command, "key seconds:integer value",
+        "2.0.0", "O(1)",
+        "Sets the string value and expiration time of a key. Creates the key if it doesn't exist.",
+        {.doc_flags = doc_flag::kDeprecated,
+         .deprecated_since = "2.6.12",
+         .replaced_by = "`SET` with the `EX` argument"}),
+    CommandSpec("setnx", 3, kWrite | kDenyOom | kFast, kKeyInserted, &setnx_command, "key value",
+                "1.0.0", "O(1)", "Set the string value of a key only when the key doesn't exist.",
+                {.doc_flags = doc_flag::kDeprecated,
+                 .deprecated_since = "2.6.12",
+                 .replaced_by = "`SET` with the `NX` argument"}),
+    CommandSpec("setrange", 4, kWrite | kDenyOom, kKeyRetimed, &setrange_command,
+                "key offset:integer value", "2.2.0",
+                "O(1), not counting the time taken to copy the new string in place. Usually, this "
+                "string is very small so the amortized complexity is O(1). Otherwise, complexity "
+                "is O(M) with M being the length of the value argument.",
+                "Overwrites a part of a string value with another by an offset. Creates the key if "
+                "it doesn't exist."),
+    CommandSpec("strlen", 2, kReadonly | kFast, kKeyExamined, &strlen_command, "key", "2.2.0",
+                "O(1)", "Returns the length of a string value."),
+    CommandSpec("substr", 4, kReadonly, kKeyRead, &getrange_command,
+                "key start:integer end:integer", "1.0.0", kGetrangeComplexity,
+                "Returns a substring from a string value.",
+                {.doc_flags = doc_flag::kDeprecated,
+                 .deprecated_since = "2.0.0",
+                 .replaced_by = "`GETRANGE`"}),
+};
+
+}  // namespace
+
+void register_string_commands(CommandTable& table) {
+  table.add("string", acl_category::kString, kStringCommands);
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,315 @@
+// The commands that combine sorted sets; plain sets take part with the score 1. ScoredSource:
+// Redis 7.2 t_zset.c.
+#include <algorithm>
+#include <boost/unordered/unordered_flat_map.hpp>
+#include <cmath>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "quorate/coordinator/values/sorted_set_ref.h"
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/read_key.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/protocol/table/spec_parts.h"
+
+#include "types/zset/sorted_set_range.h"
+
+namespace quorate::redis {
+namespace {
+
+using coordinator::CollectionRef;
+using storage::ElementType;
+using ScoredMembers = std::vector<std::pair<std::string_view, double>>;  // view the sets
+
+enum class Combination : uint8_t { united, common, different };
+enum class Aggregate : uint8_t { sum, min, max };
+
+struct AlgebraOptions {
+  size_t keys = 0;
+  std::vector<double> weights;
+  Aggregate aggregate = Aggregate::sum;
+  bool with_scores = false;
+  size_t limit = SIZE_MAX;
+};
+
+class ScoredSource {
+ public:
+  ScoredSource(CommandContext& context, const coordinator::KeyRef& key, ElementType type,
+               double weight)
+      : set_(context.space, key, type), scored_(type == ElementType::sorted_set), weight_(weight) {}
+
+  size_t size() const { return set_.size(); }
+  std::optional<double> score(std::string_view member) {
+    std::string scratch;
+    const auto value = set_.get(member, scratch);
+    if (!value) return std::nullopt;
+    return weighted(*value);
+  }
+  // Calls visit(member, score) for each until it returns false.
+  template <class Visit>
+  void visit(Visit&& visit) const {
+    set_.visit([&](std::string_view member, std::string_view value, uint64_t) {
+      return visit(member, weighted(value));
+    });
+  }
+
+ private:
+  double weighted(std::string_view value) const {
+    const double score = (scored_ ? object::score_of(value) : 1) * weight_;
+    return std::isnan(score) ? 0 : score;
+  }
+
+  CollectionRef set_;
+  bool scored_;
+  double weight_;
+};
+
+double aggregated(Aggregate how, double a, double b) {
+  if (how == Aggregate::min) return std::min(a, b);
+  if (how == Aggregate::max) return std::max(a, b);
+  const double sum = a + b;
+  return std::isnan(sum) ? 0 : sum;  // of both infinities
+}
+
+// WEIGHTS weight … and AGGREGATE how, at `at`, which moves behind them; false if something else is
+// there, nothing if the error is written.
+std::optional<bool> take_score_option(CommandContext& context, AlgebraOptions& options,
+                                      size_t& at) {
+  const Args args = context.args;
+  if (same_name(args[at], "WEIGHTS") && args.size() - at > options.keys) {
+    for (size_t i = 0; i < options.keys; ++i) {
+      const auto weight = score_argument(context, ++at, "ERR weight value is not a float");
+      if (!weight) return std::nullopt;
+      options.weights[i] = *weight;
+    }
+    return true;
+  }
+  if (!same_name(args[at], "AGGREGATE") || at + 1 == args.size()) return false;
+  const std::string_view how = args[++at];
+  options.aggregate = same_name(how, "MIN") ? Aggregate::min : Aggregate::max;
+  if (same_name(how, "SUM")) options.aggregate = Aggregate::sum;
+  return same_name(how, "SUM") || same_name(how, "MIN") || same_name(how, "MAX");
+}
+
+// Whether the keys from the i-th on hold sets of either kind; else the error is written.
+bool are_sets(CommandContext& context, size_t i) {
+  for (; i < context.keys.size(); ++i) {
+    const coordinator::KeyRef key = context.open(i);
+    const bool plain = key.exists && key.type() == ElementType::set;
+    if (!plain && !is_of(context, key, ElementType::sorted_set)) return false;
+  }
+  return true;
+}
+
+// The number of keys, which is the argument `at`, and what comes behind them; nothing if the error
+// is written.
+enum class Result : uint8_t { answered, stored, counted };
+std::optional<AlgebraOptions> algebra_options(CommandContext& context, size_t at, Combination how,
+                                              Result result) {
+  const Args args = context.args;
+  const auto keys = integer_argument(context, at);
+  if (!keys) return std::nullopt;
+  AlgebraOptions options;
+  if (*keys < 1) {
+    context.reply.error("ERR at least 1 input key is needed for '" +
+                        std::string(context.spec.full_name) + "' command");
+    return std::nullopt;
+  }
+  bool known = static_cast<uint64_t>(*keys) < args.size() - at;
+  options.keys = known ? static_cast<size_t>(*keys) : 0;
+  options.weights.assign(options.keys, 1);
+  if (known && !are_sets(context, at - 1)) return std::nullopt;
+  for (at += options.keys + 1; known && at < args.size(); ++at) {
+    if (result == Result::counted) {
+      known = same_name(args[at], "LIMIT") && at + 1 < args.size();
+      if (!known) break;
+      constexpr std::string_view kNegative = "ERR LIMIT can't be negative";
+      const auto limit = integer_argument(context, ++at, kNegative);
+      if (!limit) return std::nullopt;
+      if (*limit < 0) {
+        context.reply.error(kNegative);
+        return std::nullopt;
+      }
+      options.limit = *limit == 0 ? SIZE_MAX : static_cast<size_t>(*limit);
+    } else if (result == Result::answered && same_name(args[at], "WITHSCORES")) {
+      options.with_scores = true;
+    } else {
+      const auto taken = how == Combination::different ? std::optional(false)
+                                                       : take_score_option(context, options, at);
+      if (!taken) return std::nullopt;
+      known = *taken;
+    }
+  }
+  if (known) return options;
+  context.reply.error(kSyntaxError);
+  return std::nullopt;
+}
+
+// Of the keys from the i-th on. REQUIRES: are_sets().
+std::vector<ScoredSource> read_sources(CommandContext& context, const AlgebraOptions& options,
+                                       size_t i) {
+  std::vector<ScoredSource> sources;
+  sources.reserve(options.keys);
+  for (const double weight : options.weights) {
+    const coordinator::KeyRef key = read_key(context, i++);
+    const bool plain = key.exists && key.type() == ElementType::set;
+    sources.emplace_back(context, key, plain ? ElementType::set : ElementType::sorted_set, weight);
+  }
+  return sources;
+}
+
+ScoredMembers united(const std::vector<ScoredSource>& sources, Aggregate aggregate) {
+  boost::unordered_flat_map<std::string_view, double> scores;
+  for (const ScoredSource& source : sources) {
+    source.visit([&](std::string_view member, double score) {
+      const auto [at, fresh] = scores.try_emplace(member, score);
+      if (!fresh) at->second = aggregated(aggregate, at->second, score);
+      return true;
+    });
+  }
+  return {scores.begin(), scores.end()};
+}
+
+ScoredMembers common(std::vector<ScoredSource>& sources, Aggregate aggregate, size_t limit) {
+  ScoredMembers members;
+  ScoredSource& smallest = *std::ranges::min_element(sources, {}, &ScoredSource::size);
+  smallest.visit([&](std::string_view member, double) {
+    std::optional<double> all;
+    for (ScoredSource& source : sources) {
+      const auto score = source.score(member);
+      if (!score) return true;
+      all = all ? aggregated(aggregate, *all, *score) : *score;
+    }
+    members.emplace_back(member, *all);
+    return members.size() < limit;
+  });
+  return members;
+}
+
+ScoredMembers different(std::vector<ScoredSource>& sources) {
+  ScoredMembers members;
+  sources[0].visit([&](std::string_view member, double score) {
+    const auto has = [&](ScoredSource& of) { return &of != sources.data() && of.score(member); };
+    if (std::ranges::none_of(sources, has)) members.emplace_back(member, score);
+    return true;
+  });
+  return members;
+}
+
+ScoredMembers combine_scored(std::vector<ScoredSource>& sources, Combination how,
+                             const AlgebraOptions& options) {
+  if (how == Combination::united) return united(sources, options.aggregate);
+  if (how == Combination::different) return different(sources);
+  return common(sources, options.aggregate, options.limit);
+}
+
+void reply_algebra(CommandContext& context, Combination how) {
+  const auto options = algebra_options(context, 1, how, Result::answered);
+  if (!options) return;
+  auto sources = read_sources(context, *options, 0);
+  ScoredMembers members = combine_scored(sources, how, *options);
+  std::ranges::sort(members, [](const auto& a, const auto& b) {
+    return a.second == b.second ? a.first < b.first : a.second < b.second;
+  });
+  ScoredReply reply(context.reply, members.size(), options->with_scores);
+  for (const auto& [member, score] : members) reply.add(member, score);
+}
+
+void store_algebra(CommandContext& context, Combination how) {
+  const auto options = algebra_options(context, 2, how, Result::stored);
+  if (!options) return;
+  auto sources = read_sources(context, *options, 1);
+  const ScoredMembers members = combine_scored(sources, how, *options);
+  store_sorted_set(context, {members.begin(), members.end()});
+}
+
+void zunion_command(CommandContext& context) { reply_algebra(context, Combination::united); }
+void zinter_command(CommandContext& context) { reply_algebra(context, Combination::common); }
+void zdiff_command(CommandContext& context) { reply_algebra(context, Combination::different); }
+void zunionstore_command(CommandContext& context) { store_algebra(context, Combination::united); }
+void zinterstore_command(CommandContext& context) { store_algebra(context, Combination::common); }
+void zdiffstore_command(CommandContext& context) { store_algebra(context, Combination::different); }
+
+void zintercard_command(CommandContext& context) {
+  const auto options = algebra_options(context, 1, Combination::common, Result::counted);
+  if (!options) return;
+  auto sources = read_sources(context, *options, 0);
+  const size_t members = common(sources, Aggregate::sum, options->limit).size();
+  context.reply.integer(static_cast<int64_t>(members));
+}
+
+// ---- the table's entries
+
+using command_flag::kDenyOom;
+using command_flag::kReadonly;
+using command_flag::kWrite;
+
+constexpr KeySpec kStoredFromCountedKeys[] = {
+    {.flags = key_flag::kOw | key_flag::kUpdate},
+    {.flags = key_flag::kRo | key_flag::kAccess, .index = 2, .find = KeySpec::Find::keynum}};
+
+constexpr std::string_view kDifferenceComplexity =
+    "O(L + (N-K)log(N)) worst case where L is the total number of elements in all the sets, N is "
+    "the size of the first set, and K is the size of the result set.";
+
+constexpr std::string_view kSortedIntersectionComplexity =
+    "O(N*K)+O(M*log(M)) worst case with N being the smallest input sorted set, K being the number "
+    "of input sorted sets and M being the number of elements in the resulting sorted set.";
+
+constexpr CommandSpec kSortedSetAlgebraCommands[] = {
+    CommandSpec("zdiff", -3, kReadonly, kCountedKeysRead, &zdiff_command,
+                "numkeys:integer key* WITHSCORES?", "6.2.0", kDifferenceComplexity,
+                "Returns the difference between multiple sorted sets."),
+    CommandSpec("zdiffstore", -4, kWrite | kDenyOom, kStoredFromCountedKeys, &zdiffstore_command,
+                "destination:key numkeys:integer key*", "6.2.0", kDifferenceComplexity,
+                "Stores the difference of multiple sorted sets in a key."),
+    CommandSpec("zinter", -3, kReadonly, kCountedKeysRead, &zinter_command,
+                "numkeys:integer key* WEIGHTS=weight:integer?* AGGREGATE=aggregate<SUM|MIN|MAX>? "
+                "WITHSCORES?",
+                "6.2.0", kSortedIntersectionComplexity,
+                "Returns the intersect of multiple sorted sets."),
+    CommandSpec("zintercard", -3, kReadonly, kCountedKeysRead, &zintercard_command,
+                "numkeys:integer key* LIMIT=limit:integer?", "7.0.0",
+                "O(N*K) worst case with N being the smallest input sorted set, K being the number "
+                "of input sorted sets.",
+                "Returns the number of members of the intersect of multiple sorted sets."),
+    CommandSpec("zinterstore", -4, kWrite | kDenyOom, kStoredFromCountedKeys, &zinterstore_command,
+                "destination:key numkeys:integer key* WEIGHTS=weight:integer?* "
+                "AGGREGATE=aggregate<SUM|MIN|MAX>?",
+                "2.0.0", kSortedIntersectionComplexity,
+                "Stores the intersect of multiple sorted sets in a key."),
+    CommandSpec("zunion", -3, kReadonly, kCountedKeysRead, &zunion_command,
+                "numkeys:integer key* WEIGHTS=weight:integer?* AGGREGATE=aggregate<SUM|MIN|MAX>? "
+                "WITHSCORES?",
+                "6.2.0",
+                "O(N)+O(M*log(M)) with N being the sum of the sizes of the input sorted sets, and "
+                "M being the number of elements in the resulting sorted set.",
+                "Returns the union of multiple sorted sets."),
+    CommandSpec("zunionstore", -4, kWrite | kDenyOom, kStoredFromCountedKeys, &zunionstore_command,
+                "destination:key numkeys:integer key* WEIGHTS=weight:integer?* "
+                "AGGREGATE=aggregate<SUM|MIN|MAX>?",
+                "2.0.0",
+                "O(N)+O(M log(M)) with N being the sum of the sizes of the input sorted sets, and "
+                "M being the number of elements in the resulting sorted set.",
+                "Stores the union of multiple sorted sets in a key."),
+};
+
+}  // namespace
+
+void store_sorted_set(CommandContext& context,
+                      const std::vector<std::pair<std::string, double>>& members, size_t i) {
+  coordinator::KeyRef key = context.open(i);
+  if (key.exists) context.space.remove(key);
+  coordinator::SortedSetRef stored(context.space, key);
+  for (const auto& [member, score] : members) stored.set(member, score);
+  context.reply.integer(static_cast<int64_t>(members.size()));
+}
+
+void register_sorted_set_algebra_commands(CommandTable& table) {
+  table.add("sorted-set", acl_category::kSortedSet, kSortedSetAlgebraCommands);
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,391 @@
+// The commands on members of a sorted set; those on ranges are in sorted_set_range_commands.cc,
+// those over several sets in sorted_set_algebra_commands.cc. Source: Redis 7.2 t_zset.c.
+//
+// Those that block do here what they do within a transaction: they answer null if there is nothing.
+#include <cmath>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "quorate/coordinator/values/sorted_set_ref.h"
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/elements.h"
+#include "quorate/dispatch/engine/read_key.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/protocol/table/spec_parts.h"
+
+#include "types/zset/sorted_set_range.h"
+
+namespace quorate::redis {
+namespace {
+
+using coordinator::SortedSetRef;
+using Way = SortedSetRef::Way;
+
+// Nothing if the error is written.
+std::optional<AddOptions> add_options(CommandContext& context) {
+  AddOptions options;
+  options.take(context.args, AddOptions::Of::zadd);
+  const size_t rest = context.args.size() - options.end;
+  std::string_view error;
+  if (rest == 0 || rest % 2 != 0) {
+    error = kSyntaxError;
+  } else if (options.absent && options.present) {
+    error = "ERR XX and NX options at the same time are not compatible";
+  } else if ((options.greater && options.less) ||
+             (options.absent && (options.greater || options.less))) {
+    error = "ERR GT, LT, and/or NX options at the same time are not compatible";
+  } else if (options.increment && rest > 2) {
+    error = "ERR INCR option supports a single increment-element pair";
+  } else {
+    return options;
+  }
+  context.reply.error(error);
+  return std::nullopt;
+}
+
+struct Added {
+  enum class What : uint8_t { nothing, added, changed, kept, not_a_number };
+  What what = What::nothing;
+  double score = 0;
+};
+
+Added add_member(CommandContext& context, SortedSetRef& set, const AddOptions& options,
+                 double score, std::string_view member) {
+  const auto before = set.score(member);
+  if (before ? options.absent : options.present) return {};
+  const double after = options.increment ? before.value_or(0) + score : score;
+  if (std::isnan(after)) return {Added::What::not_a_number};
+  if (before && options.less && after >= *before) return {};
+  if (before && options.greater && after <= *before) return {};
+  const bool same = before && *before == after;
+  if (options.increment && !same) {
+    const double sum = set.increment(member, score, before);
+    return {before ? Added::What::changed : Added::What::added, sum};
+  }
+  // What is written again outlives a removal that did not know of this.
+  if (!same || context.space.store().replicated()) set.set(member, after, !same);
+  if (!before) return {Added::What::added, after};
+  return {same ? Added::What::kept : Added::What::changed, after};
+}
+
+// ZADD and ZINCRBY: score member …, behind the options.
+void add_scored_members(CommandContext& context, const AddOptions& options) {
+  std::vector<std::pair<std::string_view, double>> members;
+  members.reserve((context.args.size() - options.end) / 2);
+  for (size_t at = options.end; at < context.args.size(); at += 2) {
+    const auto score = score_argument(context, at);
+    if (!score) return;
+    members.emplace_back(context.args[at + 1], *score);
+  }
+  add_members(context, options, members);
+}
+
+void reply_rank(CommandContext& context, bool reversed) {
+  const Args args = context.args;
+  if (args.size() > 4) return reply_wrong_arity(context);
+  const bool with_score = args.size() == 4;
+  if (with_score && !same_name(args[3], "WITHSCORE")) return context.reply.error(kSyntaxError);
+  auto set = read_as<SortedSetRef>(context);
+  if (!set) return;
+  const auto score = set->score(args[2]);
+  if (!score) return with_score ? context.reply.null_array() : context.reply.null();
+  const size_t rank = set->rank(object::score_order(*score), args[2]);
+  if (with_score) context.reply.array(2);
+  context.reply.integer(static_cast<int64_t>(reversed ? set->size() - 1 - rank : rank));
+  if (with_score) context.reply.double_(*score);
+}
+
+struct Scored {
+  std::string member;
+  double score;
+};
+
+// Up to `count` members from the lowest on, or the highest, which are removed.
+std::vector<Scored> take_members(SortedSetRef& set, Way way, size_t count) {
+  std::vector<Scored> taken;
+  count = std::min(count, set.size());
+  if (count == 0) return taken;
+  taken.reserve(count);
+  set.visit_from(way == Way::on ? 0 : set.size() - 1, way,
+                 [&](std::string_view member, double score) {
+                   taken.push_back({std::string(member), score});
+                   return taken.size() < count;
+                 });
+  if (count == set.size()) {
+    set.clear();
+  } else {
+    for (const Scored& of : taken) set.remove(of.member);
+  }
+  return taken;
+}
+
+void pop_members(CommandContext& context, Way way) {
+  if (context.args.size() > 3) return context.reply.error(kSyntaxError);
+  const bool one = context.args.size() == 2;
+  const auto count = one ? std::optional<size_t>(1) : count_argument(context, 2);
+  if (!count) return;
+  auto set = read_as<SortedSetRef>(context);
+  if (!set) return;
+  const std::vector<Scored> taken = take_members(*set, way, *count);
+  if (one && !taken.empty()) {
+    context.reply.array(2);
+    context.reply.bulk(taken[0].member);
+    return context.reply.double_(taken[0].score);
+  }
+  ScoredReply reply(context.reply, taken.size(), true);
+  for (const auto& [member, score] : taken) reply.add(member, score);
+}
+
+// key [key …] timeout
+void pop_one_sorted_set(CommandContext& context, Way way) {
+  if (!timeout_argument(context, context.args.size() - 1)) return;
+  for (size_t i = 0; i < context.keys.size(); ++i) {
+    auto set = read_as<SortedSetRef>(context, i);
+    if (!set) return;
+    if (!set->exists()) continue;
+    const std::vector<Scored> taken = take_members(*set, way, 1);
+    context.reply.array(3);
+    context.reply.bulk(context.keys[i].name);
+    context.reply.bulk(taken[0].member);
+    return context.reply.double_(taken[0].score);
+  }
+  context.reply.null_array();
+}
+
+// numkeys key [key …] MIN|MAX [COUNT count], from the argument `at` on.
+void pop_first_sorted_set(CommandContext& context, size_t at) {
+  const Args args = context.args;
+  const auto keys = key_count_argument(context, at);
+  if (!keys) return;
+  const size_t where = *keys < args.size() ? at + *keys + 1 : args.size();
+  const std::string_view end = where < args.size() ? args[where] : std::string_view();
+  const bool lowest = same_name(end, "MIN");
+  if (!lowest && !same_name(end, "MAX")) return context.reply.error(kSyntaxError);
+  const auto count = take_count_argument(context, where + 1);
+  if (!count) return;
+  for (size_t i = 0; i < context.keys.size(); ++i) {
+    auto set = read_as<SortedSetRef>(context, i);
+    if (!set) return;
+    if (!set->exists()) continue;
+    const std::vector<Scored> taken = take_members(*set, lowest ? Way::on : Way::back, *count);
+    context.reply.array(2);
+    context.reply.bulk(context.keys[i].name);
+    ScoredReply reply(context.reply, taken.size(), true, ScoredReply::Pairs::always);
+    for (const auto& [member, score] : taken) reply.add(member, score);
+    return;
+  }
+  context.reply.null_array();
+}
+
+void zadd_command(CommandContext& context) {
+  if (const auto options = add_options(context)) add_scored_members(context, *options);
+}
+
+void zincrby_command(CommandContext& context) {
+  auto options = add_options(context);  // which Redis takes here, too
+  if (!options) return;
+  options->increment = true;
+  add_scored_members(context, *options);
+}
+
+void zrem_command(CommandContext& context) {
+  auto set = open_as<SortedSetRef>(context);
+  if (!set) return;
+  int64_t removed = 0;
+  for (const std::string_view member : context.args.subspan(2)) {
+    removed += set->remove(member) ? 1 : 0;
+  }
+  context.reply.integer(removed);
+}
+
+void zcard_command(CommandContext& context) {
+  if (const auto set = read_as<SortedSetRef>(context)) {
+    context.reply.integer(static_cast<int64_t>(set->size()));
+  }
+}
+
+void zscore_command(CommandContext& context) {
+  auto set = read_as<SortedSetRef>(context);
+  if (!set) return;
+  const auto score = set->score(context.args[2]);
+  score ? context.reply.double_(*score) : context.reply.null();
+}
+
+void zmscore_command(CommandContext& context) {
+  auto set = read_as<SortedSetRef>(context);
+  if (!set) return;
+  context.reply.array(context.args.size() - 2);
+  for (const std::string_view member : context.args.subspan(2)) {
+    const auto score = set->score(member);
+    score ? context.reply.double_(*score) : context.reply.null();
+  }
+}
+
+void zrank_command(CommandContext& context) { reply_rank(context, false); }
+void zrevrank_command(CommandContext& context) { reply_rank(context, true); }
+void zpopmin_command(CommandContext& context) { pop_members(context, Way::on); }
+void zpopmax_command(CommandContext& context) { pop_members(context, Way::back); }
+void bzpopmin_command(CommandContext& context) { pop_one_sorted_set(context, Way::on); }
+void bzpopmax_command(CommandContext& context) { pop_one_sorted_set(context, Way::back); }
+void zmpop_command(CommandContext& context) { pop_first_sorted_set(context, 1); }
+void bzmpop_command(CommandContext& context) {
+  if (timeout_argument(context, 1)) pop_first_sorted_set(context, 2);
+}
+
+void zrandmember_command(CommandContext& context) {
+  reply_random(context, SortedSetRef::kType, "WITHSCORES");
+}
+void zscan_command(CommandContext& context) { reply_scan(context, SortedSetRef::kType); }
+
+// ---- the table's entries
+
+using command_flag::kBlocking;
+using command_flag::kDenyOom;
+using command_flag::kFast;
+using command_flag::kReadonly;
+using command_flag::kWrite;
+
+constexpr HistoryEntry kZaddHistory[] = {
+    {"2.4.0", "Accepts multiple elements."},
+    {"3.0.2", "Added the `XX`, `NX`, `CH` and `INCR` options."},
+    {"6.2.0", "Added the `GT` and `LT` options."}};
+
+constexpr HistoryEntry kRankHistory[] = {{"7.2.0", "Added the optional `WITHSCORE` argument."}};
+
+constexpr HistoryEntry kZremHistory[] = {{"2.4.0", "Accepts multiple elements."}};
+
+constexpr std::string_view kMpopComplexity =
+    "O(K) + O(M*log(N)) where K is the number of provided keys, N being the number of elements in "
+    "the sorted set, and M being the number of elements popped.";
+
+constexpr std::string_view kPopComplexity =
+    "O(log(N)*M) with N being the number of elements in the sorted set, and M being the number of "
+    "elements popped.";
+
+constexpr CommandSpec kSortedSetCommands[] = {
+    CommandSpec(
+        "bzmpop", -5, kWrite | kBlocking, kCountedKeysWaitedFor, &bzmpop_command,
+        "timeout:double numkeys:integer key* where<MIN|MAX> COUNT=count:integer?", "7.0.0",
+        kMpopComplexity,
+        "Removes and returns a member by score from one or more sorted sets. Blocks until a member "
+        "is available otherwise. Deletes the sorted set if the last element was popped.",
+        {.takes_first = true}),
+    CommandSpec("bzpopmax", -3, kWrite | kBlocking | kFast, kKeysWaitedFor, &bzpopmax_command,
+                "key* timeout:double", "5.0.0",
+                "O(log(N)) with N being the number of elements in the sorted set.",
+                "Removes and returns the member with the highest score from one or more sorted "
+                "sets. Blocks until a member available otherwise.  Deletes the sorted set if the "
+                "last element was popped.",
+                {.history = kTimeoutHistory, .takes_first = true}),
+    CommandSpec("bzpopmin", -3, kWrite | kBlocking | kFast, kKeysWaitedFor, &bzpopmin_command,
+                "key* timeout:double", "5.0.0",
+                "O(log(N)) with N being the number of elements in the sorted set.",
+                "Removes and returns the member with the lowest score from one or more sorted "
+                "sets. Blocks until a member is available otherwise. Deletes the sorted set if the "
+                "last element was popped.",
+                {.history = kTimeoutHistory, .takes_first = true}),
+    CommandSpec(
+        "zadd", -4, kWrite | kDenyOom | kFast, kKeyUpdated, &zadd_command,
+        "key condition<NX|XX>?@3.0.2 comparison<GT|LT>?@6.2.0 CH=change:pure-token?@3.0.2 "
+        "INCR=increment:pure-token?@3.0.2 data(score:double member)*",
+        "1.2.0",
+        "O(log(N)) for each item added, where N is the number of elements in the sorted set.",
+        "Adds one or more members to a sorted set, or updates their scores. Creates the key if it "
+        "doesn't exist.",
+        {.history = kZaddHistory}),
+    CommandSpec("zcard", 2, kReadonly | kFast, kKeyExamined, &zcard_command, "key", "1.2.0", "O(1)",
+                "Returns the number of members in a sorted set."),
+    CommandSpec("zincrby", 4, kWrite | kDenyOom | kFast, kKeyModified, &zincrby_command,
+                "key increment:integer member", "1.2.0",
+                "O(log(N)) where N is the number of elements in the sorted set.",
+                "Increments the score of a member in a sorted set."),
+    CommandSpec("zmpop", -4, kWrite, kCountedKeysTaken, &zmpop_command,
+                "numkeys:integer key* where<MIN|MAX> COUNT=count:integer?", "7.0.0",
+                kMpopComplexity,
+                "Returns the highest- or lowest-scoring members from one or more sorted sets after "
+                "removing them. Deletes the sorted set if the last member was popped.",
+                {.takes_first = true}),
+    CommandSpec("zmscore", -3, kReadonly | kFast, kKeyRead, &zmscore_command, "key member*",
+                "6.2.0", "O(N) where N is the number of members being requested.",
+                "Returns the score of one or more members in a sorted set."),
+    CommandSpec("zpopmax", -2, kWrite | kFast, kKeyTaken, &zpopmax_command, "key count:integer?",
+                "5.0.0", kPopComplexity,
+                "Returns the highest-scoring members from a sorted set after removing them. "
+                "Deletes the sorted set if the last member was popped."),
+    CommandSpec("zpopmin", -2, kWrite | kFast, kKeyTaken, &zpopmin_command, "key count:integer?",
+                "5.0.0", kPopComplexity,
+                "Returns the lowest-scoring members from a sorted set after removing them. Deletes "
+                "the sorted set if the last member was popped."),
+    CommandSpec("zrandmember", -2, kReadonly, kKeyRead, &zrandmember_command,
+                "key options(count:integer WITHSCORES?)?", "6.2.0",
+                "O(N) where N is the number of members returned",
+                "Returns one or more random members from a sorted set.",
+                {.tips = kNondeterministicTips}),
+    CommandSpec("zrank", -3, kReadonly | kFast, kKeyRead, &zrank_command, "key member WITHSCORE?",
+                "2.0.0", "O(log(N))",
+                "Returns the index of a member in a sorted set ordered by ascending scores.",
+                {.history = kRankHistory}),
+    CommandSpec("zrem", -3, kWrite | kFast, kKeyDeletedFrom, &zrem_command, "key member*", "1.2.0",
+                "O(M*log(N)) with N being the number of elements in the sorted set and M the "
+                "number of elements to be removed.",
+                "Removes one or more members from a sorted set. Deletes the sorted set if all "
+                "members were removed.",
+                {.history = kZremHistory}),
+    CommandSpec("zrevrank", -3, kReadonly | kFast, kKeyRead, &zrevrank_command,
+                "key member WITHSCORE?", "2.0.0", "O(log(N))",
+                "Returns the index of a member in a sorted set ordered by descending scores.",
+                {.history = kRankHistory}),
+    CommandSpec(
+        "zscan", -3, kReadonly, kKeyRead, &zscan_command,
+        "key cursor:integer MATCH=pattern:pattern? COUNT=count:integer?", "2.8.0",
+        "O(1) for every call. O(N) for a complete iteration, including enough command calls for "
+        "the cursor to return back to 0. N is the number of elements inside the collection.",
+        "Iterates over members and scores of a sorted set.",
+        {.tips = kNondeterministicTips, .on_coordinator = true}),
+    CommandSpec("zscore", 3, kReadonly | kFast, kKeyRead, &zscore_command, "key member", "1.2.0",
+                "O(1)", "Returns the score of a member in a sorted set."),
+};
+
+}  // namespace
+
+void AddOptions::take(Args args, Of command) {
+  const auto take_one = [&](std::string_view name, bool& option) {
+    const bool here = same_name(args[end], name);
+    option |= here;
+    return here;
+  };
+  while (end < args.size() &&
+         (take_one("NX", absent) || take_one("XX", present) || take_one("CH", changed) ||
+          (command == Of::zadd &&
+           (take_one("INCR", increment) || take_one("GT", greater) || take_one("LT", less))))) {
+    ++end;
+  }
+}
+
+void add_members(CommandContext& context, const AddOptions& options,
+                 const std::vector<std::pair<std::string_view, double>>& members) {
+  auto set = open_as<SortedSetRef>(context);
+  if (!set) return;
+  int64_t count = 0;
+  Added last;
+  for (const auto& [member, score] : members) {
+    last = add_member(context, *set, options, score, member);
+    if (last.what == Added::What::not_a_number) {
+      return context.reply.error("ERR resulting score is not a number (NaN)");
+    }
+    const bool counts =
+        last.what == Added::What::added || (options.changed && last.what == Added::What::changed);
+    count += counts ? 1 : 0;
+  }
+  if (!options.increment) return context.reply.integer(count);
+  last.what == Added::What::nothing ? context.reply.null() : context.reply.double_(last.score);
+}
+
+void register_sorted_set_commands(CommandTable& table) {
+  table.add("sorted-set", acl_category::kSortedSet, kSortedSetCommands);
+}
+
+}  // namespace quorate::redis

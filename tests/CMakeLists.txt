@@ -5,7 +5,7 @@ target_link_libraries(quorate_sim PUBLIC quorate_runtime)
 
 # Whole simulated nodes, and clusters of them, for the tests of tests/sim/ and fuzzers.
 add_library(quorate_sim_nodes STATIC EXCLUDE_FROM_ALL sim/sim_node.cc sim/faulty_row_store.cc sim/journal_observer.cc
-  sim/lying_peer.cc tests/sim/tls_acceptor.cc redis/command_harness.cc)  # the last: requests and replies as clients see them
+  sim/lying_peer.cc sim/tls_acceptor.cc redis/command_harness.cc)  # the last: requests and replies as clients see them
 target_include_directories(quorate_sim_nodes PRIVATE ${CMAKE_SOURCE_DIR}/src)
 target_link_libraries(quorate_sim_nodes PUBLIC quorate_sim quorate_server GTest::gtest)
 

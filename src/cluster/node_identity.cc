@@ -81,7 +81,7 @@ NodeIdentity NodeIdentity::make(runtime::Random& random) {
   return identity;
 }
 
-bool NodeIdentity::begin_life(bool store_known) {
+bool NodeIdentity::begin_incarnation(bool store_known) {
   const bool unclean = !clean && !runtime::mutant(runtime::Mutant::epoch_kept);
   const bool fresh = unclean || !store_known;
   if (fresh) ++epoch;
@@ -91,14 +91,14 @@ bool NodeIdentity::begin_life(bool store_known) {
   return fresh;
 }
 
-void NodeIdentity::begin_member_life(runtime::Random& random) {
+void NodeIdentity::begin_member_incarnation(runtime::Random& random) {
   // Above the epochs that a lone node counts through, and within a client's signed 32 bits.
   constexpr uint32_t kEpochMin = 1 << 20, kEpochs = 2'000'000'000;
   if (!runtime::mutant(runtime::Mutant::member_counts_epochs)) {
     while (actors.find(actor())) epoch = kEpochMin + static_cast<uint32_t>(random.below(kEpochs));
     clean = true;  // no dot was issued under this epoch
   }
-  begin_life(true);
+  begin_incarnation(true);
 }
 
 std::string NodeIdentity::encode() const {

@@ -26,9 +26,9 @@ PeerCalls::PeerCalls(Parts parts, PeerLinksSettings settings)
       life_(parts.random.next()),
       links_(PeerLinks::Parts{parts.loop, parts.connector, parts.random, *this},
              std::move(settings)) {
-  serve(kFarewellService, [this](const NodeId& from, std::string_view, Reply reply) {
+  serve(kDrainService, [this](const NodeId& from, std::string_view, Reply reply) {
     // Not for good: it may come after all else that was heard of that life of the node.
-    asked_[from].leaves_until_us = loop_.clock().monotonic_us() + 2 * kFarewellUs;
+    asked_[from].leaves_until_us = loop_.clock().monotonic_us() + 2 * kDrainUs;
     reply({});
   });
   serve_relays();
@@ -51,7 +51,7 @@ bool PeerCalls::send(const NodeId& to, Type type, uint64_t id, std::string_view 
 
 // ---- asking
 
-void PeerCalls::call(const NodeId& to, uint8_t service, std::string_view body, Patience patience,
+void PeerCalls::call(const NodeId& to, uint8_t service, std::string_view body, CallTimeout patience,
                      Done done) {
   if (asked_[to].detour) [[unlikely]] {
     if (const auto way = way_around(to)) {
@@ -62,7 +62,7 @@ void PeerCalls::call(const NodeId& to, uint8_t service, std::string_view body, P
 }
 
 void PeerCalls::ask(const NodeId& to, const NodeId& about, uint8_t service, std::string_view body,
-                    Patience patience, Done done) {
+                    CallTimeout patience, Done done) {
   const uint64_t id = next_id_++;
   const char of = static_cast<char>(service);
   const bool up = links_.up(to);
@@ -70,7 +70,7 @@ void PeerCalls::ask(const NodeId& to, const NodeId& about, uint8_t service, std:
   if (now < asked_[to].leaves_until_us || !send(to, question, id, {&of, 1}, body)) {
     return done(std::unexpected(CallFailure::not_sent));
   }
-  const uint64_t deadline_us = now + patience.timeout_us + Patience::travel_us(body.size());
+  const uint64_t deadline_us = now + patience.timeout_us + CallTimeout::travel_us(body.size());
   Asked& asked = asked_[to];
   if (asked.open++ == 0) asked.waiting_us = now;
   open_.emplace(id, Open{to, about, deadline_us, up, patience.ends_with_health, std::move(done)});
@@ -85,11 +85,11 @@ void PeerCalls::give_up_on(const NodeId& node) {
     const bool concerned = open.to == node || open.about == node;
     if (open.ends_with_health && concerned) given_up.push_back(id);
   }
-  for (const uint64_t id : given_up) finish(id, std::unexpected(CallFailure::no_answer));
+  for (const uint64_t id : given_up) finish(id, std::unexpected(CallFailure::no_response));
 }
 
 // What a node sends arrives in order: its answer comes behind all its questions.
-void PeerCalls::take_leave(std::function<void()> heard) {
+void PeerCalls::drain(std::function<void()> heard) {
   std::vector<NodeId> nodes;
   for (const auto& [node, asked] : asked_) {
     if (links_.up(node)) nodes.push_back(node);
@@ -99,12 +99,12 @@ void PeerCalls::take_leave(std::function<void()> heard) {
     if (--*missing == 0) heard();
   };
   for (const NodeId& node : nodes) {
-    call(node, kFarewellService, {}, kFarewellUs, [one_less](const Answer&) { one_less(); });
+    call(node, kDrainService, {}, kDrainUs, [one_less](const Response&) { one_less(); });
   }
   one_less();
 }
 
-void PeerCalls::finish(uint64_t id, Answer result) {
+void PeerCalls::finish(uint64_t id, Response result) {
   const auto at = open_.find(id);
   if (at == open_.end()) return;  // nobody waits for it any more
   Done done = std::move(at->second.done);
@@ -125,7 +125,7 @@ void PeerCalls::on_down(const NodeId& node, const std::string& reason) {
     if (open.to == node) lost.emplace_back(id, open.sent);
   }
   for (const auto& [id, sent] : lost) {
-    finish(id, std::unexpected(sent ? CallFailure::no_answer : CallFailure::not_sent));
+    finish(id, std::unexpected(sent ? CallFailure::no_response : CallFailure::not_sent));
   }
   look_for_detour(node);
   directory_.on_down(node, reason);
@@ -165,7 +165,7 @@ void PeerCalls::give_up_late_ones() {
   watched_us_ = UINT64_MAX;
   if (next_us != UINT64_MAX) watch(next_us);
   // Not yet connected is not "not sent": it may still leave.
-  for (const uint64_t id : late) finish(id, std::unexpected(CallFailure::no_answer));
+  for (const uint64_t id : late) finish(id, std::unexpected(CallFailure::no_response));
 }
 
 // Large answers that come together at a slow node take their time, and are not worth less for it.
@@ -173,7 +173,7 @@ uint64_t PeerCalls::put_off_until_us(const Open& open) const {
   const Asked& asked = asked_.at(open.to);
   if (!asked.delivers_us) return 0;
   return std::min(*asked.delivers_us + kDeliveryPauseUs,
-                  open.deadline_us + Patience::travel_us(kMessageBodyBytesMax));
+                  open.deadline_us + CallTimeout::travel_us(kMessageBodyBytesMax));
 }
 
 void PeerCalls::watch_silence() {
@@ -217,7 +217,7 @@ std::optional<NodeId> PeerCalls::way_around(const NodeId& node) {
 
 size_t PeerCalls::queued_bytes(const NodeId& node) const {
   size_t bytes = 0;
-  for (const PeerLinks::LinkFacts& link : links_.established()) {
+  for (const PeerLinks::LinkStats& link : links_.established()) {
     if (link.node == node) bytes += link.queued_bytes;
   }
   return bytes;
@@ -231,7 +231,7 @@ void PeerCalls::look_for_detour(const NodeId& node) {
   if (asked.detour) return;
   const bool only_others = asked.reached_us > asked.tried_us && asked.answered_us < asked.tried_us;
   const uint64_t due_us =
-      asked.reached_us + kDetourUs + Patience::travel_us(asked.queued_bytes + kSocketBytesMax);
+      asked.reached_us + kDetourUs + CallTimeout::travel_us(asked.queued_bytes + kSocketBytesMax);
   if (only_others && now < due_us + 10 * kDetourUs) {
     return now < due_us ? void() : take_detour(node);
   }
@@ -241,8 +241,8 @@ void PeerCalls::look_for_detour(const NodeId& node) {
   asked.queued_bytes = queued_bytes(node);
   const auto way = way_around(node);
   if (!way) return;
-  ask(node, node, kNoService, {}, kDetourUs, [](const Answer&) {});
-  relay(*way, node, kNoService, {}, kDetourUs, [this, node](const Answer& answer) {
+  ask(node, node, kNoService, {}, kDetourUs, [](const Response&) {});
+  relay(*way, node, kNoService, {}, kDetourUs, [this, node](const Response& answer) {
     const bool reached = !answer && answer.error() == CallFailure::unknown_service;
     if (reached) asked_[node].reached_us = loop_.clock().monotonic_us();
   });
@@ -265,7 +265,7 @@ void PeerCalls::try_broken_links() {
       if (asked.detour) broken.push_back(node);
     }
     for (const NodeId& node : broken) {
-      ask(node, node, kNoService, {}, kDetourUs, [this, node](const Answer& answer) {
+      ask(node, node, kNoService, {}, kDetourUs, [this, node](const Response& answer) {
         if (!answer && answer.error() != CallFailure::unknown_service) return;
         asked_[node].detour = false;
         spdlog::info("Node {} answers again", object::node_id_text(node).substr(0, 12));
@@ -277,16 +277,16 @@ void PeerCalls::try_broken_links() {
 
 // Question: node, timeout varint, service, body. Answer: 0 and the body, or 1 + CallFailure.
 void PeerCalls::relay(const NodeId& way, const NodeId& to, uint8_t service, std::string_view body,
-                      Patience patience, Done done) {
+                      CallTimeout patience, Done done) {
   std::string question(to.begin(), to.end());
   object::ByteWriter out(question);
   out.varint(patience.timeout_us);
   out.byte(service);
   out.raw(body);
   ask(way, to, kRelayService, question, patience,
-      [this, to, done = std::move(done)](Answer answer) mutable {
+      [this, to, done = std::move(done)](Response answer) mutable {
         if (answer && answer->starts_with('\0')) return done(answer->substr(1));
-        auto failure = answer ? CallFailure::no_answer : answer.error();
+        auto failure = answer ? CallFailure::no_response : answer.error();
         if (!answer && failure == CallFailure::unknown_service) failure = CallFailure::not_sent;
         const char outcome = answer && !answer->empty() ? answer->front() : '\0';
         const bool told = outcome > 0 && outcome <= kFailuresMax;
@@ -306,7 +306,7 @@ void PeerCalls::serve_relays() {
     std::string question(from.begin(), from.end());
     question += body.substr(body.size() - in.remaining());
     ask(to, to, kRelayedService, question, std::min(timeout_us, kRelayedUsMax),
-        [reply](const Answer& answer) {
+        [reply](const Response& answer) {
           std::string outcome(1, '\0');
           if (!answer) outcome[0] = static_cast<char>(1 + static_cast<uint8_t>(answer.error()));
           if (answer) outcome += *answer;
@@ -340,7 +340,7 @@ void PeerCalls::on_message(const NodeId& from, uint8_t type, std::string_view bo
   if (type == question) return serve_question(from, id, rest);
   asked_[from].answered_us = asked_[from].heard_us;
   if (answers_for_another(from, id)) return;
-  finish(id, type == answered ? Answer(rest) : std::unexpected(CallFailure::unknown_service));
+  finish(id, type == answered ? Response(rest) : std::unexpected(CallFailure::unknown_service));
 }
 
 // Nobody answers what others were asked.

@@ -293,15 +293,15 @@ void PeerLinks::on_closed(PeerLink& link, const std::string& reason) {
   route_failed(held.expected, reason);
 }
 
-std::vector<PeerLinks::LinkFacts> PeerLinks::established() const {
-  std::vector<LinkFacts> facts;
+std::vector<PeerLinks::LinkStats> PeerLinks::established() const {
+  std::vector<LinkStats> stats;
   for (const Held& held : links_) {
     const PeerLink& link = *held.link;
     if (!link.ready()) continue;
     const bool outgoing = link.role() == Role::connects;
-    facts.push_back({link.peer().node, outgoing, held.since_us, link.queued_bytes()});
+    stats.push_back({link.peer().node, outgoing, held.since_us, link.queued_bytes()});
   }
-  return facts;
+  return stats;
 }
 
 void PeerLinks::shut() {

@@ -39,7 +39,7 @@ struct Admission::Ticket {
   Need need = Need::read;
   QuorumChoice own;
   ShardCoordinator::Run run;
-  bool only_room = false;  // of when_room()
+  bool only_room = false;  // of when_send_window_opens()
   runtime::Status status;
   size_t waits = 0;
 
@@ -54,7 +54,7 @@ struct Admission::LargeRead {
 };
 
 Admission::Admission(Parts parts) : parts_(parts) {
-  parts_.replicator.on_room([this] { let_waiters_in(); });
+  parts_.replicator.on_send_window_open([this] { let_waiters_in(); });
 }
 
 // If this process was stopped, or got no processor, others may have coordinated its slots since the
@@ -98,7 +98,7 @@ bool Admission::has_everything(const object::Key& key, Certainty wanted) const {
   if (!parts_.leases.hold(slot, now_us()) || !lease_counts(key)) return false;
   const Replicator& replicator = parts_.replicator;
   const bool copied = !replicator.is_under_way(slot) && parts_.reads.two_are_enough(slot) &&
-                      replicator.has_delivered_earlier_lives();
+                      replicator.has_delivered_earlier_incarnations();
   // A collection that keeps changing may be the same on no two replicas.
   return copied || (wanted == Certainty::to_read && is_collection(key) &&
                     !replicator.has_too_few_copies(slot));
@@ -217,7 +217,8 @@ bool Admission::look_at_key(const TicketRef& ticket, Progress& at) {
   ticket->status = refusal(*ticket, key);
   if (!ticket->status) return false;
   if (parts_.replica_reads.grants().fenced()) return await_revocation(ticket, at);
-  if (at.loaded ? parts_.coordinator.gates().taken(key) : !parts_.coordinator.ready({&key, 1})) {
+  if (at.loaded ? parts_.coordinator.lock_table().taken(key)
+                : !parts_.coordinator.ready({&key, 1})) {
     return await_load(ticket, at);
   }
   at.loaded = true;
@@ -304,7 +305,7 @@ bool Admission::await_lease(const TicketRef& ticket, Progress& at) {
   ++ticket->waits;
   at.lease_awaited = true;
   at.loaded = false;
-  parts_.leases.when_held(slot, [this, ticket](bool) { resume(ticket); });
+  parts_.leases.when_leased(slot, [this, ticket](bool) { resume(ticket); });
   return true;
 }
 
@@ -450,7 +451,7 @@ bool Admission::has_room(const Ticket& ticket) const {
       ticket.keys, [this](const Progress& at) { return parts_.replicator.has_room(at.key.slot); });
 }
 
-void Admission::when_room(uint16_t slot, runtime::Task task) {
+void Admission::when_send_window_opens(uint16_t slot, runtime::Task task) {
   if (room_waiters_.empty() && parts_.replicator.has_room(slot)) return task();
   const auto ticket = std::make_shared<Ticket>();
   ticket->keys.push_back({object::Key{{}, 0, slot, 0}});

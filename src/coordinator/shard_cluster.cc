@@ -106,10 +106,10 @@ SettledSlots::Parts ShardCluster::settling(runtime::Loop& loop) {
           [this](const NodeId& replica, auto what, std::span<const uint16_t> slots, auto done) {
             before_promises_();
             calls_.call(replica, kPromiseService, SlotPromises::question(what, slots),
-                        cluster::Patience::while_healthy(kPromiseTimeoutUs),
+                        cluster::CallTimeout::while_healthy(kPromiseTimeoutUs),
                         [count = slots.size(), done = std::move(done)](auto answer) mutable {
                           if (!answer) return done(std::nullopt);
-                          done(SlotPromises::answer_of(*answer, count));
+                          done(SlotPromises::response_of(*answer, count));
                         });
           },
           [this](uint16_t slot, SettledSlots::Done done) {
@@ -124,12 +124,11 @@ bool ShardCluster::recovers_transactions() {
   return coordinator_.store().commit_records().recovering();
 }
 
-void ShardCluster::ask_for_leases(const NodeId& replica,
-                                  const SlotPromises::LeaseQuestion& question,
+void ShardCluster::ask_for_leases(const NodeId& replica, const SlotPromises::LeaseRequest& question,
                                   SlotLeases::Refused done) {
   calls_.call(replica, kLeaseService, promises_.encode(question),
-              cluster::Patience::while_healthy(SlotPromises::kLeaseUs),
-              [this, done = std::move(done)](cluster::PeerCalls::Answer answer) mutable {
+              cluster::CallTimeout::while_healthy(SlotPromises::kLeaseUs),
+              [this, done = std::move(done)](cluster::PeerCalls::Response answer) mutable {
                 done(answer ? promises_.refused_of(*answer) : std::nullopt);
               });
 }
@@ -302,7 +301,7 @@ void ShardCluster::end_turn() {
   bulk_.flush();
 }
 
-std::vector<NodeId> ShardCluster::well_among(std::span<const ClusterView::Place> holders) const {
+std::vector<NodeId> ShardCluster::healthy_among(std::span<const ClusterView::Place> holders) const {
   std::vector<NodeId> well;
   for (const ClusterView::Place place : holders) {
     const ClusterView::Node& node = view_->member(place);
@@ -315,7 +314,7 @@ std::vector<NodeId> ShardCluster::well_among(std::span<const ClusterView::Place>
 void ShardCluster::settle(uint16_t slot, repair::SlotPuller::Done done) {
   // A joining node knows less than this one.
   std::vector<NodeId> others =
-      well_among(view_->handing_over() ? view_->replicas(slot) : view_->preference_list(slot));
+      healthy_among(view_->handing_over() ? view_->replicas(slot) : view_->preference_list(slot));
   if (others.size() + 1 < view_->quorum().read) {
     return done(runtime::fail("too few other replicas can be reached"));
   }
@@ -325,7 +324,7 @@ void ShardCluster::settle(uint16_t slot, repair::SlotPuller::Done done) {
 // Every other replica has all that was here, so one of them is enough.
 void ShardCluster::renew(uint16_t slot) {
   storage::ShardStore& store = coordinator_.store();
-  const std::vector<NodeId> others = well_among(view_->preference_list(slot));
+  const std::vector<NodeId> others = healthy_among(view_->preference_list(slot));
   if (others.empty() || !renewing_.insert(slot).second) return;
   if (!store.is_lost(slot)) {
     spdlog::warn("Slot {} has a damaged row: it is brought from other nodes", slot);
@@ -364,40 +363,40 @@ runtime::Status ShardCluster::judge(const cluster::PeerHello& peer) {
   return {};
 }
 
-ClusterFacts ShardCluster::facts() const {
-  ClusterFacts facts;
-  facts.reads = reads_.statistics().checks;
-  facts.reads_failed = reads_.statistics().failed;
-  facts.reads_hedged = reads_.statistics().hedged;
-  facts.repaired_here = reads_.statistics().repaired_here;
-  facts.repaired_there = reads_.statistics().repaired_there;
-  facts.read_latency = reads_.latency();
-  facts.write_latency = replicator_.latency();
-  facts.uncertain_writes = replicator_.window().turns_given_up();
-  facts.changes_sent = replicator_.statistics().changes_sent;
-  facts.changes_applied = replicator_.statistics().changes_applied;
-  facts.compared = comparison_.total();
-  facts.moving = transfer_.pulling();
-  facts.catching_up = catch_up_.progress();
-  facts.repair = comparison_.progress();
-  facts.settled_slots = settled_.count();
-  facts.read_lease_slots = replica_reads_.leases().held_slots();
-  facts.read_lease_revocations = replica_reads_.grants().revocations();
-  facts.slots_to_take = transfer_.progress().slots;
-  facts.slots_taken = transfer_.progress().pulled;
+ClusterStats ShardCluster::stats() const {
+  ClusterStats stats;
+  stats.reads = reads_.statistics().checks;
+  stats.reads_failed = reads_.statistics().failed;
+  stats.reads_hedged = reads_.statistics().hedged;
+  stats.repaired_here = reads_.statistics().repaired_here;
+  stats.repaired_there = reads_.statistics().repaired_there;
+  stats.read_latency = reads_.latency();
+  stats.write_latency = replicator_.latency();
+  stats.uncertain_writes = replicator_.window().turns_given_up();
+  stats.changes_sent = replicator_.statistics().changes_sent;
+  stats.changes_applied = replicator_.statistics().changes_applied;
+  stats.compared = comparison_.total();
+  stats.moving = transfer_.pulling();
+  stats.catching_up = catch_up_.progress();
+  stats.repair = comparison_.progress();
+  stats.settled_slots = settled_.count();
+  stats.read_lease_slots = replica_reads_.leases().held_slots();
+  stats.read_lease_revocations = replica_reads_.grants().revocations();
+  stats.slots_to_take = transfer_.progress().slots;
+  stats.slots_taken = transfer_.progress().pulled;
   for (unsigned slot = 0; slot < object::kSlots; ++slot) {
     const bool here = coordinator_.store().shape().owns(static_cast<uint16_t>(slot));
-    facts.coordinated_slots += here && view_->self_coordinates(static_cast<uint16_t>(slot)) ? 1 : 0;
+    stats.coordinated_slots += here && view_->self_coordinates(static_cast<uint16_t>(slot)) ? 1 : 0;
   }
   const std::vector<uint64_t> kept = hints();
   for (size_t place = 0; place < kept.size(); ++place) {
     const cluster::ClusterView::Node& node = view_->members()[place];
     if (node.id == view_->self_id()) continue;
-    facts.peers.push_back(replicator_.facts_of(node.id));
-    facts.peers.back().healthy = node.healthy();
-    facts.peers.back().hints = kept[place];
+    stats.peers.push_back(replicator_.stats_of(node.id));
+    stats.peers.back().healthy = node.healthy();
+    stats.peers.back().hints = kept[place];
   }
-  return facts;
+  return stats;
 }
 
 }  // namespace quorate::coordinator

@@ -170,16 +170,16 @@ bool Site::may_run(uint64_t id, const AclUser& user, Args args) {
 }
 
 void Site::serve_metrics(uint64_t id) {
-  gather_node_facts(engine_, KeysOf::cluster, [this, id](const NodeFacts& facts) {
-    respond(id, {200, metrics_text(all_info_fields(facts)), "text/plain; version=0.0.4"});
+  gather_node_stats(engine_, KeysOf::cluster, [this, id](const NodeStats& stats) {
+    respond(id, {200, metrics_text(all_info_fields(stats)), "text/plain; version=0.0.4"});
   });
 }
 
 void Site::sample() {
   if (std::exchange(is_sampling_, true)) return;
-  gather_node_facts(engine_, KeysOf::node, [this](const NodeFacts& facts) {
+  gather_node_stats(engine_, KeysOf::node, [this](const NodeStats& stats) {
     is_sampling_ = false;
-    history_.add(facts.now_ms, all_info_fields(facts));
+    history_.add(stats.now_ms, all_info_fields(stats));
   });
 }
 

@@ -16,7 +16,7 @@ constexpr size_t kBatchRequestBytes = 256u << 10;
 
 }  // namespace
 
-void PageFetcher::fetch(const object::NodeId& from, FetchQuestion request, Done done) {
+void PageFetcher::fetch(const object::NodeId& from, FetchRequest request, Done done) {
   peers_[from].waiting.push_back({std::move(request), std::move(done)});
 }
 
@@ -52,15 +52,16 @@ void PageFetcher::send_batch(const object::NodeId& id, Peer& peer) {
     requests.push_back(encode_fetch(fetches.back().request, parts_.actors));
     bytes += requests.back().size();
   }
-  parts_.bulk.call(id, SlotSource::kBatchService, encode_batch(requests),
-                   cluster::Patience::while_healthy(kPageTimeoutUs),
-                   [this, &peer, fetches = std::move(fetches)](PeerCalls::Answer response) mutable {
-                     batch_answered(peer, std::move(fetches), response);
-                   });
+  parts_.bulk.call(
+      id, SlotSource::kBatchService, encode_batch(requests),
+      cluster::CallTimeout::while_healthy(kPageTimeoutUs),
+      [this, &peer, fetches = std::move(fetches)](PeerCalls::Response response) mutable {
+        batch_answered(peer, std::move(fetches), response);
+      });
 }
 
 void PageFetcher::batch_answered(Peer& peer, std::vector<Fetch> fetches,
-                                 PeerCalls::Answer response) {
+                                 PeerCalls::Response response) {
   --peer.in_flight;
   const bool unknown = !response && response.error() == cluster::CallFailure::unknown_service;
   if (unknown) peer.serves_batches = false;
@@ -82,8 +83,8 @@ void PageFetcher::send_single(const object::NodeId& id, Peer& peer) {
   peer.waiting.pop_back();
   fetch.request.wanted = Wanted::states;
   parts_.bulk.call(id, SlotSource::kService, encode_fetch(fetch.request, parts_.actors),
-                   cluster::Patience::while_healthy(kPageTimeoutUs),
-                   [&peer, done = std::move(fetch.done)](PeerCalls::Answer response) mutable {
+                   cluster::CallTimeout::while_healthy(kPageTimeoutUs),
+                   [&peer, done = std::move(fetch.done)](PeerCalls::Response response) mutable {
                      --peer.in_flight;
                      done(response);
                    });

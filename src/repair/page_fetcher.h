@@ -19,7 +19,7 @@ namespace quorate::repair {
 class PageFetcher {
  public:
   // Receives the encoded page.
-  using Done = std::move_only_function<void(cluster::PeerCalls::Answer)>;
+  using Done = std::move_only_function<void(cluster::PeerCalls::Response)>;
   // Requests of slots with a lower rank are sent first.
   using Rank = std::function<uint64_t(uint16_t slot)>;
   // Requests to a node that is not reachable fail instead of leaving.
@@ -30,14 +30,14 @@ class PageFetcher {
       : parts_(parts), rank_(std::move(rank)), is_reachable_(std::move(is_reachable)) {}
 
   // The request leaves with a later flush().
-  void fetch(const object::NodeId& from, FetchQuestion request, Done done);
+  void fetch(const object::NodeId& from, FetchRequest request, Done done);
   void flush();
   // The next requests find out again which nodes serve batches: they may have been upgraded.
   void forget_releases();
 
  private:
   struct Fetch {
-    FetchQuestion request;
+    FetchRequest request;
     Done done;
     uint64_t rank = 0;
   };
@@ -48,7 +48,8 @@ class PageFetcher {
   };
 
   void send_batch(const object::NodeId& id, Peer& peer);
-  void batch_answered(Peer& peer, std::vector<Fetch> fetches, cluster::PeerCalls::Answer response);
+  void batch_answered(Peer& peer, std::vector<Fetch> fetches,
+                      cluster::PeerCalls::Response response);
   void send_single(const object::NodeId& id, Peer& peer);
 
   const RepairParts& parts_;

@@ -33,8 +33,8 @@ void RangePuller::pull(const KeyName& key, const object::NodeId& from, Done done
 void RangePuller::push(const KeyName& key, const object::NodeId& to,
                        std::move_only_function<void(bool)> done) {
   parts_.calls.call(to, kRangeService, encode_range_request({key}),
-                    cluster::Patience::while_healthy(kPushTimeoutUs),
-                    [done = std::move(done)](cluster::PeerCalls::Answer response) mutable {
+                    cluster::CallTimeout::while_healthy(kPushTimeoutUs),
+                    [done = std::move(done)](cluster::PeerCalls::Response response) mutable {
                       done(response && *response == kPulled);
                     });
 }

@@ -98,11 +98,11 @@ void RangeTransfer::send_next() {
 
 void RangeTransfer::send() {
   parts_.bulk.call(from_, kRangeService, encode_range_request(request_),
-                   cluster::Patience::while_healthy(kRangeTimeoutUs),
+                   cluster::CallTimeout::while_healthy(kRangeTimeoutUs),
                    [self = shared_from_this()](auto answer) { self->received(answer); });
 }
 
-void RangeTransfer::received(cluster::PeerCalls::Answer answer) {
+void RangeTransfer::received(cluster::PeerCalls::Response answer) {
   if (!answer) return end_step(runtime::fail("the other replica does not respond"));
   body_ = *answer;
   auto response = decode_range_response(body_);

@@ -17,7 +17,7 @@ using cluster::ClusterView;
 constexpr unsigned kAtATime = 8;
 constexpr unsigned kAttemptsMax = 10;
 constexpr uint64_t kLookAgainUs = 50'000;
-constexpr uint64_t kAnswerUs = 600'000'000;
+constexpr uint64_t kResponseTimeoutUs = 600'000'000;
 // In the background: so much of the time is spent, and no more slots than that a second.
 constexpr uint64_t kRestPerWork = 50;
 constexpr uint64_t kRestMinUs = 100'000;
@@ -160,8 +160,8 @@ void SlotComparison::look(const SlotRef& slot) {
       continue;
     }
     parts_.calls.call(slot->replicas[i], kService, question,
-                      cluster::Patience::while_healthy(kAnswerUs),
-                      [summed = std::move(summed)](const cluster::PeerCalls::Answer& answer) {
+                      cluster::CallTimeout::while_healthy(kResponseTimeoutUs),
+                      [summed = std::move(summed)](const cluster::PeerCalls::Response& answer) {
                         object::ByteReader in(answer ? *answer : std::string_view());
                         const Sum sum{in.fixed64(), in.varint()};
                         summed(in.finished() ? std::optional(sum) : std::nullopt);
@@ -197,7 +197,7 @@ void SlotComparison::bring_together(const SlotRef& slot, size_t next) {
   if (replica == view_->self_id()) return go_on(0);
   if (next < replicas) return puller_.pull_all(slot->number, replica, go_on);
   parts_.calls.call(replica, kService, slot->question(Message::pull, parts_.actors),
-                    cluster::Patience::while_healthy(kAnswerUs), go_on);
+                    cluster::CallTimeout::while_healthy(kResponseTimeoutUs), go_on);
 }
 
 // It has changed meanwhile, here or there, or somebody did not answer.

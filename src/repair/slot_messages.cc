@@ -84,7 +84,7 @@ void write_cursor(ByteWriter& out, const Cursor& cursor) {
 enum class Question : uint8_t { compare = 1, fetch = 2, compare_with_asked = 3, fetch_some = 4 };
 
 // What a request has besides, unless it wants all states.
-void write_selection(ByteWriter& out, const FetchQuestion& request) {
+void write_selection(ByteWriter& out, const FetchRequest& request) {
   out.byte(static_cast<uint8_t>(request.wanted));
   if (request.wanted == Wanted::tagged) {
     out.byte(request.until ? 1 : 0);
@@ -101,7 +101,7 @@ void write_selection(ByteWriter& out, const FetchQuestion& request) {
   }
 }
 
-void read_selection(ByteReader& in, FetchQuestion& request) {
+void read_selection(ByteReader& in, FetchRequest& request) {
   constexpr uint64_t kNumbers = uint64_t{UINT16_MAX} + 1;
   request.wanted = static_cast<Wanted>(in.byte());
   if (request.wanted == Wanted::tagged) {
@@ -143,9 +143,9 @@ std::string encode_compare(const std::vector<SlotClock>& slots, const object::Ac
   return body;
 }
 
-std::optional<CompareQuestion> decode_compare(std::string_view body) {
+std::optional<CompareRequest> decode_compare(std::string_view body) {
   ByteReader in(body);
-  CompareQuestion question;
+  CompareRequest question;
   const auto kind = static_cast<Question>(in.byte());
   if (kind == Question::compare_with_asked) {
     question.who = Lacking::asked;
@@ -185,7 +185,7 @@ std::optional<std::vector<Compared>> decode_compared(std::string_view body, size
 
 // ---- fetch
 
-std::string encode_fetch(const FetchQuestion& question, const object::ActorTable& table) {
+std::string encode_fetch(const FetchRequest& question, const object::ActorTable& table) {
   std::string body;
   ByteWriter out(body);
   const bool all = question.wanted == Wanted::states;
@@ -203,11 +203,11 @@ std::string encode_fetch(const FetchQuestion& question, const object::ActorTable
   return body;
 }
 
-std::optional<FetchQuestion> decode_fetch(std::string_view body) {
+std::optional<FetchRequest> decode_fetch(std::string_view body) {
   ByteReader in(body);
   const auto kind = static_cast<Question>(in.byte());
   if (kind != Question::fetch && kind != Question::fetch_some) return std::nullopt;
-  FetchQuestion question;
+  FetchRequest question;
   if (kind == Question::fetch_some) read_selection(in, question);
   question.slot = read_number(in, object::kSlots);
   question.walk = in.fixed64();
@@ -221,7 +221,7 @@ std::optional<FetchQuestion> decode_fetch(std::string_view body) {
   return question;
 }
 
-std::string encode_page(const FetchAnswer& answer, const object::ActorTable& table) {
+std::string encode_page(const FetchResponse& answer, const object::ActorTable& table) {
   std::string body;
   ByteWriter out(body);
   out.fixed64(answer.walk);
@@ -240,9 +240,9 @@ std::string encode_page(const FetchAnswer& answer, const object::ActorTable& tab
   return body;
 }
 
-std::optional<FetchAnswer> decode_page(std::string_view body) {
+std::optional<FetchResponse> decode_page(std::string_view body) {
   ByteReader in(body);
-  FetchAnswer answer;
+  FetchResponse answer;
   answer.walk = in.fixed64();
   if (answer.walk == 0) return in.finished() ? std::optional(answer) : std::nullopt;
   const uint8_t flags = in.byte();

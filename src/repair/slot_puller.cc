@@ -28,7 +28,7 @@ constexpr size_t kHurriedFetchesMax = kFetchesMax + 64;
 // No request leaves while so many bytes of pages wait to be applied.
 constexpr size_t kPendingPageBytesMax = 4u << 20;
 
-size_t bytes_of(const FetchAnswer& page) {
+size_t bytes_of(const FetchResponse& page) {
   return page.changes.size() + page.digests.size() * sizeof(uint64_t);
 }
 
@@ -38,8 +38,8 @@ struct SlotPuller::Pull {
   // Allocated when the fetch begins: a node that starts queues several pulls for every slot.
   struct Transfer {
     uint64_t dropped = 0;                        // slots when it began
-    FetchQuestion request;                       // the current one, which is repeated after a break
-    FetchAnswer page;                            // the response to it, until that is applied
+    FetchRequest request;                        // the current one, which is repeated after a break
+    FetchResponse page;                          // the response to it, until that is applied
     std::shared_ptr<const std::string> changes;  // which the page views
     object::CausalContext covers;
     std::shared_ptr<LocalKeys> keys;  // null: the source does not go through all of its keys
@@ -133,13 +133,13 @@ void SlotPuller::compare(const NodeId& id, Peer& with) {
   with.asked = true;
   parts_.calls.call(id, SlotSource::kService, encode_compare(clocks, parts_.actors),
                     kAnswerTimeoutUs,
-                    [this, id, pulls = std::move(pulls)](PeerCalls::Answer answer) {
+                    [this, id, pulls = std::move(pulls)](PeerCalls::Response answer) {
                       compared(id, pulls, answer);
                     });
 }
 
 void SlotPuller::compared(const NodeId& id, const std::vector<PullRef>& pulls,
-                          PeerCalls::Answer answer) {
+                          PeerCalls::Response answer) {
   Peer& with = peers_[id];
   with.asked = false;
   size_t slots = 0;
@@ -218,7 +218,7 @@ uint64_t SlotPuller::rank_of(uint16_t slot) const {
 void SlotPuller::fetch(const PullRef& pull) {
   Pull::Transfer& transfer = *pull->transfer;
   if (!peers_[pull->from].reachable) return fetch_later(pull, "the other replica is away");
-  FetchQuestion& request = transfer.request;
+  FetchRequest& request = transfer.request;
   if (request.walk == 0) {
     end_walk(*pull);
     request = {};
@@ -229,10 +229,10 @@ void SlotPuller::fetch(const PullRef& pull) {
     transfer.damaged = false;
   }
   fetcher_->fetch(pull->from, request,
-                  [this, pull](PeerCalls::Answer answer) { fetched(pull, answer); });
+                  [this, pull](PeerCalls::Response answer) { fetched(pull, answer); });
 }
 
-void SlotPuller::fetched(const PullRef& pull, PeerCalls::Answer answer) {
+void SlotPuller::fetched(const PullRef& pull, PeerCalls::Response answer) {
   Pull::Transfer& transfer = *pull->transfer;
   if (!answer) return fetch_later(pull, "the other replica does not answer");
   auto page = decode_page(*answer);
@@ -341,9 +341,9 @@ void SlotPuller::not_applied(const PullRef& pull, const char* why) {
 
 // Each page of digests is followed by the states of those keys in its range that differ.
 void SlotPuller::applied(const PullRef& pull) {
-  const FetchAnswer page = take_page(*pull);
+  const FetchResponse page = take_page(*pull);
   pull->attempts = 0;
-  FetchQuestion& request = pull->transfer->request;
+  FetchRequest& request = pull->transfer->request;
   if (page.has == Wanted::digests) request.tags = pull->transfer->keys->compare(page.digests);
   if (page.has == Wanted::digests && !request.tags.empty()) {
     request.wanted = Wanted::tagged;
@@ -359,7 +359,7 @@ void SlotPuller::applied(const PullRef& pull) {
   fetch(pull);
 }
 
-FetchAnswer SlotPuller::take_page(Pull& pull) {
+FetchResponse SlotPuller::take_page(Pull& pull) {
   Pull::Transfer& transfer = *pull.transfer;
   page_bytes_ -= bytes_of(transfer.page);
   transfer.page.changes = {};

@@ -86,7 +86,7 @@ void SlotSource::compare(std::string_view body, cluster::PeerCalls::Reply reply)
 // that their disk reads take the same few turns.
 class SlotSource::Batch : public std::enable_shared_from_this<Batch> {
  public:
-  Batch(SlotSource& source, const object::NodeId& from, std::vector<FetchQuestion> requests,
+  Batch(SlotSource& source, const object::NodeId& from, std::vector<FetchRequest> requests,
         bool batched, cluster::PeerCalls::Reply reply)
       : source_(source),
         from_(from),
@@ -141,7 +141,7 @@ class SlotSource::Batch : public std::enable_shared_from_this<Batch> {
 
   SlotSource& source_;
   const object::NodeId from_;
-  std::vector<FetchQuestion> requests_;
+  std::vector<FetchRequest> requests_;
   const bool batched_;
   cluster::PeerCalls::Reply reply_;
   std::vector<std::string> pages_;
@@ -153,7 +153,7 @@ void SlotSource::fetch(const object::NodeId& from, std::string_view body, bool b
                        cluster::PeerCalls::Reply reply) {
   const auto parts = batched ? decode_batch(body) : std::optional(std::vector{body});
   if (!parts) return;
-  std::vector<FetchQuestion> requests;
+  std::vector<FetchRequest> requests;
   for (const std::string_view part : *parts) {
     auto request = decode_fetch(part);
     if (!request || !parts_.store.shape().owns(request->slot)) return;

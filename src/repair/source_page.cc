@@ -14,7 +14,7 @@ constexpr size_t kStateWeight = 256, kDigestWeight = 32;
 
 }  // namespace
 
-SourcePage::SourcePage(const Parts& parts, FetchQuestion request, Done done)
+SourcePage::SourcePage(const Parts& parts, FetchRequest request, Done done)
     : parts_(parts),
       request_(std::move(request)),
       slot_(request_.slot),

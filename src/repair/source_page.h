@@ -30,7 +30,7 @@ class SourcePage : public std::enable_shared_from_this<SourcePage> {
   // takes to make it and to apply it.
   using Done = std::move_only_function<void(std::string page, size_t weight)>;
 
-  SourcePage(const Parts& parts, FetchQuestion request, Done done);
+  SourcePage(const Parts& parts, FetchRequest request, Done done);
   // `done` may be called before this returns. REQUIRES: a shared_ptr owns this.
   void start();
 
@@ -61,10 +61,10 @@ class SourcePage : public std::enable_shared_from_this<SourcePage> {
   void finish();
 
   const Parts parts_;
-  const FetchQuestion request_;
+  const FetchRequest request_;
   const uint16_t slot_;
   Done done_;
-  FetchAnswer answer_;
+  FetchResponse answer_;
   Cursor at_;
   object::ChangeWriter states_;
   std::string scratch_;

@@ -101,14 +101,14 @@ void StaleKeys::ask_next_witness() {
   std::erase_if(removals_, [this](const auto& kept) { return !is_stale(kept->change); });
   if (removals_.empty()) return load_next();
   if (witness_ == witnesses_.size()) return apply_removals();
-  FetchQuestion request;
+  FetchRequest request;
   request.slot = slot_;
   request.wanted = Wanted::named;
   for (const auto& kept : removals_) request.names.push_back({kept->change.db, kept->key});
   ask_witness(request);
 }
 
-void StaleKeys::ask_witness(const FetchQuestion& request) {
+void StaleKeys::ask_witness(const FetchRequest& request) {
   fetcher_.fetch(witnesses_[witness_], request,
                  [self = shared_from_this(), request](auto response) mutable {
                    self->witness_responded(std::move(request), response);
@@ -117,7 +117,7 @@ void StaleKeys::ask_witness(const FetchQuestion& request) {
 
 // A replica that lacks changes of the source may be an older copy itself, and is no witness. One of
 // an older release sends all its keys, and need not be asked again.
-void StaleKeys::witness_responded(FetchQuestion request, cluster::PeerCalls::Answer response) {
+void StaleKeys::witness_responded(FetchRequest request, cluster::PeerCalls::Response response) {
   const auto page = response ? decode_page(*response) : std::nullopt;
   const bool counts =
       page && page->walk != 0 &&

@@ -47,8 +47,8 @@ class StaleKeys : public std::enable_shared_from_this<StaleKeys> {
   void add_removal(const object::Key& key);
   bool is_stale(const object::Change& removal) const;
   void ask_next_witness();
-  void ask_witness(const FetchQuestion& request);
-  void witness_responded(FetchQuestion request, cluster::PeerCalls::Answer response);
+  void ask_witness(const FetchRequest& request);
+  void witness_responded(FetchRequest request, cluster::PeerCalls::Response response);
   bool note_witnessed(std::string_view changes);
   void apply_removals();
 

@@ -13,8 +13,8 @@ NodeIdentity sample() {
 
 TEST(NodeIdentity, SurvivesEncoding) {
   NodeIdentity identity = sample();
-  identity.begin_life(true);
-  identity.begin_life(true);
+  identity.begin_incarnation(true);
+  identity.begin_incarnation(true);
   const auto decoded = NodeIdentity::decode(identity.encode());
   ASSERT_TRUE(decoded) << decoded.error().message;
   EXPECT_EQ(decoded->node, identity.node);
@@ -29,24 +29,24 @@ TEST(NodeIdentity, SurvivesEncoding) {
 
 TEST(NodeIdentity, KeepsItsEpochOnlyAfterACleanStopWithItsOwnRows) {
   NodeIdentity identity = sample();
-  EXPECT_FALSE(identity.begin_life(true)) << "the first life is clean";
+  EXPECT_FALSE(identity.begin_incarnation(true)) << "the first life is clean";
   const uint32_t epoch = identity.epoch;
   identity.clean = true;
-  EXPECT_FALSE(identity.begin_life(true));
+  EXPECT_FALSE(identity.begin_incarnation(true));
   EXPECT_EQ(identity.epoch, epoch);
-  EXPECT_TRUE(identity.begin_life(true)) << "the clean mark was consumed";
+  EXPECT_TRUE(identity.begin_incarnation(true)) << "the clean mark was consumed";
   EXPECT_EQ(identity.epoch, epoch + 1);
   identity.clean = true;
-  EXPECT_TRUE(identity.begin_life(false)) << "the row store is a foreign one";
+  EXPECT_TRUE(identity.begin_incarnation(false)) << "the row store is a foreign one";
   EXPECT_EQ(identity.epoch, epoch + 2);
 }
 
 TEST(NodeIdentity, KeepsTheHandlesOfEarlierEpochs) {
   NodeIdentity identity = sample();
-  identity.begin_life(true);
+  identity.begin_incarnation(true);
   const object::Actor before = identity.actor();
   const auto handle = identity.actors.find(before);
-  identity.begin_life(true);
+  identity.begin_incarnation(true);
   ASSERT_NE(identity.actor(), before);
   EXPECT_EQ(identity.actors.find(before), handle);
 }

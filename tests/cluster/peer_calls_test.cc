@@ -60,12 +60,12 @@ struct CallingHost final : PeerDirectory {
   void on_silent(const NodeId& of) override { silences += of == id_of(2) ? 1 : 0; }
   std::vector<NodeId> ways_around(const NodeId&) override { return ways; }
 
-  void ask(unsigned to, uint8_t service, const std::string& body, Patience patience = kSecond) {
+  void ask(unsigned to, uint8_t service, const std::string& body, CallTimeout patience = kSecond) {
     loop->post([=, this] {
-      calls->call(id_of(to), service, body, patience, [this, body](PeerCalls::Answer answer) {
+      calls->call(id_of(to), service, body, patience, [this, body](PeerCalls::Response answer) {
         static const std::map<CallFailure, std::string> kNames = {
             {CallFailure::not_sent, "not sent"},
-            {CallFailure::no_answer, "no answer"},
+            {CallFailure::no_response, "no answer"},
             {CallFailure::unknown_service, "unknown"}};
         results.push_back(body + ": " +
                           (answer ? std::string(*answer) : kNames.at(answer.error())));
@@ -193,7 +193,7 @@ TEST_F(SlowPeerCallsTest, AnswersThatStopComingAreNot) {
 TEST_F(SlowPeerCallsTest, WhatIsNeverAnsweredEndsThoughOthersAreAlways) {
   CallingHost& one = *hosts_[1];
   one.ask(2, kSilent, "lost", 2 * kSecond);
-  const uint64_t most_s = Patience::travel_us(kMessageBodyBytesMax) / kSecond + 2;
+  const uint64_t most_s = CallTimeout::travel_us(kMessageBodyBytesMax) / kSecond + 2;
   for (size_t i = 0; i < most_s; ++i) {
     one.ask(2, kLater, std::to_string(i), 1000 * kSecond);
     world_.run_for(kSecond);
@@ -307,14 +307,14 @@ TEST_F(PeerCallsTest, WhoIsSlowIsNotGoneAround) {
   add(3);
   one.ways = two.ways = {id_of(3)};
   world_.run_for(10 * kSecond);
-  one.ask(2, kLater, "a", Patience::while_healthy(60 * kSecond));
+  one.ask(2, kLater, "a", CallTimeout::while_healthy(60 * kSecond));
   world_.run_for(10 * kSecond);
   ASSERT_EQ(two.held.size(), 1U);
   two.loop->post([&two] { two.held[0]("at last"); });
   world_.run_for(kSecond);
   EXPECT_THAT(one.results, ElementsAre("a: at last"));
   two.loop->stand_still_until(world_.now_us() + 4 * kSecond);
-  one.ask(2, kEcho, "b", Patience::while_healthy(60 * kSecond));
+  one.ask(2, kEcho, "b", CallTimeout::while_healthy(60 * kSecond));
   world_.run_for(5 * kSecond);
   EXPECT_THAT(one.results, ElementsAre("a: at last", "b: b for 1"));
   const uint64_t served = hosts_[3]->calls->served();
@@ -328,9 +328,9 @@ TEST_F(PeerCallsTest, WhoStopsBeingHealthyIsNotWaitedForByThoseWhoNeedNot) {
   CallingHost& two = add(2);
   add(3);
   one.ask(2, kSilent, "needs him");
-  one.ask(2, kSilent, "while well", Patience::while_healthy(10 * kSecond));
-  one.ask(3, kSilent, "another", Patience::while_healthy(10 * kSecond));
-  one.ask(2, kLater, "in time", Patience::while_healthy(10 * kSecond));
+  one.ask(2, kSilent, "while well", CallTimeout::while_healthy(10 * kSecond));
+  one.ask(3, kSilent, "another", CallTimeout::while_healthy(10 * kSecond));
+  one.ask(2, kLater, "in time", CallTimeout::while_healthy(10 * kSecond));
   world_.run_for(kSecond / 2);
   ASSERT_EQ(two.held.size(), 1U);
   two.loop->post([&two] { two.held.front()("done"); });
@@ -339,7 +339,7 @@ TEST_F(PeerCallsTest, WhoStopsBeingHealthyIsNotWaitedForByThoseWhoNeedNot) {
   one.loop->post([&one] { one.calls->give_up_on(id_of(2)); });
   world_.run_for(kSecond / 10);
   EXPECT_THAT(one.results, ElementsAre("in time: done", "while well: no answer"));
-  one.ask(2, kEcho, "afterwards", Patience::while_healthy(kSecond));
+  one.ask(2, kEcho, "afterwards", CallTimeout::while_healthy(kSecond));
   world_.run_for(kSecond);
   EXPECT_THAT(one.results, ElementsAre("in time: done", "while well: no answer",
                                        "afterwards: afterwards for 1", "needs him: no answer"));
@@ -354,7 +354,7 @@ TEST_F(PeerCallsTest, WhoTakesLeaveIsAskedNothingMore) {
   world_.run_for(kSecond);
   one.ask(2, kLater, "on its way");
   size_t seen = 0;  // when the leave was taken
-  two.loop->post([&] { two.calls->take_leave([&] { seen = two.seen.size(); }); });
+  two.loop->post([&] { two.calls->drain([&] { seen = two.seen.size(); }); });
   world_.run_for(kSecond / 10);
   EXPECT_EQ(seen, 2U);
   two.loop->post([&two] { two.held.front()("done"); });
@@ -378,7 +378,7 @@ TEST_F(PeerCallsTest, NobodyWaitsForeverToTakeLeave) {
   world_.run_for(kSecond);
   network_.part({1}, {2});
   int heard = 0;
-  one.loop->post([&] { one.calls->take_leave([&] { ++heard; }); });
+  one.loop->post([&] { one.calls->drain([&] { ++heard; }); });
   world_.run_for(kSecond);
   EXPECT_EQ(heard, 1);
 }

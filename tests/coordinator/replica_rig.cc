@@ -185,7 +185,7 @@ void Replica::make(const std::string& batch, const std::string& name) {
   const auto handles = interned(reader, actors_);
   with(name, [&] {
     object::Change change;
-    while (reader.next(handles, change).value()) EXPECT_TRUE(store_->make_tried(change));
+    while (reader.next(handles, change).value()) EXPECT_TRUE(store_->apply_prepared(change));
   });
 }
 

@@ -129,7 +129,7 @@ class Simulation {
   void change(unsigned index, const std::string& name, const std::function<void()>& work) {
     Replica& replica = *rig_.replicas[index];
     if (random_() % 4 != 0) return replica.with(name, work);
-    TriedChanges tried(replica.store(), replica.actors());
+    PreparedChanges tried(replica.store(), replica.actors());
     for (uint64_t turns = 1 + random_() % 5; turns > 0; --turns) {
       replica.with(name, [&] {
         tried.begin();

@@ -44,7 +44,7 @@ class ReplicatorTest : public ReplicatorRig {
     told_.reset();
     other_loop_->post([this, message] {
       other_calls_->call(id_of(1), Replicator::kService, message, kSecond,
-                         [this](PeerCalls::Answer answer) {
+                         [this](PeerCalls::Response answer) {
                            if (answer && answer->size() == 1) {
                              told_ = static_cast<Verdict>(answer->front());
                            }
@@ -190,7 +190,7 @@ TEST_F(ReplicatorTest, ATurnNeedsWhatItsChangesNeed) {
 // What it was not sent must not count as its by an acknowledgement of what came after.
 TEST_F(ReplicatorTest, WhoFellBehindAcknowledgesOnlyWhatItWasSent) {
   answer_with(std::nullopt);
-  auto progress = CatchUp::Answer::working;
+  auto progress = CatchUp::Response::working;
   other_calls_->serve(CatchUp::kService,
                       [&progress](const NodeId&, std::string_view, PeerCalls::Reply reply) {
                         const char byte = static_cast<char>(progress);
@@ -214,7 +214,7 @@ TEST_F(ReplicatorTest, WhoFellBehindAcknowledgesOnlyWhatItWasSent) {
   rig_.world.run_for(2 * kSecond);
   EXPECT_EQ(replicator_->window().turns_given_up(), 1U);
   EXPECT_EQ(replicator_->copies(slot, dropped), 0U);
-  progress = CatchUp::Answer::done;
+  progress = CatchUp::Response::done;
   rig_.world.run_for(2 * kSecond);
   EXPECT_FALSE(replicator_->behind(id_of(kOther)));
   EXPECT_EQ(replicator_->copies(slot, dropped), 1U);
@@ -227,7 +227,7 @@ TEST_F(ReplicatorTest, HasNoRoomWhileHalfOfWhatMayWaitDoes) {
   network_.set_delay(kOther, {kSecond / 5, kSecond / 5});
   const uint16_t slot = object::key_slot("a");
   int told = 0;
-  replicator_->on_room([&] { ++told; });
+  replicator_->on_send_window_open([&] { ++told; });
   EXPECT_TRUE(replicator_->has_room(slot));
   bool in_turn = true;
   set("a", std::string(3000, 'v'));
@@ -349,7 +349,7 @@ TEST_F(ReplicatorTest, CountsOnlyPromisedCopiesOfWhatNobodyRead) {
   EXPECT_TRUE(decided());
   EXPECT_EQ(replicator_->window().turns_given_up(), 1U);
   EXPECT_EQ(promises_.broken, (std::vector{std::pair(id_of(kOther), uint64_t{12345})}));
-  EXPECT_EQ(replicator_->facts_of(id_of(kOther)).unacknowledged_bytes, 0U);
+  EXPECT_EQ(replicator_->stats_of(id_of(kOther)).unacknowledged_bytes, 0U);
 
   answer_with(Verdict::applied);
   set("a", "3");
@@ -408,7 +408,7 @@ TEST_F(ReplicatorTest, RefusesGarbageFromOthers) {
         head_of(1, {16384}), head_of(0, {})}) {
     other_loop_->post([this, garbage, &verdicts] {
       other_calls_->call(id_of(1), Replicator::kService, garbage, kSecond,
-                         [&verdicts](PeerCalls::Answer answer) {
+                         [&verdicts](PeerCalls::Response answer) {
                            verdicts.push_back(answer && answer->size() == 1 ? answer->front() : -1);
                          });
     });

@@ -69,7 +69,7 @@ class SettledRig : public testing::Test {
   }
   void answer_some() {
     for (Question& question : std::exchange(questions_, {})) {
-      SlotPromises::Answer answer{++number_, {}};
+      SlotPromises::Response answer{++number_, {}};
       for (const uint16_t slot : question.slots) {
         answer.promised.push_back(!refusing_.contains({question.to, slot}));
       }

@@ -49,10 +49,10 @@ class ShardCoordinatorTest : public testing::Test {
   void start(unsigned home, const std::vector<std::string>& names, bool writes, Work work,
              std::function<void(const runtime::Status&)> finished) {
     const std::vector<object::Key> keys = keys_of(names);
-    const auto holder = std::make_shared<SlotHold>(coordinator(home), keys);
+    const auto holder = std::make_shared<SlotLock>(coordinator(home), keys);
     holder->take(writes,
                  [this, home, names, work = std::move(work), finished = std::move(finished)](
-                     const runtime::Status& status, const std::shared_ptr<SlotHold>& hold) {
+                     const runtime::Status& status, const std::shared_ptr<SlotLock>& hold) {
                    auto missing = std::make_shared<size_t>(rig_->shards.size());
                    for (unsigned shard = 0; shard < rig_->shards.size(); ++shard) {
                      in_turn(shard, [=, this] {
@@ -82,7 +82,7 @@ class ShardCoordinatorTest : public testing::Test {
   void expect_all_gates_idle() {
     EXPECT_TRUE(rig_->run_until([&] {
       return std::ranges::all_of(rig_->shards, [](const ShardRig::Shard& shard) {
-        return shard.coordinator->gates().idle();
+        return shard.coordinator->lock_table().idle();
       });
     }));
   }
@@ -119,7 +119,7 @@ TEST_F(ShardCoordinatorTest, ColdKeysAreNotReadyUntilLoaded) {
   ASSERT_TRUE(rig_->run_until([&] { return !seen.empty(); }));
   EXPECT_EQ(seen, "v");
   EXPECT_TRUE(coordinator(0).ready(keys_of({"k"})));
-  EXPECT_TRUE(coordinator(0).gates().idle());
+  EXPECT_TRUE(coordinator(0).lock_table().idle());
 }
 
 TEST_F(ShardCoordinatorTest, CommandsOnAColdKeyRunInTheirOrder) {

@@ -1,4 +1,4 @@
-// SlotGates: exclusive holders alone, everybody in the order of coming.
+// SlotLockTable: exclusive holders alone, everybody in the order of coming.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <string>
@@ -21,7 +21,7 @@ class SlotGatesTest : public testing::Test {
     return [this, what = std::move(what)] { log_.push_back(what); };
   }
 
-  SlotGates gates_;
+  SlotLockTable gates_;
   std::vector<std::string> log_;
 };
 
@@ -139,7 +139,7 @@ TEST_F(SlotGatesTest, AllSlotsAreOnesAloneWhenOperationsHaveDeparted) {
 }
 
 TEST_F(SlotGatesTest, WhileALongOperationIsWaitedForOthersGoFirst) {
-  using Stay = SlotGates::Stay;
+  using Stay = SlotLockTable::Stay;
   gates_.arrive(note("long"), Stay::extended);
   gates_.acquire(7, {}, note("7"));
   gates_.acquire_all(note("all"));
@@ -163,7 +163,7 @@ TEST_F(SlotGatesTest, ALongOperationKeepsOnlyItsKeys) {
   gates_.acquire(7, {}, note("holder"));
   gates_.wait(kept, note("first on the key"));
   gates_.wait(other, note("other"));
-  gates_.keep({SlotGates::id_of(kept)});
+  gates_.keep({SlotLockTable::id_of(kept)});
   gates_.release(7);
   EXPECT_THAT(log_, ElementsAre("holder", "other"));
   EXPECT_FALSE(gates_.closed(other));
@@ -173,7 +173,7 @@ TEST_F(SlotGatesTest, ALongOperationKeepsOnlyItsKeys) {
   gates_.wait(kept, note("last on the key"));
   gates_.wait(other, note("other again"));
   EXPECT_THAT(log_, ElementsAre("holder", "other", "operation on the other"));
-  gates_.let_go({SlotGates::id_of(kept)});
+  gates_.let_go({SlotLockTable::id_of(kept)});
   gates_.release(7);
   EXPECT_THAT(log_, ElementsAre("holder", "other", "operation on the other", "first on the key",
                                 "operation on the key"));

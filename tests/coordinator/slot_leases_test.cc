@@ -39,7 +39,7 @@ class SlotLeasesTest : public SettledRig {
 
   struct LeaseAsked {
     object::NodeId to{};
-    SlotPromises::LeaseQuestion question;
+    SlotPromises::LeaseRequest question;
     SlotLeases::Refused done;
   };
   std::vector<LeaseAsked> lease_questions_;
@@ -117,7 +117,7 @@ TEST_F(SlotLeasesTest, WhoWaitsIsToldWhenItIsHeldOrCannotBe) {
   start();
   const uint16_t slot = *coordinated().begin();
   std::vector<bool> told;
-  leases_.when_held(slot, [&](bool held) { told.push_back(held); });
+  leases_.when_leased(slot, [&](bool held) { told.push_back(held); });
   leases_.end_turn();
   world_.run_for(1000);
   EXPECT_TRUE(told.empty());
@@ -127,7 +127,7 @@ TEST_F(SlotLeasesTest, WhoWaitsIsToldWhenItIsHeldOrCannotBe) {
   EXPECT_EQ(told, std::vector<bool>{true});
 
   world_.run_for(SlotPromises::kLeaseUs);
-  leases_.when_held(slot, [&](bool held) { told.push_back(held); });
+  leases_.when_leased(slot, [&](bool held) { told.push_back(held); });
   leases_.end_turn();
   world_.run_for(SlotPromises::kLeaseUs);
   leases_.end_turn();

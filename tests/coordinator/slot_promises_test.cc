@@ -47,19 +47,19 @@ class SlotPromisesTest : public testing::Test {
       if (view_->member(view_->coordinator(slot)).id == id_of(coordinator)) return slot;
     }
   }
-  SlotPromises::Answer ask(unsigned from, const std::vector<uint16_t>& slots,
-                           SlotPromises::Ask what = SlotPromises::Ask::promise) {
+  SlotPromises::Response ask(unsigned from, const std::vector<uint16_t>& slots,
+                             SlotPromises::Ask what = SlotPromises::Ask::promise) {
     const auto body = promises_.serve(id_of(from), SlotPromises::question(what, slots));
-    const auto answer = SlotPromises::answer_of(body.value_or(""), slots.size());
+    const auto answer = SlotPromises::response_of(body.value_or(""), slots.size());
     EXPECT_TRUE(answer) << "from " << from;
-    return answer.value_or(SlotPromises::Answer{});
+    return answer.value_or(SlotPromises::Response{});
   }
   bool kept(unsigned to, uint64_t number, uint16_t slot) const {
     return promises_.kept(id_of(to), number, {{slot}});
   }
   // Whether it is leased.
   bool lease(unsigned to, uint64_t promise, uint16_t slot) {
-    SlotPromises::LeaseQuestion question{promise, {}, {}};
+    SlotPromises::LeaseRequest question{promise, {}, {}};
     question.kept.add(slot);
     const auto answer = promises_.lease(id_of(to), promises_.encode(question));
     const auto refused = promises_.refused_of(answer.value_or("?"));
@@ -67,7 +67,7 @@ class SlotPromisesTest : public testing::Test {
     return refused && refused->empty();
   }
   void release(unsigned to, uint64_t promise, uint16_t slot) {
-    SlotPromises::LeaseQuestion question{promise, {}, {}};
+    SlotPromises::LeaseRequest question{promise, {}, {}};
     question.released.add(slot);
     EXPECT_TRUE(promises_.lease(id_of(to), promises_.encode(question)));
   }
@@ -227,9 +227,9 @@ TEST_F(SlotPromisesTest, RefusesWhatItCannotRead) {
   const auto body =
       promises_.serve(id_of(2), SlotPromises::question(SlotPromises::Ask::promise, {{slot_of(2)}}));
   ASSERT_TRUE(body);
-  EXPECT_FALSE(SlotPromises::answer_of(*body, 2));
-  EXPECT_FALSE(SlotPromises::answer_of(*body, 0));
-  EXPECT_FALSE(SlotPromises::answer_of("", 0));
+  EXPECT_FALSE(SlotPromises::response_of(*body, 2));
+  EXPECT_FALSE(SlotPromises::response_of(*body, 0));
+  EXPECT_FALSE(SlotPromises::response_of("", 0));
 }
 
 TEST_F(SlotPromisesTest, LeasesOnlyWhatIsPromised) {

@@ -12,10 +12,10 @@
 
 namespace {
 
-using quorate::redis::MasterDialog;
+using quorate::redis::MasterProtocol;
 using quorate::redis::StreamPosition;
 
-class Heard final : public MasterDialog::Listener {
+class Heard final : public MasterProtocol::Listener {
  public:
   void keys_begin(const StreamPosition& behind, std::optional<uint64_t> bytes) override {
     text += "k" + std::to_string(behind.offset) + behind.replication_id;
@@ -33,7 +33,7 @@ class Heard final : public MasterDialog::Listener {
 // Each piece is an allocation of its own, so that AddressSanitizer sees a read beyond it.
 Heard hear(std::string_view answers, size_t step) {
   Heard heard;
-  MasterDialog dialog({"", "", 1}, StreamPosition{"id", 5, 0}, heard);
+  MasterProtocol dialog({"", "", 1}, StreamPosition{"id", 5, 0}, heard);
   for (; !answers.empty(); answers.remove_prefix(step < answers.size() ? step : answers.size())) {
     const std::string_view piece = answers.substr(0, step);
     const auto fresh = std::make_unique<char[]>(piece.size());

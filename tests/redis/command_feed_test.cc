@@ -48,8 +48,9 @@ class Feed : public testing::TestWithParam<unsigned> {
   std::string load(const std::function<std::unique_ptr<runtime::Stream>(ShardEngine&)>& make) {
     ended_.reset();
     set_loader(kFeedId);
-    harness_.rig().shards[0].loop->post(
-        [&] { harness_.engine().open_session(make(harness_.engine()), kFeedId, Insider::yes); });
+    harness_.rig().shards[0].loop->post([&] {
+      harness_.engine().open_session(make(harness_.engine()), kFeedId, InternalClient::yes);
+    });
     EXPECT_TRUE(harness_.run_until([this] { return ended_.has_value(); }));
     set_loader(0);
     return ended_.value_or("never");
@@ -149,7 +150,7 @@ TEST_P(Feed, WaitsForWhatComesLater) {
                                               std::make_unique<GivenCommands>(commands, ended),
                                               [this](const auto& status) { end(status); });
     feed = made.get();
-    harness_.engine().open_session(std::move(made), kFeedId, Insider::yes);
+    harness_.engine().open_session(std::move(made), kFeedId, InternalClient::yes);
   });
   harness_.settle();
   EXPECT_EQ(run({"LRANGE", "l", "0", "-1"}), array({bulk("1")}));

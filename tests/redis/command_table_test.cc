@@ -163,7 +163,7 @@ TEST_F(CommandTableTest, KeysAndFlagsAgree) {
     // PFCOUNT may store its estimate in Redis, XREADGROUP notes who has read.
     const bool notes = spec.name == "pfcount" || spec.name == "xreadgroup";
     const bool channels = spec.group == "pubsub";
-    if (spec.keys.empty() || spec.at_home || notes || channels) return;
+    if (spec.keys.empty() || spec.on_connection_shard || notes || channels) return;
     EXPECT_EQ(changes, !spec.has(command_flag::kReadonly));
   });
 }

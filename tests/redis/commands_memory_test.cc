@@ -17,7 +17,7 @@ constexpr uint64_t kMemoryTestMiB = 1 << 20;
 class MemoryCommands : public testing::TestWithParam<unsigned> {
  protected:
   std::string run(const Words& words) { return harness_.run(words); }
-  MemoryFacts& process() { return harness_.control().memory_facts; }
+  MemoryStats& process() { return harness_.control().memory_facts; }
 
   CommandHarness harness_{coordinator::ShardRigOptions{.shards = GetParam()}};
 };
@@ -59,7 +59,7 @@ TEST_P(MemoryCommands, StatsAddUpWhatIsUsed) {
 
 TEST_P(MemoryCommands, DoctorNamesWhatIsWrong) {
   EXPECT_THAT(run({"MEMORY", "DOCTOR"}), HasSubstr("hardly anything"));
-  const MemoryFacts healthy{.allocated = 100 * kMemoryTestMiB,
+  const MemoryStats healthy{.allocated = 100 * kMemoryTestMiB,
                             .resident = 101 * kMemoryTestMiB,
                             .peak = 100 * kMemoryTestMiB,
                             .active = 101 * kMemoryTestMiB,

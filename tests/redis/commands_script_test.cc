@@ -160,13 +160,13 @@ TEST_P(ScriptCommands, DrawNumbersOfTheirOwnOnEachShard) {
 TEST_P(ScriptCommands, WaitTogetherForAnOperationThatHasTheirKeys) {
   const std::string add = "return redis.call('INCR', KEYS[1]) + redis.call('INCR', KEYS[2])";
   const auto key = object::Key::of("{k}1", 0, harness_.engine().hash_seed());
-  auto& gates = harness_.engine(key.slot % GetParam()).coordinator().gates();
+  auto& lock_table = harness_.engine(key.slot % GetParam()).coordinator().lock_table();
   for (const bool all : {false, true}) {
     run({"DEL", "{k}1", "{k}2"});
     if (all) {
-      gates.acquire_all([] {});
+      lock_table.acquire_all([] {});
     } else {
-      gates.arrive([&] { gates.acquire(key.slot, {&key, 1}, [] {}); });
+      lock_table.arrive([&] { lock_table.acquire(key.slot, {&key, 1}, [] {}); });
     }
     std::vector<std::unique_ptr<Connection>> clients;
     for (unsigned i = 0; i < 4; ++i) {
@@ -176,10 +176,10 @@ TEST_P(ScriptCommands, WaitTogetherForAnOperationThatHasTheirKeys) {
     harness_.settle();
     for (const auto& client : clients) EXPECT_EQ(client->received(), "");
     if (all) {
-      gates.release_all();
+      lock_table.release_all();
     } else {
-      gates.release(key.slot);
-      gates.depart();
+      lock_table.release(key.slot);
+      lock_table.depart();
     }
     harness_.settle();
     std::set<std::string> replies;

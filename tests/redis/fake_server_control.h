@@ -67,12 +67,12 @@ class FakeClusterAdmin final : public ClusterAdmin {
     settings_changed();
     done({});
   }
-  std::vector<ClusterLinkFacts> links() const override { return link_facts; }
+  std::vector<ClusterLinkStats> links() const override { return link_facts; }
   ClusterTraffic traffic() const override { return {7, 8}; }
 
   std::string asked;
   runtime::Status answer;
-  std::vector<ClusterLinkFacts> link_facts;
+  std::vector<ClusterLinkStats> link_facts;
   cluster::MemberList settings;  // of the cluster, which last
   std::function<void()> settings_changed;
 };
@@ -104,10 +104,10 @@ class FakeServerControl final : public ServerControl {
   runtime::Executor& executor() override { return executor_; }
   Settings& settings() override { return directives; }
   ClusterAdmin& cluster() override { return cluster_admin; }
-  const ServerFacts& facts() const override { return server; }
-  MemoryFacts memory() const override { return memory_facts; }
-  CpuFacts cpu() const override { return {}; }
-  ConnectionFacts connections() const override { return connection_facts; }
+  const ServerInfo& info() const override { return server; }
+  MemoryStats memory() const override { return memory_facts; }
+  CpuStats cpu() const override { return {}; }
+  ConnectionStats connections() const override { return connection_facts; }
   void shutdown() override { ++shutdowns; }
   bool saves_at_end() const override { return has_save_points; }
   void save_and_shutdown(std::move_only_function<void()> refused) override {
@@ -115,8 +115,8 @@ class FakeServerControl final : public ServerControl {
       status ? shutdown() : refused();
     });
   }
-  LoadingFacts loading() const override { return loading_facts; }
-  DumpFacts dump() const override { return dump_facts; }
+  LoadingStats loading() const override { return loading_facts; }
+  DumpStats dump() const override { return dump_facts; }
   bool save_dump(std::move_only_function<void(runtime::Status)> ended) override {
     if (dump_facts.began_ms != 0) return false;
     dump_facts.began_ms = 1;
@@ -136,17 +136,17 @@ class FakeServerControl final : public ServerControl {
   }
   void connection_closed() override { ++closed_connections; }
 
-  ServerFacts server;
-  MemoryFacts memory_facts;
-  ConnectionFacts connection_facts;
+  ServerInfo server;
+  MemoryStats memory_facts;
+  ConnectionStats connection_facts;
   FakeSettings directives;
   FakeClusterAdmin cluster_admin;
   int shutdowns = 0;
   bool has_save_points = false;
-  LoadingFacts loading_facts;
+  LoadingStats loading_facts;
   std::string loaded_file;
   runtime::Status load_result;
-  DumpFacts dump_facts;
+  DumpStats dump_facts;
   std::move_only_function<void(runtime::Status)> dump_ended;
   unsigned closed_connections = 0;
 

@@ -89,7 +89,7 @@ TEST_P(Info, TheServerSaysWhatItIs) {
 }
 
 TEST_P(Info, MemoryAndClientsAreTheProcesss) {
-  MemoryFacts& memory = harness_.control().memory_facts;
+  MemoryStats& memory = harness_.control().memory_facts;
   memory.allocated = 1'572'864;
   memory.resident = 3'145'728;
   memory.peak = 3'145'728;

@@ -99,7 +99,7 @@ class Pieces : public testing::TestWithParam<unsigned> {
           make_dump_saver(engine, engine.loop(),
                           files_.open(path_, runtime::OpenMode::create_new).value(), DumpFor::tool,
                           [this](runtime::Status status) { saved_ = std::move(status); }),
-          kPieceClientId, Insider::sees_stored);
+          kPieceClientId, InternalClient::sees_stored);
     });
   }
   std::string saved_file() {
@@ -121,7 +121,7 @@ class Pieces : public testing::TestWithParam<unsigned> {
                           }};
       harness_.engine().open_session(
           make_file_loader(harness_.engine(), std::move(source), std::move(handler)),
-          kPieceClientId + 1, Insider::yes);
+          kPieceClientId + 1, InternalClient::yes);
     });
     harness_.run_until([&] { return ended.has_value(); });
     harness_.settle();
@@ -130,7 +130,7 @@ class Pieces : public testing::TestWithParam<unsigned> {
   bool is_locked(const std::string& name) {
     const object::Key key = object::Key::of(name, 0, harness_.engine().hash_seed());
     const unsigned shard = harness_.engine().coordinator().shard_of(key.slot);
-    return harness_.engine(shard).coordinator().gates().kept(key);
+    return harness_.engine(shard).coordinator().lock_table().kept(key);
   }
 
   const Words keys_{"list", "set", "hash", "zset", "expiring", "stream"};

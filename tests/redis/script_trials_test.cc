@@ -56,7 +56,7 @@ class ScriptTrials : public testing::TestWithParam<TrialWorkload> {
       for (const auto& actor : reader->actors())
         actors.push_back(tried_.rig().actors.intern(actor));
       for (object::Change change; reader->next(actors, change).value();) {
-        ASSERT_TRUE(tried_.engine().store().make_tried(change));
+        ASSERT_TRUE(tried_.engine().store().apply_prepared(change));
       }
     }
   }
@@ -70,7 +70,7 @@ class ScriptTrials : public testing::TestWithParam<TrialWorkload> {
       }
     }
     const std::string before = tried_.run(workload.read);
-    coordinator::TriedChanges trials(tried_.engine().store(), tried_.rig().actors);
+    coordinator::PreparedChanges trials(tried_.engine().store(), tried_.rig().actors);
     for (int round = rounds_before + 1; round <= rounds_before + kRounds; ++round) {
       for (const Words& words : workload.round) {
         trials.begin();

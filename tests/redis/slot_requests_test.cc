@@ -97,9 +97,9 @@ TEST_P(SlotRequests, OfOtherNodesAreReadWithSuspicion) {
   request.db = 1;
   request.protocol = 3;
   request.quorums = {.read = 3, .write = 0};
-  const std::string question = encode_slot_question(half_, request);
+  const std::string question = encode_slot_request(half_, request);
   const auto read = [&](const std::string& bytes) {
-    return decode_slot_question(bytes, harness_.engine());
+    return decode_slot_request(bytes, harness_.engine());
   };
   const auto decoded = read(question);
   ASSERT_NE(decoded, nullptr);
@@ -113,18 +113,18 @@ TEST_P(SlotRequests, OfOtherNodesAreReadWithSuspicion) {
     EXPECT_EQ(read(question.substr(0, size)), nullptr) << size;
   }
   EXPECT_EQ(read(question + "x"), nullptr);
-  EXPECT_EQ(read(encode_slot_question({}, request)), nullptr) << "no slots";
+  EXPECT_EQ(read(encode_slot_request({}, request)), nullptr) << "no slots";
   request.quorums.write = 16;
-  EXPECT_EQ(read(encode_slot_question(half_, request)), nullptr) << "more than there can be";
+  EXPECT_EQ(read(encode_slot_request(half_, request)), nullptr) << "more than there can be";
   request.quorums = {};
-  EXPECT_LT(encode_slot_question(half_, request).size(), question.size());
+  EXPECT_LT(encode_slot_request(half_, request).size(), question.size());
   request.db = 9999;
-  EXPECT_EQ(read(encode_slot_question(half_, request)), nullptr) << "no such database";
+  EXPECT_EQ(read(encode_slot_request(half_, request)), nullptr) << "no such database";
   request.db = 0;
   for (const Words& other : {Words{"KEYS"}, {"GET", "k"}, {"SHUTDOWN"}, {"NOSUCH"}, {"CONFIG"}}) {
     const std::vector<std::string_view> other_args(other.begin(), other.end());
     request.args = other_args;
-    EXPECT_EQ(read(encode_slot_question(half_, request)), nullptr) << other[0];
+    EXPECT_EQ(read(encode_slot_request(half_, request)), nullptr) << other[0];
   }
 }
 

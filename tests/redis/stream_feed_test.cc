@@ -45,7 +45,7 @@ class StreamFeedTest : public testing::TestWithParam<unsigned> {
     handler.failed = [&heard](const runtime::Error& error) { heard.failed = error.message; };
     auto feed = std::make_unique<StreamFeed>(harness_.engine(), order, std::move(handler));
     StreamFeed& opened = *feed;
-    harness_.engine().open_session(std::move(feed), kFeedId + ++feeds_, Insider::yes);
+    harness_.engine().open_session(std::move(feed), kFeedId + ++feeds_, InternalClient::yes);
     EXPECT_TRUE(harness_.run_until([&] { return heard.looked; }));
     return opened;
   }

@@ -35,19 +35,19 @@ class SlotMessagesTest : public testing::Test {
     return of;
   }
   std::vector<std::string> messages() const {
-    FetchQuestion first;
+    FetchRequest first;
     first.slot = 5;
     first.clock = context(here_);
-    FetchQuestion next;
+    FetchRequest next;
     next.slot = 16'383;
     next.walk = 77;
     next.from = {3, UINT64_MAX};
-    FetchAnswer page;
+    FetchResponse page;
     page.walk = 77;
     page.next = {1, 12345};
     page.covers = context(here_);
     page.changes = "changes";
-    FetchAnswer last;
+    FetchResponse last;
     last.walk = 77;
     last.last = last.damaged = true;
     return {encode_compare({{5, context(here_)}, {9, {}}}, here_),
@@ -99,15 +99,15 @@ TEST_F(SlotMessagesTest, ArriveInTheHandlesOfWhoReads) {
 }
 
 TEST_F(SlotMessagesTest, SelectionsAndDigestsArriveWholeOrAreRefused) {
-  FetchQuestion tagged;
+  FetchRequest tagged;
   tagged.walk = 77;
   tagged.wanted = Wanted::tagged;
   tagged.until = Cursor{1, 9};
   tagged.tags = {0, 300, UINT16_MAX};
-  FetchQuestion named;
+  FetchRequest named;
   named.wanted = Wanted::named;
   named.names = {{0, ""}, {15, "key"}};
-  for (const FetchQuestion& request : {tagged, named}) {
+  for (const FetchRequest& request : {tagged, named}) {
     const std::string body = encode_fetch(request, here_);
     const auto read = decode_fetch(body);
     ASSERT_TRUE(read);
@@ -124,7 +124,7 @@ TEST_F(SlotMessagesTest, SelectionsAndDigestsArriveWholeOrAreRefused) {
   named.names.resize(kNamedKeysMax + 1);
   EXPECT_FALSE(decode_fetch(encode_fetch(named, here_)));
 
-  FetchAnswer page;
+  FetchResponse page;
   page.walk = 77;
   page.has = Wanted::digests;
   page.digests = {1, UINT64_MAX};

@@ -27,16 +27,17 @@ TEST(ConductedBy, IsTheNodeItselfUnlessAnotherLeavesUnderIt) {
   other.status = cluster::MemberStatus::left;
   members.merge(self);
   members.merge(other);
-  EXPECT_EQ(conducted_by(members, self.id).id, self.id);
+  EXPECT_EQ(stages_coordinated_by(members, self.id).id, self.id);
   ++other.version;
   other.status = cluster::MemberStatus::leaving;
   other.tokens = {2};
   members.merge(other);
-  EXPECT_EQ(conducted_by(members, self.id).id, self.id) << "who came before it is not done";
+  EXPECT_EQ(stages_coordinated_by(members, self.id).id, self.id)
+      << "who came before it is not done";
   ++self.version;
   self.admitted = other.id;
   members.merge(self);
-  EXPECT_EQ(conducted_by(members, self.id).id, other.id);
+  EXPECT_EQ(stages_coordinated_by(members, self.id).id, other.id);
 }
 
 TEST_P(ClusterJoiningTest, AFurtherMemberJoinsInStages) {

@@ -33,7 +33,7 @@ class PeerDoorTest : public testing::Test {
   unsigned gossip_ = 0, data_ = 0;
   std::optional<cluster::PeerLane> lane_;
   std::optional<unsigned> index_;
-  PeerDoor door_{
+  PeerAcceptor acceptor_{
       *loop_,
       nullptr,
       {[this](const runtime::AcceptedSocket& socket) {
@@ -46,8 +46,8 @@ class PeerDoorTest : public testing::Test {
          index_ = request.index;
          note(socket);
        }}};
-  std::unique_ptr<runtime::Listener> listener_ =
-      std::move(*loop_->listen_tcp("127.0.0.1", 0, 16, [this](int socket) { door_.take(socket); }));
+  std::unique_ptr<runtime::Listener> listener_ = std::move(
+      *loop_->listen_tcp("127.0.0.1", 0, 16, [this](int socket) { acceptor_.take(socket); }));
 };
 
 TEST_F(PeerDoorTest, GossipIsForThisThread) {

@@ -245,7 +245,7 @@ TEST_P(ClusterKeyspace, AFileHasEachKeyOnceAlthoughItsSlotIsWalkedAgain) {
     engine.open_session(
         redis::make_dump_saver(engine, disk, *std::move(file), redis::DumpFor::tool,
                                [&saved](runtime::Status status) { saved = std::move(status); }),
-        1'000'000, redis::Insider::sees_stored);
+        1'000'000, redis::InternalClient::sees_stored);
   });
   cluster_.world().run_for(kSecond);
   ASSERT_FALSE(saved);

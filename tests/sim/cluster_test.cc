@@ -443,16 +443,16 @@ TEST(Cluster, TellsHowItWorksWithOthers) {
     ASSERT_EQ(cluster.run((leader + 1) % 3, {"GET", key_of(static_cast<int>(i))}), bulk("v"));
   }
   cluster.world().run_for(1'000'000);
-  coordinator::ClusterFacts all;
+  coordinator::ClusterStats all;
   for (unsigned i = 0; i < 3; ++i) {
-    const auto facts = cluster.node(i).shards()[0].cluster->facts();
-    EXPECT_EQ(facts.peers.size(), 2U);
-    for (const auto& peer : facts.peers) {
+    const auto stats = cluster.node(i).shards()[0].cluster->stats();
+    EXPECT_EQ(stats.peers.size(), 2U);
+    for (const auto& peer : stats.peers) {
       EXPECT_TRUE(peer.healthy && !peer.behind);
       EXPECT_EQ(peer.unacknowledged_bytes, 0U);
       EXPECT_EQ(peer.lag_us, 0U);
     }
-    all.add(facts);
+    all.add(stats);
   }
   EXPECT_EQ(all.peers.size(), 3U);
   EXPECT_EQ(all.coordinated_slots, object::kSlots);
@@ -470,7 +470,7 @@ TEST(Cluster, TellsHowItWorksWithOthers) {
   cluster.world().run_for(2'000'000);
   for (int i = 0; i < 30; ++i) ASSERT_EQ(cluster.run(0, {"SET", key_of(i), "w"}), kOk);
   cluster.world().run_for(3'000'000);
-  for (const auto& peer : cluster.node(0).shards()[0].cluster->facts().peers) {
+  for (const auto& peer : cluster.node(0).shards()[0].cluster->stats().peers) {
     const bool away = peer.id == cluster.node(2).identity().node;
     EXPECT_EQ(peer.healthy, !away);
     EXPECT_EQ(peer.unacknowledged_bytes > 0, away);

@@ -31,7 +31,7 @@ class Hedging : public testing::Test {
   }
   // So that the node knows how soon answers come.
   void warm_up(unsigned node, const std::string& key) {
-    for (unsigned i = 0; i < coordinator::AnswerTimes::kWindow; ++i) {
+    for (unsigned i = 0; i < coordinator::ResponseTimes::kWindow; ++i) {
       ASSERT_EQ(cluster_.run(node, {"GET", key}), redis::kNull);
     }
   }

@@ -76,7 +76,7 @@ class ObservedSegment final : public runtime::File {
   const storage::SegmentName name_;
 };
 
-void JournalObserver::begin_life(uint64_t generation, unsigned shards, OnChange on_change) {
+void JournalObserver::begin_incarnation(uint64_t generation, unsigned shards, OnChange on_change) {
   generation_ = generation;
   logs_.assign(shards, {});
   on_change_ = std::move(on_change);

@@ -47,7 +47,7 @@ class JournalObserver final : public runtime::FileSystem {
   explicit JournalObserver(runtime::FileSystem& files) : files_(files) {}
 
   // Forgets what was noted and begins anew with the journals of `generation`.
-  void begin_life(uint64_t generation, unsigned shards, OnChange on_change);
+  void begin_incarnation(uint64_t generation, unsigned shards, OnChange on_change);
   unsigned shards() const { return static_cast<unsigned>(logs_.size()); }
   std::vector<Change>& changes(unsigned shard) { return logs_[shard].written; }
   const std::vector<Change>& tentative(unsigned shard) const { return logs_[shard].tentative; }

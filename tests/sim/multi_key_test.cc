@@ -142,7 +142,7 @@ TEST_F(MultiKey, AReadLocksNothingWhileOneKeyKeepsChanging) {
     while (reader->to_client.empty()) {
       SimNode::send(*writer, redis::encode_request({"INCR", b_}));
       cluster_->world().run_for(300);
-      ASSERT_EQ(engine(0).held_parts().size(), 0U);
+      ASSERT_EQ(engine(0).participant().size(), 0U);
     }
     EXPECT_THAT(reader->to_client, testing::StartsWith("*3"));
   }

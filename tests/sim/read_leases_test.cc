@@ -27,7 +27,7 @@ class ReadLeases : public ::testing::Test {
   }
   // A name in the slot of the register.
   std::string key(const std::string& name) { return "{" + history_.key() + "}" + name; }
-  size_t held_slots() { return history_.shard(kHolder).facts().read_lease_slots; }
+  size_t held_slots() { return history_.shard(kHolder).stats().read_lease_slots; }
 
   LeasedRegister history_{1};
 };
@@ -55,7 +55,7 @@ TEST_F(ReadLeases, LetAReplicaAnswerForEveryTypeWithoutOtherNodes) {
 }
 
 TEST_F(ReadLeases, SurviveWritesToOtherKeysOfTheSlot) {
-  const uint64_t quorum_reads = history_.shard(kHolder).facts().reads;
+  const uint64_t quorum_reads = history_.shard(kHolder).stats().reads;
   history_.add_writer(kCoordinator);
   history_.run_for(kSecond);
   const std::string before = run(kHolder, {"INFO", "stats"});
@@ -65,8 +65,8 @@ TEST_F(ReadLeases, SurviveWritesToOtherKeysOfTheSlot) {
   };
   EXPECT_EQ(run(kHolder, {"GET", key("other")}), "$-1\r\n");
   EXPECT_EQ(forwarded(run(kHolder, {"INFO", "stats"})), forwarded(before));
-  EXPECT_EQ(history_.shard(kHolder).facts().reads, quorum_reads);
-  EXPECT_EQ(history_.shard(kCoordinator).facts().read_lease_revocations, 0U);
+  EXPECT_EQ(history_.shard(kHolder).stats().reads, quorum_reads);
+  EXPECT_EQ(history_.shard(kCoordinator).stats().read_lease_revocations, 0U);
 }
 
 TEST_F(ReadLeases, DelayWritesOnceWhenAHolderIsPaused) {

@@ -78,7 +78,7 @@ void SimNetwork::stop_listening(NodeId node) {
   std::erase_if(strangers_, [&](const auto& of) { return of.second.to == node; });
 }
 
-// As the server's PeerDoor.
+// As the server's PeerAcceptor.
 void SimNetwork::await_hello(SimLoop& loop, SimLink& link, uint64_t stranger) {
   link.look(Side::second, [this, &loop, stranger](std::string_view bytes) {
     const cluster::LaneRequest request = cluster::peek_lane(bytes);

@@ -107,7 +107,7 @@ runtime::Status SimNode::start(const Options& options, JournalObserver::OnChange
     tear_down();
     return opened;
   }
-  observer_.begin_life(identity_.starts, options.shards, std::move(on_change));
+  observer_.begin_incarnation(identity_.starts, options.shards, std::move(on_change));
   for (Shard& shard : shards_) shard.store->start_background();
   return {};
 }
@@ -154,9 +154,9 @@ runtime::Status SimNode::open_identity() {
   if (!found && *store_id) return runtime::fail("the rows are there, the identity is not");
   identity_ = found ? std::move(**loaded) : cluster::NodeIdentity::make(*random_);
   if (found && network_ != nullptr) {
-    identity_.begin_member_life(*random_);
+    identity_.begin_member_incarnation(*random_);
   } else {
-    identity_.begin_life(!found || *store_id == identity_.store_id);
+    identity_.begin_incarnation(!found || *store_id == identity_.store_id);
   }
   if (auto saved = cluster::save_identity(disk_, path, identity_); !saved) return saved;
   if (*store_id == identity_.store_id) return {};
@@ -234,7 +234,7 @@ void SimNode::join_network(Shard& shard, unsigned index, const Options& options)
     cluster->accept(lane, std::move(stream));
   };
   if (!options.tls) return network_->listen_to_peers(*shard.loop, kPeerPort, accept);
-  shard.tls_door = std::make_unique<TlsDoor>(*shard.loop, accept);
+  shard.tls_door = std::make_unique<TlsAcceptor>(*shard.loop, accept);
   network_->listen(*shard.loop, kPeerPort,
                    [door = shard.tls_door.get()](auto stream) { door->take(std::move(stream)); });
 }

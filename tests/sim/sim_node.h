@@ -63,7 +63,7 @@ class SimNode : private coordinator::ActorDirectory {
     std::unique_ptr<coordinator::ShardCoordinator> coordinator;
     std::unique_ptr<runtime::Connector> connector;      // in a network …
     std::unique_ptr<runtime::Connector> tls_connector;  // … with TLS
-    std::unique_ptr<TlsDoor> tls_door;
+    std::unique_ptr<TlsAcceptor> tls_door;
     std::unique_ptr<coordinator::ShardCluster> cluster;  // … only
     std::unique_ptr<redis::ShardEngine> engine;
   };

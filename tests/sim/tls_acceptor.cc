@@ -78,9 +78,10 @@ std::unique_ptr<runtime::Connector> connector_over_tls(runtime::Connector& plain
   return std::make_unique<runtime::TlsConnector>(plain, loop, [] { return node_context(); }, false);
 }
 
-class TlsDoor::Guest final : public StreamHandler {
+class TlsAcceptor::Guest final : public StreamHandler {
  public:
-  Guest(TlsDoor& door, std::unique_ptr<Stream> stream) : door_(door), stream_(std::move(stream)) {
+  Guest(TlsAcceptor& door, std::unique_ptr<Stream> stream)
+      : acceptor_(door), stream_(std::move(stream)) {
     stream_->start(*this);
   }
 
@@ -91,26 +92,26 @@ class TlsDoor::Guest final : public StreamHandler {
     if (request.state == cluster::LaneRequest::State::incomplete) return;
     lane_ = request.lane;
     stream_->pause_reading();
-    soon_ = door_.loop_.start_timer(0, 0, [this] {
+    soon_ = acceptor_.loop_.start_timer(0, 0, [this] {
       const auto timer = std::move(soon_);
-      door_.let_in(*this);
+      acceptor_.let_in(*this);
     });
   }
   void on_drained() override {}
   void on_closed() override {
-    soon_ = door_.loop_.start_timer(0, 0, [this] {
+    soon_ = acceptor_.loop_.start_timer(0, 0, [this] {
       const auto timer = std::move(soon_);
-      std::erase_if(door_.guests_, [this](const auto& guest) { return guest.get() == this; });
+      std::erase_if(acceptor_.guests_, [this](const auto& guest) { return guest.get() == this; });
     });
   }
 
   std::unique_ptr<Stream> take() {
-    return std::make_unique<ReadStream>(std::move(stream_), std::move(read_), door_.loop_);
+    return std::make_unique<ReadStream>(std::move(stream_), std::move(read_), acceptor_.loop_);
   }
   cluster::PeerLane lane() const { return lane_; }
 
  private:
-  TlsDoor& door_;
+  TlsAcceptor& acceptor_;
   std::unique_ptr<Stream> stream_;
   std::array<char, 4096> buffer_{};
   std::string read_;
@@ -118,17 +119,17 @@ class TlsDoor::Guest final : public StreamHandler {
   std::unique_ptr<runtime::Timer> soon_;
 };
 
-TlsDoor::TlsDoor(runtime::Loop& loop, Accept on_accept)
+TlsAcceptor::TlsAcceptor(runtime::Loop& loop, Accept on_accept)
     : loop_(loop), on_accept_(std::move(on_accept)) {}
-TlsDoor::~TlsDoor() = default;
+TlsAcceptor::~TlsAcceptor() = default;
 
-void TlsDoor::take(std::unique_ptr<Stream> stream) {
+void TlsAcceptor::take(std::unique_ptr<Stream> stream) {
   auto session = runtime::make_tls_session(node_context(), runtime::TlsSide::accepts);
   auto over_tls = runtime::make_tls_stream(std::move(stream), std::move(session), loop_);
   guests_.push_back(std::make_unique<Guest>(*this, std::move(over_tls)));
 }
 
-void TlsDoor::let_in(Guest& guest) {
+void TlsAcceptor::let_in(Guest& guest) {
   const auto at = std::ranges::find(guests_, &guest, [](const auto& of) { return of.get(); });
   const std::unique_ptr<Guest> leaving = std::move(*at);
   guests_.erase(at);

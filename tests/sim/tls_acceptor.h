@@ -21,14 +21,14 @@ std::unique_ptr<runtime::Connector> connector_over_tls(runtime::Connector& plain
                                                        runtime::Loop& loop);
 
 // The accepting side: finds out which lane a connection is of.
-class TlsDoor {
+class TlsAcceptor {
  public:
   using Accept = std::function<void(cluster::PeerLane lane, std::unique_ptr<runtime::Stream>)>;
 
-  TlsDoor(runtime::Loop& loop, Accept on_accept);
-  ~TlsDoor();
-  TlsDoor(const TlsDoor&) = delete;
-  TlsDoor& operator=(const TlsDoor&) = delete;
+  TlsAcceptor(runtime::Loop& loop, Accept on_accept);
+  ~TlsAcceptor();
+  TlsAcceptor(const TlsAcceptor&) = delete;
+  TlsAcceptor& operator=(const TlsAcceptor&) = delete;
 
   void take(std::unique_ptr<runtime::Stream> stream);
 

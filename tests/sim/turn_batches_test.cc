@@ -48,9 +48,9 @@ class SharedRuns : public testing::TestWithParam<unsigned> {
   }
 
   void lock(const std::string& key, bool locked) {
-    const uint64_t id = coordinator::SlotGates::id_of(cluster_.node(0).key(key));
-    shard(0).loop->post([&gates = shard(0).coordinator->gates(), id, locked] {
-      locked ? gates.keep({id}) : gates.let_go({id});
+    const uint64_t id = coordinator::SlotLockTable::id_of(cluster_.node(0).key(key));
+    shard(0).loop->post([&lock_table = shard(0).coordinator->lock_table(), id, locked] {
+      locked ? lock_table.keep({id}) : lock_table.let_go({id});
     });
     cluster_.world().run_for(100 * kMs);
   }
@@ -129,7 +129,7 @@ TEST_P(SharedRuns, AMalformedMessageRunsNothingAndHarmsNoOther) {
   sender.loop->post([&, to = view.member(view.self()).id] {
     for (size_t i = 0; i < messages.size(); ++i) {
       sender.cluster->calls().call(to, redis::kRequestService, messages[i], kSecond,
-                                   [&responses, i](cluster::PeerCalls::Answer answer) {
+                                   [&responses, i](cluster::PeerCalls::Response answer) {
                                      if (answer) responses[i] = answer->substr(1);
                                    });
     }

@@ -127,7 +127,7 @@ TEST(WaitQuestions, AreReadWithSuspicion) {
     EXPECT_FALSE(CopyWaits::decode(bytes.substr(0, size)));
   }
   EXPECT_FALSE(CopyWaits::decode(bytes + "x"));
-  question.timeout_us = CopyWaits::kQuestionUs + 1;
+  question.timeout_us = CopyWaits::kRequestTimeoutUs + 1;
   EXPECT_FALSE(CopyWaits::decode(CopyWaits::encode(question))) << "it would wait too long";
 }
 

@@ -36,9 +36,9 @@ struct NodeIdentity {
 
   // Begins a new life. `store_known`: the row store is the one of this identity. Returns whether
   // the epoch is a new one.
-  bool begin_life(bool store_known);
+  bool begin_incarnation(bool store_known);
   // The same for a member of a cluster, under a random epoch that this identity never had.
-  void begin_member_life(runtime::Random& random);
+  void begin_member_incarnation(runtime::Random& random);
   object::Actor actor() const { return {node, epoch}; }
 
   std::string encode() const;

@@ -2,7 +2,7 @@
 //
 // call() sends a question to a service of another node and calls back exactly once: with the
 // answer, or with what became of it. What matters to callers that must not do a thing twice is kept
-// apart: `not_sent` says that the other node never saw the question, `no_answer` that it may have
+// apart: `not_sent` says that the other node never saw the question, `no_response` that it may have
 // (its connection ended, the deadline passed, or it does not seem well any more). A service answers
 // when it can, from a later turn if it likes; an answer that comes after the caller gave up is
 // dropped. Questions to one node arrive in the order in which they were asked as long as its
@@ -32,7 +32,7 @@ namespace quorate::cluster {
 
 enum class CallFailure : uint8_t {
   not_sent,         // the node cannot be reached, or does not keep up
-  no_answer,        // it may have seen the question
+  no_response,      // it may have seen the question
   unknown_service,  // it has seen it and has done nothing
 };
 
@@ -55,15 +55,15 @@ class PeerDirectory {
 // How long a question waits, and as long again as its bytes take at kSlowestBytesPerUs. While large
 // messages of the node that was asked keep coming, the answer may be one of them or stand behind
 // them: then as long again as the largest message takes, at most.
-struct Patience {
+struct CallTimeout {
   static constexpr uint64_t kSlowestBytesPerUs = 16;
   static uint64_t travel_us(size_t bytes) { return bytes / kSlowestBytesPerUs; }
 
   // NOLINTNEXTLINE(google-explicit-constructor): a time is what most have to say.
-  Patience(uint64_t of_us) : timeout_us(of_us) {}
+  CallTimeout(uint64_t of_us) : timeout_us(of_us) {}
   // Also no longer than until give_up_on(): for questions that another node can answer instead.
-  static Patience while_healthy(uint64_t timeout_us) {
-    Patience patience(timeout_us);
+  static CallTimeout while_healthy(uint64_t timeout_us) {
+    CallTimeout patience(timeout_us);
     patience.ends_with_health = true;
     return patience;
   }
@@ -77,7 +77,7 @@ class PeerCalls final : private PeerLinksOwner {
   static constexpr uint64_t kSilenceUs = 400'000;
   // Large messages of a node that has sent nothing of them for so long do not keep coming.
   static constexpr uint64_t kDeliveryPauseUs = 1'000'000;
-  static constexpr uint64_t kFarewellUs = 500'000;
+  static constexpr uint64_t kDrainUs = 500'000;
   // A node that answers another one, but not this one for so long, is asked through that.
   static constexpr uint64_t kDetourUs = 1'000'000;
 
@@ -109,8 +109,8 @@ class PeerCalls final : private PeerLinksOwner {
   // `body` is valid until this returns.
   using Service =
       std::function<void(const object::NodeId& from, std::string_view body, Reply reply)>;
-  using Answer = std::expected<std::string_view, CallFailure>;
-  using Done = std::move_only_function<void(Answer)>;
+  using Response = std::expected<std::string_view, CallFailure>;
+  using Done = std::move_only_function<void(Response)>;
 
   // REQUIRES: the parts outlive it.
   PeerCalls(Parts parts, PeerLinksSettings settings);
@@ -121,13 +121,14 @@ class PeerCalls final : private PeerLinksOwner {
   // Before the first question can arrive. REQUIRES: it is not served yet.
   void serve(uint8_t service, Service handler);
   // `done` may be called before this returns, with not_sent.
-  void call(const object::NodeId& to, uint8_t service, std::string_view body, Patience patience,
+  void call(const object::NodeId& to, uint8_t service, std::string_view body, CallTimeout patience,
             Done done);
-  // The node has stopped being healthy: questions that wait for it only while it is have no_answer.
+  // The node has stopped being healthy: questions that wait for it only while it is have
+  // no_response.
   void give_up_on(const object::NodeId& node);
   // This node will stop: the others are asked to ask it nothing more. `heard` is called once, when
-  // all they have asked before has come, or they have said nothing for kFarewellUs.
-  void take_leave(std::function<void()> heard);
+  // all they have asked before has come, or they have said nothing for kDrainUs.
+  void drain(std::function<void()> heard);
   // At the end of each turn: one write for each node.
   void flush() { links_.flush(); }
 
@@ -137,7 +138,7 @@ class PeerCalls final : private PeerLinksOwner {
 
  private:
   enum Type : uint8_t { question = 1, answered = 2, unknown = 3 };
-  static constexpr uint8_t kFarewellService = 0;
+  static constexpr uint8_t kDrainService = 0;
   // A question for another node, there in the name of the asking one, and to see whether it is
   // answered.
   static constexpr uint8_t kRelayService = 253, kRelayedService = 254, kNoService = 255;
@@ -161,10 +162,10 @@ class PeerCalls final : private PeerLinksOwner {
   void on_unheard(const object::NodeId& node) override;
 
   void ask(const object::NodeId& to, const object::NodeId& about, uint8_t service,
-           std::string_view body, Patience patience, Done done);
+           std::string_view body, CallTimeout patience, Done done);
   std::optional<object::NodeId> way_around(const object::NodeId& node);
   void relay(const object::NodeId& way, const object::NodeId& to, uint8_t service,
-             std::string_view body, Patience patience, Done done);
+             std::string_view body, CallTimeout patience, Done done);
   void serve_relays();
   void look_for_detour(const object::NodeId& node);
   void take_detour(const object::NodeId& node);
@@ -176,7 +177,7 @@ class PeerCalls final : private PeerLinksOwner {
   // `service`: the byte of a question, nothing of others.
   bool send(const object::NodeId& to, Type type, uint64_t id, std::string_view service,
             std::string_view body);
-  void finish(uint64_t id, Answer result);
+  void finish(uint64_t id, Response result);
   void give_up_late_ones();
   void watch(uint64_t deadline_us);
   void watch_silence();

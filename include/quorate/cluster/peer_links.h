@@ -117,13 +117,13 @@ class PeerLinks final : private PeerLinkOwner {
   void shut();
   size_t links() const { return links_.size(); }
   // Of each connection whose handshake is done.
-  struct LinkFacts {
+  struct LinkStats {
     object::NodeId node{};
     bool outgoing = false;
     uint64_t since_us = 0;  // by the loop's monotonic clock
     size_t queued_bytes = 0;
   };
-  std::vector<LinkFacts> established() const;
+  std::vector<LinkStats> established() const;
 
  private:
   // The way to one node: none, being made, or made.

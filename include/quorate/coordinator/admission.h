@@ -72,7 +72,7 @@ class Admission {
   // before all that follows.
   void set_view(std::shared_ptr<const cluster::ClusterView> view) { view_ = std::move(view); }
   // Calls `task`, at once or later, when the replicas of the slot have room for more changes.
-  void when_room(uint16_t slot, runtime::Task task);
+  void when_send_window_opens(uint16_t slot, runtime::Task task);
   // Changes that wait for room go on, as far as there is some.
   void let_waiters_in();
   // The node will stop: everything is refused from now on.

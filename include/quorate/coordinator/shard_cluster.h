@@ -74,12 +74,12 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   // A connection of a lane of this shard was accepted.
   void accept(cluster::PeerLane lane, std::unique_ptr<runtime::Stream> stream);
   // The node will stop: it takes nothing on any more. What is under way goes on. `heard` is called
-  // when nothing more comes from other nodes (PeerCalls::take_leave).
+  // when nothing more comes from other nodes (PeerCalls::drain).
   void leave(std::function<void()> heard) {
     admission_.close();
     leases_.give_up();
     replica_reads_.set_enabled(false);
-    calls_.take_leave(std::move(heard));
+    calls_.drain(std::move(heard));
   }
   // Nothing comes from others any more.
   void part();
@@ -102,7 +102,7 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   // Whether a read of the key should be tried at this node, if it is a replica, before the
   // coordinator. Without a read lease only strings are worth comparing with a quorum.
   bool prefers_replica(const object::Key& key, bool reads_string, QuorumChoice own) const;
-  bool seems_well(const object::NodeId& node) const {
+  bool seems_healthy(const object::NodeId& node) const {
     const cluster::ClusterView::Place place = view_->find(node);
     return place != cluster::ClusterView::kNobody && view_->member(place).healthy();
   }
@@ -140,7 +140,7 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   const SettledSlots& settled() const { return settled_; }
   const SlotTransfer& transfer() const { return transfer_; }
   // REQUIRES: a view has come.
-  ClusterFacts facts() const;
+  ClusterStats stats() const;
 
  private:
   // The service of PeerCalls by which a node says that it has changed its mind about the health of
@@ -213,13 +213,13 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   void tell_liveness();
   bool recovers_transactions();
   // Other nodes.
-  std::vector<object::NodeId> well_among(
+  std::vector<object::NodeId> healthy_among(
       std::span<const cluster::ClusterView::Place> holders) const;
   // Drops a slot with damaged rows and brings it from another replica.
   void renew(uint16_t slot);
   bool loses_slots(const cluster::ClusterView& before) const;
   void tell(const object::NodeId& node);
-  void ask_for_leases(const object::NodeId& replica, const SlotPromises::LeaseQuestion& question,
+  void ask_for_leases(const object::NodeId& replica, const SlotPromises::LeaseRequest& question,
                       SlotLeases::Refused done);
   SettledSlots::Parts settling(runtime::Loop& loop);
   // Of those whose health has changed since the view before this one.

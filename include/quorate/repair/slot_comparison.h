@@ -45,7 +45,7 @@ class SlotComparison {
   // Since the start.
   const Report& total() const { return total_; }
   // Of comparisons of several slots, which an operator has asked for.
-  runtime::ProgressFacts progress() const { return progress_.facts(); }
+  runtime::ProgressStats progress() const { return progress_.stats(); }
 
  private:
   // What a slot shows.

@@ -36,7 +36,7 @@ struct SlotClock {
 // Which side the question is about. What the asked one does not lack has outlived any power cut
 // there.
 enum class Lacking : uint8_t { asker, asked };
-struct CompareQuestion {
+struct CompareRequest {
   Lacking who = Lacking::asker;
   std::vector<object::Actor> actors;
   std::vector<SlotClock> slots;  // ascending; clocks in indices
@@ -44,7 +44,7 @@ struct CompareQuestion {
 // `slots`: clocks in handles of `table`.
 std::string encode_compare(const std::vector<SlotClock>& slots, const object::ActorTable& table,
                            Lacking who = Lacking::asker);
-std::optional<CompareQuestion> decode_compare(std::string_view body);
+std::optional<CompareRequest> decode_compare(std::string_view body);
 
 // `nothing`: the one asked lacks something, but has no key of the slot at all.
 enum class Compared : uint8_t { covered = 0, more = 1, nothing = 2 };
@@ -76,7 +76,7 @@ enum class Wanted : uint8_t {
   named,    // the states of the keys in `names`
 };
 
-struct FetchQuestion {
+struct FetchRequest {
   uint16_t slot = 0;
   uint64_t walk = 0;  // of the answer to the first; 0: this is the first
   Cursor from;        // where to go on
@@ -88,10 +88,10 @@ struct FetchQuestion {
   std::vector<KeyName> names;
 };
 // `question.clock` in handles of `table`; `question.actors` is not looked at.
-std::string encode_fetch(const FetchQuestion& question, const object::ActorTable& table);
-std::optional<FetchQuestion> decode_fetch(std::string_view body);
+std::string encode_fetch(const FetchRequest& question, const object::ActorTable& table);
+std::optional<FetchRequest> decode_fetch(std::string_view body);
 
-struct FetchAnswer {
+struct FetchResponse {
   uint64_t walk = 0;     // 0: it is not known here any more, begin again
   bool last = false;     // nothing comes behind this page
   bool damaged = false;  // it lacks keys whose rows cannot be read
@@ -102,9 +102,9 @@ struct FetchAnswer {
   std::vector<uint64_t> digests;
   std::string_view changes;  // a batch
 };
-std::string encode_page(const FetchAnswer& answer, const object::ActorTable& table);
+std::string encode_page(const FetchResponse& answer, const object::ActorTable& table);
 // `changes` views `body`.
-std::optional<FetchAnswer> decode_page(std::string_view body);
+std::optional<FetchResponse> decode_page(std::string_view body);
 
 // A batch of encoded fetch requests, or of the pages for them in the same order. An empty page
 // means that the response had no room for it; the first is never empty. The parts view `body`.

@@ -74,13 +74,13 @@ class SlotPuller final : private storage::MergeListener {
 
   void compare(const object::NodeId& id, Peer& with);
   void compared(const object::NodeId& with, const std::vector<PullRef>& pulls,
-                cluster::PeerCalls::Answer answer);
+                cluster::PeerCalls::Response answer);
   void queue_fetch(const PullRef& pull);
   void start_fetches();
   void release_slot(uint16_t slot);
   uint64_t rank_of(uint16_t slot) const;
   void fetch(const PullRef& pull);
-  void fetched(const PullRef& pull, cluster::PeerCalls::Answer answer);
+  void fetched(const PullRef& pull, cluster::PeerCalls::Response answer);
   void intern_covered(const PullRef& pull);
   void begin_walk(const PullRef& pull);
   void end_walk(Pull& pull);
@@ -89,7 +89,7 @@ class SlotPuller final : private storage::MergeListener {
   void pull_announced(const PullRef& pull, std::vector<KeyName> keys);
   void not_applied(const PullRef& pull, const char* why);
   void applied(const PullRef& pull);
-  FetchAnswer take_page(Pull& pull);
+  FetchResponse take_page(Pull& pull);
   void conclude(const PullRef& pull);
   void remove_stale_keys(const PullRef& pull);
   void adopt_clock(const PullRef& pull);

@@ -12,7 +12,7 @@
 
 namespace quorate::runtime {
 
-struct ProgressFacts {
+struct ProgressStats {
   bool running = false;
   uint64_t done = 0, all = 0;  // all is 0 if it is not known
   uint64_t elapsed_ms = 0;
@@ -22,7 +22,7 @@ struct ProgressFacts {
   // "120 of 4096 slots, about 12 s left"
   std::string text(std::string_view unit) const;
   // Adds another shard's part of the same work.
-  void add(const ProgressFacts& other);
+  void add(const ProgressStats& other);
 };
 
 class Progress {
@@ -35,13 +35,13 @@ class Progress {
   void expect(uint64_t more);
   // If that was all the work stops running. Its counts stay, for the sum of all shards.
   void advance(uint64_t done);
-  void end() { facts_ = {}; }
-  ProgressFacts facts() const;
+  void end() { stats_ = {}; }
+  ProgressStats stats() const;
 
  private:
   const Clock& clock_;
   const std::string_view work_, unit_;
-  ProgressFacts facts_;
+  ProgressStats stats_;
   uint64_t began_us_ = 0, logged_us_ = 0;
 };
 

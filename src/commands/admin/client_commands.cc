@@ -108,7 +108,7 @@ ClientLines lines_of(ShardEngine& engine, std::optional<ClientType> type) {
   ClientLines lines;
   const uint64_t now_ms = engine.loop().clock().wall_ms();
   for (const auto& [id, session] : engine.sessions()) {
-    if (session->client().is_insider) continue;
+    if (session->client().is_internal) continue;
     const bool wanted = !type || *type == type_of(session->client());
     if (wanted) lines.emplace_back(id, line_of(engine, *session, now_ms));
   }
@@ -227,7 +227,7 @@ std::optional<std::string> add_filter(const AclUsers& users, Victims& victims,
 int64_t kill_clients(ShardEngine& engine, const Victims& victims, uint64_t caller) {
   std::vector<std::shared_ptr<Session>> found;
   for (const auto& [id, session] : engine.sessions()) {
-    if (session->client().is_insider) continue;
+    if (session->client().is_internal) continue;
     if (victims.has(session->client(), caller)) found.push_back(session);
   }
   for (const auto& session : found) {

@@ -165,7 +165,7 @@ void cluster_help_command(CommandContext& context) {
 }
 
 void cluster_myid_command(CommandContext& context) {
-  context.reply.bulk(context.engine.control().facts().node_id);
+  context.reply.bulk(context.engine.control().info().node_id);
 }
 
 void cluster_slots_command(CommandContext& context) {
@@ -193,9 +193,9 @@ void cluster_info_command(CommandContext& context) {
 void cluster_links_command(CommandContext& context) {
   ask_control(
       context, [](ServerControl& control) { return control.cluster().links(); },
-      [](ReplyWriter& reply, const std::vector<ClusterLinkFacts>& links) {
+      [](ReplyWriter& reply, const std::vector<ClusterLinkStats>& links) {
         reply.array(links.size());
-        for (const ClusterLinkFacts& link : links) {
+        for (const ClusterLinkStats& link : links) {
           reply.map(6);
           reply.bulk("direction");
           reply.bulk(link.outgoing ? "to" : "from");

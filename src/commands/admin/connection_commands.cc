@@ -68,7 +68,7 @@ bool parse_hello(CommandContext& context, HelloOptions& options) {
 
 std::string_view mode_for(const CommandContext& context) {
   if (context.engine.is_sentinel_for(*context.client)) return "sentinel";
-  return context.engine.control().facts().cluster_enabled ? "cluster" : "standalone";
+  return context.engine.control().info().cluster_enabled ? "cluster" : "standalone";
 }
 
 void reply_hello(CommandContext& context) {
@@ -79,7 +79,7 @@ void reply_hello(CommandContext& context) {
   reply.bulk("server");
   reply.bulk("redis");
   reply.bulk("version");
-  reply.bulk(context.engine.control().facts().redis_version);
+  reply.bulk(context.engine.control().info().redis_version);
   reply.bulk("proto");
   reply.integer(client.protocol);
   reply.bulk("id");

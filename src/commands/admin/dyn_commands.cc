@@ -120,11 +120,11 @@ struct Accounts {
 };
 
 // What this node keeps for members that are away, or have not taken it yet.
-std::string hints_of(ShardEngine& engine, const coordinator::ClusterFacts& facts,
+std::string hints_of(ShardEngine& engine, const coordinator::ClusterStats& stats,
                      unsigned protocol) {
-  using Peer = coordinator::ClusterFacts::Peer;
+  using Peer = coordinator::ClusterStats::Peer;
   std::vector<Peer> waited_for;
-  std::ranges::copy_if(facts.peers, std::back_inserter(waited_for), [](const Peer& peer) {
+  std::ranges::copy_if(stats.peers, std::back_inserter(waited_for), [](const Peer& peer) {
     return peer.hints != 0 || (!peer.healthy && peer.unacknowledged_bytes != 0);
   });
   OutputBuffer out;
@@ -144,10 +144,10 @@ std::string hints_of(ShardEngine& engine, const coordinator::ClusterFacts& facts
 }
 
 void dyn_hints_command(CommandContext& context) {
-  using Facts = coordinator::ClusterFacts;
+  using Facts = coordinator::ClusterStats;
   context.engine.on_every_shard<Facts>(
       [](ShardEngine& engine) {
-        return engine.clustered() ? engine.shard_cluster()->facts() : Facts();
+        return engine.clustered() ? engine.shard_cluster()->stats() : Facts();
       },
       [accounts = Accounts::begin(context), &engine = context.engine,
        protocol = context.request().protocol](const std::vector<Facts>& shards) {
@@ -160,13 +160,13 @@ void dyn_hints_command(CommandContext& context) {
 
 void dyn_progress_command(CommandContext& context) {
   const auto tell = [accounts = Accounts::begin(context),
-                     protocol = context.request().protocol](const NodeFacts& facts) {
-    const std::vector<LongWork> all = long_work(facts);
+                     protocol = context.request().protocol](const NodeStats& stats) {
+    const std::vector<LongWork> all = long_work(stats);
     OutputBuffer out;
     ReplyWriter reply(out, protocol);
     reply.map(3);
-    write_text(reply, "node", object::node_id_text(facts.view.self_id()));
-    write_text(reply, "readiness", facts.readiness);
+    write_text(reply, "node", object::node_id_text(stats.view.self_id()));
+    write_text(reply, "readiness", stats.readiness);
     reply.bulk("work");
     reply.array(all.size());
     for (const auto& [name, unit, progress] : all) {
@@ -182,7 +182,7 @@ void dyn_progress_command(CommandContext& context) {
     accounts->own = out.view();
     accounts->one_came();
   };
-  gather_node_facts(context.engine, KeysOf::node, tell);
+  gather_node_stats(context.engine, KeysOf::node, tell);
 }
 
 void dyn_repair_command(CommandContext& context) {

@@ -83,86 +83,86 @@ uint64_t sync_lag_ms(const storage::Journal& journal, uint64_t now_us) {
   return now_us > since_us ? (now_us - since_us) / 1000 : 0;
 }
 
-void count_all_keys(const storage::ShardStore& store, ShardFacts& facts) {
+void count_all_keys(const storage::ShardStore& store, ShardStats& stats) {
   const storage::Table& table = store.table();
   const storage::ShardStore::Shape& shape = store.shape();
   const auto databases = static_cast<uint16_t>(shape.databases);
   for (uint16_t db = 0; db < databases; ++db) {
-    facts.databases.push_back(count_and_sample(store, db, nullptr));
-    facts.cells.push_back(table.size(db));
+    stats.databases.push_back(count_and_sample(store, db, nullptr));
+    stats.cells.push_back(table.size(db));
   }
 }
 
-void count_client_buffers(const ShardEngine& engine, ShardFacts& facts) {
+void count_client_buffers(const ShardEngine& engine, ShardStats& stats) {
   std::set<std::pair<uint16_t, std::string_view>> watched;
   for (const auto& [id, session] : engine.sessions()) {
-    facts.input_bytes_max = std::max<uint64_t>(facts.input_bytes_max, session->input_bytes());
-    facts.output_bytes_max = std::max<uint64_t>(facts.output_bytes_max, session->output_bytes());
-    facts.client_bytes += session->memory_bytes();
-    facts.blocked_clients += session->waits() ? 1 : 0;
+    stats.input_bytes_max = std::max<uint64_t>(stats.input_bytes_max, session->input_bytes());
+    stats.output_bytes_max = std::max<uint64_t>(stats.output_bytes_max, session->output_bytes());
+    stats.client_bytes += session->memory_bytes();
+    stats.blocked_clients += session->waits() ? 1 : 0;
     const ClientState& client = session->client();
-    facts.pubsub_clients += client.topics != nullptr ? 1 : 0;
-    facts.watching_clients += client.watched.empty() ? 0 : 1;
+    stats.pubsub_clients += client.topics != nullptr ? 1 : 0;
+    stats.watching_clients += client.watched.empty() ? 0 : 1;
     for (const WatchedKey& key : client.watched) watched.emplace(key.db, key.name);
   }
-  facts.watched_keys = watched.size();
-  facts.blocked_clients += engine.held_clients();
+  stats.watched_keys = watched.size();
+  stats.blocked_clients += engine.held_clients();
 }
 
 }  // namespace
 
 uint64_t last_save_ms(const ServerControl& control) {
   const uint64_t saved_ms = control.dump().saved_ms;
-  return saved_ms != 0 ? saved_ms : control.facts().started_ms;
+  return saved_ms != 0 ? saved_ms : control.info().started_ms;
 }
 
-ShardFacts shard_facts(ShardEngine& engine) {
+ShardStats shard_stats(ShardEngine& engine) {
   storage::ShardStore& store = engine.store();
   const storage::Journal& journal = store.journal();
   const storage::Journal::Statistics written = journal.statistics();
-  ShardFacts facts;
-  facts.engine = engine.statistics();
-  facts.latencies = engine.times().latencies();
-  facts.store = store.statistics();
-  facts.compression = store.compression_statistics();
-  facts.map = engine.databases();
-  count_all_keys(store, facts);
-  count_client_buffers(engine, facts);
-  if (engine.clustered()) facts.cluster = engine.shard_cluster()->facts();
-  facts.siblings_seen = engine.coordinator().keys().siblings_seen();
-  facts.dirty_bytes = store.dirty_bytes();
-  facts.cold_keys = store.cold_rows();
-  facts.table_bytes = store.table().memory_bytes();
-  facts.journal_bytes = written.bytes;
-  facts.journal_segments = written.segments;
-  facts.journal_memory_bytes = written.memory_bytes;
-  facts.journal_syncs = written.syncs;
-  facts.journal_sync_lag_ms = sync_lag_ms(journal, engine.loop().clock().monotonic_us());
-  facts.checkpoint_running = store.checkpoint_running();
-  facts.checkpoint_failing = store.checkpoint_failing();
-  facts.lua_bytes = engine.scripts().memory_bytes();
-  facts.script_bytes = engine.scripts().text_bytes();
-  facts.scripts = engine.scripts().size();
-  facts.evicted_scripts = engine.scripts().evicted();
+  ShardStats stats;
+  stats.engine = engine.statistics();
+  stats.latencies = engine.times().latencies();
+  stats.store = store.statistics();
+  stats.compression = store.compression_statistics();
+  stats.map = engine.databases();
+  count_all_keys(store, stats);
+  count_client_buffers(engine, stats);
+  if (engine.clustered()) stats.cluster = engine.shard_cluster()->stats();
+  stats.siblings_seen = engine.coordinator().keys().siblings_seen();
+  stats.dirty_bytes = store.dirty_bytes();
+  stats.cold_keys = store.cold_rows();
+  stats.table_bytes = store.table().memory_bytes();
+  stats.journal_bytes = written.bytes;
+  stats.journal_segments = written.segments;
+  stats.journal_memory_bytes = written.memory_bytes;
+  stats.journal_syncs = written.syncs;
+  stats.journal_sync_lag_ms = sync_lag_ms(journal, engine.loop().clock().monotonic_us());
+  stats.checkpoint_running = store.checkpoint_running();
+  stats.checkpoint_failing = store.checkpoint_failing();
+  stats.lua_bytes = engine.scripts().memory_bytes();
+  stats.script_bytes = engine.scripts().text_bytes();
+  stats.scripts = engine.scripts().size();
+  stats.evicted_scripts = engine.scripts().evicted();
   for (const auto& [name, library] : engine.functions().all()) {
-    facts.library_bytes += library->code.size();
+    stats.library_bytes += library->code.size();
   }
-  facts.functions = engine.functions().functions();
-  facts.libraries = engine.functions().all().size();
-  facts.channels = engine.subscriptions().names(Topic::channel);
-  facts.patterns = engine.subscriptions().names(Topic::pattern);
-  facts.shard_channels = engine.subscriptions().names(Topic::shard_channel);
-  facts.tracking_clients = engine.tracking().clients();
-  facts.tracked_keys = engine.tracking().keys();
-  facts.tracked_readers = engine.tracking().readers();
-  facts.tracked_prefixes = engine.tracking().prefixes();
-  facts.writes_refused = !store.write_refusal().empty();
-  facts.following = engine.following();
-  if (engine.shard() == 0) facts.outgoing = engine.outgoing().facts();
-  return facts;
+  stats.functions = engine.functions().functions();
+  stats.libraries = engine.functions().all().size();
+  stats.channels = engine.subscriptions().names(Topic::channel);
+  stats.patterns = engine.subscriptions().names(Topic::pattern);
+  stats.shard_channels = engine.subscriptions().names(Topic::shard_channel);
+  stats.tracking_clients = engine.tracking().clients();
+  stats.tracked_keys = engine.tracking().keys();
+  stats.tracked_readers = engine.tracking().readers();
+  stats.tracked_prefixes = engine.tracking().prefixes();
+  stats.writes_refused = !store.write_refusal().empty();
+  stats.following = engine.following();
+  if (engine.shard() == 0) stats.outgoing = engine.outgoing().stats();
+  return stats;
 }
 
-void ShardFacts::add(const ShardFacts& other) {
+void ShardStats::add(const ShardStats& other) {
   add_statistics(engine, other.engine);
   for (const auto& [id, latency] : other.latencies) latencies[id].add(latency);
   add_statistics(store, other.store);
@@ -199,7 +199,7 @@ void ShardFacts::add(const ShardFacts& other) {
   checkpoint_running = checkpoint_running || other.checkpoint_running;
   checkpoint_failing = checkpoint_failing || other.checkpoint_failing;
   writes_refused = writes_refused || other.writes_refused;
-  if (other.following.link != FollowingFacts::Link::none) following = other.following;
+  if (other.following.link != MasterLinkStats::Link::none) following = other.following;
   if (!other.outgoing.replication_id.empty()) outgoing = other.outgoing;
 }
 
@@ -237,8 +237,8 @@ void reply_key_counts(CommandContext& context) {
 }
 
 // Replaces what this node has by what the cluster has, as far as it can be reached.
-void with_keys_of_cluster(ShardEngine& engine, ShardFacts shards,
-                          std::move_only_function<void(ShardFacts)> done) {
+void with_keys_of_cluster(ShardEngine& engine, ShardStats shards,
+                          std::move_only_function<void(ShardStats)> done) {
   Request request;  // its one argument is static
   request.spec = engine.commands().find("info");
   request.args = {&request.spec->name, 1};
@@ -262,12 +262,12 @@ void info_command(CommandContext& context) {
       context.client != nullptr && context.engine.is_sentinel_for(*context.client);
   std::vector<std::string> names(args.begin(), args.end());
   const KeysOf keys = asks_for_keyspace(names) ? KeysOf::cluster : KeysOf::node;
-  gather_node_facts(
+  gather_node_stats(
       context.engine, keys,
       [is_sentinel, names = std::move(names),
-       finish = std::make_shared<Finish>(context.defer())](NodeFacts facts) {
-        facts.for_sentinels = is_sentinel;
-        (*finish)([&](ReplyWriter& to) { to.verbatim("txt", info_text(facts, names)); });
+       finish = std::make_shared<Finish>(context.defer())](NodeStats stats) {
+        stats.for_sentinels = is_sentinel;
+        (*finish)([&](ReplyWriter& to) { to.verbatim("txt", info_text(stats, names)); });
       });
 }
 
@@ -291,31 +291,31 @@ constexpr CommandSpec kInfoCommands[] = {
 
 }  // namespace
 
-void gather_node_facts(ShardEngine& engine, KeysOf keys, std::function<void(NodeFacts)> done) {
-  auto finish = [&engine, done = std::move(done)](ShardFacts all) {
+void gather_node_stats(ShardEngine& engine, KeysOf keys, std::function<void(NodeStats)> done) {
+  auto finish = [&engine, done = std::move(done)](ShardStats all) {
     const ServerControl& control = engine.control();
-    done({control.facts(), control.memory(), control.cpu(), control.connections(),
-          control.loading(), control.dump(), std::move(all), engine.commands(), engine.settings(),
+    done({control.info(), control.memory(), control.cpu(), control.connections(), control.loading(),
+          control.dump(), std::move(all), engine.commands(), engine.settings(),
           engine.cluster().view(), readiness_of(engine), engine.loop().clock().wall_ms(),
           engine.is_cluster(), engine.loading()});
   };
-  engine.on_every_shard<ShardFacts>(
-      shard_facts, [&engine, keys, finish = std::move(finish)](std::vector<ShardFacts> shards) {
+  engine.on_every_shard<ShardStats>(
+      shard_stats, [&engine, keys, finish = std::move(finish)](std::vector<ShardStats> shards) {
         for (size_t i = 1; i < shards.size(); ++i) shards[0].add(shards[i]);
         if (!engine.clustered() || keys == KeysOf::node) return finish(std::move(shards[0]));
         with_keys_of_cluster(engine, std::move(shards[0]), finish);
       });
 }
 
-std::vector<LongWork> long_work(const NodeFacts& facts) {
-  const LoadingFacts& loading = facts.keys_loading;
-  const coordinator::ClusterFacts& cluster = facts.shards.cluster;
+std::vector<LongWork> long_work(const NodeStats& stats) {
+  const LoadingStats& loading = stats.keys_loading;
+  const coordinator::ClusterStats& cluster = stats.shards.cluster;
   std::vector<LongWork> all{
       {"loading",
        "bytes",
        {loading.began_ms != 0, loading.loaded_bytes, loading.all_bytes,
-        facts.now_ms - std::min(facts.now_ms, loading.began_ms)}},
-      {"following", "bytes", facts.shards.following.receiving},
+        stats.now_ms - std::min(stats.now_ms, loading.began_ms)}},
+      {"following", "bytes", stats.shards.following.receiving},
       {"moving", "slots", cluster.moving},
       {"catching_up", "slots", cluster.catching_up},
       {"repair", "slots", cluster.repair},

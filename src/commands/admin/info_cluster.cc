@@ -17,18 +17,18 @@ std::string percentiles(const coordinator::LatencyHistogram& of) {
 
 }  // namespace
 
-void write_cluster(const NodeFacts& facts, InfoSection& out) {
-  out.field("cluster_enabled", facts.is_cluster ? 1 : 0);
+void write_cluster(const NodeStats& stats, InfoSection& out) {
+  out.field("cluster_enabled", stats.is_cluster ? 1 : 0);
 }
 
-void write_quorum(const NodeFacts& facts, InfoSection& out) {
-  const coordinator::ClusterFacts& cluster = facts.shards.cluster;
+void write_quorum(const NodeStats& stats, InfoSection& out) {
+  const coordinator::ClusterStats& cluster = stats.shards.cluster;
   uint64_t without_quorum = 0;
   for (uint16_t slot = 0; slot < object::kSlots; ++slot) {
-    without_quorum += facts.view.healthy_replicas(slot) < facts.view.quorum().write ? 1 : 0;
+    without_quorum += stats.view.healthy_replicas(slot) < stats.view.quorum().write ? 1 : 0;
   }
-  out.field("members", facts.view.members().size());
-  out.field("members_healthy", facts.view.healthy_members());
+  out.field("members", stats.view.members().size());
+  out.field("members_healthy", stats.view.healthy_members());
   out.field("slots_without_quorum", without_quorum);
   out.field("coordinated_slots", cluster.coordinated_slots);
   out.field("settled_slots", cluster.settled_slots);
@@ -56,9 +56,9 @@ void write_quorum(const NodeFacts& facts, InfoSection& out) {
 
 // What is kept for members that cannot be reached, until they can: queues in memory, and keys for
 // which this node stands in.
-void write_hints(const NodeFacts& facts, InfoSection& out) {
+void write_hints(const NodeStats& stats, InfoSection& out) {
   uint64_t targets = 0, bytes = 0, oldest_us = 0, dropped = 0, keys = 0;
-  for (const auto& peer : facts.shards.cluster.peers) {
+  for (const auto& peer : stats.shards.cluster.peers) {
     if (peer.behind) ++dropped;
     keys += peer.hints;
     if (peer.healthy || peer.unacknowledged_bytes == 0) continue;
@@ -73,11 +73,11 @@ void write_hints(const NodeFacts& facts, InfoSection& out) {
   out.field("hints_dropped_targets", dropped);
 }
 
-void write_peers(const NodeFacts& facts, InfoSection& out) {
-  for (const auto& peer : facts.shards.cluster.peers) {
-    const auto place = facts.view.find(peer.id);
+void write_peers(const NodeStats& stats, InfoSection& out) {
+  for (const auto& peer : stats.shards.cluster.peers) {
+    const auto place = stats.view.find(peer.id);
     if (place == cluster::ClusterView::kNobody) continue;
-    const cluster::NodeAddress& address = facts.view.member(place).address;
+    const cluster::NodeAddress& address = stats.view.member(place).address;
     out.field("peer_" + object::node_id_text(peer.id),
               fmt::format("healthy={},behind={},unacknowledged_bytes={},lag_ms={},address={}:{}",
                           peer.healthy ? 1 : 0, peer.behind ? 1 : 0, peer.unacknowledged_bytes,

@@ -6,9 +6,9 @@
 
 namespace quorate::redis {
 
-void write_cluster(const NodeFacts& facts, InfoSection& out);
-void write_quorum(const NodeFacts& facts, InfoSection& out);
-void write_hints(const NodeFacts& facts, InfoSection& out);
-void write_peers(const NodeFacts& facts, InfoSection& out);
+void write_cluster(const NodeStats& stats, InfoSection& out);
+void write_quorum(const NodeStats& stats, InfoSection& out);
+void write_hints(const NodeStats& stats, InfoSection& out);
+void write_peers(const NodeStats& stats, InfoSection& out);
 
 }  // namespace quorate::redis

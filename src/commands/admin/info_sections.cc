@@ -22,17 +22,17 @@ std::string_view ok_or_err(bool ok) { return ok ? "ok" : "err"; }
 
 constexpr int kTimerHz = 10;  // Redis's by default: nothing here runs at such a rate
 
-void write_server(const NodeFacts& facts, InfoSection& out) {
-  const ServerFacts& server = facts.server;
+void write_server(const NodeStats& stats, InfoSection& out) {
+  const ServerInfo& server = stats.server;
   const uint64_t uptime_s =
-      facts.now_ms > server.started_ms ? (facts.now_ms - server.started_ms) / 1000 : 0;
+      stats.now_ms > server.started_ms ? (stats.now_ms - server.started_ms) / 1000 : 0;
   out.field("redis_version", server.redis_version);
   out.field("quorate_version", server.version);
   out.field("redis_git_sha1", "00000000");
   out.field("redis_git_dirty", 0);
   out.field("redis_build_id", server.build.empty() ? "0" : server.build);
   const std::string_view mode = server.cluster_enabled ? "cluster" : "standalone";
-  out.field("redis_mode", facts.for_sentinels ? "sentinel" : mode);
+  out.field("redis_mode", stats.for_sentinels ? "sentinel" : mode);
   out.field("os", "Linux");
   out.field("arch_bits", sizeof(void*) * 8);
   out.field("monotonic_clock", "POSIX clock_gettime");
@@ -44,61 +44,61 @@ void write_server(const NodeFacts& facts, InfoSection& out) {
   out.field("run_id", server.run_id);
   out.field("node_id", server.node_id);
   out.field("tcp_port", server.tcp_port);
-  out.field("server_time_usec", facts.now_ms * 1000);
+  out.field("server_time_usec", stats.now_ms * 1000);
   out.field("uptime_in_seconds", uptime_s);
   out.field("uptime_in_days", uptime_s / kSecondsPerDay);
   out.field("hz", kTimerHz);
   out.field("configured_hz", kTimerHz);
-  out.field("lru_clock", facts.now_ms / 1000 & 0xffffff);
+  out.field("lru_clock", stats.now_ms / 1000 & 0xffffff);
   out.field("threads", server.threads);
   out.field("executable", server.executable);
   out.field("config_file", server.config_file);
   out.field("io_threads_active", 0);
-  out.field("availability_zone", facts.settings.availability_zone);
+  out.field("availability_zone", stats.settings.availability_zone);
 }
 
-void write_clients(const NodeFacts& facts, InfoSection& out) {
-  out.field("connected_clients", facts.connections.connected);
+void write_clients(const NodeStats& stats, InfoSection& out) {
+  out.field("connected_clients", stats.connections.connected);
   out.field("cluster_connections", 0);
-  out.field("maxclients", facts.connections.limit);
-  out.field("client_recent_max_input_buffer", facts.shards.input_bytes_max);
-  out.field("client_recent_max_output_buffer", facts.shards.output_bytes_max);
-  out.field("blocked_clients", facts.shards.blocked_clients);
-  out.field("tracking_clients", facts.shards.tracking_clients);
-  out.field("pubsub_clients", facts.shards.pubsub_clients);
-  out.field("watching_clients", facts.shards.watching_clients);
-  out.field("total_watched_keys", facts.shards.watched_keys);
+  out.field("maxclients", stats.connections.limit);
+  out.field("client_recent_max_input_buffer", stats.shards.input_bytes_max);
+  out.field("client_recent_max_output_buffer", stats.shards.output_bytes_max);
+  out.field("blocked_clients", stats.shards.blocked_clients);
+  out.field("tracking_clients", stats.shards.tracking_clients);
+  out.field("pubsub_clients", stats.shards.pubsub_clients);
+  out.field("watching_clients", stats.shards.watching_clients);
+  out.field("total_watched_keys", stats.shards.watched_keys);
   constexpr std::array<std::string_view, 3> kNone{"clients_in_timeout_table", "total_blocking_keys",
                                                   "total_blocking_keys_on_nokey"};
   out.none(kNone);
 }
 
-void write_memory(const NodeFacts& facts, InfoSection& out) {
-  const MemoryFacts& memory = facts.memory;
+void write_memory(const NodeStats& stats, InfoSection& out) {
+  const MemoryStats& memory = stats.memory;
   const uint64_t used = memory.allocated;
-  const uint64_t dataset = std::min(facts.shards.table_bytes, used);
+  const uint64_t dataset = std::min(stats.shards.table_bytes, used);
   out.size("used_memory", used);
   out.size("used_memory_rss", memory.resident);
   out.size("used_memory_peak", memory.peak);
   out.ratio("used_memory_peak_perc", percent(used, memory.peak), "%");
   out.field("used_memory_overhead", used - dataset);
-  out.field("used_memory_startup", facts.server.startup_bytes);
+  out.field("used_memory_startup", stats.server.startup_bytes);
   out.field("used_memory_dataset", dataset);
   out.ratio("used_memory_dataset_perc", percent(dataset, used), "%");
   out.field("allocator_allocated", used);
   out.field("allocator_active", memory.active);
   out.field("allocator_resident", memory.mapped);
   out.size("total_system_memory", runtime::physical_memory());
-  out.size("used_memory_lua", facts.shards.lua_bytes);  // functions run there, too
-  out.field("used_memory_vm_eval", facts.shards.lua_bytes);
+  out.size("used_memory_lua", stats.shards.lua_bytes);  // functions run there, too
+  out.field("used_memory_vm_eval", stats.shards.lua_bytes);
   out.field("used_memory_vm_functions", 0);
-  out.size("used_memory_vm_total", facts.shards.lua_bytes);
-  out.size("used_memory_scripts", facts.shards.script_bytes);
-  out.field("used_memory_scripts_eval", facts.shards.script_bytes);
+  out.size("used_memory_vm_total", stats.shards.lua_bytes);
+  out.size("used_memory_scripts", stats.shards.script_bytes);
+  out.field("used_memory_scripts_eval", stats.shards.script_bytes);
   out.field("used_memory_functions", 0);
-  out.field("number_of_cached_scripts", facts.shards.scripts);
-  out.field("number_of_functions", facts.shards.functions);
-  out.field("number_of_libraries", facts.shards.libraries);
+  out.field("number_of_cached_scripts", stats.shards.scripts);
+  out.field("number_of_functions", stats.shards.functions);
+  out.field("number_of_libraries", stats.shards.libraries);
   out.size("maxmemory", memory.limit);
   out.field("maxmemory_policy", memory.policy);
   out.ratio("allocator_frag_ratio", quotient(memory.active, used));
@@ -110,19 +110,19 @@ void write_memory(const NodeFacts& facts, InfoSection& out) {
   out.ratio("mem_fragmentation_ratio", quotient(memory.resident, used));
   out.field("mem_fragmentation_bytes", over(memory.resident, used));
   out.field("mem_not_counted_for_evict", 0);
-  const uint64_t sent_bytes = facts.shards.outgoing.offset - facts.shards.outgoing.first_offset;
+  const uint64_t sent_bytes = stats.shards.outgoing.offset - stats.shards.outgoing.first_offset;
   out.field("mem_replication_backlog", sent_bytes);
   out.field("mem_total_replication_buffers", sent_bytes);
   out.field("mem_clients_slaves", 0);
-  out.field("mem_clients_normal", facts.shards.client_bytes);
+  out.field("mem_clients_normal", stats.shards.client_bytes);
   out.field("mem_cluster_links", 0);
-  out.field("mem_aof_buffer", facts.shards.journal_memory_bytes);
+  out.field("mem_aof_buffer", stats.shards.journal_memory_bytes);
   out.field("mem_allocator", "jemalloc");
   constexpr std::array<std::string_view, 3> kNotNeeded{
       "active_defrag_running", "lazyfree_pending_objects", "lazyfreed_objects"};
   out.none(kNotNeeded);
-  out.field("cold_keys", facts.shards.cold_keys);
-  const storage::CompressionStatistics& compression = facts.shards.compression;
+  out.field("cold_keys", stats.shards.cold_keys);
+  const storage::CompressionStatistics& compression = stats.shards.compression;
   out.field("compressed_values", compression.values);
   out.size("compression_saved_memory", compression.saved_bytes);
   out.field("compression_waiting_values", compression.waiting_values);
@@ -130,9 +130,9 @@ void write_memory(const NodeFacts& facts, InfoSection& out) {
   out.field("mem_compression_dictionaries", compression.dictionary_bytes);
 }
 
-void write_loading(const NodeFacts& facts, InfoSection& out) {
-  const LoadingFacts& loading = facts.keys_loading;
-  const int64_t elapsed_s = over(facts.now_ms, loading.began_ms) / 1000;
+void write_loading(const NodeStats& stats, InfoSection& out) {
+  const LoadingStats& loading = stats.keys_loading;
+  const int64_t elapsed_s = over(stats.now_ms, loading.began_ms) / 1000;
   const int64_t left = over(loading.all_bytes, loading.loaded_bytes);
   out.field("loading_start_time", loading.began_ms / 1000);
   out.field("loading_total_bytes", loading.all_bytes);
@@ -144,14 +144,14 @@ void write_loading(const NodeFacts& facts, InfoSection& out) {
 }
 
 // The journal is what Redis calls the AOF, a checkpoint a rewrite of it.
-void write_persistence(const NodeFacts& facts, InfoSection& out) {
-  const ShardFacts& shards = facts.shards;
+void write_persistence(const NodeStats& stats, InfoSection& out) {
+  const ShardStats& shards = stats.shards;
   const uint64_t completed = shards.store.checkpoints_completed;
   const auto seconds = [](uint64_t count, uint64_t last_ms) {
     return count == 0 ? -1 : static_cast<int64_t>(last_ms / 1000);
   };
-  const DumpFacts& dump = facts.dump;
-  out.field("loading", facts.loading ? 1 : 0);
+  const DumpStats& dump = stats.dump;
+  out.field("loading", stats.loading ? 1 : 0);
   constexpr std::array<std::string_view, 5> kNoFork{"async_loading", "current_cow_peak",
                                                     "current_cow_size", "current_cow_size_age",
                                                     "current_fork_perc"};
@@ -161,15 +161,15 @@ void write_persistence(const NodeFacts& facts, InfoSection& out) {
   out.field("rdb_changes_since_last_save", dump.changes);
   out.field("rdb_bgsave_in_progress", dump.began_ms != 0 ? 1 : 0);
   out.field("rdb_last_save_time",
-            (dump.saves == 0 ? facts.server.started_ms : dump.saved_ms) / 1000);
+            (dump.saves == 0 ? stats.server.started_ms : dump.saved_ms) / 1000);
   out.field("rdb_last_bgsave_status", ok_or_err(!dump.failed));
   out.field("rdb_last_bgsave_time_sec", seconds(dump.saves, dump.last_ms));
   out.field("rdb_current_bgsave_time_sec",
-            dump.began_ms == 0 ? -1 : over(facts.now_ms, dump.began_ms) / 1000);
+            dump.began_ms == 0 ? -1 : over(stats.now_ms, dump.began_ms) / 1000);
   out.field("rdb_saves", dump.saves);
   out.field("rdb_last_cow_size", 0);
   out.field("rdb_last_load_keys_expired", 0);
-  out.field("rdb_last_load_keys_loaded", facts.keys_loading.rdb_keys);
+  out.field("rdb_last_load_keys_loaded", stats.keys_loading.rdb_keys);
   out.field("aof_enabled", 1);
   out.field("aof_rewrite_in_progress", shards.checkpoint_running ? 1 : 0);
   out.field("aof_rewrite_scheduled", 0);
@@ -188,7 +188,7 @@ void write_persistence(const NodeFacts& facts, InfoSection& out) {
                                                        "aof_buffer_length", "aof_pending_bio_fsync",
                                                        "aof_delayed_fsync"};
   out.none(kNoRewrite);
-  if (facts.loading && facts.keys_loading.began_ms != 0) write_loading(facts, out);
+  if (stats.loading && stats.keys_loading.began_ms != 0) write_loading(stats, out);
   out.field("journal_bytes", shards.journal_bytes);
   out.field("journal_segments", shards.journal_segments);
   out.field("journal_syncs", shards.journal_syncs);
@@ -200,14 +200,14 @@ void write_persistence(const NodeFacts& facts, InfoSection& out) {
   out.field("checkpoint_last_us", shards.store.checkpoint_us_last);
   out.field("dirty_bytes", shards.dirty_bytes);
   out.field("damaged_rows", shards.store.damaged_rows);
-  out.field("recovered_keys", facts.server.recovered_keys);
-  out.field("recovery_ms", facts.server.recovery_ms);
+  out.field("recovered_keys", stats.server.recovered_keys);
+  out.field("recovery_ms", stats.server.recovery_ms);
 }
 
-void write_stats(const NodeFacts& facts, InfoSection& out) {
-  const EngineStatistics& engine = facts.shards.engine;
-  const storage::StoreStatistics& store = facts.shards.store;
-  out.field("total_connections_received", facts.connections.received);
+void write_stats(const NodeStats& stats, InfoSection& out) {
+  const EngineStatistics& engine = stats.shards.engine;
+  const storage::StoreStatistics& store = stats.shards.store;
+  out.field("total_connections_received", stats.connections.received);
   out.field("total_commands_processed", engine.commands);
   out.field("instantaneous_ops_per_sec", engine.commands_per_s);
   out.field("total_net_input_bytes", engine.input_bytes);
@@ -218,27 +218,27 @@ void write_stats(const NodeFacts& facts, InfoSection& out) {
   out.ratio("instantaneous_output_kbps", quotient(engine.output_bytes_per_s, 1024));
   out.ratio("instantaneous_input_repl_kbps", 0);
   out.ratio("instantaneous_output_repl_kbps", 0);
-  out.field("rejected_connections", facts.connections.rejected);
-  out.field("sync_full", facts.shards.outgoing.copies);
-  out.field("sync_partial_ok", facts.shards.outgoing.resumptions);
-  out.field("sync_partial_err", facts.shards.outgoing.refused_resumptions);
+  out.field("rejected_connections", stats.connections.rejected);
+  out.field("sync_full", stats.shards.outgoing.copies);
+  out.field("sync_partial_ok", stats.shards.outgoing.resumptions);
+  out.field("sync_partial_err", stats.shards.outgoing.refused_resumptions);
   out.field("expired_keys", store.expired_keys);
   out.ratio("expired_stale_perc", 0);
   out.field("expired_time_cap_reached_count", 0);
   out.field("evicted_keys", store.evicted_keys);
-  out.field("evicted_scripts", facts.shards.evicted_scripts);
+  out.field("evicted_scripts", stats.shards.evicted_scripts);
   out.field("evicted_clients", engine.evicted_clients);
   out.field("keyspace_hits", engine.keyspace_hits);
   out.field("keyspace_misses", engine.keyspace_misses);
-  out.field("pubsub_channels", facts.shards.channels);
-  out.field("pubsub_patterns", facts.shards.patterns);
-  out.field("pubsubshard_channels", facts.shards.shard_channels);
+  out.field("pubsub_channels", stats.shards.channels);
+  out.field("pubsub_patterns", stats.shards.patterns);
+  out.field("pubsubshard_channels", stats.shards.shard_channels);
   constexpr std::array<std::string_view, 4> kNone{
       "latest_fork_usec", "total_forks", "migrate_cached_sockets", "slave_expires_tracked_keys"};
   out.none(kNone);
-  out.field("tracking_total_keys", facts.shards.tracked_keys);
-  out.field("tracking_total_items", facts.shards.tracked_readers);
-  out.field("tracking_total_prefixes", facts.shards.tracked_prefixes);
+  out.field("tracking_total_keys", stats.shards.tracked_keys);
+  out.field("tracking_total_items", stats.shards.tracked_readers);
+  out.field("tracking_total_prefixes", stats.shards.tracked_prefixes);
   out.field("unexpected_error_replies", 0);
   out.field("total_error_replies", engine.error_replies);
   out.field("total_reads_processed", engine.reads);
@@ -269,21 +269,21 @@ void write_stats(const NodeFacts& facts, InfoSection& out) {
   out.field("loaded_keys", store.loaded_keys);
 }
 
-int64_t seconds_since(const NodeFacts& facts, uint64_t moment_ms) {
-  return moment_ms == 0 ? -1 : over(facts.now_ms, moment_ms) / 1000;
+int64_t seconds_since(const NodeStats& stats, uint64_t moment_ms) {
+  return moment_ms == 0 ? -1 : over(stats.now_ms, moment_ms) / 1000;
 }
 
 // Of the Redis that the cluster follows. What only the node knows that does so is 0 elsewhere.
-void write_master(const NodeFacts& facts, InfoSection& out) {
-  using Link = FollowingFacts::Link;
-  const FollowingFacts& following = facts.shards.following;
+void write_master(const NodeStats& stats, InfoSection& out) {
+  using Link = MasterLinkStats::Link;
+  const MasterLinkStats& following = stats.shards.following;
   const bool elsewhere = following.link == Link::none;
-  const bool up = following.is_link_up(facts.view.followed()->linked);
+  const bool up = following.is_link_up(stats.view.followed()->linked);
   const bool syncs = following.link == Link::syncing || following.link == Link::loading;
-  out.field("master_host", facts.view.followed()->host);
-  out.field("master_port", facts.view.followed()->port);
+  out.field("master_host", stats.view.followed()->host);
+  out.field("master_port", stats.view.followed()->port);
   out.field("master_link_status", up ? "up" : "down");
-  out.field("master_last_io_seconds_ago", up ? seconds_since(facts, following.heard_ms) : -1);
+  out.field("master_last_io_seconds_ago", up ? seconds_since(stats, following.heard_ms) : -1);
   out.field("master_sync_in_progress", syncs ? 1 : 0);
   out.field("slave_read_repl_offset", following.read_offset);
   out.field("slave_repl_offset", following.offset);
@@ -293,31 +293,31 @@ void write_master(const NodeFacts& facts, InfoSection& out) {
     out.field("master_sync_read_bytes", following.sync_bytes);
     out.field("master_sync_left_bytes", left);
     out.ratio("master_sync_perc", percent(following.sync_bytes, following.sync_bytes_all));
-    out.field("master_sync_last_io_seconds_ago", seconds_since(facts, following.heard_ms));
+    out.field("master_sync_last_io_seconds_ago", seconds_since(stats, following.heard_ms));
   }
   if (!up && !elsewhere) {
-    out.field("master_link_down_since_seconds", seconds_since(facts, following.down_since_ms));
+    out.field("master_link_down_since_seconds", seconds_since(stats, following.down_since_ms));
   }
   // A Sentinel promotes no replica of priority 0. The value in the stock redis.conf is no sign that
   // the operator wants a failover to move the clients to Quorate.
   constexpr int kStockPriority = 100;
-  const auto priority = facts.settings.replica_priority;
+  const auto priority = stats.settings.replica_priority;
   out.field("slave_priority", priority == kStockPriority ? 0 : priority);
-  out.field("slave_read_only", facts.settings.read_only_replica ? 1 : 0);
-  out.field("replica_announced", facts.settings.replica_announced ? 1 : 0);
-  out.field("master_refused_commands", facts.view.left_out().total());
-  out.field("master_is_cluster_shard", facts.view.followed()->is_shard ? 1 : 0);
+  out.field("slave_read_only", stats.settings.read_only_replica ? 1 : 0);
+  out.field("replica_announced", stats.settings.replica_announced ? 1 : 0);
+  out.field("master_refused_commands", stats.view.left_out().total());
+  out.field("master_is_cluster_shard", stats.view.followed()->is_shard ? 1 : 0);
 }
 
-std::string_view stage_text(OutgoingFacts::Reader::Stage stage) {
-  using Stage = OutgoingFacts::Reader::Stage;
+std::string_view stage_text(ReplicationStreamStats::Reader::Stage stage) {
+  using Stage = ReplicationStreamStats::Reader::Stage;
   return stage == Stage::waits ? "wait_bgsave" : stage == Stage::copies ? "send_bulk" : "online";
 }
 
-void write_readers(const OutgoingFacts& outgoing, InfoSection& out) {
+void write_readers(const ReplicationStreamStats& outgoing, InfoSection& out) {
   out.field("connected_slaves", outgoing.readers.size());
   for (size_t i = 0; i < outgoing.readers.size(); ++i) {
-    const OutgoingFacts::Reader& reader = outgoing.readers[i];
+    const ReplicationStreamStats::Reader& reader = outgoing.readers[i];
     out.field(fmt::format("slave{}", i),
               fmt::format("ip={},port={},state={},offset={},lag={}", reader.address, reader.port,
                           stage_text(reader.stage), reader.offset, reader.lag_s));
@@ -325,38 +325,38 @@ void write_readers(const OutgoingFacts& outgoing, InfoSection& out) {
 }
 
 // Of a node that both follows and is followed the stream that it sends.
-void write_replication(const NodeFacts& facts, InfoSection& out) {
-  const FollowingFacts& following = facts.shards.following;
-  const OutgoingFacts& outgoing = facts.shards.outgoing;
+void write_replication(const NodeStats& stats, InfoSection& out) {
+  const MasterLinkStats& following = stats.shards.following;
+  const ReplicationStreamStats& outgoing = stats.shards.outgoing;
   const bool sends = outgoing.running;
   const std::string& id = sends ? outgoing.replication_id : following.replication_id;
-  out.field("role", facts.view.followed() ? "slave" : "master");
-  if (facts.view.followed()) write_master(facts, out);
+  out.field("role", stats.view.followed() ? "slave" : "master");
+  if (stats.view.followed()) write_master(stats, out);
   write_readers(outgoing, out);
   out.field("master_failover_state", "no-failover");
-  out.field("master_replid", id.empty() ? facts.server.run_id : id);
+  out.field("master_replid", id.empty() ? stats.server.run_id : id);
   out.field("master_replid2", kNoReplicationId);
   out.field("master_repl_offset", sends ? outgoing.offset : following.offset);
   out.field("second_repl_offset", -1);
   out.field("repl_backlog_active", sends ? 1 : 0);
-  out.field("repl_backlog_size", facts.settings.replication_backlog_bytes);
+  out.field("repl_backlog_size", stats.settings.replication_backlog_bytes);
   out.field("repl_backlog_first_byte_offset", sends ? outgoing.first_offset + 1 : 0);
   out.field("repl_backlog_histlen", outgoing.offset - outgoing.first_offset);
-  out.field("left_out_commands", facts.view.left_out().commands);
-  out.field("left_out_keys", facts.view.left_out().keys);
+  out.field("left_out_commands", stats.view.left_out().commands);
+  out.field("left_out_keys", stats.view.left_out().keys);
 }
 
-void write_cpu(const NodeFacts& facts, InfoSection& out) {
-  out.seconds("used_cpu_sys", facts.cpu.system_s);
-  out.seconds("used_cpu_user", facts.cpu.user_s);
+void write_cpu(const NodeStats& stats, InfoSection& out) {
+  out.seconds("used_cpu_sys", stats.cpu.system_s);
+  out.seconds("used_cpu_user", stats.cpu.user_s);
   out.seconds("used_cpu_sys_children", 0);
   out.seconds("used_cpu_user_children", 0);
   // The thread that runs Redis's commands: here that is the work of all.
-  out.seconds("used_cpu_sys_main_thread", facts.cpu.system_s);
-  out.seconds("used_cpu_user_main_thread", facts.cpu.user_s);
+  out.seconds("used_cpu_sys_main_thread", stats.cpu.system_s);
+  out.seconds("used_cpu_user_main_thread", stats.cpu.user_s);
 }
 
-void write_modules(const NodeFacts& /*facts*/, InfoSection& /*out*/) {}
+void write_modules(const NodeStats& /*facts*/, InfoSection& /*out*/) {}
 
 template <class Write>
 void for_each_command(const CommandTable& commands, const Write& write) {
@@ -366,9 +366,9 @@ void for_each_command(const CommandTable& commands, const Write& write) {
   }
 }
 
-void write_command_stats(const NodeFacts& facts, InfoSection& out) {
-  const EngineStatistics& engine = facts.shards.engine;
-  for_each_command(facts.commands, [&](const CommandSpec& spec) {
+void write_command_stats(const NodeStats& stats, InfoSection& out) {
+  const EngineStatistics& engine = stats.shards.engine;
+  for_each_command(stats.commands, [&](const CommandSpec& spec) {
     const uint64_t calls = engine.calls[spec.id], us = engine.took_us[spec.id];
     const uint64_t rejected = engine.rejected[spec.id];
     const uint64_t failed = engine.failed[spec.id];
@@ -381,18 +381,18 @@ void write_command_stats(const NodeFacts& facts, InfoSection& out) {
   });
 }
 
-void write_error_stats(const NodeFacts& facts, InfoSection& out) {
-  for (const auto& [code, count] : facts.shards.engine.errors) {
+void write_error_stats(const NodeStats& stats, InfoSection& out) {
+  for (const auto& [code, count] : stats.shards.engine.errors) {
     out.field("errorstat_" + code, fmt::format("count={}", count));
   }
 }
 
-void write_latency_stats(const NodeFacts& facts, InfoSection& out) {
-  for_each_command(facts.commands, [&](const CommandSpec& spec) {
-    const auto latency = facts.shards.latencies.find(spec.id);
-    if (latency == facts.shards.latencies.end()) return;
+void write_latency_stats(const NodeStats& stats, InfoSection& out) {
+  for_each_command(stats.commands, [&](const CommandSpec& spec) {
+    const auto latency = stats.shards.latencies.find(spec.id);
+    if (latency == stats.shards.latencies.end()) return;
     std::string percentiles;
-    for (const double percent : facts.settings.latency_percentiles) {
+    for (const double percent : stats.settings.latency_percentiles) {
       const uint64_t us = latency->second.percentile_us(percent / 100);
       if (!percentiles.empty()) percentiles += ',';
       fmt::format_to(std::back_inserter(percentiles), "p{:g}={}.000", percent, us);
@@ -401,15 +401,15 @@ void write_latency_stats(const NodeFacts& facts, InfoSection& out) {
   });
 }
 
-void write_siblings(const NodeFacts& facts, InfoSection& out) {
-  out.field("siblings_seen", facts.shards.siblings_seen);
-  out.field("siblings_made", facts.shards.engine.siblings_made);
-  out.field("siblings_refused", facts.shards.engine.siblings_refused);
+void write_siblings(const NodeStats& stats, InfoSection& out) {
+  out.field("siblings_seen", stats.shards.siblings_seen);
+  out.field("siblings_made", stats.shards.engine.siblings_made);
+  out.field("siblings_refused", stats.shards.engine.siblings_refused);
 }
 
-void write_progress(const NodeFacts& facts, InfoSection& out) {
-  out.field("readiness", facts.readiness);
-  for (const auto& [name, unit, progress] : long_work(facts)) {
+void write_progress(const NodeStats& stats, InfoSection& out) {
+  out.field("readiness", stats.readiness);
+  for (const auto& [name, unit, progress] : long_work(stats)) {
     const auto left = progress.seconds_left();
     out.field(fmt::format("progress_{}", name),
               fmt::format("done={},all={},unit={},seconds_left={}", progress.done, progress.all,
@@ -417,9 +417,9 @@ void write_progress(const NodeFacts& facts, InfoSection& out) {
   }
 }
 
-void write_keyspace(const NodeFacts& facts, InfoSection& out) {
-  for (size_t db = 0; db < facts.shards.databases.size(); ++db) {
-    const KeyCounts& database = facts.shards.databases[facts.shards.map.stored(db)];
+void write_keyspace(const NodeStats& stats, InfoSection& out) {
+  for (size_t db = 0; db < stats.shards.databases.size(); ++db) {
+    const KeyCounts& database = stats.shards.databases[stats.shards.map.stored(db)];
     if (database.keys == 0) continue;
     out.field(fmt::format("db{}", db),
               fmt::format("keys={},expires={},avg_ttl={}", database.keys, database.volatile_keys,
@@ -431,7 +431,7 @@ struct SectionSpec {
   std::string_view title;
   std::string_view other_name;  // that INFO takes too
   bool by_default;
-  void (*write)(const NodeFacts&, InfoSection&);
+  void (*write)(const NodeStats&, InfoSection&);
 };
 
 constexpr SectionSpec kSections[] = {
@@ -473,7 +473,7 @@ bool asks_for_keyspace(std::span<const std::string> names) {
   });
 }
 
-std::string info_text(const NodeFacts& facts, std::span<const std::string> names) {
+std::string info_text(const NodeStats& stats, std::span<const std::string> names) {
   std::string text;
   for (const SectionSpec& section : kSections) {
     if (!asks_for(names, section)) continue;
@@ -481,7 +481,7 @@ std::string info_text(const NodeFacts& facts, std::span<const std::string> names
     fmt::format_to(std::back_inserter(text), "# {}\r\n", section.title);
     InfoFields fields;
     InfoSection out(fields);
-    section.write(facts, out);
+    section.write(stats, out);
     for (const InfoField& field : fields) {
       fmt::format_to(std::back_inserter(text), "{}:{}\r\n", field.name, field.value);
     }
@@ -489,10 +489,10 @@ std::string info_text(const NodeFacts& facts, std::span<const std::string> names
   return text;
 }
 
-InfoFields all_info_fields(const NodeFacts& facts) {
+InfoFields all_info_fields(const NodeStats& stats) {
   InfoFields fields;
   InfoSection out(fields);
-  for (const SectionSpec& section : kSections) section.write(facts, out);
+  for (const SectionSpec& section : kSections) section.write(stats, out);
   return fields;
 }
 

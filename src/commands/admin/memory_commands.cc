@@ -39,10 +39,10 @@ constexpr std::array<std::string_view, 11> kMemoryHelp{
 };
 
 struct MemoryUse {
-  MemoryFacts process;
+  MemoryStats process;
   uint64_t startup_bytes = 0;
   uint64_t clients = 0;
-  ShardFacts shards;
+  ShardStats shards;
 
   // As in INFO.
   uint64_t dataset() const { return std::min(shards.table_bytes, process.allocated); }
@@ -51,12 +51,12 @@ struct MemoryUse {
 // Calls `answer` with what the whole process uses.
 void with_memory_use(CommandContext& context,
                      std::function<void(const MemoryUse&, ReplyWriter&)> answer) {
-  context.engine.on_every_shard<ShardFacts>(
-      shard_facts,
+  context.engine.on_every_shard<ShardStats>(
+      shard_stats,
       [answer = std::move(answer), &control = context.engine.control(),
-       finish = std::make_shared<Finish>(context.defer())](std::vector<ShardFacts> shards) {
+       finish = std::make_shared<Finish>(context.defer())](std::vector<ShardStats> shards) {
         for (size_t i = 1; i < shards.size(); ++i) shards[0].add(shards[i]);
-        const MemoryUse use{control.memory(), control.facts().startup_bytes,
+        const MemoryUse use{control.memory(), control.info().startup_bytes,
                             control.connections().connected, std::move(shards[0])};
         (*finish)([&](ReplyWriter& reply) { answer(use, reply); });
       });
@@ -77,7 +77,7 @@ void reply_ratio(ReplyWriter& reply, std::string_view name, double ratio) {
 }
 
 // Expiry times and slots are in the cells and entries themselves.
-void reply_databases(const ShardFacts& shards, ReplyWriter& reply) {
+void reply_databases(const ShardStats& shards, ReplyWriter& reply) {
   for (size_t db = 0; db < shards.databases.size(); ++db) {
     const size_t stored = shards.map.stored(db);
     if (shards.databases[stored].keys == 0) continue;
@@ -91,7 +91,7 @@ void reply_databases(const ShardFacts& shards, ReplyWriter& reply) {
 
 void reply_memory_stats(const MemoryUse& use, ReplyWriter& reply) {
   constexpr size_t kFieldsBefore = 10, kFieldsBehind = 17;
-  const MemoryFacts& process = use.process;
+  const MemoryStats& process = use.process;
   const uint64_t used = process.allocated;
   const uint64_t net = used - std::min(used, use.startup_bytes);
   uint64_t keys = 0, databases = 0;
@@ -136,7 +136,7 @@ void reply_memory_stats(const MemoryUse& use, ReplyWriter& reply) {
 // From which shares on Redis speaks of a problem. Source: Redis 7.2 getMemoryDoctorReport.
 std::string memory_diagnosis(const MemoryUse& use) {
   constexpr uint64_t kLittle = 5 << 20, kMuchLost = 10 << 20, kClientBytes = 200 << 10;
-  const MemoryFacts& process = use.process;
+  const MemoryStats& process = use.process;
   if (process.allocated < kLittle) return "There is hardly anything in memory yet.\n";
   std::string text;
   const auto tell_if = [&](bool found, std::string_view advice) {

@@ -93,34 +93,34 @@ void dyn_leftout_command(CommandContext& context) {
   context.reply.integer(static_cast<int64_t>(counts.keys));
 }
 
-std::string_view state_text(const FollowedMaster& master, FollowingFacts::Link link) {
+std::string_view state_text(const FollowedMaster& master, MasterLinkStats::Link link) {
   switch (link) {
-    case FollowingFacts::Link::none:  // another node follows it
+    case MasterLinkStats::Link::none:  // another node follows it
       return master.linked ? "connected" : "connect";
-    case FollowingFacts::Link::connecting:
+    case MasterLinkStats::Link::connecting:
       return "connecting";
-    case FollowingFacts::Link::syncing:
-    case FollowingFacts::Link::loading:
+    case MasterLinkStats::Link::syncing:
+    case MasterLinkStats::Link::loading:
       return "sync";
-    case FollowingFacts::Link::up:
+    case MasterLinkStats::Link::up:
       break;
   }
   return "connected";
 }
 
 void reply_as_master(CommandContext& context) {
-  context.engine.on_every_shard<OutgoingFacts>(
+  context.engine.on_every_shard<ReplicationStreamStats>(
       [](ShardEngine& engine) {
-        return engine.shard() == 0 ? engine.outgoing().facts() : OutgoingFacts();
+        return engine.shard() == 0 ? engine.outgoing().stats() : ReplicationStreamStats();
       },
       [finish = std::make_shared<Finish>(context.defer())](const auto& shards) {
-        const OutgoingFacts& outgoing = shards[0];
+        const ReplicationStreamStats& outgoing = shards[0];
         (*finish)([&](ReplyWriter& reply) {
           reply.array(3);
           reply.bulk("master");
           reply.integer(static_cast<int64_t>(outgoing.offset));
           reply.array(outgoing.readers.size());
-          for (const OutgoingFacts::Reader& reader : outgoing.readers) {
+          for (const ReplicationStreamStats::Reader& reader : outgoing.readers) {
             reply.array(3);
             reply.bulk(reader.address);
             reply.bulk(std::to_string(reader.port));
@@ -133,7 +133,7 @@ void reply_as_master(CommandContext& context) {
 void role_command(CommandContext& context) {
   const auto& followed = context.engine.cluster().view().followed();
   if (!followed) return reply_as_master(context);
-  context.engine.on_every_shard<FollowingFacts>(
+  context.engine.on_every_shard<MasterLinkStats>(
       [](ShardEngine& engine) { return engine.following(); },
       [master = *followed, finish = std::make_shared<Finish>(context.defer())](const auto& shards) {
         (*finish)([&](ReplyWriter& reply) {

@@ -178,7 +178,7 @@ void lolwut_command(CommandContext& context) {
     }
     text += '\n';
   }
-  const ServerFacts& server = context.engine.control().facts();
+  const ServerInfo& server = context.engine.control().info();
   context.reply.verbatim(
       "txt", text + "\nRedis ver. " + server.redis_version + " (Quorate " + server.version + ")\n");
 }

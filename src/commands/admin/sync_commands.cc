@@ -126,7 +126,7 @@ void sync_command(CommandContext& context) {
 
 void psync_command(CommandContext& context) {
   if (context.client->wants_dump_only) {
-    const std::string& id = context.engine.control().facts().run_id;
+    const std::string& id = context.engine.control().info().run_id;
     return send_copy_only(context, "+FULLRESYNC " + id + " 0\r\n");
   }
   const auto offset = integer_argument(context, 2);

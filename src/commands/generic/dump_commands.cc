@@ -231,7 +231,7 @@ void dyn_dump_command(CommandContext& context) {
       in_pieces ? encoding_of_pieces(context.space, key) : encoding_of(context.space, key);
   const RdbEncoding encoding = options->early ? early_encoding(own) : own;
   if (options->cursor) return dump_piece(context, key, encoding, *options->cursor);
-  if (encoding != own) context.engine.outlets().note_details(context.keys[0]);
+  if (encoding != own) context.engine.change_feeds().note_details(context.keys[0]);
   if (in_pieces) {
     const bool ordered = type == storage::ElementType::list || type == storage::ElementType::stream;
     return context.reply.integer(ordered ? static_cast<int64_t>(context.space.version(key) >> 1)

@@ -87,9 +87,9 @@ class Patterns {
     const std::string name = std::string(pattern.substr(0, star)) + element + std::string(end);
     const object::Key key = object::Key::of(name, context_.db, context_.engine.hash_seed());
     storage::ShardStore& store = context_.engine.store();
-    const coordinator::SlotGates& gates = context_.engine.coordinator().gates();
+    const coordinator::SlotLockTable& lock_table = context_.engine.coordinator().lock_table();
     // Who may use a key may use its slot, but for keys that a long operation has.
-    const bool closed = key.slot == sorted_.slot ? gates.kept(key) : gates.closed(key);
+    const bool closed = key.slot == sorted_.slot ? lock_table.kept(key) : lock_table.closed(key);
     const bool here = store.shape().owns(key.slot) && !closed && store.load_here(key).has_value();
     if (!here) {
       complete_ = false;

@@ -41,7 +41,7 @@ void discard_command(CommandContext& context) {
   context.reply.ok();
 }
 
-// Always runs on the connection's shard (CommandSpec::at_home).
+// Always runs on the connection's shard (CommandSpec::on_connection_shard).
 void watch_command(CommandContext& context) {
   ClientState& client = *context.client;
   for (const object::Key& key : context.keys) {
@@ -60,11 +60,11 @@ void dyn_version_command(CommandContext& context) {
 }
 
 void dyn_guest_command(CommandContext& context) {
-  GuestKeys::Content content;
-  if (same_name(context.args[2], "TYPE")) content.what = GuestKeys::Content::What::type;
-  if (same_name(context.args[2], "PART")) content.what = GuestKeys::Content::What::part;
+  RemoteKeys::Content content;
+  if (same_name(context.args[2], "TYPE")) content.what = RemoteKeys::Content::What::type;
+  if (same_name(context.args[2], "PART")) content.what = RemoteKeys::Content::What::part;
   if (context.args.size() > 3) content.from = context.args[3];
-  context.reply.bulk(GuestKeys::copy_of(context.space, context.keys[0], content));
+  context.reply.bulk(RemoteKeys::copy_of(context.space, context.keys[0], content));
 }
 
 void dyn_exec_command(CommandContext& context) {
@@ -131,7 +131,7 @@ constexpr CommandSpec kTransactionCommands[] = {
     CommandSpec("watch", -2, kNoScript | kLoading | kStale | kFast | kAllowBusy, kKeysExamined,
                 &watch_command, "key*", "2.2.0", "O(1) for every key.",
                 "Monitors changes to keys to determine the execution of a transaction.",
-                {.per_key = "dyn.version", .combine = Combine::array, .at_home = true}),
+                {.per_key = "dyn.version", .combine = Combine::array, .on_connection_shard = true}),
 };
 
 }  // namespace

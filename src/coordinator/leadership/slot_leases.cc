@@ -28,7 +28,7 @@ bool SlotLeases::hold(uint16_t slot, uint64_t now_us) const {
   });
 }
 
-void SlotLeases::when_held(uint16_t slot, Held done) {
+void SlotLeases::when_leased(uint16_t slot, Held done) {
   waiters_.push_back({slot, loop_.clock().monotonic_us(), false, std::move(done)});
 }
 
@@ -78,8 +78,8 @@ void SlotLeases::renew(uint64_t now_us) {
 
 void SlotLeases::ask(Round& round, ClusterView::Place replica, const SlotSet& slots) {
   const object::NodeId& id = view_->member(replica).id;
-  SlotPromises::LeaseQuestion question{settled_.number_of(id), slots,
-                                       std::exchange(asked_[id], slots)};
+  SlotPromises::LeaseRequest question{settled_.number_of(id), slots,
+                                      std::exchange(asked_[id], slots)};
   question.released.remove(slots);
   if (question.kept.empty() && question.released.empty()) return;
   ++round.open;

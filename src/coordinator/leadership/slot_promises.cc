@@ -63,9 +63,10 @@ std::optional<std::string> SlotPromises::serve(const NodeId& from, std::string_v
   return in.ok() ? std::optional(std::move(body)) : std::nullopt;
 }
 
-std::optional<SlotPromises::Answer> SlotPromises::answer_of(std::string_view body, size_t slots) {
+std::optional<SlotPromises::Response> SlotPromises::response_of(std::string_view body,
+                                                                size_t slots) {
   object::ByteReader in(body);
-  Answer answer;
+  Response answer;
   answer.number = in.fixed64();
   for (size_t i = 0; i < slots; ++i) answer.promised.push_back(in.byte() == 1);
   if (!in.finished() || answer.number == 0) return std::nullopt;
@@ -115,7 +116,7 @@ void SlotPromises::end(uint16_t slot) {
 
 // ---- leases
 
-std::string SlotPromises::encode(const LeaseQuestion& question) const {
+std::string SlotPromises::encode(const LeaseRequest& question) const {
   std::string body;
   object::ByteWriter(body).fixed64(question.promise);
   question.kept.gathered(parts_.shard, parts_.shards).encode(body);

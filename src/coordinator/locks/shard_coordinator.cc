@@ -52,7 +52,7 @@ void ShardCoordinator::when_synced(runtime::Task task) {
   sync_waiters_.emplace_back(store_.journal().end_position(), std::move(task));
   after_journal([this] {
     store_.journal().request_sync();
-    loop_.post([this] { release_held(); });  // in case that there is nothing to be synced
+    loop_.post([this] { release_committed(); });  // in case that there is nothing to be synced
   });
 }
 
@@ -60,7 +60,7 @@ runtime::Status ShardCoordinator::end_turn() {
   runtime::Status status = store_.end_turn();
   // What could not be written must not reach others either: it will be with a later turn.
   if (barrier_ != nullptr && status) barrier_->end_turn(store_.journal().written_position());
-  if (!held_.empty() || !journal_waiters_.empty()) release_held();
+  if (!held_.empty() || !journal_waiters_.empty()) release_committed();
   return status;
 }
 
@@ -72,7 +72,7 @@ void ShardCoordinator::release(Waiters& waiters, uint64_t position) {
   }
 }
 
-void ShardCoordinator::release_held() {
+void ShardCoordinator::release_committed() {
   release(journal_waiters_, journaled());
   if (!sync_waiters_.empty()) release(sync_waiters_, store_.journal().synced_position());
   const uint64_t position = answerable();

@@ -6,7 +6,8 @@
 
 namespace quorate::coordinator {
 
-SlotHold::SlotHold(ShardCoordinator& home, std::span<const object::Key> keys, SlotGates::Stay stay)
+SlotLock::SlotLock(ShardCoordinator& home, std::span<const object::Key> keys,
+                   SlotLockTable::Stay stay)
     : home_(home), stay_(stay) {
   visits_.resize(home.shards().size());
   for (const object::Key& key : keys) {
@@ -16,7 +17,7 @@ SlotHold::SlotHold(ShardCoordinator& home, std::span<const object::Key> keys, Sl
     visit.slots.push_back(key.slot);
   }
   // Who wants all slots must wait for a long one before it has those of the first shard.
-  if (stay == SlotGates::Stay::extended) visits_[0].shard = home.shards()[0];
+  if (stay == SlotLockTable::Stay::extended) visits_[0].shard = home.shards()[0];
   std::erase_if(visits_, [](const Visit& visit) { return visit.shard == nullptr; });
   for (Visit& visit : visits_) {
     std::ranges::sort(visit.slots);
@@ -25,23 +26,23 @@ SlotHold::SlotHold(ShardCoordinator& home, std::span<const object::Key> keys, Sl
   take_number();
 }
 
-SlotHold::SlotHold(ShardCoordinator& home) : home_(home), whole_(true) {
+SlotLock::SlotLock(ShardCoordinator& home) : home_(home), whole_(true) {
   for (ShardCoordinator* shard : home.shards()) visits_.emplace_back().shard = shard;
   take_number();
 }
 
 // What other nodes have already must not be undone here.
-void SlotHold::take_number() {
-  if (!home_.store().replicated()) number_ = home_.next_operation();
+void SlotLock::take_number() {
+  if (!home_.store().replicated()) number_ = home_.next_transaction_id();
 }
 
-void SlotHold::take(bool writes, Taken taken) {
+void SlotLock::take(bool writes, Taken taken) {
   writes_ = writes;
   taken_ = std::move(taken);
   visit_next(home_);
 }
 
-void SlotHold::visit_next(ShardCoordinator& from) {
+void SlotLock::visit_next(ShardCoordinator& from) {
   if (next_ == visits_.size()) {
     if (&from != &home_) {
       return home_.loop().post([self = shared_from_this()] { self->visit_next(self->home_); });
@@ -55,22 +56,22 @@ void SlotHold::visit_next(ShardCoordinator& from) {
   visit.shard->loop().post([self = shared_from_this(), &visit] { self->arrive(visit); });
 }
 
-void SlotHold::arrive(Visit& visit) {
+void SlotLock::arrive(Visit& visit) {
   auto admitted = [self = shared_from_this(), &visit] { self->acquire_next(visit); };
-  if (whole_) return visit.shard->gates().acquire_all(std::move(admitted));
-  visit.shard->gates().arrive(std::move(admitted), stay_);
+  if (whole_) return visit.shard->lock_table().acquire_all(std::move(admitted));
+  visit.shard->lock_table().arrive(std::move(admitted), stay_);
 }
 
-void SlotHold::acquire_next(Visit& visit) {
+void SlotLock::acquire_next(Visit& visit) {
   if (visit.acquired == visit.slots.size()) return load_all(visit);
   const uint16_t slot = visit.slots[visit.acquired++];
-  visit.shard->gates().acquire(slot, visit.keys, [self = shared_from_this(), &visit, slot] {
+  visit.shard->lock_table().acquire(slot, visit.keys, [self = shared_from_this(), &visit, slot] {
     visit.shard->store().pin(slot);
     self->acquire_next(visit);
   });
 }
 
-void SlotHold::load_all(Visit& visit) {
+void SlotLock::load_all(Visit& visit) {
   storage::ShardStore& store = visit.shard->store();
   if (writes_ && !store.write_refusal().empty()) {
     visit.status = std::unexpected(runtime::Error{EROFS, store.write_refusal()});
@@ -91,24 +92,24 @@ void SlotHold::load_all(Visit& visit) {
   one_loaded();
 }
 
-void SlotHold::keep_keys() {
+void SlotLock::keep_keys() {
   for (Visit& visit : visits_) {
     const auto keep = [self = shared_from_this(), &visit] {
-      for (const object::Key& key : visit.keys) visit.kept.push_back(SlotGates::id_of(key));
-      SlotGates& gates = visit.shard->gates();
-      gates.keep(visit.kept);
-      for (const uint16_t slot : visit.slots) gates.release(slot);
+      for (const object::Key& key : visit.keys) visit.kept.push_back(SlotLockTable::id_of(key));
+      SlotLockTable& lock_table = visit.shard->lock_table();
+      lock_table.keep(visit.kept);
+      for (const uint16_t slot : visit.slots) lock_table.release(slot);
     };
     visit.shard == &home_ ? keep() : visit.shard->loop().post(keep);
   }
 }
 
-bool SlotHold::end(bool changed) {
+bool SlotLock::end(bool changed) {
   changed = changed || std::ranges::any_of(visits_, &Visit::changed);
-  bool at_home = false;
+  bool on_connection_shard = false;
   for (Visit& visit : visits_) {
     if (visit.shard == &home_) {
-      at_home = true;
+      on_connection_shard = true;
       release(visit, changed);
     } else {
       visit.shard->loop().post(
@@ -116,21 +117,21 @@ bool SlotHold::end(bool changed) {
     }
   }
   // The answer leaves when one journal says that it is done: this one.
-  if (changed && number_ != 0 && !at_home) home_.store().end_operation(number_);
+  if (changed && number_ != 0 && !on_connection_shard) home_.store().end_transaction(number_);
   return changed;
 }
 
-void SlotHold::release(Visit& visit, bool changed) {
+void SlotLock::release(Visit& visit, bool changed) {
   ShardCoordinator& shard = *visit.shard;
   if (whole_) changed = shard.store().end_part() || changed;
-  if (changed && number_ != 0) shard.store().end_operation(number_);
-  if (whole_) return shard.gates().release_all();
+  if (changed && number_ != 0) shard.store().end_transaction(number_);
+  if (whole_) return shard.lock_table().release_all();
   for (const uint16_t slot : visit.slots) {
     shard.store().unpin(slot);
-    if (visit.kept.empty()) shard.gates().release(slot);
+    if (visit.kept.empty()) shard.lock_table().release(slot);
   }
-  shard.gates().let_go(visit.kept);
-  shard.gates().depart(stay_);
+  shard.lock_table().let_go(visit.kept);
+  shard.lock_table().depart(stay_);
 }
 
 }  // namespace quorate::coordinator

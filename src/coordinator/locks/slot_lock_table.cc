@@ -6,12 +6,12 @@
 
 namespace quorate::coordinator {
 
-void SlotGates::enter(uint16_t slot) {
+void SlotLockTable::enter(uint16_t slot) {
   ++gates_[slot].in_flight;
   ++inside_;
 }
 
-void SlotGates::leave(uint16_t slot) {
+void SlotLockTable::leave(uint16_t slot) {
   const auto at = gates_.find(slot);
   assert(at != gates_.end() && at->second.in_flight > 0);
   --at->second.in_flight;
@@ -19,20 +19,20 @@ void SlotGates::leave(uint16_t slot) {
   left();
 }
 
-void SlotGates::wait(const object::Key& key, runtime::Task command) {
+void SlotLockTable::wait(const object::Key& key, runtime::Task command) {
   Waiting waiting{.task = std::move(command), .slot = key.slot, .keys = {id_of(key)}};
   if (!shut_) return queue(std::move(waiting));
   arrivals_.push_back(
       {[this, waiting = std::move(waiting)]() mutable { queue(std::move(waiting)); }});
 }
 
-void SlotGates::queue(Waiting waiting) {
+void SlotLockTable::queue(Waiting waiting) {
   const uint16_t slot = waiting.slot;
   gates_[slot].queue.push_back(std::move(waiting));
   pump(slot);
 }
 
-void SlotGates::arrive(runtime::Task admitted, Stay stay) {
+void SlotLockTable::arrive(runtime::Task admitted, Stay stay) {
   arrivals_.push_back({[this, admitted = std::move(admitted), stay]() mutable {
                          ++inside_;
                          if (stay == Stay::extended) ++long_inside_;
@@ -42,18 +42,19 @@ void SlotGates::arrive(runtime::Task admitted, Stay stay) {
   pump_arrivals();
 }
 
-void SlotGates::depart(Stay stay) {
+void SlotLockTable::depart(Stay stay) {
   if (stay == Stay::extended) --long_inside_;
   left();
 }
 
-void SlotGates::left() {
+void SlotLockTable::left() {
   assert(inside_ > 0);
   --inside_;
   if (!arrivals_.empty()) pump_arrivals();
 }
 
-void SlotGates::acquire(uint16_t slot, std::span<const object::Key> keys, runtime::Task granted) {
+void SlotLockTable::acquire(uint16_t slot, std::span<const object::Key> keys,
+                            runtime::Task granted) {
   Waiting waiting{.task = std::move(granted), .exclusive = true, .slot = slot};
   for (const object::Key& key : keys) {
     if (key.slot == slot) waiting.keys.push_back(id_of(key));
@@ -61,19 +62,19 @@ void SlotGates::acquire(uint16_t slot, std::span<const object::Key> keys, runtim
   queue(std::move(waiting));
 }
 
-void SlotGates::release(uint16_t slot) {
+void SlotLockTable::release(uint16_t slot) {
   const auto at = gates_.find(slot);
   assert(at != gates_.end() && at->second.held);
   at->second.held = false;
   pump(slot);
 }
 
-void SlotGates::keep(const KeyIds& keys) {
+void SlotLockTable::keep(const KeyIds& keys) {
   for (const uint64_t key : keys) ++kept_[key].times;
 }
 
 // Who waited for a key came before all that wait for its slot now.
-void SlotGates::let_go(const KeyIds& keys) {
+void SlotLockTable::let_go(const KeyIds& keys) {
   for (const uint64_t key : keys) {
     const auto at = kept_.find(key);
     assert(at != kept_.end());
@@ -89,19 +90,19 @@ void SlotGates::let_go(const KeyIds& keys) {
   }
 }
 
-void SlotGates::acquire_all(runtime::Task granted) {
+void SlotLockTable::acquire_all(runtime::Task granted) {
   arrivals_.push_back({std::move(granted), true});
   pump_arrivals();
 }
 
-void SlotGates::release_all() {
+void SlotLockTable::release_all() {
   assert(all_held_);
   all_held_ = false;
   pump_arrivals();
 }
 
 // Lets in whoever is next. Tasks may change the gates, so nothing is kept across a call.
-void SlotGates::pump(uint16_t slot) {
+void SlotLockTable::pump(uint16_t slot) {
   auto at = gates_.find(slot);
   if (at == gates_.end() || at->second.pumping) return;
   at->second.pumping = true;
@@ -126,7 +127,7 @@ void SlotGates::pump(uint16_t slot) {
   if (!gate.held && gate.in_flight == 0 && gate.queue.empty()) gates_.erase(at);
 }
 
-void SlotGates::pump_arrivals() {
+void SlotLockTable::pump_arrivals() {
   shut_ = true;
   if (std::exchange(pumping_arrivals_, true)) return;
   while (!all_held_ && !arrivals_.empty()) {

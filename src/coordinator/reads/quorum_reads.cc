@@ -69,7 +69,7 @@ QuorumReads::QuorumReads(Parts parts, QuorumReadSettings settings)
 
 void QuorumReads::set_view(std::shared_ptr<const ClusterView> view) {
   view_ = std::move(view);
-  answer_times_.keep([this](const NodeId& id) { return is_healthy(*view_, id); });
+  response_times_.keep([this](const NodeId& id) { return is_healthy(*view_, id); });
 }
 
 // ---- asking
@@ -192,9 +192,10 @@ void QuorumReads::send(const BatchRef& batch) {
   batch->asked_us = parts_.coordinator.loop().clock().monotonic_us();
   // One that is not well is asked only for want of others, and may answer all the same.
   const uint64_t patience_us =
-      is_healthy(*view_, batch->to) ? settings_.answer_timeout_us : kUnwellTimeoutUs;
-  parts_.calls.call(batch->to, kService, body, cluster::Patience::while_healthy(patience_us),
-                    [this, batch](cluster::PeerCalls::Answer answer) { answered(*batch, answer); });
+      is_healthy(*view_, batch->to) ? settings_.response_timeout_us : kUnwellTimeoutUs;
+  parts_.calls.call(
+      batch->to, kService, body, cluster::CallTimeout::while_healthy(patience_us),
+      [this, batch](cluster::PeerCalls::Response answer) { answered(*batch, answer); });
   if (batch->checks.empty()) return;
   under_way_.push_back(batch);
   watch();
@@ -207,7 +208,7 @@ void QuorumReads::watch() {
   const uint64_t now = parts_.coordinator.loop().clock().monotonic_us();
   const bool lately = hedged_us_ != 0 && now < hedged_us_ + kLatelyUs;
   const uint64_t delay_us =
-      std::max(lately ? kHedgeTimerLatelyUs : kHedgeTimerUs, answer_times_.hedge_delay_us());
+      std::max(lately ? kHedgeTimerLatelyUs : kHedgeTimerUs, response_times_.hedge_delay_us());
   hedge_ = parts_.coordinator.loop().start_timer(delay_us, 0, [this] {
     const auto timer = std::move(hedge_);
     hedge_late_ones();
@@ -218,7 +219,7 @@ void QuorumReads::watch() {
 // Most are answered by the time they are looked at.
 void QuorumReads::hedge_late_ones() {
   const uint64_t now = parts_.coordinator.loop().clock().monotonic_us();
-  const uint64_t delay_us = answer_times_.hedge_delay_us();
+  const uint64_t delay_us = response_times_.hedge_delay_us();
   for (; !under_way_.empty(); under_way_.pop_front()) {
     const Batch& oldest = *under_way_.front();
     if (oldest.checks.empty()) continue;
@@ -236,13 +237,13 @@ void QuorumReads::hedge(const Batch& batch) {
   }
 }
 
-void QuorumReads::answered(Batch& batch, cluster::PeerCalls::Answer answer) {
+void QuorumReads::answered(Batch& batch, cluster::PeerCalls::Response answer) {
   const std::vector<CheckRef> checks = std::exchange(batch.checks, {});
   object::ByteReader in(answer ? *answer : std::string_view());
   if (answer) {
     const uint64_t took_us = parts_.coordinator.loop().clock().monotonic_us() - batch.asked_us;
     latency_.record(took_us, checks.size());
-    answer_times_.record(batch.to, took_us);
+    response_times_.record(batch.to, took_us);
   }
   std::vector<std::pair<CheckRef, uint64_t>> differing;
   for (size_t i = 0; i < checks.size(); ++i) {
@@ -255,7 +256,7 @@ void QuorumReads::answered(Batch& batch, cluster::PeerCalls::Answer answer) {
     const uint64_t theirs = compared == Compared::differs ? in.fixed64() : 0;
     if (in.ok() && (said & kBehind) != 0) ask_besides(check);
     if (!in.ok()) {
-      no_answer(check);
+      no_response(check);
     } else if (compared == Compared::same) {
       one_agrees(check);
     } else if (compared == Compared::later) {
@@ -273,7 +274,7 @@ void QuorumReads::answered(Batch& batch, cluster::PeerCalls::Answer answer) {
 void QuorumReads::merge_states(const NodeId& from, std::string_view states,
                                std::vector<std::pair<CheckRef, uint64_t>> differing) {
   const auto go_on = [this, from](const std::pair<CheckRef, uint64_t>& of, bool merged) {
-    merged ? compare_again(from, of.first, of.second) : no_answer(of.first);
+    merged ? compare_again(from, of.first, of.second) : no_response(of.first);
   };
   for (const repair::KeyName& large : repair::announced_keys(states)) {
     std::erase_if(differing, [&](const auto& of) {
@@ -288,7 +289,7 @@ void QuorumReads::merge_states(const NodeId& from, std::string_view states,
   });
 }
 
-void QuorumReads::no_answer(const CheckRef& check) {
+void QuorumReads::no_response(const CheckRef& check) {
   if (!check->waits()) return;
   --check->open;
   if (ask_next(check) || check->open >= check->missing) return;
@@ -325,7 +326,7 @@ void QuorumReads::compare_again(const NodeId& from, const CheckRef& check, uint6
         const auto state = state_of(check->key, from, scratch);
         if (!state) return even_out(check, ours);
         write_back(from, check, *state, [this, check, missing, shown, ours](bool applied) {
-          if (!applied) return no_answer(check);
+          if (!applied) return no_response(check);
           if (missing && shown) return restart(check);
           even_out(check, ours);
         });

@@ -55,10 +55,10 @@ void ReadGrants::set_enabled(bool enabled) {
 void ReadGrants::on_connected(const NodeId& node) {
   parts_.calls.call(
       node, kLeaseNoticeService, encode(LeaseNotice{}), kReadLeaseUs * 100,
-      [this, node](cluster::PeerCalls::Answer answer) { note_release(node, answer); });
+      [this, node](cluster::PeerCalls::Response answer) { note_release(node, answer); });
 }
 
-void ReadGrants::note_release(const NodeId& node, const cluster::PeerCalls::Answer& answer) {
+void ReadGrants::note_release(const NodeId& node, const cluster::PeerCalls::Response& answer) {
   if (answer) {
     older_.erase(node);
   } else if (answer.error() == cluster::CallFailure::unknown_service) {
@@ -181,7 +181,7 @@ void ReadGrants::revoke(const NodeId& node) {
 
 // A call that fails at once leaves the holder in place, so callers may iterate over the holders.
 void ReadGrants::send_revocation(const NodeId& node, uint64_t term) {
-  auto done = [this, node, term](cluster::PeerCalls::Answer answer) {
+  auto done = [this, node, term](cluster::PeerCalls::Response answer) {
     note_release(node, answer);
     Holder* const holder = find(node, term);
     if (holder == nullptr) return;
@@ -208,13 +208,14 @@ uint64_t ReadGrants::announce(std::span<const object::Key> keys, runtime::Task d
     }
     if (notice.keys.empty() || runtime::mutant(Mutant::transaction_unannounced)) continue;
     holder.announcements.insert(number);
-    parts_.calls.call(node, kLeaseNoticeService, encode(notice), kReadLeaseUs,
-                      [this, node, number, term = holder.term](cluster::PeerCalls::Answer answer) {
-                        Holder* const asked = find(node, term);
-                        if (asked == nullptr) return;
-                        if (!answer) return revoke(node);
-                        asked->announcements.erase(number);
-                      });
+    parts_.calls.call(
+        node, kLeaseNoticeService, encode(notice), kReadLeaseUs,
+        [this, node, number, term = holder.term](cluster::PeerCalls::Response answer) {
+          Holder* const asked = find(node, term);
+          if (asked == nullptr) return;
+          if (!answer) return revoke(node);
+          asked->announcements.erase(number);
+        });
   }
   wait({0, number, std::move(done)});
   return number;

@@ -166,7 +166,7 @@ void ReadLeases::request(Lease& lease) {
   lease.next_request_us = now + kReadLeaseRenewalUs;
   lease.asking = true;
   parts_.calls.call(lease.grantor, kReadLeaseService, encode(request), kReadLeaseUs,
-                    [this, &lease, now, drops = lease.drops](cluster::PeerCalls::Answer answer) {
+                    [this, &lease, now, drops = lease.drops](cluster::PeerCalls::Response answer) {
                       lease.asking = false;
                       auto response = answer ? decode_lease_response(*answer) : std::nullopt;
                       if (response && drops == lease.drops) {

@@ -76,7 +76,7 @@ void UseReports::send_batch() {
   std::vector<std::string> requests(view_->members().size());
   const auto send = [&](size_t place) {
     calls_.call(view_->members()[place].id, kService, std::exchange(requests[place], {}),
-                cluster::Patience::while_healthy(kUseTimeoutUs), [](const auto&) {});
+                cluster::CallTimeout::while_healthy(kUseTimeoutUs), [](const auto&) {});
   };
   // Without eviction only the coordinator needs them, for OBJECT IDLETIME.
   const bool to_all = evicts_by_lru() || settings_.eviction.uses_lfu();

@@ -24,7 +24,7 @@ constexpr uint64_t kSweepTurnUs = 1000;
 
 struct Said {
   std::vector<repair::Compared> slots;
-  repair::CompareQuestion ahead;  // what it has beyond the clocks that it covers
+  repair::CompareRequest ahead;  // what it has beyond the clocks that it covers
 };
 
 std::optional<Said> decode_answer(std::string_view body, size_t slots) {
@@ -67,7 +67,7 @@ void SlotSweep::set_view(std::shared_ptr<const ClusterView> view) {
   follow_settings();
 }
 
-bool SlotSweep::all_well() const {
+bool SlotSweep::all_healthy() const {
   if (view_ == nullptr || view_->alone() || view_->self() == ClusterView::kNobody) return false;
   return std::ranges::all_of(view_->members(), [](const ClusterView::Node& node) {
     return node.healthy() && node.status == cluster::MemberStatus::normal;
@@ -80,7 +80,7 @@ void SlotSweep::look() {
     if (lost && view_ != nullptr && held_here(slot)) renew_(slot);
   }
   follow_settings();
-  if (!all_well() || !regular_.round.expired()) return regular_.noted.clear();
+  if (!all_healthy() || !regular_.round.expired()) return regular_.noted.clear();
   if (!regular_.noted.empty()) ask(regular_);
   note_slots();
   const auto is_damaged = [this](const auto& of) { return store_.is_damaged(of.slot); };
@@ -123,7 +123,7 @@ void SlotSweep::look_at_cache() {
   const uint64_t changes_per_pass = store_.memory_bytes_max() / kCacheBytesPerChange + 1;
   cache_slots_due_ += slots / kCacheTicksPerPass + 1 + changes * slots / changes_per_pass;
   cache_slots_due_ = std::min(cache_slots_due_, slots);
-  if (!all_well()) return cache_.noted.clear();
+  if (!all_healthy()) return cache_.noted.clear();
   if (!cache_.noted.empty()) {
     if (++cache_waited_ticks_ < cache_delay_ticks_ || !cache_.round.expired()) return;
     ask(cache_);
@@ -179,14 +179,15 @@ void SlotSweep::ask(Series& series) {
   for (const ClusterView::Node& node : view_->members()) {
     const ClusterView::Place place = view_->find(node.id);
     if (place == view_->self()) continue;
-    calls_.call(
-        node.id, repair::SlotSource::kService, question, kTimeoutUs,
-        [this, round, place](const PeerCalls::Answer& answer) { answered(round, place, answer); });
+    calls_.call(node.id, repair::SlotSource::kService, question, kTimeoutUs,
+                [this, round, place](const PeerCalls::Response& answer) {
+                  answered(round, place, answer);
+                });
   }
 }
 
 void SlotSweep::answered(const std::shared_ptr<Round>& of, ClusterView::Place member,
-                         const PeerCalls::Answer& answer) {
+                         const PeerCalls::Response& answer) {
   using repair::Compared;
   Round& round = *of;
   if (round.ring_digest != view_->ring_digest()) return;
@@ -216,7 +217,7 @@ void SlotSweep::answered(const std::shared_ptr<Round>& of, ClusterView::Place me
 }
 
 // A change that was made without knowledge of a removal may still need its tombstone (counter.h).
-void SlotSweep::keep_what_is_late(Round& round, const repair::CompareQuestion& ahead) {
+void SlotSweep::keep_what_is_late(Round& round, const repair::CompareRequest& ahead) {
   const auto handles = repair::handles_of(ahead.actors, actors_);
   for (const repair::SlotClock& of : ahead.slots) {
     const auto at = std::ranges::lower_bound(round.slots, of.slot, {}, &repair::SlotClock::slot);
@@ -238,7 +239,7 @@ void SlotSweep::let_go_in_new_turn(const std::shared_ptr<Round>& round) {
 // One slot after the other.
 void SlotSweep::let_go(const std::shared_ptr<Round>& round) {
   while (round->next < round->slots.size() && !round->may_go[round->next]) ++round->next;
-  const bool changed = round->ring_digest != view_->ring_digest() || !all_well();
+  const bool changed = round->ring_digest != view_->ring_digest() || !all_healthy();
   if (round->next == round->slots.size() || changed) return;
   const repair::SlotClock& of = round->slots[round->next++];
   const bool damaged = store_.is_damaged(of.slot);

@@ -31,7 +31,7 @@ void SlotTransfer::serve(std::string_view body, cluster::PeerCalls::Reply reply)
 
 void SlotTransfer::set_view(std::shared_ptr<const ClusterView> view) {
   const auto before = std::exchange(view_, std::move(view));
-  const bool conducted = std::exchange(conducts_, conducts());
+  const bool conducted = std::exchange(conducts_, coordinates_stages());
   const bool same_ring = before != nullptr && before->ring_digest() == view_->ring_digest();
   if (same_ring && conducted == conducts_) return look_again();
   ++attempt_;
@@ -39,12 +39,12 @@ void SlotTransfer::set_view(std::shared_ptr<const ClusterView> view) {
   pulling_.end();
   retry_.reset();
   has_own_ = view_->mover() == view_->self() || !view_->handing_over();
-  if (conducts() && has_own_) return begin();
+  if (coordinates_stages() && has_own_) return begin();
   // All go along with the joining or leaving by now.
   if (view_->handing_over() && view_->self() != ClusterView::kNobody) pull_slots();
 }
 
-bool SlotTransfer::conducts() const {
+bool SlotTransfer::coordinates_stages() const {
   return view_->mover() != ClusterView::kNobody &&
          view_->member(view_->mover()).conductor == view_->self_id();
 }
@@ -85,7 +85,7 @@ void SlotTransfer::confirm() {
     if (std::ranges::find(asked_, member) != asked_.end()) continue;
     asked_.push_back(member);
     parts_.calls.call(member, kService, question, kRetryUs * 10,
-                      [this, member, attempt = attempt_](cluster::PeerCalls::Answer answer) {
+                      [this, member, attempt = attempt_](cluster::PeerCalls::Response answer) {
                         if (!is_current(attempt)) return;
                         confirmed(member, answer && *answer == std::string_view("\1", 1));
                       });
@@ -182,9 +182,9 @@ void SlotTransfer::pulled(uint16_t slot, const runtime::Status& status) {
 }
 
 void SlotTransfer::finish() {
-  if (conducts() && !std::exchange(has_own_, true)) return begin();
+  if (coordinates_stages() && !std::exchange(has_own_, true)) return begin();
   progress_.stage = Stage::done;
-  if (conducts() && parts_.done) parts_.done(view_->ring_digest());
+  if (coordinates_stages() && parts_.done) parts_.done(view_->ring_digest());
 }
 
 void SlotTransfer::retry_later() {

@@ -78,17 +78,17 @@ std::string CatchUp::question(uint64_t round) {
   return body;
 }
 
-std::optional<CatchUp::Answer> CatchUp::answer_of(std::string_view body) {
+std::optional<CatchUp::Response> CatchUp::response_of(std::string_view body) {
   if (body.size() != 1) return std::nullopt;
-  const auto answer = static_cast<Answer>(body.front());
-  if (answer > Answer::done) return std::nullopt;
+  const auto answer = static_cast<Response>(body.front());
+  if (answer > Response::done) return std::nullopt;
   return answer;
 }
 
 void CatchUp::serve(const NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply) {
   object::ByteReader in(body);
   const uint8_t question = in.byte();
-  Answer answer = Answer::there;
+  Response answer = Response::there;
   if (question == static_cast<uint8_t>(Question::catch_up)) {
     const uint64_t round = in.fixed64();
     if (!in.finished()) return;
@@ -100,18 +100,18 @@ void CatchUp::serve(const NodeId& from, std::string_view body, cluster::PeerCall
   reply({&byte, 1});
 }
 
-CatchUp::Answer CatchUp::work_on(const NodeId& from, uint64_t number) {
-  if (view_ == nullptr || view_->find(from) == ClusterView::kNobody) return Answer::working;
-  if (joins(*view_)) return Answer::working;
+CatchUp::Response CatchUp::work_on(const NodeId& from, uint64_t number) {
+  if (view_ == nullptr || view_->find(from) == ClusterView::kNobody) return Response::working;
+  if (joins(*view_)) return Response::working;
   RoundRef& round = asked_[from];
   if (round != nullptr && round->number == number) {
-    if (round->missing != 0) return Answer::working;
-    if (round->failed == 0) return Answer::done;
+    if (round->missing != 0) return Response::working;
+    if (round->failed == 0) return Response::done;
   }
   // Pulls of an earlier round that still go on count for no round.
   round = std::make_shared<Round>(Round{from, number});
   start(round);
-  return Answer::working;
+  return Response::working;
 }
 
 // ----

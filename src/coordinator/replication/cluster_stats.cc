@@ -4,7 +4,7 @@
 
 namespace quorate::coordinator {
 
-void ClusterFacts::add(const ClusterFacts& other) {
+void ClusterStats::add(const ClusterStats& other) {
   reads += other.reads;
   reads_failed += other.reads_failed;
   reads_hedged += other.reads_hedged;

@@ -9,7 +9,7 @@
 namespace quorate::coordinator {
 namespace {
 
-constexpr uint64_t kAnswerUs = 2'000'000;  // beside what the question waits for
+constexpr uint64_t kResponseTimeoutUs = 2'000'000;  // beside what the question waits for
 
 }  // namespace
 
@@ -77,7 +77,8 @@ std::optional<CopyWaits::Question> CopyWaits::decode(std::string_view bytes) {
   question.wanted = in.byte();
   question.timeout_us = in.varint();
   const auto slots = object::SlotSet::decode(in);
-  if (!slots || slots->empty() || !in.finished() || question.timeout_us > kQuestionUs) return {};
+  if (!slots || slots->empty() || !in.finished() || question.timeout_us > kRequestTimeoutUs)
+    return {};
   question.slots = *slots;
   return question;
 }
@@ -96,10 +97,10 @@ void CopyWaits::count(const Question& question, Counted done) {
   });
 }
 
-void CopyWaits::ask(const object::NodeId& node, const Question& question, Answered done) {
+void CopyWaits::ask(const object::NodeId& node, const Question& question, Responded done) {
   calls_.call(node, kService, encode(question),
-              cluster::Patience::while_healthy(question.timeout_us + kAnswerUs),
-              [done = std::move(done)](cluster::PeerCalls::Answer answer) mutable {
+              cluster::CallTimeout::while_healthy(question.timeout_us + kResponseTimeoutUs),
+              [done = std::move(done)](cluster::PeerCalls::Response answer) mutable {
                 if (!answer || answer->size() != 1) return done({});
                 done(static_cast<uint8_t>(answer->front()));
               });

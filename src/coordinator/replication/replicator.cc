@@ -165,7 +165,7 @@ void Replicator::end_turn(uint64_t position) {
 uint64_t Replicator::write_timeout_us() const {
   size_t bytes = 0;
   for (const auto& peer : peers_) bytes = std::max(bytes, peer->changes.bytes());
-  return settings_.write_timeout_us + cluster::Patience::travel_us(bytes);
+  return settings_.write_timeout_us + cluster::CallTimeout::travel_us(bytes);
 }
 
 void Replicator::send(PeerIndex index, uint64_t turn) {
@@ -206,13 +206,13 @@ std::string Replicator::begin_message(Peer& peer, uint64_t turn, uint64_t promis
 
 void Replicator::ask(PeerIndex index, Sent& sent) {
   sent.asked = true;
-  parts_.calls.call(peers_[index]->id, kService, sent.body, settings_.answer_timeout_us,
-                    [this, index, turn = sent.turn](cluster::PeerCalls::Answer answer) {
+  parts_.calls.call(peers_[index]->id, kService, sent.body, settings_.response_timeout_us,
+                    [this, index, turn = sent.turn](cluster::PeerCalls::Response answer) {
                       answered(index, turn, answer);
                     });
 }
 
-void Replicator::answered(PeerIndex index, uint64_t turn, cluster::PeerCalls::Answer answer) {
+void Replicator::answered(PeerIndex index, uint64_t turn, cluster::PeerCalls::Response answer) {
   Peer& peer = *peers_[index];
   const auto at = std::ranges::lower_bound(peer.sent, turn, {}, &Sent::turn);
   if (at == peer.sent.end() || at->turn != turn) return;
@@ -343,7 +343,7 @@ bool Replicator::has_delivered_given_up() const {
   return true;
 }
 
-bool Replicator::has_delivered_earlier_lives() const {
+bool Replicator::has_delivered_earlier_incarnations() const {
   if (earlier_lives_delivered_) [[likely]]
     return true;
   bool to_all = true;
@@ -454,15 +454,15 @@ void Replicator::bring_up(PeerIndex index) {
   const Peer& peer = *peers_[index];
   const std::string question = peer.silent ? CatchUp::probe() : CatchUp::question(peer.round);
   parts_.calls.call(peer.id, CatchUp::kService, question, settings_.catch_up_us,
-                    [this, index, round = peer.round](cluster::PeerCalls::Answer answer) {
+                    [this, index, round = peer.round](cluster::PeerCalls::Response answer) {
                       told(index, round, answer);
                     });
 }
 
-void Replicator::told(PeerIndex index, uint64_t round, cluster::PeerCalls::Answer answer) {
+void Replicator::told(PeerIndex index, uint64_t round, cluster::PeerCalls::Response answer) {
   Peer& peer = *peers_[index];
   if (round != peer.round) return;
-  const auto told = answer ? CatchUp::answer_of(*answer) : std::nullopt;
+  const auto told = answer ? CatchUp::response_of(*answer) : std::nullopt;
   if (told && peer.silent) {
     // In this order: what changes from here on is queued, what changed before is found by
     // comparing.
@@ -472,7 +472,7 @@ void Replicator::told(PeerIndex index, uint64_t round, cluster::PeerCalls::Answe
     peer.questions = 0;
     return bring_up(index);
   }
-  if (told != CatchUp::Answer::done || peer.silent) return catch_up_later(index);
+  if (told != CatchUp::Response::done || peer.silent) return catch_up_later(index);
   peer.offered = false;
   peer.missed_from = 1;
   peer.missed_to = 0;
@@ -488,7 +488,7 @@ bool Replicator::behind(const NodeId& node) const {
 
 void Replicator::release_decided() {
   note_decided();
-  parts_.coordinator.release_held();
+  parts_.coordinator.release_committed();
 }
 
 void Replicator::note_decided() {
@@ -499,18 +499,18 @@ void Replicator::note_decided() {
   }
 }
 
-ClusterFacts::Peer Replicator::facts_of(const NodeId& node) const {
-  ClusterFacts::Peer facts;
-  facts.id = node;
+ClusterStats::Peer Replicator::stats_of(const NodeId& node) const {
+  ClusterStats::Peer stats;
+  stats.id = node;
   const auto at = std::ranges::find_if(peers_, [&](const auto& peer) { return peer->id == node; });
-  if (at == peers_.end()) return facts;
+  if (at == peers_.end()) return stats;
   const Peer& peer = **at;
-  facts.behind = peer.behind;
-  facts.unacknowledged_bytes = peer.sent_bytes;
+  stats.behind = peer.behind;
+  stats.unacknowledged_bytes = peer.sent_bytes;
   if (!peer.sent.empty()) {
-    facts.lag_us = parts_.loop.clock().monotonic_us() - peer.sent.front().since_us;
+    stats.lag_us = parts_.loop.clock().monotonic_us() - peer.sent.front().since_us;
   }
-  return facts;
+  return stats;
 }
 
 void Replicator::watch_deadline() {
@@ -565,7 +565,7 @@ void Replicator::push(const NodeId& to, std::string_view batch,
   encode_head({}, body);
   body.append(batch);
   parts_.calls.call(to, kService, body, settings_.write_timeout_us,
-                    [done = std::move(done)](cluster::PeerCalls::Answer answer) mutable {
+                    [done = std::move(done)](cluster::PeerCalls::Response answer) mutable {
                       done(answer && answer->size() == 1 &&
                            static_cast<Verdict>(answer->front()) == Verdict::applied);
                     });

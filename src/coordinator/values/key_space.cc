@@ -24,8 +24,8 @@ constexpr size_t kRemainders = 65'536;
 
 KeyRef KeySpace::open(const object::Key& key, Touch touch) {
   KeyRef ref{key, nullptr, false};
-  if (store_.tries()) [[unlikely]]
-    store_.use_in_trial(key);
+  if (store_.is_preparing()) [[unlikely]]
+    store_.use_in_prepare(key);
   ref.entry = store_.find(key);
   if (ref.entry == nullptr) return ref;
   if (ref.entry->live_at(due_ms())) [[likely]] {

@@ -25,7 +25,7 @@ std::vector<SlotChanges> decode_changes(object::ByteReader& in) {
   return changes;
 }
 
-void TriedChanges::used(const object::Key& key) {
+void PreparedChanges::used(const object::Key& key) {
   const auto at = keys_.find(key.hash + key.db);
   if (at == keys_.end() || std::exchange(at->second.trial, trials_) == trials_) return;
   OfKey& of = at->second;
@@ -45,14 +45,14 @@ void TriedChanges::used(const object::Key& key) {
   }
 }
 
-void TriedChanges::lend_kept(const object::Key& key, storage::OwnedEntry entry) {
+void PreparedChanges::lend_kept(const object::Key& key, storage::OwnedEntry entry) {
   OfSlot& slot = slots_[key.slot];
   if (std::exchange(slot.trial, trials_) == trials_) return store_.lend(key, std::move(entry), {});
   resume_work_ += slot.dots.runs().size();
   store_.lend(key, std::move(entry), slot.dots);
 }
 
-void TriedChanges::changed(const object::Change& change) {
+void PreparedChanges::changed(const object::Change& change) {
   const uint64_t hash = object::key_hash(change.key, store_.shape().hash_seed);
   OfKey& key = keys_[hash + change.db];
   key.changes.push_back(changes_.size());
@@ -60,7 +60,7 @@ void TriedChanges::changed(const object::Change& change) {
   changes_.emplace_back(change);
 }
 
-void TriedChanges::given_back(const object::Key& key, storage::OwnedEntry entry) {
+void PreparedChanges::given_back(const object::Key& key, storage::OwnedEntry entry) {
   const auto at = keys_.find(key.hash + key.db);
   if (at == keys_.end() || at->second.trial != trials_) return;  // it has none of the changes
   OfKey& of = at->second;
@@ -69,8 +69,8 @@ void TriedChanges::given_back(const object::Key& key, storage::OwnedEntry entry)
   of.changes.clear();
 }
 
-void TriedChanges::end() {
-  store_.end_trial();
+void PreparedChanges::end() {
+  store_.end_prepare();
   std::ranges::sort(newly_kept_);  // in this order each dot extends a run, or follows the last
   std::map<uint16_t, object::CausalContext> by_slot;
   for (const size_t i : newly_kept_) {
@@ -81,7 +81,7 @@ void TriedChanges::end() {
   newly_kept_.clear();
 }
 
-std::vector<SlotChanges> TriedChanges::take_new() {
+std::vector<SlotChanges> PreparedChanges::take_new() {
   std::map<uint16_t, std::vector<size_t>> by_slot;
   for (size_t i = taken_; i < changes_.size(); ++i) by_slot[changes_[i].change.slot].push_back(i);
   std::vector<SlotChanges> taken;
@@ -95,7 +95,7 @@ std::vector<SlotChanges> TriedChanges::take_new() {
   return taken;
 }
 
-void TriedChanges::clear() {
+void PreparedChanges::clear() {
   changes_.clear();
   keys_.clear();
   slots_.clear();

@@ -15,7 +15,7 @@ constexpr object::Dot kAnyDot{object::ActorId{0}, 1};
 // A part has this fraction of StoreSettings::large_collection_bytes: adding it takes milliseconds.
 constexpr size_t kPartsOfLarge = 64;
 
-// Calls visit(id, expiry_ms, value) for each that GuestKeys::list_elements() wrote.
+// Calls visit(id, expiry_ms, value) for each that RemoteKeys::list_elements() wrote.
 template <class Visit>
 void visit_elements(std::string_view listed, Visit&& visit) {
   object::ByteReader in(listed);
@@ -29,8 +29,8 @@ void visit_elements(std::string_view listed, Visit&& visit) {
 
 }  // namespace
 
-GuestKeys::GuestKeys(const Request& request,
-                     const std::function<size_t(const object::Key&)>& place_of, std::string from)
+RemoteKeys::RemoteKeys(const Request& request,
+                       const std::function<size_t(const object::Key&)>& place_of, std::string from)
     : guests_(request.keys.size()), from_(std::move(from)) {
   KeyReferences references;
   (void)find_keys(*request.spec, request.args, references);
@@ -57,15 +57,15 @@ GuestKeys::GuestKeys(const Request& request,
   }
 }
 
-std::vector<std::string_view> GuestKeys::question(size_t i, std::string_view name) const {
+std::vector<std::string_view> RemoteKeys::question(size_t i, std::string_view name) const {
   constexpr std::string_view kWhat[] = {"value", "type", "part"};
   return {"dyn.guest", name, kWhat[static_cast<size_t>(guests_[i].what)], from_};
 }
 
 // A row as on disk. Hashes and handles of actors mean something on one node only: for others the
 // elements stand behind it, one by one. So do those of a part.
-std::string GuestKeys::copy_of(coordinator::KeySpace& space, const object::Key& key,
-                               const Content& content) {
+std::string RemoteKeys::copy_of(coordinator::KeySpace& space, const object::Key& key,
+                                const Content& content) {
   using What = Content::What;
   const coordinator::KeyRef ref = space.open(key, coordinator::KeySpace::Touch::yes);
   if (!ref.exists) return {};
@@ -98,9 +98,9 @@ std::string GuestKeys::copy_of(coordinator::KeySpace& space, const object::Key& 
 }
 
 // Returns where the next part begins. A block that has grown meanwhile may come twice.
-std::string GuestKeys::list_elements(coordinator::KeySpace& space,
-                                     const storage::Collection& elements, const Content& content,
-                                     std::string& listed) {
+std::string RemoteKeys::list_elements(coordinator::KeySpace& space,
+                                      const storage::Collection& elements, const Content& content,
+                                      std::string& listed) {
   const storage::ElementTree& tree = elements.tree();
   const size_t large = space.store().settings().large_collection_bytes;
   const size_t bytes_max = content.what == Content::What::part ? large / kPartsOfLarge : SIZE_MAX;
@@ -124,7 +124,7 @@ std::string GuestKeys::list_elements(coordinator::KeySpace& space,
   return next;
 }
 
-void GuestKeys::accept(size_t i, std::string_view reply) {
+void RemoteKeys::accept(size_t i, std::string_view reply) {
   if (reply.starts_with('-')) {
     error_reply_ = reply;
     return;
@@ -137,8 +137,8 @@ void GuestKeys::accept(size_t i, std::string_view reply) {
   guests_[i].copy = in.raw(in.remaining());
 }
 
-coordinator::KeyRef GuestKeys::open(size_t i, const object::Key& key,
-                                    const storage::ShardStore& store) {
+coordinator::KeyRef RemoteKeys::open(size_t i, const object::Key& key,
+                                     const storage::ShardStore& store) {
   Guest& guest = guests_[i];
   std::string_view bytes = guest.copy;
   const auto row =
@@ -158,8 +158,8 @@ coordinator::KeyRef GuestKeys::open(size_t i, const object::Key& key,
   return {key, guest.entry.get(), guest.entry != nullptr};
 }
 
-void GuestKeys::give_part(const coordinator::KeyRef& from, coordinator::KeyRef& to,
-                          coordinator::KeySpace& space) {
+void RemoteKeys::give_part(const coordinator::KeyRef& from, coordinator::KeyRef& to,
+                           coordinator::KeySpace& space) {
   const uint64_t due_ms = space.due_ms(), key_expiry_ms = from.expiry_ms();
   const auto is_due = [due_ms](uint64_t expiry_ms) {
     return expiry_ms != 0 && expiry_ms <= due_ms;
@@ -177,7 +177,7 @@ void GuestKeys::give_part(const coordinator::KeyRef& from, coordinator::KeyRef& 
 
 // ---- on their way to another node, and back
 
-void GuestKeys::encode(object::ByteWriter& out) const {
+void RemoteKeys::encode(object::ByteWriter& out) const {
   out.varint(guests_.size());
   for (const Guest& guest : guests_) {
     out.byte(static_cast<uint8_t>(guest.away));
@@ -187,8 +187,8 @@ void GuestKeys::encode(object::ByteWriter& out) const {
   }
 }
 
-std::unique_ptr<GuestKeys> GuestKeys::decode(object::ByteReader& in) {
-  std::unique_ptr<GuestKeys> keys(new GuestKeys);
+std::unique_ptr<RemoteKeys> RemoteKeys::decode(object::ByteReader& in) {
+  std::unique_ptr<RemoteKeys> keys(new RemoteKeys);
   for (uint64_t left = in.count(1); left > 0 && in.ok(); --left) {
     Guest& guest = keys->guests_.emplace_back();
     guest.away = static_cast<Away>(std::min<uint8_t>(in.byte(), 3));
@@ -199,7 +199,7 @@ std::unique_ptr<GuestKeys> GuestKeys::decode(object::ByteReader& in) {
   return keys;
 }
 
-void GuestKeys::encode_requests(object::ByteWriter& out) const {
+void RemoteKeys::encode_requests(object::ByteWriter& out) const {
   out.byte(wants_more_ ? 1 : 0);
   for (const Words& words : requests_) {
     out.varint(words.size());
@@ -207,7 +207,7 @@ void GuestKeys::encode_requests(object::ByteWriter& out) const {
   }
 }
 
-void GuestKeys::decode_requests(object::ByteReader& in) {
+void RemoteKeys::decode_requests(object::ByteReader& in) {
   wants_more_ = in.byte() != 0;
   while (in.ok() && in.remaining() > 0) {
     Words words;
@@ -216,28 +216,32 @@ void GuestKeys::decode_requests(object::ByteReader& in) {
   }
 }
 
-bool CommandContext::is_away(size_t i) const { return guests != nullptr && guests->away(i); }
+bool CommandContext::is_away(size_t i) const {
+  return remote_keys != nullptr && remote_keys->away(i);
+}
 
-bool CommandContext::goes_on() const { return guests != nullptr && guests->goes_on(); }
+bool CommandContext::goes_on() const { return remote_keys != nullptr && remote_keys->goes_on(); }
 
 CommandContext::Part CommandContext::give_part(const coordinator::KeyRef& from,
                                                coordinator::KeyRef& to) {
-  guests->give_part(from, to, space);
-  return guests->wants_more() ? Part::one_of_many : Part::last;
+  remote_keys->give_part(from, to, space);
+  return remote_keys->wants_more() ? Part::one_of_many : Part::last;
 }
 
-void CommandContext::then(std::vector<std::string> request) { guests->then(std::move(request)); }
+void CommandContext::then(std::vector<std::string> request) {
+  remote_keys->then(std::move(request));
+}
 
 Request CommandContext::request() const {
   Request request{&spec,    args, keys,   db,           reply.resp3() ? 3 : 2,
                   no_touch, {},   origin, restricted_as};
   request.hold = hold;
-  request.may_exceed_memory = request.by_insider = client != nullptr && client->is_insider;
+  request.may_exceed_memory = request.by_internal_client = client != nullptr && client->is_internal;
   return request;
 }
 
 coordinator::KeyRef CommandContext::open_guest(size_t i) {
-  return guests->open(i, keys[i], space.store());
+  return remote_keys->open(i, keys[i], space.store());
 }
 
 }  // namespace quorate::redis

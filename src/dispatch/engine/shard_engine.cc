@@ -66,14 +66,14 @@ ShardEngine::ShardEngine(Parts parts, unsigned shard, EngineSettings settings)
       times_(std::make_unique<CommandTimes>(*this)),
       turn_input_(std::make_unique<TurnInput>(store())),
       key_waits_(std::make_unique<KeyWaits>(parts.coordinator.keys(), parts.loop)),
-      scripts_(std::make_unique<ScriptLibrary>(parts.control.facts().redis_version, random_)),
+      scripts_(std::make_unique<ScriptLibrary>(parts.control.info().redis_version, random_)),
       functions_(std::make_unique<FunctionLibraries>(*this)),
       subscriptions_(std::make_unique<Subscriptions>(*this)),
       key_events_(std::make_unique<KeyEvents>(*this)),
       tracking_(std::make_unique<Tracking>(*this)),
       tracking_feed_(std::make_unique<TrackingFeed>(*this)),
-      outlets_(std::make_unique<ChangeOutlets>(*this)),
-      outgoing_(shard == 0 ? std::make_unique<OutgoingStream>(*this) : nullptr) {
+      change_feeds_(std::make_unique<ChangeFeeds>(*this)),
+      outgoing_(shard == 0 ? std::make_unique<ReplicationStream>(*this) : nullptr) {
   key_events_->apply(settings_.key_event_classes);
   times_->apply(settings_);
   take_users();
@@ -84,25 +84,25 @@ ShardEngine::ShardEngine(Parts parts, unsigned shard, EngineSettings settings)
     measure_rates();
     look_for_waiters();
   });
-  store().on_synced([this] { coordinator_.release_held(); });
+  store().on_synced([this] { coordinator_.release_committed(); });
 }
 
 // A session that waits for an element and what waits for it own each other.
 ShardEngine::~ShardEngine() {
-  for (const auto& [id, session] : sessions_) session->taking_ = nullptr;
+  for (const auto& [id, session] : sessions_) session->blocking_pop_ = nullptr;
 }
 
 void ShardEngine::set_shard_cluster(coordinator::ShardCluster* cluster) {
   shard_cluster_ = cluster;
   serve_peer_requests(*this, turn_input_->routed(), shard_cluster_->calls());
-  serve_slot_questions(*this, shard_cluster_->calls());
-  serve_node_questions(*this, shard_cluster_->calls());
+  serve_slot_requests(*this, shard_cluster_->calls());
+  serve_node_requests(*this, shard_cluster_->calls());
   tracking_feed_->serve(shard_cluster_->calls());
-  outlets_->serve(shard_cluster_->calls());
+  change_feeds_->serve(shard_cluster_->calls());
   peer_key_waits_ = std::make_unique<PeerKeyWaits>(*this, shard_cluster_->calls());
-  held_parts_ = std::make_unique<HeldParts>(*this);
-  held_parts_->serve(shard_cluster_->calls());
-  shard_cluster_->before_promises([this] { return held_parts_->before_promises(); });
+  participant_ = std::make_unique<TransactionParticipant>(*this);
+  participant_->serve(shard_cluster_->calls());
+  shard_cluster_->before_promises([this] { return participant_->before_promises(); });
 }
 
 bool ShardEngine::is_sentinel_for(const ClientState& client) const {
@@ -154,7 +154,7 @@ void ShardEngine::note_request_for_role(const Request& request) {
 void ShardEngine::end_waits() {
   std::vector<std::shared_ptr<Session>> waiting;
   for (const auto& [id, session] : sessions_) {
-    if (session->taking_ != nullptr) waiting.push_back(session);
+    if (session->blocking_pop_ != nullptr) waiting.push_back(session);
   }
   for (const auto& session : waiting) session->unblock_client(true);
 }
@@ -162,13 +162,13 @@ void ShardEngine::end_waits() {
 // Who waits for a key does so where it is coordinated now.
 void ShardEngine::follow_waits() {
   if (shard_cluster_->view() == nullptr) return;  // the node is starting
-  held_parts_->look();
+  participant_->look();
   peer_key_waits_->follow(*shard_cluster_->view());
   std::vector<std::shared_ptr<Session>> waiting;
   for (const auto& [id, session] : sessions_) {
-    if (session->taking_ != nullptr) waiting.push_back(session);
+    if (session->blocking_pop_ != nullptr) waiting.push_back(session);
   }
-  for (const auto& session : waiting) session->follow_taking();
+  for (const auto& session : waiting) session->reroute_blocking_pop();
 }
 
 void ShardEngine::take_users(bool anew) {
@@ -195,8 +195,8 @@ void ShardEngine::take_databases(const cluster::DatabaseMap& databases) {
 }
 
 void ShardEngine::open_session(std::unique_ptr<runtime::Stream> stream, uint64_t client_id,
-                               Insider insider) {
-  auto session = std::make_shared<Session>(*this, std::move(stream), client_id, insider);
+                               InternalClient internal_client) {
+  auto session = std::make_shared<Session>(*this, std::move(stream), client_id, internal_client);
   sessions_.emplace(client_id, session);
   session->start();
 }
@@ -222,7 +222,7 @@ void ShardEngine::finish(runtime::Task done) {
     close_sessions();
     if (finished_) std::exchange(finished_, nullptr)();
   });
-  if (held_parts_ != nullptr) held_parts_->close();
+  if (participant_ != nullptr) participant_->close();
   std::vector<std::shared_ptr<Session>> all;
   for (const auto& [id, session] : sessions_) all.push_back(session);
   for (const auto& session : all) session->finish();
@@ -232,7 +232,7 @@ void ShardEngine::finish(runtime::Task done) {
 void ShardEngine::end_if_finished() {
   const auto stays = [](const auto& of) { return of.second->client().shuts_down; };
   if (!finished_ || !std::ranges::all_of(sessions_, stays)) return;
-  if (held_parts_ == nullptr || held_parts_->size() == 0) {
+  if (participant_ == nullptr || participant_->size() == 0) {
     loop_.post(std::exchange(finished_, nullptr));
   }
 }
@@ -251,7 +251,7 @@ size_t ShardEngine::send_clients_away(uint64_t seconds) {
 
 void ShardEngine::forget(uint64_t client_id) {
   const auto at = sessions_.find(client_id);
-  const bool counted = !at->second->client().is_insider;
+  const bool counted = !at->second->client().is_internal;
   if (at->second->client().replicates) {
     ShardEngine& first = *engines_[0];
     first.loop().post([&first, client_id] { first.outgoing().left(client_id); });
@@ -273,7 +273,8 @@ void ShardEngine::apply(const EngineSettings& settings) {
 
 bool ShardEngine::refuses(const Request& request, ReplyWriter& reply) {
   const CommandSpec& spec = *request.spec;
-  if (request.guests != nullptr && request.guests->goes_on()) return false;  // it has begun
+  if (request.remote_keys != nullptr && request.remote_keys->goes_on())
+    return false;  // it has begun
   const std::string& reason = store().write_refusal();
   const auto too_long = [](const object::Key& key) {
     return key.name.size() >= storage::Entry::kKeyBytesMax;
@@ -300,7 +301,7 @@ void ShardEngine::run(const Request& request, OutputBuffer& out, ClientState* cl
   const CommandSpec& spec = *request.spec;
   ReplyWriter reply(out, request.protocol);
   if (spec.has(command_flag::kWrite) && refuses(request, reply)) return;
-  if (!request.by_insider) [[likely]] {
+  if (!request.by_internal_client) [[likely]] {
     ++statistics_.commands;
     ++statistics_.calls[spec.id];
   }
@@ -316,11 +317,12 @@ void ShardEngine::run(const Request& request, OutputBuffer& out, ClientState* cl
                          request.no_touch,
                          std::move(make_deferred),
                          request.slots,
-                         request.guests,
+                         request.remote_keys,
                          request.origin,
                          request.restricted_as,
                          request.hold};
-  const unsigned weight = request.by_insider ? 0 : times_->weight(spec, request.args.size());
+  const unsigned weight =
+      request.by_internal_client ? 0 : times_->weight(spec, request.args.size());
   const uint64_t began_us = weight == 0 ? 0 : times_->now_us();
   ++running_;
   store().forget_expanded();
@@ -352,7 +354,7 @@ void ShardEngine::end_running(const Request& request) {
   if (coordinator_.keys().has_told()) [[unlikely]]
     tell_of_changes(request);
   if (running_ != 0) return;
-  if (key_waits_->ready() && !store().tries()) [[unlikely]]
+  if (key_waits_->ready() && !store().is_preparing()) [[unlikely]]
     key_waits_->serve();
   if (subscriptions_->has_messages()) [[unlikely]]
     subscriptions_->deliver();
@@ -362,7 +364,8 @@ void ShardEngine::tell_of_changes(const Request& request) {
   if (key_events_->pending()) key_events_->tell(*request.spec, request.args);
   if (running_ != 0) return;
   if (tracking_feed_->pending()) {
-    store().tries() ? tracking_feed_->forget() : tracking_feed_->command_ended(request.origin);
+    store().is_preparing() ? tracking_feed_->forget()
+                           : tracking_feed_->command_ended(request.origin);
   }
   coordinator_.keys().forget_told();
 }
@@ -498,7 +501,7 @@ void ShardEngine::close_idle_sessions() {
     if (now > last + kRestsAfterMs) session->out_.release_idle();
     // It waits for an answer, for messages or for a disk.
     const ClientState& client = session->client();
-    if (client.is_insider || session->blocked_ || client.topics != nullptr || client.replicates) {
+    if (client.is_internal || session->blocked_ || client.topics != nullptr || client.replicates) {
       continue;
     }
     if (settings_.idle_timeout_s != 0 && now > last + settings_.idle_timeout_s * 1000) {

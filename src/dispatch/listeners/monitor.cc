@@ -30,7 +30,7 @@ constexpr CommandSpec kMonitorCommands[] = {
 }  // namespace
 
 void show_request(ShardEngine& engine, const Request& request, const ClientState& client) {
-  if (client.is_insider) return;
+  if (client.is_internal) return;
   if (request.spec == nullptr) return;
   const bool by_script = &client == &engine.scripts().client();
   const bool hidden = request.spec->has(command_flag::kAdmin) || !client.authenticated;

@@ -13,7 +13,7 @@ namespace quorate::redis {
 namespace {
 
 constexpr uint8_t kKeyWaitService = 14;
-constexpr uint64_t kAnswerUs = 1'000'000;
+constexpr uint64_t kResponseTimeoutUs = 1'000'000;
 constexpr uint64_t kWaitUs = 5'000'000;
 constexpr uint64_t kAskAgainAfterFailureUs = 100'000;
 
@@ -64,8 +64,9 @@ PeerKeyWaits::PeerKeyWaits(ShardEngine& engine, cluster::PeerCalls& calls)
 }
 
 void PeerKeyWaits::ask(const object::NodeId& node, const Question& question, Done taken_in) {
-  calls_.call(node, kKeyWaitService, question.encode(), cluster::Patience::while_healthy(kAnswerUs),
-              [taken_in = std::move(taken_in)](cluster::PeerCalls::Answer answer) mutable {
+  calls_.call(node, kKeyWaitService, question.encode(),
+              cluster::CallTimeout::while_healthy(kResponseTimeoutUs),
+              [taken_in = std::move(taken_in)](cluster::PeerCalls::Response answer) mutable {
                 taken_in(answer && *answer == "\x01");
               });
 }

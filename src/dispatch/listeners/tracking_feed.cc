@@ -161,8 +161,8 @@ void TrackingFeed::tell_nodes(const ChangedKeys& keys) {
 
 void TrackingFeed::tell_node(const object::NodeId& id, uint64_t number, std::string_view message) {
   engine_.shard_cluster()->calls().call(
-      id, kTrackingService, message, cluster::Patience::while_healthy(kFeedAnswerUs),
-      [this, id, number](const cluster::PeerCalls::Answer& answer) {
+      id, kTrackingService, message, cluster::CallTimeout::while_healthy(kFeedAnswerUs),
+      [this, id, number](const cluster::PeerCalls::Response& answer) {
         const auto at = nodes_.find(id);
         if (!answer && at != nodes_.end() && at->second.number == number) nodes_.erase(at);
       });
@@ -178,8 +178,8 @@ void TrackingFeed::ask_nodes(bool anew, Done done) {
     if (node.id == view->self_id()) continue;
     ++round->missing;
     cluster.calls().call(node.id, kTrackingService, {},
-                         cluster::Patience::while_healthy(kFeedAnswerUs),
-                         [this, round, id = node.id, anew](cluster::PeerCalls::Answer answer) {
+                         cluster::CallTimeout::while_healthy(kFeedAnswerUs),
+                         [this, round, id = node.id, anew](cluster::PeerCalls::Response answer) {
                            object::ByteReader in(answer ? *answer : std::string_view());
                            const uint64_t number = in.fixed64();
                            if (in.finished()) answered(id, number, anew);

@@ -95,10 +95,10 @@ void ClusterScan::ask() {
       own ? std::nullopt : std::optional(view.member(place).id);
   ask_for_slots(
       engine_, node, request, run, kPageUs,
-      [self = shared_from_this()](cluster::PeerCalls::Answer answer) { self->answered(answer); });
+      [self = shared_from_this()](cluster::PeerCalls::Response answer) { self->answered(answer); });
 }
 
-void ClusterScan::answered(cluster::PeerCalls::Answer answer) {
+void ClusterScan::answered(cluster::PeerCalls::Response answer) {
   if (!answer) return try_again("CLUSTERDOWN the coordinator of the slot cannot be reached");
   if (answer->starts_with(kTryAgain)) return try_again(answer->substr(1, answer->find("\r\n") - 1));
   if (answer->starts_with(kSplit) && run_max_ > 1) {

@@ -103,17 +103,17 @@ void GatheredRequest::ask() {
         own ? std::nullopt : std::optional(view->member(place).id);
     ++under_way_;
     ask_for_slots(engine_, node, request_.request(0), part.slots, part_us(),
-                  [self = shared_from_this(), part](cluster::PeerCalls::Answer answer) {
+                  [self = shared_from_this(), part](cluster::PeerCalls::Response answer) {
                     self->answered(part, answer);
                   });
   }
   one_answered();
 }
 
-void GatheredRequest::answered(const Part& part, cluster::PeerCalls::Answer answer) {
+void GatheredRequest::answered(const Part& part, cluster::PeerCalls::Response answer) {
   if (answer) {
     part_done(*answer, part);
-  } else if (answer.error() == cluster::CallFailure::no_answer && changes()) {
+  } else if (answer.error() == cluster::CallFailure::no_response && changes()) {
     status_ = runtime::fail(
         "UNCERTAIN the coordinator of some slots does not answer; the write may take effect");
   } else {
@@ -179,7 +179,7 @@ void GatheredRequest::finish(runtime::Status status) {
   std::exchange(done_, nullptr)(status, reply_);
 }
 
-void answer_from_cluster(ShardEngine& engine, const Request& request, Finish finish) {
+void reply_from_cluster(ShardEngine& engine, const Request& request, Finish finish) {
   if (request.spec->gather == Gather::pages) {
     return ClusterScan::start(engine, request, std::move(finish));
   }

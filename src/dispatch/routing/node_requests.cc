@@ -36,8 +36,8 @@ void ask_other_nodes(ShardEngine& engine, const Request& request,
   for (const auto& node : cluster.view()->members()) {
     if (node.id == cluster.view()->self_id()) continue;
     cluster.calls().call(node.id, kNodeService, question,
-                         cluster::Patience::while_healthy(timeout_us),
-                         [gathering](cluster::PeerCalls::Answer answer) {
+                         cluster::CallTimeout::while_healthy(timeout_us),
+                         [gathering](cluster::PeerCalls::Response answer) {
                            if (answer) gathering->replies.emplace_back(*answer);
                          });
   }
@@ -67,7 +67,7 @@ void change_texts(CommandContext& context, cluster::TextKind kind, TextChange ch
   ask_other_nodes(context.engine, context.request(), std::move(here));
 }
 
-void serve_node_questions(ShardEngine& engine, cluster::PeerCalls& calls) {
+void serve_node_requests(ShardEngine& engine, cluster::PeerCalls& calls) {
   calls.serve(kNodeService, [&engine](const object::NodeId&, std::string_view body,
                                       cluster::PeerCalls::Reply reply) {
     object::ByteReader in(body);

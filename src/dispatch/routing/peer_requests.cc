@@ -40,17 +40,18 @@ std::string encode_replies(const BatchRun& run, size_t first, size_t end) {
 }  // namespace
 
 size_t decode_peer_request(object::ByteReader& in, BatchRun& run,
-                           std::vector<std::string_view>& args, GuestKeys* guests) {
+                           std::vector<std::string_view>& args, RemoteKeys* remote_keys) {
   ShardEngine& engine = run.engine();
   DecodedKeys keys;
   auto request = decode_keyed_request(in, engine, args, keys);
   if (!request) return 0;
-  const bool any_keys = guests != nullptr || request->spec->has(command_flag::kNoMandatoryKeys);
+  const bool any_keys =
+      remote_keys != nullptr || request->spec->has(command_flag::kNoMandatoryKeys);
   const auto is_here = [&](const object::Key& key) {
     return engine.store().shape().owns(key.slot);
   };
   if (!any_keys && !std::ranges::all_of(request->keys, is_here)) return 0;
-  request->guests = guests;
+  request->remote_keys = remote_keys;
   run.add_held(*request);
   return request->keys.size();
 }

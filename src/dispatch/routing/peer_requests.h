@@ -32,7 +32,7 @@ inline constexpr std::string_view kTryAgain = "-TRYAGAIN ";
 // `args` is scratch memory. All keys are of this shard, but for those of a script, which looks for
 // them itself, and guests.
 size_t decode_peer_request(object::ByteReader& in, BatchRun& run,
-                           std::vector<std::string_view>& args, GuestKeys* guests);
+                           std::vector<std::string_view>& args, RemoteKeys* remote_keys);
 
 // Serves the requests of other nodes: each question becomes a group in a run of `batches`.
 // REQUIRES: the engine and `batches` live as long as questions come.

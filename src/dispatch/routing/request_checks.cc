@@ -95,10 +95,10 @@ bool check_request(const Request& request, const ClientState& client, ShardEngin
         "can run it from a local connection, otherwise you need to set this option in the "
         "configuration file, and then restart the server.");
   }
-  if (engine.is_read_only() && spec->has(command_flag::kWrite) && !client.is_insider) {
+  if (engine.is_read_only() && spec->has(command_flag::kWrite) && !client.is_internal) {
     return refuse(std::string(kReadOnlyReplica));
   }
-  if (engine.refuses_as_loading(*spec, client.id, client.is_insider && !client.sees_stored)) {
+  if (engine.refuses_as_loading(*spec, client.id, client.is_internal && !client.sees_stored)) {
     if (engine.cluster().view().load_interrupted()) {
       return refuse(
           "LOADING a load was interrupted and keys are missing: repeat it with DYN.LOAD, or keep "

@@ -89,7 +89,7 @@ std::optional<Request> decode_request(object::ByteReader& in, ShardEngine& engin
   const bool known = request.spec != nullptr && request.spec->handler != nullptr &&
                      request.spec->arity_fits(args.size());
   if (!known) return std::nullopt;
-  request.by_insider = request.spec->full_name == "dyn.dump";  // of a save
+  request.by_internal_client = request.spec->full_name == "dyn.dump";  // of a save
   return request;
 }
 
@@ -98,7 +98,7 @@ std::optional<Request> decode_keyed_request(object::ByteReader& in, ShardEngine&
                                             DecodedKeys& keys) {
   auto request = decode_request(in, engine, args);
   KeyIndexes indexes;
-  const bool keyed = request && request->spec->uses_data() && !request->spec->at_home &&
+  const bool keyed = request && request->spec->uses_data() && !request->spec->on_connection_shard &&
                      keys_of(*request->spec, args, indexes) && !indexes.empty();
   if (!keyed) {
     request.reset();

@@ -1,5 +1,5 @@
-// TakingPart: of a request that takes from the first of its keys that has something
-// (CommandSpec::takes_first) the request for one of these keys alone; any other request as it is.
+// SingleKeyPop: of a request that takes from the first of its keys that has something
+// (CommandSpec::pops_first) the request for one of these keys alone; any other request as it is.
 // Thread: values.
 #pragma once
 
@@ -13,11 +13,11 @@
 
 namespace quorate::redis {
 
-class TakingPart {
+class SingleKeyPop {
  public:
   // Views the whole. `from`: of a stream, where it is read from instead; may be empty.
-  TakingPart(const Request& whole, size_t key, std::string_view from = {}) : request_(whole) {
-    if (!whole.spec->takes_first) return;
+  SingleKeyPop(const Request& whole, size_t key, std::string_view from = {}) : request_(whole) {
+    if (!whole.spec->pops_first) return;
     KeyIndexes indexes;
     (void)keys_of(*whole.spec, whole.args, indexes);
     // The ids of streams stand behind all of them.
@@ -36,8 +36,8 @@ class TakingPart {
     request_.args = args_;
     request_.keys = whole.keys.subspan(key, 1);
   }
-  TakingPart(const TakingPart&) = delete;
-  TakingPart& operator=(const TakingPart&) = delete;
+  SingleKeyPop(const SingleKeyPop&) = delete;
+  SingleKeyPop& operator=(const SingleKeyPop&) = delete;
 
   const Request& request() const { return request_; }
   static bool reads_streams(const CommandSpec& spec) { return spec.group == "stream"; }

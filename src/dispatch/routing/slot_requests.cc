@@ -95,18 +95,18 @@ void answer(cluster::PeerCalls::Reply reply, size_t slots, std::string_view part
 
 }  // namespace
 
-std::string encode_slot_question(const object::SlotSet& slots, const Request& request) {
+std::string encode_slot_request(const object::SlotSet& slots, const Request& request) {
   std::string question;
   slots.encode(question);
   encode_request(request, question);
   return question;
 }
 
-std::unique_ptr<SlotQuestion> decode_slot_question(std::string_view question, ShardEngine& engine) {
+std::unique_ptr<SlotRequest> decode_slot_request(std::string_view question, ShardEngine& engine) {
   object::ByteReader in(question);
   const auto slots = object::SlotSet::decode(in);
   if (!slots || slots->empty()) return nullptr;
-  auto decoded = std::make_unique<SlotQuestion>();
+  auto decoded = std::make_unique<SlotRequest>();
   decoded->slots = *slots;
   const auto request = decode_request(in, engine, decoded->args);
   if (!request || !in.finished() || request->spec->gather == Gather::none) return nullptr;
@@ -128,15 +128,15 @@ void ask_for_slots(ShardEngine& engine, const std::optional<object::NodeId>& nod
         [done = std::move(done)](std::string_view part) mutable { done(part); });
   }
   ++engine.statistics().forwarded_commands;
-  engine.shard_cluster()->calls().call(*node, kSlotService, encode_slot_question(slots, request),
-                                       cluster::Patience::while_healthy(timeout_us),
+  engine.shard_cluster()->calls().call(*node, kSlotService, encode_slot_request(slots, request),
+                                       cluster::CallTimeout::while_healthy(timeout_us),
                                        std::move(done));
 }
 
-void serve_slot_questions(ShardEngine& engine, cluster::PeerCalls& calls) {
+void serve_slot_requests(ShardEngine& engine, cluster::PeerCalls& calls) {
   calls.serve(kSlotService, [&engine](const object::NodeId&, std::string_view body,
                                       cluster::PeerCalls::Reply reply) {
-    const auto question = decode_slot_question(body, engine);
+    const auto question = decode_slot_request(body, engine);
     if (question == nullptr) return;
     if (!engine.clustered() || !engine.shard_cluster()->view()->self_coordinates(question->slots)) {
       return reply(kNotCoordinator);

@@ -48,15 +48,15 @@ inline bool is_down(const cluster::ClusterView::Node& node, bool asked_before) {
   return node.liveness == cluster::Liveness::dead || (asked_before && !node.healthy());
 }
 
-struct SlotQuestion {
+struct SlotRequest {
   object::SlotSet slots;
   std::vector<std::string_view> args;
   Request request;  // views args
 };
 
-std::string encode_slot_question(const object::SlotSet& slots, const Request& request);
+std::string encode_slot_request(const object::SlotSet& slots, const Request& request);
 // Nothing if it is malformed. Views the question.
-std::unique_ptr<SlotQuestion> decode_slot_question(std::string_view question, ShardEngine& engine);
+std::unique_ptr<SlotRequest> decode_slot_request(std::string_view question, ShardEngine& engine);
 
 // Runs the request for these slots on every shard of this node, whoever coordinates them; `done`
 // gets the part when it may be answered for.
@@ -69,6 +69,6 @@ void ask_for_slots(ShardEngine& engine, const std::optional<object::NodeId>& nod
                    cluster::PeerCalls::Done done);
 
 // Serves the questions of other nodes.
-void serve_slot_questions(ShardEngine& engine, cluster::PeerCalls& calls);
+void serve_slot_requests(ShardEngine& engine, cluster::PeerCalls& calls);
 
 }  // namespace quorate::redis

@@ -170,7 +170,7 @@ void DumpSaver::lock_large_key() {
   Request options;
   options.keys = {&key, 1};
   options.db = db;
-  options.no_touch = options.may_exceed_memory = options.by_insider = true;
+  options.no_touch = options.may_exceed_memory = options.by_internal_client = true;
   const auto lock = std::make_shared<KeyLock>(engine_, options, KeyLock::Crash::any_prefix);
   lock_ = lock;
   lock->take([this, back = way_back()](std::string_view error) {

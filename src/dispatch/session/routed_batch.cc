@@ -127,24 +127,24 @@ void RoutedBatch::ask(std::shared_ptr<RoutedBatch> batch) {
   coordinator::ShardCluster& cluster = *batch->home_.engine(batch->to_.shard).shard_cluster();
   const bool only_reads = std::ranges::none_of(batch->items_, &Item::changes);
   const bool has_script = std::ranges::any_of(batch->items_, &Item::runs_script);
-  auto done = [self = std::move(batch)](cluster::PeerCalls::Answer answer) mutable {
+  auto done = [self = std::move(batch)](cluster::PeerCalls::Response answer) mutable {
     if (self->to_.shard == self->home_.shard()) return self->answered(answer);
     using Kept = std::expected<std::string, cluster::CallFailure>;
     Kept kept = answer ? Kept(std::string(*answer)) : Kept(std::unexpected(answer.error()));
     runtime::Loop& home = self->home_.loop();
     home.post([self = std::move(self), kept = std::move(kept)] {
-      self->answered(kept ? cluster::PeerCalls::Answer(*kept)
-                          : cluster::PeerCalls::Answer(std::unexpected(kept.error())));
+      self->answered(kept ? cluster::PeerCalls::Response(*kept)
+                          : cluster::PeerCalls::Response(std::unexpected(kept.error())));
     });
   };
   // A write that is not sent is certainly not done.
   if (!only_reads && !cluster.seems_there(node)) {
     return done(std::unexpected(cluster::CallFailure::not_sent));
   }
-  const bool hopeless = only_reads && !cluster.seems_well(node);
+  const bool hopeless = only_reads && !cluster.seems_healthy(node);
   const uint64_t patience_us = hopeless ? kHopelessUs : has_script ? kScriptUs : kTimeoutUs;
   cluster.calls().call(node, kRequestService, question,
-                       cluster::Patience::while_healthy(patience_us), std::move(done));
+                       cluster::CallTimeout::while_healthy(patience_us), std::move(done));
 }
 
 void RoutedBatch::ran(const BatchRun& run) {
@@ -153,7 +153,7 @@ void RoutedBatch::ran(const BatchRun& run) {
   send_refused(&run);
 }
 
-void RoutedBatch::answered(cluster::PeerCalls::Answer answer) {
+void RoutedBatch::answered(cluster::PeerCalls::Response answer) {
   if (answer) {
     prefetch_places();
     object::ByteReader in(*answer);
@@ -165,7 +165,7 @@ void RoutedBatch::answered(cluster::PeerCalls::Answer answer) {
     }
     return send_refused(nullptr);
   }
-  const bool unseen = answer.error() != cluster::CallFailure::no_answer;
+  const bool unseen = answer.error() != cluster::CallFailure::no_response;
   for (size_t i = 0; i < items_.size(); ++i) {
     const Item& item = items_[i];
     if (unseen || (!item.changes && !item.runs_script)) {
@@ -262,7 +262,7 @@ void RoutedBatch::send_again(Retry& retry) {
     const Item& item = retry.items[i];
     const bool abandoned =
         session.over_limit_ || (item.sink != nullptr && item.sink->is_abandoned());
-    if (abandoned || (!patient && to.node && !home.shard_cluster()->seems_well(*to.node))) {
+    if (abandoned || (!patient && to.node && !home.shard_cluster()->seems_healthy(*to.node))) {
       deliver(session, item, kUnreachable);
       continue;
     }

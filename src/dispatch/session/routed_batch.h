@@ -80,7 +80,7 @@ class RoutedBatch {
   static void start_run(std::shared_ptr<RoutedBatch> batch);
   static void ask(std::shared_ptr<RoutedBatch> batch);
   void ran(const BatchRun& run);
-  void answered(cluster::PeerCalls::Answer answer);
+  void answered(cluster::PeerCalls::Response answer);
   void log_large_reply(const Item& item, size_t bytes);
   void prefetch_places() const;
   void replied(size_t i, std::string_view reply);

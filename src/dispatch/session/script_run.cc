@@ -78,7 +78,7 @@ bool ScriptRun::start(const Request& request, bool read_only) {
   }
   if (request.hold != nullptr) {
     is_held_ = has_turn_ = true;
-    cluster_hold_ = *request.hold;
+    cluster_lock_ = *request.hold;
   }
   if (may_wait_ && !is_held_ && must_hold()) {
     wait_ = Wait::keys;
@@ -133,9 +133,9 @@ bool ScriptRun::run() {
     lua_->put_arguments("ARGV", std::exchange(arguments_, LUA_NOREF));
   }
   engine_.begin_running();
-  if (cluster_hold_ != nullptr) cluster_hold_->begin_trial(request_.origin);
+  if (cluster_lock_ != nullptr) cluster_lock_->begin_prepare(request_.origin);
   const bool ended = lua_->resume(*thread_, *this);
-  if (cluster_hold_ != nullptr) cluster_hold_->end_trial();
+  if (cluster_lock_ != nullptr) cluster_lock_->end_prepare();
   engine_.end_running(request_);
   if (!ended) {
     if (script_->is_function) return false;
@@ -192,8 +192,8 @@ void ScriptRun::wait(runtime::Executor& receiver, Ended ended) {
 
 void ScriptRun::proceed() {
   if (wait_ == Wait::answer) return;  // its Finish goes on
-  if (!is_held_ && hold_ == nullptr && cluster_hold_ == nullptr) return hold();
-  if (cluster_hold_ != nullptr && !has_turn_ && needs_turn() && !changed_) return begin_anew();
+  if (!is_held_ && hold_ == nullptr && cluster_lock_ == nullptr) return hold();
+  if (cluster_lock_ != nullptr && !has_turn_ && needs_turn() && !changed_) return begin_anew();
   if (thread_ == nullptr) {
     begin();
     return go_on();
@@ -214,10 +214,10 @@ void ScriptRun::hold() { engine_.clustered() ? hold_in_cluster() : hold_all(); }
 
 void ScriptRun::hold_in_cluster() {
   has_turn_ = needs_turn();
-  std::make_shared<ClusterHold>(engine_, request_.keys, has_turn_)
+  std::make_shared<ClusterLock>(engine_, request_.keys, has_turn_)
       ->take([self = shared_from_this()](const runtime::Status& status, const auto& hold) {
         if (status) {
-          self->cluster_hold_ = hold;
+          self->cluster_lock_ = hold;
           if (self->changed_) hold->note_change();
           return self->proceed();
         }
@@ -234,7 +234,7 @@ void ScriptRun::begin_anew() {
   drop_thread();
   wait_ = Wait::keys;
   wrote_ = false;
-  std::exchange(cluster_hold_, nullptr)->give_up([self = shared_from_this()](ClusterHold::Outcome) {
+  std::exchange(cluster_lock_, nullptr)->give_up([self = shared_from_this()](ClusterLock::Outcome) {
     self->proceed();
   });
 }
@@ -248,7 +248,7 @@ void ScriptRun::hold_all() {
   const auto keys = call_.size() == 0 ? std::span<const object::Key>() : call_.request(0).keys;
   const bool roams = changed_ || keys.empty() || !std::ranges::all_of(keys, is_here);
   if (wait_ == Wait::keys && engine_.shards() > 1 && roams) script_->reach = Script::Reach::any;
-  std::make_shared<coordinator::SlotHold>(engine_.coordinator())
+  std::make_shared<coordinator::SlotLock>(engine_.coordinator())
       ->take(false, [self = shared_from_this(), db = engine_.databases().stored(db_)](
                         const runtime::Status&, const auto& hold) {
         self->db_ = self->engine_.databases().shown(db);  // SWAPDB may have come first
@@ -260,13 +260,13 @@ void ScriptRun::hold_all() {
 void ScriptRun::call_elsewhere() {
   const Request& call = call_.request(0);
   if (engine_.clustered() && is_gathered(*call.spec)) {
-    if (!cluster_hold_->has_changes()) return ask_all_nodes();
-    return cluster_hold_->make([self = shared_from_this()] { self->ask_all_nodes(); });
+    if (!cluster_lock_->has_changes()) return ask_all_nodes();
+    return cluster_lock_->make([self = shared_from_this()] { self->ask_all_nodes(); });
   }
   changed_ = changed_ || call.spec->may_write();
   const auto reply = std::make_shared<ReplyParts>(
       1, [self = shared_from_this()](const auto& replies) { self->replied(replies[0]); });
-  Operation::start_held(engine_, call, reply->sink(0), cluster_hold_);
+  DistributedTransaction::start_held(engine_, call, reply->sink(0), cluster_lock_);
 }
 
 // Every node answers for what it has, so what the script has changed is made by now.
@@ -274,23 +274,23 @@ void ScriptRun::ask_all_nodes() {
   const Request& call = call_.request(0);
   if (is_monitored(engine_)) show_request(engine_, call, engine_.scripts().client());
   changed_ = changed_ || call.spec->may_write();
-  if (call.spec->may_write()) cluster_hold_->note_change();
-  answer_from_cluster(engine_, call, defer());
+  if (call.spec->may_write()) cluster_lock_->note_change();
+  reply_from_cluster(engine_, call, defer());
 }
 
 void ScriptRun::finish() {
   if (busy_) set_busy(false);
   if (hold_ != nullptr) hold_->end(changed_);
   if (roams_) script_->reach = Script::Reach::any;
-  if (is_held_ || cluster_hold_ == nullptr) return answer(reply_.view());
+  if (is_held_ || cluster_lock_ == nullptr) return answer(reply_.view());
   if (script_->reach == Script::Reach::unknown) script_->reach = Script::Reach::declared;
-  using Outcome = ClusterHold::Outcome;
-  cluster_hold_->end([self = shared_from_this()](Outcome outcome) {
+  using Outcome = ClusterLock::Outcome;
+  cluster_lock_->end([self = shared_from_this()](Outcome outcome) {
     if (outcome == Outcome::refused && self->tries_left_-- > 0) {  // nothing was done anywhere
       self->changed_ = false;
       return self->engine_.run_after(kTryAgainUs, [self] { self->begin_anew(); });
     }
-    self->answer(ClusterHold::reply_after(outcome, self->reply_.view()));
+    self->answer(ClusterLock::reply_after(outcome, self->reply_.view()));
   });
 }
 
@@ -351,7 +351,7 @@ void ScriptRun::call(lua_State* lua) {
   std::ranges::for_each(call_keys_, [this](const object::Key& key) { note_reach(key); });
   const bool asks_cluster = engine_.clustered() && is_gathered(*spec);
   if (asks_cluster && !may_wait_) return push_error(lua, kCannotWait);
-  const bool careful = (asks_cluster && cluster_hold_ != nullptr) ||
+  const bool careful = (asks_cluster && cluster_lock_ != nullptr) ||
                        (may_wait_ && (is_careful(*spec) || must_hold_for(*spec)));
   if (careful || !std::ranges::all_of(call_keys_, at_hand)) {
     if (!may_wait_) return push_error(lua, kNotAtHand);
@@ -413,7 +413,7 @@ const char* ScriptRun::refusal(const CommandSpec* spec) const {
   if (read_only_ && spec->has(command_flag::kWrite | command_flag::kMayReplicate)) {
     return "ERR Write commands are not allowed from read-only scripts.";
   }
-  if (engine_.is_read_only() && !request_.by_insider && spec->has(command_flag::kWrite)) {
+  if (engine_.is_read_only() && !request_.by_internal_client && spec->has(command_flag::kWrite)) {
     return kReadOnlyReplica.data();
   }
   return nullptr;
@@ -440,31 +440,31 @@ bool ScriptRun::is_declared(const object::Key& key) const {
 }
 
 bool ScriptRun::is_at_hand(const object::Key& key) const {
-  const coordinator::SlotGates& gates = engine_.coordinator().gates();
+  const coordinator::SlotLockTable& lock_table = engine_.coordinator().lock_table();
   if (!engine_.store().shape().owns(key.slot)) return false;
-  if (cluster_hold_ != nullptr) {
-    return cluster_hold_->is_here(key) &&
+  if (cluster_lock_ != nullptr) {
+    return cluster_lock_->is_here(key) &&
            engine_.shard_cluster()->admission().rely_on({&key.slot, 1});
   }
-  if (gates.kept(key)) return false;
+  if (lock_table.kept(key)) return false;
   if (engine_.clustered()) {
     coordinator::ShardCluster& cluster = *engine_.shard_cluster();
     return (is_declared(key) && cluster.view()->self_coordinates(key.slot)) ||
            cluster.admission().pass(key, coordinator::Admission::Need::change, {});
   }
-  return is_held_ || hold_ != nullptr || !may_wait_ || !gates.closed(key);
+  return is_held_ || hold_ != nullptr || !may_wait_ || !lock_table.closed(key);
 }
 
 // It is not known yet whether it needs its turn: it has to find out before it changes anything.
 bool ScriptRun::is_careful(const CommandSpec& spec) const {
-  return engine_.clustered() && cluster_hold_ == nullptr && request_.db == 0 && !changed_ &&
+  return engine_.clustered() && cluster_lock_ == nullptr && request_.db == 0 && !changed_ &&
          script_->reach == Script::Reach::unknown && spec.may_write();
 }
 
 // What it has changed so far and this are one change to others.
 bool ScriptRun::must_hold_for(const CommandSpec& spec) const {
   if (engine_.clustered()) {
-    return is_gathered(spec) && !is_held_ && cluster_hold_ == nullptr && !changed_;
+    return is_gathered(spec) && !is_held_ && cluster_lock_ == nullptr && !changed_;
   }
   const bool asks_all = engine_.shards() > 1 && is_about_all(spec);
   return (spec.changes_unnamed_keys() || asks_all) && hold_ == nullptr;
@@ -498,7 +498,7 @@ void ScriptRun::run_call(const CommandSpec& spec) {
   if (is_monitored(engine_)) show_request(engine_, request, client);
   calling_ = true;
   if (engine_.clustered() && is_gathered(spec)) {
-    answer_from_cluster(engine_, request, defer());
+    reply_from_cluster(engine_, request, defer());
   } else {
     engine_.run(request, reply_, &client, std::move(deferred));
   }
@@ -508,8 +508,8 @@ void ScriptRun::run_call(const CommandSpec& spec) {
                       (wait_ == Wait::answer && spec.may_write());
   const bool tells = spec.has(command_flag::kPubsub);
   changed_ = changed_ || writes || tells;
-  wrote_ = wrote_ || changed_ || (engine_.store().tries() && spec.may_write());
-  if (cluster_hold_ != nullptr && (writes || tells)) cluster_hold_->note_change();
+  wrote_ = wrote_ || changed_ || (engine_.store().is_preparing() && spec.may_write());
+  if (cluster_lock_ != nullptr && (writes || tells)) cluster_lock_->note_change();
 }
 
 // Of a command about more than this shard's keys; the reply may come before this call has ended.

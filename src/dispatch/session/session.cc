@@ -58,16 +58,16 @@ bool may_listen(const AclUser& user, const ClientTopics& topics) {
 }  // namespace
 
 Session::Session(ShardEngine& engine, std::unique_ptr<runtime::Stream> stream, uint64_t client_id,
-                 Insider insider)
+                 InternalClient internal_client)
     : engine_(engine), stream_(std::move(stream)) {
   client_.id = client_id;
   client_.peer_address = stream_->peer_address();
   client_.local_address = stream_->local_address();
   client_.encrypted = stream_->is_encrypted();
   client_.connected_ms = client_.last_command_ms = engine.loop().clock().wall_ms();
-  client_.is_insider = insider != Insider::no;
-  client_.sees_stored = insider == Insider::sees_stored;
-  if (!client_.is_insider) engine.users().begin(client_);
+  client_.is_internal = internal_client != InternalClient::no;
+  client_.sees_stored = internal_client == InternalClient::sees_stored;
+  if (!client_.is_internal) engine.users().begin(client_);
   if (!client_.sees_stored) client_.db = engine.databases().stored(uint16_t{0});
 }
 
@@ -105,7 +105,7 @@ void Session::follow_user(bool anew) {
   const auto user = users.find(client_.user->name());
   if (user == client_.user) return;
   if (user == nullptr) {
-    if (taking_ != nullptr) return close();
+    if (blocking_pop_ != nullptr) return close();
     client_.close_after_reply = true;
     return mark_for_flush();
   }
@@ -113,7 +113,7 @@ void Session::follow_user(bool anew) {
   users.follow(client_, user);
   update_limits();
   if (client_.topics != nullptr && !may_listen(*user, *client_.topics)) return close();
-  if (taking_ != nullptr) end_denied_taking();
+  if (blocking_pop_ != nullptr) end_denied_taking();
 }
 
 // ---- input
@@ -135,7 +135,7 @@ std::span<char> Session::read_buffer() {
 
 void Session::on_read(size_t size) {
   if (closed_ || ending_ || client_.close_after_reply) return;
-  if (!client_.is_insider) {
+  if (!client_.is_internal) {
     engine_.statistics_.input_bytes += size;
     ++engine_.statistics_.reads;
   }
@@ -171,7 +171,7 @@ size_t Session::parse_requests(std::string_view input, RequestBatch& batch) {
     const Args args = parser_.args();
     if (args.empty()) continue;
     std::string_view name = args[0];
-    const CommandSpec* spec = client_.is_insider ? engine_.commands().find(args) : nullptr;
+    const CommandSpec* spec = client_.is_internal ? engine_.commands().find(args) : nullptr;
     if (spec == nullptr) spec = engine_.commands().find_for_client(args, name);
     RequestBatch::Item& item = batch.add(spec, name, args, at);
     if (spec == nullptr || !spec->arity_fits(args.size())) break;
@@ -199,7 +199,7 @@ size_t Session::run_requests(const RequestBatch& batch, size_t first, size_t end
     Request request{item.spec,       batch.args(item), batch.keys(item),
                     client_.db,      client_.protocol, client_.no_touch,
                     client_.quorums, client_.origin,   client_.restricted_as};
-    request.may_exceed_memory = request.by_insider = client_.is_insider;
+    request.may_exceed_memory = request.by_internal_client = client_.is_internal;
     if (is_monitored(engine_) && !std::exchange(shown_, false)) [[unlikely]]
       show_request(engine_, request, client_);
     if (client_.replies != Replies::all) [[unlikely]]
@@ -345,7 +345,7 @@ Session::Next Session::run_admitted(const Request& request) {
     if (waits_for_all(request) && !pending_.empty()) return Next::stop;
     if (engine_.clustered() && is_gathered(*request.spec)) [[unlikely]] {
       if (request.spec->has(command_flag::kWrite)) client_.written.note_everywhere();
-      answer_from_cluster(engine_, request, defer());
+      reply_from_cluster(engine_, request, defer());
       return Next::go_on;
     }
     if (request.spec->changes_unnamed_keys()) {
@@ -359,7 +359,7 @@ Session::Next Session::run_admitted(const Request& request) {
   if (is_sort(*request.spec)) [[unlikely]] {
     if (const SortScript script(request, engine_); script) return run_admitted(script.request());
   }
-  if (request.spec->takes_first || request.spec->has(command_flag::kBlocking)) [[unlikely]]
+  if (request.spec->pops_first || request.spec->has(command_flag::kBlocking)) [[unlikely]]
     return run_taking(request);
   if (engine_.clustered()) [[unlikely]]
     return run_in_cluster(request);
@@ -376,7 +376,7 @@ Session::Next Session::run_admitted(const Request& request) {
     run_here(request, reply_place());
     return Next::go_on;
   }
-  if (request.keys.size() == 1 && !request.spec->at_home) {
+  if (request.keys.size() == 1 && !request.spec->on_connection_shard) {
     const unsigned shard = engine_.coordinator().shard_of(request.keys[0].slot);
     send_within(request, shard);
     return Next::go_on;

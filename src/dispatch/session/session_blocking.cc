@@ -25,7 +25,7 @@ namespace quorate::redis {
 namespace {
 
 storage::ElementType taken_type(const CommandSpec& spec) {
-  if (TakingPart::reads_streams(spec)) {  // who reads for a group is told when that is gone
+  if (SingleKeyPop::reads_streams(spec)) {  // who reads for a group is told when that is gone
     return spec.may_write() ? KeyWaits::kAnyChange : storage::ElementType::stream;
   }
   return spec.group == "sorted-set" ? storage::ElementType::sorted_set : storage::ElementType::list;
@@ -39,7 +39,7 @@ std::expected<StreamReadOptions, std::string> stream_options(const Request& requ
 std::optional<uint64_t> patience_of(const Request& request, uint64_t now_ms) {
   const CommandSpec& spec = *request.spec;
   if (!spec.has(command_flag::kBlocking)) return std::nullopt;
-  if (TakingPart::reads_streams(spec)) {
+  if (SingleKeyPop::reads_streams(spec)) {
     const auto options = stream_options(request);
     return options ? options->block_ms : std::nullopt;
   }
@@ -60,13 +60,13 @@ std::optional<uint64_t> patience_of(const Request& request, uint64_t now_ms) {
 // A stream is not emptied by who reads it, so all are tried together. A request waits for a stream
 // before it looks at it, and where it shall read what comes behind the last entry it first asks
 // which that is.
-class Session::Taking : public std::enable_shared_from_this<Taking> {
+class Session::BlockingPop : public std::enable_shared_from_this<BlockingPop> {
  public:
-  Taking(Session& session, const Request& request)
+  BlockingPop(Session& session, const Request& request)
       : session_(session), engine_(session.engine_), finish_(session.defer()) {
     copies_.add(request);
     copies_.seal();
-    tries_.resize(request.spec->takes_first ? request.keys.size() : 1);
+    tries_.resize(request.spec->pops_first ? request.keys.size() : 1);
     since_ms_ = engine_.loop().clock().wall_ms();
     patience_ms_ = patience_of(request, since_ms_);
     may_wait_ = patience_ms_.has_value();
@@ -137,7 +137,7 @@ class Session::Taking : public std::enable_shared_from_this<Taking> {
   const CommandSpec& spec() const { return *request().spec; }
   const object::Key& key(size_t i) const { return request().keys[i]; }
   uint64_t id() const { return session_.client_.id; }
-  bool of_streams() const { return TakingPart::reads_streams(spec()); }
+  bool of_streams() const { return SingleKeyPop::reads_streams(spec()); }
 
   // Once all keys were tried: however short its time, a request gets what was there.
   void watch_time() {
@@ -169,7 +169,7 @@ class Session::Taking : public std::enable_shared_from_this<Taking> {
     for (size_t at = 0; at < next.size(); ++at) {
       const size_t i = next[at];
       if (patience_ms_ && of_streams() && !tries_[i].waits_at) wait_for(i);
-      session_.ask(TakingPart(request(), i, tries_[i].from).request(), replies->sink(at));
+      session_.ask(SingleKeyPop(request(), i, tries_[i].from).request(), replies->sink(at));
     }
     session_.send_forwarded();
   }
@@ -202,7 +202,7 @@ class Session::Taking : public std::enable_shared_from_this<Taking> {
   bool has_nothing(size_t i, std::string_view reply) {
     // Who waits for a list is not told that something else has come in its place.
     const bool goes_on =
-        tries_[i].again && spec().takes_first && taken_type(spec()) != KeyWaits::kAnyChange;
+        tries_[i].again && spec().pops_first && taken_type(spec()) != KeyWaits::kAnyChange;
     if (goes_on && reply.starts_with("-WRONGTYPE")) return true;
     if (tries_[i].from != kLastStreamId || !reply.starts_with('+')) return is_null_reply(reply);
     tries_[i].from = reply.substr(1, reply.find('\r') - 1);
@@ -223,7 +223,7 @@ class Session::Taking : public std::enable_shared_from_this<Taking> {
   }
 
   KeyWaits::Took take_here(size_t i) {
-    const TakingPart part(request(), i, tries_[i].from);
+    const SingleKeyPop part(request(), i, tries_[i].from);
     const bool now =
         !trying_ && !engine_.clustered() && engine_.coordinator().ready(part.request().keys);
     if (!now) {
@@ -242,7 +242,7 @@ class Session::Taking : public std::enable_shared_from_this<Taking> {
 
   Destination home_of(size_t i) const {
     if (!engine_.clustered()) return {{}, engine_.coordinator().shard_of(key(i).slot)};
-    const TakingPart part(request(), i);
+    const SingleKeyPop part(request(), i);
     return RoutedBatch::destination_of(engine_, part.request(), coordinator::Access::change);
   }
 
@@ -328,7 +328,7 @@ class Session::Taking : public std::enable_shared_from_this<Taking> {
     const std::string text(reply);         // may be this's own
     Finish finish = std::move(finish_);
     drop();
-    session_.taking_ = nullptr;
+    session_.blocking_pop_ = nullptr;
     finish([&](ReplyWriter& writer) { writer.raw(text); });
     engine_.tracking().replied_late(session_.client_, request(), invalidations_before_);
   }
@@ -348,7 +348,7 @@ class Session::Taking : public std::enable_shared_from_this<Taking> {
 };
 
 Session::Next Session::run_taking(const Request& request) {
-  if (!request.spec->arity_fits(TakingPart(request, 0).request().args.size())) {
+  if (!request.spec->arity_fits(SingleKeyPop(request, 0).request().args.size())) {
     // What the number of keys counts are not all keys: the function says so.
     Request malformed = request;
     malformed.keys = {};
@@ -368,38 +368,38 @@ Session::Next Session::run_taking(const Request& request) {
     out.truncate(before);
     engine_.statistics().uncount_call(*request.spec);
   }
-  taking_ = std::make_shared<Taking>(*this, request);
-  std::shared_ptr<Taking>(taking_)->start(here);
+  blocking_pop_ = std::make_shared<BlockingPop>(*this, request);
+  std::shared_ptr<BlockingPop>(blocking_pop_)->start(here);
   return Next::go_on;
 }
 
 void Session::drop_taking() {
-  if (const auto taking = std::exchange(taking_, nullptr)) taking->drop();
+  if (const auto taking = std::exchange(blocking_pop_, nullptr)) taking->drop();
 }
 
 void Session::end_denied_taking() {
   if (client_.restricted_as == 0) return;
-  const std::shared_ptr<Taking> taking = taking_;
+  const std::shared_ptr<BlockingPop> taking = blocking_pop_;
   const std::string denial = denial_of(engine_, client_, taking->request());
   if (!denial.empty()) taking->give_up("-" + denial + "\r\n");
 }
 
-void Session::follow_taking() {
-  if (const auto taking = taking_) taking->follow_keys();
+void Session::reroute_blocking_pop() {
+  if (const auto taking = blocking_pop_) taking->follow_keys();
 }
 
 void Session::move_taking(const DatabaseMove& move) {
-  std::shared_ptr<Taking>(taking_)->follow(move);
+  std::shared_ptr<BlockingPop>(blocking_pop_)->follow(move);
 }
 
 bool Session::unblock_client(bool as_error) {
   if (!waits()) return false;
-  if (taking_ == nullptr) {
+  if (blocking_pop_ == nullptr) {
     const auto unblock = client_.unblock;  // which goes meanwhile
     unblock(as_error);
     return true;
   }
-  const std::shared_ptr<Taking> taking = taking_;
+  const std::shared_ptr<BlockingPop> taking = blocking_pop_;
   as_error ? taking->give_up("-" + std::string(kUnblocked) + "\r\n") : taking->give_up();
   return true;
 }

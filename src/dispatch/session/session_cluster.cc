@@ -108,10 +108,10 @@ class Session::WatchedVersions : public ReplySink {
 void Session::run_over_shards(const Request& request, bool any_keys) {
   if (request.spec->has(command_flag::kWrite)) client_.written.note_everywhere();
   std::shared_ptr<ReplySink> place = std::make_shared<PlaceOfAll>(shared_from_this());
-  if (request.spec->at_home) {
+  if (request.spec->on_connection_shard) {
     place = std::make_shared<WatchedVersions>(*this, request, std::move(place));
   }
-  Operation::start(engine_, request, std::move(place), any_keys);
+  DistributedTransaction::start(engine_, request, std::move(place), any_keys);
 }
 
 // A read runs as on a lone node if this shard coordinates its keys or holds read leases on them,
@@ -134,7 +134,7 @@ bool Session::reads_here(const Request& request) const {
 }
 
 Session::Next Session::run_in_cluster(const Request& request) {
-  if (engine_.settings().redirects && !client_.is_insider) [[unlikely]] {
+  if (engine_.settings().redirects && !client_.is_internal) [[unlikely]] {
     const bool asking = std::exchange(client_.asking, false);
     if (const auto moved = moved_reply(*engine_.shard_cluster(), client_, request);
         moved && !asking) {
@@ -142,7 +142,7 @@ Session::Next Session::run_in_cluster(const Request& request) {
       return Next::go_on;
     }
   }
-  if (request.spec->at_home) return watch_in_cluster(request);
+  if (request.spec->on_connection_shard) return watch_in_cluster(request);
   if (request.spec->restores && restores_in_pieces(request)) [[unlikely]]
     return run_restore(request);
   if (reads_here(request)) {
@@ -203,9 +203,9 @@ Session::Next Session::send_home(const Request& request) {
           }
           place->replied(replies[0]);
         };
-    Operation::start_divisible(engine_, request,
-                               std::make_shared<ReplyParts>(1, std::move(note_slots))->sink(0),
-                               std::move(run_per_key));
+    DistributedTransaction::start_divisible(
+        engine_, request, std::make_shared<ReplyParts>(1, std::move(note_slots))->sink(0),
+        std::move(run_per_key));
   } else {
     OptimisticRead::start(engine_, request, std::make_shared<PlaceOfAll>(shared_from_this()),
                           std::move(run_per_key));
@@ -231,7 +231,7 @@ Session::Next Session::watch_in_cluster(const Request& request) {
 
 void Session::ask(const Request& request, std::shared_ptr<ReplySink> sink) {
   if (engine_.clustered()) return ask_together(request, std::move(sink));
-  Operation::start(engine_, request, std::move(sink));
+  DistributedTransaction::start(engine_, request, std::move(sink));
 }
 
 // A request that cannot be divided. If one shard of one node coordinates all its keys it runs
@@ -250,7 +250,7 @@ void Session::ask_together(const Request& request, std::shared_ptr<ReplySink> si
   const bool together = !request.spec->gives_value && std::ranges::all_of(request.keys, is_there);
   if (!together && !request.spec->has(command_flag::kNoMandatoryKeys)) {
     if (access_of(request) == coordinator::Access::change) client_.written.note_everywhere();
-    return Operation::start(engine_, request, std::move(sink));
+    return DistributedTransaction::start(engine_, request, std::move(sink));
   }
   const uint64_t now = engine_.loop().clock().monotonic_us();
   routed_.push_back(

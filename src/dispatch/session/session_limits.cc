@@ -50,8 +50,8 @@ size_t Session::memory_bytes() const {
 void Session::update_limits() {
   const EngineSettings& settings = engine_.settings();
   parser_.limits().authenticated = client_.authenticated;
-  parser_.limits().bulk_bytes_max = client_.is_insider ? INT64_MAX : settings.bulk_bytes_max;
-  if (client_.is_insider) return;
+  parser_.limits().bulk_bytes_max = client_.is_internal ? INT64_MAX : settings.bulk_bytes_max;
+  if (client_.is_internal) return;
   parser_.limits().args_max = kRequestArgumentsMax;
   // A budget that exists may still be exceeded by a request that is under way.
   limited_ = settings.output.hard_bytes != 0 || settings.client_memory_bytes_max != 0 ||
@@ -60,12 +60,12 @@ void Session::update_limits() {
 
 size_t Session::output_bytes_max() const {
   const uint64_t bytes = output_limit_of(client_, engine_.settings()).hard_bytes;
-  if (bytes == 0 || client_.is_insider || client_.replicates) return kUnlimitedBytes;
+  if (bytes == 0 || client_.is_internal || client_.replicates) return kUnlimitedBytes;
   return std::min<uint64_t>(bytes, kUnlimitedBytes);
 }
 
 size_t Session::memory_bytes_max() const {
-  if (client_.no_evict || client_.is_insider || client_.replicates) return kUnlimitedBytes;
+  if (client_.no_evict || client_.is_internal || client_.replicates) return kUnlimitedBytes;
   return ClientMemory::bytes_max(engine_);
 }
 
@@ -88,7 +88,7 @@ void Session::run_within_limits(const Request& request, OutputBuffer& out,
 }
 
 void Session::enforce_input_limit() {
-  if (client_.is_insider) return;
+  if (client_.is_internal) return;
   if (input_end_ + transaction_bytes() > engine_.settings().query_buffer_bytes_max) {
     return disconnect(Limit::query_buffer);
   }
@@ -108,7 +108,7 @@ void Session::enforce_hard_limits() {
 
 void Session::enforce_output_limit() {
   enforce_hard_limits();
-  if (client_.replicates || client_.is_insider) return;
+  if (client_.replicates || client_.is_internal) return;
   const OutputLimit& limit = output_limit_of(client_, engine_.settings());
   const size_t bytes = output_bytes();
   if (!client_.was_known && bytes > kStrangerBytesMax) return close();

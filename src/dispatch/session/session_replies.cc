@@ -130,7 +130,7 @@ void Session::flush() {
   if (!out_.empty()) {
     const size_t written = stream_->try_write(out_.view());
     client_.last_active_ms = engine_.loop().clock().wall_ms();
-    if (!client_.is_insider) {
+    if (!client_.is_internal) {
       engine_.statistics_.output_bytes += written;
       ++engine_.statistics_.writes;
     }

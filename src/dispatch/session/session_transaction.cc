@@ -110,7 +110,7 @@ Session::Next Session::run_transaction(const Request& request) {
 std::string Session::denial_of_queued() {
   const RequestCopies& queued = client_.transaction->commands;
   std::string denial;
-  const bool read_only = engine_.is_read_only() && !client_.is_insider;
+  const bool read_only = engine_.is_read_only() && !client_.is_internal;
   for (size_t i = 0; read_only && i < queued.size() && denial.empty(); ++i) {
     if (queued.request(i).spec->has(command_flag::kWrite)) denial = kReadOnlyReplica;
   }
@@ -133,7 +133,7 @@ void Session::follow(const DatabaseMove& move) {
     client_.transaction->commands.follow(move);
     client_.transaction->db = move(client_.transaction->db);
   }
-  if (taking_ != nullptr) move_taking(move);
+  if (blocking_pop_ != nullptr) move_taking(move);
 }
 
 void Session::end_transaction(const std::string& error) {

@@ -76,13 +76,13 @@ void WaitRequest::begin(uint64_t timeout_ms) {
 void WaitRequest::look_again() {
   if (over()) return;
   if (static_cast<int64_t>(copies()) >= wanted_ || impatient_) return finish();
-  engine_.run_after(CopyWaits::kQuestionUs / 10,
+  engine_.run_after(CopyWaits::kRequestTimeoutUs / 10,
                     [self = shared_from_this()] { self->look_again(); });
 }
 
 uint64_t WaitRequest::question_us() const {
   const uint64_t now = engine_.loop().clock().monotonic_us();
-  return std::min(CopyWaits::kQuestionUs, deadline_us_ - std::min(now, deadline_us_));
+  return std::min(CopyWaits::kRequestTimeoutUs, deadline_us_ - std::min(now, deadline_us_));
 }
 
 void WaitRequest::ask(size_t i) {

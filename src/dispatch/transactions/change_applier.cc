@@ -11,7 +11,7 @@
 
 namespace quorate::redis {
 
-void ChangeMaking::prepare(std::move_only_function<void(runtime::Status)> prepared) {
+void ChangeApplier::prepare(std::move_only_function<void(runtime::Status)> prepared) {
   std::vector<object::Actor> actors;  // each once
   for (const coordinator::SlotChanges& of : slots_) {
     const auto reader = object::ChangeReader::open(of.batch);
@@ -29,7 +29,7 @@ void ChangeMaking::prepare(std::move_only_function<void(runtime::Status)> prepar
       });
 }
 
-runtime::Status ChangeMaking::decode(std::span<const object::ActorId> handles) {
+runtime::Status ChangeApplier::decode(std::span<const object::ActorId> handles) {
   const storage::ShardStore::Shape& shape = engine_.store().shape();
   std::vector<object::ActorId> all;
   all.reserve(actors_.size());
@@ -57,14 +57,14 @@ runtime::Status ChangeMaking::decode(std::span<const object::ActorId> handles) {
   return {};
 }
 
-std::vector<uint16_t> ChangeMaking::slots() const {
+std::vector<uint16_t> ChangeApplier::slots() const {
   std::vector<uint16_t> slots;
   slots.reserve(slots_.size());
   for (const coordinator::SlotChanges& of : slots_) slots.push_back(of.slot);
   return slots;
 }
 
-void ChangeMaking::apply_here() {
+void ChangeApplier::apply_here() {
   storage::ShardStore& store = engine_.store();
   if (!store.write_refusal().empty()) return;
   for (const object::KeptChange& of : changes_) {
@@ -75,9 +75,9 @@ void ChangeMaking::apply_here() {
   }
 }
 
-runtime::Status ChangeMaking::make(uint64_t origin) {
+runtime::Status ChangeApplier::make(uint64_t origin) {
   for (const object::KeptChange& of : changes_) {
-    if (auto made = engine_.store().make_tried(of.change); !made) return made;
+    if (auto made = engine_.store().apply_prepared(of.change); !made) return made;
   }
   for (const object::Key& key : keys_) {
     engine_.key_waits().wake(key);

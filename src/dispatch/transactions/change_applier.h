@@ -1,4 +1,4 @@
-// ChangeMaking: makes changes on this shard that an operation has tried before, here or where its
+// ChangeApplier: makes changes on this shard that an operation has tried before, here or where its
 // keys were coordinated then: all in one turn, so that a replica has all of them or none.
 //
 // prepare(), then make() once the keys() may be changed. Thread: the shard's.
@@ -19,9 +19,9 @@ namespace quorate::redis {
 
 class ShardEngine;
 
-class ChangeMaking : public std::enable_shared_from_this<ChangeMaking> {
+class ChangeApplier : public std::enable_shared_from_this<ChangeApplier> {
  public:
-  ChangeMaking(ShardEngine& engine, OperationChanges changes)
+  ChangeApplier(ShardEngine& engine, TransactionChanges changes)
       : engine_(engine), slots_(std::move(changes)) {}
 
   // Decodes the changes, when their actors are known here.
@@ -39,7 +39,7 @@ class ChangeMaking : public std::enable_shared_from_this<ChangeMaking> {
   runtime::Status decode(std::span<const object::ActorId> handles);
 
   ShardEngine& engine_;
-  const OperationChanges slots_;
+  const TransactionChanges slots_;
   std::vector<size_t> actors_;  // of all batches, by their place among the handles
   std::deque<object::KeptChange> changes_;
   std::vector<object::Key> keys_;

@@ -22,7 +22,7 @@ void ChangeDelivery::start(ShardEngine& home, uint64_t operation, std::vector<Lo
 }
 
 std::vector<ChangeDelivery::Load> ChangeDelivery::loads_of(ShardEngine& home,
-                                                           OperationChanges changes) {
+                                                           TransactionChanges changes) {
   std::vector<Load> loads;
   for (coordinator::SlotChanges& of : changes) {
     const Destination to{home.shard_cluster()->route(of.slot, coordinator::Access::change),
@@ -37,13 +37,13 @@ std::vector<ChangeDelivery::Load> ChangeDelivery::loads_of(ShardEngine& home,
 void ChangeDelivery::send(std::vector<Load> loads) {
   missing_ += loads.size() + 1;
   for (Load& load : loads) {
-    std::string step =
-        commit_step(operation_, load.changes, then_ == Then::ends ? HeldParts::kEnds : 0);
+    std::string step = commit_step(operation_, load.changes,
+                                   then_ == Then::ends ? TransactionParticipant::kEnds : 0);
     const Destination to = load.to;
     send_step(home_, to, std::move(step),
               [self = shared_from_this(),
-               load = std::move(load)](const HeldParts::Answer& answer) mutable {
-                using Outcome = HeldParts::Outcome;
+               load = std::move(load)](const TransactionParticipant::Response& answer) mutable {
+                using Outcome = TransactionParticipant::Outcome;
                 if (answer.outcome == Outcome::refused)
                   self->refused(std::move(load), answer.unanswered);
                 self->uncertain_ = self->uncertain_ || answer.outcome == Outcome::uncertain;

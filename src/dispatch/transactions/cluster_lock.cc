@@ -26,10 +26,10 @@ constexpr std::string_view kNothingDone =
 
 }  // namespace
 
-ClusterHold::ClusterHold(ShardEngine& home, std::span<const object::Key> keys, bool in_turn)
+ClusterLock::ClusterLock(ShardEngine& home, std::span<const object::Key> keys, bool in_turn)
     : home_(home), keys_(keys), in_turn_(in_turn) {}
 
-void ClusterHold::take(Taken taken) {
+void ClusterLock::take(Taken taken) {
   taken_ = std::move(taken);
   const uint64_t now = home_.loop().clock().monotonic_us();
   deadline_us_ = now + kHoldUs;
@@ -38,7 +38,7 @@ void ClusterHold::take(Taken taken) {
   in_turn_ || places_.size() < 2 ? take_in_order() : take_all();
 }
 
-size_t ClusterHold::place_of(uint16_t slot) {
+size_t ClusterLock::place_of(uint16_t slot) {
   const auto [at, fresh] = place_of_slot_.try_emplace(slot, 0);
   if (!fresh) return at->second;
   const Destination to{home_.shard_cluster()->route(slot, coordinator::Access::change),
@@ -49,24 +49,24 @@ size_t ClusterHold::place_of(uint16_t slot) {
   return at->second;
 }
 
-bool ClusterHold::is_here(const object::Key& key) const {
+bool ClusterLock::is_here(const object::Key& key) const {
   const auto at = place_of_slot_.find(key.slot);
   if (at == place_of_slot_.end()) return false;
   const Destination& place = places_[at->second].at;
-  return !place.node && place.shard == home_.shard() && home_.held_parts().holds(id_, key);
+  return !place.node && place.shard == home_.shard() && home_.participant().holds(id_, key);
 }
 
-bool ClusterHold::has_one_place() {
+bool ClusterLock::has_one_place() {
   find_places();
   return places_.size() == 1;
 }
 
-void ClusterHold::run_in_one_step(const Request& request, Ran ran) {
-  id_ = home_.held_parts().next_operation();
-  std::string step = head(0, HeldParts::kEnds, {});
+void ClusterLock::run_in_one_step(const Request& request, Ran ran) {
+  id_ = home_.participant().next_transaction_id();
+  std::string step = head(0, TransactionParticipant::kEnds, {});
   encode_request(request, step);
   send(0, std::move(step),
-       [self = shared_from_this(), ran = std::move(ran)](const Answer& answer) mutable {
+       [self = shared_from_this(), ran = std::move(ran)](const Response& answer) mutable {
          if (answer.outcome == Outcome::refused) {
            self->give_up([](Outcome) {});
            return ran(answer.lost ? Outcome::uncertain : Outcome::refused, {});
@@ -79,7 +79,7 @@ void ClusterHold::run_in_one_step(const Request& request, Ran ran) {
 
 // ---- taking
 
-void ClusterHold::find_places() {
+void ClusterLock::find_places() {
   if (!places_.empty()) return;
   if (in_turn_) place_of(0);
   for (const object::Key& key : keys_) {
@@ -88,35 +88,36 @@ void ClusterHold::find_places() {
   }
 }
 
-void ClusterHold::begin() {
+void ClusterLock::begin() {
   if (id_ != 0) {
     refused_ = lost_ = false;
     places_.clear();
     place_of_slot_.clear();
   }
-  id_ = home_.held_parts().next_operation();
+  id_ = home_.participant().next_transaction_id();
   find_places();
   renewal_ = home_.loop().start_timer(kHoldRenewalUs, kHoldRenewalUs, [this] { renew(); });
 }
 
 // The requests do not go with the locks. A conflict would then abort parts that were prepared, and
 // each of those leaves a gap in a slot clock and has published its keyspace events.
-void ClusterHold::take_all() {
+void ClusterLock::take_all() {
   missing_ = places_.size();
   for (size_t place = 0; place < places_.size(); ++place) {
-    lock(place, HeldParts::kYields, [self = shared_from_this()](const Answer& answer) {
-      self->refused_ = self->refused_ || answer.outcome != Outcome::done;
-      if (--self->missing_ != 0) return;
-      if (!self->refused_) return std::exchange(self->taken_, nullptr)({}, self);
-      self->give_up([self](Outcome) {
-        self->begin();
-        self->take_in_order();
-      });
-    });
+    lock(place, TransactionParticipant::kYields,
+         [self = shared_from_this()](const Response& answer) {
+           self->refused_ = self->refused_ || answer.outcome != Outcome::done;
+           if (--self->missing_ != 0) return;
+           if (!self->refused_) return std::exchange(self->taken_, nullptr)({}, self);
+           self->give_up([self](Outcome) {
+             self->begin();
+             self->take_in_order();
+           });
+         });
   }
 }
 
-void ClusterHold::take_in_order() {
+void ClusterLock::take_in_order() {
   const size_t turns = in_turn_ ? place_of(0) : SIZE_MAX;
   const object::NodeId& self = home_.shard_cluster()->view()->self_id();
   const auto number = [&](size_t place) {
@@ -129,18 +130,20 @@ void ClusterHold::take_in_order() {
   take_next(0);
 }
 
-void ClusterHold::take_next(size_t next) {
+void ClusterLock::take_next(size_t next) {
   if (next == order_.size()) return std::exchange(taken_, nullptr)({}, shared_from_this());
-  uint8_t flags = contended_ ? HeldParts::kYields | HeldParts::kInTurn : 0;
-  if (in_turn_) flags = next == 0 ? HeldParts::kTakesTurn : HeldParts::kInTurn;
-  lock(order_[next], flags, [self = shared_from_this(), next](const Answer& answer) {
+  uint8_t flags =
+      contended_ ? TransactionParticipant::kYields | TransactionParticipant::kInTurn : 0;
+  if (in_turn_)
+    flags = next == 0 ? TransactionParticipant::kTakesTurn : TransactionParticipant::kInTurn;
+  lock(order_[next], flags, [self = shared_from_this(), next](const Response& answer) {
     answer.outcome == Outcome::done ? self->take_next(next + 1) : self->give_way(answer.body);
   });
 }
 
-void ClusterHold::lock(size_t place, uint8_t flags, HeldParts::Answered answered) {
-  send(place, head(place, flags | HeldParts::kTries, places_[place].keys),
-       [this, place, answered = std::move(answered)](const Answer& answer) mutable {
+void ClusterLock::lock(size_t place, uint8_t flags, TransactionParticipant::Responded answered) {
+  send(place, head(place, flags | TransactionParticipant::kTries, places_[place].keys),
+       [this, place, answered = std::move(answered)](const Response& answer) mutable {
          object::ByteReader in(answer.body);
          if (answer.tried) note_changes(place, in);
          answered(answer);
@@ -148,10 +151,10 @@ void ClusterHold::lock(size_t place, uint8_t flags, HeldParts::Answered answered
 }
 
 // Nothing was done yet: others go first.
-void ClusterHold::give_way(const std::string& why) {
+void ClusterLock::give_way(const std::string& why) {
   give_up([self = shared_from_this(), why](Outcome) {
     const uint64_t now = self->home_.loop().clock().monotonic_us();
-    if (self->is_final_ && why == HeldParts::kHeldByOthers) {
+    if (self->is_final_ && why == TransactionParticipant::kLockedByOthers) {
       self->contended_ = true;
       self->deadline_us_ = std::min(now + kHoldUs, self->contention_deadline_us_);
     }
@@ -168,12 +171,12 @@ void ClusterHold::give_way(const std::string& why) {
 
 // ---- steps
 
-std::string ClusterHold::head(size_t place, uint8_t flags,
+std::string ClusterLock::head(size_t place, uint8_t flags,
                               std::span<const object::Key> keys) const {
   std::string step;
   object::ByteWriter out(step);
   out.fixed64(id_);
-  out.byte(flags | (places_[place].asked ? 0 : HeldParts::kBegins));
+  out.byte(flags | (places_[place].asked ? 0 : TransactionParticipant::kBegins));
   out.varint(keys.size());
   for (const object::Key& key : keys) {
     out.varint(key.db);
@@ -182,38 +185,39 @@ std::string ClusterHold::head(size_t place, uint8_t flags,
   return step;
 }
 
-void ClusterHold::send(size_t place, std::string step, HeldParts::Answered answered) {
+void ClusterLock::send(size_t place, std::string step, TransactionParticipant::Responded answered) {
   places_[place].asked = true;
   send_step(home_, places_[place].at, std::move(step), std::move(answered));
 }
 
-void ClusterHold::note_changes(size_t place, object::ByteReader& in) {
+void ClusterLock::note_changes(size_t place, object::ByteReader& in) {
   places_[place].tries = true;
   for (coordinator::SlotChanges& of : coordinator::decode_changes(in)) {
     places_[place].changes.push_back(std::move(of));
   }
 }
 
-void ClusterHold::run(size_t place, std::shared_ptr<BatchRun> run, GuestKeys* guests,
+void ClusterLock::run(size_t place, std::shared_ptr<BatchRun> run, RemoteKeys* remote_keys,
                       runtime::Task ran) {
   run->seal();
   const bool tries = tries_ && !runtime::mutant(runtime::Mutant::operation_untried);
-  uint8_t flags = (in_turn_ ? HeldParts::kInTurn : 0) | (tries ? HeldParts::kTries : 0);
-  if (guests != nullptr) flags |= HeldParts::kGuests;
+  uint8_t flags = (in_turn_ ? TransactionParticipant::kInTurn : 0) |
+                  (tries ? TransactionParticipant::kTries : 0);
+  if (remote_keys != nullptr) flags |= TransactionParticipant::kRemoteKeys;
   std::string step = head(place, flags, {});
   object::ByteWriter out(step);
-  if (guests != nullptr) guests->encode(out);
+  if (remote_keys != nullptr) remote_keys->encode(out);
   out.raw(run->question());
   bool writes = false;
   for (size_t i = 0; i < run->size(); ++i) writes = writes || run->request(i).spec->may_write();
   send(place, std::move(step),
-       [self = shared_from_this(), run = std::move(run), guests, place, writes, tries,
-        ran = std::move(ran)](const Answer& answer) mutable {
+       [self = shared_from_this(), run = std::move(run), remote_keys, place, writes, tries,
+        ran = std::move(ran)](const Response& answer) mutable {
          if (answer.outcome == Outcome::done) {
            object::ByteReader in(answer.body);
            run->take_replies(in);
            if (answer.tried) self->note_changes(place, in);
-           if (guests != nullptr) guests->decode_requests(in);
+           if (remote_keys != nullptr) remote_keys->decode_requests(in);
          } else {
            self->refused_ = true;
            run->take_error(answer.body);
@@ -226,25 +230,25 @@ void ClusterHold::run(size_t place, std::shared_ptr<BatchRun> run, GuestKeys* gu
        });
 }
 
-void ClusterHold::end_trial() {
-  OperationChanges changes = home_.held_parts().end_trial(id_);
+void ClusterLock::end_prepare() {
+  TransactionChanges changes = home_.participant().end_prepare(id_);
   if (changes.empty()) return;
   const auto here = std::ranges::find(places_, Destination{{}, home_.shard()}, &Place::at);
   for (coordinator::SlotChanges& of : changes) here->changes.push_back(std::move(of));
 }
 
 // They forget an operation of which they hear nothing.
-void ClusterHold::renew() {
+void ClusterLock::renew() {
   for (size_t place = 0; place < places_.size(); ++place) {
-    if (places_[place].asked) send(place, head(place, 0, {}), [](const Answer&) {});
+    if (places_[place].asked) send(place, head(place, 0, {}), [](const Response&) {});
   }
 }
 
 // ---- the end
 
-bool ClusterHold::has_changes() const { return std::ranges::any_of(places_, &Place::has_changes); }
+bool ClusterLock::has_changes() const { return std::ranges::any_of(places_, &Place::has_changes); }
 
-void ClusterHold::make(runtime::Task made) {
+void ClusterLock::make(runtime::Task made) {
   changed_ = true;
   decide(ChangeDelivery::Then::goes_on,
          [self = shared_from_this(), made = std::move(made)](bool uncertain) mutable {
@@ -254,7 +258,7 @@ void ClusterHold::make(runtime::Task made) {
 }
 
 // Whether another node has come to coordinate a slot that was changed, and may have used its keys.
-bool ClusterHold::is_overtaken() const {
+bool ClusterLock::is_overtaken() const {
   return std::ranges::any_of(places_, [&](const Place& place) {
     return std::ranges::any_of(place.changes, [&](const coordinator::SlotChanges& of) {
       return home_.shard_cluster()->route(of.slot, coordinator::Access::change) != place.at.node;
@@ -263,11 +267,11 @@ bool ClusterHold::is_overtaken() const {
 }
 
 // That place decides: in one turn it makes all, if it still holds and leads the keys, or nothing.
-void ClusterHold::make_at_one_place(Ended ended) {
+void ClusterLock::make_at_one_place(Ended ended) {
   const auto place = std::ranges::find_if(places_, &Place::has_changes);
-  const uint8_t flags = HeldParts::kEnds | HeldParts::kIfHeld;
+  const uint8_t flags = TransactionParticipant::kEnds | TransactionParticipant::kIfHeld;
   send_step(home_, place->at, commit_step(id_, std::exchange(place->changes, {}), flags),
-            [self = shared_from_this(), ended = std::move(ended)](const Answer& answer) mutable {
+            [self = shared_from_this(), ended = std::move(ended)](const Response& answer) mutable {
               self->renewal_ = nullptr;
               // The place may still hold the keys.
               if (answer.outcome == Outcome::refused) self->release(Which::all, [](Outcome) {});
@@ -276,8 +280,8 @@ void ClusterHold::make_at_one_place(Ended ended) {
 }
 
 // The changes are recorded first: from then on they take effect, whichever node fails.
-void ClusterHold::decide(ChangeDelivery::Then then, ChangeDelivery::Made made) {
-  OperationChanges all;
+void ClusterLock::decide(ChangeDelivery::Then then, ChangeDelivery::Made made) {
+  TransactionChanges all;
   std::vector<ChangeDelivery::Load> loads;
   std::vector<object::NodeId> others;
   for (Place& place : places_) {
@@ -291,21 +295,21 @@ void ClusterHold::decide(ChangeDelivery::Then then, ChangeDelivery::Made made) {
   }
   std::ranges::sort(others);
   others.erase(std::unique(others.begin(), others.end()), others.end());
-  home_.held_parts().records().record(
+  home_.participant().records().record(
       id_, all, std::move(others),
       [self = shared_from_this(), loads = std::move(loads), then,
        made = std::move(made)](const auto& nodes) mutable {
         ChangeDelivery::start(self->home_, self->id_, std::move(loads), then,
                               [self, nodes, made = std::move(made)](bool uncertain) mutable {
                                 if (!uncertain) {
-                                  self->home_.held_parts().records().forget(self->id_, nodes);
+                                  self->home_.participant().records().forget(self->id_, nodes);
                                 }
                                 made(uncertain);
                               });
       });
 }
 
-void ClusterHold::end(Ended ended) {
+void ClusterLock::end(Ended ended) {
   if (refused_ || !has_changes()) return release(Which::all, std::move(ended));
   release(Which::unchanged, [self = shared_from_this(),
                              ended = std::move(ended)](Outcome outcome) mutable {
@@ -327,12 +331,12 @@ void ClusterHold::end(Ended ended) {
   });
 }
 
-std::string_view ClusterHold::reply_after(Outcome outcome, std::string_view reply) {
+std::string_view ClusterLock::reply_after(Outcome outcome, std::string_view reply) {
   if (outcome == Outcome::uncertain) return kInPart;
   return outcome == Outcome::refused && !reply.starts_with('-') ? kNothingDone : reply;
 }
 
-void ClusterHold::release(Which which, Ended ended) {
+void ClusterLock::release(Which which, Ended ended) {
   struct Ending {
     size_t missing = 1;
     bool uncertain = false, refused = false;
@@ -340,7 +344,7 @@ void ClusterHold::release(Which which, Ended ended) {
   };
   const auto ending = std::make_shared<Ending>();
   ending->ended = std::move(ended);
-  const auto one_ended = [self = shared_from_this(), ending](const Answer& answer) {
+  const auto one_ended = [self = shared_from_this(), ending](const Response& answer) {
     ending->uncertain = ending->uncertain || answer.outcome == Outcome::uncertain;
     ending->refused = ending->refused || answer.outcome == Outcome::refused;
     if (--ending->missing != 0) return;
@@ -358,10 +362,10 @@ void ClusterHold::release(Which which, Ended ended) {
   for (size_t place = 0; place < places_.size(); ++place) {
     if (!places_[place].asked || places_[place].has_changes()) continue;
     if (aborts) {
-      send(place, head(place, HeldParts::kEnds, {}), [](const Answer&) {});
+      send(place, head(place, TransactionParticipant::kEnds, {}), [](const Response&) {});
     } else {
       ++ending->missing;
-      send(place, head(place, HeldParts::kEnds, {}), one_ended);
+      send(place, head(place, TransactionParticipant::kEnds, {}), one_ended);
     }
     places_[place].asked = false;
   }

@@ -1,11 +1,11 @@
 // Operation: a request over several keys that are not all at hand where its connection is.
 //
-// It holds the slots of all keys (SlotHold) and runs the request, or the commands of a transaction
+// It holds the slots of all keys (SlotLock) and runs the request, or the commands of a transaction
 // in their order, each where its keys live: as a whole, in one part a key (SplitRequest), or on one
-// shard with the others' keys as guests (GuestKeys). So the whole is atomic for all other clients.
+// shard with the others' keys as guests (RemoteKeys). So the whole is atomic for all other clients.
 // A large value that goes to another key does so in parts, and nobody else waits for it.
 // After a crash of a lone node all of it is there or nothing. In a cluster the keys may be on any
-// nodes (ClusterHold); if one of them fails meanwhile the reply is -UNCERTAIN.
+// nodes (ClusterLock); if one of them fails meanwhile the reply is -UNCERTAIN.
 //
 // It owns itself. Thread: the connection's shard.
 #pragma once
@@ -30,7 +30,7 @@
 
 namespace quorate::redis {
 
-class Operation : public std::enable_shared_from_this<Operation> {
+class DistributedTransaction : public std::enable_shared_from_this<DistributedTransaction> {
  public:
   // `whole` gets the reply when everything may be answered for.
   // `any_keys`: of a transaction that may use others than it names.
@@ -44,9 +44,9 @@ class Operation : public std::enable_shared_from_this<Operation> {
   // The same as start() for a caller that holds all slots of the process or, in a cluster, has a
   // hold.
   static void start_held(ShardEngine& home, const Request& request,
-                         std::shared_ptr<ReplySink> whole, std::shared_ptr<ClusterHold> hold);
+                         std::shared_ptr<ReplySink> whole, std::shared_ptr<ClusterLock> hold);
 
-  Operation(ShardEngine& home, std::shared_ptr<ReplySink> whole)
+  DistributedTransaction(ShardEngine& home, std::shared_ptr<ReplySink> whole)
       : home_(home), whole_(std::move(whole)), databases_(home.databases()) {}
 
  private:
@@ -55,10 +55,10 @@ class Operation : public std::enable_shared_from_this<Operation> {
     std::shared_ptr<BatchRun> run;
     std::vector<std::shared_ptr<ReplySink>> sinks;
   };
-  using Next = void (Operation::*)(size_t command, std::string_view reply);
+  using Next = void (DistributedTransaction::*)(size_t command, std::string_view reply);
 
-  void write_in_one_step(std::shared_ptr<ClusterHold> hold);
-  void hold_in_cluster(std::shared_ptr<ClusterHold> hold = nullptr);
+  void write_in_one_step(std::shared_ptr<ClusterLock> hold);
+  void hold_in_cluster(std::shared_ptr<ClusterLock> hold = nullptr);
   void start_again();
   void run_alone();
   void held(const runtime::Status& status);
@@ -97,19 +97,19 @@ class Operation : public std::enable_shared_from_this<Operation> {
   const cluster::DatabaseMap databases_;  // that the request knows
   RequestCopies request_;
   ExecPlan plan_;                                // of a transaction
-  std::shared_ptr<coordinator::SlotHold> hold_;  // null: the caller's, or in a cluster
-  std::shared_ptr<ClusterHold> cluster_hold_;    // null: on a lone node
+  std::shared_ptr<coordinator::SlotLock> hold_;  // null: the caller's, or in a cluster
+  std::shared_ptr<ClusterLock> cluster_lock_;    // null: on a lone node
   bool ends_hold_ = false;                       // else it is the caller's
   bool any_keys_ = false;                        // may be used
   RunPerKey run_per_key_;                        // null unless it began with start_divisible()
   unsigned tries_left_ = 10;
   std::vector<Step> steps_;  // by place
   std::vector<Request> commands_;
-  std::vector<std::string> replies_;   // of the commands
-  size_t next_ = 0, answered_ = 0;     // of both
-  bool waits_ = false;                 // commands_[next_], for the replies before its own
-  bool as_array_ = false;              // the replies
-  std::unique_ptr<GuestKeys> guests_;  // of commands_[next_]
+  std::vector<std::string> replies_;    // of the commands
+  size_t next_ = 0, answered_ = 0;      // of both
+  bool waits_ = false;                  // commands_[next_], for the replies before its own
+  bool as_array_ = false;               // the replies
+  std::unique_ptr<RemoteKeys> guests_;  // of commands_[next_]
   size_t missing_guests_ = 0;
   size_t repeated_guest_bytes_ = 0;
   StreamReplies streams_;  // that it has read so far

@@ -51,25 +51,25 @@ KeyLock::Replied KeyLock::while_busy(Replied replied) {
 
 void KeyLock::abandon() {
   abandoned_ = true;
-  if (!busy_ && (hold_ != nullptr || cluster_hold_ != nullptr)) release([](std::string_view) {});
+  if (!busy_ && (hold_ != nullptr || cluster_lock_ != nullptr)) release([](std::string_view) {});
 }
 
 void KeyLock::take(Replied taken) {
   taken = while_busy(std::move(taken));
   if (!home_.clustered()) return take_on_lone_node(std::move(taken));
-  std::make_shared<ClusterHold>(home_, options_.keys, false)
+  std::make_shared<ClusterLock>(home_, options_.keys, false)
       ->take([self = shared_from_this(), taken = std::move(taken)](const runtime::Status& status,
                                                                    const auto& hold) mutable {
         if (!status) return taken("-" + status.error().message + "\r\n");
-        self->cluster_hold_ = hold;
-        hold->set_tries(false);
+        self->cluster_lock_ = hold;
+        hold->set_prepares(false);
         taken({});
       });
 }
 
 void KeyLock::take_on_lone_node(Replied taken) {
-  const auto hold = std::make_shared<coordinator::SlotHold>(home_.coordinator(), options_.keys,
-                                                            coordinator::SlotGates::Stay::extended);
+  const auto hold = std::make_shared<coordinator::SlotLock>(
+      home_.coordinator(), options_.keys, coordinator::SlotLockTable::Stay::extended);
   hold->take(false, [self = shared_from_this(), taken = std::move(taken)](
                         const runtime::Status& status, const auto& held) mutable {
     const std::string error = status ? "" : "-" + unread_text(status.error()) + "\r\n";
@@ -91,13 +91,13 @@ void KeyLock::take_on_lone_node(Replied taken) {
 }
 
 void KeyLock::run(Args words, Replied replied) {
-  const auto batch = std::make_shared<BatchRun>(cluster_hold_ != nullptr ? home_ : owner());
+  const auto batch = std::make_shared<BatchRun>(cluster_lock_ != nullptr ? home_ : owner());
   batch->add(request_of(words));
   auto ran = [batch, replied = while_busy(std::move(replied))]() mutable {
     replied(batch->reply(0));
   };
-  if (cluster_hold_ != nullptr) {
-    return cluster_hold_->run(cluster_hold_->place_of(key_.slot), batch, nullptr, std::move(ran));
+  if (cluster_lock_ != nullptr) {
+    return cluster_lock_->run(cluster_lock_->place_of(key_.slot), batch, nullptr, std::move(ran));
   }
   owner().loop().post([batch, &home = home_.loop(), ran = std::move(ran),
                        hold = crash_ == Crash::all_or_nothing ? hold_ : nullptr]() mutable {
@@ -107,10 +107,10 @@ void KeyLock::run(Args words, Replied replied) {
 }
 
 void KeyLock::release(Replied released) {
-  if (cluster_hold_ != nullptr) {
-    return std::exchange(cluster_hold_, nullptr)
-        ->end([released = std::move(released)](ClusterHold::Outcome outcome) mutable {
-          released(outcome == ClusterHold::Outcome::uncertain ? kInPart : std::string_view());
+  if (cluster_lock_ != nullptr) {
+    return std::exchange(cluster_lock_, nullptr)
+        ->end([released = std::move(released)](ClusterLock::Outcome outcome) mutable {
+          released(outcome == ClusterLock::Outcome::uncertain ? kInPart : std::string_view());
         });
   }
   if (crash_ == Crash::any_prefix) {
@@ -127,8 +127,8 @@ void KeyLock::release(Replied released) {
 
 void KeyLock::run_unlocked(Args words, Replied replied) {
   auto done = [replied = std::move(replied)](const auto& replies) mutable { replied(replies[0]); };
-  Operation::start(home_, request_of(words),
-                   std::make_shared<ReplyParts>(1, std::move(done))->sink(0));
+  DistributedTransaction::start(home_, request_of(words),
+                                std::make_shared<ReplyParts>(1, std::move(done))->sink(0));
 }
 
 size_t piece_bytes(ShardEngine& engine) {
@@ -152,8 +152,8 @@ void check_piece_support(ShardEngine& engine, std::move_only_function<void(bool)
       if (node.id == cluster.view()->self_id() || !cluster.seems_there(node.id)) continue;
       ++check->missing;
       cluster.calls().call(
-          node.id, kPieceSupportService, {}, cluster::Patience::while_healthy(kPieceSupportUs),
-          [check, count](cluster::PeerCalls::Answer answer) {
+          node.id, kPieceSupportService, {}, cluster::CallTimeout::while_healthy(kPieceSupportUs),
+          [check, count](cluster::PeerCalls::Response answer) {
             if (!answer && answer.error() == cluster::CallFailure::unknown_service) {
               check->supported = false;
             }

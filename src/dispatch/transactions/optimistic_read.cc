@@ -94,7 +94,7 @@ void OptimisticRead::lock() {
     return view.healthy_replicas(key.slot) >= view.quorum().write;
   };
   if (!std::ranges::all_of(request().keys, is_writable)) return run_per_key_(request(), whole_);
-  Operation::start_divisible(home_, request(), whole_, run_per_key_);
+  DistributedTransaction::start_divisible(home_, request(), whole_, run_per_key_);
 }
 
 void OptimisticRead::reply() {

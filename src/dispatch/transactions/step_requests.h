@@ -12,8 +12,8 @@ namespace quorate::redis {
 
 // `answered` is called on the thread of `home`, in a task of its own.
 void send_step(ShardEngine& home, const Destination& to, std::string step,
-               HeldParts::Answered answered);
+               TransactionParticipant::Responded answered);
 // Encodes the step that applies these prepared changes.
-std::string commit_step(uint64_t operation, const OperationChanges& changes, uint8_t flags);
+std::string commit_step(uint64_t operation, const TransactionChanges& changes, uint8_t flags);
 
 }  // namespace quorate::redis

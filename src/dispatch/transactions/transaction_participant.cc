@@ -37,9 +37,9 @@ constexpr std::string_view kNotCertain = "TRYAGAIN the coordinator of the keys h
 
 }  // namespace
 
-struct HeldParts::Part {
+struct TransactionParticipant::Part {
   object::NodeId from{};                          // that conducts the operation
-  boost::unordered_flat_set<uint64_t> keys;       // held, by SlotGates::id_of()
+  boost::unordered_flat_set<uint64_t> keys;       // held, by SlotLockTable::id_of()
   std::vector<uint16_t> slots;                    // of them
   boost::unordered_flat_set<uint64_t> announced;  // keys that holders of read leases know of
   std::vector<uint64_t> announcements;
@@ -53,7 +53,7 @@ struct HeldParts::Part {
   uint64_t lost_us = 0;  // since when its conductor seems gone; 0: it does not
   uint64_t begin = 0;    // journal position
   uint64_t origin = 0;   // Request::origin of what was tried
-  coordinator::TriedChanges tried;
+  coordinator::PreparedChanges tried;
   // The database and name of a key that has got some pieces of DYN.RESTORE, but not the last.
   std::optional<std::pair<uint16_t, std::string>> partial;
 
@@ -61,14 +61,14 @@ struct HeldParts::Part {
       : tried(engine.store(), engine.coordinator().keys().actors()) {}
 
   bool holds(const object::Key& key) const {
-    return keys.contains(coordinator::SlotGates::id_of(key));
+    return keys.contains(coordinator::SlotLockTable::id_of(key));
   }
 };
 
 // From a step's coming to its answer.
-class HeldParts::Step : public std::enable_shared_from_this<Step> {
+class TransactionParticipant::Step : public std::enable_shared_from_this<Step> {
  public:
-  Step(HeldParts& parts, const object::NodeId& from, Done done)
+  Step(TransactionParticipant& parts, const object::NodeId& from, Done done)
       : parts_(parts),
         from_(from),
         engine_(parts.engine_),
@@ -86,10 +86,10 @@ class HeldParts::Step : public std::enable_shared_from_this<Step> {
       keys_.push_back(object::Key::of(name, static_cast<uint16_t>(db), engine_.hash_seed()));
     }
     if (has(kMakes)) {
-      making_ = std::make_shared<ChangeMaking>(engine_, coordinator::decode_changes(in));
+      making_ = std::make_shared<ChangeApplier>(engine_, coordinator::decode_changes(in));
       return in.finished() && keys_.empty();
     }
-    if (has(kGuests)) guests_ = GuestKeys::decode(in);
+    if (has(kRemoteKeys)) guests_ = RemoteKeys::decode(in);
     std::vector<std::string_view> args;
     while (in.ok() && in.remaining() > 0) {
       if (decode_peer_request(in, *run_, args, guests_.get()) == 0) return false;
@@ -111,7 +111,7 @@ class HeldParts::Step : public std::enable_shared_from_this<Step> {
 
   void start() {
     if (has(kMakes)) return make();
-    if (has(kBegins) && has(kTries)) parts_.end_earlier_lives(from_, operation_);
+    if (has(kBegins) && has(kTries)) parts_.end_earlier_incarnations(from_, operation_);
     const auto known = parts_.parts_.find(operation_);
     if (known != parts_.parts_.end()) {
       part_ = known->second;
@@ -131,7 +131,7 @@ class HeldParts::Step : public std::enable_shared_from_this<Step> {
                          [&](const object::Key& key) { return !part_->holds(key); });
     const bool takes_turn = has(kTakesTurn) && !part_->in_turn;
     if (fresh_.empty() && !takes_turn) return run();
-    if (part_->acquires || (yields() && is_contended())) return refuse(kHeldByOthers);
+    if (part_->acquires || (yields() && is_contended())) return refuse(kLockedByOthers);
     part_->acquires = waits_ = true;
     std::ranges::sort(fresh_, {}, &object::Key::slot);
     earlier_slots_ = part_->slots.size();
@@ -139,7 +139,7 @@ class HeldParts::Step : public std::enable_shared_from_this<Step> {
     if (!waits_) return;
     registered_ = yields();
     for (size_t i = 0; registered_ && i < fresh_.size(); ++i) {
-      parts_.yielding_[coordinator::SlotGates::id_of(fresh_[i])] = weak_from_this();
+      parts_.yielding_[coordinator::SlotLockTable::id_of(fresh_[i])] = weak_from_this();
     }
     watch_wait();
   }
@@ -158,7 +158,7 @@ class HeldParts::Step : public std::enable_shared_from_this<Step> {
   coordinator::Admission& admission() { return engine_.shard_cluster()->admission(); }
   bool has(uint8_t flag) const { return (flags_ & flag) != 0; }
   bool is_here(const object::Key& key) const { return engine_.store().shape().owns(key.slot); }
-  coordinator::SlotGates& gates() { return engine_.coordinator().gates(); }
+  coordinator::SlotLockTable& lock_table() { return engine_.coordinator().lock_table(); }
 
   bool yields() const { return has(kTries) && has(kYields) && !has(kInTurn); }
   bool restores_piece() const {
@@ -166,7 +166,8 @@ class HeldParts::Step : public std::enable_shared_from_this<Step> {
   }
   bool is_contended() {
     return std::ranges::any_of(std::span(fresh_).subspan(locked_), [&](const object::Key& key) {
-      return gates().taken(key) || parts_.yielding_.contains(coordinator::SlotGates::id_of(key));
+      return lock_table().taken(key) ||
+             parts_.yielding_.contains(coordinator::SlotLockTable::id_of(key));
     });
   }
   // The timeout ends deadlocks. It spares a step that is busy loading many cold keys.
@@ -177,14 +178,14 @@ class HeldParts::Step : public std::enable_shared_from_this<Step> {
       const auto step = self.lock();
       if (step == nullptr || !step->waits_) return;
       const bool advances = step->waiting_keys_ != 0 && step->waiting_keys_ < waiting;
-      advances ? step->watch_wait() : step->refuse(kHeldByOthers);
+      advances ? step->watch_wait() : step->refuse(kLockedByOthers);
     });
   }
   void stop_waiting() {
     waits_ = false;
     if (!std::exchange(registered_, false)) return;
     for (const object::Key& key : fresh_)
-      parts_.yielding_.erase(coordinator::SlotGates::id_of(key));
+      parts_.yielding_.erase(coordinator::SlotLockTable::id_of(key));
   }
 
   void arrive(bool takes_turn) {
@@ -192,10 +193,10 @@ class HeldParts::Step : public std::enable_shared_from_this<Step> {
       self->part_->arrived = true;
       takes_turn ? self->take_turn() : self->await_admission();
     };
-    part_->arrived ? arrived() : gates().arrive(std::move(arrived));
+    part_->arrived ? arrived() : lock_table().arrive(std::move(arrived));
   }
   void take_turn() {
-    gates().acquire(kTurnGate, {}, [self = shared_from_this()] {
+    lock_table().acquire(kTurnGate, {}, [self = shared_from_this()] {
       self->part_->in_turn = true;
       self->await_admission();
     });
@@ -240,9 +241,9 @@ class HeldParts::Step : public std::enable_shared_from_this<Step> {
         continue;
       }
       in_loop_ = true;
-      gates().acquire(slot, keys, [self = shared_from_this(), keys, slot] {
+      lock_table().acquire(slot, keys, [self = shared_from_this(), keys, slot] {
         self->lock(keys);
-        self->gates().release(slot);
+        self->lock_table().release(slot);
         if (!std::exchange(self->in_loop_, false)) self->lock_slots();
       });
       if (std::exchange(in_loop_, false)) return;
@@ -253,13 +254,13 @@ class HeldParts::Step : public std::enable_shared_from_this<Step> {
     locked_ += keys.size();
     ids_.clear();
     for (const object::Key& key : keys) {
-      const uint64_t id = coordinator::SlotGates::id_of(key);
+      const uint64_t id = coordinator::SlotLockTable::id_of(key);
       if (part_->keys.insert(id).second) ids_.push_back(id);
       const auto other = parts_.yielding_.find(id);
       const auto step = other == parts_.yielding_.end() ? nullptr : other->second.lock();
-      if (step != nullptr && step.get() != this) step->refuse(kHeldByOthers);
+      if (step != nullptr && step.get() != this) step->refuse(kLockedByOthers);
     }
-    gates().keep(ids_);
+    lock_table().keep(ids_);
     const uint16_t slot = keys.front().slot;
     const auto earlier = part_->slots | std::views::take(earlier_slots_);
     if (std::ranges::find(earlier, slot) != earlier.end()) return;
@@ -328,7 +329,7 @@ class HeldParts::Step : public std::enable_shared_from_this<Step> {
     }
     std::vector<object::Key> keys;
     std::ranges::copy_if(keys_, std::back_inserter(keys), [&](const object::Key& key) {
-      return may_write && part_->announced.insert(coordinator::SlotGates::id_of(key)).second;
+      return may_write && part_->announced.insert(coordinator::SlotLockTable::id_of(key)).second;
     });
     if (keys.empty()) return respond_and_keep_locks();
     part_->announcements.push_back(engine_.shard_cluster()->replica_reads().grants().announce(
@@ -340,7 +341,7 @@ class HeldParts::Step : public std::enable_shared_from_this<Step> {
     if (restores_piece()) {
       // The next piece also waits for the replicas that are not needed for the write quorum.
       return engine_.coordinator().after_turn(engine_.loop(), [self = shared_from_this(), done] {
-        self->admission().when_room(self->keys_[0].slot, done);
+        self->admission().when_send_window_opens(self->keys_[0].slot, done);
       });
     }
     // Of a value in parts no more than one is on its way to the replicas: what others write goes
@@ -401,7 +402,7 @@ class HeldParts::Step : public std::enable_shared_from_this<Step> {
     if (done_) std::exchange(done_, nullptr)(answer);
   }
 
-  HeldParts& parts_;
+  TransactionParticipant& parts_;
   const object::NodeId from_;
   ShardEngine& engine_;
   const std::shared_ptr<BatchRun> run_;
@@ -409,31 +410,31 @@ class HeldParts::Step : public std::enable_shared_from_this<Step> {
   uint64_t operation_ = 0;
   uint8_t flags_ = 0;
   std::vector<object::Key> keys_, fresh_;  // all; those that the part lacked, by slot
-  std::unique_ptr<GuestKeys> guests_;
-  std::shared_ptr<ChangeMaking> making_;
+  std::unique_ptr<RemoteKeys> guests_;
+  std::shared_ptr<ChangeApplier> making_;
   std::shared_ptr<Part> part_;
   size_t waiting_keys_ = 0;
-  size_t locked_ = 0;                   // of fresh_
-  size_t earlier_slots_ = 0;            // of the part's, from earlier steps
-  coordinator::SlotGates::KeyIds ids_;  // scratch
-  bool waits_ = false;                  // for admission or for locks
-  bool registered_ = false;             // in yielding_
-  bool in_loop_ = false;                // lock_slots() is asking for a slot
+  size_t locked_ = 0;                       // of fresh_
+  size_t earlier_slots_ = 0;                // of the part's, from earlier steps
+  coordinator::SlotLockTable::KeyIds ids_;  // scratch
+  bool waits_ = false;                      // for admission or for locks
+  bool registered_ = false;                 // in yielding_
+  bool in_loop_ = false;                    // lock_slots() is asking for a slot
 };
 
-HeldParts::~HeldParts() = default;
+TransactionParticipant::~TransactionParticipant() = default;
 
 // ---- at the conductor
 
 // The lower half counts: at thousands of operations a second random numbers would collide.
-uint64_t HeldParts::next_operation() {
-  const uint64_t life = std::hash<std::string_view>()(engine_.control().facts().run_id);
-  return (life << 32) | (engine_.coordinator().next_operation() & UINT32_MAX);
+uint64_t TransactionParticipant::next_transaction_id() {
+  const uint64_t life = std::hash<std::string_view>()(engine_.control().info().run_id);
+  return (life << 32) | (engine_.coordinator().next_transaction_id() & UINT32_MAX);
 }
 
 // ---- at a coordinator
 
-void HeldParts::serve(cluster::PeerCalls& calls) {
+void TransactionParticipant::serve(cluster::PeerCalls& calls) {
   calls.serve(kService, [this](const object::NodeId& from, std::string_view step,
                                cluster::PeerCalls::Reply reply) { take(from, step, reply); });
   records_.serve(calls);
@@ -441,17 +442,17 @@ void HeldParts::serve(cluster::PeerCalls& calls) {
   serve_piece_support(calls);
 }
 
-bool HeldParts::holds(uint64_t operation, const object::Key& key) const {
+bool TransactionParticipant::holds(uint64_t operation, const object::Key& key) const {
   const auto at = parts_.find(operation);
   return at != parts_.end() && at->second->holds(key);
 }
 
-void HeldParts::take(const object::NodeId& from, std::string_view step, Done done) {
+void TransactionParticipant::take(const object::NodeId& from, std::string_view step, Done done) {
   const auto taken = std::make_shared<Step>(*this, from, std::move(done));
   taken->decode(step) ? taken->start() : taken->refuse(kMalformed);
 }
 
-void HeldParts::end(uint64_t operation) {
+void TransactionParticipant::end(uint64_t operation) {
   const auto at = parts_.find(operation);
   if (at == parts_.end()) return;
   const std::shared_ptr<Part> part = at->second;
@@ -465,7 +466,7 @@ void HeldParts::end(uint64_t operation) {
 }
 
 // The node that began it is gone, and cannot remove a key that it has restored in part.
-void HeldParts::end_orphaned(uint64_t operation) {
+void TransactionParticipant::end_orphaned(uint64_t operation) {
   const auto at = parts_.find(operation);
   if (at == parts_.end()) return;
   const Part& part = *at->second;
@@ -481,35 +482,36 @@ void HeldParts::end_orphaned(uint64_t operation) {
   end(operation);
 }
 
-void HeldParts::unlock_keys(Part& part) {
+void TransactionParticipant::unlock_keys(Part& part) {
   for (const uint16_t slot : std::exchange(part.slots, {})) engine_.store().let_go(slot);
-  const coordinator::SlotGates::KeyIds keys(part.keys.begin(), part.keys.end());
+  const coordinator::SlotLockTable::KeyIds keys(part.keys.begin(), part.keys.end());
   part.keys.clear();
-  engine_.coordinator().gates().let_go(keys);
+  engine_.coordinator().lock_table().let_go(keys);
 }
 
-void HeldParts::release(Part& part) {
+void TransactionParticipant::release(Part& part) {
   unlock_keys(part);
-  coordinator::SlotGates& gates = engine_.coordinator().gates();
-  if (std::exchange(part.in_turn, false)) gates.release(kTurnGate);
-  if (std::exchange(part.arrived, false)) gates.depart();
+  coordinator::SlotLockTable& lock_table = engine_.coordinator().lock_table();
+  if (std::exchange(part.in_turn, false)) lock_table.release(kTurnGate);
+  if (std::exchange(part.arrived, false)) lock_table.depart();
 }
 
-void HeldParts::begin_trial(uint64_t operation, uint64_t origin) {
+void TransactionParticipant::begin_prepare(uint64_t operation, uint64_t origin) {
   const auto at = parts_.find(operation);
   if (at == parts_.end()) return;
   at->second->origin = origin;
   at->second->tried.begin();
 }
 
-OperationChanges HeldParts::end_trial(uint64_t operation) {
+TransactionChanges TransactionParticipant::end_prepare(uint64_t operation) {
   const auto at = parts_.find(operation);
   if (at == parts_.end()) return {};
   at->second->tried.end();
   return at->second->tried.take_new();
 }
 
-void HeldParts::end_earlier_lives(const object::NodeId& node, uint64_t operation) {
+void TransactionParticipant::end_earlier_incarnations(const object::NodeId& node,
+                                                      uint64_t operation) {
   if (std::exchange(lives_[node], operation >> 32) == operation >> 32) return;
   std::vector<uint64_t> earlier;
   for (const auto& [of, part] : parts_) {
@@ -521,13 +523,13 @@ void HeldParts::end_earlier_lives(const object::NodeId& node, uint64_t operation
   }
 }
 
-bool HeldParts::is_overtaken(const Part& part) const {
+bool TransactionParticipant::is_overtaken(const Part& part) const {
   const cluster::ClusterView& view = *engine_.shard_cluster()->view();
   return std::ranges::any_of(part.slots,
                              [&](uint16_t slot) { return !view.self_coordinates(slot); });
 }
 
-std::vector<uint16_t> HeldParts::before_promises() {
+std::vector<uint16_t> TransactionParticipant::before_promises() {
   records_.apply_here();
   std::vector<uint16_t> withheld;
   for (const auto& [operation, part] : parts_) {
@@ -540,7 +542,7 @@ std::vector<uint16_t> HeldParts::before_promises() {
 // Another node coordinates slots of these parts now. What was read here does not count any more,
 // and that node's own changes would wait here for the keys, while the operation waits for that
 // node. One that has tried changes stays: it may have been decided.
-void HeldParts::end_overtaken_parts() {
+void TransactionParticipant::end_overtaken_parts() {
   std::vector<uint64_t> overtaken;
   for (const auto& [operation, part] : parts_) {
     if (!part->changed && part->tried.empty() && is_overtaken(*part))
@@ -551,7 +553,7 @@ void HeldParts::end_overtaken_parts() {
 
 // An undecided operation of a conductor that is gone has done nothing. But another node may have a
 // record that says otherwise, and then comes with its changes.
-void HeldParts::look() {
+void TransactionParticipant::look() {
   end_overtaken_parts();
   records_.look();
   const uint64_t now = engine_.loop().clock().monotonic_us();
@@ -573,7 +575,7 @@ void HeldParts::look() {
   }
 }
 
-void HeldParts::watch() {
+void TransactionParticipant::watch() {
   if (timer_ != nullptr || parts_.empty()) return;
   timer_ = engine_.loop().start_timer(kSilenceLookUs, 0, [this] {
     const auto timer = std::move(timer_);

@@ -25,7 +25,7 @@ constexpr uint64_t kRecordAnswerUs = 1'000'000;
 // Asks one node after the other until enough have the record.
 class Recording : public std::enable_shared_from_this<Recording> {
  public:
-  using Recorded = OperationRecords::Recorded;
+  using Recorded = TransactionRecords::Recorded;
 
   Recording(ShardEngine& home, std::string question, std::vector<object::NodeId> nodes,
             Recorded recorded)
@@ -45,9 +45,9 @@ class Recording : public std::enable_shared_from_this<Recording> {
     const object::NodeId node = nodes_[next_++];
     ++asked_;
     home_.shard_cluster()->calls().call(
-        node, OperationRecords::kService, question_,
-        cluster::Patience::while_healthy(kRecordAnswerUs),
-        [self = shared_from_this(), node](cluster::PeerCalls::Answer answer) {
+        node, TransactionRecords::kService, question_,
+        cluster::CallTimeout::while_healthy(kRecordAnswerUs),
+        [self = shared_from_this(), node](cluster::PeerCalls::Response answer) {
           --self->asked_;
           if (answer) self->have_.push_back(node);
           if (!answer && self->next_ < self->nodes_.size()) self->ask_next();
@@ -81,8 +81,8 @@ std::string record_request(uint8_t kind, uint64_t operation) {
 
 // The own record is journaled last. Were it first, a crash could leave the only record on a node
 // that is down, while the others release the keys and go on without the transaction.
-void OperationRecords::record(uint64_t operation, const OperationChanges& changes,
-                              std::vector<object::NodeId> first, Recorded recorded) {
+void TransactionRecords::record(uint64_t operation, const TransactionChanges& changes,
+                                std::vector<object::NodeId> first, Recorded recorded) {
   std::string request = record_request(keep, operation);
   object::ByteWriter out(request);
   coordinator::encode_changes(changes, out);
@@ -102,7 +102,7 @@ void OperationRecords::record(uint64_t operation, const OperationChanges& change
       ->start(view.quorum().write - 1);
 }
 
-void OperationRecords::forget(uint64_t operation, const std::vector<object::NodeId>& recorded) {
+void TransactionRecords::forget(uint64_t operation, const std::vector<object::NodeId>& recorded) {
   erase(operation);
   const std::string request = record_request(forgotten, operation);
   for (const object::NodeId& node : recorded) {
@@ -113,7 +113,7 @@ void OperationRecords::forget(uint64_t operation, const std::vector<object::Node
 
 // ---- at a node that keeps a copy
 
-void OperationRecords::serve(cluster::PeerCalls& calls) {
+void TransactionRecords::serve(cluster::PeerCalls& calls) {
   calls.serve(kService, [this](const object::NodeId& from, std::string_view request,
                                cluster::PeerCalls::Reply reply) {
     if (!take(from, request)) return;
@@ -122,7 +122,7 @@ void OperationRecords::serve(cluster::PeerCalls& calls) {
   });
 }
 
-bool OperationRecords::take(const object::NodeId& from, std::string_view request) {
+bool TransactionRecords::take(const object::NodeId& from, std::string_view request) {
   object::ByteReader in(request);
   const uint8_t kind = in.byte();
   const uint64_t operation = in.fixed64();
@@ -130,27 +130,27 @@ bool OperationRecords::take(const object::NodeId& from, std::string_view request
     if (kind == forgotten) erase(operation);
     return kind == forgotten || kind == probe;
   }
-  OperationChanges changes = coordinator::decode_changes(in);
+  TransactionChanges changes = coordinator::decode_changes(in);
   if (kind != keep || !in.finished()) return false;
   Record& record = keep_record(operation, from, std::move(changes));
   // A transaction coordinator with a full disk cannot journal the deciding record.
-  record.committed = !engine_.shard_cluster()->seems_well(from);
+  record.committed = !engine_.shard_cluster()->seems_healthy(from);
   journal(operation, record);
   return true;
 }
 
 // ---- records
 
-OperationRecords::Record& OperationRecords::keep_record(uint64_t operation,
-                                                        const object::NodeId& from,
-                                                        OperationChanges changes) {
+TransactionRecords::Record& TransactionRecords::keep_record(uint64_t operation,
+                                                            const object::NodeId& from,
+                                                            TransactionChanges changes) {
   Record& record = records_[operation];
   record = {from, engine_.loop().clock().monotonic_us(), std::move(changes)};
   look_later();
   return record;
 }
 
-void OperationRecords::journal(uint64_t operation, const Record& record) {
+void TransactionRecords::journal(uint64_t operation, const Record& record) {
   std::string body;
   object::ByteWriter out(body);
   cluster::write_node_id(out, record.from);
@@ -158,20 +158,20 @@ void OperationRecords::journal(uint64_t operation, const Record& record) {
   engine_.store().commit_records().put(operation, {record.committed, std::move(body)});
 }
 
-void OperationRecords::commit(uint64_t operation) {
+void TransactionRecords::commit(uint64_t operation) {
   const auto at = records_.find(operation);
   if (at == records_.end() || std::exchange(at->second.committed, true)) return;
   journal(operation, at->second);
 }
 
 // The task may change keys, so it runs in a turn of its own and not at the end of this one.
-void OperationRecords::when_journaled(runtime::Task task) {
+void TransactionRecords::when_journaled(runtime::Task task) {
   if (!engine_.store().write_refusal().empty()) return engine_.loop().post(std::move(task));
   engine_.coordinator().after_journal(
       [&loop = engine_.loop(), task = std::move(task)]() mutable { loop.post(std::move(task)); });
 }
 
-void OperationRecords::erase(uint64_t operation) {
+void TransactionRecords::erase(uint64_t operation) {
   records_.erase(operation);
   engine_.store().commit_records().erase(operation);
   end_recovery_if_done();
@@ -179,7 +179,7 @@ void OperationRecords::erase(uint64_t operation) {
 
 // ---- taking over
 
-void OperationRecords::look_later() {
+void TransactionRecords::look_later() {
   if (records_.empty() || timer_ != nullptr) return;
   timer_ = engine_.loop().start_timer(kRecordLookUs, 0, [this] {
     const auto timer = std::move(timer_);
@@ -188,7 +188,7 @@ void OperationRecords::look_later() {
 }
 
 // Applies the changes to this shard's replicas, without sending them to other nodes.
-void OperationRecords::apply(const Record& record, runtime::Task applied) {
+void TransactionRecords::apply(const Record& record, runtime::Task applied) {
   struct Pending {
     size_t batches = 1;
     runtime::Task applied;
@@ -207,7 +207,7 @@ void OperationRecords::apply(const Record& record, runtime::Task applied) {
   one_applied();
 }
 
-void OperationRecords::apply_here() {
+void TransactionRecords::apply_here() {
   for (auto& [operation, record] : records_) {
     if (record.recovering || std::exchange(record.applied, true)) continue;
     engine_.run_after(kAppliedLateUs, [this] { look(); });
@@ -216,7 +216,7 @@ void OperationRecords::apply_here() {
   }
 }
 
-void OperationRecords::look() {
+void TransactionRecords::look() {
   restore();
   const uint64_t now = engine_.loop().clock().monotonic_us();
   std::vector<uint64_t> late, in_doubt;
@@ -239,7 +239,7 @@ void OperationRecords::look() {
   look_later();
 }
 
-void OperationRecords::take_over(uint64_t operation) {
+void TransactionRecords::take_over(uint64_t operation) {
   commit(operation);
   Record& record = records_[operation];
   record.delivering = true;
@@ -258,7 +258,7 @@ void OperationRecords::take_over(uint64_t operation) {
 }
 
 // Until then a slot's next coordinator finds the changes here.
-void OperationRecords::delivered(uint64_t operation, bool uncertain) {
+void TransactionRecords::delivered(uint64_t operation, bool uncertain) {
   const auto at = records_.find(operation);
   if (at == records_.end()) return;
   if (!uncertain) return erase(operation);
@@ -268,14 +268,14 @@ void OperationRecords::delivered(uint64_t operation, bool uncertain) {
 
 // ---- recovery
 
-void OperationRecords::restore() {
+void TransactionRecords::restore() {
   storage::CommitRecords& saved = engine_.store().commit_records();
   if (!saved.recovering() || std::exchange(restored_, true)) return;
   for (const auto& [operation, record] : storage::CommitRecordMap(saved.all())) {
     if (has(operation)) continue;
     object::ByteReader in(record.body);
     const object::NodeId from = cluster::read_node_id(in);
-    OperationChanges changes = coordinator::decode_changes(in);
+    TransactionChanges changes = coordinator::decode_changes(in);
     if (!in.finished()) {
       spdlog::error("The commit record of a transaction is malformed, and is dropped");
       saved.erase(operation);
@@ -290,13 +290,13 @@ void OperationRecords::restore() {
 
 // A transaction coordinator that responds completes the transaction itself if it has committed it.
 // If it has not, other commands may have used the keys since, and the copy must not be applied.
-void OperationRecords::probe_coordinator(uint64_t operation) {
+void TransactionRecords::probe_coordinator(uint64_t operation) {
   Record& record = records_[operation];
   record.probing = true;
   engine_.shard_cluster()->calls().call(
       record.from, kService, record_request(probe, operation),
-      cluster::Patience::while_healthy(kRecordAnswerUs),
-      [this, operation](const cluster::PeerCalls::Answer& response) {
+      cluster::CallTimeout::while_healthy(kRecordAnswerUs),
+      [this, operation](const cluster::PeerCalls::Response& response) {
         const auto at = records_.find(operation);
         if (at == records_.end() || at->second.committed || !at->second.recovering) return;
         at->second.probing = false;
@@ -304,7 +304,7 @@ void OperationRecords::probe_coordinator(uint64_t operation) {
       });
 }
 
-void OperationRecords::end_recovery_if_done() {
+void TransactionRecords::end_recovery_if_done() {
   storage::CommitRecords& saved = engine_.store().commit_records();
   if (!restored_ || !saved.recovering()) return;
   const auto is_recovering = [](const auto& entry) { return entry.second.recovering; };

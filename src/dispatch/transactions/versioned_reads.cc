@@ -235,9 +235,9 @@ void read_at(ShardEngine& engine, const std::optional<object::NodeId>& node, Ver
   const std::string request = encode_read_request(reads);
   engine.shard_cluster()->calls().call(
       *node, kVersionedReadService, request,
-      cluster::Patience::while_healthy(kVersionedReadTimeoutUs),
+      cluster::CallTimeout::while_healthy(kVersionedReadTimeoutUs),
       [reads = std::move(reads),
-       done = std::move(done)](cluster::PeerCalls::Answer response) mutable {
+       done = std::move(done)](cluster::PeerCalls::Response response) mutable {
         if (response) return done(decode_read_response(*response, reads));
         const bool older = response.error() == cluster::CallFailure::unknown_service;
         done(older ? ReadResult{ReadOutcome::needs_locks} : read_failure(kReadUnreachable));

@@ -128,7 +128,7 @@ runtime::Status RemoteServer::exchange(Work& work, const Questions& questions) {
   if (!unsent_.empty()) stream_->write(unsent_);
   bool late = false;
   uint64_t heard = received_bytes_;
-  const auto timer = work.loop().start_timer(kAnswerUs, kAnswerUs, [&] {
+  const auto timer = work.loop().start_timer(kResponseTimeoutUs, kResponseTimeoutUs, [&] {
     late = std::exchange(heard, received_bytes_) == received_bytes_;
     if (late) work.go_on();
   });

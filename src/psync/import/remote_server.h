@@ -85,7 +85,8 @@ class RemoteServer final : private runtime::StreamHandler {
   }
 
  private:
-  static constexpr uint64_t kConnectUs = 5'000'000, kAnswerUs = 60'000'000, kAgainUs = 1'000'000;
+  static constexpr uint64_t kConnectUs = 5'000'000, kResponseTimeoutUs = 60'000'000,
+                            kAgainUs = 1'000'000;
   static constexpr unsigned kTries = 30;
   static constexpr size_t kReadBytes = size_t{64} << 10;
 

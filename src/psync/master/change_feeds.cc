@@ -39,7 +39,7 @@ void write_databases(object::ByteWriter& out, const std::vector<uint16_t>& datab
 
 // ---- messages
 
-std::string ChangesQuestion::encode() const {
+std::string ChangesRequest::encode() const {
   std::string bytes;
   object::ByteWriter out(bytes);
   out.fixed64(number);
@@ -50,9 +50,9 @@ std::string ChangesQuestion::encode() const {
   return bytes;
 }
 
-std::optional<ChangesQuestion> ChangesQuestion::decode(std::string_view bytes, unsigned databases) {
+std::optional<ChangesRequest> ChangesRequest::decode(std::string_view bytes, unsigned databases) {
   object::ByteReader in(bytes);
-  ChangesQuestion question;
+  ChangesRequest question;
   question.number = in.fixed64();
   const uint8_t state = in.byte();
   question.pieces_paused = state == kPiecesPaused;
@@ -65,7 +65,7 @@ std::optional<ChangesQuestion> ChangesQuestion::decode(std::string_view bytes, u
   return question.slots && in.finished() ? std::optional(std::move(question)) : std::nullopt;
 }
 
-std::string ChangesAnswer::encode() const {
+std::string ChangesResponse::encode() const {
   std::string bytes;
   object::ByteWriter out(bytes);
   out.byte(lost ? 1 : 0);
@@ -81,9 +81,9 @@ std::string ChangesAnswer::encode() const {
   return bytes;
 }
 
-std::optional<ChangesAnswer> ChangesAnswer::decode(std::string_view bytes, unsigned databases) {
+std::optional<ChangesResponse> ChangesResponse::decode(std::string_view bytes, unsigned databases) {
   object::ByteReader in(bytes);
-  ChangesAnswer answer;
+  ChangesResponse answer;
   answer.lost = in.byte() != 0;
   answer.copying = in.byte() != 0;
   if (!in.ok()) return std::nullopt;
@@ -106,15 +106,15 @@ std::optional<ChangesAnswer> ChangesAnswer::decode(std::string_view bytes, unsig
 
 // ---- who hears of changes
 
-ChangeOutlets::ChangeOutlets(ShardEngine& engine) : engine_(engine) {}
+ChangeFeeds::ChangeFeeds(ShardEngine& engine) : engine_(engine) {}
 
 // They say that they end.
-ChangeOutlets::~ChangeOutlets() {
+ChangeFeeds::~ChangeFeeds() {
   sources = nullptr;
   askers_.clear();
 }
 
-void ChangeOutlets::add(ShardChanges& changes) {
+void ChangeFeeds::add(ShardChanges& changes) {
   changes_.push_back(&changes);
   engine_.store().tell_of_writes(
       [this](storage::RecordType type, const object::Key& key, std::string_view element) {
@@ -122,22 +122,22 @@ void ChangeOutlets::add(ShardChanges& changes) {
       });
 }
 
-void ChangeOutlets::remove(ShardChanges& changes) {
+void ChangeFeeds::remove(ShardChanges& changes) {
   std::erase(changes_, &changes);
   if (changes_.empty()) engine_.store().tell_of_writes(nullptr);
 }
 
 // ---- other nodes
 
-void ChangeOutlets::serve(cluster::PeerCalls& calls) {
+void ChangeFeeds::serve(cluster::PeerCalls& calls) {
   calls.serve(kChangesService,
               [this](const object::NodeId& from, std::string_view bytes, Reply reply) {
-                auto question = ChangesQuestion::decode(bytes, engine_.settings().databases);
+                auto question = ChangesRequest::decode(bytes, engine_.settings().databases);
                 if (question) asked(from, *std::move(question), reply);
               });
 }
 
-void ChangeOutlets::asked(const object::NodeId& from, ChangesQuestion question, Reply reply) {
+void ChangeFeeds::asked(const object::NodeId& from, ChangesRequest question, Reply reply) {
   Asker& asker = askers_[from];
   if (question.slots) {
     asker = {};
@@ -152,7 +152,7 @@ void ChangeOutlets::asked(const object::NodeId& from, ChangesQuestion question, 
   for (const uint16_t db : question.all) lost = lost || !asker.changes->note_all(db);
   if (lost) {
     askers_.erase(from);
-    return reply(ChangesAnswer{.lost = true}.encode());
+    return reply(ChangesResponse{.lost = true}.encode());
   }
   ShardChanges& changes = *asker.changes;
   const bool turned = changes.copying() != question.copying;
@@ -164,10 +164,10 @@ void ChangeOutlets::asked(const object::NodeId& from, ChangesQuestion question, 
   asker.timer = engine_.loop().start_timer(kNewsWithinUs, 0, [this, from] { answer(from); });
 }
 
-void ChangeOutlets::answer(const object::NodeId& to) {
+void ChangeFeeds::answer(const object::NodeId& to) {
   Asker& asker = askers_.at(to);
   if (!asker.reply) return;
-  ChangesAnswer answer{.copying = asker.changes->copying()};
+  ChangesResponse answer{.copying = asker.changes->copying()};
   answer.batch = std::exchange(asker.batch, std::nullopt);
   answer.lost = answer.batch && answer.batch->lost;
   asker.sent = answer.batch.has_value();

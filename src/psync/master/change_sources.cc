@@ -31,8 +31,8 @@ class ChangeSources::Remote {
   void ask() {
     engine_.shard_cluster()->calls().call(
         of_.node, kChangesService, next_.encode(),
-        cluster::Patience::while_healthy(kChangesWithinUs),
-        [this, alive = std::weak_ptr(alive_)](cluster::PeerCalls::Answer answer) {
+        cluster::CallTimeout::while_healthy(kChangesWithinUs),
+        [this, alive = std::weak_ptr(alive_)](cluster::PeerCalls::Response answer) {
           if (!alive.expired()) answered(answer);
         });
     next_.slots.reset();
@@ -46,9 +46,9 @@ class ChangeSources::Remote {
   void note_all(uint16_t db) { next_.all.push_back(db); }
 
  private:
-  void answered(const cluster::PeerCalls::Answer& bytes) {
-    std::optional<ChangesAnswer> answer;
-    if (bytes) answer = ChangesAnswer::decode(*bytes, engine_.settings().databases);
+  void answered(const cluster::PeerCalls::Response& bytes) {
+    std::optional<ChangesResponse> answer;
+    if (bytes) answer = ChangesResponse::decode(*bytes, engine_.settings().databases);
     if (!answer || answer->lost) {
       ShardChanges::Batch nothing;
       nothing.lost = true;
@@ -65,7 +65,7 @@ class ChangeSources::Remote {
   ShardEngine& engine_;
   const RemoteSlots of_;
   const Take take_;
-  ChangesQuestion next_;
+  ChangesRequest next_;
   bool can_pause_ = false;
   runtime::Task begun_;
   std::shared_ptr<Remote*> alive_ = std::make_shared<Remote*>(this);

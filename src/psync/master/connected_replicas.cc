@@ -20,7 +20,8 @@ bool FilePieces::operator()(OutputBuffer& out) {
   return false;
 }
 
-void Readers::with_session(uint64_t client, unsigned shard, std::function<void(Session&)> work) {
+void ConnectedReplicas::with_session(uint64_t client, unsigned shard,
+                                     std::function<void(Session&)> work) {
   ShardEngine& home = engine_.engine(shard);
   home.loop().post([&home, client, work = std::move(work)] {
     const auto at = home.sessions().find(client);
@@ -28,29 +29,29 @@ void Readers::with_session(uint64_t client, unsigned shard, std::function<void(S
   });
 }
 
-void Readers::add(const NewReader& reader) {
+void ConnectedReplicas::add(const NewReader& reader) {
   readers_.insert_or_assign(
       reader.client, Reader{.shard = reader.shard, .address = reader.address, .port = reader.port});
 }
 
-void Readers::close(uint64_t client) {
+void ConnectedReplicas::close(uint64_t client) {
   const auto at = readers_.find(client);
   if (at == readers_.end()) return;
   with_session(client, at->second.shard, [](Session& session) { session.close(); });
   readers_.erase(at);
 }
 
-void Readers::close_all() {
+void ConnectedReplicas::close_all() {
   while (!readers_.empty()) close(readers_.begin()->first);
 }
 
-void Readers::begin_at(uint64_t client, uint64_t offset) {
+void ConnectedReplicas::begin_at(uint64_t client, uint64_t offset) {
   const auto at = readers_.find(client);
   if (at == readers_.end()) return;
   at->second.next = at->second.acknowledged = offset;
 }
 
-void Readers::send_copy(uint64_t client, std::shared_ptr<runtime::File> copy) {
+void ConnectedReplicas::send_copy(uint64_t client, std::shared_ptr<runtime::File> copy) {
   const auto at = readers_.find(client);
   if (at == readers_.end()) return;
   const auto bytes = copy->size();
@@ -67,7 +68,7 @@ void Readers::send_copy(uint64_t client, std::shared_ptr<runtime::File> copy) {
       });
 }
 
-void Readers::send_stream(uint64_t client) {
+void ConnectedReplicas::send_stream(uint64_t client) {
   const auto at = readers_.find(client);
   if (at == readers_.end()) return;
   at->second.stage = Stage::reads;
@@ -75,11 +76,11 @@ void Readers::send_stream(uint64_t client) {
   send(client, at->second);
 }
 
-void Readers::send_news() {
+void ConnectedReplicas::send_news() {
   for (auto& [client, reader] : readers_) send(client, reader);
 }
 
-void Readers::send(uint64_t client, Reader& reader) {
+void ConnectedReplicas::send(uint64_t client, Reader& reader) {
   if (reader.stage != Stage::reads || reader.sending || reader.next == log_.end()) return;
   const auto piece = std::make_shared<const std::string>(log_.read(reader.next));
   reader.next += piece->size();
@@ -100,14 +101,14 @@ void Readers::send(uint64_t client, Reader& reader) {
   });
 }
 
-void Readers::acknowledged(uint64_t client, uint64_t offset) {
+void ConnectedReplicas::acknowledged(uint64_t client, uint64_t offset) {
   const auto at = readers_.find(client);
   if (at == readers_.end()) return;
   at->second.acknowledged = offset;
   at->second.heard_us = now_us();
 }
 
-bool Readers::stays_behind(Reader& reader) const {
+bool ConnectedReplicas::stays_behind(Reader& reader) const {
   const OutputLimit& limit = engine_.settings().reader_output;
   const uint64_t bytes = reader.next == UINT64_MAX ? 0 : log_.end() - reader.next;
   if (limit.hard_bytes != 0 && bytes > limit.hard_bytes) return true;
@@ -119,7 +120,7 @@ bool Readers::stays_behind(Reader& reader) const {
   return now_us() - reader.behind_since_us > limit.soft_s * 1'000'000;
 }
 
-void Readers::each_second() {
+void ConnectedReplicas::each_second() {
   std::vector<uint64_t> slow;
   for (auto& [client, reader] : readers_) {
     if (stays_behind(reader)) slow.push_back(client);
@@ -134,20 +135,20 @@ void Readers::each_second() {
   }
 }
 
-uint64_t Readers::first_needed() const {
+uint64_t ConnectedReplicas::first_needed() const {
   uint64_t first = UINT64_MAX;
   for (const auto& [client, reader] : readers_) first = std::min(first, reader.next);
   return first;
 }
 
-std::vector<OutgoingFacts::Reader> Readers::facts() const {
-  std::vector<OutgoingFacts::Reader> facts;
+std::vector<ReplicationStreamStats::Reader> ConnectedReplicas::stats() const {
+  std::vector<ReplicationStreamStats::Reader> stats;
   for (const auto& [client, reader] : readers_) {
     const bool reads = reader.stage == Stage::reads;
-    facts.push_back({reader.address, reader.port, reader.stage, reader.acknowledged,
+    stats.push_back({reader.address, reader.port, reader.stage, reader.acknowledged,
                      reads ? (now_us() - reader.heard_us) / 1'000'000 : 0});
   }
-  return facts;
+  return stats;
 }
 
 }  // namespace quorate::redis

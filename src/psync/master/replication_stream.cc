@@ -27,12 +27,12 @@ constexpr std::string_view kOutOfReach =
 
 }  // namespace
 
-OutgoingStream::OutgoingStream(ShardEngine& engine)
+ReplicationStream::ReplicationStream(ShardEngine& engine)
     : engine_(engine), readers_(engine, log_, [this] { pace_pieces(); }) {
-  id_ = engine.control().facts().run_id;
+  id_ = engine.control().info().run_id;
 }
 
-std::optional<std::vector<RemoteSlots>> OutgoingStream::elsewhere() const {
+std::optional<std::vector<RemoteSlots>> ReplicationStream::elsewhere() const {
   std::vector<RemoteSlots> elsewhere;
   if (!engine_.clustered()) return elsewhere;
   const cluster::ClusterView& view = engine_.cluster().view();
@@ -51,7 +51,7 @@ std::optional<std::vector<RemoteSlots>> OutgoingStream::elsewhere() const {
 
 // ---- readers
 
-void OutgoingStream::join(NewReader reader) {
+void ReplicationStream::join(NewReader reader) {
   if (!running_) {
     auto now = elsewhere();
     if (!now) return reader.answer(std::string(kOutOfReach));
@@ -75,7 +75,7 @@ void OutgoingStream::join(NewReader reader) {
   if (!making_copy_) begin_copy();
 }
 
-void OutgoingStream::start() {
+void ReplicationStream::start() {
   running_ = true;
   ++number_;
   databases_ = engine_.databases();
@@ -89,19 +89,20 @@ void OutgoingStream::start() {
       });
     };
     on_shard(there, [&there, number, send = std::move(send), elsewhere = elsewhere_] {
-      there.outlets().sources = std::make_unique<ChangeSources>(there, number, elsewhere, send);
+      there.change_feeds().sources =
+          std::make_unique<ChangeSources>(there, number, elsewhere, send);
     });
   }
   second_ = engine_.loop().start_timer(kStreamTickUs, kStreamTickUs, [this] { each_second(); });
 }
 
 // On the own one at once, as ShardEngine::on_every_shard() does.
-void OutgoingStream::on_shard(ShardEngine& there, const std::function<void()>& work) {
+void ReplicationStream::on_shard(ShardEngine& there, const std::function<void()>& work) {
   &there == &engine_ ? work() : there.loop().post(work);
 }
 
 // Readers that come again get all keys.
-void OutgoingStream::end() {
+void ReplicationStream::end() {
   if (!running_) return;
   running_ = making_copy_ = pieces_paused_ = false;
   readers_.close_all();
@@ -114,18 +115,19 @@ void OutgoingStream::end() {
   id_ = cluster::random_hex(engine_.random(), 20);
   for (unsigned shard = 0; shard < engine_.shards(); ++shard) {
     ShardEngine& there = engine_.engine(shard);
-    on_shard(there, [&there] { there.outlets().sources = nullptr; });
+    on_shard(there, [&there] { there.change_feeds().sources = nullptr; });
   }
 }
 
 // ---- copies
 
-void OutgoingStream::begin_copy() {
+void ReplicationStream::begin_copy() {
   making_copy_ = true;
   engine_.on_every_shard_async<bool>(
       [](ShardEngine& each, ShardEngine::Continuation<bool> begun) {
-        if (each.outlets().sources == nullptr) return;  // the stream has ended
-        each.outlets().sources->begin_copy([begun = std::move(begun)]() mutable { begun(true); });
+        if (each.change_feeds().sources == nullptr) return;  // the stream has ended
+        each.change_feeds().sources->begin_copy(
+            [begun = std::move(begun)]() mutable { begun(true); });
       },
       [this, number = number_](const auto&) {
         // Behind what the shards have sent before.
@@ -136,7 +138,7 @@ void OutgoingStream::begin_copy() {
 }
 
 // What the shards had sent before is in the log; what comes now may be in the copy, too.
-void OutgoingStream::copy_begun() {
+void ReplicationStream::copy_begun() {
   const uint64_t offset = log_.end();
   selected_.reset();
   libraries_ = engine_.cluster().view().function_libraries().get();
@@ -157,10 +159,10 @@ void OutgoingStream::copy_begun() {
   });
 }
 
-void OutgoingStream::copy_made(runtime::Result<std::shared_ptr<runtime::File>> copy) {
+void ReplicationStream::copy_made(runtime::Result<std::shared_ptr<runtime::File>> copy) {
   engine_.on_every_shard<bool>(
       [](ShardEngine& each) {
-        if (each.outlets().sources != nullptr) each.outlets().sources->end_copy();
+        if (each.change_feeds().sources != nullptr) each.change_feeds().sources->end_copy();
         return true;
       },
       [](const auto&) {});
@@ -174,7 +176,7 @@ void OutgoingStream::copy_made(runtime::Result<std::shared_ptr<runtime::File>> c
 
 // ---- the stream
 
-void OutgoingStream::take(unsigned shard, size_t source, const ShardChanges::Batch& batch) {
+void ReplicationStream::take(unsigned shard, size_t source, const ShardChanges::Batch& batch) {
   if (batch.lost) {
     spdlog::warn("Some changes could not be heard of: replicas of this node get all keys anew");
     return end();
@@ -188,7 +190,7 @@ void OutgoingStream::take(unsigned shard, size_t source, const ShardChanges::Bat
   }
   ShardEngine& there = engine_.engine(shard);
   there.loop().post([&there, source, number = number_] {
-    const auto& sources = there.outlets().sources;
+    const auto& sources = there.change_feeds().sources;
     if (sources != nullptr && sources->number() == number) sources->taken(source);
   });
   for (const uint16_t db : batch.flushed) flush(db);
@@ -198,7 +200,7 @@ void OutgoingStream::take(unsigned shard, size_t source, const ShardChanges::Bat
 
 // A batch takes effect at once, so no reader sees half of a transaction on one shard. What older
 // servers refuse must stand alone: it would end the whole batch.
-void OutgoingStream::append(const ShardChanges::Batch& batch) {
+void ReplicationStream::append(const ShardChanges::Batch& batch) {
   size_t count = 0;
   for (const ShardChanges::Part& part : batch.parts) count += part.commands.count;
   if (count > 1) append({"MULTI"});
@@ -215,18 +217,18 @@ void OutgoingStream::append(const ShardChanges::Batch& batch) {
   }
 }
 
-void OutgoingStream::append(std::initializer_list<std::string_view> command) {
+void ReplicationStream::append(std::initializer_list<std::string_view> command) {
   std::string bytes;
   append_command(bytes, command);
   log_.append(bytes);
 }
 
-void OutgoingStream::select(uint16_t db) {
+void ReplicationStream::select(uint16_t db) {
   const uint16_t shown = databases_.shown(db);
   if (std::exchange(selected_, shown) != shown) append({"SELECT", std::to_string(shown)});
 }
 
-void OutgoingStream::cluster_changed() {
+void ReplicationStream::cluster_changed() {
   if (!running_) return;
   if (elsewhere() != elsewhere_) {
     spdlog::warn("Slots have moved between nodes: replicas of this one get all keys anew");
@@ -241,7 +243,7 @@ void OutgoingStream::cluster_changed() {
   news();
 }
 
-void OutgoingStream::append_swaps() {
+void ReplicationStream::append_swaps() {
   const cluster::DatabaseMap& now = engine_.databases();
   for (unsigned db = 0; db < engine_.settings().databases; ++db) {
     const unsigned other = databases_.shown(now.stored(db));
@@ -252,7 +254,7 @@ void OutgoingStream::append_swaps() {
 }
 
 // Redis before 7.0 refuses that, and has no functions.
-void OutgoingStream::append_functions() {
+void ReplicationStream::append_functions() {
   RdbOutput output;
   for (const auto& [name, library] : engine_.functions().all()) {
     output.byte(kFunctionsInFile);
@@ -263,7 +265,7 @@ void OutgoingStream::append_functions() {
 
 // ---- flushes
 
-void OutgoingStream::flush(uint16_t db) {
+void ReplicationStream::flush(uint16_t db) {
   flushed_[db] = engine_.loop().clock().monotonic_us();
   if (flush_timer_ != nullptr) return;
   flush_timer_ =
@@ -271,7 +273,7 @@ void OutgoingStream::flush(uint16_t db) {
 }
 
 // What is there now, or was not flushed, is sent again.
-void OutgoingStream::flush_quiet() {
+void ReplicationStream::flush_quiet() {
   const uint64_t now = engine_.loop().clock().monotonic_us();
   std::vector<uint16_t> quiet;
   for (const auto& [db, at] : flushed_) {
@@ -283,7 +285,7 @@ void OutgoingStream::flush_quiet() {
     append({"FLUSHDB"});
     engine_.on_every_shard<bool>(
         [db](ShardEngine& each) {
-          const auto& sources = each.outlets().sources;
+          const auto& sources = each.change_feeds().sources;
           return sources == nullptr || sources->note_all(db);
         },
         [this, number = number_](const std::vector<bool>& all) {
@@ -301,7 +303,7 @@ void OutgoingStream::flush_quiet() {
 
 // ---- time
 
-void OutgoingStream::news() {
+void ReplicationStream::news() {
   readers_.send_news();
   const uint64_t kept = std::min(log_.end(), engine_.settings().replication_backlog_bytes);
   log_.forget_before(std::min(log_.end() - kept, readers_.first_needed()));
@@ -310,19 +312,20 @@ void OutgoingStream::news() {
 
 // Without this a key of several GB would pile up in the log, and exceed the output limit of
 // readers.
-void OutgoingStream::pace_pieces() {
+void ReplicationStream::pace_pieces() {
   const uint64_t unread = log_.end() - std::min(log_.end(), readers_.first_needed());
   const bool paused = unread > (pieces_paused_ ? kPieceWindowBytes / 2 : kPieceWindowBytes);
   if (std::exchange(pieces_paused_, paused) == paused) return;
   for (unsigned shard = 0; shard < engine_.shards(); ++shard) {
     ShardEngine& there = engine_.engine(shard);
     on_shard(there, [&there, paused] {
-      if (there.outlets().sources != nullptr) there.outlets().sources->pause_pieces(paused);
+      if (there.change_feeds().sources != nullptr)
+        there.change_feeds().sources->pause_pieces(paused);
     });
   }
 }
 
-void OutgoingStream::each_second() {
+void ReplicationStream::each_second() {
   ++seconds_;
   readers_.each_second();
   if (!readers_.empty()) read_last_s_ = seconds_;
@@ -331,7 +334,7 @@ void OutgoingStream::each_second() {
   news();
 }
 
-OutgoingFacts OutgoingStream::facts() const {
+ReplicationStreamStats ReplicationStream::stats() const {
   return {.replication_id = id_,
           .running = running_,
           .first_offset = log_.begin(),
@@ -339,7 +342,7 @@ OutgoingFacts OutgoingStream::facts() const {
           .copies = copies_,
           .resumptions = resumptions_,
           .refused_resumptions = refused_resumptions_,
-          .readers = readers_.facts()};
+          .readers = readers_.stats()};
 }
 
 }  // namespace quorate::redis

@@ -55,10 +55,10 @@ void add_to_batch(ShardChanges::Batch& batch, uint16_t db, Write&& write) {
 
 ShardChanges::ShardChanges(ShardEngine& engine, const object::SlotSet& slots, Send send)
     : engine_(engine), slots_(slots), send_(std::move(send)) {
-  engine_.outlets().add(*this);
+  engine_.change_feeds().add(*this);
 }
 
-ShardChanges::~ShardChanges() { engine_.outlets().remove(*this); }
+ShardChanges::~ShardChanges() { engine_.change_feeds().remove(*this); }
 
 // ---- changes
 

@@ -19,7 +19,7 @@
 namespace quorate::redis {
 namespace {
 
-using Link = FollowingFacts::Link;
+using Link = MasterLinkStats::Link;
 
 // Of the clients that the process is itself; others count from 1.
 constexpr uint64_t kClientIdsFrom = uint64_t{1} << 62;
@@ -55,10 +55,10 @@ class OwnKeyRemoval final : public LocalClient {
 
 class FollowerOfMaster final : public Follower,
                                private runtime::StreamHandler,
-                               private MasterDialog::Listener {
+                               private MasterProtocol::Listener {
  public:
   explicit FollowerOfMaster(Parts parts) : parts_(std::move(parts)) {
-    parts_.engine.set_following(&facts_);
+    parts_.engine.set_following(&stats_);
   }
   ~FollowerOfMaster() override {
     parts_.engine.set_following(nullptr);
@@ -78,7 +78,7 @@ class FollowerOfMaster final : public Follower,
     retry(stream_ != nullptr ? runtime::close_reason(*stream_) : "the connection has ended");
   }
 
-  // MasterDialog::Listener
+  // MasterProtocol::Listener
   void keys_begin(const StreamPosition& behind, std::optional<uint64_t> bytes) override;
   void keys_come(std::string_view rdb) override;
   void keys_end() override;
@@ -110,7 +110,7 @@ class FollowerOfMaster final : public Follower,
   FollowerSettings settings_;
   std::optional<cluster::FollowedMaster> master_;  // that this node follows
   bool followed_ = false;                          // by any node
-  FollowingFacts facts_;
+  MasterLinkStats stats_;
   runtime::Progress receiving_{parts_.engine.loop().clock(), "Receiving the master's keys",
                                "bytes"};
   LeftOutCounter left_out_{parts_.engine, [this] { acknowledge(); }};
@@ -119,9 +119,9 @@ class FollowerOfMaster final : public Follower,
   uint64_t clients_ = 0;
   std::unique_ptr<runtime::PendingConnection> connecting_;
   std::unique_ptr<runtime::Stream> stream_;
-  std::unique_ptr<MasterDialog> dialog_;
+  std::unique_ptr<MasterProtocol> dialog_;
   std::optional<StreamPosition> position_;  // where the stream goes on that comes
-  std::unique_ptr<KeysFile> keys_;
+  std::unique_ptr<RdbDownload> keys_;
   bool loading_ = false;     // the master's keys, until the position behind them is kept
   uint64_t loaded_for_ = 0;  // FollowedMaster::order
   bool begun_ = false;       // feed_ repeats the stream
@@ -144,7 +144,7 @@ void FollowerOfMaster::set_view(const cluster::ClusterView& view) {
   const auto master = here ? view.followed() : std::nullopt;
   if (here && was_followed && !followed_) {
     parts_.engine.open_session(std::make_unique<OwnKeyRemoval>(parts_.engine),
-                               kClientIdsFrom + clients_++, Insider::yes);
+                               kClientIdsFrom + clients_++, InternalClient::yes);
   }
   if (master.has_value() == master_.has_value() && (!master || master->order == master_->order)) {
     return;
@@ -171,17 +171,17 @@ void FollowerOfMaster::stop() {
     loading_ = false;  // that has ended
   }
   drop_link();
-  facts_ = {};
+  stats_ = {};
   logged_left_out_ = 0;
 }
 
 void FollowerOfMaster::set_link(Link link) {
-  if (link != Link::up && facts_.down_since_ms == 0) facts_.down_since_ms = now_ms();
-  if (link == Link::up) facts_.down_since_ms = 0;
-  facts_.link = link;
+  if (link != Link::up && stats_.down_since_ms == 0) stats_.down_since_ms = now_ms();
+  if (link == Link::up) stats_.down_since_ms = 0;
+  stats_.link = link;
   receiving_.end();
-  if (link == Link::syncing) receiving_.expect(facts_.sync_bytes_all);
-  facts_.receiving = receiving_.facts();
+  if (link == Link::syncing) receiving_.expect(stats_.sync_bytes_all);
+  stats_.receiving = receiving_.stats();
   parts_.tell_link(link == Link::up);
 }
 
@@ -200,7 +200,7 @@ void FollowerOfMaster::open_feed() {
   };
   auto feed = std::make_unique<StreamFeed>(parts_.engine, master_->order, std::move(handler));
   feed_ = feed.get();
-  parts_.engine.open_session(std::move(feed), kClientIdsFrom + clients_++, Insider::yes);
+  parts_.engine.open_session(std::move(feed), kClientIdsFrom + clients_++, InternalClient::yes);
 }
 
 // ---- the link
@@ -225,9 +225,9 @@ void FollowerOfMaster::connected(runtime::Result<std::unique_ptr<runtime::Stream
   if (!stream) return retry(stream.error().message);
   heard_us_ = loop().clock().monotonic_us();
   stream_ = std::move(*stream);
-  dialog_ = std::make_unique<MasterDialog>(
-      MasterDialog::Introduction{settings_.user, settings_.password, settings_.port}, position_,
-      static_cast<MasterDialog::Listener&>(*this));
+  dialog_ = std::make_unique<MasterProtocol>(
+      MasterProtocol::Introduction{settings_.user, settings_.password, settings_.port}, position_,
+      static_cast<MasterProtocol::Listener&>(*this));
   ticks_ = loop().start_timer(kTickUs, kTickUs, [this] { tick(); });
   stream_->start(*this);
   send();
@@ -236,7 +236,7 @@ void FollowerOfMaster::connected(runtime::Result<std::unique_ptr<runtime::Stream
 void FollowerOfMaster::on_read(size_t size) {
   if (dialog_ == nullptr) return;
   heard_us_ = loop().clock().monotonic_us();
-  facts_.heard_ms = now_ms();
+  stats_.heard_ms = now_ms();
   const runtime::Status taken = dialog_->receive({read_.data(), size});
   if (!taken) return retry(taken.error().message);
   send();
@@ -261,7 +261,7 @@ void FollowerOfMaster::tick() {
   if (loop().clock().monotonic_us() > heard_us_ + settings_.timeout_s * kTickUs && !paused_) {
     return retry("the master says nothing");
   }
-  if (facts_.link == Link::up) parts_.tell_link(true);  // they may have missed it
+  if (stats_.link == Link::up) parts_.tell_link(true);  // they may have missed it
   acknowledge();
 }
 
@@ -324,21 +324,21 @@ void FollowerOfMaster::keys_begin(const StreamPosition& behind, std::optional<ui
                bytes ? ", " + std::to_string(*bytes >> 20) + " MiB" : std::string());
   report_shard();
   position_ = behind;
-  facts_.replication_id = behind.replication_id;
-  facts_.offset = facts_.read_offset = behind.offset;
-  facts_.sync_bytes = 0;
-  facts_.sync_bytes_all = bytes.value_or(0);
+  stats_.replication_id = behind.replication_id;
+  stats_.offset = stats_.read_offset = behind.offset;
+  stats_.sync_bytes = 0;
+  stats_.sync_bytes_all = bytes.value_or(0);
   set_link(Link::syncing);
   if (feed_ != nullptr) std::exchange(feed_, nullptr)->stop();
-  keys_ = std::make_unique<KeysFile>(loop(), parts_.make_disk_thread(), parts_.files,
-                                     parts_.directory + "/" + kKeysFile, [this] { let_come(); });
+  keys_ = std::make_unique<RdbDownload>(loop(), parts_.make_disk_thread(), parts_.files,
+                                        parts_.directory + "/" + kKeysFile, [this] { let_come(); });
 }
 
 void FollowerOfMaster::keys_come(std::string_view rdb) {
   keys_->write(rdb);
-  facts_.sync_bytes += rdb.size();
+  stats_.sync_bytes += rdb.size();
   receiving_.advance(rdb.size());
-  facts_.receiving = receiving_.facts();
+  stats_.receiving = receiving_.stats();
   if (keys_->waiting_bytes() <= kUnwrittenBytesMax || std::exchange(paused_, true)) return;
   stream_->pause_reading();
 }
@@ -397,8 +397,8 @@ void FollowerOfMaster::stream_goes_on(const std::string& replication_id) {
   spdlog::info("The master {} goes on at {}", name(), position_->offset);
   report_shard();
   position_->replication_id = replication_id;
-  facts_.replication_id = replication_id;
-  facts_.offset = facts_.read_offset = position_->offset;
+  stats_.replication_id = replication_id;
+  stats_.offset = stats_.read_offset = position_->offset;
   dialog_->acknowledge(position_->offset);
   begun_ = true;
   feed_->begin(*position_);
@@ -408,7 +408,7 @@ void FollowerOfMaster::stream_goes_on(const std::string& replication_id) {
 }
 
 void FollowerOfMaster::stream_comes(std::string_view bytes) {
-  facts_.read_offset += bytes.size();
+  stats_.read_offset += bytes.size();
   begun_ ? feed_->take(bytes) : void(early_ += bytes);
   const size_t waiting = feed_ != nullptr && begun_ ? feed_->waiting_bytes() : early_.size();
   if (waiting <= kWaitingBytesMax || stream_ == nullptr || std::exchange(paused_, true)) return;
@@ -416,7 +416,7 @@ void FollowerOfMaster::stream_comes(std::string_view bytes) {
 }
 
 void FollowerOfMaster::applied(uint64_t offset, bool asked) {
-  facts_.offset = offset;
+  stats_.offset = offset;
   if (std::exchange(loading_, false)) {  // the position behind the keys is kept
     spdlog::info("The keys of {} are here, and its stream is followed", name());
     set_link(Link::up);
@@ -436,10 +436,10 @@ void FollowerOfMaster::applied(uint64_t offset, bool asked) {
 
 // While keys are loaded nothing is here yet: the master only hears that its stream may begin.
 void FollowerOfMaster::acknowledge() {
-  if (dialog_ == nullptr || (facts_.link != Link::up && facts_.link != Link::loading)) return;
+  if (dialog_ == nullptr || (stats_.link != Link::up && stats_.link != Link::loading)) return;
   // An operator who sees at the master that the replica has caught up must also see the losses.
   if (left_out_.is_unreported()) return;
-  dialog_->acknowledge(facts_.link == Link::loading ? 0 : facts_.offset);
+  dialog_->acknowledge(stats_.link == Link::loading ? 0 : stats_.offset);
   send();
 }
 

@@ -42,8 +42,8 @@ std::optional<uint64_t> number_in(std::string_view text) {
 
 }  // namespace
 
-MasterDialog::MasterDialog(const Introduction& introduction, std::optional<StreamPosition> from,
-                           Listener& listener)
+MasterProtocol::MasterProtocol(const Introduction& introduction, std::optional<StreamPosition> from,
+                               Listener& listener)
     : listener_(listener), from_(std::move(from)) {
   const auto& [user, password, port] = introduction;
   if (!password.empty()) {
@@ -59,7 +59,7 @@ MasterDialog::MasterDialog(const Introduction& introduction, std::optional<Strea
   ask_next();
 }
 
-void MasterDialog::ask_next() {
+void MasterProtocol::ask_next() {
   if (greeted_ < greetings_.size()) {
     output_ += greetings_[greeted_];
     return;
@@ -69,11 +69,11 @@ void MasterDialog::ask_next() {
   output_ += encoded({"PSYNC", id, from_ ? std::to_string(from_->offset + 1) : "-1"});
 }
 
-void MasterDialog::acknowledge(uint64_t offset) {
+void MasterProtocol::acknowledge(uint64_t offset) {
   output_ += encoded({"REPLCONF", "ACK", std::to_string(offset)});
 }
 
-runtime::Status MasterDialog::receive(std::string_view bytes) {
+runtime::Status MasterProtocol::receive(std::string_view bytes) {
   while (!bytes.empty()) {
     if (stage_ == Stage::stream) {
       listener_.stream_comes(bytes);
@@ -109,7 +109,7 @@ runtime::Status MasterDialog::receive(std::string_view bytes) {
   return {};
 }
 
-runtime::Status MasterDialog::take_line(std::string_view line) {
+runtime::Status MasterProtocol::take_line(std::string_view line) {
   switch (stage_) {
     case Stage::greeting:
       return take_greeting(line);
@@ -120,7 +120,7 @@ runtime::Status MasterDialog::take_line(std::string_view line) {
   }
 }
 
-runtime::Status MasterDialog::take_greeting(std::string_view line) {
+runtime::Status MasterProtocol::take_greeting(std::string_view line) {
   if (greeted_ + 1 == greetings_.size()) return take_info_head(line);
   const bool about_replica = greetings_[greeted_].find("REPLCONF") != std::string::npos;
   const bool refused = line.starts_with('-');
@@ -141,7 +141,7 @@ runtime::Status MasterDialog::take_greeting(std::string_view line) {
 }
 
 // A user for replication often lacks the permission for INFO, so any reply will do.
-runtime::Status MasterDialog::take_info_head(std::string_view line) {
+runtime::Status MasterProtocol::take_info_head(std::string_view line) {
   ++greeted_;
   const auto bytes = line.starts_with('$') ? number_in(line.substr(1)) : std::nullopt;
   if (bytes.value_or(0) == 0) {
@@ -154,7 +154,7 @@ runtime::Status MasterDialog::take_info_head(std::string_view line) {
   return {};
 }
 
-void MasterDialog::take_info(std::string_view& bytes) {
+void MasterProtocol::take_info(std::string_view& bytes) {
   const size_t size = std::min(info_bytes_ - line_.size(), bytes.size());
   line_ += bytes.substr(0, size);
   bytes.remove_prefix(size);
@@ -167,7 +167,7 @@ void MasterDialog::take_info(std::string_view& bytes) {
   ask_next();
 }
 
-runtime::Status MasterDialog::take_sync_answer(std::string_view line) {
+runtime::Status MasterProtocol::take_sync_answer(std::string_view line) {
   const std::string_view answer = next_word(line);
   if (answer == "+CONTINUE" && from_) {
     const std::string id(line.empty() ? std::string_view(from_->replication_id) : next_word(line));
@@ -189,7 +189,7 @@ runtime::Status MasterDialog::take_sync_answer(std::string_view line) {
   return runtime::fail(shown(answer.substr(1)) + " " + shown(line));
 }
 
-runtime::Status MasterDialog::take_keys_head(std::string_view line) {
+runtime::Status MasterProtocol::take_keys_head(std::string_view line) {
   constexpr std::string_view kMarked = "$EOF:";
   if (line.starts_with(kMarked) && line.size() == kMarked.size() + kMarkBytes) {
     mark_ = line.substr(kMarked.size());
@@ -208,7 +208,7 @@ runtime::Status MasterDialog::take_keys_head(std::string_view line) {
 }
 
 // The mark is the last that comes before the first acknowledgement.
-void MasterDialog::take_marked(std::string_view bytes) {
+void MasterProtocol::take_marked(std::string_view bytes) {
   held_ += bytes;
   const bool ended = held_.ends_with(mark_);
   const size_t keys = held_.size() - std::min(held_.size(), kMarkBytes);
@@ -217,7 +217,7 @@ void MasterDialog::take_marked(std::string_view bytes) {
   if (ended) end_keys();
 }
 
-void MasterDialog::end_keys() {
+void MasterProtocol::end_keys() {
   held_.clear();
   stage_ = Stage::stream;
   listener_.keys_end();

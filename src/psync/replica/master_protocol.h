@@ -1,4 +1,4 @@
-// MasterDialog: what a replica and its master say to each other, without a socket.
+// MasterProtocol: what a replica and its master say to each other, without a socket.
 //
 //   replica                                master
 //   AUTH, PING, REPLCONF …  ────────────>  <────────────  +OK, +PONG
@@ -25,7 +25,7 @@
 
 namespace quorate::redis {
 
-class MasterDialog {
+class MasterProtocol {
  public:
   // Views last until the call returns.
   class Listener {
@@ -46,8 +46,8 @@ class MasterDialog {
   };
 
   // `from`: where the stream is to go on; nothing: all keys are wanted.
-  MasterDialog(const Introduction& introduction, std::optional<StreamPosition> from,
-               Listener& listener);
+  MasterProtocol(const Introduction& introduction, std::optional<StreamPosition> from,
+                 Listener& listener);
 
   // What is to be sent now; empty once it was taken.
   std::string take_output() { return std::exchange(output_, {}); }

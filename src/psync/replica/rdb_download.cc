@@ -12,7 +12,7 @@ constexpr size_t kPieceBytes = size_t{1} << 20;
 
 }  // namespace
 
-struct KeysFile::Output {
+struct RdbDownload::Output {
   runtime::FileSystem& files;
   const std::string path;
   std::unique_ptr<runtime::File> file = {};
@@ -37,25 +37,26 @@ struct KeysFile::Output {
   }
 };
 
-KeysFile::KeysFile(runtime::Loop& loop, std::unique_ptr<runtime::Executor> disk,
-                   runtime::FileSystem& files, std::string path, std::function<void()> written)
+RdbDownload::RdbDownload(runtime::Loop& loop, std::unique_ptr<runtime::Executor> disk,
+                         runtime::FileSystem& files, std::string path,
+                         std::function<void()> written)
     : loop_(loop),
       written_(std::move(written)),
       output_(std::make_shared<Output>(files, std::move(path))),
       disk_(std::move(disk)) {}
 
-KeysFile::~KeysFile() {
+RdbDownload::~RdbDownload() {
   if (leaves_) return;
   disk_->post([output = output_] { std::ignore = output->files.remove(output->path); });
 }
 
-void KeysFile::write(std::string_view bytes) {
+void RdbDownload::write(std::string_view bytes) {
   piece_ += bytes;
   waiting_bytes_ += bytes.size();
   if (piece_.size() >= kPieceBytes) send_piece();
 }
 
-void KeysFile::send_piece() {
+void RdbDownload::send_piece() {
   disk_->post([this, output = output_, piece = std::exchange(piece_, {}), &loop = loop_,
                alive = std::weak_ptr(alive_)] {
     output->write(piece);
@@ -67,7 +68,7 @@ void KeysFile::send_piece() {
   });
 }
 
-void KeysFile::finish(Finished done) {
+void RdbDownload::finish(Finished done) {
   send_piece();
   disk_->post([output = output_, done = std::move(done), &loop = loop_,
                alive = std::weak_ptr(alive_)]() mutable {

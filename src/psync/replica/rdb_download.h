@@ -1,5 +1,5 @@
-// KeysFile: takes an RDB to disk as it comes from a master, without holding up the shard. The file
-// goes with this, unless leave() was called.
+// RdbDownload: takes an RDB to disk as it comes from a master, without holding up the shard. The
+// file goes with this, unless leave() was called.
 //
 // Errors: the first one is what finish() is told. Thread: the loop's; the file is written on a
 // thread of its own.
@@ -18,13 +18,13 @@
 
 namespace quorate::redis {
 
-class KeysFile {
+class RdbDownload {
  public:
   // `disk` writes it. `written`: some of what waited has been. REQUIRES: loop and files outlive it.
-  KeysFile(runtime::Loop& loop, std::unique_ptr<runtime::Executor> disk, runtime::FileSystem& files,
-           std::string path, std::function<void()> written);
+  RdbDownload(runtime::Loop& loop, std::unique_ptr<runtime::Executor> disk,
+              runtime::FileSystem& files, std::string path, std::function<void()> written);
 
-  ~KeysFile();
+  ~RdbDownload();
 
   // For the next start, which begins to load it anew.
   void leave() { leaves_ = true; }

@@ -35,7 +35,7 @@ class PositionRead final : public LocalClient {
   static void start(ShardEngine& engine, uint64_t order, Done done) {
     constexpr uint64_t kIdsFrom = uint64_t{3} << 61;  // above those of all other clients
     engine.open_session(std::make_unique<PositionRead>(engine.loop(), order, std::move(done)),
-                        kIdsFrom + (engine.random().next() >> 3), Insider::yes);
+                        kIdsFrom + (engine.random().next() >> 3), InternalClient::yes);
   }
 
   PositionRead(runtime::Loop& loop, uint64_t order, Done done)
@@ -105,7 +105,7 @@ void admit_replica(ShardEngine& engine, const SyncRequest& request, const Admiss
     if (!position) return done(kNoMasterLink);
     done(is_from_master(request, master, *position) ? kOwnMaster : "");
   };
-  engine.on_every_shard<FollowingFacts>(
+  engine.on_every_shard<MasterLinkStats>(
       [](ShardEngine& each) { return each.following(); },
       [&engine, failover = request.failover, done, decide, master = *followed](const auto& shards) {
         // A master may close the link before it sends PSYNC FAILOVER.

@@ -129,7 +129,7 @@ void StreamFeed::make_requests() {
   }
 }
 
-void StreamFeed::ask(std::initializer_list<std::string_view> words, Answer answer) {
+void StreamFeed::ask(std::initializer_list<std::string_view> words, Response answer) {
   request(words);
   answers_.push_back(answer);
 }
@@ -142,7 +142,7 @@ void StreamFeed::select(uint16_t db) {
 void StreamFeed::ask_for_position() {
   select(0);
   ask({"WATCH", kOwnKey});
-  ask({"GET", kOwnKey}, Answer::position);
+  ask({"GET", kOwnKey}, Response::position);
 }
 
 // How many of the commands can be one transaction.
@@ -174,7 +174,7 @@ void StreamFeed::repeat_together(size_t count) {
       } else {
         encoded_request(std::string_view(stream_).substr(at, command.bytes));
       }
-      answers_.push_back(Answer::any);
+      answers_.push_back(Response::any);
     }
     at += command.bytes;
   }
@@ -186,7 +186,7 @@ void StreamFeed::repeat_together(size_t count) {
     ask({"COPY", kOwnKey, kOwnKey, "DB", "0", "REPLACE"});
     ask({"DEL", kOwnKey});
   }
-  ask({"EXEC"}, Answer::transaction);
+  ask({"EXEC"}, Response::transaction);
   ask_for_position();
 }
 
@@ -200,7 +200,7 @@ void StreamFeed::repeat_alone() {
   }
   select(position_->db);
   encoded_request(command);
-  answers_.push_back(Answer::lone);
+  answers_.push_back(Response::lone);
   repeating_ = 1;
   may_be_gone_ = true;
   ask({"UNWATCH"});
@@ -233,14 +233,14 @@ void StreamFeed::pass(size_t count) {
 void StreamFeed::replied(std::string_view reply) {
   if (stopped_) return;
   switch (answers_[answered_++]) {
-    case Answer::any:
+    case Response::any:
       if (is_error(reply)) fail(std::string(reason_of(reply)));
       return;
-    case Answer::position:
+    case Response::position:
       return take_position(reply);
-    case Answer::transaction:
+    case Response::transaction:
       return take_transaction(reply);
-    case Answer::lone:
+    case Response::lone:
       if (is_error(reply) && is_passing(reason_of(reply)))
         return fail(std::string(reason_of(reply)));
       if (is_error(reply)) report(reason_of(reply), begin_);

@@ -68,7 +68,7 @@ class StreamFeed final : public LocalClient {
  private:
   enum class Kind : uint8_t { plain, unknown, silent, select, begins, ends, alone };
   // What a reply is expected to be.
-  enum class Answer : uint8_t { any, position, transaction, lone };
+  enum class Response : uint8_t { any, position, transaction, lone };
   struct Command {
     size_t bytes = 0;
     Kind kind = Kind::plain;
@@ -84,7 +84,7 @@ class StreamFeed final : public LocalClient {
 
   void parse();
   Command look_at(Args command);
-  void ask(std::initializer_list<std::string_view> words, Answer answer = Answer::any);
+  void ask(std::initializer_list<std::string_view> words, Response answer = Response::any);
   void select(uint16_t db);
   void ask_for_position();
   size_t together() const;
@@ -115,7 +115,7 @@ class StreamFeed final : public LocalClient {
   size_t whole_ = 0;              // of these: up to where none is open …
   size_t whole_end_ = 0;          // … which is there in stream_
 
-  std::vector<Answer> answers_;  // to the requests under way
+  std::vector<Response> answers_;  // to the requests under way
   size_t answered_ = 0;
   size_t repeating_ = 0;  // of commands_
   std::string keeping_;   // what the server's key says once they have taken effect

@@ -30,7 +30,7 @@ using cluster::PeerHello;
 using object::NodeId;
 
 constexpr uint64_t kConnectAgainUs = 1'000'000;  // at most, to an unreachable node
-constexpr uint64_t kFarewellUs = 2'000'000;      // for the news to spread that this node leaves
+constexpr uint64_t kDrainUs = 2'000'000;         // for the news to spread that this node leaves
 // Of a record that says its node was forgotten: above what that node, cut off, makes of its own.
 constexpr uint64_t kForgottenLead = 1 << 20;
 constexpr unsigned kLifeBits = 32, kRestartBits = 16;
@@ -84,8 +84,8 @@ class ClusterControlImpl final : public ClusterControl,
   runtime::Status forget(std::string_view node) override;
   runtime::Status leave() override;
   void change_settings(const redis::SettingsChange& change, redis::SettingsChanged done) override;
-  std::vector<redis::ClusterLinkFacts> links() const override {
-    return facts_of(links_, parts_.loop.clock());
+  std::vector<redis::ClusterLinkStats> links() const override {
+    return stats_of(links_, parts_.loop.clock());
   }
   redis::ClusterTraffic traffic() const override {
     return {gossip_->statistics().sent, gossip_->statistics().received};
@@ -172,7 +172,7 @@ class ClusterControlImpl final : public ClusterControl,
   bool started_ = false, was_alone_ = true, leaving_ = false, told_to_leave_ = false;
   bool yet_to_join_ = false, list_changed_ = false, liveness_changed_ = false;
   bool expelled_ = false;  // and may not serve what it has, since its clients look for the others
-  std::unique_ptr<runtime::Timer> farewell_, join_timeout_;
+  std::unique_ptr<runtime::Timer> drain_, join_timeout_;
   MoveWait move_{parts_.loop, [this] { go_on_joining(); }};
   std::vector<runtime::Task> when_published_;  // the list as it is now
   std::shared_ptr<const cluster::ClusterView> view_;
@@ -390,7 +390,7 @@ void ClusterControlImpl::transferred(unsigned shard, uint64_t ring_digest) {
   transferred_.insert(shard);
   if (view_->ring_digest() != ring_digest || transferred_.size() < settings_.shards || leaving_)
     return;
-  auto changed = next_stage(conducted_by(members(), settings_.node));
+  auto changed = next_stage(stages_coordinated_by(members(), settings_.node));
   if (!changed) return;
   transferred_.clear();
   if (changed->returns && !changed->belongs()) changed = record_elsewhere(settings_, own());
@@ -443,8 +443,8 @@ void ClusterControlImpl::give_up(const std::string& reason) {
   ++changed.version;
   changed.status = MemberStatus::left;
   gossip_->announce(changed);
-  farewell_ =
-      parts_.loop.start_timer(kFarewellUs, 0, [this] { parts_.loop.post([this] { go_alone(); }); });
+  drain_ =
+      parts_.loop.start_timer(kDrainUs, 0, [this] { parts_.loop.post([this] { go_alone(); }); });
 }
 
 void ClusterControlImpl::go_alone() {
@@ -534,7 +534,7 @@ void ClusterControlImpl::members_changed() {
   list_changed_ = true;
   wait_to_move();
   if (told_to_leave_ && !belongs(settings_.node) && !std::exchange(leaving_, true)) {
-    farewell_ = parts_.loop.start_timer(kFarewellUs, 0, [this] { parts_.host.left(); });
+    drain_ = parts_.loop.start_timer(kDrainUs, 0, [this] { parts_.host.left(); });
   }
   if (!started_ || leaving_ || !belongs(settings_.node)) return;
   expelled_ = expelled_ && members().size() == 1;

@@ -196,12 +196,12 @@ std::optional<Member> next_stage(const Member& own) {
   return changed;
 }
 
-const Member& conducted_by(const MemberList& members, const NodeId& self) {
+const Member& stages_coordinated_by(const MemberList& members, const NodeId& self) {
   const Member& own = *members.find(self);
   const Member* const mover = members.find(own.admitted);
-  const bool conducts = mover != nullptr && is_on_its_way(*mover) &&
-                        mover->status > MemberStatus::normal && mover->admitted == self;
-  return conducts ? *mover : own;
+  const bool coordinates_stages = mover != nullptr && is_on_its_way(*mover) &&
+                                  mover->status > MemberStatus::normal && mover->admitted == self;
+  return coordinates_stages ? *mover : own;
 }
 
 runtime::Result<Member> removed_record(const MemberList& members, const Member& member,
@@ -223,13 +223,13 @@ runtime::Result<Member> removed_record(const MemberList& members, const Member& 
         "them "
         "to others first, by DYN.LEAVE");
   }
-  const auto conducts = [&](const NodeId& node) {
+  const auto coordinates_stages = [&](const NodeId& node) {
     const Member* const of = members.find(node);
     return of != nullptr && of->status == MemberStatus::normal && of->has_tokens() &&
            !is_dead(node);
   };
-  if (member.status > MemberStatus::normal && conducts(member.admitted)) return removed;
-  if (!conducts(self)) {
+  if (member.status > MemberStatus::normal && coordinates_stages(member.admitted)) return removed;
+  if (!coordinates_stages(self)) {
     return runtime::fail("This node is joining or leaving itself: ask another one to forget it");
   }
   removed.status = std::max(member.status, MemberStatus::leaving);

@@ -49,7 +49,8 @@ Joiner who_joins(const Holders& holders, const object::NodeId& self, const objec
                  bool we_hold_data, bool they_hold_data);
 
 // The member whose coming or going this node conducts: as a rule itself.
-const cluster::Member& conducted_by(const cluster::MemberList& members, const object::NodeId& self);
+const cluster::Member& stages_coordinated_by(const cluster::MemberList& members,
+                                             const object::NodeId& self);
 // The record of a member that an operator removes. It has left at once while there are no more
 // members than copies, or if it has not taken over its slots. Else it must be dead, and leaves in
 // stages, which `self` conducts; before that who is on its way ends its own, without it. The record

@@ -9,7 +9,7 @@
 
 namespace quorate::server {
 
-std::vector<redis::ClusterLinkFacts> facts_of(const cluster::PeerLinks& links,
+std::vector<redis::ClusterLinkStats> stats_of(const cluster::PeerLinks& links,
                                               const runtime::Clock& clock);
 
 }  // namespace quorate::server

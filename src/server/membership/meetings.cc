@@ -18,7 +18,7 @@ constexpr uint64_t kMeetingPatienceUs = 15'000'000;  // of CLUSTER MEET, as Redi
 constexpr uint64_t kRetryUs = 1'000'000;
 constexpr unsigned kRetryDoublingsMax = 2;  // seeds: up to every 4 s
 constexpr unsigned kEndsOfName = 10;        // of a seed that is a name: attempts that met somebody
-constexpr uint64_t kAnswerUs = 1'000'000;   // for the exchange of lists
+constexpr uint64_t kResponseTimeoutUs = 1'000'000;  // for the exchange of lists
 
 }  // namespace
 
@@ -86,7 +86,7 @@ void Meetings::reached(uint64_t id, runtime::Result<NodeId> met) {
   meeting.reached = *met;
   parts_.introduce(*met);
   meeting.timer =
-      parts_.loop.start_timer(kAnswerUs, 0, [this, id, node = *met] { check(id, node); });
+      parts_.loop.start_timer(kResponseTimeoutUs, 0, [this, id, node = *met] { check(id, node); });
 }
 
 void Meetings::check(uint64_t id, const NodeId& node) {

@@ -13,7 +13,7 @@ constexpr uint64_t kLanePatienceUs = 2'000'000;
 
 }  // namespace
 
-void PeerDoor::take(int descriptor) {
+void PeerAcceptor::take(int descriptor) {
   // Who has said nothing for longest gives way: nodes speak at once.
   if (looks_.size() >= kLooksMax) looks_.erase(looks_.begin());
   const uint64_t id = ++looked_;
@@ -31,8 +31,8 @@ void PeerDoor::take(int descriptor) {
       });
 }
 
-void PeerDoor::looked(uint64_t id, runtime::Result<int> descriptor, const LaneRequest& request,
-                      bool by_tls) {
+void PeerAcceptor::looked(uint64_t id, runtime::Result<int> descriptor, const LaneRequest& request,
+                          bool by_tls) {
   if (descriptor && by_tls && tls_ != nullptr) return shake_hands(id, *descriptor);
   looks_.erase(id);
   if (!descriptor) return spdlog::debug("{}", descriptor.error().message);
@@ -43,7 +43,7 @@ void PeerDoor::looked(uint64_t id, runtime::Result<int> descriptor, const LaneRe
   let_in({*descriptor, nullptr}, request);
 }
 
-void PeerDoor::shake_hands(uint64_t id, int descriptor) {
+void PeerAcceptor::shake_hands(uint64_t id, int descriptor) {
   const auto request = std::make_shared<LaneRequest>();
   looks_[id].handshake = loop_.shake_hands(
       descriptor, runtime::make_tls_session(tls_->context()), kLanePatienceUs,
@@ -58,7 +58,7 @@ void PeerDoor::shake_hands(uint64_t id, int descriptor) {
       });
 }
 
-void PeerDoor::let_in(runtime::AcceptedSocket socket, const LaneRequest& request) {
+void PeerAcceptor::let_in(runtime::AcceptedSocket socket, const LaneRequest& request) {
   const bool known = request.state == LaneRequest::State::known;
   if (!known || request.lane == cluster::PeerLane::gossip) return ways_.gossip(std::move(socket));
   ways_.shard(request, std::move(socket));

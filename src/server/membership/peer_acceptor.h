@@ -1,4 +1,4 @@
-// PeerDoor: where connections of other nodes come in, before it is known whose they are.
+// PeerAcceptor: where connections of other nodes come in, before it is known whose they are.
 //
 // All lanes arrive at one port. The door shakes hands with nodes that come by TLS, looks at the
 // hello without taking it and hands the socket to gossip, on this thread, or to the shard that the
@@ -19,7 +19,7 @@
 
 namespace quorate::server {
 
-class PeerDoor {
+class PeerAcceptor {
  public:
   struct Ways {
     std::function<void(runtime::AcceptedSocket socket)> gossip;
@@ -28,7 +28,7 @@ class PeerDoor {
   };
 
   // `tls`: null if nodes talk in plain text.
-  PeerDoor(runtime::UvLoop& loop, std::shared_ptr<NodeTls> tls, Ways ways)
+  PeerAcceptor(runtime::UvLoop& loop, std::shared_ptr<NodeTls> tls, Ways ways)
       : loop_(loop), tls_(std::move(tls)), ways_(std::move(ways)) {}
 
   // Takes an accepted socket.

@@ -13,8 +13,8 @@ constexpr uint64_t kSeconds = 5;
 
 }  // namespace
 
-void Farewell::start(const std::vector<std::unique_ptr<ShardThread>>& shards,
-                     std::function<void()> ended) {
+void Drain::start(const std::vector<std::unique_ptr<ShardThread>>& shards,
+                  std::function<void()> ended) {
   ended_ = std::move(ended);
   shards_missing_ = shards.size();
   timer_ = loop_.start_timer(kSeconds * 1'000'000, 0, [this] { all_gone(); });
@@ -25,7 +25,7 @@ void Farewell::start(const std::vector<std::unique_ptr<ShardThread>>& shards,
   }
 }
 
-void Farewell::told(size_t clients) {
+void Drain::told(size_t clients) {
   told_ += clients;
   if (--shards_missing_ != 0 || !ended_) return;
   const auto others = static_cast<int64_t>(connected_.load()) - static_cast<int64_t>(told_);
@@ -33,19 +33,19 @@ void Farewell::told(size_t clients) {
   if (told_ == 0 || static_cast<int64_t>(connected_.load()) <= staying_) all_gone();
 }
 
-void Farewell::all_gone() {
+void Drain::all_gone() {
   if (const auto ended = std::exchange(ended_, nullptr)) ended();
 }
 
-void Farewell::end() {
+void Drain::end() {
   staying_ = -1;
   ended_ = nullptr;
   timer_ = nullptr;
 }
 
 // Clients of one shard may need all others for their last replies.
-void Farewell::finish(const std::vector<std::unique_ptr<ShardThread>>& shards,
-                      std::function<void()> ended) {
+void Drain::finish(const std::vector<std::unique_ptr<ShardThread>>& shards,
+                   std::function<void()> ended) {
   const auto missing = std::make_shared<size_t>(shards.size());
   const auto finished = [missing, ended = std::move(ended)] {
     if (--*missing == 0) ended();

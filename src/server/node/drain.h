@@ -16,10 +16,10 @@
 
 namespace quorate::server {
 
-class Farewell {
+class Drain {
  public:
   // `connected`: how many clients there are.
-  Farewell(runtime::Loop& loop, const std::atomic<uint64_t>& connected)
+  Drain(runtime::Loop& loop, const std::atomic<uint64_t>& connected)
       : loop_(loop), connected_(connected) {}
 
   // Calls `ended` once, when they have gone or their time is over, unless end() comes before.

@@ -144,7 +144,7 @@ void DumpLoad::run(uint64_t client_id, redis::SourceFiles files) {
     };
     first.engine().open_session(
         redis::make_file_loader(first.engine(), std::move(files), std::move(handler)), client_id,
-        redis::Insider::yes);
+        redis::InternalClient::yes);
   });
 }
 

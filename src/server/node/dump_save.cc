@@ -9,7 +9,7 @@
 
 namespace quorate::server {
 
-redis::DumpFacts DumpSave::facts(uint64_t changes) const {
+redis::DumpStats DumpSave::stats(uint64_t changes) const {
   return {changes - changes_saved_, began_ms_.load(), failed_.load(),
           saved_ms_.load(),         saves_.load(),    last_ms_.load()};
 }
@@ -42,7 +42,7 @@ void DumpSave::start(ShardThread& shard, uint64_t client_id, uint64_t changes,
     if (!opened) return done(std::unexpected(opened.error()));
     shard.engine().open_session(
         redis::make_dump_saver(shard.engine(), *disk_, *std::move(opened), whom, std::move(done)),
-        client_id, redis::Insider::sees_stored);
+        client_id, redis::InternalClient::sees_stored);
   });
 }
 

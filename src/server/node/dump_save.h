@@ -30,7 +30,7 @@ class DumpSave {
              const std::string& name, redis::DumpFor whom, Ended ended);
   // What there was until now needs no save: it came from one.
   void forget_changes(uint64_t changes) { changes_saved_ = changes; }
-  redis::DumpFacts facts(uint64_t changes) const;
+  redis::DumpStats stats(uint64_t changes) const;
 
  private:
   std::string unfinished() const { return path_ + ".unfinished"; }

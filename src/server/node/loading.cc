@@ -25,7 +25,7 @@ void Loading::reach(uint64_t loaded_bytes, uint64_t all_bytes) {
   const uint64_t now_us = clock_->monotonic_us();
   if (now_us - logged_us_ < kLogUs) return;
   logged_us_ = now_us;
-  const runtime::ProgressFacts progress{
+  const runtime::ProgressStats progress{
       true, loaded_bytes >> 20, all_bytes >> 20,
       clock_->wall_ms() - std::min(clock_->wall_ms(), began_ms_.load())};
   spdlog::info("Loading: {}", progress.text("MiB"));
@@ -46,7 +46,7 @@ void Loading::end() {
   began_ms_ = 0;
 }
 
-redis::LoadingFacts Loading::facts() const {
+redis::LoadingStats Loading::stats() const {
   return {began_ms_.load(), loaded_bytes_.load(), all_bytes_.load(), rdb_keys_.load()};
 }
 

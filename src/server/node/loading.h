@@ -30,7 +30,7 @@ class Loading {
   void serve_clients();
   void end();
   void loaded_from_rdb(uint64_t keys) { rdb_keys_ = keys; }
-  redis::LoadingFacts facts() const;
+  redis::LoadingStats stats() const;
 
  private:
   runtime::UvLoop& control_;

@@ -70,7 +70,7 @@ bool NodeImpl::save_dump(std::move_only_function<void(runtime::Status)> ended) {
 void NodeImpl::make_dump(redis::DumpFor whom, DumpMade made) {
   if (stopping_) return made(runtime::fail("the node is stopping"));
   if (keys_are_missing()) return made(runtime::fail(kKeysAreMissing));
-  if (copy_save_.facts(0).began_ms != 0) {  // it may lack what the client has written
+  if (copy_save_.stats(0).began_ms != 0) {  // it may lack what the client has written
     copies_wanted_.emplace_back(
         [this, whom, made = std::move(made)]() mutable { make_dump(whom, std::move(made)); });
     return;
@@ -102,11 +102,11 @@ uint64_t NodeImpl::changes() const {
 // As Redis's serverCron does.
 void NodeImpl::save_if_due() {
   constexpr uint64_t kRetryMs = 5000;
-  const redis::DumpFacts last = dump();
+  const redis::DumpStats last = dump();
   const uint64_t now_ms = clock_->wall_ms();
   const bool failed = last.failed && now_ms < save_tried_ms_ + kRetryMs;
   if (last.began_ms != 0 || failed || keys_are_missing()) return;
-  const uint64_t since_ms = now_ms - std::max(last.saved_ms, facts_.started_ms);
+  const uint64_t since_ms = now_ms - std::max(last.saved_ms, info_.started_ms);
   for (const SavePoint& point : config_.current()->save) {
     if (last.changes < point.changes || since_ms < point.after_s * 1000ull) continue;
     spdlog::info("{} changes in {} seconds. Saving...", point.changes, point.after_s);
@@ -212,11 +212,11 @@ bool NodeImpl::adopt_cluster_key(uint64_t key, bool anybodys) {
 
 void NodeImpl::show_banner() const {
   spdlog::info("Quorate {} (answers as Redis {}), pid {}, node {} epoch {}", start_.version,
-               kRedisVersion, facts_.process_id, facts_.node_id.substr(0, 12), identity_.epoch);
-  spdlog::info("Data in '{}', {} shard thread{}", directory_, facts_.threads,
-               facts_.threads == 1 ? "" : "s");
-  spdlog::info("Recovered {} keys in {} ms ({} journal records)", facts_.recovered_keys,
-               facts_.recovery_ms, recovery_.records);
+               kRedisVersion, info_.process_id, info_.node_id.substr(0, 12), identity_.epoch);
+  spdlog::info("Data in '{}', {} shard thread{}", directory_, info_.threads,
+               info_.threads == 1 ? "" : "s");
+  spdlog::info("Recovered {} keys in {} ms ({} journal records)", info_.recovered_keys,
+               info_.recovery_ms, recovery_.records);
   const Config& config = *config_.current();
   if (config.port != 0) spdlog::info("Listening on port {}", config.port);
   if (config.tls_port != 0) spdlog::info("Listening on port {} with TLS", config.tls_port);
@@ -326,10 +326,10 @@ void NodeImpl::accept_http(int descriptor) {
   const redis::HttpSite::Guards guards{tls_files_.has_value(), config_.current()->protected_mode,
                                        runtime::is_local_socket(descriptor)};
   if (!tls_files_) return shards_[0]->accept_http({descriptor, nullptr}, guards);
-  tls_door_->take_any(descriptor, tls_context(), TlsDoor::Counted::no,
-                      [this, guards](runtime::Result<runtime::AcceptedSocket> socket) {
-                        if (socket) shards_[0]->accept_http(std::move(*socket), guards);
-                      });
+  tls_acceptor_->take_any(descriptor, tls_context(), TlsAcceptor::Counted::no,
+                          [this, guards](runtime::Result<runtime::AcceptedSocket> socket) {
+                            if (socket) shards_[0]->accept_http(std::move(*socket), guards);
+                          });
 }
 
 void NodeImpl::accept_tls(int descriptor, bool or_plain) {
@@ -341,8 +341,8 @@ void NodeImpl::accept_tls(int descriptor, bool or_plain) {
     }
     loop_->post([this, socket = std::move(*socket)]() mutable { open_session(std::move(socket)); });
   };
-  if (!or_plain) return tls_door_->take(descriptor, tls_context(), open);
-  tls_door_->take_any(descriptor, tls_context(), TlsDoor::Counted::yes, open);
+  if (!or_plain) return tls_acceptor_->take(descriptor, tls_context(), open);
+  tls_acceptor_->take_any(descriptor, tls_context(), TlsAcceptor::Counted::yes, open);
 }
 
 void NodeImpl::open_session(runtime::AcceptedSocket socket) {
@@ -357,7 +357,7 @@ runtime::Status NodeImpl::prepare_tls(const Config& config) {
     auto found = runtime::TlsFiles::open(config.tls);
     if (!found) return std::unexpected(found.error());
     files = std::move(*found);
-    if (tls_door_ == nullptr) tls_door_ = std::make_unique<TlsDoor>();
+    if (tls_acceptor_ == nullptr) tls_acceptor_ = std::make_unique<TlsAcceptor>();
   }
   auto open = listeners_.open_for_tls(config, [this](int socket) { accept_tls(socket); });
   if (open) tls_files_ = std::move(files);
@@ -366,7 +366,7 @@ runtime::Status NodeImpl::prepare_tls(const Config& config) {
 
 void NodeImpl::accept_node(int descriptor) {
   const bool open = cluster_->proof().open();
-  if (may_connect_node(*config_.current(), descriptor, open)) return door_->take(descriptor);
+  if (may_connect_node(*config_.current(), descriptor, open)) return acceptor_->take(descriptor);
   constexpr const char* kReason =
       "Protected mode: nodes of other machines are refused while there is neither a password nor a "
       "cluster-secret";
@@ -394,7 +394,7 @@ void NodeImpl::apply(const Config& config) {
   });
 }
 
-redis::MemoryFacts NodeImpl::memory() const {
+redis::MemoryStats NodeImpl::memory() const {
   const auto memory = runtime::process_memory();
   uint64_t peak = memory_peak_.load();
   while (peak < memory.allocated && !memory_peak_.compare_exchange_weak(peak, memory.allocated)) {
@@ -404,7 +404,7 @@ redis::MemoryFacts NodeImpl::memory() const {
 }
 
 void NodeImpl::left() {
-  const auto marked = runtime::replace_file(*files_, path(kLeftFile), facts_.node_id + "\n");
+  const auto marked = runtime::replace_file(*files_, path(kLeftFile), info_.node_id + "\n");
   if (!marked) spdlog::warn("{}", marked.error().message);
   stop();
 }
@@ -422,17 +422,17 @@ void NodeImpl::stop() {
   }
   if (std::exchange(leaving_, true) || cluster_->members().size() == 1) return stop_now();
   listeners_.close_for_clients();
-  farewell_.start(shards_, [this] { stop_now(); });
+  drain_.start(shards_, [this] { stop_now(); });
 }
 
 void NodeImpl::stop_now() {
   if (std::exchange(stopping_, true)) return;
   if (dump_load_ != nullptr) dump_load_->leave();
-  farewell_.end();
+  drain_.end();
   listeners_.close();
-  door_.reset();
+  acceptor_.reset();
   looks_.clear();
-  farewell_.finish(shards_, [this] {
+  drain_.finish(shards_, [this] {
     for (auto& shard : shards_) {
       shard->stop([this](bool clean) { loop_->post([this, clean] { shard_stopped(clean); }); });
     }

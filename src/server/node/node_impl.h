@@ -52,8 +52,8 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
 
   ~NodeImpl() override {
     listeners_.close();
-    door_.reset();
-    tls_door_.reset();
+    acceptor_.reset();
+    tls_acceptor_.reset();
     for (auto& shard : shards_) shard->loop().stop();
     for (auto& shard : shards_) shard->join();
     // What the workers still do may post to shards; what shards hold may use the workers: threads
@@ -73,18 +73,18 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   runtime::Executor& executor() override { return *loop_; }
   redis::Settings& settings() override { return config_; }
   redis::ClusterAdmin& cluster() override { return *cluster_; }
-  const redis::ServerFacts& facts() const override { return facts_; }
-  redis::MemoryFacts memory() const override;
-  redis::CpuFacts cpu() const override {
+  const redis::ServerInfo& info() const override { return info_; }
+  redis::MemoryStats memory() const override;
+  redis::CpuStats cpu() const override {
     const auto cpu = runtime::process_cpu();
     return {cpu.system_s, cpu.user_s};
   }
-  redis::ConnectionFacts connections() const override {
+  redis::ConnectionStats connections() const override {
     return {connected_.load(), received_.load(), rejected_.load(), max_clients_.load()};
   }
   void shutdown() override;
-  redis::LoadingFacts loading() const override { return loading_.facts(); }
-  redis::DumpFacts dump() const override { return dump_save_.facts(changes()); }
+  redis::LoadingStats loading() const override { return loading_.stats(); }
+  redis::DumpStats dump() const override { return dump_save_.stats(changes()); }
   bool saves_at_end() const override;
   void save_and_shutdown(std::move_only_function<void()> refused) override;
   bool save_dump(std::move_only_function<void(runtime::Status)> ended) override;
@@ -93,7 +93,7 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
                  std::move_only_function<void(runtime::Status)> ended) override;
   void connection_closed() override {
     connected_.fetch_sub(1, std::memory_order_relaxed);
-    farewell_.connection_closed();
+    drain_.connection_closed();
   }
 
   // ClusterHost
@@ -174,7 +174,7 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   std::unique_ptr<runtime::Connector> tls_connector_;  // to them; null: the loop's own
   std::unique_ptr<ClusterControl> cluster_;
   std::unique_ptr<LoadFence> load_fence_;
-  redis::ServerFacts facts_;
+  redis::ServerInfo info_;
   std::unique_ptr<storage::RowStore> rows_;
   std::unique_ptr<storage::ColdReader> cold_reader_;
   std::unique_ptr<runtime::Executor> sync_thread_, checkpoint_thread_, compress_thread_;
@@ -184,8 +184,8 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   std::vector<std::unique_ptr<ShardThread>> shards_;
   Listeners listeners_;
   std::optional<runtime::TlsFiles> tls_files_;  // nothing: no client comes by TLS
-  std::unique_ptr<TlsDoor> tls_door_;
-  std::unique_ptr<PeerDoor> door_;
+  std::unique_ptr<TlsAcceptor> tls_acceptor_;
+  std::unique_ptr<PeerAcceptor> acceptor_;
   cluster::PeerProof proof_;     // that the shards have
   bool tells_tls_port_ = false;  // and waits for that
   struct Look {                  // for data, by all shards
@@ -209,7 +209,7 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   uint64_t next_client_ = 1;
   bool running_ = false, told_to_stop_ = false, leaving_ = false, stopping_ = false, clean_ = true;
   std::atomic<uint64_t> connected_{0}, received_{0}, rejected_{0}, max_clients_{0};
-  Farewell farewell_{*loop_, connected_};
+  Drain drain_{*loop_, connected_};
   std::atomic<uint64_t> memory_limit_{0};
   mutable std::atomic<uint64_t> memory_peak_{0};
   std::atomic<MaxmemoryPolicy> policy_{MaxmemoryPolicy::noeviction};

@@ -101,9 +101,9 @@ runtime::Status NodeImpl::open_identity() {
   if (!members) return std::unexpected(members.error());
   const bool member = (*members && (*members)->size() > 1) || !start_.config.cluster_seeds.empty();
   if (identity_found_ && member) {
-    identity_.begin_member_life(*random_);
+    identity_.begin_member_incarnation(*random_);
     if (unclean) spdlog::info("The last stop was not a clean one");
-  } else if (identity_.begin_life(store_known && !*spread) && store_known && unclean) {
+  } else if (identity_.begin_incarnation(store_known && !*spread) && store_known && unclean) {
     spdlog::info("The last stop was not a clean one: taking epoch {}", identity_.epoch);
   }
   if (auto saved = cluster::save_identity(*files_, path("node.identity"), identity_); !saved) {
@@ -167,18 +167,18 @@ runtime::Status NodeImpl::open_shards() {
   const unsigned threads = shard_threads(config, runtime::core_count());
   if (auto started = start_workers(); !started) return started;
 
-  facts_.version = start_.version;
-  facts_.redis_version = kRedisVersion;
-  facts_.node_id = object::node_id_text(identity_.node);
-  facts_.run_id = cluster::random_hex(*random_, 20);
-  facts_.executable = runtime::executable_path();
-  facts_.config_file = start_.config_file;
-  facts_.data_directory = directory_;
-  facts_.started_ms = clock_->wall_ms();
-  facts_.process_id = runtime::process_id();
-  facts_.tcp_port = client_port(config);
-  facts_.cluster_enabled = config.cluster_enabled;
-  facts_.threads = threads;
+  info_.version = start_.version;
+  info_.redis_version = kRedisVersion;
+  info_.node_id = object::node_id_text(identity_.node);
+  info_.run_id = cluster::random_hex(*random_, 20);
+  info_.executable = runtime::executable_path();
+  info_.config_file = start_.config_file;
+  info_.data_directory = directory_;
+  info_.started_ms = clock_->wall_ms();
+  info_.process_id = runtime::process_id();
+  info_.tcp_port = client_port(config);
+  info_.cluster_enabled = config.cluster_enabled;
+  info_.threads = threads;
 
   actors_ = std::make_unique<ActorRegistry>(*loop_, *sync_thread_, *files_, path("node.identity"),
                                             identity_);
@@ -243,16 +243,16 @@ runtime::Status NodeImpl::open_cluster() {
   cluster_ = std::move(*control);
   load_fence_ = std::make_unique<LoadFence>(*loop_, *cluster_, identity_.node);
   loop_->set_turn_end([this] { cluster_->end_turn(); });
-  door_ = std::make_unique<PeerDoor>(
+  acceptor_ = std::make_unique<PeerAcceptor>(
       *loop_, node_tls_,
-      PeerDoor::Ways{[this](runtime::AcceptedSocket socket) {
-                       auto stream = runtime::adopt(*loop_, std::move(socket), kPeerKeepAliveS);
-                       if (stream) cluster_->accept(std::move(*stream));
-                     },
-                     [this](const cluster::LaneRequest& lane, runtime::AcceptedSocket socket) {
-                       shards_[lane.index % shards_.size()]->accept_peer(
-                           lane.lane, std::move(socket), kPeerKeepAliveS);
-                     }});
+      PeerAcceptor::Ways{[this](runtime::AcceptedSocket socket) {
+                           auto stream = runtime::adopt(*loop_, std::move(socket), kPeerKeepAliveS);
+                           if (stream) cluster_->accept(std::move(*stream));
+                         },
+                         [this](const cluster::LaneRequest& lane, runtime::AcceptedSocket socket) {
+                           shards_[lane.index % shards_.size()]->accept_peer(
+                               lane.lane, std::move(socket), kPeerKeepAliveS);
+                         }});
   return {};
 }
 
@@ -299,7 +299,7 @@ runtime::Status NodeImpl::listen() {
 }
 
 runtime::Status NodeImpl::recover() {
-  facts_.startup_bytes = runtime::process_memory().allocated;
+  info_.startup_bytes = runtime::process_memory().allocated;
   std::vector<storage::ShardStore*> stores;
   stores.reserve(shards_.size());
   for (auto& shard : shards_) stores.push_back(&shard->store());
@@ -321,8 +321,8 @@ runtime::Status NodeImpl::recover() {
   if (!report) return std::unexpected(std::move(report.error()));
   recovery_ = std::move(*report);
   for (const std::string& line : recovery_.torn) spdlog::warn("{}", line);
-  facts_.recovered_keys = recovery_.keys;
-  facts_.recovery_ms = (clock_->monotonic_us() - began_us) / 1000;
+  info_.recovered_keys = recovery_.keys;
+  info_.recovery_ms = (clock_->monotonic_us() - began_us) / 1000;
   for (auto& shard : shards_) shard->engine().end_recovery();
   holds_data_ = anything_written();
   if (recovery_.found_journal) watch_first_checkpoints();

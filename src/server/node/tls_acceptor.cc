@@ -6,7 +6,7 @@
 
 namespace quorate::server {
 
-TlsDoor::TlsDoor() : loop_(runtime::UvLoop::make()) {
+TlsAcceptor::TlsAcceptor() : loop_(runtime::UvLoop::make()) {
   thread_ = std::thread([this] {
     runtime::name_this_thread("tls-door");
     runtime::hold_off_end_signals();
@@ -14,7 +14,7 @@ TlsDoor::TlsDoor() : loop_(runtime::UvLoop::make()) {
   });
 }
 
-TlsDoor::~TlsDoor() {
+TlsAcceptor::~TlsAcceptor() {
   loop_->post([this] {
     under_way_.clear();
     silent_.clear();
@@ -23,15 +23,15 @@ TlsDoor::~TlsDoor() {
   thread_.join();
 }
 
-void TlsDoor::take(int descriptor, const runtime::TlsContext& context,
-                   runtime::HandshakeHandler done) {
+void TlsAcceptor::take(int descriptor, const runtime::TlsContext& context,
+                       runtime::HandshakeHandler done) {
   loop_->post([this, descriptor, context, done = std::move(done)]() mutable {
     begin(++begun_, descriptor, context, std::move(done));
   });
 }
 
-void TlsDoor::take_any(int descriptor, const runtime::TlsContext& context, Counted counted,
-                       runtime::HandshakeHandler done) {
+void TlsAcceptor::take_any(int descriptor, const runtime::TlsContext& context, Counted counted,
+                           runtime::HandshakeHandler done) {
   loop_->post([this, descriptor, context, counted, done = std::move(done)]() mutable {
     const uint64_t id = ++begun_;
     if (counted == Counted::no) uncounted_.push_back(id);
@@ -56,8 +56,8 @@ void TlsDoor::take_any(int descriptor, const runtime::TlsContext& context, Count
   });
 }
 
-void TlsDoor::begin(uint64_t id, int descriptor, const runtime::TlsContext& context,
-                    runtime::HandshakeHandler done) {
+void TlsAcceptor::begin(uint64_t id, int descriptor, const runtime::TlsContext& context,
+                        runtime::HandshakeHandler done) {
   under_way_[id] =
       loop_->shake_hands(descriptor, runtime::make_tls_session(context), kTimeoutUs, nullptr,
                          [this, id, done = std::move(done)](auto socket) mutable {

@@ -1,5 +1,5 @@
-// TlsDoor: shakes hands with clients that come by TLS, on a thread of its own: a handshake takes as
-// long as hundreds of commands.
+// TlsAcceptor: shakes hands with clients that come by TLS, on a thread of its own: a handshake
+// takes as long as hundreds of commands.
 //
 // Thread: that of its owner, but both take… from any. What they were given is called on the door's
 // thread, or never if the door is closed before.
@@ -17,15 +17,15 @@
 
 namespace quorate::server {
 
-class TlsDoor {
+class TlsAcceptor {
  public:
   // As long as Redis's own clients are patient.
   static constexpr uint64_t kTimeoutUs = 10'000'000;
 
-  TlsDoor();
-  ~TlsDoor();
-  TlsDoor(const TlsDoor&) = delete;
-  TlsDoor& operator=(const TlsDoor&) = delete;
+  TlsAcceptor();
+  ~TlsAcceptor();
+  TlsAcceptor(const TlsAcceptor&) = delete;
+  TlsAcceptor& operator=(const TlsAcceptor&) = delete;
 
   // Takes ownership of the socket.
   void take(int descriptor, const runtime::TlsContext& context, runtime::HandshakeHandler done);

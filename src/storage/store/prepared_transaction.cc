@@ -8,12 +8,12 @@
 
 namespace quorate::storage {
 
-void Trial::use(const object::Key& key) {
+void PreparedTransaction::use(const object::Key& key) {
   if (!clocks_.contains(key.slot)) clocks_.emplace(key.slot, store_.clocks_.mark(key.slot));
   observer_.used(key);
 }
 
-Trial::Undo& Trial::undo(const object::Key& key) {
+PreparedTransaction::Undo& PreparedTransaction::undo(const object::Key& key) {
   Undo& undo = undo_.emplace_back();
   undo.name = key.name;
   undo.hash = key.hash;
@@ -22,15 +22,15 @@ Trial::Undo& Trial::undo(const object::Key& key) {
   return undo;
 }
 
-void Trial::note_replaced(const object::Key& key, OwnedEntry before, bool was_dirty) {
+void PreparedTransaction::note_replaced(const object::Key& key, OwnedEntry before, bool was_dirty) {
   if (!replaced_.insert(key.hash + key.db).second) return;
   Undo& undo = this->undo(key);
   undo.entry = std::move(before);
   undo.was_dirty = was_dirty;
 }
 
-void Trial::note_element(const object::Key& key, const Entry& entry, std::string_view id,
-                         const EntryState* before) {
+void PreparedTransaction::note_element(const object::Key& key, const Entry& entry,
+                                       std::string_view id, const EntryState* before) {
   if (replaced_.contains(key.hash + key.db)) return;
   Undo& undo = this->undo(key);
   undo.of_element = true;
@@ -43,14 +43,14 @@ void Trial::note_element(const object::Key& key, const Entry& entry, std::string
   undo.state = *before;
 }
 
-void Trial::take_back() {
+void PreparedTransaction::take_back() {
   replaced_.clear();
   for (Undo& undo : std::views::reverse(undo_)) take_back(undo);
   undo_.clear();
   for (const auto& [slot, mark] : clocks_) store_.clocks_.take_back(slot, mark);
 }
 
-void Trial::take_back(Undo& of) {
+void PreparedTransaction::take_back(Undo& of) {
   const object::Key key{of.name, of.hash, of.slot, of.db};
   if (of.of_element) return take_back_element(key, of);
   Entry* const now = store_.find(key);
@@ -67,7 +67,7 @@ void Trial::take_back(Undo& of) {
   if (of.was_dirty) store_.mark_dirty(slot, restored);
 }
 
-void Trial::take_back_element(const object::Key& key, const Undo& of) {
+void PreparedTransaction::take_back_element(const object::Key& key, const Undo& of) {
   Entry* const entry = store_.find(key);
   SlotCounts& slot = store_.counts(key);
   if (entry->dirty()) store_.unmark_dirty(slot, entry);

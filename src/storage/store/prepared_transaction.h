@@ -2,8 +2,8 @@
 //
 // Its commands run as all others do, but what they change leaves no record, and is taken back at
 // the end of the trial, within the same turn. So nobody else ever finds it: no client, no replica,
-// no checkpoint. An observer keeps the changes, for ShardStore::make_tried() to make them once it
-// is decided. Their dots were issued and are nobody else's; no clock covers them until then.
+// no checkpoint. An observer keeps the changes, for ShardStore::apply_prepared() to make them once
+// it is decided. Their dots were issued and are nobody else's; no clock covers them until then.
 //
 // An entry that is replaced is kept as it is, and what the key has become goes to the observer at
 // the end. Of a collection that is changed in place, the elements as they were are kept. Thread:
@@ -23,11 +23,12 @@
 namespace quorate::storage {
 
 class ShardStore;
-class TrialObserver;
+class PrepareObserver;
 
-class Trial {
+class PreparedTransaction {
  public:
-  Trial(ShardStore& store, TrialObserver& observer) : store_(store), observer_(observer) {}
+  PreparedTransaction(ShardStore& store, PrepareObserver& observer)
+      : store_(store), observer_(observer) {}
 
   // REQUIRES: called before the key is looked at, whenever it is.
   void use(const object::Key& key);
@@ -59,7 +60,7 @@ class Trial {
   void take_back_element(const object::Key& key, const Undo& of);
 
   ShardStore& store_;
-  TrialObserver& observer_;
+  PrepareObserver& observer_;
   boost::unordered_flat_map<uint16_t, SlotClocks::Mark> clocks_;  // of the slots that are used
   std::vector<Undo> undo_;
   // Keys whose entry was replaced, by hash and database. Their later changes need no undo record.

@@ -105,11 +105,11 @@ EntryState ShardStore::next_state(const object::Key& key, const Entry* before, c
 
 void ShardStore::log(RecordType type, Before before, const object::Key& key,
                      const EntryState& state, std::string_view context, std::string_view element) {
-  if (trial_ != nullptr) [[unlikely]]
+  if (prepared_ != nullptr) [[unlikely]]
     return;
   if (part_.operation != 0 && !part_.marked) [[unlikely]] {
     part_.marked = part_.changed = true;
-    log_operation(RecordType::part, part_.operation);
+    log_transaction(RecordType::part, part_.operation);
   }
   if (hear_write_) [[unlikely]]
     hear_write_(type, key, element);
@@ -120,7 +120,7 @@ void ShardStore::log(RecordType type, Before before, const object::Key& key,
       encode_record({type, before, key.slot, key.db, key.name, state, context, element}, room));
 }
 
-void ShardStore::log_operation(RecordType type, uint64_t operation) {
+void ShardStore::log_transaction(RecordType type, uint64_t operation) {
   Record record;
   record.type = type;
   record.slot = static_cast<uint16_t>(shape_.shard);
@@ -130,7 +130,7 @@ void ShardStore::log_operation(RecordType type, uint64_t operation) {
 
 bool ShardStore::end_part() {
   const Part part = std::exchange(part_, {});
-  if (part.marked) log_operation(RecordType::part, 0);
+  if (part.marked) log_transaction(RecordType::part, 0);
   return part.changed;
 }
 
@@ -199,7 +199,7 @@ bool ShardStore::expire_if_due(const object::Key& key, Entry* entry) {
 Entry* ShardStore::store(const object::Key& key, Entry* before, const EntryState& state) {
   count_change(key, before, state.form != Form::tombstone, state.expiry_ms);
   Entry* entry = before;
-  if (before == nullptr || trial_ != nullptr || !table_.assign(before, state)) {
+  if (before == nullptr || prepared_ != nullptr || !table_.assign(before, state)) {
     entry = exchange(key, before, make_entry(key.name, state));
     if (const Collection* const elements = entry->collection()) {
       note_element_expiry(counts(key), *elements);
@@ -219,7 +219,7 @@ void ShardStore::count_change(const object::Key& key, Entry* before, bool visibl
   if (was_visible == visible) return;
   slot.live += was_visible ? UINT32_MAX : 1;  // one less, modulo 2^32
   key_counts_[key.db] += was_visible ? UINT64_MAX : 1;
-  if (!visible || trial_ != nullptr) return;
+  if (!visible || prepared_ != nullptr) return;
   ++created_keys_;
   if (before == nullptr) return;
   // The new key takes these over from the tombstone, which has those of the removed key.
@@ -255,7 +255,7 @@ Entry* ShardStore::exchange(const object::Key& key, Entry* before, Entry* after)
   if (before == nullptr) {
     after->set_access(initial_access(settings_.eviction, now_ms()));
     table_.insert(key, after);
-    if (trial_ != nullptr) trial_->note_new(key);
+    if (prepared_ != nullptr) prepared_->note_new(key);
     return after;
   }
   after->set_access(before->access());
@@ -268,10 +268,10 @@ Entry* ShardStore::exchange(const object::Key& key, Entry* before, Entry* after)
   after->set_used(before->used());
   const bool dirty = before->dirty();
   if (dirty) unmark_dirty(counts(key), before);
-  if (trial_ == nullptr) [[likely]] {
+  if (prepared_ == nullptr) [[likely]] {
     table_.replace(key, before, after);
   } else {
-    trial_->note_replaced(key, table_.exchange(key, before, after), dirty);
+    prepared_->note_replaced(key, table_.exchange(key, before, after), dirty);
   }
   return after;
 }

@@ -181,12 +181,12 @@ Entry* ShardStore::store_element(Spot& at, const EntryState& state) {
   Collection& elements = in_place ? *entry->collection() : *at.made;
   const size_t bytes = in_place ? entry->memory_bytes() : 0;
   if (in_place && entry->dirty()) unmark_dirty(slot, entry);
-  if (in_place && trial_ != nullptr) {
-    trial_->note_element(key, *entry, at.element, at.before ? &*at.before : nullptr);
+  if (in_place && prepared_ != nullptr) {
+    prepared_->note_element(key, *entry, at.element, at.before ? &*at.before : nullptr);
   }
   bool same_expiry = in_place && elements.shadows() == 0 && at.element != Collection::kExpiryId;
   elements.set(at.place, at.element, state);
-  if (elements.has_own_context() && trial_ == nullptr) [[unlikely]] {
+  if (elements.has_own_context() && prepared_ == nullptr) [[unlikely]] {
     elements.forget_seen([&](const auto& run) { return clocks_.covers_run(key.slot, run); });
   }
   same_expiry = same_expiry && elements.shadows() == 0;

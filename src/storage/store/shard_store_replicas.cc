@@ -109,7 +109,7 @@ bool ShardStore::has_seen(const object::Key& key, const Collection* elements,
 // with the key, because their changes may still arrive. Returns the key's entry.
 Entry* ShardStore::remember_superseded(const Spot& at, Entry* entry,
                                        const object::CausalContext& dots) {
-  if (trial_ != nullptr || clocks_.covers(at.key.slot, dots)) return entry;
+  if (prepared_ != nullptr || clocks_.covers(at.key.slot, dots)) return entry;
   const object::RangeState state{
       object::RangeState::Mode::remember, object::ElementRange::none(), {dots, {}}};
   merge_range(at.key, state, entry->dot(), entry->hlc());
@@ -490,7 +490,7 @@ void ShardStore::apply_to_element(Spot& at, const object::Delta& delta,
 // A large collection is never turned into an object, except in a trial, which must be undone.
 bool ShardStore::merges_in_place(const Entry* entry) const {
   const Collection* const elements = entry == nullptr ? nullptr : entry->collection();
-  return elements != nullptr && is_large(*elements) && trial_ == nullptr;
+  return elements != nullptr && is_large(*elements) && prepared_ == nullptr;
 }
 
 // `encoded`: the state, if the caller has its bytes. What mends a loss is not journaled.

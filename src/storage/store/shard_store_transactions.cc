@@ -10,8 +10,8 @@
 
 namespace quorate::storage {
 
-void ShardStore::begin_trial(TrialObserver& heard) {
-  trial_ = std::make_unique<Trial>(*this, heard);
+void ShardStore::begin_prepare(PrepareObserver& heard) {
+  prepared_ = std::make_unique<PreparedTransaction>(*this, heard);
   observer_before_trial_ = std::exchange(observer_, &heard);
 }
 
@@ -36,16 +36,16 @@ void ShardStore::lend(const object::Key& key, OwnedEntry entry, const object::Ca
   mark_dirty(counts(key), lent);
 }
 
-void ShardStore::use_in_trial(const object::Key& key) { trial_->use(key); }
+void ShardStore::use_in_prepare(const object::Key& key) { prepared_->use(key); }
 
-void ShardStore::end_trial() {
-  std::exchange(trial_, nullptr)->take_back();
+void ShardStore::end_prepare() {
+  std::exchange(prepared_, nullptr)->take_back();
   observer_ = observer_before_trial_;
 }
 
 // One that is here already goes to the other replicas all the same, and has a record that answers
 // wait for: whoever made it may have failed before they had it.
-runtime::Status ShardStore::make_tried(const object::Change& change) {
+runtime::Status ShardStore::apply_prepared(const object::Change& change) {
   if (clocks_.covers(change.slot, change.dot)) {
     object::CausalContext dots;
     dots.add(change.dot);

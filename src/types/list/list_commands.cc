@@ -373,17 +373,17 @@ constexpr CommandSpec kListCommands[] = {
         "O(N+M) where N is the number of provided keys and M is the number of elements returned.",
         "Pops the first element from one of multiple lists. Blocks until an element is available "
         "otherwise. Deletes the list if the last element was popped.",
-        {.takes_first = true}),
+        {.pops_first = true}),
     CommandSpec("blpop", -3, kWrite | kBlocking, kKeysWaitedFor, &blpop_command,
                 "key* timeout:double", "2.0.0", "O(N) where N is the number of provided keys.",
                 "Removes and returns the first element in a list. Blocks until an element is "
                 "available otherwise. Deletes the list if the last element was popped.",
-                {.history = kTimeoutHistory, .takes_first = true}),
+                {.history = kTimeoutHistory, .pops_first = true}),
     CommandSpec("brpop", -3, kWrite | kBlocking, kKeysWaitedFor, &brpop_command,
                 "key* timeout:double", "2.0.0", "O(N) where N is the number of provided keys.",
                 "Removes and returns the last element in a list. Blocks until an element is "
                 "available otherwise. Deletes the list if the last element was popped.",
-                {.history = kTimeoutHistory, .takes_first = true}),
+                {.history = kTimeoutHistory, .pops_first = true}),
     CommandSpec(
         "brpoplpush", 4, kWrite | kDenyOom | kBlocking, kKeysMoved, &brpoplpush_command,
         "source:key destination:key timeout:double", "2.2.0", "O(1)",
@@ -416,7 +416,7 @@ constexpr CommandSpec kListCommands[] = {
         "O(N+M) where N is the number of provided keys and M is the number of elements returned.",
         "Returns multiple elements from a list after removing them. Deletes the list if the last "
         "element was popped.",
-        {.takes_first = true}),
+        {.pops_first = true}),
     CommandSpec("lpop", -2, kWrite | kFast, kKeyTaken, &lpop_command, "key count:integer?@6.2.0",
                 "1.0.0", "O(N) where N is the number of elements returned",
                 "Returns the first elements in a list after removing it. Deletes the list if the "

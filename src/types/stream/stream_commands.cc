@@ -342,7 +342,7 @@ constexpr CommandSpec kStreamCommands[] = {
                 "blocked on the stream getting new data.",
                 "Returns messages from multiple streams with IDs greater than the ones requested. "
                 "Blocks until a message is available otherwise.",
-                {.takes_first = true}),
+                {.pops_first = true}),
     CommandSpec("xrevrange", -4, kReadonly, kKeyRead, &xrevrange_command,
                 "key end start COUNT=count:integer?", "5.0.0",
                 "O(N) with N being the number of elements returned. If N is constant (e.g. always "

@@ -386,7 +386,7 @@ constexpr CommandSpec kStreamGroupCommands[] = {
         "order to serve the N clients blocked on the stream getting new data.",
         "Returns new or historical messages from a stream for a consumer in a group. Blocks "
         "until a message is available otherwise.",
-        {.takes_first = true}),
+        {.pops_first = true}),
 };
 
 }  // namespace

@@ -272,21 +272,21 @@ constexpr CommandSpec kSortedSetCommands[] = {
         kMpopComplexity,
         "Removes and returns a member by score from one or more sorted sets. Blocks until a member "
         "is available otherwise. Deletes the sorted set if the last element was popped.",
-        {.takes_first = true}),
+        {.pops_first = true}),
     CommandSpec("bzpopmax", -3, kWrite | kBlocking | kFast, kKeysWaitedFor, &bzpopmax_command,
                 "key* timeout:double", "5.0.0",
                 "O(log(N)) with N being the number of elements in the sorted set.",
                 "Removes and returns the member with the highest score from one or more sorted "
                 "sets. Blocks until a member available otherwise.  Deletes the sorted set if the "
                 "last element was popped.",
-                {.history = kTimeoutHistory, .takes_first = true}),
+                {.history = kTimeoutHistory, .pops_first = true}),
     CommandSpec("bzpopmin", -3, kWrite | kBlocking | kFast, kKeysWaitedFor, &bzpopmin_command,
                 "key* timeout:double", "5.0.0",
                 "O(log(N)) with N being the number of elements in the sorted set.",
                 "Removes and returns the member with the lowest score from one or more sorted "
                 "sets. Blocks until a member is available otherwise. Deletes the sorted set if the "
                 "last element was popped.",
-                {.history = kTimeoutHistory, .takes_first = true}),
+                {.history = kTimeoutHistory, .pops_first = true}),
     CommandSpec(
         "zadd", -4, kWrite | kDenyOom | kFast, kKeyUpdated, &zadd_command,
         "key condition<NX|XX>?@3.0.2 comparison<GT|LT>?@6.2.0 CH=change:pure-token?@3.0.2 "
@@ -307,7 +307,7 @@ constexpr CommandSpec kSortedSetCommands[] = {
                 kMpopComplexity,
                 "Returns the highest- or lowest-scoring members from one or more sorted sets after "
                 "removing them. Deletes the sorted set if the last member was popped.",
-                {.takes_first = true}),
+                {.pops_first = true}),
     CommandSpec("zmscore", -3, kReadonly | kFast, kKeyRead, &zmscore_command, "key member*",
                 "6.2.0", "O(N) where N is the number of members being requested.",
                 "Returns the score of one or more members in a sorted set."),

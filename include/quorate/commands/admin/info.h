@@ -1,6 +1,6 @@
 // INFO: what the node tells operators and their tools of itself.
 //
-// Every shard gives its part (shard_facts(), on its own thread); their sum and what the process
+// Every shard gives its part (shard_stats(), on its own thread); their sum and what the process
 // knows are written as sections in Redis 7.2's names and order, with Quorate's own fields beside
 // Redis's. A field that has no meaning here has the value that says so in Redis (0, no, -1); none
 // is made up. Thread: any shard's. Units: in the fields' names; as Redis's where the field is
@@ -31,12 +31,12 @@ namespace quorate::redis {
 class ShardEngine;
 
 // A shard's part, and the sum of all.
-struct ShardFacts {
+struct ShardStats {
   EngineStatistics engine;
   CommandLatencies latencies;
   storage::StoreStatistics store;  // of the sum: checkpoints are those that every shard completed
   storage::CompressionStatistics compression;
-  coordinator::ClusterFacts cluster;
+  coordinator::ClusterStats cluster;
   cluster::DatabaseMap map;  // of these:
   std::vector<KeyCounts> databases;
   std::vector<uint64_t> cells;  // of the tables of the databases: keys in memory, tombstones
@@ -55,27 +55,27 @@ struct ShardFacts {
   uint64_t tracking_clients = 0, tracked_keys = 0, tracked_readers = 0, tracked_prefixes = 0;
   bool checkpoint_running = false, checkpoint_failing = false;
   bool writes_refused = false;
-  FollowingFacts following;  // of one of them
-  OutgoingFacts outgoing;    // likewise
+  MasterLinkStats following;        // of one of them
+  ReplicationStreamStats outgoing;  // likewise
 
   // Adds another shard's.
-  void add(const ShardFacts& other);
+  void add(const ShardStats& other);
 };
 
-ShardFacts shard_facts(ShardEngine& engine);
+ShardStats shard_stats(ShardEngine& engine);
 
 // When all keys were last saved to an RDB file; the start of the server counts as one.
 uint64_t last_save_ms(const ServerControl& control);
 
 // Everything a section may speak of.
-struct NodeFacts {
-  const ServerFacts& server;
-  MemoryFacts memory;
-  CpuFacts cpu;
-  ConnectionFacts connections;
-  LoadingFacts keys_loading;
-  DumpFacts dump;
-  ShardFacts shards;
+struct NodeStats {
+  const ServerInfo& server;
+  MemoryStats memory;
+  CpuStats cpu;
+  ConnectionStats connections;
+  LoadingStats keys_loading;
+  DumpStats dump;
+  ShardStats shards;
   const CommandTable& commands;
   const EngineSettings& settings;
   const cluster::ClusterView& view;
@@ -88,20 +88,20 @@ struct NodeFacts {
 
 // Asks all shards, and for the counts of the cluster's keys all nodes that can be reached.
 enum class KeysOf : uint8_t { node, cluster };
-void gather_node_facts(ShardEngine& engine, KeysOf keys, std::function<void(NodeFacts)> done);
+void gather_node_stats(ShardEngine& engine, KeysOf keys, std::function<void(NodeStats)> done);
 
 struct LongWork {
   std::string_view name, unit;
-  runtime::ProgressFacts progress;
+  runtime::ProgressStats progress;
 };
 // That is under way.
-std::vector<LongWork> long_work(const NodeFacts& facts);
+std::vector<LongWork> long_work(const NodeStats& stats);
 
 // Whether these names ask for the section about the databases' keys.
 bool asks_for_keyspace(std::span<const std::string> names);
 // The sections of these names (as INFO's arguments; none: the default ones) that exist.
-std::string info_text(const NodeFacts& facts, std::span<const std::string> names);
+std::string info_text(const NodeStats& stats, std::span<const std::string> names);
 // Those of all sections.
-InfoFields all_info_fields(const NodeFacts& facts);
+InfoFields all_info_fields(const NodeStats& stats);
 
 }  // namespace quorate::redis

@@ -36,7 +36,7 @@ class SettledSlots {
 
   using Done = std::move_only_function<void(runtime::Status)>;
   // Nothing if there was no answer.
-  using Promised = std::move_only_function<void(std::optional<SlotPromises::Answer>)>;
+  using Promised = std::move_only_function<void(std::optional<SlotPromises::Response>)>;
   struct Parts {
     runtime::Loop& loop;
     // Asks a replica to promise slots, or whether it is ready to.

@@ -30,7 +30,7 @@ class SlotLeases {
   // was no answer.
   using Refused = std::move_only_function<void(const std::optional<object::SlotSet>& refused)>;
   using Ask = std::function<void(const object::NodeId& replica,
-                                 const SlotPromises::LeaseQuestion& question, Refused done)>;
+                                 const SlotPromises::LeaseRequest& question, Refused done)>;
 
   // Of one shard of `shards`. REQUIRES: the loop and `settled` outlive it; nothing that `ask` was
   // given is called afterwards.
@@ -52,7 +52,7 @@ class SlotLeases {
   unsigned needed() const;
   // Calls `done` soon, when the slot is held, or with false.
   using Held = std::move_only_function<void(bool held)>;
-  void when_held(uint16_t slot, Held done);
+  void when_leased(uint16_t slot, Held done);
   // When all that the turn did has been sent.
   void end_turn();
 

@@ -48,12 +48,12 @@ class SlotPromises {
     Withheld withheld = nullptr;  // slots that are not to be promised now
   };
   enum class Ask : uint8_t { ready = 0, promise = 1 };
-  struct Answer {
+  struct Response {
     uint64_t number = 0;
     std::vector<bool> promised;  // or ready to be; of the slots asked for, in their order
   };
   // Of slots of this shard.
-  struct LeaseQuestion {
+  struct LeaseRequest {
     uint64_t promise = 0;      // the last one that the asker knows of
     object::SlotSet kept;      // to be leased from now on
     object::SlotSet released;  // were leased, and need not be any more
@@ -64,16 +64,16 @@ class SlotPromises {
 
   void set_view(std::shared_ptr<const cluster::ClusterView> view) { view_ = std::move(view); }
 
-  // Promises what it can of the slots. `question` is question()'s, the answer is for answer_of();
+  // Promises what it can of the slots. `question` is question()'s, the answer is for response_of();
   // nothing if it cannot be read.
   std::optional<std::string> serve(const object::NodeId& from, std::string_view question);
   static std::string question(Ask ask, std::span<const uint16_t> slots);
-  static std::optional<Answer> answer_of(std::string_view body, size_t slots);
+  static std::optional<Response> response_of(std::string_view body, size_t slots);
 
   // Leases what it can, and answers which slots it does not; nothing if the question cannot be
   // read.
   std::optional<std::string> lease(const object::NodeId& from, std::string_view question);
-  std::string encode(const LeaseQuestion& question) const;
+  std::string encode(const LeaseRequest& question) const;
   std::optional<object::SlotSet> refused_of(std::string_view answer) const;
   // Whether this node may coordinate the slot: no other one relies on its lease. If one does it
   // gets no other lease until this node has had time to ask again.

@@ -1,7 +1,7 @@
 // ShardCoordinator: brings a command and its keys together on one shard.
 //
 // A command on resident keys of this shard with no gate closed runs at once; ready() is that
-// question. Any other waits for when_ready() (one key of this shard) or for a SlotHold (several
+// question. Any other waits for when_ready() (one key of this shard) or for a SlotLock (several
 // keys, any shards): what is cold is loaded, and the slots' gates open.
 //
 // What leaves a shard for another one must not be seen before the journal has it: answers to other
@@ -51,14 +51,14 @@ class ShardCoordinator {
   runtime::Loop& loop() { return loop_; }
   storage::ShardStore& store() { return store_; }
   KeySpace& keys() { return keys_; }
-  SlotGates& gates() { return gates_; }
+  SlotLockTable& lock_table() { return gates_; }
   const std::vector<ShardCoordinator*>& shards() const { return shards_; }
   unsigned shard_of(uint16_t slot) const {
     return shards_.size() == 1 ? 0 : slot % static_cast<unsigned>(shards_.size());
   }
 
   // Of an operation that begins here: no other one of this process has it.
-  uint64_t next_operation() { return ++operations_ * shards_.size() + store_.shape().shard; }
+  uint64_t next_transaction_id() { return ++operations_ * shards_.size() + store_.shape().shard; }
 
   // Whether a command on these keys can run here and now.
   bool ready(std::span<const object::Key> keys) const {
@@ -93,7 +93,7 @@ class ShardCoordinator {
   void set_syncs_always(bool on) { syncs_always_ = on; }
   bool syncs_always() const { return syncs_always_; }
   // To be called when the journal's synced position or what is decided has advanced.
-  void release_held();
+  void release_committed();
 
  private:
   bool ready_slowly(std::span<const object::Key> keys) const;
@@ -112,7 +112,7 @@ class ShardCoordinator {
   runtime::Loop& loop_;
   storage::ShardStore& store_;
   KeySpace keys_;
-  SlotGates gates_;
+  SlotLockTable gates_;
   std::vector<ShardCoordinator*> shards_;
   std::deque<Held> held_;
   using Waiters = std::deque<std::pair<uint64_t, runtime::Task>>;  // by position

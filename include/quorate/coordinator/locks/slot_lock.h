@@ -1,4 +1,4 @@
-// SlotHold: the slots of an operation's keys, on all shards of the process, held for it alone; or
+// SlotLock: the slots of an operation's keys, on all shards of the process, held for it alone; or
 // all slots there are, for one whose keys are not known beforehand.
 //
 // take() visits the shards of the keys in order. On each it acquires the gates of the slots and
@@ -24,16 +24,16 @@
 
 namespace quorate::coordinator {
 
-class SlotHold : public std::enable_shared_from_this<SlotHold> {
+class SlotLock : public std::enable_shared_from_this<SlotLock> {
  public:
   using Taken =
-      std::move_only_function<void(const runtime::Status&, const std::shared_ptr<SlotHold>&)>;
+      std::move_only_function<void(const runtime::Status&, const std::shared_ptr<SlotLock>&)>;
 
   // What `keys` view must stay until all slots are held.
-  SlotHold(ShardCoordinator& home, std::span<const object::Key> keys,
-           SlotGates::Stay stay = SlotGates::Stay::brief);
+  SlotLock(ShardCoordinator& home, std::span<const object::Key> keys,
+           SlotLockTable::Stay stay = SlotLockTable::Stay::brief);
   // Of all slots. Loads nothing.
-  explicit SlotHold(ShardCoordinator& home);
+  explicit SlotLock(ShardCoordinator& home);
 
   // Calls `taken` with this once all slots are held, here, perhaps at once. Until then it owns
   // itself: what `taken` owns need not. An error says that a key could not be loaded or, EROFS for
@@ -64,7 +64,7 @@ class SlotHold : public std::enable_shared_from_this<SlotHold> {
     size_t acquired = 0, loading = 0;
     runtime::Status status;
     bool changed = false;
-    SlotGates::KeyIds kept;  // instead of the slots
+    SlotLockTable::KeyIds kept;  // instead of the slots
   };
 
   void take_number();
@@ -76,7 +76,7 @@ class SlotHold : public std::enable_shared_from_this<SlotHold> {
   void release(Visit& visit, bool changed);
 
   ShardCoordinator& home_;
-  const SlotGates::Stay stay_ = SlotGates::Stay::brief;
+  const SlotLockTable::Stay stay_ = SlotLockTable::Stay::brief;
   uint64_t number_ = 0;  // 0: other nodes have its changes, too
   bool whole_ = false;   // all slots
   bool writes_ = false;

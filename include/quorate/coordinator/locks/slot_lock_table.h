@@ -1,4 +1,4 @@
-// SlotGates: which operations may work on a slot while others wait.
+// SlotLockTable: which operations may work on a slot while others wait.
 //
 // In the common case nothing is here and a command asks one question (idle()). Commands that had to
 // suspend are counted in flight on their slot; an operation over several slots acquires each of
@@ -25,7 +25,7 @@
 
 namespace quorate::coordinator {
 
-class SlotGates {
+class SlotLockTable {
  public:
   bool idle() const { return gates_.empty() && kept_.empty() && !shut_; }
   // Whether a command that comes now must wait().

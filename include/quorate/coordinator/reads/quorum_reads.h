@@ -35,7 +35,7 @@ namespace quorate::coordinator {
 
 struct QuorumReadSettings {
   // Then nothing is expected of a replica any more, nor once it is not healthy.
-  uint64_t answer_timeout_us = 5'000'000;
+  uint64_t response_timeout_us = 5'000'000;
   // Of an answer, beyond which it brings no further key: those are asked about once more.
   size_t states_bytes_max = size_t{64} << 20;
 };
@@ -109,7 +109,7 @@ class QuorumReads {
   void watch();
   void hedge_late_ones();
   void hedge(const Batch& batch);
-  void answered(Batch& batch, cluster::PeerCalls::Answer answer);
+  void answered(Batch& batch, cluster::PeerCalls::Response answer);
   void merge_states(const object::NodeId& from, std::string_view states,
                     std::vector<std::pair<CheckRef, uint64_t>> differing);
   void compare_again(const object::NodeId& from, const CheckRef& check, uint64_t theirs);
@@ -121,7 +121,7 @@ class QuorumReads {
   bool holder_may_lack(const object::Key& key) const;
   void restart(const CheckRef& check);
   void restart_later(const CheckRef& check);
-  void no_answer(const CheckRef& check);
+  void no_response(const CheckRef& check);
   void one_agrees(const CheckRef& check);
   void agreed(const CheckRef& check);
   void agreed_and_ready(const CheckRef& check);
@@ -139,7 +139,7 @@ class QuorumReads {
   std::vector<CheckRef> later_;
   std::unique_ptr<runtime::Timer> ask_again_;  // while there are such
   uint64_t hedged_us_ = 0;                     // last; 0: never
-  AnswerTimes answer_times_;
+  ResponseTimes response_times_;
   Statistics statistics_;
   LatencyHistogram latency_;
 };

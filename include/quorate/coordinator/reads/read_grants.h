@@ -122,7 +122,7 @@ class ReadGrants {
   void revoke_all();
   void fence();
   void send_revocation(const object::NodeId& node, uint64_t term);
-  void note_release(const object::NodeId& node, const cluster::PeerCalls::Answer& answer);
+  void note_release(const object::NodeId& node, const cluster::PeerCalls::Response& answer);
   // Null unless the node holds a lease of that term.
   Holder* find(const object::NodeId& node, uint64_t term);
   void end_term(const object::NodeId& node);

@@ -58,7 +58,7 @@ class SlotSweep {
     uint64_t tombstones = 0, entries_per_tombstone = 0;
   };
 
-  bool all_well() const;
+  bool all_healthy() const;
   bool held_here(uint16_t slot) const { return view_->holds(slot, view_->self()); }
   void look();
   void note_slots();
@@ -69,8 +69,8 @@ class SlotSweep {
   void ask(Series& series);
   bool has_tombstones(uint16_t slot, Threshold threshold) const;
   void answered(const std::shared_ptr<Round>& round, cluster::ClusterView::Place member,
-                const cluster::PeerCalls::Answer& answer);
-  void keep_what_is_late(Round& round, const repair::CompareQuestion& ahead);
+                const cluster::PeerCalls::Response& answer);
+  void keep_what_is_late(Round& round, const repair::CompareRequest& ahead);
   void let_go_in_new_turn(const std::shared_ptr<Round>& round);
   void let_go(const std::shared_ptr<Round>& round);
 

@@ -54,7 +54,7 @@ class SlotTransfer {
   void set_view(std::shared_ptr<const cluster::ClusterView> view);
   // Under this ring.
   const Progress& progress() const { return progress_; }
-  runtime::ProgressFacts pulling() const { return pulling_.facts(); }
+  runtime::ProgressStats pulling() const { return pulling_.stats(); }
   uint64_t ring_digest() const { return view_ == nullptr ? 0 : view_->ring_digest(); }
 
  private:
@@ -66,7 +66,7 @@ class SlotTransfer {
   void confirm();
   void confirmed(const object::NodeId& member, bool goes_along);
   void all_confirmed();
-  bool conducts() const;  // this node does
+  bool coordinates_stages() const;  // this node does
   std::span<const cluster::ClusterView::Place> holders(uint16_t slot) const;
   bool lacks(uint16_t slot) const;
   void pull_slots();

@@ -27,7 +27,7 @@ class CatchUp {
   // The service of PeerCalls by which a replica is told.
   static constexpr uint8_t kService = 5;
   static constexpr uint64_t kRetryUs = 2'000'000;
-  enum class Answer : uint8_t { there = 0, working = 1, done = 2 };
+  enum class Response : uint8_t { there = 0, working = 1, done = 2 };
 
   struct Parts {
     runtime::Loop& loop;
@@ -45,14 +45,14 @@ class CatchUp {
   // Whether there is a member of the last view, healthy and not joining, of which that is not so.
   bool behind() const { return behind_; }
   // A slot counts once for each node that it is pulled from.
-  runtime::ProgressFacts progress() const { return progress_.facts(); }
+  runtime::ProgressStats progress() const { return progress_.stats(); }
 
   // "Are you there?", and "catch up with me": `round` names what the sender dropped, so that an
   // answer to an earlier question is not taken for one to this.
   static std::string probe();
   static std::string question(uint64_t round);
   // Nothing if it cannot be read.
-  static std::optional<Answer> answer_of(std::string_view body);
+  static std::optional<Response> response_of(std::string_view body);
 
  private:
   // All slots that are shared with another node, pulled once each.
@@ -64,7 +64,7 @@ class CatchUp {
   using RoundRef = std::shared_ptr<Round>;
 
   void serve(const object::NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply);
-  Answer work_on(const object::NodeId& from, uint64_t round);
+  Response work_on(const object::NodeId& from, uint64_t round);
   void meet();
   void start(const RoundRef& round);
   void pulled(const RoundRef& round, const runtime::Status& status);

@@ -1,4 +1,4 @@
-// ClusterFacts: what a shard, or all shards of a node, can tell operators about working with other
+// ClusterStats: what a shard, or all shards of a node, can tell operators about working with other
 // nodes. Thread: any one. Units: in the names.
 #pragma once
 
@@ -12,7 +12,7 @@
 
 namespace quorate::coordinator {
 
-struct ClusterFacts {
+struct ClusterStats {
   // Another member. Bytes and lag: of changes made here that it has not acknowledged, those of the
   // oldest.
   struct Peer {
@@ -34,11 +34,11 @@ struct ClusterFacts {
   uint64_t slots_to_take = 0, slots_taken = 0;     // while the node joins
   uint64_t changes_sent = 0, changes_applied = 0;  // to and from other nodes
   repair::SlotComparison::Report compared;         // with other replicas
-  runtime::ProgressFacts moving, catching_up, repair;
+  runtime::ProgressStats moving, catching_up, repair;
   std::vector<Peer> peers;
 
   // Adds another shard's.
-  void add(const ClusterFacts& other);
+  void add(const ClusterStats& other);
 };
 
 }  // namespace quorate::coordinator

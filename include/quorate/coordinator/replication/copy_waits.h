@@ -35,7 +35,7 @@ class CopyWaits {
   // The service of PeerCalls that counts copies.
   static constexpr uint8_t kService = 12;
 
-  static constexpr uint64_t kQuestionUs = 10'000'000;  // a question waits no longer
+  static constexpr uint64_t kRequestTimeoutUs = 10'000'000;  // a question waits no longer
 
   struct Question {
     object::SlotSet slots;
@@ -60,8 +60,8 @@ class CopyWaits {
   using Counted = std::move_only_function<void(unsigned copies)>;
   void count(const Question& question, Counted done);
   // The same for what another node changed; nothing if it does not answer.
-  using Answered = std::move_only_function<void(std::optional<unsigned> copies)>;
-  void ask(const object::NodeId& node, const Question& question, Answered done);
+  using Responded = std::move_only_function<void(std::optional<unsigned> copies)>;
+  void ask(const object::NodeId& node, const Question& question, Responded done);
   size_t size() const { return waiters_.size(); }
 
  private:

@@ -44,8 +44,8 @@ namespace quorate::coordinator {
 
 struct ReplicatorSettings {
   uint64_t write_timeout_us = 2'000'000;
-  uint64_t answer_timeout_us = 30'000'000;  // then a message is sent again
-  uint64_t retry_us = 200'000;              // when a replica cannot be reached
+  uint64_t response_timeout_us = 30'000'000;  // then a message is sent again
+  uint64_t retry_us = 200'000;                // when a replica cannot be reached
   // For each replica. A message counts as 32 MiB at most, however large its values. Less where the
   // shard has little memory (Replicator::memory_share).
   size_t unacknowledged_bytes_max = size_t{64} << 20;
@@ -176,7 +176,7 @@ class Replicator final : public storage::ChangeObserver,
   bool has_room(uint16_t slot) const;
   // Is told, once, when something was acknowledged after has_room() has been false. Another map may
   // make room, too.
-  void on_room(std::function<void()> told) { room_told_ = std::move(told); }
+  void on_send_window_open(std::function<void()> told) { room_told_ = std::move(told); }
   // Asks the node, until it has done so, to catch up with what is here.
   void offer(const object::NodeId& node) {
     const ReplicationWindow::Peer peer = peer_index(node);
@@ -202,7 +202,7 @@ class Replicator final : public storage::ChangeObserver,
   bool has_delivered(uint64_t turn, uint64_t patience_us = UINT64_MAX) const;
   // The same of changes that were given up, and of what only this node's disk had at its start.
   bool has_delivered_given_up() const;
-  bool has_delivered_earlier_lives() const;
+  bool has_delivered_earlier_incarnations() const;
   // Of the slots, one for each set of other replicas.
   std::vector<uint16_t> one_of_each_group(const object::SlotSet& slots) const;
   // Is told of turns [first, end) that a replica has now, too.
@@ -212,7 +212,7 @@ class Replicator final : public storage::ChangeObserver,
   // Until turns of changes had their copies, or were given up.
   const LatencyHistogram& latency() const { return latency_; }
   // What the node has not acknowledged yet.
-  ClusterFacts::Peer facts_of(const object::NodeId& node) const;
+  ClusterStats::Peer stats_of(const object::NodeId& node) const;
 
  private:
   static constexpr uint64_t kTooFewCopies = UINT64_MAX;
@@ -268,14 +268,14 @@ class Replicator final : public storage::ChangeObserver,
   void send(ReplicationWindow::Peer index, uint64_t turn);
   void ask(ReplicationWindow::Peer index, Sent& sent);
   void ask_again(ReplicationWindow::Peer index);
-  void answered(ReplicationWindow::Peer index, uint64_t turn, cluster::PeerCalls::Answer answer);
+  void answered(ReplicationWindow::Peer index, uint64_t turn, cluster::PeerCalls::Response answer);
   void acknowledged(ReplicationWindow::Peer index, Sent& sent);
   void retry_later(ReplicationWindow::Peer index);
   void fall_behind(ReplicationWindow::Peer index, const char* why);
   void begin_round(ReplicationWindow::Peer index);
   void catch_up_later(ReplicationWindow::Peer index);
   void bring_up(ReplicationWindow::Peer index);
-  void told(ReplicationWindow::Peer index, uint64_t round, cluster::PeerCalls::Answer answer);
+  void told(ReplicationWindow::Peer index, uint64_t round, cluster::PeerCalls::Response answer);
   bool has_room(const Peer& peer) const;
   // Whether nothing waits for the peer: it is down, or has acknowledged nothing for long.
   bool is_away(const Peer& peer) const;

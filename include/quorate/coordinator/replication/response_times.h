@@ -1,5 +1,5 @@
-// AnswerTimes: how long other replicas took to answer lately, and so how long a question waits for
-// one of them before another one is asked as well (a hedged request).
+// ResponseTimes: how long other replicas took to answer lately, and so how long a question waits
+// for one of them before another one is asked as well (a hedged request).
 //
 // The delay is the p95 of the replica that is quickest by it, of its last kWindow answers or more:
 // one that is slow at all times is not the measure, whatever its share of the questions. Until
@@ -17,7 +17,7 @@
 
 namespace quorate::coordinator {
 
-class AnswerTimes {
+class ResponseTimes {
  public:
   static constexpr unsigned kWindow = 128;
 

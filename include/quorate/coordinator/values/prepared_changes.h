@@ -1,4 +1,4 @@
-// TriedChanges: what an operation over several nodes has changed on this shard so far, which no
+// PreparedChanges: what an operation over several nodes has changed on this shard so far, which no
 // other client sees before it is decided (docs/cluster.md, "Whole operations").
 //
 //   begin()   the keys are as the operation has left them
@@ -38,15 +38,15 @@ void encode_changes(std::span<const SlotChanges> changes, object::ByteWriter& ou
 // `in` fails if they are malformed.
 std::vector<SlotChanges> decode_changes(object::ByteReader& in);
 
-class TriedChanges final : private storage::TrialObserver {
+class PreparedChanges final : private storage::PrepareObserver {
  public:
-  TriedChanges(storage::ShardStore& store, const object::ActorTable& actors)
+  PreparedChanges(storage::ShardStore& store, const object::ActorTable& actors)
       : store_(store), actors_(actors) {}
 
   // REQUIRES: the operation alone may change the keys that it uses.
   void begin() {
     ++trials_;
-    store_.begin_trial(*this);
+    store_.begin_prepare(*this);
   }
   void end();
   bool empty() const { return changes_.empty(); }

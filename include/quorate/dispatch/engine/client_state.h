@@ -41,13 +41,13 @@ enum class Replies : uint8_t { all, all_but_next, none };
 
 // Whether a client belongs to the process itself, and selects databases as they are stored. Others
 // see them as SWAPDB has them.
-enum class Insider : uint8_t { no, yes, sees_stored };
+enum class InternalClient : uint8_t { no, yes, sees_stored };
 
 struct ClientState {
   uint64_t id = 0;
   uint16_t db = 0;           // selected, as it is stored (cluster/database_map.h)
   bool sees_stored = false;  // and selects so
-  bool is_insider = false;   // a client of the process itself: no limit holds, nothing is counted
+  bool is_internal = false;  // a client of the process itself: no limit holds, nothing is counted
   int protocol = 2;
   bool authenticated = true;
   std::shared_ptr<const AclUser> user;  // null: the process itself, which may do everything

@@ -15,7 +15,7 @@
 
 namespace quorate::redis {
 
-struct ClusterLinkFacts {
+struct ClusterLinkStats {
   object::NodeId node{};
   bool outgoing = false;  // made by this node
   uint64_t created_ms = 0;
@@ -42,7 +42,7 @@ class ClusterAdmin {
   // Changes what all nodes have in common to what `change` makes of the list. Calls `done` when
   // that is on disk and on its way to every shard; or with an error, if the disk refuses it.
   virtual void change_settings(const SettingsChange& change, SettingsChanged done) = 0;
-  virtual std::vector<ClusterLinkFacts> links() const = 0;
+  virtual std::vector<ClusterLinkStats> links() const = 0;
   virtual ClusterTraffic traffic() const = 0;
 };
 

@@ -28,8 +28,8 @@
 
 namespace quorate::redis {
 
-class ClusterHold;
-class GuestKeys;
+class ClusterLock;
+class RemoteKeys;
 class ShardEngine;
 struct Request;
 
@@ -49,14 +49,14 @@ class CommandContext {
   bool no_touch;                             // CLIENT NO-TOUCH: reads leave no trace for eviction
   std::function<Finish()> make_deferred;     // set for node and cluster commands
   const object::SlotSet* slots;              // stays until the reply is finished; null: all
-  GuestKeys* guests;                         // null: all keys live here
+  RemoteKeys* remote_keys;                   // null: all keys live here
   uint64_t origin;                           // Request::origin
   uint64_t restricted_as;                    // Request::restricted_as
-  const std::shared_ptr<ClusterHold>* hold;  // Request::hold
+  const std::shared_ptr<ClusterLock>* hold;  // Request::hold
 
   // The i-th declared key, looked up. REQUIRES: one that is_away() is only read.
   coordinator::KeyRef open(size_t i) {
-    if (guests != nullptr && is_away(i)) [[unlikely]]
+    if (remote_keys != nullptr && is_away(i)) [[unlikely]]
       return open_guest(i);
     return space.open(
         keys[i], no_touch ? coordinator::KeySpace::Touch::no : coordinator::KeySpace::Touch::yes);

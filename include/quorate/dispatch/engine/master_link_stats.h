@@ -1,4 +1,4 @@
-// FollowingFacts: how far the node is that replicates a Redis or Valkey for the cluster.
+// MasterLinkStats: how far the node is that replicates a Redis or Valkey for the cluster.
 //
 // Thread: those of shard 0; copies any. Units: bytes, Unix ms.
 #pragma once
@@ -10,7 +10,7 @@
 
 namespace quorate::redis {
 
-struct FollowingFacts {
+struct MasterLinkStats {
   enum class Link : uint8_t { none, connecting, syncing, loading, up };
 
   Link link = Link::none;  // none: another node follows, or the cluster does not
@@ -20,7 +20,7 @@ struct FollowingFacts {
   uint64_t heard_ms = 0;     // when the master said something last
   uint64_t down_since_ms = 0;
   uint64_t sync_bytes = 0, sync_bytes_all = 0;  // of the keys that come; 0: their size is unknown
-  runtime::ProgressFacts receiving = {};        // of these keys
+  runtime::ProgressStats receiving = {};        // of these keys
 
   // `linked`: cluster::FollowedMaster::linked, which counts if another node follows the master.
   bool is_link_up(bool linked) const { return link == Link::none ? linked : link == Link::up; }

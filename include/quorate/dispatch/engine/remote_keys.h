@@ -1,4 +1,4 @@
-// GuestKeys: the keys of a command that live elsewhere than where it runs: on another shard, or on
+// RemoteKeys: the keys of a command that live elsewhere than where it runs: on another shard, or on
 // one of another node.
 //
 // A command that overwrites a key runs where that key lives, any other where the first key lives
@@ -30,7 +30,7 @@
 
 namespace quorate::redis {
 
-class GuestKeys {
+class RemoteKeys {
  public:
   using Words = std::vector<std::string>;
 
@@ -42,12 +42,12 @@ class GuestKeys {
   };
 
   // `place_of` numbers the places where keys live. `from`: where the part begins that comes now.
-  GuestKeys(const Request& request, const std::function<size_t(const object::Key&)>& place_of,
-            std::string from = {});
+  RemoteKeys(const Request& request, const std::function<size_t(const object::Key&)>& place_of,
+             std::string from = {});
 
   // For another node: those that have come, and there what the command left to do.
   void encode(object::ByteWriter& out) const;
-  static std::unique_ptr<GuestKeys> decode(object::ByteReader& in);
+  static std::unique_ptr<RemoteKeys> decode(object::ByteReader& in);
   void encode_requests(object::ByteWriter& out) const;
   void decode_requests(object::ByteReader& in);
 
@@ -91,7 +91,7 @@ class GuestKeys {
     std::string_view elements;  // in `copy`, of a part
   };
 
-  GuestKeys() = default;
+  RemoteKeys() = default;
   static std::string list_elements(coordinator::KeySpace& space,
                                    const storage::Collection& elements, const Content& content,
                                    std::string& listed);

@@ -1,4 +1,5 @@
-// OutgoingFacts: the stream of changes that this node sends, and its readers. Thread: values.
+// ReplicationStreamStats: the stream of changes that this node sends, and its readers. Thread:
+// values.
 #pragma once
 
 #include <cstdint>
@@ -7,7 +8,7 @@
 
 namespace quorate::redis {
 
-struct OutgoingFacts {
+struct ReplicationStreamStats {
   struct Reader {
     enum class Stage : uint8_t { waits, copies, reads };
 

@@ -13,8 +13,8 @@
 
 namespace quorate::redis {
 
-class ClusterHold;
-class GuestKeys;
+class ClusterLock;
+class RemoteKeys;
 struct ClientState;
 
 struct Request {
@@ -30,13 +30,13 @@ struct Request {
   uint64_t origin = 0;
   uint64_t restricted_as = 0;              // ClientState::restricted_as: what a script may call
   const object::SlotSet* slots = nullptr;  // CommandContext::slots
-  GuestKeys* guests = nullptr;             // CommandContext::guests
+  RemoteKeys* remote_keys = nullptr;       // CommandContext::guests
   bool may_exceed_memory = false;          // of a script that says so, or has begun to write
-  bool by_insider = false;                 // ClientState::is_insider
+  bool by_internal_client = false;         // ClientState::is_internal
   ClientState* client = nullptr;           // of EXEC: whose transaction it is, which keeps it
   // Of a command in a transaction that holds all slots of the process or, in a cluster, has this
   // hold; else null.
-  const std::shared_ptr<ClusterHold>* hold = nullptr;
+  const std::shared_ptr<ClusterLock>* hold = nullptr;
 };
 
 }  // namespace quorate::redis

@@ -19,7 +19,7 @@
 namespace quorate::redis {
 
 // Facts that do not change while the server runs.
-struct ServerFacts {
+struct ServerInfo {
   std::string version;        // Quorate's own
   std::string redis_version;  // the one it answers for
   std::string node_id;        // 40 hex digits
@@ -35,7 +35,7 @@ struct ServerFacts {
   uint64_t startup_bytes = 0;  // allocated before there were keys
 };
 
-struct MemoryFacts {
+struct MemoryStats {
   uint64_t allocated = 0;  // what the program holds
   uint64_t resident = 0;   // what the process holds of the system
   uint64_t peak = 0;       // of `allocated`
@@ -45,16 +45,16 @@ struct MemoryFacts {
   std::string policy;
 };
 
-struct CpuFacts {
+struct CpuStats {
   double system_s = 0, user_s = 0;
 };
 
-struct ConnectionFacts {
+struct ConnectionStats {
   uint64_t connected = 0, received = 0, rejected = 0, limit = 0;
 };
 
 // Saves of all keys to an RDB file, since the start.
-struct DumpFacts {
+struct DumpStats {
   uint64_t changes = 0;   // since the last one began, of keys and elements
   uint64_t began_ms = 0;  // the one that is under way; 0: none is
   bool failed = false;    // the last one
@@ -64,7 +64,7 @@ struct DumpFacts {
 };
 
 // The keys that the server starts with, while they are loaded.
-struct LoadingFacts {
+struct LoadingStats {
   uint64_t began_ms = 0;  // 0: they are there
   uint64_t loaded_bytes = 0, all_bytes = 0;
   uint64_t rdb_keys = 0;  // that came from an RDB file; also afterwards
@@ -80,10 +80,10 @@ class ServerControl {
   virtual runtime::Executor& executor() = 0;
   virtual Settings& settings() = 0;
   virtual ClusterAdmin& cluster() = 0;
-  virtual const ServerFacts& facts() const = 0;
-  virtual MemoryFacts memory() const = 0;
-  virtual CpuFacts cpu() const = 0;
-  virtual ConnectionFacts connections() const = 0;
+  virtual const ServerInfo& info() const = 0;
+  virtual MemoryStats memory() const = 0;
+  virtual CpuStats cpu() const = 0;
+  virtual ConnectionStats connections() const = 0;
   // Stops the server; connections are closed.
   virtual void shutdown() = 0;
   // Whether a server that is told to stop, and no more, saves all keys first.
@@ -91,8 +91,8 @@ class ServerControl {
   // Saves them, after a save that is under way, then stops the server. `refused`: they could not be
   // saved, and it goes on.
   virtual void save_and_shutdown(std::move_only_function<void()> refused) = 0;
-  virtual LoadingFacts loading() const = 0;
-  virtual DumpFacts dump() const = 0;
+  virtual LoadingStats loading() const = 0;
+  virtual DumpStats dump() const = 0;
   // Begins to write all keys to an RDB file, unless that is under way: then it returns false.
   // `ended` is called on the control thread.
   virtual bool save_dump(std::move_only_function<void(runtime::Status)> ended) = 0;

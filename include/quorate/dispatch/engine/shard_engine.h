@@ -37,15 +37,15 @@ namespace quorate::redis {
 
 class AclLog;
 class AclUsers;
-class ChangeOutlets;
-class ClusterHold;
+class ChangeFeeds;
+class ClusterLock;
 class CommandTimes;
 class FunctionLibraries;
-class GuestKeys;
-class HeldParts;
+class RemoteKeys;
+class TransactionParticipant;
 class KeyEvents;
 class KeyWaits;
-class OutgoingStream;
+class ReplicationStream;
 class PeerKeyWaits;
 class ScriptLibrary;
 class Session;
@@ -79,7 +79,7 @@ class ShardEngine {
   bool clustered() const { return shard_cluster_ != nullptr && !shard_cluster_->alone(); }
 
   void open_session(std::unique_ptr<runtime::Stream> stream, uint64_t client_id,
-                    Insider insider = Insider::no);
+                    InternalClient internal_client = InternalClient::no);
   // All but one that waits for the end of the process.
   void close_sessions();
   // Takes no more requests. `done` follows when all that came are answered and no operation of
@@ -108,9 +108,9 @@ class ShardEngine {
   bool follows() const { return follows_; }
   bool is_read_only() const { return follows_ && settings_.read_only_replica; }
   // Of the node that follows it, on shard 0; they outlive this.
-  void set_following(const FollowingFacts* facts) { following_ = facts; }
-  FollowingFacts following() const {
-    return following_ == nullptr ? FollowingFacts() : *following_;
+  void set_following(const MasterLinkStats* stats) { following_ = stats; }
+  MasterLinkStats following() const {
+    return following_ == nullptr ? MasterLinkStats() : *following_;
   }
   // Recovery changes the store between turns, which leave it alone. Then there is no loader until
   // one is set.
@@ -137,7 +137,7 @@ class ShardEngine {
   // Whether some commands are refused that others than their clients could have run.
   bool refuses_some() const { return refuses_some_; }
   // Whether clients shall take this for a cluster.
-  bool is_cluster() const { return control_.facts().cluster_enabled || !cluster_->view().alone(); }
+  bool is_cluster() const { return control_.info().cluster_enabled || !cluster_->view().alone(); }
 
   // Runs the command at once. REQUIRES: a keyless command, or coordinator().ready(request.keys).
   void run(const Request& request, OutputBuffer& out, ClientState* client,
@@ -193,11 +193,11 @@ class ShardEngine {
   TrackingFeed& tracking_feed() { return *tracking_feed_; }
   // REQUIRES: shard_cluster() is not null.
   PeerKeyWaits& peer_key_waits() { return *peer_key_waits_; }
-  HeldParts& held_parts() { return *held_parts_; }
-  ChangeOutlets& outlets() { return *outlets_; }
+  TransactionParticipant& participant() { return *participant_; }
+  ChangeFeeds& change_feeds() { return *change_feeds_; }
   // What servers get that replicate this node. REQUIRES: this is shard 0's.
-  OutgoingStream& outgoing() { return *outgoing_; }
-  const OutgoingStream& outgoing() const { return *outgoing_; }
+  ReplicationStream& outgoing() { return *outgoing_; }
+  const ReplicationStream& outgoing() const { return *outgoing_; }
   storage::ShardStore& store() { return coordinator_.store(); }
   const CommandTable& commands() const { return commands_; }
   ServerControl& control() { return control_; }
@@ -291,7 +291,7 @@ class ShardEngine {
   // Whether a client may have written here since the cluster last began to follow a master.
   bool written_ = true;
   bool role_sees_requests_ = false;  // as a replica, and from a promotion until the first write
-  const FollowingFacts* following_ = nullptr;
+  const MasterLinkStats* following_ = nullptr;
   std::string_view killer_;
   bool refuses_some_ = false;  // for one of these
   uint64_t commands_a_second_ago_ = 0, input_a_second_ago_ = 0, output_a_second_ago_ = 0;
@@ -302,15 +302,15 @@ class ShardEngine {
   std::unique_ptr<TurnInput> turn_input_;
   std::unique_ptr<KeyWaits> key_waits_;
   std::unique_ptr<PeerKeyWaits> peer_key_waits_;
-  std::unique_ptr<HeldParts> held_parts_;
+  std::unique_ptr<TransactionParticipant> participant_;
   std::unique_ptr<ScriptLibrary> scripts_;
   std::unique_ptr<FunctionLibraries> functions_;
   std::unique_ptr<Subscriptions> subscriptions_;
   std::unique_ptr<KeyEvents> key_events_;
   std::unique_ptr<Tracking> tracking_;
   std::unique_ptr<TrackingFeed> tracking_feed_;
-  std::unique_ptr<ChangeOutlets> outlets_;
-  std::unique_ptr<OutgoingStream> outgoing_;
+  std::unique_ptr<ChangeFeeds> change_feeds_;
+  std::unique_ptr<ReplicationStream> outgoing_;
   unsigned running_ = 0;  // commands, one within the other
   boost::unordered_flat_map<uint64_t, std::shared_ptr<Session>> sessions_;
   std::vector<std::shared_ptr<Session>> to_flush_, flushing_;

@@ -103,7 +103,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   void on_ended(Group group, runtime::Task ended) { groups_[group].ended = std::move(ended); }
   // REQUIRES: all keys are of the engine's shard, and every group with requests has had on_ended().
   void start();
-  // For a caller that holds the keys' slots (SlotHold), with the keys in memory: runs all requests,
+  // For a caller that holds the keys' slots (SlotLock), with the keys in memory: runs all requests,
   // in their order, before it returns. `ended` may own this.
   void start_held(runtime::Executor& receiver, runtime::Task ended);
   // The same; the caller sees to it that replies do not leave too early.

@@ -40,7 +40,7 @@ class ClusterScan : public std::enable_shared_from_this<ClusterScan> {
   void begin();
   void run_here_alone();
   void ask();
-  void answered(cluster::PeerCalls::Answer answer);
+  void answered(cluster::PeerCalls::Response answer);
   void take(const ScanPage& page);
   void try_again(std::string_view why);
   void fail(std::string_view text);

@@ -51,7 +51,7 @@ class GatheredRequest : public std::enable_shared_from_this<GatheredRequest> {
   void ask();
   void ask_again();
   runtime::Status share_out(std::vector<std::pair<cluster::ClusterView::Place, Part>>& parts);
-  void answered(const Part& part, cluster::PeerCalls::Answer answer);
+  void answered(const Part& part, cluster::PeerCalls::Response answer);
   void part_done(std::string_view reply, const Part& part);
   void refused(const Part& part, std::string_view why);
   void one_answered();
@@ -86,9 +86,9 @@ inline bool is_gathered(const CommandSpec& spec) {
 // of Redis Cluster asks all of them.
 inline bool is_about_own_keys(const ShardEngine& engine, const Request& request) {
   return engine.settings().redirects && request.db == 0 && !request.spec->may_write() &&
-         !request.by_insider;
+         !request.by_internal_client;
 }
 // Answers such a request from all over the cluster.
-void answer_from_cluster(ShardEngine& engine, const Request& request, Finish finish);
+void reply_from_cluster(ShardEngine& engine, const Request& request, Finish finish);
 
 }  // namespace quorate::redis

@@ -41,6 +41,6 @@ void change_texts(CommandContext& context, cluster::TextKind kind, TextChange ch
                   std::string reply);
 
 // Serves the questions of other nodes.
-void serve_node_questions(ShardEngine& engine, cluster::PeerCalls& calls);
+void serve_node_requests(ShardEngine& engine, cluster::PeerCalls& calls);
 
 }  // namespace quorate::redis

@@ -2,13 +2,13 @@
 //
 // The script runs on one shard, with the commands that it calls. A script may use keys that it has
 // not declared. One that is not at hand, because it lives on another shard or an operation holds
-// it, makes the script wait: the run then holds all slots of the process (SlotHold) until it has
+// it, makes the script wait: the run then holds all slots of the process (SlotLock) until it has
 // ended, and commands run where their keys are (Operation). If the script had changed nothing yet
 // it begins anew, so that it sees one state of all keys; the next time it holds them from the
 // beginning. A script that runs for longer than busy-reply-threshold holds all slots, too, and
 // gives the shard time for SCRIPT KILL; other clients are told -BUSY.
 //
-// In a cluster the run holds the declared keys, on any nodes (ClusterHold), and that
+// In a cluster the run holds the declared keys, on any nodes (ClusterLock), and that
 // of each other key from when it is used. Scripts that use such keys take turns, or two of them
 // could wait for each other. Which ones do nobody knows beforehand: a script that is new takes its
 // turn before it changes anything.
@@ -123,8 +123,8 @@ class ScriptRun final : public ScriptServer, public std::enable_shared_from_this
   std::vector<DeclaredKey> declared_;  // sorted; only in a cluster
   std::unique_ptr<LuaState::Thread> thread_;
   int keys_ = LUA_NOREF, arguments_ = LUA_NOREF;  // KEYS and ARGV while the script waits
-  std::shared_ptr<coordinator::SlotHold> hold_;   // on a lone node
-  std::shared_ptr<ClusterHold> cluster_hold_;
+  std::shared_ptr<coordinator::SlotLock> hold_;   // on a lone node
+  std::shared_ptr<ClusterLock> cluster_lock_;
   bool has_turn_ = false;
   bool roams_ = false;  // has used keys that do not live with the declared ones
   unsigned tries_left_ = 10;

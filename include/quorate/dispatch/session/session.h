@@ -43,7 +43,7 @@ class TurnInput;
 class Session : public runtime::StreamHandler, public std::enable_shared_from_this<Session> {
  public:
   Session(ShardEngine& engine, std::unique_ptr<runtime::Stream> stream, uint64_t client_id,
-          Insider insider);
+          InternalClient internal_client);
   ~Session() override;
 
   void start();
@@ -60,7 +60,7 @@ class Session : public runtime::StreamHandler, public std::enable_shared_from_th
   // What counts against maxmemory-clients.
   size_t memory_bytes() const;
   // Whether its command waits for an element to take, or for replicas.
-  bool waits() const { return taking_ != nullptr || client_.unblock; }
+  bool waits() const { return blocking_pop_ != nullptr || client_.unblock; }
   // That command ends with an error or as if its time were over. False if there is none.
   bool unblock_client(bool as_error);
   // It has not got what it waited for. If the client has left, what came behind it goes, too.
@@ -140,12 +140,12 @@ class Session : public runtime::StreamHandler, public std::enable_shared_from_th
   // The users have changed. What the client may no longer do ends.
   void follow_user(bool anew);
 
-  class Taking;
+  class BlockingPop;
   Next run_taking(const Request& request);
   void drop_taking();
   void end_denied_taking();
   // Where its keys are coordinated may have changed.
-  void follow_taking();
+  void reroute_blocking_pop();
   void move_taking(const DatabaseMove& move);
   // Runs a request wherever its keys are at home. REQUIRES: nothing else is under way;
   // send_forwarded() follows.
@@ -233,7 +233,7 @@ class Session : public runtime::StreamHandler, public std::enable_shared_from_th
   boost::unordered_flat_map<uint64_t, Flight> flights_;  // by hash and database of the key
   std::vector<std::shared_ptr<RoutedBatch>> routed_;     // being filled
   uint64_t flight_turn_ = 0;
-  std::shared_ptr<Taking> taking_;         // while it is under way
+  std::shared_ptr<BlockingPop> blocking_pop_;  // while it is under way
   std::shared_ptr<PieceRestore> restore_;  // between the first and the last piece of DYN.RESTORE
   size_t flight_bytes_ = 0;     // of the arguments of requests of one key that are not answered yet
   uint64_t answerable_at_ = 0;  // journal position that out_ speaks of

@@ -29,7 +29,7 @@ class ChangeDelivery : public std::enable_shared_from_this<ChangeDelivery> {
   // Changes that go to one place.
   struct Load {
     Destination to;
-    OperationChanges changes;
+    TransactionChanges changes;
   };
 
   // Sends each load to the place that has tried it, and holds its keys. `then`: whether the
@@ -37,7 +37,7 @@ class ChangeDelivery : public std::enable_shared_from_this<ChangeDelivery> {
   static void start(ShardEngine& home, uint64_t operation, std::vector<Load> loads, Then then,
                     Made made);
   // For the places that coordinate the slots now.
-  static std::vector<Load> loads_of(ShardEngine& home, OperationChanges changes);
+  static std::vector<Load> loads_of(ShardEngine& home, TransactionChanges changes);
 
   ChangeDelivery(ShardEngine& home, uint64_t operation, Then then, Made made)
       : home_(home),

@@ -1,4 +1,4 @@
-// ClusterHold: keys of any nodes of a cluster, held for one operation.
+// ClusterLock: keys of any nodes of a cluster, held for one operation.
 //
 // take() first asks all shards that coordinate the keys at once, and none of them waits for a lock.
 // After a conflict it asks them one after the other, in an order that is the same on all nodes, so
@@ -35,15 +35,15 @@ namespace quorate::redis {
 inline constexpr std::string_view kInPart =
     "-UNCERTAIN a node failed meanwhile: the command may take effect, or a part of it\r\n";
 
-class ClusterHold : public std::enable_shared_from_this<ClusterHold> {
+class ClusterLock : public std::enable_shared_from_this<ClusterLock> {
  public:
-  using Outcome = HeldParts::Outcome;
+  using Outcome = TransactionParticipant::Outcome;
   using Ended = std::move_only_function<void(Outcome)>;
   using Taken = std::move_only_function<void(const runtime::Status& status,
-                                             const std::shared_ptr<ClusterHold>& hold)>;
+                                             const std::shared_ptr<ClusterLock>& hold)>;
 
   // `in_turn`: of a script that may use other keys than these.
-  ClusterHold(ShardEngine& home, std::span<const object::Key> keys, bool in_turn);
+  ClusterLock(ShardEngine& home, std::span<const object::Key> keys, bool in_turn);
 
   // Whether one shard of one node coordinates all keys.
   bool has_one_place();
@@ -66,18 +66,18 @@ class ClusterHold : public std::enable_shared_from_this<ClusterHold> {
 
   // What commands change on this very shard in this turn, without run(), is tried, too. `origin`:
   // Request::origin.
-  void begin_trial(uint64_t origin) { home_.held_parts().begin_trial(id_, origin); }
-  void end_trial();
+  void begin_prepare(uint64_t origin) { home_.participant().begin_prepare(id_, origin); }
+  void end_prepare();
   // Whether something was tried and is not made yet.
   bool has_changes() const;
   // Has it made now, and goes on: what comes then is about all keys, or too large to be tried.
   void make(runtime::Task made);
   // What is too large to be tried stays as soon as it has run.
-  void set_tries(bool on) { tries_ = on; }
+  void set_prepares(bool on) { tries_ = on; }
 
   // Calls `ran` when the requests have run, with their replies in `run`: errors if they were
-  // refused. `guests`: of the only request, if it has some.
-  void run(size_t place, std::shared_ptr<BatchRun> run, GuestKeys* guests, runtime::Task ran);
+  // refused. `remote_keys`: of the only request, if it has some.
+  void run(size_t place, std::shared_ptr<BatchRun> run, RemoteKeys* remote_keys, runtime::Task ran);
   // Calls `ended` when everything may be answered for. `refused`: something was, and nothing was
   // changed. `uncertain`: it may have taken effect in part.
   void end(Ended ended);
@@ -94,13 +94,13 @@ class ClusterHold : public std::enable_shared_from_this<ClusterHold> {
   void note_change() { changed_ = true; }
 
  private:
-  using Answer = HeldParts::Answer;
+  using Response = TransactionParticipant::Response;
   struct Place {
     Destination at;
     bool asked = false;
     bool tries = false;                  // it is known to; an older node does not
     std::vector<object::Key> keys = {};  // that take() locks there
-    OperationChanges changes = {};       // that it has tried
+    TransactionChanges changes = {};     // that it has tried
     bool has_changes() const { return !changes.empty(); }
   };
 
@@ -109,12 +109,12 @@ class ClusterHold : public std::enable_shared_from_this<ClusterHold> {
   void take_all();
   void take_in_order();
   // REQUIRES: `answered` owns this.
-  void lock(size_t place, uint8_t flags, HeldParts::Answered answered);
+  void lock(size_t place, uint8_t flags, TransactionParticipant::Responded answered);
   void take_next(size_t next);
   void give_way(const std::string& why);
   void renew();
   std::string head(size_t place, uint8_t flags, std::span<const object::Key> keys) const;
-  void send(size_t place, std::string step, HeldParts::Answered answered);
+  void send(size_t place, std::string step, TransactionParticipant::Responded answered);
   void note_changes(size_t place, object::ByteReader& in);
   // Ends the parts of places that have changed nothing, or of all.
   enum class Which : uint8_t { unchanged, all };

@@ -56,8 +56,8 @@ class KeyLock : public std::enable_shared_from_this<KeyLock> {
   object::Key key_;  // views name_
   Request options_;
   const Crash crash_;
-  std::shared_ptr<coordinator::SlotHold> hold_;  // on a lone node
-  std::shared_ptr<ClusterHold> cluster_hold_;
+  std::shared_ptr<coordinator::SlotLock> hold_;  // on a lone node
+  std::shared_ptr<ClusterLock> cluster_lock_;
   bool busy_ = false, abandoned_ = false;
 };
 

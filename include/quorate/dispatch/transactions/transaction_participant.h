@@ -1,4 +1,5 @@
-// HeldParts: what operations over several shards or nodes of a cluster hold and do on this shard.
+// TransactionParticipant: what operations over several shards or nodes of a cluster hold and do on
+// this shard.
 //
 // An operation (operation.h, script_run.h) sends each shard that coordinates some of its keys steps
 // (cluster_lock.h). A step first holds its keys, then tries its requests: what they change is told
@@ -38,7 +39,7 @@ namespace quorate::redis {
 
 class ShardEngine;
 
-class HeldParts {
+class TransactionParticipant {
  public:
   // The service of PeerCalls that takes steps.
   static constexpr uint8_t kService = 17;
@@ -49,7 +50,7 @@ class HeldParts {
   static constexpr uint64_t kRecordedUs = 300'000;
 
   // The refusal of a step that has not got a lock.
-  static constexpr std::string_view kHeldByOthers = "TRYAGAIN other operations hold the keys";
+  static constexpr std::string_view kLockedByOthers = "TRYAGAIN other operations hold the keys";
 
   // Flags of a step.
   static constexpr uint8_t kEnds = 1;  // the part, when the requests have run
@@ -57,7 +58,7 @@ class HeldParts {
   // them. A step that waits for its turn, or for a key in its turn, is patient.
   static constexpr uint8_t kTakesTurn = 2;
   static constexpr uint8_t kInTurn = 4;
-  static constexpr uint8_t kGuests = 8;
+  static constexpr uint8_t kRemoteKeys = 8;
   static constexpr uint8_t kBegins = 16;  // the part
   // With kMakes: the changes are not decided, but only made if their keys are still held and led
   // here. An older release sets it in other steps, for what is so anyway.
@@ -72,20 +73,20 @@ class HeldParts {
   static constexpr uint8_t kTried = 128;  // beside it
   using Done = std::move_only_function<void(std::string_view answer)>;
 
-  struct Answer {
+  struct Response {
     Outcome outcome = Outcome::refused;
     std::string body;
     bool lost = false;   // the step may have run
     bool tried = false;  // it has; an older node does not
     bool unanswered = false;
   };
-  using Answered = std::move_only_function<void(const Answer&)>;
+  using Responded = std::move_only_function<void(const Response&)>;
 
-  explicit HeldParts(ShardEngine& engine) : engine_(engine), records_(engine) {}
-  ~HeldParts();
+  explicit TransactionParticipant(ShardEngine& engine) : engine_(engine), records_(engine) {}
+  ~TransactionParticipant();
 
   // Numbers an operation that begins on this shard: the upper half names the life of this node.
-  uint64_t next_operation();
+  uint64_t next_transaction_id();
   // Takes the steps of other nodes. REQUIRES: outlived by both.
   void serve(cluster::PeerCalls& calls);
   // Other nodes begin nothing more here.
@@ -95,15 +96,15 @@ class HeldParts {
   bool holds(uint64_t operation, const object::Key& key) const;
   // What the operation does here without steps, in one turn, is tried, too. Returns what it has
   // changed.
-  void begin_trial(uint64_t operation, uint64_t origin);
-  OperationChanges end_trial(uint64_t operation);
+  void begin_prepare(uint64_t operation, uint64_t origin);
+  TransactionChanges end_prepare(uint64_t operation);
   // Which nodes are well has changed.
   void look();
   // Before this node promises slots. Returns those that it has lost while changes of them were
   // tried here: the next coordinator must find these changes here, or they must be given up.
   std::vector<uint16_t> before_promises();
   size_t size() const { return parts_.size(); }
-  OperationRecords& records() { return records_; }
+  TransactionRecords& records() { return records_; }
 
  private:
   struct Part;
@@ -113,16 +114,16 @@ class HeldParts {
   void end_orphaned(uint64_t operation);
   bool is_overtaken(const Part& part) const;
   void end_overtaken_parts();
-  void end_earlier_lives(const object::NodeId& node, uint64_t operation);
+  void end_earlier_incarnations(const object::NodeId& node, uint64_t operation);
   void unlock_keys(Part& part);
   void release(Part& part);
   void watch();
 
   ShardEngine& engine_;
-  OperationRecords records_;
+  TransactionRecords records_;
   boost::unordered_flat_map<uint64_t, std::shared_ptr<Part>> parts_;  // by operation
   std::unique_ptr<runtime::Timer> timer_;                             // while there are any
-  // Steps that must not wait for a lock and are still being admitted, by SlotGates::id_of() of
+  // Steps that must not wait for a lock and are still being admitted, by SlotLockTable::id_of() of
   // their keys. Whoever locks such a key refuses the step.
   boost::unordered_flat_map<uint64_t, std::weak_ptr<Step>> yielding_;
   // The life of each node that has last begun an operation here.

@@ -1,4 +1,4 @@
-// OperationRecords: the commit records of distributed transactions, from which any node that has
+// TransactionRecords: the commit records of distributed transactions, from which any node that has
 // one can complete the transaction (docs/cluster.md, "Whole operations").
 //
 // The transaction coordinator has W - 1 other nodes journal a copy of all changes, journals its own
@@ -31,14 +31,14 @@ namespace quorate::redis {
 
 class ShardEngine;
 
-using OperationChanges = std::vector<coordinator::SlotChanges>;
+using TransactionChanges = std::vector<coordinator::SlotChanges>;
 
-class OperationRecords {
+class TransactionRecords {
  public:
   // The service of PeerCalls that keeps records.
   static constexpr uint8_t kService = 20;
 
-  explicit OperationRecords(ShardEngine& engine) : engine_(engine) {}
+  explicit TransactionRecords(ShardEngine& engine) : engine_(engine) {}
 
   // REQUIRES: outlived by both.
   void serve(cluster::PeerCalls& calls);
@@ -53,7 +53,7 @@ class OperationRecords {
   // have a copy, once W nodes have journaled the changes or no other node can be asked. The nodes
   // in `first` are asked first.
   using Recorded = std::move_only_function<void(std::vector<object::NodeId>)>;
-  void record(uint64_t operation, const OperationChanges& changes,
+  void record(uint64_t operation, const TransactionChanges& changes,
               std::vector<object::NodeId> first, Recorded recorded);
   // The changes were made.
   void forget(uint64_t operation, const std::vector<object::NodeId>& recorded);
@@ -62,7 +62,7 @@ class OperationRecords {
   struct Record {
     object::NodeId from{};  // the transaction coordinator
     uint64_t since_us = 0;
-    OperationChanges changes;
+    TransactionChanges changes;
     bool committed = false;   // in this node's journal
     bool applied = false;     // here
     bool delivering = false;  // by this node
@@ -72,7 +72,7 @@ class OperationRecords {
   enum Kind : uint8_t { keep = 1, forgotten = 2, probe = 3 };
 
   bool take(const object::NodeId& from, std::string_view request);
-  Record& keep_record(uint64_t operation, const object::NodeId& from, OperationChanges changes);
+  Record& keep_record(uint64_t operation, const object::NodeId& from, TransactionChanges changes);
   void journal(uint64_t operation, const Record& record);
   void commit(uint64_t operation);
   void when_journaled(runtime::Task task);

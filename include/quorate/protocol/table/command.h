@@ -197,10 +197,10 @@ struct CommandOptions {
   // (piece_restore.h).
   bool restores = false;
   // Takes from the first of its keys that has something to take (session_blocking.cc).
-  bool takes_first = false;
+  bool pops_first = false;
   Gather gather = Gather::none;
   // Uses the client's state: never runs where the connection is not.
-  bool at_home = false;
+  bool on_connection_shard = false;
   // Its reply differs between replicas (cursors, the order of fields, usage counts), so in a
   // cluster only the key's coordinator runs it.
   bool on_coordinator = false;

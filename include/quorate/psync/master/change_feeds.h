@@ -1,4 +1,4 @@
-// ChangeOutlets: where the changes of a shard go: to the stream of this node, and to other nodes
+// ChangeFeeds: where the changes of a shard go: to the stream of this node, and to other nodes
 // that replicate slots which they do not hold themselves.
 //
 // Another node asks for them shard by shard, each time for the next batch (kChangesService):
@@ -30,7 +30,7 @@ class ChangeSources;
 inline constexpr uint8_t kChangesService = 21;
 
 // What the two ends say to each other.
-struct ChangesQuestion {
+struct ChangesRequest {
   uint64_t number = 0;  // of the stream that the changes are for
   bool copying = false;
   bool pieces_paused = false;  // Release 0.4.0 and older would take this for `copying`.
@@ -38,21 +38,21 @@ struct ChangesQuestion {
   std::optional<object::SlotSet> slots = {};
 
   std::string encode() const;
-  static std::optional<ChangesQuestion> decode(std::string_view bytes, unsigned databases);
+  static std::optional<ChangesRequest> decode(std::string_view bytes, unsigned databases);
 };
 
-struct ChangesAnswer {
+struct ChangesResponse {
   bool lost = false, copying = false;
   std::optional<ShardChanges::Batch> batch = {};
 
   std::string encode() const;
-  static std::optional<ChangesAnswer> decode(std::string_view bytes, unsigned databases);
+  static std::optional<ChangesResponse> decode(std::string_view bytes, unsigned databases);
 };
 
-class ChangeOutlets {
+class ChangeFeeds {
  public:
-  explicit ChangeOutlets(ShardEngine& engine);
-  ~ChangeOutlets();
+  explicit ChangeFeeds(ShardEngine& engine);
+  ~ChangeFeeds();
 
   // Answers other nodes. REQUIRES: `calls` outlives it.
   void serve(cluster::PeerCalls& calls);
@@ -79,7 +79,7 @@ class ChangeOutlets {
     std::unique_ptr<runtime::Timer> timer;     // to answer without news, then to forget it
   };
 
-  void asked(const object::NodeId& from, ChangesQuestion question, Reply reply);
+  void asked(const object::NodeId& from, ChangesRequest question, Reply reply);
   void answer(const object::NodeId& to);
 
   ShardEngine& engine_;

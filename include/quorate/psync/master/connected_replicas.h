@@ -52,10 +52,10 @@ class FilePieces {
   uint64_t offset_ = 0;
 };
 
-class Readers {
+class ConnectedReplicas {
  public:
   // `advanced` is called when a reader has taken more of the stream.
-  Readers(ShardEngine& engine, StreamLog& log, std::function<void()> advanced)
+  ConnectedReplicas(ShardEngine& engine, ReplicationBacklog& log, std::function<void()> advanced)
       : engine_(engine), log_(log), advanced_(std::move(advanced)) {}
 
   bool empty() const { return readers_.empty(); }
@@ -76,10 +76,10 @@ class Readers {
   void each_second();
   // What must stay in the log.
   uint64_t first_needed() const;
-  std::vector<OutgoingFacts::Reader> facts() const;
+  std::vector<ReplicationStreamStats::Reader> stats() const;
 
  private:
-  using Stage = OutgoingFacts::Reader::Stage;
+  using Stage = ReplicationStreamStats::Reader::Stage;
   struct Reader {
     unsigned shard;
     std::string address;
@@ -98,7 +98,7 @@ class Readers {
   void with_session(uint64_t client, unsigned shard, std::function<void(Session&)> work);
 
   ShardEngine& engine_;
-  StreamLog& log_;
+  ReplicationBacklog& log_;
   const std::function<void()> advanced_;
   std::map<uint64_t, Reader> readers_;  // by client
 };

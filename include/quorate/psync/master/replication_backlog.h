@@ -1,4 +1,4 @@
-// StreamLog: the last part of a stream of bytes, by their offsets. Thread: one at a time.
+// ReplicationBacklog: the last part of a stream of bytes, by their offsets. Thread: one at a time.
 #pragma once
 
 #include <algorithm>
@@ -10,7 +10,7 @@
 
 namespace quorate::redis {
 
-class StreamLog {
+class ReplicationBacklog {
  public:
   // Of the first byte that is kept, and of the next one to come.
   uint64_t begin() const { return end_ - bytes_; }

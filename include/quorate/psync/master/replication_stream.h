@@ -1,4 +1,4 @@
-// OutgoingStream: what a Redis, a Valkey or a tool gets that replicates this node: a copy of all
+// ReplicationStream: what a Redis, a Valkey or a tool gets that replicates this node: a copy of all
 // keys, then a stream of commands that repeats every change.
 //
 //   a reader asks     every shard notes changes from now on (shard_changes.h)
@@ -30,16 +30,16 @@
 
 namespace quorate::redis {
 
-class OutgoingStream {
+class ReplicationStream {
  public:
-  explicit OutgoingStream(ShardEngine& engine);
+  explicit ReplicationStream(ShardEngine& engine);
 
   void join(NewReader reader);
   void left(uint64_t client) { readers_.left(client); }
   void acknowledged(uint64_t client, uint64_t offset) { readers_.acknowledged(client, offset); }
   // The engine has another view of the cluster.
   void cluster_changed();
-  OutgoingFacts facts() const;
+  ReplicationStreamStats stats() const;
 
  private:
   // Where the slots are that this node does not hold. Nothing: some cannot be reached.
@@ -64,8 +64,8 @@ class OutgoingStream {
   void each_second();
 
   ShardEngine& engine_;
-  StreamLog log_;
-  Readers readers_;
+  ReplicationBacklog log_;
+  ConnectedReplicas readers_;
   std::string id_;       // of the stream
   uint64_t number_ = 0;  // of streams so far: what comes from the shards for an earlier one is old
   bool running_ = false;

@@ -7,7 +7,7 @@
 // one was taken in; meanwhile changes add up here.
 //
 //   shard                          shard 0 (through change_sources.h)
-//   hear() … send() ── Batch ────> OutgoingStream
+//   hear() … send() ── Batch ────> ReplicationStream
 //                  <── taken() ───
 //
 // Copies. While the keys are copied for a new follower it is unknown which changes its copy has. So

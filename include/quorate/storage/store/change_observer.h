@@ -22,7 +22,7 @@ class ChangeObserver {
 };
 
 // What hears of the changes that are tried, and knows those that were tried before.
-class TrialObserver : public ChangeObserver {
+class PrepareObserver : public ChangeObserver {
  public:
   // The key is about to be used. May apply() changes of it, or lend() it.
   virtual void used(const object::Key& key) = 0;

@@ -67,7 +67,7 @@ class ExpiryCycle;
 class RemovalMemory;
 class Residency;
 class SegmentPager;
-class Trial;
+class PreparedTransaction;
 struct DictionarySet;
 
 class ShardStore {
@@ -226,26 +226,26 @@ class ShardStore {
 
   // ---- operations over several shards
   // All changes from here on, until end_part(), are part of the operation: after a crash they are
-  // there only if some shard of the process had journaled end_operation(). REQUIRES: no other
+  // there only if some shard of the process had journaled end_transaction(). REQUIRES: no other
   // command changes the same keys until that was called here.
   void begin_part(uint64_t operation) { part_ = {operation}; }
   // Returns whether anything was changed.
   bool end_part();
-  void end_operation(uint64_t operation) { log_operation(RecordType::done, operation); }
+  void end_transaction(uint64_t operation) { log_transaction(RecordType::done, operation); }
 
   // ---- operations over several nodes (storage/store/prepared_transaction.h)
-  // Changes are only tried and told to `heard`, until end_trial() takes them back, in the same
+  // Changes are only tried and told to `heard`, until end_prepare() takes them back, in the same
   // turn.
-  void begin_trial(TrialObserver& heard);
+  void begin_prepare(PrepareObserver& heard);
   // Before a key is looked at in a trial.
-  void use_in_trial(const object::Key& key);
+  void use_in_prepare(const object::Key& key);
   // Until the end of the trial the key is this entry, which has been changed by these dots. Null: a
   // copy of what it is, which must be a collection.
   void lend(const object::Key& key, OwnedEntry entry, const object::CausalContext& dots);
-  void end_trial();
-  bool tries() const { return trial_ != nullptr; }
+  void end_prepare();
+  bool is_preparing() const { return prepared_ != nullptr; }
   // Makes a change that was tried here or on another node. Twice is once.
-  runtime::Status make_tried(const object::Change& change);
+  runtime::Status apply_prepared(const object::Change& change);
   CommitRecords& commit_records() { return *commit_records_; }
 
   // ---- replication
@@ -445,7 +445,7 @@ class ShardStore {
   friend class RemovalMemory;
   friend class Residency;
   friend class SegmentPager;
-  friend class Trial;
+  friend class PreparedTransaction;
 
   struct Spot;
   Spot spot(const object::Key& key, Entry* entry, std::string_view element) const;
@@ -460,7 +460,7 @@ class ShardStore {
   Before before_of(const object::Key& key, const Entry* before) const;
   void log(RecordType type, Before before, const object::Key& key, const EntryState& state,
            std::string_view context = {}, std::string_view element = {});
-  void log_operation(RecordType type, uint64_t operation);
+  void log_transaction(RecordType type, uint64_t operation);
   // That the slot's clock covers the dots from here on.
   void log_clock(uint16_t slot, const object::CausalContext& dots);
   void log_dots(uint16_t slot, object::Dot first);
@@ -587,7 +587,7 @@ class ShardStore {
     bool changed = false;
   };
   Part part_;
-  std::unique_ptr<Trial> trial_;  // while there is one
+  std::unique_ptr<PreparedTransaction> prepared_;  // while there is one
   ChangeObserver* observer_before_trial_ = nullptr;
   std::string scratch_, change_payload_;
   std::vector<object::Dot> superseded_;

@@ -78,7 +78,8 @@ std::optional<SlotQuery> order_query(CommandContext& context) {
 }
 
 // Of the slots that this shard has and this node coordinates.
-std::vector<SlotCount> count_keys(ShardEngine& engine, uint16_t db, const SlotQuery& query) {
+std::vector<SlotCount> count_keys_per_slot(ShardEngine& engine, uint16_t db,
+                                           const SlotQuery& query) {
   std::vector<SlotCount> counted;
   const cluster::ClusterView& view = engine.cluster().view();
   const storage::Table& table = engine.store().table();
@@ -113,7 +114,7 @@ void cluster_slot_stats_command(CommandContext& context) {
   using Counted = std::vector<SlotCount>;
   context.engine.on_every_shard<Counted>(
       [db = context.db, query = *query](ShardEngine& engine) {
-        return count_keys(engine, db, query);
+        return count_keys_per_slot(engine, db, query);
       },
       [query = *query,
        finish = std::make_shared<Finish>(context.defer())](const std::vector<Counted>& shards) {

@@ -1,6 +1,6 @@
 """The group `cache` of peers_bench: CPU per request, throughput, hit rate and memory of a cache.
 
-docs/performance.md describes each row. The limits are those for three nodes beside Valkey.
+docs/reference/performance.md describes each row. The limits are those for three nodes beside Valkey.
 """
 
 import argparse

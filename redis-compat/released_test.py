@@ -17,7 +17,7 @@ import compat_case
 import server as server_module
 
 RELEASED = pathlib.Path(__file__).resolve().parents[1] / "tests" / "released"
-FORMATS = RELEASED.parents[1] / "docs" / "storage.md"
+FORMATS = RELEASED.parents[1] / "docs" / "internals" / "storage.md"
 NODES = 3
 HIDDEN = {"rename-command", "user"}  # from CONFIG GET
 # The command that reads each type, and its arguments after the key.

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """redis-py moves from a Redis to the server under test while it writes, by the steps of
-docs/moving-in.md: no acknowledged write is lost, and for less than a second none is taken."""
+docs/using/moving-in.md: no acknowledged write is lost, and for less than a second none is taken."""
 
 import pathlib
 import sys

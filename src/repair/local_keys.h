@@ -6,7 +6,7 @@
 // A change that the walk's clock covers may still arrive by another way. It makes its key *late*,
 // unless the source has sent the key's state: an equal digest no longer holds, and the change that
 // supersedes this one would be ignored once the clock is adopted. So a late key is fetched by name
-// first (docs/merging.md, "When a clock may join").
+// first (docs/internals/merging.md, "When a clock may join").
 //
 // Takes about 30 bytes for each key. Thread: the shard's.
 #pragma once

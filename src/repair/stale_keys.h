@@ -3,8 +3,8 @@
 // A tombstone is reaped once every member has it on disk. A member that later starts from an older
 // copy of its directory has the key again, and no message says that it was removed. So before a
 // replica adopts the clock of a source, it looks at the keys that the walk has not confirmed
-// (LocalKeys): those of their versions that the clock covers were removed there (docs/merging.md,
-// "When a clock may join").
+// (LocalKeys): those of their versions that the clock covers were removed there
+// (docs/internals/merging.md, "When a clock may join").
 //
 // A row that the source's disk has lost looks the same. So before each removal the other
 // replicas are asked as witnesses: a key stays if one of them has the source's clock and the key.

@@ -1,4 +1,4 @@
-// What damage on disk does to a node: each kind ends as docs/storage.md says.
+// What damage on disk does to a node: each kind ends as docs/internals/storage.md says.
 #include <cerrno>
 #include <cstring>
 #include <gtest/gtest.h>

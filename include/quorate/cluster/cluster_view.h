@@ -4,8 +4,8 @@
 // liveness; never changed afterwards, shared by pointer. The nodes that belong are in members(),
 // those on the ring first and in its order, so that a Ring::Place is an index into it. Placement is
 // the ring's alone; the coordinator of a slot follows from liveness. While a member comes or goes
-// there are two rings, with and without it (docs/cluster.md, "Joining"). It counts for nothing
-// until this node has admitted it (Member::admitted, on disk before the view is published).
+// there are two rings, with and without it (docs/internals/cluster.md, "Joining"). It counts for
+// nothing until this node has admitted it (Member::admitted, on disk before the view is published).
 //
 // version() grows with each view of a process. Thread: immutable, any thread.
 #pragma once
@@ -33,7 +33,8 @@
 
 namespace quorate::cluster {
 
-// How many copies there are, and how many of them a read and a write need (docs/cluster.md).
+// How many copies there are, and how many of them a read and a write need
+// (docs/internals/cluster.md).
 struct Quorum {
   unsigned replicas = 3;  // N
   unsigned read = 2;      // R

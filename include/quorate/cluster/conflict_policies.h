@@ -1,6 +1,6 @@
 // ConflictPolicies: what becomes of values of a key that were written without knowledge of each
-// other, by the beginning of its name (docs/merging.md, "Conflict policy"). A setting of the
-// cluster.
+// other, by the beginning of its name (docs/internals/merging.md, "Conflict policy"). A setting of
+// the cluster.
 //
 // Thread: immutable, any thread.
 #pragma once

@@ -2,7 +2,7 @@
 //
 // A database is `shown` to clients under one number and `stored` under another: tables, journals
 // and messages between nodes know the latter. The map is a setting of the cluster: every member,
-// and each that joins, has it on its disk. Thread: values. See docs/storage.md.
+// and each that joins, has it on its disk. Thread: values. See docs/internals/storage.md.
 #pragma once
 
 #include <algorithm>

@@ -1,5 +1,5 @@
 // Gossip: how members learn of each other's records and find out which do not answer
-// (docs/cluster.md, "Gossip").
+// (docs/internals/cluster.md, "Gossip").
 //
 // Failure detection is SWIM's (Das, Gupta, Motivala, DSN 2002) with the refinements of Lifeguard
 // (Dadgar, Phillips, Currey, 2018): a node that misses answers trusts itself less and slows down; a

@@ -4,7 +4,7 @@
 // every node picks the same, what cluster/member_list.h says of equal ones. A member's record is
 // changed by the member itself, or by any node on an operator's word (CLUSTER FORGET). Whether a
 // member answers is not in it: that is liveness (cluster/gossip.h), which never changes placement.
-// Thread: values. See docs/cluster.md.
+// Thread: values. See docs/internals/cluster.md.
 #pragma once
 
 #include <cstdint>
@@ -49,7 +49,7 @@ struct Member {
   object::NodeId id{};
   uint64_t version = 1;
   MemberStatus status = MemberStatus::joining;
-  uint32_t epoch = 1;  // of the actor under which it writes (docs/merging.md)
+  uint32_t epoch = 1;  // of the actor under which it writes (docs/internals/merging.md)
   NodeAddress address;
   uint32_t weight = 1;
   std::string zone, host;

@@ -9,7 +9,7 @@
 // digest(), of everything, is how nodes find out that they have the same list. It is kept up with
 // each change. On disk the list is one file, replaced atomically, checksummed; a damaged or newer
 // one is refused with a reason.
-// Thread: the control thread's. See docs/cluster.md.
+// Thread: the control thread's. See docs/internals/cluster.md.
 #pragma once
 
 #include <cstdint>

@@ -8,7 +8,7 @@
 // be an older copy, which cannot know which dots the other members have from it. The table of
 // actors gives dots in storage their meaning; handles in it never change. Errors: a damaged or
 // foreign file is refused with a reason, never guessed at. Thread: the control thread. See
-// docs/merging.md.
+// docs/internals/merging.md.
 #pragma once
 
 #include <cstdint>

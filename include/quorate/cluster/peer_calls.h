@@ -11,7 +11,7 @@
 //
 // Bodies of questions and answers are the services' own matter. A node that does not know a service
 // answers so, and the caller is told: two releases share a cluster. Thread: that of the loop.
-// Units: microseconds, bytes. See docs/cluster.md.
+// Units: microseconds, bytes. See docs/internals/cluster.md.
 #pragma once
 
 #include <array>

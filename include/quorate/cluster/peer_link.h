@@ -12,7 +12,7 @@
 // on_ready() comes at most once and before any message, on_closed() once, last and on a later turn
 // than what caused it. The link may be destroyed within on_closed() or outside of all calls of its
 // owner; the connection then ends without further calls. Thread: that of the loop. Units: bytes of
-// a frame include its header. See docs/cluster.md.
+// a frame include its header. See docs/internals/cluster.md.
 #pragma once
 
 #include <cstdint>

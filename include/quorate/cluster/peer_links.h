@@ -8,7 +8,7 @@
 // lasts.
 //
 // The proof of a peer says which node it is; the owner judges whether it is welcome. Thread: that
-// of the loop. Units: microseconds, bytes. See docs/cluster.md.
+// of the loop. Units: microseconds, bytes. See docs/internals/cluster.md.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>

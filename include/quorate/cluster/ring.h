@@ -1,4 +1,5 @@
-// The ring: which nodes hold which slot (docs/cluster.md; Dynamo, section 4.2 and 6.2, strategy 3).
+// The ring: which nodes hold which slot (docs/internals/cluster.md; Dynamo, section 4.2 and 6.2,
+// strategy 3).
 //
 // The ring is MD5's 128 bits, cut into 16384 equal arcs, the slots. A member stands on it with its
 // tokens, each at MD5(node id, index); the indices are part of its record, chosen when it joins

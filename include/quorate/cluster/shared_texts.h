@@ -1,6 +1,6 @@
 // Texts by name that are settings of the cluster, one each: the libraries of functions (FUNCTION
 // LOAD) and the users (ACL SETUSER). So every member has them, on its disk, and each that joins or
-// was down hears of them (docs/scripts.md, docs/users.md).
+// was down hears of them (docs/using/scripts.md, docs/operating/users.md).
 //
 // A text that was deleted stays as a setting without a value, or a member that has missed that
 // would bring it back. Thread: pure functions.

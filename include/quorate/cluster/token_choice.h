@@ -1,8 +1,8 @@
 // Choosing a joining member's tokens, so that the plain walk over the ring is balanced already.
 //
 // Of many candidates it takes those that bring all loads, and the first places, closest to their
-// shares (docs/cluster.md, "Members"). Members that join at the same time choose without knowing of
-// each other; what that costs in balance the bounded load of Ring makes up for.
+// shares (docs/internals/cluster.md, "Members"). Members that join at the same time choose without
+// knowing of each other; what that costs in balance the bounded load of Ring makes up for.
 //
 // Thread: pure functions. Takes some tens of milliseconds of CPU.
 #pragma once

@@ -1,4 +1,5 @@
-// Admission: decides when a command may use its keys in a cluster (docs/cluster.md, "A request").
+// Admission: decides when a command may use its keys in a cluster (docs/internals/cluster.md, "A
+// request").
 //
 // admit() looks at each key, waits for what is missing, and looks again until nothing is:
 //

@@ -1,5 +1,5 @@
 // ShardCluster: one shard's part in the cluster: where a request for a slot runs, and what it must
-// wait for there (docs/cluster.md, "A request").
+// wait for there (docs/internals/cluster.md, "A request").
 //
 // It joins the view, the calls to other nodes, the replication of changes and the quorum reads of a
 // shard. While the node is alone, nothing of it costs anything: alone() is one load. Ask

@@ -1,5 +1,5 @@
 // HttpSite: what a node serves at `http-port`: health checks, metrics and a page
-// (docs/watching.md).
+// (docs/operating/monitoring.md).
 //
 // It only reads. All but the health checks is as protected as the port for clients: by the users
 // and their permissions, by protected mode, and by TLS. Thread: that of the engine.

@@ -1,4 +1,5 @@
-// Causal contexts: sets of dots, held as a version vector plus detached dots (docs/merging.md).
+// Causal contexts: sets of dots, held as a version vector plus detached dots
+// (docs/internals/merging.md).
 //
 // A CausalContext keeps, ordered by (actor, n), the longest runs of consecutive dots: the run of an
 // actor that starts at 1 is its entry in the version vector, the others are its detached dots. Runs

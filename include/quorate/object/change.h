@@ -30,7 +30,7 @@
 // slot of a key is not sent but computed, so that no peer can put a key where it does not belong.
 //
 // Thread: values. Errors: reading refuses what writing would not have written, and trusts no
-// length. See docs/merging.md.
+// length. See docs/internals/merging.md.
 #pragma once
 
 #include <boost/container/small_vector.hpp>

@@ -12,7 +12,7 @@
 //
 // NamedContext is the part without the HMAC: what a decoder must look at with suspicion.
 // Thread: values. Errors: open() says in a client's words why it refuses a token. See
-// docs/merging.md and docs/cluster.md.
+// docs/internals/merging.md and docs/internals/cluster.md.
 #pragma once
 
 #include <compare>

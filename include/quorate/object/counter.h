@@ -1,5 +1,5 @@
 // Counters: increments that add up exactly under any concurrency, with nothing but the one merge
-// rule (docs/merging.md).
+// rule (docs/internals/merging.md).
 //
 // Each actor owns at most one contribution, a version of Kind::counter with the total of his
 // increments of the key (baseline.h); an increment supersedes his own last one and nothing else.

@@ -1,5 +1,5 @@
 // Actors and dots: the node that wrote, and the number of the write among its own in a slot
-// (docs/merging.md).
+// (docs/internals/merging.md).
 //
 // An Actor is one life of one node: (node id, epoch). A process interns each actor once, as an
 // ActorId of 32 bits; the handle means something only beside its ActorTable, so the table is

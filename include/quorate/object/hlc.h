@@ -1,5 +1,5 @@
-// Hybrid logical clocks (Kulkarni et al. 2014; docs/merging.md): wall time that never runs
-// backwards and follows causality.
+// Hybrid logical clocks (Kulkarni et al. 2014; docs/internals/merging.md): wall time that never
+// runs backwards and follows causality.
 //
 // An Hlc is 48 bits of milliseconds since 1970 above 16 bits of logical count, so plain integer
 // order is time order and a full count carries into the milliseconds by itself. Values stay at or

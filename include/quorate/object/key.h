@@ -1,5 +1,5 @@
 // Where a key lives: its slot, its keyed hash, and the one order of everything stored
-// (docs/storage.md).
+// (docs/internals/storage.md).
 //
 // In database 0, key_slot is CRC16-XMODEM (polynomial 0x1021, initial 0) of the key's hash tag
 // modulo 16384, exactly as the Redis Cluster specification says: the tag is what stands between the

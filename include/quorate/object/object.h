@@ -1,4 +1,4 @@
-// Objects and the one merge rule (docs/merging.md).
+// Objects and the one merge rule (docs/internals/merging.md).
 //
 // An Object is a causal context `seen` and elements with their versions. A string is one element
 // with an empty id. An object without a version that holds a value is a tombstone. Invariants:

@@ -1,5 +1,6 @@
 // RangeState: the elements that a replica has in one range of a collection, with its causal
-// context. A large collection is transferred as a sequence of these (docs/merging.md, "Ranges").
+// context. A large collection is transferred as a sequence of these (docs/internals/merging.md,
+// "Ranges").
 //
 // All nodes keep elements in the same order (storage/value/element_ranges.h). A bound is a byte
 // string that names a point in this order. Thread: values. Errors: decoding refuses whatever

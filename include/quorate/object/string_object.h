@@ -1,4 +1,5 @@
-// A string: the element with the empty id, as plain commands see and change it (docs/merging.md).
+// A string: the element with the empty id, as plain commands see and change it
+// (docs/internals/merging.md).
 //
 // Reading: of the versions that hold a value (raw, HyperLogLog) the winner is the one with the
 // highest (HLC, dot), the same on every node. If it is an integer, increments it has not seen count

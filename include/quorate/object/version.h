@@ -1,4 +1,4 @@
-// One version of one element of an object (docs/merging.md).
+// One version of one element of an object (docs/internals/merging.md).
 //
 // Immutable once written: its dot names it everywhere and for ever, two versions with one dot are
 // the same version. Thread: values; payloads are shared (blob.h).

@@ -1,5 +1,5 @@
 // The requests and responses by which a replica gets the ranges of a large collection that differ
-// (docs/cluster.md, "Large collections").
+// (docs/internals/cluster.md, "Large collections").
 //
 // A request without ranges asks for the key's digests and context. One with ranges gives the
 // requester's digest of each. The source responds that a range is equal, that it differs, or with

@@ -1,5 +1,6 @@
 // RangePuller: brings single keys of this shard up to another replica's, in ranges
-// (docs/merging.md, "Ranges"). It is used for the keys that ShardStore::state_of() only announces.
+// (docs/internals/merging.md, "Ranges"). It is used for the keys that ShardStore::state_of() only
+// announces.
 //
 // A pull that succeeded has the effect of merging the state that the source had of the key at some
 // time after pull() was called, and the journal has it. What a pull that failed has merged stays.

@@ -1,5 +1,5 @@
 // RecentDots: which key each of a shard's latest changes was of, so that a replica that lacks a few
-// of them can be sent just those keys (docs/cluster.md).
+// of them can be sent just those keys (docs/internals/cluster.md).
 //
 // Bounded: the oldest is forgotten. An entry is a fact about a dot and never becomes wrong; that
 // one is missing says nothing. Nothing is allocated before the first. Thread: the shard's.

@@ -1,5 +1,5 @@
 // SlotComparison: finds replicas that show something else than others although their clocks say the
-// same, and mends them (docs/cluster.md, "Comparing").
+// same, and mends them (docs/internals/cluster.md, "Comparing").
 //
 // All slots are compared one after the other, in the background, which takes a small part of the
 // time; compare() does it now. A slot that changes all the while cannot be compared. Thread: the

@@ -1,5 +1,5 @@
 // What two replicas say to each other to bring one of them up to the other: questions and answers
-// of services of PeerCalls (docs/cluster.md).
+// of services of PeerCalls (docs/internals/cluster.md).
 //
 //   compare  "of these slots I have this clock": answered, slot by slot, whether there is more, or
 //            whether the one asked lacks something

@@ -1,5 +1,5 @@
-// SlotPuller: brings slots of this shard up to what another replica holds (docs/cluster.md,
-// "Catching up").
+// SlotPuller: brings slots of this shard up to what another replica holds
+// (docs/internals/cluster.md, "Catching up").
 //
 // A pull that succeeded means: whatever the other one had of the slot when pull() was called is
 // here, durably. After ten breaks without a page in between a pull fails. It may be called again at

@@ -1,5 +1,5 @@
 // SlotSource: answers other replicas that ask what they lack of a slot, and sends it. Then their
-// clock may join this one (docs/merging.md, "When a clock may join").
+// clock may join this one (docs/internals/merging.md, "When a clock may join").
 //
 // Asked to fetch a slot, it looks what the missing dots are of. If all are known (RecentDots) and
 // the keys still exist and fit one page, that page is their states. Otherwise it is a walk: the

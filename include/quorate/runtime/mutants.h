@@ -1,4 +1,5 @@
-// Mutants: faults put into the code on purpose, to see that the tests catch them (docs/testing.md).
+// Mutants: faults put into the code on purpose, to see that the tests catch them
+// (docs/internals/testing.md).
 //
 // mutant(x) is constant false in the build that users run. In others a test may select one, and a
 // place that asks it does what a plausible mistake would do. Thread: select before any thread

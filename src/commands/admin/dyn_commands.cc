@@ -1,5 +1,5 @@
 // What Quorate's own commands tell operators of the cluster, and the quorums of a connection.
-// See docs/cluster.md.
+// See docs/internals/cluster.md.
 #include <algorithm>
 #include <fmt/format.h>
 #include <iterator>

@@ -1,5 +1,6 @@
 // Values with their causal contexts: the interface of the Dynamo paper to versions that were
-// written without knowledge of each other. See docs/merging.md and docs/cluster.md.
+// written without knowledge of each other. See docs/internals/merging.md and
+// docs/internals/cluster.md.
 #include <algorithm>
 #include <fmt/format.h>
 #include <string>

@@ -1,5 +1,5 @@
 // Requests on their way to the node that coordinates their key, and the replies on their way back
-// (docs/cluster.md): what one node's redis room says to another's.
+// (docs/internals/cluster.md): what one node's redis room says to another's.
 //
 //   question = request … (request_codec.h)
 //   answer   = reply …      reply = bytes as the client gets them, sized

@@ -1,5 +1,5 @@
 // A request about all keys (CommandSpec::gather) on its way to a node that coordinates some of the
-// slots, and that node's part of the answer on its way back (docs/cluster.md).
+// slots, and that node's part of the answer on its way back (docs/internals/cluster.md).
 //
 //   question = the slots (object::SlotSet), request (request_codec.h)
 //   answer   = the part: a reply as CommandSpec::gather says, or an error

@@ -1,5 +1,5 @@
 // Checks in front of those functions of Lua and bitop that some arguments would crash, or keep busy
-// for minutes, or that could change what other scripts see (docs/scripts.md, "The sandbox").
+// for minutes, or that could change what other scripts see (docs/using/scripts.md, "The sandbox").
 #include <bit>
 #include <cstdint>
 #include <new>

@@ -1,4 +1,5 @@
-// What a member changes in its own record as members join in stages (docs/cluster.md, "Joining").
+// What a member changes in its own record as members join in stages (docs/internals/cluster.md,
+// "Joining").
 //
 // A node joins without tokens and takes them when nobody else is on its way. Members that hold
 // slots admit who has tokens, one at a time, the lowest id first, and keep to it until that one is
@@ -6,7 +7,7 @@
 // by some: the higher id gives its tokens back, unless all have admitted it already, and waits.
 // Since whoever holds slots admits only one, only one can be admitted by all and go on. A member
 // that shall leave does the same; one that returns is on its way until it is normal again. Thread:
-// values. See docs/cluster.md.
+// values. See docs/internals/cluster.md.
 #pragma once
 
 #include <functional>

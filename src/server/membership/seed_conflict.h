@@ -9,7 +9,7 @@
 //
 // A foreign node at the address of a former member is neither, so a healthy cluster stays ready.
 // The conflict ends when the seed has become a member, or is no longer in `cluster-seeds`. Thread:
-// the control thread. See docs/running-a-cluster.md.
+// the control thread. See docs/operating/running-a-cluster.md.
 #pragma once
 
 #include <cstddef>

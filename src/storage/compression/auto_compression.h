@@ -2,7 +2,7 @@
 // compressed at all, which are worth an attempt, and when writers wait for the compressor.
 //
 // None of these classes reads a clock or the store. Thread: the shard's. Units: bytes,
-// microseconds. See docs/compression.md.
+// microseconds. See docs/internals/compression.md.
 #pragma once
 
 #include <array>

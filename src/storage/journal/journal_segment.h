@@ -4,7 +4,7 @@
 // version is told apart from damage. All numbers are little-endian. A batch's checksum covers
 // generation and shard too: blocks of another journal that surface in a file after a crash are not
 // mistaken for its own. Thread: any, except that create_segment() blocks on the disk. See
-// docs/storage.md.
+// docs/internals/storage.md.
 #pragma once
 
 #include <compare>

@@ -9,7 +9,7 @@
 // small collection is packed first, and a very small one is made terse instead of being sent. Under
 // `value-compression auto` only collections are queued, and nothing is sent, until memory is short.
 // Invariant: an entry that is marked as queued is in a lane. A lane names places, not entries, so
-// keys come and go without a word. Thread: the shard's. See docs/compression.md.
+// keys come and go without a word. Thread: the shard's. See docs/internals/compression.md.
 #pragma once
 
 #include <cstddef>

@@ -4,7 +4,7 @@
 // slots that are due: some entries per turn, and in later turns more of them as long as one in ten
 // is due. A slot may hold a whole database, so a walk may take many cycles. Rows that are not in
 // memory are read for their expiry when those of their slot may be due, one slot at a time. Thread:
-// the shard's. See docs/merging.md. Source: ten cycles a second as Redis's default hz.
+// the shard's. See docs/internals/merging.md. Source: ten cycles a second as Redis's default hz.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>

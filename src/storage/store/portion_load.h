@@ -3,7 +3,7 @@
 // The rows of the stretch are looked at to learn which keys are cold, then those are loaded as any
 // other (residency.h), which keeps what changes meanwhile right. The slot is pinned from before the
 // look until the caller has used what came: a key of the stretch is in memory from the beginning,
-// or a row that the look sees, or new. Thread: the shard's. See docs/storage.md.
+// or a row that the look sees, or new. Thread: the shard's. See docs/internals/storage.md.
 #pragma once
 
 #include <memory>

@@ -1,5 +1,6 @@
-// RangeMerge: merges another replica's state of a range into a key, in place (docs/merging.md,
-// "Ranges"). The work is that of the range, whatever the size of the collection.
+// RangeMerge: merges another replica's state of a range into a key, in place
+// (docs/internals/merging.md, "Ranges"). The work is that of the range, whatever the size of the
+// collection.
 //
 // The slot's clock does not move. So a key may show versions that neither the clock nor the key's
 // own context covers, until a state of the mode `remember` ends the transfer. Recovery replays

@@ -3,7 +3,7 @@
 // Loads cold keys when a command needs them, demotes clean entries under memory pressure (a clock
 // hand with a second chance), really evicts where a cache policy says so, and warms memory after a
 // start while there is room; a cache warms whenever it has cold rows. Work per turn is bounded.
-// Thread: the shard's. See docs/storage.md.
+// Thread: the shard's. See docs/internals/storage.md.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>

@@ -1,5 +1,5 @@
 // SegmentPager: moves the middle of a shard's long lists and streams out of memory and back
-// (docs/storage.md, "A backlog larger than memory").
+// (docs/internals/storage.md, "A backlog larger than memory").
 //
 // When memory is short, a clock hand makes segments cold that are saved and unchanged. A command
 // that needs a cold segment loads it at once. Each load starts background reads of the cold

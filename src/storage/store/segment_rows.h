@@ -1,4 +1,4 @@
-// The rows of a large collection (docs/storage.md, "Large collections").
+// The rows of a large collection (docs/internals/storage.md, "Large collections").
 //
 // The key's own row is the *head*: the entry, and the id of its segments. Each segment has a
 // *descriptor* row with its range and sum, and a *data* row with its blocks. Their keys are the

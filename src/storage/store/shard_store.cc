@@ -21,7 +21,7 @@ namespace quorate::storage {
 namespace {
 
 constexpr size_t kRemovedFreedPerTurn = 512;
-// Above this part of the memory limit, dirty data holds clients back (docs/storage.md).
+// Above this part of the memory limit, dirty data holds clients back (docs/internals/storage.md).
 constexpr uint64_t kBacklogDivisor = 3;
 constexpr uint64_t kCheckpointDirtyDivisor = 5;
 constexpr uint64_t kBatchDivisor = 16, kBatchMin = 256u << 10;

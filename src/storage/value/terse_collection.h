@@ -3,7 +3,7 @@
 // letters takes 7 bytes in place of 55.
 //
 // It counts as compressed (EntryState), but is only in memory: rows have the packed collection.
-// Thread: pure functions. See docs/compression.md.
+// Thread: pure functions. See docs/internals/compression.md.
 #pragma once
 
 #include <cstddef>

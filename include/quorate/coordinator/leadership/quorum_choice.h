@@ -1,6 +1,6 @@
 // What a request needs of replicas: Access, and QuorumChoice, what a connection or a call asks for
-// in place of the cluster's R and W (docs/cluster.md). Both travel with the request. Thread:
-// values.
+// in place of the cluster's R and W (docs/internals/cluster.md). Both travel with the request.
+// Thread: values.
 #pragma once
 
 #include <algorithm>

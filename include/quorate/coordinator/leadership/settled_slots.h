@@ -1,5 +1,5 @@
 // SettledSlots: the slots of which this node, coordinating them, has every acknowledged change, so
-// that a command need not ask other replicas before it changes a key (docs/cluster.md).
+// that a command need not ask other replicas before it changes a key (docs/internals/cluster.md).
 //
 // A slot is `promised` once all other healthy replicas have promised it (slot_promises.h), and
 // `settled` once it was also brought up to them. Whatever may mean that another node coordinated it

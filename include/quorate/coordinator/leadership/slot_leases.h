@@ -1,5 +1,5 @@
 // SlotLeases: the settled slots that no other node can change now, so that this node answers for
-// them without asking another node (docs/cluster.md, "Leases").
+// them without asking another node (docs/internals/cluster.md, "Leases").
 //
 // All settled slots are asked for in rounds, one message to each replica, long before the last one
 // ends. When a slot was unsettled another round begins at once and the earlier ones are void, since

@@ -1,5 +1,6 @@
 // SlotPromises: what this replica has promised and leased to the coordinators of its slots
-// (docs/cluster.md, "Settled slots" and "Leases"; Lamport, "Paxos Made Simple", 2001, section 3).
+// (docs/internals/cluster.md, "Settled slots" and "Leases"; Lamport, "Paxos Made Simple", 2001,
+// section 3).
 //
 // Invariants:
 // - A promise ends when this replica gives the next one, changes the slot itself, or takes a change

@@ -7,7 +7,7 @@
 // What leaves a shard for another one must not be seen before the journal has it: answers to other
 // shards go through after_turn(), which holds them until the turn's batch is written (and, under
 // appendfsync always, synced). Thread: the shard's; shards reach each other only through their
-// loops. See ARCHITECTURE.md and docs/cluster.md.
+// loops. See ARCHITECTURE.md and docs/internals/cluster.md.
 #pragma once
 
 #include <algorithm>

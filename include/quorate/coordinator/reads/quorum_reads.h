@@ -1,5 +1,5 @@
 // QuorumReads: before a command uses a key, makes sure that this node has what a read quorum has
-// (docs/cluster.md, "A request").
+// (docs/internals/cluster.md, "A request").
 //
 // check() compares the key with R - 1 other replicas, the slot's coordinator first. What differs is
 // merged, here and there, before the check ends: so later readers, anywhere, find at least what

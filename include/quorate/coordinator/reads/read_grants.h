@@ -1,4 +1,4 @@
-// ReadGrants: the coordinator's side of read leases (docs/cluster.md, "Read leases").
+// ReadGrants: the coordinator's side of read leases (docs/internals/cluster.md, "Read leases").
 //
 // Invariant: while a replica holds a lease on a slot, this node reveals no state of the slot that
 // the holder lacks, unless the holder knows that the key is pending.

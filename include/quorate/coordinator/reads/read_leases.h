@@ -1,4 +1,4 @@
-// ReadLeases: the replica's side of read leases (docs/cluster.md, "Read leases").
+// ReadLeases: the replica's side of read leases (docs/internals/cluster.md, "Read leases").
 //
 // A replica that serves reads asks each coordinator for a lease, and renews it ten times a second.
 // Invariant: a slot is held only while it equals the coordinator's copy, apart from pending keys.

@@ -8,7 +8,7 @@
 //     request = (db varint, key sized, uses varint) …          response: empty
 //
 // `uses` is what the LFU counter has grown by, as a number of uses. Thread: the shard's. See
-// docs/storage.md, "Eviction in a cluster".
+// docs/internals/storage.md, "Eviction in a cluster".
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>

@@ -1,5 +1,6 @@
-// SlotSweep: lets go what is no longer needed here: removed keys (docs/merging.md, "Tombstones
-// and flushes"), slots that other nodes hold now, and slots with a damaged row, to be brought anew.
+// SlotSweep: lets go what is no longer needed here: removed keys (docs/internals/merging.md,
+// "Tombstones and flushes"), slots that other nodes hold now, and slots with a damaged row, to be
+// brought anew.
 //
 // Of each it first asks whether the other members have on disk all that the slot's clock here says.
 // All members must be well: one that is away may still have what was removed, or need what is here.

@@ -1,5 +1,5 @@
-// SlotTransfer: a node that joins gets its slots (docs/cluster.md, "Joining"). A node that leaves
-// conducts its stages in the same way.
+// SlotTransfer: a node that joins gets its slots (docs/internals/cluster.md, "Joining"). A node
+// that leaves conducts its stages in the same way.
 //
 // In each stage the node asks every member that holds slots whether it goes along, until all do.
 // While it joins it then pulls its slots from all nodes that held them and answer, N - W + 1 at

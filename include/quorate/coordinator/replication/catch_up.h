@@ -1,5 +1,5 @@
-// CatchUp: brings this node up to other replicas (docs/cluster.md, "Catching up"): to each of them
-// once when a life begins, and to any that says that this node has missed changes.
+// CatchUp: brings this node up to other replicas (docs/internals/cluster.md, "Catching up"): to
+// each of them once when a life begins, and to any that says that this node has missed changes.
 //
 // Such a replica asks until this node answers that it is done (Replicator). So nothing need be
 // remembered: after a start, or if a slot could not be pulled, the next question begins anew. As

@@ -1,5 +1,5 @@
 // CopyWaits: what waits until so many other replicas have what a shard has changed: replies to
-// writes with a W of their own (docs/cluster.md), and WAIT.
+// writes with a W of their own (docs/internals/cluster.md), and WAIT.
 //
 // A waiter names slots and how many replicas beside this node must have, durably, every change of
 // each made here up to a turn (Replicator::copies). It is called once: when all have that, or when

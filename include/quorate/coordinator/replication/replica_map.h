@@ -2,8 +2,8 @@
 //
 // Slots with the same lists of others are one group. Changes of a group's slots are sent to all of
 // them, and need W copies in each list: of the ring that is in use and, while a member comes, of
-// the other one (docs/cluster.md). Thread: immutable once made, any thread. See
-// docs/cluster.md.
+// the other one (docs/internals/cluster.md). Thread: immutable once made, any thread. See
+// docs/internals/cluster.md.
 #pragma once
 
 #include <algorithm>

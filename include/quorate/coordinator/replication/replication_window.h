@@ -1,4 +1,4 @@
-// ReplicationWindow: which of a shard's changes have enough copies (docs/cluster.md).
+// ReplicationWindow: which of a shard's changes have enough copies (docs/internals/cluster.md).
 //
 // The changes of one loop turn are one unit, a turn. Its slots may have several sets of other
 // replicas; each such group needs so many of them to say that they have, durably, what they were

@@ -1,5 +1,5 @@
 // Replicator: sends every change of a shard's own to the other replicas of its slot, and applies
-// theirs (docs/cluster.md, "A request").
+// theirs (docs/internals/cluster.md, "A request").
 //
 // What a turn has changed goes to each other replica in one message (change_message.h), once the
 // journal has it. A replica answers when its own journal has all of the message, as durably as

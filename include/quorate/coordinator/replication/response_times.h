@@ -4,8 +4,8 @@
 // The delay is the p95 of the replica that is quickest by it, of its last kWindow answers or more:
 // one that is slow at all times is not the measure, whatever its share of the questions. Until
 // a replica has answered so often it is kFirstUs. Fixed size for each replica; recording allocates
-// nothing but for a new one. Thread: the shard's. Units: microseconds. See docs/cluster.md. Source:
-// Dean and Barroso, The Tail at Scale (2013).
+// nothing but for a new one. Thread: the shard's. Units: microseconds. See
+// docs/internals/cluster.md. Source: Dean and Barroso, The Tail at Scale (2013).
 #pragma once
 
 #include <algorithm>

@@ -1,5 +1,5 @@
 // PreparedChanges: what an operation over several nodes has changed on this shard so far, which no
-// other client sees before it is decided (docs/cluster.md, "Whole operations").
+// other client sees before it is decided (docs/internals/cluster.md, "Whole operations").
 //
 //   begin()   the keys are as the operation has left them
 //   …         its commands run

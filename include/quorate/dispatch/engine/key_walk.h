@@ -12,7 +12,7 @@
 // it. A damaged row has no readable name and is passed by.
 //
 // Thread: the shard's. The engine outlives the walk, whose turns end with the loop.
-// See docs/storage.md. Source: Redis 7.2 SCAN.
+// See docs/internals/storage.md. Source: Redis 7.2 SCAN.
 #pragma once
 
 #include <cstdint>

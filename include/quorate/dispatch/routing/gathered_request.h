@@ -1,6 +1,6 @@
 // GatheredRequest: a request about all keys, in a cluster: every node that coordinates slots runs
 // it for those (slot_requests.h), and their parts make the reply (gathered_reply.h;
-// docs/cluster.md).
+// docs/internals/cluster.md).
 //
 // Every slot is answered for once. Slots whose node cannot be reached, or does not coordinate them
 // any more, are asked for again, from whoever does, until nothing has come for patience_us(). What

@@ -6,11 +6,12 @@
 // for long or it is not certain to coordinate them, all are released and it begins anew, for five
 // seconds at most. run() then sends requests to where their keys are held;
 // one that brings another key holds that, too. They are only tried there: end() has what they
-// changed made, all or nothing, and releases everything (docs/cluster.md, "Whole operations").
+// changed made, all or nothing, and releases everything (docs/internals/cluster.md, "Whole
+// operations").
 //
 // While it lasts every shard hears of it each second, else it would release the keys.
 // It owns itself while something is under way. Thread: the shard where the operation began. See
-// transaction_participant.h for what the other side does, and docs/cluster.md.
+// transaction_participant.h for what the other side does, and docs/internals/cluster.md.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>

@@ -1,5 +1,5 @@
 // TransactionRecords: the commit records of distributed transactions, from which any node that has
-// one can complete the transaction (docs/cluster.md, "Whole operations").
+// one can complete the transaction (docs/internals/cluster.md, "Whole operations").
 //
 // The transaction coordinator has W - 1 other nodes journal a copy of all changes, journals its own
 // record, and then has the changes applied. A node with a copy takes over if the coordinator fails

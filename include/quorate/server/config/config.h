@@ -8,8 +8,8 @@
 //
 // Syntax, names, units, limits and error texts are those of redis.conf and redis-server 7.2. A
 // Config is a value: published snapshots are immutable and may be read by any thread. Errors carry
-// the whole text to print. See ARCHITECTURE.md, docs/storage.md and docs/cluster.md. Source:
-// Redis 7.0 and 7.2 (redis.conf, CONFIG SET).
+// the whole text to print. See ARCHITECTURE.md, docs/internals/storage.md and
+// docs/internals/cluster.md. Source: Redis 7.0 and 7.2 (redis.conf, CONFIG SET).
 #pragma once
 
 #include <array>

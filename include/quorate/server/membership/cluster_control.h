@@ -13,10 +13,10 @@
 // the remaining seeds. SeedConflict reports such a seed if it comes later with data.
 //
 // As long as there are no more members than copies each holds everything, and a joining node is
-// `normal` at once. A further one joins in stages (docs/cluster.md), and must be empty. It
-// begins without tokens and waits until no other node comes, then takes tokens. Members that hold
-// slots admit one at a time: it can go on when all have. Of two that began at once the higher id
-// gives way. What the shards do in a stage, transferred() is told; then the next one begins.
+// `normal` at once. A further one joins in stages (docs/internals/cluster.md), and must be empty.
+// It begins without tokens and waits until no other node comes, then takes tokens. Members that
+// hold slots admit one at a time: it can go on when all have. Of two that began at once the higher
+// id gives way. What the shards do in a stage, transferred() is told; then the next one begins.
 //
 // A member that is told to leave does so in stages, too, and ends when others have its slots.
 //
@@ -28,7 +28,7 @@
 // Invariants: a list is in the file before it is published. A view is published at the end of a
 // turn in which members or liveness changed, at most one a turn; while the disk refuses the list,
 // views have its last members with today's liveness. Errors: make() says what is wrong with the
-// file; later ones are logged. Thread: that of the loop. See docs/cluster.md.
+// file; later ones are logged. Thread: that of the loop. See docs/internals/cluster.md.
 #pragma once
 
 #include <cstdint>

@@ -9,7 +9,7 @@
 //     remove those that are still unneeded
 //
 // Thread: any. Call stop(), end its thread, then the checkpoint thread, then the compressor. See
-// docs/compression.md.
+// docs/internals/compression.md.
 #pragma once
 
 #include <atomic>

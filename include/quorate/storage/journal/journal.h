@@ -27,7 +27,7 @@
 // which goes on in a segment that declares everything before it as no longer needed. Thread: the
 // shard's. The file system, the loop and the sync thread outlive the journal and the tasks it
 // posted. Errors: a failed write_batch() keeps the batch and is tried again by the next call.
-// Destroying a journal neither writes nor syncs what is pending. See docs/storage.md.
+// Destroying a journal neither writes nor syncs what is pending. See docs/internals/storage.md.
 #pragma once
 
 #include <cstdint>

@@ -6,7 +6,7 @@
 // known here: entries, clocks, the journal. Thread: one writer at a time (the checkpoint thread),
 // any number of readers, one ReadTransaction per thread. Views returned by a transaction die with
 // it. Errors: ENOSPC for a full disk or map, EIO; structural damage (MDB_CORRUPTED, MDB_INVALID …)
-// has code kDamaged. See docs/storage.md.
+// has code kDamaged. See docs/internals/storage.md.
 #pragma once
 
 #include <cstdint>

@@ -4,7 +4,7 @@
 // from node to node, and replicas must agree on when the cache is full. Tombstones have an
 // allowance on top of the limit, since only a sweep or a checkpoint frees them. Nothing is demoted
 // to disk until the table overflows, so no command of a cache that keeps up waits for the disk.
-// Thread: the shard's. Units: bytes. See docs/storage.md, "A full cache".
+// Thread: the shard's. Units: bytes. See docs/internals/storage.md, "A full cache".
 #pragma once
 
 #include <cstdint>

@@ -8,7 +8,7 @@
 // it up, because a snapshot held open keeps LMDB from using old pages again. Thread: read(), scan()
 // and set_delay_us() from any. End the pool's threads, then the reader, then the store; what is
 // still queued then is never answered. Errors: per row, in the result. Units: bytes, microseconds.
-// See ARCHITECTURE.md and docs/storage.md.
+// See ARCHITECTURE.md and docs/internals/storage.md.
 #pragma once
 
 #include <cstddef>

@@ -5,7 +5,7 @@
 // changed since. The journal is taken in windows: all cold rows that a window's records change are
 // fetched together, sorted, before the records are applied. Nothing else may touch the shards
 // meanwhile. Errors: what read_journals() refuses, an unreadable row store, a malformed record in
-// an intact batch. Thread: one, before the shards' threads start. See docs/storage.md.
+// an intact batch. Thread: one, before the shards' threads start. See docs/internals/storage.md.
 #pragma once
 
 #include <cstdint>

@@ -21,7 +21,7 @@
 // the journal; replies of the turn may leave when that returned, or, under SyncPolicy::always, when
 // journal().synced_position() has reached what journal().end_position() was.
 // Thread: the shard's. Time: Unix ms given by the loop's clock. See ARCHITECTURE.md,
-// docs/storage.md and docs/merging.md.
+// docs/internals/storage.md and docs/internals/merging.md.
 #pragma once
 
 #include <algorithm>
@@ -351,7 +351,7 @@ class ShardStore {
   // memory, but for those of unreadable rows.
   void load_portion(uint16_t slot, uint16_t db, uint64_t from, PortionLoaded done);
   // From now on the slot's clock covers these dots. REQUIRES: all that their changes did is done
-  // here (docs/cluster.md says when that is known). Fails if they say that dots of this
+  // here (docs/internals/cluster.md says when that is known). Fails if they say that dots of this
   // process were issued which it does not know of.
   runtime::Status adopt_clock(uint16_t slot, const object::CausalContext& dots);
 

@@ -3,7 +3,7 @@
 // The node's own dots of a slot have no gaps and come at the rate of its writes, so their newest
 // number stands in an array of its own; what other actors contributed is a causal context beside
 // it. Invariant: a dot is issued at most once; after a start the array begins where the saved clock
-// says the actor's dots end. Thread: the shard's. See docs/merging.md.
+// says the actor's dots end. Thread: the shard's. See docs/internals/merging.md.
 #pragma once
 
 #include <algorithm>

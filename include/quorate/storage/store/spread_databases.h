@@ -1,5 +1,5 @@
-// Spread databases: data of the release whose journals have format 2 (docs/storage.md, "Released
-// formats").
+// Spread databases: data of the release whose journals have format 2 (docs/internals/storage.md,
+// "Released formats").
 //
 // It spread the keys of every database over all slots. Now each database but 0 is one slot
 // (object/key.h). At the first start the journals are taken to the rows as they are; then one

@@ -9,7 +9,7 @@
 // name. table_run.h has the details.
 //
 // Looking up takes three dependent reads: run, cell, entry. prefetch_*() start them for a whole
-// batch. Thread: the shard's. The table owns its entries. See docs/storage.md.
+// batch. Thread: the shard's. The table owns its entries. See docs/internals/storage.md.
 #pragma once
 
 #include <boost/container/small_vector.hpp>

@@ -13,8 +13,8 @@
 // - directory: 2^depth leaves, found by the first `depth` bits of the hash. A leaf of a smaller
 //   depth fills several places with equal copies.
 //
-// Thread: the shard's. See docs/storage.md. Source: extendible hashing: Fagin, Nievergelt,
-// Pippenger and Strong, 1979.
+// Thread: the shard's. See docs/internals/storage.md. Source: extendible hashing: Fagin,
+// Nievergelt, Pippenger and Strong, 1979.
 #pragma once
 
 #include <algorithm>

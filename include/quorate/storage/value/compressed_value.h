@@ -4,7 +4,7 @@
 //
 // The head is what a collection says before its elements, so that its type is known without
 // expanding it; a string has none. Numbers are varints. The frame lacks zstd's magic number.
-// Thread: any. See docs/compression.md.
+// Thread: any. See docs/internals/compression.md.
 #pragma once
 
 #include <cstddef>

@@ -20,7 +20,8 @@
 //
 // Invariants: the key never changes, and memory_bytes() only with the collection; `dirty` means
 // that the row in LMDB, if any, does not yet say what this entry says; a dirty entry never leaves
-// memory. Thread: the shard's. Units: bytes, Unix ms. See docs/storage.md and docs/merging.md.
+// memory. Thread: the shard's. Units: bytes, Unix ms. See docs/internals/storage.md and
+// docs/internals/merging.md.
 #pragma once
 
 #include <array>

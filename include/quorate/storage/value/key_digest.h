@@ -1,6 +1,6 @@
 // Key digests: 64 bits that are equal on two replicas if a key has the same versions there
-// (docs/cluster.md, "Catching up"). They are sent between nodes, so their formula is an interface.
-// Thread: pure functions.
+// (docs/internals/cluster.md, "Catching up"). They are sent between nodes, so their formula is an
+// interface. Thread: pure functions.
 #pragma once
 
 #include <cstdint>

@@ -1,12 +1,12 @@
 #include "quorate/cluster/peer_calls.h"
 
 #include <algorithm>
-#include <cassert>
 #include <spdlog/spdlog.h>
 #include <utility>
 #include <vector>
 
 #include "quorate/object/codec.h"
+#include "quorate/runtime/assert.h"
 
 namespace quorate::cluster {
 namespace {
@@ -26,7 +26,7 @@ PeerCalls::PeerCalls(Parts parts, PeerLinksSettings settings)
       life_(parts.random.next()),
       links_(PeerLinks::Parts{parts.loop, parts.connector, parts.random, *this},
              std::move(settings)) {
-  serve(kDrainService, [this](const NodeId& from, std::string_view, Reply reply) {
+  serve(PeerService::drain, [this](const NodeId& from, std::string_view, Reply reply) {
     // Not for good: it may come after all else that was heard of that life of the node.
     asked_[from].leaves_until_us = loop_.clock().monotonic_us() + 2 * kDrainUs;
     reply({});
@@ -34,9 +34,10 @@ PeerCalls::PeerCalls(Parts parts, PeerLinksSettings settings)
   serve_relays();
 }
 
-void PeerCalls::serve(uint8_t service, Service handler) {
-  assert(!services_[service]);
-  services_[service] = std::move(handler);
+void PeerCalls::serve(PeerService service, Service handler) {
+  Service& registered = services_[std::to_underlying(service)];
+  QUORATE_ASSERT(!registered);
+  registered = std::move(handler);
 }
 
 bool PeerCalls::send(const NodeId& to, Type type, uint64_t id, std::string_view service,
@@ -51,8 +52,8 @@ bool PeerCalls::send(const NodeId& to, Type type, uint64_t id, std::string_view 
 
 // ---- asking
 
-void PeerCalls::call(const NodeId& to, uint8_t service, std::string_view body, CallTimeout patience,
-                     Done done) {
+void PeerCalls::call(const NodeId& to, PeerService service, std::string_view body,
+                     CallTimeout patience, Done done) {
   if (asked_[to].detour) [[unlikely]] {
     if (const auto way = way_around(to)) {
       return relay(*way, to, service, body, patience, std::move(done));
@@ -61,8 +62,8 @@ void PeerCalls::call(const NodeId& to, uint8_t service, std::string_view body, C
   ask(to, to, service, body, patience, std::move(done));
 }
 
-void PeerCalls::ask(const NodeId& to, const NodeId& about, uint8_t service, std::string_view body,
-                    CallTimeout patience, Done done) {
+void PeerCalls::ask(const NodeId& to, const NodeId& about, PeerService service,
+                    std::string_view body, CallTimeout patience, Done done) {
   const uint64_t id = next_id_++;
   const char of = static_cast<char>(service);
   const bool up = links_.up(to);
@@ -99,7 +100,7 @@ void PeerCalls::drain(std::function<void()> heard) {
     if (--*missing == 0) heard();
   };
   for (const NodeId& node : nodes) {
-    call(node, kDrainService, {}, kDrainUs, [one_less](const Response&) { one_less(); });
+    call(node, PeerService::drain, {}, kDrainUs, [one_less](const Response&) { one_less(); });
   }
   one_less();
 }
@@ -241,8 +242,8 @@ void PeerCalls::look_for_detour(const NodeId& node) {
   asked.queued_bytes = queued_bytes(node);
   const auto way = way_around(node);
   if (!way) return;
-  ask(node, node, kNoService, {}, kDetourUs, [](const Response&) {});
-  relay(*way, node, kNoService, {}, kDetourUs, [this, node](const Response& answer) {
+  ask(node, node, PeerService::probe, {}, kDetourUs, [](const Response&) {});
+  relay(*way, node, PeerService::probe, {}, kDetourUs, [this, node](const Response& answer) {
     const bool reached = !answer && answer.error() == CallFailure::unknown_service;
     if (reached) asked_[node].reached_us = loop_.clock().monotonic_us();
   });
@@ -265,7 +266,7 @@ void PeerCalls::try_broken_links() {
       if (asked.detour) broken.push_back(node);
     }
     for (const NodeId& node : broken) {
-      ask(node, node, kNoService, {}, kDetourUs, [this, node](const Response& answer) {
+      ask(node, node, PeerService::probe, {}, kDetourUs, [this, node](const Response& answer) {
         if (!answer && answer.error() != CallFailure::unknown_service) return;
         asked_[node].detour = false;
         spdlog::info("Node {} answers again", object::node_id_text(node).substr(0, 12));
@@ -276,14 +277,14 @@ void PeerCalls::try_broken_links() {
 }
 
 // Question: node, timeout varint, service, body. Answer: 0 and the body, or 1 + CallFailure.
-void PeerCalls::relay(const NodeId& way, const NodeId& to, uint8_t service, std::string_view body,
-                      CallTimeout patience, Done done) {
+void PeerCalls::relay(const NodeId& way, const NodeId& to, PeerService service,
+                      std::string_view body, CallTimeout patience, Done done) {
   std::string question(to.begin(), to.end());
   object::ByteWriter out(question);
   out.varint(patience.timeout_us);
-  out.byte(service);
+  out.byte(std::to_underlying(service));
   out.raw(body);
-  ask(way, to, kRelayService, question, patience,
+  ask(way, to, PeerService::relay, question, patience,
       [this, to, done = std::move(done)](Response answer) mutable {
         if (answer && answer->starts_with('\0')) return done(answer->substr(1));
         auto failure = answer ? CallFailure::no_response : answer.error();
@@ -297,7 +298,7 @@ void PeerCalls::relay(const NodeId& way, const NodeId& to, uint8_t service, std:
 }
 
 void PeerCalls::serve_relays() {
-  serve(kRelayService, [this](const NodeId& from, std::string_view body, Reply reply) {
+  serve(PeerService::relay, [this](const NodeId& from, std::string_view body, Reply reply) {
     object::ByteReader in(body);
     NodeId to{};
     std::ranges::copy(in.raw(to.size()), to.begin());
@@ -305,7 +306,7 @@ void PeerCalls::serve_relays() {
     if (!in.ok() || in.remaining() == 0) return;
     std::string question(from.begin(), from.end());
     question += body.substr(body.size() - in.remaining());
-    ask(to, to, kRelayedService, question, std::min(timeout_us, kRelayedUsMax),
+    ask(to, to, PeerService::relayed, question, std::min(timeout_us, kRelayedUsMax),
         [reply](const Response& answer) {
           std::string outcome(1, '\0');
           if (!answer) outcome[0] = static_cast<char>(1 + static_cast<uint8_t>(answer.error()));
@@ -313,14 +314,15 @@ void PeerCalls::serve_relays() {
           reply(outcome);
         });
   });
-  serve(kRelayedService, [this](const NodeId& from, std::string_view body, Reply reply) {
+  serve(PeerService::relayed, [this](const NodeId& from, std::string_view body, Reply reply) {
     NodeId asker{};
     if (body.size() <= asker.size()) return;
     std::ranges::copy(body.substr(0, asker.size()), asker.begin());
     body.remove_prefix(asker.size());
     const auto number = static_cast<uint8_t>(body.front());
     const Service& service = services_[number];
-    if (!service || number >= kRelayService || directory_.ways_around(asker).empty()) {
+    if (!service || PeerService{number} >= PeerService::relay ||
+        directory_.ways_around(asker).empty()) {
       send(from, unknown, reply.id_, {}, {});
       return;
     }

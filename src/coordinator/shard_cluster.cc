@@ -105,7 +105,7 @@ SettledSlots::Parts ShardCluster::settling(runtime::Loop& loop) {
   return {loop,
           [this](const NodeId& replica, auto what, std::span<const uint16_t> slots, auto done) {
             before_promises_();
-            calls_.call(replica, kPromiseService, SlotPromises::question(what, slots),
+            calls_.call(replica, cluster::PeerService::promise, SlotPromises::question(what, slots),
                         cluster::CallTimeout::while_healthy(kPromiseTimeoutUs),
                         [count = slots.size(), done = std::move(done)](auto answer) mutable {
                           if (!answer) return done(std::nullopt);
@@ -126,7 +126,7 @@ bool ShardCluster::recovers_transactions() {
 
 void ShardCluster::ask_for_leases(const NodeId& replica, const SlotPromises::LeaseRequest& question,
                                   SlotLeases::Refused done) {
-  calls_.call(replica, kLeaseService, promises_.encode(question),
+  calls_.call(replica, cluster::PeerService::coordinator_lease, promises_.encode(question),
               cluster::CallTimeout::while_healthy(SlotPromises::kLeaseUs),
               [this, done = std::move(done)](cluster::PeerCalls::Response answer) mutable {
                 done(answer ? promises_.refused_of(*answer) : std::nullopt);
@@ -134,16 +134,16 @@ void ShardCluster::ask_for_leases(const NodeId& replica, const SlotPromises::Lea
 }
 
 void ShardCluster::serve_promises() {
-  calls_.serve(kDoubtService,
+  calls_.serve(cluster::PeerService::doubt_promises,
                [this](const NodeId& from, std::string_view, cluster::PeerCalls::Reply reply) {
                  settled_.doubt(from);
                  reply({});
                });
-  calls_.serve(kPromiseService,
+  calls_.serve(cluster::PeerService::promise,
                [this](const NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply) {
                  if (const auto answer = promises_.serve(from, body)) reply(*answer);
                });
-  calls_.serve(kLeaseService,
+  calls_.serve(cluster::PeerService::coordinator_lease,
                [this](const NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply) {
                  if (const auto answer = promises_.lease(from, body)) reply(*answer);
                });
@@ -151,7 +151,8 @@ void ShardCluster::serve_promises() {
 
 // That it should not rely on what this node promised, and ask again.
 void ShardCluster::tell(const NodeId& node) {
-  calls_.call(node, kDoubtService, {}, kPromiseTimeoutUs, [](const auto&) {});
+  calls_.call(node, cluster::PeerService::doubt_promises, {}, kPromiseTimeoutUs,
+              [](const auto&) {});
 }
 
 void ShardCluster::accept(cluster::PeerLane lane, std::unique_ptr<runtime::Stream> stream) {

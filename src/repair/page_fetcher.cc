@@ -53,7 +53,7 @@ void PageFetcher::send_batch(const object::NodeId& id, Peer& peer) {
     bytes += requests.back().size();
   }
   parts_.bulk.call(
-      id, SlotSource::kBatchService, encode_batch(requests),
+      id, cluster::PeerService::pull_slot_batch, encode_batch(requests),
       cluster::CallTimeout::while_healthy(kPageTimeoutUs),
       [this, &peer, fetches = std::move(fetches)](PeerCalls::Response response) mutable {
         batch_answered(peer, std::move(fetches), response);
@@ -82,7 +82,7 @@ void PageFetcher::send_single(const object::NodeId& id, Peer& peer) {
   Fetch fetch = std::move(peer.waiting.back());
   peer.waiting.pop_back();
   fetch.request.wanted = Wanted::states;
-  parts_.bulk.call(id, SlotSource::kService, encode_fetch(fetch.request, parts_.actors),
+  parts_.bulk.call(id, cluster::PeerService::pull_slot, encode_fetch(fetch.request, parts_.actors),
                    cluster::CallTimeout::while_healthy(kPageTimeoutUs),
                    [&peer, done = std::move(fetch.done)](PeerCalls::Response response) mutable {
                      --peer.in_flight;

@@ -16,7 +16,7 @@ constexpr std::string_view kPulled = "\1";
 
 RangePuller::RangePuller(const RepairParts& parts, bool enabled) : parts_(parts) {
   if (!enabled) return;
-  parts.calls.serve(kRangeService,
+  parts.calls.serve(cluster::PeerService::ranges,
                     [this](const object::NodeId& from, std::string_view body,
                            cluster::PeerCalls::Reply reply) { serve(from, body, reply); });
 }
@@ -32,7 +32,7 @@ void RangePuller::pull(const KeyName& key, const object::NodeId& from, Done done
 
 void RangePuller::push(const KeyName& key, const object::NodeId& to,
                        std::move_only_function<void(bool)> done) {
-  parts_.calls.call(to, kRangeService, encode_range_request({key}),
+  parts_.calls.call(to, cluster::PeerService::ranges, encode_range_request({key}),
                     cluster::CallTimeout::while_healthy(kPushTimeoutUs),
                     [done = std::move(done)](cluster::PeerCalls::Response response) mutable {
                       done(response && *response == kPulled);

@@ -63,18 +63,20 @@ class RangeBatch {
 RangeSource::RangeSource(const RepairParts& parts, Settings settings)
     : parts_(parts), settings_(settings), incarnation_(parts.random.next()) {
   if (!settings.enabled) return;
-  parts.bulk.serve(kRangeService, [this](const object::NodeId&, std::string_view body,
-                                         cluster::PeerCalls::Reply reply) { serve(body, reply); });
+  parts.bulk.serve(cluster::PeerService::ranges,
+                   [this](const object::NodeId&, std::string_view body,
+                          cluster::PeerCalls::Reply reply) { serve(body, reply); });
 }
 
 void RangeSource::on_connected(const object::NodeId& node) {
-  parts_.calls.call(node, kRangeService, {}, kProbeTimeoutUs, [this, node](const auto& response) {
-    if (response) {
-      older_.erase(node);
-    } else if (response.error() == cluster::CallFailure::unknown_service) {
-      older_.insert(node);
-    }
-  });
+  parts_.calls.call(node, cluster::PeerService::ranges, {}, kProbeTimeoutUs,
+                    [this, node](const auto& response) {
+                      if (response) {
+                        older_.erase(node);
+                      } else if (response.error() == cluster::CallFailure::unknown_service) {
+                        older_.insert(node);
+                      }
+                    });
 }
 
 storage::ShardStore::Ranges RangeSource::ranges_for(const object::NodeId& node) const {

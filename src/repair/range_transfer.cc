@@ -97,7 +97,7 @@ void RangeTransfer::send_next() {
 }
 
 void RangeTransfer::send() {
-  parts_.bulk.call(from_, kRangeService, encode_range_request(request_),
+  parts_.bulk.call(from_, cluster::PeerService::ranges, encode_range_request(request_),
                    cluster::CallTimeout::while_healthy(kRangeTimeoutUs),
                    [self = shared_from_this()](auto answer) { self->received(answer); });
 }

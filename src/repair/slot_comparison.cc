@@ -94,7 +94,7 @@ SlotComparison::SlotComparison(const RepairParts& parts, SlotPuller& puller)
       puller_(puller),
       next_slot_(parts.store.shape().shard),
       timer_(parts_.loop.start_timer(kRestMinUs, 0, [this] { compare_next(); })) {
-  parts_.calls.serve(kService,
+  parts_.calls.serve(cluster::PeerService::compare_slot,
                      [this](const object::NodeId& from, std::string_view body,
                             cluster::PeerCalls::Reply reply) { serve(from, body, reply); });
 }
@@ -159,7 +159,7 @@ void SlotComparison::look(const SlotRef& slot) {
       add_up(slot->number, slot->clock, std::move(summed));
       continue;
     }
-    parts_.calls.call(slot->replicas[i], kService, question,
+    parts_.calls.call(slot->replicas[i], cluster::PeerService::compare_slot, question,
                       cluster::CallTimeout::while_healthy(kResponseTimeoutUs),
                       [summed = std::move(summed)](const cluster::PeerCalls::Response& answer) {
                         object::ByteReader in(answer ? *answer : std::string_view());
@@ -196,7 +196,8 @@ void SlotComparison::bring_together(const SlotRef& slot, size_t next) {
   const auto go_on = [this, slot, next](const auto&) { bring_together(slot, next + 1); };
   if (replica == view_->self_id()) return go_on(0);
   if (next < replicas) return puller_.pull_all(slot->number, replica, go_on);
-  parts_.calls.call(replica, kService, slot->question(Message::pull, parts_.actors),
+  parts_.calls.call(replica, cluster::PeerService::compare_slot,
+                    slot->question(Message::pull, parts_.actors),
                     cluster::CallTimeout::while_healthy(kResponseTimeoutUs), go_on);
 }
 

@@ -131,7 +131,7 @@ void SlotPuller::compare(const NodeId& id, Peer& with) {
     clocks.push_back({pull->slot, parts_.store.clocks().clock(pull->slot)});
   }
   with.asked = true;
-  parts_.calls.call(id, SlotSource::kService, encode_compare(clocks, parts_.actors),
+  parts_.calls.call(id, cluster::PeerService::pull_slot, encode_compare(clocks, parts_.actors),
                     kAnswerTimeoutUs,
                     [this, id, pulls = std::move(pulls)](PeerCalls::Response answer) {
                       compared(id, pulls, answer);

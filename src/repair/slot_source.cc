@@ -34,13 +34,14 @@ SlotSource::SlotSource(const RepairParts& parts, const RecentDots& recent,
       walk_(parts.random.next() | 1),
       page_weight_(settings.page_bytes) {
   // Who sends nonsense gets no answer; its deadline tells it.
-  parts.calls.serve(kService, [this](const object::NodeId&, std::string_view body,
-                                     cluster::PeerCalls::Reply reply) { compare(body, reply); });
-  parts.bulk.serve(kService,
+  parts.calls.serve(cluster::PeerService::pull_slot,
+                    [this](const object::NodeId&, std::string_view body,
+                           cluster::PeerCalls::Reply reply) { compare(body, reply); });
+  parts.bulk.serve(cluster::PeerService::pull_slot,
                    [this](const object::NodeId& from, std::string_view body,
                           cluster::PeerCalls::Reply reply) { fetch(from, body, false, reply); });
   if (!settings.serves_batches) return;
-  parts.bulk.serve(kBatchService,
+  parts.bulk.serve(cluster::PeerService::pull_slot_batch,
                    [this](const object::NodeId& from, std::string_view body,
                           cluster::PeerCalls::Reply reply) { fetch(from, body, true, reply); });
 }

@@ -17,7 +17,7 @@ using object::NodeId;
 using sim::kSecond;
 using testing::ElementsAre;
 
-constexpr uint8_t kEcho = 3, kSilent = 4, kLater = 5, kNobody = 99;
+constexpr PeerService kEcho{3}, kSilent{4}, kLater{5}, kNobody{99};
 
 // A node that serves an echo, one that never answers, and one that answers when told to.
 struct CallingHost final : PeerDirectory {
@@ -60,7 +60,8 @@ struct CallingHost final : PeerDirectory {
   void on_silent(const NodeId& of) override { silences += of == id_of(2) ? 1 : 0; }
   std::vector<NodeId> ways_around(const NodeId&) override { return ways; }
 
-  void ask(unsigned to, uint8_t service, const std::string& body, CallTimeout patience = kSecond) {
+  void ask(unsigned to, PeerService service, const std::string& body,
+           CallTimeout patience = kSecond) {
     loop->post([=, this] {
       calls->call(id_of(to), service, body, patience, [this, body](PeerCalls::Response answer) {
         static const std::map<CallFailure, std::string> kNames = {

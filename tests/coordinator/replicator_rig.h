@@ -139,7 +139,7 @@ class ReplicatorRig : public testing::Test {
     other_calls_ = std::make_unique<PeerCalls>(
         PeerCalls::Parts{*other_loop_, *other_connector_, *other_random_, other_directory_},
         links_of(kOther));
-    other_calls_->serve(Replicator::kService,
+    other_calls_->serve(cluster::PeerService::replicate,
                         [this](const NodeId&, std::string_view body, PeerCalls::Reply reply) {
                           received_.emplace_back(body);
                           if (!verdict_) return;

@@ -43,7 +43,7 @@ class ReplicatorTest : public ReplicatorRig {
     writer.finish(message);
     told_.reset();
     other_loop_->post([this, message] {
-      other_calls_->call(id_of(1), Replicator::kService, message, kSecond,
+      other_calls_->call(id_of(1), cluster::PeerService::replicate, message, kSecond,
                          [this](PeerCalls::Response answer) {
                            if (answer && answer->size() == 1) {
                              told_ = static_cast<Verdict>(answer->front());
@@ -191,7 +191,7 @@ TEST_F(ReplicatorTest, ATurnNeedsWhatItsChangesNeed) {
 TEST_F(ReplicatorTest, WhoFellBehindAcknowledgesOnlyWhatItWasSent) {
   answer_with(std::nullopt);
   auto progress = CatchUp::Response::working;
-  other_calls_->serve(CatchUp::kService,
+  other_calls_->serve(cluster::PeerService::catch_up,
                       [&progress](const NodeId&, std::string_view, PeerCalls::Reply reply) {
                         const char byte = static_cast<char>(progress);
                         reply({&byte, 1});
@@ -407,7 +407,7 @@ TEST_F(ReplicatorTest, RefusesGarbageFromOthers) {
        {std::string(), std::string("\x07\xff\xff\xff\xff"), std::string(100, '\x01'),
         head_of(1, {16384}), head_of(0, {})}) {
     other_loop_->post([this, garbage, &verdicts] {
-      other_calls_->call(id_of(1), Replicator::kService, garbage, kSecond,
+      other_calls_->call(id_of(1), cluster::PeerService::replicate, garbage, kSecond,
                          [&verdicts](PeerCalls::Response answer) {
                            verdicts.push_back(answer && answer->size() == 1 ? answer->front() : -1);
                          });

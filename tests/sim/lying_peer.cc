@@ -95,10 +95,11 @@ std::unique_ptr<cluster::PeerCalls> LyingPeer::make_calls(cluster::PeerLane lane
   auto calls = std::make_unique<cluster::PeerCalls>(
       cluster::PeerCalls::Parts{*loop_, *connector_, *random_, *this}, links(lane));
   for (uint8_t service = 1; service < kServices; ++service) {  // PeerCalls serves 0 itself
-    calls->serve(service, [this, service](const object::NodeId&, std::string_view,
-                                          cluster::PeerCalls::Reply reply) {
-      if (answers_[service]) reply(*answers_[service]);
-    });
+    calls->serve(
+        cluster::PeerService{service},
+        [this, service](const object::NodeId&, std::string_view, cluster::PeerCalls::Reply reply) {
+          if (answers_[service]) reply(*answers_[service]);
+        });
   }
   return calls;
 }
@@ -119,7 +120,8 @@ runtime::Status LyingPeer::judge(const cluster::PeerHello& /*peer*/) { return {}
 void LyingPeer::ask(uint8_t service, std::string_view body) {
   loop_->post([this, service, body = std::string(body)] {
     for (cluster::PeerCalls* const calls : {calls_.get(), bulk_.get()}) {
-      calls->call(node_.identity().node, service, body, kPatienceUs, [](const auto&) {});
+      calls->call(node_.identity().node, cluster::PeerService{service}, body, kPatienceUs,
+                  [](const auto&) {});
     }
   });
 }

@@ -128,7 +128,7 @@ TEST_P(SharedRuns, AMalformedMessageRunsNothingAndHarmsNoOther) {
   const cluster::ClusterView& view = *shard(0).cluster->view();
   sender.loop->post([&, to = view.member(view.self()).id] {
     for (size_t i = 0; i < messages.size(); ++i) {
-      sender.cluster->calls().call(to, redis::kRequestService, messages[i], kSecond,
+      sender.cluster->calls().call(to, cluster::PeerService::forward_commands, messages[i], kSecond,
                                    [&responses, i](cluster::PeerCalls::Response answer) {
                                      if (answer) responses[i] = answer->substr(1);
                                    });

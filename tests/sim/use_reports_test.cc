@@ -209,7 +209,7 @@ TEST(UseReportsOfAPeer, AreIgnoredIfMalformed) {
   out.varint(1);
   for (const std::string& request :
        {unknown_database, std::string("\0\x7fkey", 5), std::string()}) {
-    peer.ask(coordinator::UseReports::kService, request);
+    peer.ask(static_cast<uint8_t>(cluster::PeerService::use_report), request);
     peer.run_for(100'000);
     EXPECT_EQ(peer.run({"PING"}), "+PONG\r\n");
   }

@@ -27,6 +27,7 @@
 
 #include "quorate/cluster/node_id.h"
 #include "quorate/cluster/peer_links.h"
+#include "quorate/cluster/peer_service.h"
 
 namespace quorate::cluster {
 
@@ -119,10 +120,10 @@ class PeerCalls final : private PeerLinksOwner {
 
   PeerLinks& links() { return links_; }
   // Before the first question can arrive. REQUIRES: it is not served yet.
-  void serve(uint8_t service, Service handler);
+  void serve(PeerService service, Service handler);
   // `done` may be called before this returns, with not_sent.
-  void call(const object::NodeId& to, uint8_t service, std::string_view body, CallTimeout patience,
-            Done done);
+  void call(const object::NodeId& to, PeerService service, std::string_view body,
+            CallTimeout patience, Done done);
   // The node has stopped being healthy: questions that wait for it only while it is have
   // no_response.
   void give_up_on(const object::NodeId& node);
@@ -138,10 +139,6 @@ class PeerCalls final : private PeerLinksOwner {
 
  private:
   enum Type : uint8_t { question = 1, answered = 2, unknown = 3 };
-  static constexpr uint8_t kDrainService = 0;
-  // A question for another node, there in the name of the asking one, and to see whether it is
-  // answered.
-  static constexpr uint8_t kRelayService = 253, kRelayedService = 254, kNoService = 255;
   struct Open {
     object::NodeId to{};
     object::NodeId about{};  // the same, or the node that is asked through it
@@ -161,10 +158,10 @@ class PeerCalls final : private PeerLinksOwner {
   void on_down(const object::NodeId& node, const std::string& reason) override;
   void on_unheard(const object::NodeId& node) override;
 
-  void ask(const object::NodeId& to, const object::NodeId& about, uint8_t service,
+  void ask(const object::NodeId& to, const object::NodeId& about, PeerService service,
            std::string_view body, CallTimeout patience, Done done);
   std::optional<object::NodeId> way_around(const object::NodeId& node);
-  void relay(const object::NodeId& way, const object::NodeId& to, uint8_t service,
+  void relay(const object::NodeId& way, const object::NodeId& to, PeerService service,
              std::string_view body, CallTimeout patience, Done done);
   void serve_relays();
   void look_for_detour(const object::NodeId& node);

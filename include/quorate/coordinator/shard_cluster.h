@@ -143,12 +143,6 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   ClusterStats stats() const;
 
  private:
-  // The service of PeerCalls by which a node says that it has changed its mind about the health of
-  // the one it asks; the question is empty, and so is the answer.
-  static constexpr uint8_t kDoubtService = 10;
-  static constexpr uint8_t kPromiseService = 11;
-  static constexpr uint8_t kLeaseService = 18;
-
   // What the links of bulk go by. That they are silent or end says nothing of a node.
   class BulkDirectory final : public cluster::PeerDirectory {
    public:

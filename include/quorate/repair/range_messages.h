@@ -18,9 +18,6 @@
 
 namespace quorate::repair {
 
-// On the bulk lane it serves ranges. On the data lane it takes a request without ranges, to pull
-// the key from the requester, and an empty one, to show that this release knows ranges.
-inline constexpr uint8_t kRangeService = 35;
 inline constexpr size_t kRequestedRangesMax = 128;
 
 struct RangeRequest {

@@ -30,7 +30,7 @@ class RangePuller final : private storage::MergeListener {
   // Receives what the source had seen of the key.
   using Done = std::move_only_function<void(runtime::Result<object::CausalContext>)>;
 
-  // If `enabled`, it serves kRangeService on the data lane. REQUIRES: the parts outlive it.
+  // If `enabled`, it serves PeerService::ranges on the data lane. REQUIRES: the parts outlive it.
   RangePuller(const RepairParts& parts, bool enabled);
   ~RangePuller() override;
   RangePuller(const RangePuller&) = delete;

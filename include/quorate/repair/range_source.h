@@ -27,7 +27,7 @@ class RangeSource {
     uint64_t bytes = 0;  // of the requests and their responses
   };
 
-  // Serves kRangeService on the bulk lane from now on. REQUIRES: the parts outlive it.
+  // Serves PeerService::ranges on the bulk lane from now on. REQUIRES: the parts outlive it.
   RangeSource(const RepairParts& parts, Settings settings);
   RangeSource(const RangeSource&) = delete;
   RangeSource& operator=(const RangeSource&) = delete;

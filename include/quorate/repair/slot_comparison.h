@@ -22,8 +22,6 @@ namespace quorate::repair {
 
 class SlotComparison {
  public:
-  static constexpr uint8_t kService = 19;
-
   // What became of slots.
   struct Report {
     uint64_t slots = 0, keys = 0;  // compared; keys as the coordinator has them
@@ -34,7 +32,7 @@ class SlotComparison {
   };
   using Done = std::move_only_function<void(const Report&)>;
 
-  // Serves kService from now on. REQUIRES: the parts outlive it.
+  // Serves PeerService::compare_slot from now on. REQUIRES: the parts outlive it.
   SlotComparison(const RepairParts& parts, SlotPuller& puller);
   SlotComparison(const SlotComparison&) = delete;
   SlotComparison& operator=(const SlotComparison&) = delete;

@@ -34,12 +34,6 @@ bool has_all(const storage::ShardStore& store, const SlotClock& of,
 
 class SlotSource {
  public:
-  // The service of PeerCalls that it answers: to compare on the lane of data, to fetch on that of
-  // bulk.
-  static constexpr uint8_t kService = 4;
-  // Batches of fetch requests, on the bulk lane. Releases up to 0.3.0 do not serve it.
-  static constexpr uint8_t kBatchService = 34;
-
   struct Settings {
     size_t page_bytes = 256u << 10;
     size_t page_keys = 1024;

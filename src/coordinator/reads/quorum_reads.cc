@@ -61,10 +61,9 @@ struct QuorumReads::Check {
 
 QuorumReads::QuorumReads(Parts parts, QuorumReadSettings settings)
     : parts_(parts), settings_(settings) {
-  parts_.calls.serve(
-      kService, [this](const NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply) {
-        serve(from, body, reply);
-      });
+  parts_.calls.serve(cluster::PeerService::quorum_read,
+                     [this](const NodeId& from, std::string_view body,
+                            cluster::PeerCalls::Reply reply) { serve(from, body, reply); });
 }
 
 void QuorumReads::set_view(std::shared_ptr<const ClusterView> view) {
@@ -194,7 +193,8 @@ void QuorumReads::send(const BatchRef& batch) {
   const uint64_t patience_us =
       is_healthy(*view_, batch->to) ? settings_.response_timeout_us : kUnwellTimeoutUs;
   parts_.calls.call(
-      batch->to, kService, body, cluster::CallTimeout::while_healthy(patience_us),
+      batch->to, cluster::PeerService::quorum_read, body,
+      cluster::CallTimeout::while_healthy(patience_us),
       [this, batch](cluster::PeerCalls::Response answer) { answered(*batch, answer); });
   if (batch->checks.empty()) return;
   under_way_.push_back(batch);

@@ -24,7 +24,7 @@ constexpr uint64_t kRevokeAgainUs = 20'000;
 // Terms start at a random number, so that those of an earlier incarnation never match.
 ReadGrants::ReadGrants(const ReadLeaseParts& parts)
     : parts_(parts), last_term_(parts.random.next() >> 1) {
-  parts_.calls.serve(kReadLeaseService,
+  parts_.calls.serve(cluster::PeerService::read_lease,
                      [this](const NodeId& from, std::string_view body,
                             cluster::PeerCalls::Reply reply) { serve(from, body, reply); });
 }
@@ -54,7 +54,7 @@ void ReadGrants::set_enabled(bool enabled) {
 // A quorum read on an older release may return a value that has not committed.
 void ReadGrants::on_connected(const NodeId& node) {
   parts_.calls.call(
-      node, kLeaseNoticeService, encode(LeaseNotice{}), kReadLeaseUs * 100,
+      node, cluster::PeerService::read_lease_notice, encode(LeaseNotice{}), kReadLeaseUs * 100,
       [this, node](cluster::PeerCalls::Response answer) { note_release(node, answer); });
 }
 
@@ -191,8 +191,8 @@ void ReadGrants::send_revocation(const NodeId& node, uint64_t term) {
       send_revocation(node, term);
     });
   };
-  parts_.calls.call(node, kLeaseNoticeService, encode(LeaseNotice{LeaseNotice::Kind::revoke}),
-                    kReadLeaseUs, std::move(done));
+  parts_.calls.call(node, cluster::PeerService::read_lease_notice,
+                    encode(LeaseNotice{LeaseNotice::Kind::revoke}), kReadLeaseUs, std::move(done));
 }
 
 // ---- commits
@@ -209,7 +209,7 @@ uint64_t ReadGrants::announce(std::span<const object::Key> keys, runtime::Task d
     if (notice.keys.empty() || runtime::mutant(Mutant::transaction_unannounced)) continue;
     holder.announcements.insert(number);
     parts_.calls.call(
-        node, kLeaseNoticeService, encode(notice), kReadLeaseUs,
+        node, cluster::PeerService::read_lease_notice, encode(notice), kReadLeaseUs,
         [this, node, number, term = holder.term](cluster::PeerCalls::Response answer) {
           Holder* const asked = find(node, term);
           if (asked == nullptr) return;
@@ -248,7 +248,7 @@ void ReadGrants::tell_commit() {
   for (auto& [node, holder] : holders_) {
     if (holder.revoked || holder.told >= sequence) continue;
     holder.told = sequence;
-    parts_.calls.call(node, kLeaseNoticeService,
+    parts_.calls.call(node, cluster::PeerService::read_lease_notice,
                       encode(LeaseNotice{LeaseNotice::Kind::commit, holder.term, sequence}),
                       kReadLeaseUs, [](const auto&) {});
   }

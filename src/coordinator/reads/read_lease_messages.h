@@ -20,8 +20,6 @@
 
 namespace quorate::coordinator {
 
-inline constexpr uint8_t kReadLeaseService = 30, kLeaseNoticeService = 31;
-
 // Asks for a lease, or renews it.
 struct LeaseRequest {
   uint64_t ring_digest = 0;

@@ -56,7 +56,7 @@ struct ReadLeases::Lease {
 };
 
 ReadLeases::ReadLeases(const ReadLeaseParts& parts) : parts_(parts) {
-  parts_.calls.serve(kLeaseNoticeService,
+  parts_.calls.serve(cluster::PeerService::read_lease_notice,
                      [this](const object::NodeId& from, std::string_view body,
                             cluster::PeerCalls::Reply reply) { serve(from, body, reply); });
 }
@@ -165,7 +165,7 @@ void ReadLeases::request(Lease& lease) {
   const uint64_t now = parts_.loop.clock().monotonic_us();
   lease.next_request_us = now + kReadLeaseRenewalUs;
   lease.asking = true;
-  parts_.calls.call(lease.grantor, kReadLeaseService, encode(request), kReadLeaseUs,
+  parts_.calls.call(lease.grantor, cluster::PeerService::read_lease, encode(request), kReadLeaseUs,
                     [this, &lease, now, drops = lease.drops](cluster::PeerCalls::Response answer) {
                       lease.asking = false;
                       auto response = answer ? decode_lease_response(*answer) : std::nullopt;
@@ -195,8 +195,8 @@ void ReadLeases::release(Lease& lease) {
   const bool valid = parts_.loop.clock().monotonic_us() < lease.until_us;
   lease.drop();
   if (!valid) return;
-  parts_.calls.call(lease.grantor, kReadLeaseService, encode(LeaseRequest{0, term, {}, {}}),
-                    kReadLeaseUs, [](const auto&) {});
+  parts_.calls.call(lease.grantor, cluster::PeerService::read_lease,
+                    encode(LeaseRequest{0, term, {}, {}}), kReadLeaseUs, [](const auto&) {});
 }
 
 // ---- following the coordinator

@@ -22,11 +22,12 @@ constexpr uint64_t kUseTimeoutUs = 1'000'000;
 UseReports::UseReports(runtime::Loop& loop, runtime::Random& random, cluster::PeerCalls& calls,
                        storage::ShardStore& store)
     : loop_(loop), random_(random), calls_(calls), store_(store), settings_(store.settings()) {
-  calls_.serve(kService, [this](const object::NodeId&, std::string_view request,
-                                cluster::PeerCalls::Reply reply) {
-    receive(request);
-    reply({});
-  });
+  calls_.serve(
+      cluster::PeerService::use_report,
+      [this](const object::NodeId&, std::string_view request, cluster::PeerCalls::Reply reply) {
+        receive(request);
+        reply({});
+      });
 }
 
 UseReports::~UseReports() { store_.set_use_observer(nullptr); }
@@ -75,7 +76,8 @@ void UseReports::send_batch() {
   using Place = cluster::ClusterView::Place;
   std::vector<std::string> requests(view_->members().size());
   const auto send = [&](size_t place) {
-    calls_.call(view_->members()[place].id, kService, std::exchange(requests[place], {}),
+    calls_.call(view_->members()[place].id, cluster::PeerService::use_report,
+                std::exchange(requests[place], {}),
                 cluster::CallTimeout::while_healthy(kUseTimeoutUs), [](const auto&) {});
   };
   // Without eviction only the coordinator needs them, for OBJECT IDLETIME.

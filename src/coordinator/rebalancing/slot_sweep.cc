@@ -179,7 +179,7 @@ void SlotSweep::ask(Series& series) {
   for (const ClusterView::Node& node : view_->members()) {
     const ClusterView::Place place = view_->find(node.id);
     if (place == view_->self()) continue;
-    calls_.call(node.id, repair::SlotSource::kService, question, kTimeoutUs,
+    calls_.call(node.id, cluster::PeerService::pull_slot, question, kTimeoutUs,
                 [this, round, place](const PeerCalls::Response& answer) {
                   answered(round, place, answer);
                 });

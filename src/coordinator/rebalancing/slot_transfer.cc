@@ -14,8 +14,10 @@ using object::NodeId;
 
 SlotTransfer::SlotTransfer(Parts parts, unsigned shard, unsigned shards)
     : parts_(std::move(parts)), shard_(shard), shards_(shards) {
-  parts_.calls.serve(kService, [this](const NodeId&, std::string_view body,
-                                      cluster::PeerCalls::Reply reply) { serve(body, reply); });
+  parts_.calls.serve(cluster::PeerService::confirm_stage,
+                     [this](const NodeId&, std::string_view body, cluster::PeerCalls::Reply reply) {
+                       serve(body, reply);
+                     });
 }
 
 void SlotTransfer::serve(std::string_view body, cluster::PeerCalls::Reply reply) {
@@ -84,7 +86,7 @@ void SlotTransfer::confirm() {
   for (const NodeId& member : std::vector(unconfirmed_)) {
     if (std::ranges::find(asked_, member) != asked_.end()) continue;
     asked_.push_back(member);
-    parts_.calls.call(member, kService, question, kRetryUs * 10,
+    parts_.calls.call(member, cluster::PeerService::confirm_stage, question, kRetryUs * 10,
                       [this, member, attempt = attempt_](cluster::PeerCalls::Response answer) {
                         if (!is_current(attempt)) return;
                         confirmed(member, answer && *answer == std::string_view("\1", 1));

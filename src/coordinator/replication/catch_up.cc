@@ -24,10 +24,9 @@ bool joins(const ClusterView& view) {
 
 CatchUp::CatchUp(Parts parts, unsigned shard, unsigned shards)
     : loop_(parts.loop), puller_(parts.puller), shard_(shard), shards_(shards) {
-  parts.calls.serve(
-      kService, [this](const NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply) {
-        serve(from, body, reply);
-      });
+  parts.calls.serve(cluster::PeerService::catch_up,
+                    [this](const NodeId& from, std::string_view body,
+                           cluster::PeerCalls::Reply reply) { serve(from, body, reply); });
 }
 
 // ---- a life begins

@@ -15,15 +15,16 @@ constexpr uint64_t kResponseTimeoutUs = 2'000'000;  // beside what the question 
 
 CopyWaits::CopyWaits(runtime::Loop& loop, cluster::PeerCalls& calls, Replicator& replicator)
     : loop_(loop), calls_(calls), replicator_(replicator) {
-  calls_.serve(kService, [this](const object::NodeId&, std::string_view body,
-                                cluster::PeerCalls::Reply reply) {
-    const auto question = decode(body);
-    if (!question) return;
-    count(*question, [reply](unsigned copies) {
-      const char byte = static_cast<char>(copies);
-      reply({&byte, 1});
-    });
-  });
+  calls_.serve(
+      cluster::PeerService::count_copies,
+      [this](const object::NodeId&, std::string_view body, cluster::PeerCalls::Reply reply) {
+        const auto question = decode(body);
+        if (!question) return;
+        count(*question, [reply](unsigned copies) {
+          const char byte = static_cast<char>(copies);
+          reply({&byte, 1});
+        });
+      });
   replicator_.on_acknowledged([this](uint64_t first, uint64_t end) { heard(first, end); });
 }
 
@@ -98,7 +99,7 @@ void CopyWaits::count(const Question& question, Counted done) {
 }
 
 void CopyWaits::ask(const object::NodeId& node, const Question& question, Responded done) {
-  calls_.call(node, kService, encode(question),
+  calls_.call(node, cluster::PeerService::count_copies, encode(question),
               cluster::CallTimeout::while_healthy(question.timeout_us + kResponseTimeoutUs),
               [done = std::move(done)](cluster::PeerCalls::Response answer) mutable {
                 if (!answer || answer->size() != 1) return done({});

@@ -44,10 +44,9 @@ Replicator::Replicator(Parts parts, ReplicatorSettings settings)
                                                  leases_->applied(change, hash, from, is_new);
                                              })),
       memory_(std::make_unique<MessageMemory>()) {
-  parts_.calls.serve(
-      kService, [this](const NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply) {
-        serve(from, body, reply);
-      });
+  parts_.calls.serve(cluster::PeerService::replicate,
+                     [this](const NodeId& from, std::string_view body,
+                            cluster::PeerCalls::Reply reply) { serve(from, body, reply); });
 }
 
 Replicator::~Replicator() = default;
@@ -206,7 +205,8 @@ std::string Replicator::begin_message(Peer& peer, uint64_t turn, uint64_t promis
 
 void Replicator::ask(PeerIndex index, Sent& sent) {
   sent.asked = true;
-  parts_.calls.call(peers_[index]->id, kService, sent.body, settings_.response_timeout_us,
+  parts_.calls.call(peers_[index]->id, cluster::PeerService::replicate, sent.body,
+                    settings_.response_timeout_us,
                     [this, index, turn = sent.turn](cluster::PeerCalls::Response answer) {
                       answered(index, turn, answer);
                     });
@@ -453,7 +453,7 @@ void Replicator::catch_up_later(PeerIndex index) {
 void Replicator::bring_up(PeerIndex index) {
   const Peer& peer = *peers_[index];
   const std::string question = peer.silent ? CatchUp::probe() : CatchUp::question(peer.round);
-  parts_.calls.call(peer.id, CatchUp::kService, question, settings_.catch_up_us,
+  parts_.calls.call(peer.id, cluster::PeerService::catch_up, question, settings_.catch_up_us,
                     [this, index, round = peer.round](cluster::PeerCalls::Response answer) {
                       told(index, round, answer);
                     });
@@ -564,7 +564,7 @@ void Replicator::push(const NodeId& to, std::string_view batch,
   std::string body;
   encode_head({}, body);
   body.append(batch);
-  parts_.calls.call(to, kService, body, settings_.write_timeout_us,
+  parts_.calls.call(to, cluster::PeerService::replicate, body, settings_.write_timeout_us,
                     [done = std::move(done)](cluster::PeerCalls::Response answer) mutable {
                       done(answer && answer->size() == 1 &&
                            static_cast<Verdict>(answer->front()) == Verdict::applied);

@@ -12,7 +12,6 @@
 namespace quorate::redis {
 namespace {
 
-constexpr uint8_t kKeyWaitService = 14;
 constexpr uint64_t kResponseTimeoutUs = 1'000'000;
 constexpr uint64_t kWaitUs = 5'000'000;
 constexpr uint64_t kAskAgainAfterFailureUs = 100'000;
@@ -55,16 +54,17 @@ struct PeerKeyWaits::Question {
 
 PeerKeyWaits::PeerKeyWaits(ShardEngine& engine, cluster::PeerCalls& calls)
     : engine_(engine), calls_(calls), next_id_(engine.random().next() >> 1) {
-  calls.serve(kKeyWaitService, [this](const object::NodeId& from, std::string_view bytes,
-                                      cluster::PeerCalls::Reply reply) {
-    const auto question = Question::decode(bytes, engine_);
-    if (!question || !engine_.store().shape().owns(question->key.slot)) return;
-    reply(serve(from, *question) ? "\x01" : std::string_view("\x00", 1));
-  });
+  calls.serve(
+      cluster::PeerService::key_wait,
+      [this](const object::NodeId& from, std::string_view bytes, cluster::PeerCalls::Reply reply) {
+        const auto question = Question::decode(bytes, engine_);
+        if (!question || !engine_.store().shape().owns(question->key.slot)) return;
+        reply(serve(from, *question) ? "\x01" : std::string_view("\x00", 1));
+      });
 }
 
 void PeerKeyWaits::ask(const object::NodeId& node, const Question& question, Done taken_in) {
-  calls_.call(node, kKeyWaitService, question.encode(),
+  calls_.call(node, cluster::PeerService::key_wait, question.encode(),
               cluster::CallTimeout::while_healthy(kResponseTimeoutUs),
               [taken_in = std::move(taken_in)](cluster::PeerCalls::Response answer) mutable {
                 taken_in(answer && *answer == "\x01");

@@ -12,7 +12,6 @@
 namespace quorate::redis {
 namespace {
 
-constexpr uint8_t kTrackingService = 16;
 constexpr uint64_t kRenewalUs = 1'000'000;
 constexpr uint64_t kForgottenUs = 5'000'000;  // a node that has not asked again for so long
 constexpr uint64_t kFeedAnswerUs = 1'000'000;
@@ -128,18 +127,19 @@ void TrackingFeed::tell_shards(const Shared& keys) {
 // ---- other nodes
 
 void TrackingFeed::serve(cluster::PeerCalls& calls) {
-  calls.serve(kTrackingService, [this](const object::NodeId& from, std::string_view question,
-                                       cluster::PeerCalls::Reply reply) {
-    std::string answer;
-    if (question.empty()) {
-      object::ByteWriter(answer).fixed64(number_for(from));
-    } else {
-      auto keys = decode(question);
-      if (!keys) return;
-      tell_shards(std::make_shared<ChangedKeys>(std::move(*keys)));
-    }
-    reply(answer);
-  });
+  calls.serve(cluster::PeerService::tracking,
+              [this](const object::NodeId& from, std::string_view question,
+                     cluster::PeerCalls::Reply reply) {
+                std::string answer;
+                if (question.empty()) {
+                  object::ByteWriter(answer).fixed64(number_for(from));
+                } else {
+                  auto keys = decode(question);
+                  if (!keys) return;
+                  tell_shards(std::make_shared<ChangedKeys>(std::move(*keys)));
+                }
+                reply(answer);
+              });
 }
 
 uint64_t TrackingFeed::number_for(const object::NodeId& id) {
@@ -161,7 +161,8 @@ void TrackingFeed::tell_nodes(const ChangedKeys& keys) {
 
 void TrackingFeed::tell_node(const object::NodeId& id, uint64_t number, std::string_view message) {
   engine_.shard_cluster()->calls().call(
-      id, kTrackingService, message, cluster::CallTimeout::while_healthy(kFeedAnswerUs),
+      id, cluster::PeerService::tracking, message,
+      cluster::CallTimeout::while_healthy(kFeedAnswerUs),
       [this, id, number](const cluster::PeerCalls::Response& answer) {
         const auto at = nodes_.find(id);
         if (!answer && at != nodes_.end() && at->second.number == number) nodes_.erase(at);
@@ -177,7 +178,7 @@ void TrackingFeed::ask_nodes(bool anew, Done done) {
   for (const auto& node : view->members()) {
     if (node.id == view->self_id()) continue;
     ++round->missing;
-    cluster.calls().call(node.id, kTrackingService, {},
+    cluster.calls().call(node.id, cluster::PeerService::tracking, {},
                          cluster::CallTimeout::while_healthy(kFeedAnswerUs),
                          [this, round, id = node.id, anew](cluster::PeerCalls::Response answer) {
                            object::ByteReader in(answer ? *answer : std::string_view());

@@ -11,8 +11,6 @@
 namespace quorate::redis {
 namespace {
 
-constexpr uint8_t kNodeService = 15;
-
 // Ends with the last of the questions that keep it.
 struct Gathering {
   std::move_only_function<void(const NodeReplies&)> done;
@@ -35,7 +33,7 @@ void ask_other_nodes(ShardEngine& engine, const Request& request,
   coordinator::ShardCluster& cluster = *engine.shard_cluster();
   for (const auto& node : cluster.view()->members()) {
     if (node.id == cluster.view()->self_id()) continue;
-    cluster.calls().call(node.id, kNodeService, question,
+    cluster.calls().call(node.id, cluster::PeerService::node_command, question,
                          cluster::CallTimeout::while_healthy(timeout_us),
                          [gathering](cluster::PeerCalls::Response answer) {
                            if (answer) gathering->replies.emplace_back(*answer);
@@ -68,16 +66,17 @@ void change_texts(CommandContext& context, cluster::TextKind kind, TextChange ch
 }
 
 void serve_node_requests(ShardEngine& engine, cluster::PeerCalls& calls) {
-  calls.serve(kNodeService, [&engine](const object::NodeId&, std::string_view body,
-                                      cluster::PeerCalls::Reply reply) {
-    object::ByteReader in(body);
-    std::vector<std::string_view> args;
-    const auto request = decode_request(in, engine, args);
-    if (!request || !in.finished() || !request->spec->everywhere) return;
-    ++engine.statistics().peer_commands;
-    run_for_slots(engine, *request, object::SlotSet::all(),
-                  [reply](std::string_view part) { reply(part); });
-  });
+  calls.serve(
+      cluster::PeerService::node_command,
+      [&engine](const object::NodeId&, std::string_view body, cluster::PeerCalls::Reply reply) {
+        object::ByteReader in(body);
+        std::vector<std::string_view> args;
+        const auto request = decode_request(in, engine, args);
+        if (!request || !in.finished() || !request->spec->everywhere) return;
+        ++engine.statistics().peer_commands;
+        run_for_slots(engine, *request, object::SlotSet::all(),
+                      [reply](std::string_view part) { reply(part); });
+      });
 }
 
 }  // namespace quorate::redis

@@ -57,19 +57,21 @@ size_t decode_peer_request(object::ByteReader& in, BatchRun& run,
 }
 
 void serve_peer_requests(ShardEngine& engine, TurnBatches& batches, cluster::PeerCalls& calls) {
-  calls.serve(kRequestService, [&engine, &batches, args = std::vector<std::string_view>()](
-                                   const object::NodeId& from, std::string_view question,
-                                   cluster::PeerCalls::Reply reply) mutable {
-    BatchRun& run = *batches.open(engine, from);
-    const size_t first = run.size();
-    const BatchRun::Group group = run.add_group();
-    const bool decoded = decode_peer_requests(question, run, args);
-    if (args.capacity() > kKeptArgumentsMax) args = std::vector<std::string_view>();
-    if (!decoded) return run.truncate(first);
-    engine.statistics().peer_commands += run.size() - first;
-    run.on_ended(
-        group, [&run, first, end = run.size(), reply] { reply(encode_replies(run, first, end)); });
-  });
+  calls.serve(cluster::PeerService::forward_commands,
+              [&engine, &batches, args = std::vector<std::string_view>()](
+                  const object::NodeId& from, std::string_view question,
+                  cluster::PeerCalls::Reply reply) mutable {
+                BatchRun& run = *batches.open(engine, from);
+                const size_t first = run.size();
+                const BatchRun::Group group = run.add_group();
+                const bool decoded = decode_peer_requests(question, run, args);
+                if (args.capacity() > kKeptArgumentsMax) args = std::vector<std::string_view>();
+                if (!decoded) return run.truncate(first);
+                engine.statistics().peer_commands += run.size() - first;
+                run.on_ended(group, [&run, first, end = run.size(), reply] {
+                  reply(encode_replies(run, first, end));
+                });
+              });
 }
 
 }  // namespace quorate::redis

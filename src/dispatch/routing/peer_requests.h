@@ -23,9 +23,6 @@ namespace quorate::redis {
 class ShardEngine;
 class TurnBatches;
 
-// The service of cluster::PeerCalls that runs requests.
-inline constexpr uint8_t kRequestService = 3;
-
 inline constexpr std::string_view kTryAgain = "-TRYAGAIN ";
 
 // Adds a request to the last group of `run` and returns how many keys it has; 0 if it is malformed.

@@ -128,14 +128,15 @@ void ask_for_slots(ShardEngine& engine, const std::optional<object::NodeId>& nod
         [done = std::move(done)](std::string_view part) mutable { done(part); });
   }
   ++engine.statistics().forwarded_commands;
-  engine.shard_cluster()->calls().call(*node, kSlotService, encode_slot_request(slots, request),
-                                       cluster::CallTimeout::while_healthy(timeout_us),
-                                       std::move(done));
+  engine.shard_cluster()->calls().call(
+      *node, cluster::PeerService::slot_command, encode_slot_request(slots, request),
+      cluster::CallTimeout::while_healthy(timeout_us), std::move(done));
 }
 
 void serve_slot_requests(ShardEngine& engine, cluster::PeerCalls& calls) {
-  calls.serve(kSlotService, [&engine](const object::NodeId&, std::string_view body,
-                                      cluster::PeerCalls::Reply reply) {
+  calls.serve(cluster::PeerService::slot_command, [&engine](const object::NodeId&,
+                                                            std::string_view body,
+                                                            cluster::PeerCalls::Reply reply) {
     const auto question = decode_slot_request(body, engine);
     if (question == nullptr) return;
     if (!engine.clustered() || !engine.shard_cluster()->view()->self_coordinates(question->slots)) {

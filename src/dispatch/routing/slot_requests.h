@@ -30,8 +30,6 @@ namespace quorate::redis {
 
 class ShardEngine;
 
-// The service of cluster::PeerCalls that runs requests for slots.
-inline constexpr uint8_t kSlotService = 8;
 inline constexpr std::string_view kSplit = "-SPLIT ";
 inline constexpr size_t kPartBytesMax = size_t{8} << 20;
 // After which who was refused, or could not reach whom it asked, looks again whom to ask.

@@ -143,7 +143,7 @@ void RoutedBatch::ask(std::shared_ptr<RoutedBatch> batch) {
   }
   const bool hopeless = only_reads && !cluster.seems_healthy(node);
   const uint64_t patience_us = hopeless ? kHopelessUs : has_script ? kScriptUs : kTimeoutUs;
-  cluster.calls().call(node, kRequestService, question,
+  cluster.calls().call(node, cluster::PeerService::forward_commands, question,
                        cluster::CallTimeout::while_healthy(patience_us), std::move(done));
 }
 

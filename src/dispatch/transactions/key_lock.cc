@@ -13,8 +13,6 @@
 namespace quorate::redis {
 namespace {
 
-// Its requests and responses are empty. An older release responds that it does not know it.
-constexpr uint8_t kPieceSupportService = 47;
 constexpr uint64_t kPieceSupportUs = 2'000'000;
 
 }  // namespace
@@ -152,7 +150,8 @@ void check_piece_support(ShardEngine& engine, std::move_only_function<void(bool)
       if (node.id == cluster.view()->self_id() || !cluster.seems_there(node.id)) continue;
       ++check->missing;
       cluster.calls().call(
-          node.id, kPieceSupportService, {}, cluster::CallTimeout::while_healthy(kPieceSupportUs),
+          node.id, cluster::PeerService::piece_support, {},
+          cluster::CallTimeout::while_healthy(kPieceSupportUs),
           [check, count](cluster::PeerCalls::Response answer) {
             if (!answer && answer.error() == cluster::CallFailure::unknown_service) {
               check->supported = false;
@@ -165,8 +164,9 @@ void check_piece_support(ShardEngine& engine, std::move_only_function<void(bool)
 }
 
 void serve_piece_support(cluster::PeerCalls& calls) {
-  calls.serve(kPieceSupportService, [](const object::NodeId&, std::string_view,
-                                       cluster::PeerCalls::Reply reply) { reply({}); });
+  calls.serve(
+      cluster::PeerService::piece_support,
+      [](const object::NodeId&, std::string_view, cluster::PeerCalls::Reply reply) { reply({}); });
 }
 
 }  // namespace quorate::redis

@@ -54,7 +54,7 @@ void send_step(ShardEngine& home, const Destination& to, std::string step,
           });
     }
     there.shard_cluster()->calls().call(
-        *to.node, TransactionParticipant::kService, step,
+        *to.node, cluster::PeerService::transaction_step, step,
         cluster::CallTimeout::while_healthy(kStepAnswerUs),
         [read, come_home = std::move(come_home)](cluster::PeerCalls::Response answer) mutable {
           if (answer) return come_home(read(*answer));

@@ -435,8 +435,9 @@ uint64_t TransactionParticipant::next_transaction_id() {
 // ---- at a coordinator
 
 void TransactionParticipant::serve(cluster::PeerCalls& calls) {
-  calls.serve(kService, [this](const object::NodeId& from, std::string_view step,
-                               cluster::PeerCalls::Reply reply) { take(from, step, reply); });
+  calls.serve(cluster::PeerService::transaction_step,
+              [this](const object::NodeId& from, std::string_view step,
+                     cluster::PeerCalls::Reply reply) { take(from, step, reply); });
   records_.serve(calls);
   serve_versioned_reads(engine_, calls);
   serve_piece_support(calls);

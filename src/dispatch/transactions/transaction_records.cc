@@ -45,7 +45,7 @@ class Recording : public std::enable_shared_from_this<Recording> {
     const object::NodeId node = nodes_[next_++];
     ++asked_;
     home_.shard_cluster()->calls().call(
-        node, TransactionRecords::kService, question_,
+        node, cluster::PeerService::transaction_record, question_,
         cluster::CallTimeout::while_healthy(kRecordAnswerUs),
         [self = shared_from_this(), node](cluster::PeerCalls::Response answer) {
           --self->asked_;
@@ -106,20 +106,21 @@ void TransactionRecords::forget(uint64_t operation, const std::vector<object::No
   erase(operation);
   const std::string request = record_request(forgotten, operation);
   for (const object::NodeId& node : recorded) {
-    engine_.shard_cluster()->calls().call(node, kService, request, kRecordAnswerUs,
-                                          [](const auto&) {});
+    engine_.shard_cluster()->calls().call(node, cluster::PeerService::transaction_record, request,
+                                          kRecordAnswerUs, [](const auto&) {});
   }
 }
 
 // ---- at a node that keeps a copy
 
 void TransactionRecords::serve(cluster::PeerCalls& calls) {
-  calls.serve(kService, [this](const object::NodeId& from, std::string_view request,
-                               cluster::PeerCalls::Reply reply) {
-    if (!take(from, request)) return;
-    if (request.front() != keep) return reply({});
-    when_journaled([reply] { reply({}); });
-  });
+  calls.serve(cluster::PeerService::transaction_record,
+              [this](const object::NodeId& from, std::string_view request,
+                     cluster::PeerCalls::Reply reply) {
+                if (!take(from, request)) return;
+                if (request.front() != keep) return reply({});
+                when_journaled([reply] { reply({}); });
+              });
 }
 
 bool TransactionRecords::take(const object::NodeId& from, std::string_view request) {
@@ -294,7 +295,7 @@ void TransactionRecords::probe_coordinator(uint64_t operation) {
   Record& record = records_[operation];
   record.probing = true;
   engine_.shard_cluster()->calls().call(
-      record.from, kService, record_request(probe, operation),
+      record.from, cluster::PeerService::transaction_record, record_request(probe, operation),
       cluster::CallTimeout::while_healthy(kRecordAnswerUs),
       [this, operation](const cluster::PeerCalls::Response& response) {
         const auto at = records_.find(operation);

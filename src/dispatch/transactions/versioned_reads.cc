@@ -234,7 +234,7 @@ void read_at(ShardEngine& engine, const std::optional<object::NodeId>& node, Ver
   if (!reads.validates) engine.statistics().forwarded_commands += reads.keys.size();
   const std::string request = encode_read_request(reads);
   engine.shard_cluster()->calls().call(
-      *node, kVersionedReadService, request,
+      *node, cluster::PeerService::versioned_read, request,
       cluster::CallTimeout::while_healthy(kVersionedReadTimeoutUs),
       [reads = std::move(reads),
        done = std::move(done)](cluster::PeerCalls::Response response) mutable {
@@ -284,7 +284,7 @@ void read_versioned(ShardEngine& engine, VersionedReads reads, ReadDone done) {
 }
 
 void serve_versioned_reads(ShardEngine& engine, cluster::PeerCalls& calls) {
-  calls.serve(kVersionedReadService,
+  calls.serve(cluster::PeerService::versioned_read,
               [&engine, &calls](const object::NodeId& from, std::string_view request,
                                 cluster::PeerCalls::Reply reply) {
                 const auto peer = std::make_shared<PeerReads>();

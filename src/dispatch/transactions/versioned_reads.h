@@ -26,8 +26,6 @@ namespace quorate::redis {
 
 class ShardEngine;
 
-inline constexpr uint8_t kVersionedReadService = 41;
-
 struct KeyRead {
   object::Key key;
   uint64_t version = 0;  // the same on all nodes, and another one after each change of the key

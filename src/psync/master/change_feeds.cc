@@ -130,7 +130,7 @@ void ChangeFeeds::remove(ShardChanges& changes) {
 // ---- other nodes
 
 void ChangeFeeds::serve(cluster::PeerCalls& calls) {
-  calls.serve(kChangesService,
+  calls.serve(cluster::PeerService::change_feed,
               [this](const object::NodeId& from, std::string_view bytes, Reply reply) {
                 auto question = ChangesRequest::decode(bytes, engine_.settings().databases);
                 if (question) asked(from, *std::move(question), reply);

@@ -30,7 +30,7 @@ class ChangeSources::Remote {
 
   void ask() {
     engine_.shard_cluster()->calls().call(
-        of_.node, kChangesService, next_.encode(),
+        of_.node, cluster::PeerService::change_feed, next_.encode(),
         cluster::CallTimeout::while_healthy(kChangesWithinUs),
         [this, alive = std::weak_ptr(alive_)](cluster::PeerCalls::Response answer) {
           if (!alive.expired()) answered(answer);

@@ -42,9 +42,6 @@ struct QuorumReadSettings {
 
 class QuorumReads {
  public:
-  // The service of PeerCalls that compares keys.
-  static constexpr uint8_t kService = 2;
-
   struct Parts {
     cluster::PeerCalls& calls;
     ShardCoordinator& coordinator;
@@ -62,7 +59,7 @@ class QuorumReads {
     uint64_t failed = 0;
   };
 
-  // Serves kService from now on. REQUIRES: the parts outlive it.
+  // Serves PeerService::quorum_read from now on. REQUIRES: the parts outlive it.
   QuorumReads(Parts parts, QuorumReadSettings settings);
   QuorumReads(const QuorumReads&) = delete;
   QuorumReads& operator=(const QuorumReads&) = delete;

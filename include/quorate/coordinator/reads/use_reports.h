@@ -29,7 +29,6 @@ namespace quorate::coordinator {
 
 class UseReports final : private storage::UseObserver {
  public:
-  static constexpr uint8_t kService = 39;
   // A batch is sent this long after its first use, and has each key once.
   static constexpr uint64_t kBatchUs = 50'000;
   // So many keys of a batch are reported at once; others only once per period.

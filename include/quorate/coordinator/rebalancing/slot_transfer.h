@@ -25,8 +25,6 @@ namespace quorate::coordinator {
 
 class SlotTransfer {
  public:
-  // The service of PeerCalls by which members are asked whether they go along.
-  static constexpr uint8_t kService = 13;
   static constexpr uint64_t kRetryUs = 200'000;
   static constexpr size_t kAtATimeMax = 256;  // slots
 
@@ -46,7 +44,8 @@ class SlotTransfer {
     std::function<void(uint64_t ring_digest)> done;
   };
 
-  // Of one shard of `shards`. Serves kService from now on. REQUIRES: the parts outlive it.
+  // Of one shard of `shards`. Serves PeerService::confirm_stage from now on. REQUIRES: the parts
+  // outlive it.
   SlotTransfer(Parts parts, unsigned shard, unsigned shards);
   SlotTransfer(const SlotTransfer&) = delete;
   SlotTransfer& operator=(const SlotTransfer&) = delete;

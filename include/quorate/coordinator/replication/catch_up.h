@@ -24,8 +24,6 @@ namespace quorate::coordinator {
 
 class CatchUp {
  public:
-  // The service of PeerCalls by which a replica is told.
-  static constexpr uint8_t kService = 5;
   static constexpr uint64_t kRetryUs = 2'000'000;
   enum class Response : uint8_t { there = 0, working = 1, done = 2 };
 
@@ -34,7 +32,8 @@ class CatchUp {
     cluster::PeerCalls& calls;
     repair::SlotPuller& puller;
   };
-  // Of one shard of `shards`. Serves kService from now on. REQUIRES: the parts outlive it.
+  // Of one shard of `shards`. Serves PeerService::catch_up from now on. REQUIRES: the parts outlive
+  // it.
   CatchUp(Parts parts, unsigned shard, unsigned shards);
   CatchUp(const CatchUp&) = delete;
   CatchUp& operator=(const CatchUp&) = delete;

@@ -32,9 +32,6 @@ class CopyWaits {
   using Needs = boost::container::small_vector<Need, 4>;
   using Done = std::move_only_function<void(bool reached)>;
 
-  // The service of PeerCalls that counts copies.
-  static constexpr uint8_t kService = 12;
-
   static constexpr uint64_t kRequestTimeoutUs = 10'000'000;  // a question waits no longer
 
   struct Question {
@@ -45,8 +42,8 @@ class CopyWaits {
   static std::string encode(const Question& question);
   static std::optional<Question> decode(std::string_view bytes);
 
-  // Serves kService from now on. REQUIRES: all outlive it, and the replicator has no other
-  // listener.
+  // Serves PeerService::count_copies from now on. REQUIRES: all outlive it, and the replicator has
+  // no other listener.
   CopyWaits(runtime::Loop& loop, cluster::PeerCalls& calls, Replicator& replicator);
   ~CopyWaits();
   CopyWaits(const CopyWaits&) = delete;

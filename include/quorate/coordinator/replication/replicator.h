@@ -91,8 +91,6 @@ class Replicator final : public storage::ChangeObserver,
                          public WriteBarrier,
                          public repair::ReplicaAccess {
  public:
-  // The service of PeerCalls that takes changes.
-  static constexpr uint8_t kService = 1;
   // What became of changes that were to be applied; the answer to a message.
   // `unpromised`: applied, but another node may have changed the slot unbeknown to the sender.
   // `unanswered`: applied, but the answers that an older release sent along were not given.
@@ -111,7 +109,7 @@ class Replicator final : public storage::ChangeObserver,
     uint64_t fell_behind = 0;
   };
 
-  // Serves kService from now on. REQUIRES: the parts outlive it.
+  // Serves PeerService::replicate from now on. REQUIRES: the parts outlive it.
   Replicator(Parts parts, ReplicatorSettings settings);
   ~Replicator() override;
 

@@ -41,8 +41,6 @@ class ShardEngine;
 
 class TransactionParticipant {
  public:
-  // The service of PeerCalls that takes steps.
-  static constexpr uint8_t kService = 17;
   static constexpr uint64_t kWaitUs = 100'000;       // for keys that others hold
   static constexpr uint64_t kSilenceUs = 4'000'000;  // after which a part ends
   // Of a conductor that is gone, until its undecided operations let their keys go: others with a

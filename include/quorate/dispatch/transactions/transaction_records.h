@@ -35,9 +35,6 @@ using TransactionChanges = std::vector<coordinator::SlotChanges>;
 
 class TransactionRecords {
  public:
-  // The service of PeerCalls that keeps records.
-  static constexpr uint8_t kService = 20;
-
   explicit TransactionRecords(ShardEngine& engine) : engine_(engine) {}
 
   // REQUIRES: outlived by both.

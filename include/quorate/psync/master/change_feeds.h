@@ -1,7 +1,8 @@
 // ChangeFeeds: where the changes of a shard go: to the stream of this node, and to other nodes
 // that replicate slots which they do not hold themselves.
 //
-// Another node asks for them shard by shard, each time for the next batch (kChangesService):
+// Another node asks for them shard by shard, each time for the next batch
+// (PeerService::change_feed):
 //
 //   question = number fixed64, copying u8, all varint n * db varint, [slots]  slots: at first
 //   answer   = lost u8, copying u8, [batch]                                   without news: no
@@ -26,8 +27,6 @@
 namespace quorate::redis {
 
 class ChangeSources;
-
-inline constexpr uint8_t kChangesService = 21;
 
 // What the two ends say to each other.
 struct ChangesRequest {

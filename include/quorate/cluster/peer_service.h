@@ -1,0 +1,95 @@
+// PeerService lists every kind of request that one node sends to another through PeerCalls
+// (peer_calls.h). Each entry says who sends the request and who handles it; the handler's header
+// describes the message format. Requests use the data lane unless the entry says otherwise. Gossip
+// has messages of its own (gossip.h).
+//
+// The number is one byte of every request, so it must never change, and a number that a release has
+// used must never get another meaning. A new service takes a number above the highest ordinary one.
+// A node responds to a number that it does not serve with CallFailure::unknown_service, so a value
+// read from the wire need not be one of the enumerators.
+#pragma once
+
+#include <cstdint>
+
+namespace quorate::cluster {
+
+enum class PeerService : uint8_t {
+  // A node that is shutting down tells its peers to send no more requests. PeerCalls handles it.
+  drain = 0,
+  // A node sends its changes, or a read repair, to another replica. Replicator handles it.
+  replicate = 1,
+  // A node that reads a key compares it with another replica. QuorumReads handles it.
+  quorum_read = 2,
+  // A client's node forwards commands to their keys' coordinator. serve_peer_requests() handles it.
+  forward_commands = 3,
+  // A replica compares slot clocks (data lane) or fetches a page of a slot (bulk lane) for
+  // anti-entropy. SlotSource handles it.
+  pull_slot = 4,
+  // Replicator tells a replica that has missed changes to catch up. CatchUp handles it.
+  catch_up = 5,
+  // A client's node sends a command about all keys, such as KEYS, to the coordinator of some slots.
+  // serve_slot_requests() handles it.
+  slot_command = 8,
+  // A node tells another that the promises between them may no longer hold, so that the receiver
+  // settles the shared slots again. ShardCluster passes it to SettledSlots.
+  doubt_promises = 10,
+  // A coordinator requests a replica's promise for slots. ShardCluster passes it to SlotPromises.
+  promise = 11,
+  // A node that runs WAIT requests the number of replicas that have another node's changes.
+  // CopyWaits handles it.
+  count_copies = 12,
+  // A joining or leaving node checks that a member has adopted its stage. SlotTransfer handles it.
+  confirm_stage = 13,
+  // A blocked client's node registers with a key's coordinator, and the coordinator wakes it.
+  // PeerKeyWaits handles both directions.
+  key_wait = 14,
+  // A client's node sends a command that runs on every node, such as PUBLISH.
+  // serve_node_requests() handles it.
+  node_command = 15,
+  // A node with CLIENT TRACKING clients subscribes to invalidations, and its peers send them.
+  // TrackingFeed handles both directions.
+  tracking = 16,
+  // A transaction coordinator sends a step of two-phase commit. TransactionParticipant handles it.
+  transaction_step = 17,
+  // A coordinator requests or renews its lease on slots. ShardCluster passes it to SlotPromises.
+  coordinator_lease = 18,
+  // A replica compares the digests of a slot with another replica. SlotComparison handles it.
+  compare_slot = 19,
+  // A node stores, checks or removes another node's copy of a transaction's commit record.
+  // TransactionRecords handles it.
+  transaction_record = 20,
+  // A node that serves a Redis replica fetches the changes of slots that it does not store.
+  // ChangeFeeds handles it.
+  change_feed = 21,
+  // A replica requests, renews or releases a read lease at a coordinator. ReadGrants handles it.
+  read_lease = 30,
+  // A coordinator notifies a holder of a read lease of a commit, a pending change or a revocation.
+  // ReadLeases handles it.
+  read_lease_notice = 31,
+  // A replica fetches pages of several slots at once (bulk lane). SlotSource handles it. Releases
+  // up to 0.3.0 do not serve it.
+  pull_slot_batch = 34,
+  // On the bulk lane, a replica fetches ranges of a large collection, and RangeSource handles it.
+  // On the data lane, a node tells a replica to pull a key from it, or checks with an empty request
+  // that the replica's release knows ranges, and RangePuller handles it.
+  ranges = 35,
+  // A node reports to other replicas which keys were used, for eviction. UseReports handles it.
+  use_report = 39,
+  // A client's node reads keys with their versions for a multi-key read without locks.
+  // serve_versioned_reads() handles it.
+  versioned_read = 41,
+  // A node checks that a peer's release can dump and restore values in pieces. The request and the
+  // response are empty. serve_piece_support() handles it.
+  piece_support = 47,
+
+  // PeerCalls itself sends and handles the remaining ones, to route around a broken link.
+
+  // A node sends a request to an intermediary, which is to pass it on to the target.
+  relay = 253,
+  // The intermediary passes that request to the target, in the name of the original sender.
+  relayed = 254,
+  // A node checks that a peer is reachable. Nobody serves it: unknown_service is the sign of life.
+  probe = 255,
+};
+
+}  // namespace quorate::cluster

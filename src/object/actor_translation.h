@@ -1,7 +1,9 @@
-// The same context, delta or total in the handles of another table of actors.
+// These functions translate the actor handles in a context, delta or total to those of another
+// ActorTable.
 //
-// `handle_of(ActorId) -> std::optional<ActorId>` gives the new handle; distinct ones for distinct
-// actors. Results are null if it gives none, or if a baseline is malformed.
+// `handle_of(ActorId) -> std::optional<ActorId>` returns the new handle, and must map distinct
+// actors to distinct handles. A translation fails (nullopt or false) if it returns none, or if a
+// baseline is malformed.
 #pragma once
 
 #include <algorithm>

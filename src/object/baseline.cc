@@ -6,7 +6,7 @@ namespace quorate::object {
 
 namespace {
 
-// 1, which releases with journals of format 2 wrote, says of no total since when it counts.
+// Format 1, written by releases with journal format 2, has no `since` in its totals.
 constexpr uint8_t kBaselineFormat = 2;
 constexpr std::size_t kMinItemBytes = 4;
 
@@ -15,9 +15,9 @@ void write_total(const ActorTotal& item, ByteWriter& out) {
   out.varint(item.since);
 }
 
-ActorTotal read_total(Dot dot, ByteReader& in, bool says_since) {
+ActorTotal read_total(Dot dot, ByteReader& in, bool has_since) {
   const Int128 total = in.signed128();
-  const ActorTotal item{dot, total, says_since ? in.varint() : 0};
+  const ActorTotal item{dot, total, has_since ? in.varint() : 0};
   if (total > kMaxTotal || total < -kMaxTotal || item.since > dot.n) in.reject();
   return item;
 }
@@ -62,13 +62,13 @@ void Totals::write_to(ByteWriter& out) const {
   }
 }
 
-Totals Totals::read_from(ByteReader& in, bool say_since) {
+Totals Totals::read_from(ByteReader& in, bool has_since) {
   Totals totals;
   const uint64_t count = in.count(kMinItemBytes);
   for (uint64_t i = 0; i < count && in.ok(); ++i) {
     const uint64_t actor = in.varint();
     const uint64_t n = in.varint();
-    const ActorTotal item = read_total(Dot{static_cast<ActorId>(actor), n}, in, say_since);
+    const ActorTotal item = read_total(Dot{static_cast<ActorId>(actor), n}, in, has_since);
     if (actor > UINT32_MAX || n == 0 || n > Dot::kMaxN) in.reject();
     if (i > 0 && item.dot.actor <= totals.items_.back().dot.actor) in.reject();
     totals.items_.push_back(item);
@@ -106,9 +106,9 @@ BlobRef encode_total(const ActorTotal& item) {
 }
 
 std::optional<ActorTotal> total_of(const Version& version) {
-  for (const bool says_since : {true, false}) {
+  for (const bool has_since : {true, false}) {
     ByteReader in(version.payload.view());
-    const ActorTotal item = read_total(version.dot, in, says_since);
+    const ActorTotal item = read_total(version.dot, in, has_since);
     if (in.finished()) return item;
   }
   return std::nullopt;

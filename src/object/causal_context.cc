@@ -31,7 +31,7 @@ CausalContext& CausalContext::operator=(const CausalContext& other) = default;
 CausalContext& CausalContext::operator=(CausalContext&& other) noexcept = default;
 
 void CausalContext::add_anywhere(Dot dot) {
-  // The first run that holds the dot, or that it would lengthen, or that stands behind it.
+  // Find the first run that contains the dot, is adjacent to it, or follows it.
   auto run = first_reaching(runs_, Dot{dot.actor, dot.n - 1});
   if (run == runs_.end() || run->actor != dot.actor || run->first > dot.n + 1) {
     runs_.insert(run, Run{dot.actor, dot.n, dot.n});

@@ -57,7 +57,7 @@ Dot read_dot(ByteReader& in, std::span<const ActorId> handles) {
   return {handles[index], n};
 }
 
-// What follows the kind in every change, but for the superseded dots.
+// Reads the fields that all changes share. Returns whether a list of superseded dots follows.
 bool read_head(ByteReader& in, std::span<const ActorId> handles, Change& change) {
   const uint8_t first = in.byte();
   change.kind = static_cast<ChangeKind>(first & kChangeKindMask);

@@ -36,7 +36,7 @@ std::string base64url(std::string_view bytes) {
   return text;
 }
 
-// Empty if base64url() would not have written it.
+// Returns nullopt unless the text is a canonical output of base64url().
 std::optional<std::string> from_base64url(std::string_view text) {
   std::string bytes;
   bytes.reserve(text.size() * 3 / 4);
@@ -58,7 +58,7 @@ std::optional<std::string> from_base64url(std::string_view text) {
 void read_runs(ByteReader& in, const Actor& actor, std::vector<NamedContext::Run>& runs) {
   const uint64_t count = in.count(kRunBytesMin);
   if (count == 0) in.reject();
-  uint64_t next = 1;  // the first dot that may come
+  uint64_t next = 1;  // the lowest n at which the next run may start
   for (uint64_t i = 0; i < count && in.ok(); ++i) {
     const uint64_t gap = in.varint();
     const uint64_t more = in.varint();

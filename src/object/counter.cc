@@ -12,7 +12,7 @@ namespace quorate::object {
 
 namespace {
 
-// The sum that takes the place of all siblings, with the increment in it.
+// Returns a delta that replaces all siblings with their sum, which includes the increment `own`.
 Delta resolved(const Object& object, const ActorTable& actors, const StringState& state,
                const ActorTotal& own, Hlc hlc, int64_t value) {
   Baseline baseline{state.erased, state.latest.later_than(state.erased)};
@@ -35,7 +35,7 @@ std::optional<int64_t> parse_integer(std::string_view text) {
   const char* end = text.data() + text.size();
   const auto [stop, error] = std::from_chars(text.data(), end, value);
   if (error != std::errc{} || stop != end) return std::nullopt;
-  // from_chars takes leading zeros and "-0", which printing never gives.
+  // from_chars accepts leading zeros and "-0", which are not canonical.
   const std::string_view digits = text.substr(text.front() == '-' ? 1 : 0);
   if (digits.front() == '0' && text.size() > 1) return std::nullopt;
   return value;

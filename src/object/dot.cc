@@ -51,7 +51,7 @@ std::optional<NodeId> parse_node_id(std::string_view text) {
   return id;
 }
 
-// Node ids are random: any eight of their bytes are a hash.
+// Node ids are random, so any eight of their bytes make a good hash.
 std::size_t hash_value(const Actor& actor) {
   uint64_t bytes = 0;
   std::memcpy(&bytes, actor.node.data(), sizeof bytes);

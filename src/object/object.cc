@@ -81,7 +81,7 @@ Hlc Object::highest_hlc() const {
 
 namespace {
 
-// `join` makes one of the versions that an element has there and there.
+// `join` combines the versions that an element has in x and in y.
 template <class Join>
 Object join_elements(const Object& x, const Object& y, Join&& join) {
   static const Versions kNone;
@@ -146,8 +146,8 @@ Object uncovered_part(const Object& object, const CausalContext& seen) {
   return part(object, seen, false);
 }
 
-// While a slot is fetched its clock has many gaps: what remains would be longer than the whole, and
-// take long to find.
+// While a slot is being fetched, its clock has many gaps. Subtracting it would then be slow, and
+// leave more runs than `seen` has.
 Object at_rest(Object object, const SlotClock& clock) {
   constexpr size_t kGapsMax = 16;
   const CausalContext& have = clock.have();

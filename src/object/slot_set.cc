@@ -29,7 +29,7 @@ void SlotSet::encode(std::string& out) const {
   };
   std::vector<Run> runs;
   const std::bitset<kSlots> others = ~slots_;
-  size_t end = 0;  // of the last run
+  size_t end = 0;  // the end of the previous run
   for (size_t slot = slots_._Find_first(); slot < kSlots; slot = slots_._Find_next(end)) {
     const size_t next = others._Find_next(slot);
     runs.push_back({slot - end, next - slot});
@@ -51,7 +51,7 @@ std::optional<SlotSet> SlotSet::decode(ByteReader& in) {
   for (uint64_t i = 0; i < runs; ++i) {
     const uint64_t skipped = in.varint();
     const uint64_t slots = in.varint();
-    // Runs that touch would be one.
+    // Adjacent runs are not canonical: encode() would have merged them.
     const bool apart = i == 0 || skipped > 0;
     if (!in.ok() || !apart || slots == 0 || skipped > kSlots || slots > kSlots ||
         end + skipped + slots > kSlots) {

@@ -18,7 +18,8 @@ bool has_absorbed(const Version& version) {
   return baseline && !baseline->absorbed.empty();
 }
 
-// Written by EXPIREs of one value: the same bytes, or each with the increments its writer had seen.
+// Whether both versions could come from EXPIREs of one value: they have the same bytes, or each has
+// absorbed the increments that its writer had seen.
 bool same_value(const Version& a, const Version& b) {
   return a.kind == b.kind && (a.payload == b.payload || (has_absorbed(a) && has_absorbed(b)));
 }
@@ -73,7 +74,7 @@ std::vector<SiblingValue> read_siblings(const Object& object, const ActorTable& 
     return is_newer(*a.version, *b.version, actors);
   });
   const auto read = read_string(object, actors);
-  if (!read || !*read) return values;  // beyond 64 bits: what was written, without increments
+  if (!read || !*read) return values;  // on overflow, omit the increments
   if (values.empty()) values.emplace_back();
   values.front().bytes = (*read)->bytes;
   return values;

@@ -1,5 +1,5 @@
-// What the versions of a string's element come to: who wins, and which increments count on top of
-// it. The arithmetic of counter.h, in one place for reading, incrementing and rewriting.
+// A StringState summarises the versions of a string: which one wins, and which increments are added
+// to it. It implements the formula of counter.h for reads, increments and rewrites.
 #pragma once
 
 #include <expected>
@@ -13,24 +13,24 @@ namespace quorate::object {
 
 struct StringState {
   const Version* winner = nullptr;
-  Totals erased;         // of all versions
-  Totals absorbed;       // of the winner
-  Totals latest;         // each actor's last total, wherever it is noted
-  bool counted = false;  // some increment counts on top of the winner, or without one
+  Totals erased;         // from all versions
+  Totals absorbed;       // from the winner
+  Totals latest;         // each actor's latest total in any version or baseline
+  bool counted = false;  // whether any increment is neither erased nor absorbed
 
   static StringState of(const Object& object, const ActorTable& actors);
 
   [[nodiscard]] bool exists() const { return winner != nullptr || counted; }
 
-  // Winner and increments together, 0 if there are neither.
+  // Returns the winner plus the increments, or 0 if there are neither.
   [[nodiscard]] std::expected<int64_t, CounterError> value() const;
 
  private:
-  // The totals that count no more, or already in the winner.
+  // Returns the totals that are erased or already included in the winner.
   [[nodiscard]] Totals accounted() const;
 };
 
-// All totals that the string's versions name, for whoever erases them.
+// Returns all totals in the string's versions and baselines, for a write that erases them.
 [[nodiscard]] Totals all_totals(const Object& object);
 
 }  // namespace quorate::object

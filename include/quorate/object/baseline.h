@@ -1,10 +1,11 @@
-// What counters leave in versions: each actor's running total, and the totals that a value already
-// accounts for.
+// This file defines the counter data that versions carry: each actor's running total, and the
+// baseline, which lists the totals that a value already accounts for. counter.h explains the CRDT.
 //
-// A total belongs to one actor and key, is the sum of its increments from one of them on, `since`,
-// and is stamped with the n of the last. Later n means later total, never "higher total": DECR
-// lowers it. An actor begins anew when all before was erased. It takes at most kMaxTotal either
-// way. Encodings are canonical and decoding refuses all else. Thread: values, no shared state.
+// A total belongs to one actor and key. It is the sum of the actor's increments from dot number
+// `since` on, and is stamped with the dot of the last one. Totals are ordered by that dot and never
+// by value, because DECR lowers the value. An actor starts a new total when all its earlier
+// increments were erased. The magnitude of a total is at most kMaxTotal. Encodings are canonical,
+// and decoding rejects any other. Thread: values, no shared state.
 #pragma once
 
 #include <optional>
@@ -22,11 +23,11 @@ namespace quorate::object {
 inline constexpr Int128 kMaxTotal = Int128{1} << 100;
 
 struct ActorTotal {
-  Dot dot;  // the increment that made it
+  Dot dot;  // the last increment included
   Int128 total = 0;
-  uint64_t since = 0;  // the n of the first increment in it; 0: all there ever were
+  uint64_t since = 0;  // the n of the first increment included; 0 means all of them
 
-  // What of it counts if `accounted`, which may be null, does not.
+  // Returns the part of the total that `accounted`, which may be null, does not already include.
   [[nodiscard]] Int128 beyond(const ActorTotal* accounted) const {
     return accounted == nullptr || accounted->dot.n < since ? total : total - accounted->total;
   }
@@ -37,11 +38,11 @@ struct ActorTotal {
 // At most one total per actor, ascending by actor.
 class Totals {
  public:
-  // Keeps the later of this and what is there for its actor.
+  // Stores `item` unless a later total of its actor is already stored.
   void raise(const ActorTotal& item);
   void join(const Totals& other);
 
-  // Those that are later than what `other` has for their actor.
+  // Returns the totals that are later than the same actor's total in `other`.
   [[nodiscard]] Totals later_than(const Totals& other) const;
 
   // Null if the actor has none.
@@ -52,22 +53,22 @@ class Totals {
   const std::vector<ActorTotal>& items() const&& = delete;  // a loop over it would dangle
 
   void write_to(ByteWriter& out) const;
-  static Totals read_from(ByteReader& in, bool say_since);
+  static Totals read_from(ByteReader& in, bool has_since);
 
  private:
   std::vector<ActorTotal> items_;
 };
 
 struct Baseline {
-  Totals erased;    // overwritten or deleted: these increments count in no value any more
+  Totals erased;    // overwritten or deleted: these increments no longer count in any value
   Totals absorbed;  // contained in this version's own integer (EXPIRE of a counter)
 
-  // Empty when both are.
+  // Returns empty bytes if both sets of totals are empty.
   [[nodiscard]] BlobRef encode() const;
   static std::optional<Baseline> decode(std::string_view bytes);
 };
 
-// The payload of a Kind::counter version with its dot, and what such a version says.
+// These encode and decode the payload of a Kind::counter version. The dot is the version's own.
 [[nodiscard]] BlobRef encode_total(const ActorTotal& item);
 [[nodiscard]] std::optional<ActorTotal> total_of(const Version& version);
 

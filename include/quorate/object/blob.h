@@ -1,11 +1,13 @@
-// Immutable bytes that table, journal, peer frame, checkpoint and reply share without copying
-// (ARCHITECTURE.md).
+// A Blob is an immutable, reference-counted byte string. The table, the journal, peer messages,
+// checkpoints and replies share blobs without copying them.
 //
-// A Blob is one allocation: reference count, size, bytes. Its bytes are written while it is built
-// and never after. BlobRef is the handle, one pointer wide; a null BlobRef is the empty bytes, and
-// building nothing gives null, so equality is of content. Thread: BlobRefs to one Blob may be
-// copied and dropped in different threads; one BlobRef object belongs to one thread at a time.
-// Sizes up to Blob::kMaxBytes (callers check what clients send).
+// A Blob is one allocation that contains the reference count, the size and the bytes. The bytes are
+// written only while it is built. BlobRef is the handle, one pointer wide. A null BlobRef is the
+// empty string, and building zero bytes returns null. Equality compares content.
+//
+// Thread: BlobRefs to one Blob may be copied and destroyed in different threads; a single BlobRef
+// object belongs to one thread at a time. REQUIRES: sizes are at most Blob::kMaxBytes, so callers
+// must check client input.
 #pragma once
 
 #include <atomic>
@@ -86,13 +88,13 @@ class BlobRef {
   [[nodiscard]] std::size_t size() const { return blob_ == nullptr ? 0 : blob_->size_; }
   [[nodiscard]] bool empty() const { return blob_ == nullptr; }
 
-  // What it takes of the heap, for memory accounting.
+  // The heap bytes that the blob uses, for memory accounting.
   [[nodiscard]] std::size_t heap_bytes() const {
     return blob_ == nullptr ? 0 : sizeof(Blob) + blob_->size_;
   }
 
-  // Gives up the handle as a raw pointer for a packed table entry; attach() takes it back. The pair
-  // must balance.
+  // Releases the reference as a raw pointer, for storage in a packed table entry. Each detach()
+  // must be matched by one attach().
   [[nodiscard]] Blob* detach() && { return std::exchange(blob_, nullptr); }
   [[nodiscard]] static BlobRef attach(Blob* blob) { return BlobRef(blob); }
 

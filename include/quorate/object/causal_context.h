@@ -1,11 +1,11 @@
-// Causal contexts: sets of dots, held as a version vector plus detached dots
-// (docs/internals/merging.md).
+// A causal context is a set of dots, stored as a version vector plus detached dots, as in a dotted
+// version vector (docs/internals/merging.md).
 //
-// A CausalContext keeps, ordered by (actor, n), the longest runs of consecutive dots: the run of an
-// actor that starts at 1 is its entry in the version vector, the others are its detached dots. Runs
-// and not single dots, because a slot clock that misses one dot of an actor goes on to have
-// millions above it. Runs never touch, so a set has one representation, equality is that of the
-// sets, and one actor without gaps needs no allocation.
+// A CausalContext stores maximal runs of consecutive dots, ordered by (actor, n). An actor's run
+// that starts at 1 is its entry in the version vector, and its other runs are detached dots. It
+// stores runs rather than single dots because a slot clock that misses one dot of an actor may
+// collect millions above it. Runs never touch, so each set has one representation and == compares
+// sets. One actor without gaps needs no allocation.
 //
 // REQUIRES everywhere: 1 <= n <= Dot::kMaxN. Thread: values, no shared state.
 #pragma once
@@ -46,14 +46,14 @@ class CausalContext {
     for (const Dot dot : dots) add(dot);
   }
 
-  // Every dot of the actor up to this one; the empty set for n == 0.
+  // Returns all dots of dot.actor from 1 to dot.n, or the empty set for n == 0.
   static CausalContext up_to(Dot dot) {
     CausalContext all;
     if (dot.n != 0) all.runs_.push_back(Run{dot.actor, 1, dot.n});
     return all;
   }
 
-  // In whatever order the runs are. REQUIRES: none overlaps another.
+  // The runs may be in any order. REQUIRES: they do not overlap.
   static CausalContext of(std::vector<Run> runs);
 
   void add(Dot dot) {
@@ -67,7 +67,7 @@ class CausalContext {
     add_anywhere(dot);
   }
 
-  // All dots of the run; fast if it comes behind all that are here.
+  // Adds all dots of the run. This is fast if it sorts after all existing runs.
   void add_run(const Run& run);
 
   [[nodiscard]] bool covers(Dot dot) const {
@@ -78,7 +78,7 @@ class CausalContext {
     return !runs_.empty() && covers_anywhere(dot);
   }
 
-  // Every dot of `other`.
+  // Whether this context covers every dot of `other`.
   [[nodiscard]] bool covers(const CausalContext& other) const;
 
   void join(const CausalContext& other);
@@ -95,11 +95,11 @@ class CausalContext {
 
   friend bool operator==(const CausalContext&, const CausalContext&) = default;
 
-  // Format byte, then the body. decode refuses whatever encode would not have written.
+  // Writes a format byte and then the body. decode() rejects anything that encode() cannot produce.
   void encode(std::string& out) const;
   static runtime::Result<CausalContext> decode(std::string_view bytes);
 
-  // Without the format byte: as a part of a larger structure, which has its own.
+  // These omit the format byte, for use inside a larger structure that has its own.
   void write_to(ByteWriter& out) const;
   static CausalContext read_from(ByteReader& in);
 
@@ -111,18 +111,19 @@ class CausalContext {
   Runs runs_;
 };
 
-// Exactly the dots a node has in one slot, and the next ones it may issue.
+// A SlotClock is a node's version vector for one slot: the exact set of dots that it has applied.
+// It also issues the node's new dots.
 //
-// Covers a dot only when its delta was applied here. A dot that an applied delta merely supersedes
-// is not enough: the superseded delta may itself supersede a version that is still visible here,
-// and would never be asked for again. (a:1 is here; a:2 replaced it, a:3 replaced a:2; a:3 comes
-// first. Were a:2 covered, a:1 would stay for ever.)
+// The clock covers a dot only when that dot's delta was applied here. It is not enough that an
+// applied delta supersedes the dot: the superseded delta may itself supersede a version that is
+// still visible here, and it would never be requested again. For example, a:1 is here, a:2 replaced
+// it, a:3 replaced a:2, and a:3 arrives first. If a:2 were covered, a:1 would stay forever.
 class SlotClock {
  public:
   SlotClock() = default;
   explicit SlotClock(CausalContext have) : have_(std::move(have)) {}
 
-  // The next dot of `actor`, never given before; covered only once add() says that its delta is
+  // Returns a new dot of `actor`. The clock covers it only after add() reports that its delta was
   // applied. REQUIRES: this process is the only one that writes as `actor`.
   Dot issue(ActorId actor) {
     const uint64_t before = issued_.actor == actor ? issued_.n : 0;

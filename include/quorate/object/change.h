@@ -1,36 +1,37 @@
-// Change: one change of one key (or one flush) on its way to the other replicas, and batches of
-// them.
+// A Change is one change of one key, or one flush, in the form in which it is replicated.
+// ChangeWriter and ChangeReader encode and decode batches of changes.
 //
-// A change is a Delta (object.h) in its most compact form. What nearly every change is (a string
-// written, a counter raised, a key removed) needs no object to be built on either side; anything
-// richer travels as an encoded Delta. delta_of() says what a change means; code that applies one
-// the short way must come to what object::apply() comes to.
+// A change is a Delta (object.h) in its most compact form. The common changes (a string write, an
+// increment, a removal) need no Object to be built on either side. Anything more complex is sent as
+// an encoded Delta. delta_of() defines the meaning of a change: code that applies a change directly
+// must reach the same result as object::apply().
 //
 // Kinds:
-//   raw      a string version: payload, expiry_ms
-//   counter  an actor's contribution: the `total` of its increments `since` one (counter.h)
-//   remove   a deletion that leaves no version
-//   delta    payload: Delta::encode(); `dot` is one of its dots
-//   state    a whole object, for a replica that may have missed any of its changes. payload:
-//            Delta::encode() of the full object, whose dots are those the sender applied and knows
-//            to be of this key. Unlike a delta it is merged also where those dots are covered (see
-//            storage::ShardStore::state_of)
-//   whole    a state that has seen just what the slot clock says there
-//   flush    every key of (slot, db) that payload, CausalContext::encode(), covers is gone
-//   flushes  the same of what any number of flushes cover, for a replica that may have missed any
-//            of them: takes no dot, `dot` is one that is covered
-//   range    payload: RangeState::encode(). Takes no dot: `dot` and `hlc` are those of the key's
-//            last change. Releases up to 0.4.0 refuse it
-// A dot of `superseded` is of the same key and not the change's own; a raw, counter or remove
-// supersedes exactly those.
+//   raw      A string version, with payload and expiry_ms.
+//   counter  An actor's contribution: the `total` of its increments from `since` on (counter.h).
+//   remove   A deletion that leaves no version.
+//   delta    The payload is Delta::encode(), and `dot` is one of its dots.
+//   state    A whole object, for a replica that may have missed any of its changes. The payload is
+//            Delta::encode() of the full object. Its dots are those that the sender has applied and
+//            knows to belong to this key. Unlike a delta, it is merged even if the receiver's clock
+//            covers those dots (see storage::ShardStore::state_of).
+//   whole    A state whose causal context is exactly the sender's slot clock.
+//   flush    Removes from (slot, db) all that the payload, a CausalContext::encode(), covers.
+//   flushes  The combined effect of any number of flushes, for a replica that may have missed any
+//            of them. It uses no new dot; `dot` is one that the payload covers.
+//   range    The payload is RangeState::encode(). It uses no new dot; `dot` and `hlc` are those of
+//            the key's last change. Releases up to 0.4.0 reject it.
+// The dots in `superseded` belong to the same key and differ from the change's own dot. A raw,
+// counter or remove change supersedes exactly those dots.
 //
-// A batch begins with the actors it names; dots in it refer to them by index, because handles mean
-// nothing on another node (dot.h). The receiver interns the actors, and persists those that are
-// new, before it decodes the changes. Only the kinds from `delta` on are taken apart for that. The
-// slot of a key is not sent but computed, so that no peer can put a key where it does not belong.
+// A batch begins with the list of its actors, and its dots refer to them by index, because actor
+// handles are local to a node (dot.h). The receiver interns the actors, and persists the new ones,
+// before it decodes the changes. Only the kinds from `delta` on need their payload re-encoded to
+// translate handles. A key's slot is computed rather than sent, so a peer cannot put a key into the
+// wrong slot.
 //
-// Thread: values. Errors: reading refuses what writing would not have written, and trusts no
-// length. See docs/internals/merging.md.
+// Thread: values. Errors: the reader rejects anything that the writer cannot produce, and checks
+// every length. See docs/internals/merging.md.
 #pragma once
 
 #include <boost/container/small_vector.hpp>
@@ -69,25 +70,25 @@ constexpr bool is_state(ChangeKind kind) {
   return kind == ChangeKind::state || kind == ChangeKind::whole;
 }
 
-// Borrows everything it views.
+// A Change does not own the bytes and dots that it points to.
 struct Change {
   ChangeKind kind = ChangeKind::raw;
   uint16_t slot = 0;
   uint16_t db = 0;
   Dot dot{};
   Hlc hlc = 0;
-  uint64_t expiry_ms = 0;  // of a raw; 0: never
-  Int128 total = 0;        // of a counter
-  uint64_t since = 0;      // likewise (baseline.h)
+  uint64_t expiry_ms = 0;  // for raw; 0 means never
+  Int128 total = 0;        // for counter
+  uint64_t since = 0;      // for counter (baseline.h)
   std::string_view key{};  // empty for flushes
-  // Then the change is of this element of the key alone, and its delta one of an object whose only
-  // element has no id. Never of a state or flush.
+  // If this is not empty, the change affects only this element of the key, and its delta describes
+  // an object whose only element has the empty id. It is always empty for states and flushes.
   std::string_view element{};
   std::string_view payload{};
   std::span<const Dot> superseded{};
 };
 
-// A change that outlives what it was read from.
+// A copy of a change that owns its data, so it can outlive the buffer that it was read from.
 struct KeptChange {
   std::string key, element, payload;
   std::vector<Dot> superseded;
@@ -108,27 +109,27 @@ struct KeptChange {
   KeptChange& operator=(const KeptChange&) = delete;
 };
 
-// What the change means. Fails if the payload of a delta or state is malformed. REQUIRES: it is
-// no flush and no range.
+// Returns the delta that the change represents. Fails if the payload of a delta or state is
+// malformed. REQUIRES: the change is neither a flush nor a range.
 [[nodiscard]] runtime::Result<Delta> delta_of(const Change& change);
 
-// A change of the kind `range`, which views the key's name and `payload`.
+// Returns a change of kind `range`, which points into the key's name and `payload`.
 Change range_change(const Key& key, Dot dot, Hlc hlc, const RangeState& state,
                     std::string& payload);
 
 class ChangeWriter {
  public:
-  // Names the actors that are handles of `actors`, which outlives the writer and may grow.
+  // `actors` resolves the handles in the changes. It must outlive the writer, and may grow.
   explicit ChangeWriter(const ActorTable& actors) : actors_(actors) {}
 
   // REQUIRES: the payload of a delta, state or flush is well-formed.
   void add(const Change& change);
 
   [[nodiscard]] bool empty() const { return body_.empty(); }
-  // What finish() will append, but for the few bytes of the actors.
+  // The number of bytes that finish() will append, not counting the short list of actors.
   [[nodiscard]] std::size_t bytes() const { return body_.size(); }
 
-  // Appends the batch to `out` and begins an empty one. Memory is kept for it.
+  // Appends the batch to `out` and starts an empty one, which reuses the buffers.
   void finish(std::string& out);
 
  private:
@@ -137,7 +138,7 @@ class ChangeWriter {
 
   const ActorTable& actors_;
   std::vector<ActorId> named_;      // by index
-  std::vector<uint32_t> index_of_;  // by handle: its index + 1, 0 if it is not named
+  std::vector<uint32_t> index_of_;  // by handle: its index + 1, or 0 if not in the batch
   std::string body_, scratch_;
 };
 
@@ -146,12 +147,13 @@ class ChangeReader {
   // Reads the actors. `batch` outlives the reader.
   static runtime::Result<ChangeReader> open(std::string_view batch);
 
-  // By index. What is not in the own table must be interned, and persisted if what is read will be,
-  // before next().
+  // The batch's actors, by index. Before calling next(), the caller must intern any that are new,
+  // and persist them if it will persist the changes.
   [[nodiscard]] const std::vector<Actor>& actors() const { return actors_; }
 
-  // The next change, in handles of the own table: `handles[i]` is that of actors()[i]. False at the
-  // end. What `change` views is valid until the next call. REQUIRES: handles are distinct.
+  // Reads the next change and translates it to local handles: `handles[i]` is the handle of
+  // actors()[i]. Returns false at the end. The views in `change` are valid until the next call.
+  // REQUIRES: the handles are distinct.
   [[nodiscard]] runtime::Result<bool> next(std::span<const ActorId> handles, Change& change);
   // The same at less cost, for a caller that needs only kind, database and key: the payload is
   // neither checked nor translated.

@@ -1,12 +1,14 @@
-// The one byte codec of stored and sent structures: LEB128 varints, fixed 64-bit little endian,
-// length-prefixed bytes.
+// This is the byte codec for all stored and transmitted structures. It has LEB128 varints, fixed
+// 64-bit little-endian integers, and length-prefixed bytes.
 //
-// Encodings are canonical: there is one encoding of each value, and ByteReader refuses any other
-// (an overlong varint is malformed), so equal values have equal bytes. A ByteReader fails once and
-// for good: after the first bad read every read gives zero or an empty view, and ok() is false;
-// loops over a decoded count must stop when ok() turns false. Nothing is ever read beyond the input
-// and no count is trusted for an allocation, so memory stays within a constant factor of the input.
-// Views returned point into the input. Thread: values, no shared state.
+// Encodings are canonical: each value has one encoding, and ByteReader rejects any other, such as
+// an overlong varint. Equal values therefore have equal bytes.
+//
+// A ByteReader's failure is sticky: after the first bad read, ok() is false and every read returns
+// zero or an empty view. Loops over a decoded count must stop when ok() becomes false. The reader
+// never reads beyond the input and checks counts against the input size, so memory use stays within
+// a constant factor of the input. Returned views point into the input. Thread: values, no shared
+// state.
 #pragma once
 
 #include <array>
@@ -18,11 +20,11 @@
 
 namespace quorate::object {
 
-// Totals of counters: 64-bit increments never overflow it.
+// Counter totals use 128 bits, so that sums of 64-bit increments do not overflow.
 __extension__ typedef __int128 Int128;
 __extension__ typedef unsigned __int128 Uint128;
 
-// Numbers as bytes that sort as they do.
+// Big-endian bytes sort in the same order as the numbers.
 template <class Number>
 void put_big_endian(void* out, Number number) {
   auto* byte = static_cast<unsigned char*>(out);
@@ -38,13 +40,13 @@ Number get_big_endian(const void* in) {
   return number;
 }
 
-// A difference, modulo 2^64, as a number that is small if the difference is, of either sign.
+// Zigzag encoding maps a small difference (modulo 2^64) of either sign to a small unsigned number.
 constexpr uint64_t zigzag(uint64_t difference) {
   return difference << 1 ^ (0 - (difference >> 63));
 }
 constexpr uint64_t from_zigzag(uint64_t value) { return value >> 1 ^ (0 - (value & 1)); }
 
-// Writes into memory that is known to suffice: for what is written in its place.
+// Writes in place to a buffer that the caller knows to be large enough. It has no bounds checks.
 class PlaceWriter {
  public:
   static constexpr size_t kVarintBytesMax = 10;
@@ -112,7 +114,7 @@ class ByteReader {
   [[nodiscard]] std::size_t remaining() const { return rest_.size(); }
   [[nodiscard]] bool finished() const { return ok_ && rest_.empty(); }
 
-  // Marks the input malformed: for what the caller finds wrong in a well-formed value.
+  // Marks the input as malformed. Callers use this when a decoded value fails their own checks.
   void reject() {
     ok_ = false;
     rest_ = {};
@@ -169,8 +171,8 @@ class ByteReader {
 
   std::string_view sized() { return raw(varint()); }
 
-  // A count of items that take at least `item_bytes` each: more than the input can hold is
-  // malformed.
+  // Reads a count of items that take at least `item_bytes` each. Rejects the input if the remaining
+  // bytes cannot contain that many.
   uint64_t count(std::size_t item_bytes) {
     const uint64_t items = varint();
     if (items > rest_.size() / item_bytes) {

@@ -1,17 +1,20 @@
-// What a client carries between DYN.GET and DYN.PUT: a causal context as an opaque, printable text.
+// A context token is a causal context encoded as opaque, printable text. A client receives it from
+// DYN.GET and passes it to DYN.PUT, like the context in Dynamo's get() and put().
 //
 //   token = base64url, unpadded, of: format u8 | context | HMAC-SHA256, its first 16 bytes
 //   context = actors, { node id, epoch, runs, { gap, length } … } …
 //
-// Dots go by the names of their actors, because handles mean nothing on another node (dot.h), and
-// stand in the order of those: one context of a key has one token, on every node. A token is of
-// one key in one database and of nothing else. Its HMAC keeps a client from claiming to have seen
-// what it was never shown, by mistake above all: a client that may write a key may delete it
-// anyway. So its key comes from the cluster key, which all members have in common and no client is
-// told, and not from cluster-secret: to change that would void the tokens that clients hold.
+// A token identifies actors by node id and epoch, because handles are local to a node (dot.h), and
+// sorts them, so every node produces the same token for the same key and context. A token is valid
+// for one key in one database only.
 //
-// NamedContext is the part without the HMAC: what a decoder must look at with suspicion.
-// Thread: values. Errors: open() says in a client's words why it refuses a token. See
+// The HMAC stops a client from claiming to have seen versions that it never read. It mainly guards
+// against mistakes, since a client that may write a key may delete it anyway. The HMAC key is
+// therefore derived from the cluster key, which all members share and no client learns. It is not
+// derived from cluster-secret, because changing that would invalidate the clients' tokens.
+//
+// NamedContext is the token's content without the HMAC; its decoder treats the input as untrusted.
+// Thread: values. Errors: open() returns a message that is meant for the client. See
 // docs/internals/merging.md and docs/internals/cluster.md.
 #pragma once
 
@@ -41,21 +44,22 @@ struct NamedContext {
   std::vector<Run> runs;  // ascending; those of one actor never touch
 
   static NamedContext of(const CausalContext& context, const ActorTable& actors);
-  // In handles. Dots of actors that the table does not know are left out.
+  // Converts to local handles. Dots of actors that are not in the table are omitted.
   [[nodiscard]] CausalContext known_to(const ActorTable& actors) const;
 
   void encode(std::string& out) const;
-  // Refuses whatever encode() would not have written.
+  // Rejects anything that encode() cannot produce.
   static runtime::Result<NamedContext> decode(std::string_view bytes);
 
   friend bool operator==(const NamedContext&, const NamedContext&) = default;
 };
 
+// Creates and verifies context tokens.
 class ContextSeal {
  public:
   static constexpr uint8_t kFormat = 1;
 
-  struct Subject {  // what a context is of
+  struct Subject {  // the key that a context belongs to
     uint16_t db = 0;
     std::string_view key;
   };

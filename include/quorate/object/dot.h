@@ -1,14 +1,16 @@
-// Actors and dots: the node that wrote, and the number of the write among its own in a slot
+// This file defines actors and dots, as used in dotted version vectors. A dot identifies a write by
+// the actor that made it and its sequence number among that actor's writes to the slot
 // (docs/internals/merging.md).
 //
-// An Actor is one life of one node: (node id, epoch). A process interns each actor once, as an
-// ActorId of 32 bits; the handle means something only beside its ActorTable, so the table is
-// persisted with the data that uses it and peers translate handles at their border. Handles are
-// dense from 0 in order of interning and never change or go away. Anything that must come out the
-// same on every node (the tie between siblings) compares Actors, not handles.
+// An Actor is one incarnation of one node: (node id, epoch). A process interns each actor once and
+// then refers to it by a 32-bit handle, the ActorId. A handle is meaningful only with its
+// ActorTable, so the table is persisted with the data, and handles are translated in messages
+// between nodes. Handles are assigned consecutively from 0, and are never changed or removed.
+// Anything that must give the same result on every node, such as the tie-break between siblings,
+// compares Actors and not handles.
 //
-// A Dot names one change of state: n counts from 1 per slot and actor, and no dot is ever issued
-// twice.
+// A Dot identifies one state change. Its n counts from 1 per slot and actor, and no dot is ever
+// issued twice.
 //
 // Thread: ActorTable is not synchronised; the request path needs no look-up in it.
 #pragma once
@@ -45,7 +47,8 @@ struct Actor {
 
 std::size_t hash_value(const Actor& actor);
 
-// On disk and in messages. A list of them stands behind its count, and names no actor twice.
+// These encode actors on disk and in messages. A list is prefixed with its count and has no
+// duplicates.
 void write_actor(ByteWriter& out, const Actor& actor);
 [[nodiscard]] Actor read_actor(ByteReader& in);
 [[nodiscard]] std::vector<Actor> read_actors(ByteReader& in);
@@ -68,21 +71,20 @@ inline std::size_t hash_value(const Dot& dot) {
 
 class ActorTable {
  public:
-  // The handle of `actor`, new if it was never seen.
+  // Returns the handle of `actor`, and assigns one if the actor is new.
   ActorId intern(const Actor& actor);
 
   [[nodiscard]] std::optional<ActorId> find(const Actor& actor) const;
 
-  // Null if the handle is not of this table.
+  // Returns null if the handle is not in this table.
   [[nodiscard]] const Actor* actor(ActorId id) const;
 
   [[nodiscard]] std::size_t size() const { return actors_.size(); }
 
-  // The order of dots that is the same on every node: by actor, then n. Handles this table does not
-  // know come last.
+  // Orders dots identically on every node: by actor, then by n. Unknown handles sort last.
   [[nodiscard]] std::strong_ordering compare(Dot a, Dot b) const;
 
-  // A number for the dot that is the same on every node. Sums of them stand for sets of dots.
+  // Returns a hash of the dot that is the same on every node. A sum of these hashes a set of dots.
   [[nodiscard]] uint64_t digest(Dot dot) const;
 
   // Format byte, count, actors in order of their handles.
@@ -91,7 +93,7 @@ class ActorTable {
 
  private:
   std::vector<Actor> actors_;
-  std::vector<uint64_t> digests_;  // of the actors
+  std::vector<uint64_t> digests_;  // the digest of each actor
   boost::unordered_flat_map<Actor, ActorId> ids_;
 };
 

@@ -1,10 +1,10 @@
-// Hybrid logical clocks (Kulkarni et al. 2014; docs/internals/merging.md): wall time that never
-// runs backwards and follows causality.
+// A hybrid logical clock (HLC) is wall time that never runs backwards and respects causality
+// (Kulkarni et al. 2014; docs/internals/merging.md).
 //
-// An Hlc is 48 bits of milliseconds since 1970 above 16 bits of logical count, so plain integer
-// order is time order and a full count carries into the milliseconds by itself. Values stay at or
-// below kMaxHlc. An HlcClock takes the wall time from its caller, has no time of its own, and may
-// be given a wall time that jumps either way. Thread: one clock belongs to one shard.
+// An Hlc has 48 high bits of milliseconds since 1970 and 16 low bits of logical counter. Integer
+// order is therefore time order, and a counter overflow carries into the milliseconds. Values never
+// exceed kMaxHlc. An HlcClock does not read the time itself: the caller passes in the wall time,
+// which may jump in either direction. Thread: each clock belongs to one shard.
 #pragma once
 
 #include <algorithm>
@@ -23,15 +23,16 @@ constexpr uint64_t hlc_ms(Hlc hlc) { return hlc >> kHlcLogicalBits; }
 
 class HlcClock {
  public:
-  // Above everything next() gave and observe() adopted, and not below the wall time.
+  // Returns a time above all that next() has returned or observe() has adopted, and not below the
+  // wall time.
   Hlc next(uint64_t wall_ms) {
     last_ = std::max(last_ + 1, hlc_at(wall_ms));
     return last_;
   }
 
-  // As next(), and above `covered`, the highest HLC among the versions a write supersedes. A
-  // `covered` that observe() would refuse is exceeded by this one value only: it does not drag the
-  // clock along.
+  // Like next(), but the result is also above `covered`, the highest HLC among the versions that a
+  // write supersedes. If `covered` is so far ahead that observe() would reject it, only this one
+  // result exceeds it, and the clock does not advance that far.
   Hlc next_after(Hlc covered, uint64_t wall_ms) {
     const Hlc own = next(wall_ms);
     if (covered < own) return own;
@@ -40,8 +41,8 @@ class HlcClock {
     return above;
   }
 
-  // Adopts a peer's time. False, and nothing changes, if it is more than kMaxClockLead_ms ahead of
-  // the wall time.
+  // Adopts a peer's time. Returns false and changes nothing if it is more than kMaxClockLead_ms
+  // ahead of the wall time.
   [[nodiscard]] bool observe(Hlc peer, uint64_t wall_ms) {
     if (too_far_ahead(peer, wall_ms)) return false;
     last_ = std::max(last_, peer);

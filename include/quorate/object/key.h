@@ -1,12 +1,12 @@
-// Where a key lives: its slot, its keyed hash, and the one order of everything stored
+// This file defines a key's slot, its seeded hash, and the order in which all keys are stored
 // (docs/internals/storage.md).
 //
-// In database 0, key_slot is CRC16-XMODEM (polynomial 0x1021, initial 0) of the key's hash tag
-// modulo 16384, exactly as the Redis Cluster specification says: the tag is what stands between the
-// first '{' and the first '}' after it if that is not empty, else the whole key. Each other
-// database, which Redis Cluster does not have, is one slot: so all its keys are together, and
-// transactions and scripts may use any of them. key_hash is XXH3-64 under a seed of the node's own.
-// Both run for every request, hence inline. Thread: pure functions.
+// In database 0, key_slot is the CRC16-XMODEM (polynomial 0x1021, initial value 0) of the key's
+// hash tag modulo 16384, as in the Redis Cluster specification. The tag is the text between the
+// first '{' and the next '}' if that is not empty, and otherwise the whole key. Every other
+// database, which Redis Cluster does not have, maps to a single slot, so transactions and scripts
+// may use any of its keys together. key_hash is XXH3-64 with a per-node seed. Both are inline
+// because they run for every request. Thread: pure functions.
 #pragma once
 
 #define XXH_INLINE_ALL
@@ -27,7 +27,7 @@ namespace crc16 {
 
 using Tables = std::array<std::array<uint16_t, 256>, 8>;
 
-// tables[k][b]: what byte b does to the remainder when k more bytes follow it.
+// tables[k][b] is the contribution of byte b to the CRC when k more bytes follow it.
 constexpr Tables make_tables() {
   Tables tables{};
   for (unsigned byte = 0; byte < 256; ++byte) {
@@ -80,7 +80,7 @@ inline std::string_view hash_tag(std::string_view key) {
 }
 
 inline uint16_t key_slot(std::string_view key) { return crc16::checksum(hash_tag(key)) % kSlots; }
-// Those of the first databases lie far apart, on different nodes and shards.
+// The multiplier spreads the slots of the first databases over different nodes and shards.
 inline uint16_t key_slot(std::string_view key, uint16_t db) {
   return db == 0 ? key_slot(key) : static_cast<uint16_t>(db * 10'125u % kSlots);
 }
@@ -102,8 +102,8 @@ struct Key {
     return Key{name, key_hash(name, seed), key_slot(name, db), db};
   }
 
-  // The order of storage. Weak: keys whose hashes collide are equivalent and are told apart by
-  // name.
+  // Compares in storage order. The order is weak: keys whose hashes collide are equivalent, and
+  // must be distinguished by name.
   [[nodiscard]] std::weak_ordering order(const Key& other) const {
     const auto place = [](const Key& key) {
       return static_cast<uint32_t>(key.slot) << 16 | key.db;

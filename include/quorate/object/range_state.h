@@ -1,10 +1,10 @@
-// RangeState: the elements that a replica has in one range of a collection, with its causal
-// context. A large collection is transferred as a sequence of these (docs/internals/merging.md,
-// "Ranges").
+// A RangeState contains the elements that a replica has in one range of a collection, and the key's
+// causal context. A large collection is transferred as a sequence of these
+// (docs/internals/merging.md, "Ranges").
 //
 // All nodes keep elements in the same order (storage/value/element_ranges.h). A bound is a byte
-// string that names a point in this order. Thread: values. Errors: decoding refuses whatever
-// encoding would not have written.
+// string that names a point in this order. Thread: values. Errors: decoding rejects anything that
+// encoding cannot produce.
 #pragma once
 
 #include <cstdint>
@@ -31,10 +31,10 @@ struct ElementRange {
 
 struct RangeState {
   enum class Mode : uint8_t {
-    announce,  // carries nothing: the receiver is to request the ranges that differ
-    merge,     // the range is merged, and the context is used for that alone
-    remember,  // likewise, and afterwards the whole key has seen the context
-    unite,     // as object::unite(), for a replica whose disk has lost something
+    announce,  // no data; the receiver should request the ranges that differ
+    merge,     // merge the range, and use the context only for that merge
+    remember,  // merge the range, then add the context to that of the whole key
+    unite,     // use object::unite(), for a replica that has lost data on disk
   };
 
   Mode mode = Mode::announce;

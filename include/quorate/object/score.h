@@ -1,5 +1,5 @@
-// Scores of sorted sets, and doubles as replies write them: as text, which is how scores are kept,
-// too, and as numbers that sort as the scores do. Thread: pure functions.
+// These functions convert sorted-set scores and other doubles to text, which is how scores are both
+// stored and sent in replies, and to integers that sort in score order. Thread: pure functions.
 #pragma once
 
 #include <bit>
@@ -17,12 +17,12 @@ inline constexpr size_t kDoubleBytesMax = 32;
 // Returns the length.
 size_t format_double(double value, char* to);
 
-// The score that such a text is of, 0 if it is none.
+// Parses a stored score. Returns 0 if the text is not a number.
 [[nodiscard]] double score_of(std::string_view text);
 
 constexpr uint64_t kSignOfScore = uint64_t{1} << 63;
 
-// Grows with the score; the same for 0 and -0.
+// Maps a score to an integer with the same order. 0 and -0 map to the same integer.
 constexpr uint64_t score_order(double score) {
   const auto bits = std::bit_cast<uint64_t>(score + 0.0);
   return (bits & kSignOfScore) != 0 ? ~bits : bits | kSignOfScore;

@@ -1,9 +1,8 @@
-// SlotSet: some of the 16384 slots.
+// A SlotSet is a subset of the 16384 slots, stored as a bitmap of 2 KiB.
 //
-// What one node is asked about is said with it: those it coordinates, say. Encoded as runs, since a
-// node's slots mostly lie side by side: how many runs there are, then for each how many slots are
-// left out before it and how many it has, all varints. The encoding is canonical. 2 KiB.
-// Thread: a value.
+// Requests between nodes use it to name slots, for example those that a node coordinates. It is
+// run-length encoded, because a node's slots are mostly adjacent: the number of runs, then for each
+// run the gap before it and its length, all as varints. The encoding is canonical. Thread: a value.
 #pragma once
 
 #include <bitset>
@@ -41,7 +40,8 @@ class SlotSet {
     }
   }
 
-  // Of one shard of several: its slots numbered from 0, side by side, and back.
+  // gathered() keeps the slots of one shard and renumbers them consecutively from 0 (slot /
+  // shards). spread() is the inverse.
   SlotSet gathered(unsigned shard, unsigned shards) const;
   SlotSet spread(unsigned shard, unsigned shards) const;
 

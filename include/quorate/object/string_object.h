@@ -1,19 +1,20 @@
-// A string: the element with the empty id, as plain commands see and change it
+// These functions read and write a string, the element with the empty id, for plain Redis commands
 // (docs/internals/merging.md).
 //
-// Reading: of the versions that hold a value (raw, HyperLogLog) the winner is the one with the
-// highest (HLC, dot), the same on every node. If it is an integer, increments it has not seen count
-// on top (counter.h). The winner's expiry is the key's, also when a losing sibling would live
-// longer; siblings that hold the same value take the longest of theirs, so of concurrent EXPIREs
-// the longest wins.
+// Reads use last-writer-wins. Among the versions that have a value (raw, HyperLogLog), the *winner*
+// is the one with the highest (HLC, dot), which is the same on every node. If it is an integer,
+// increments that it has not seen are added to it (counter.h). The key's expiry is the winner's,
+// even if a losing sibling expires later. Siblings with the same value use the latest of their
+// expiries, so the longest of several concurrent EXPIREs wins.
 //
-// A client that handles siblings itself reads all values (read_siblings), and as covered_part() of
-// the object writes on top of what he has seen.
+// A client that resolves siblings itself reads all values with read_siblings(). Its write then
+// supersedes only the covered_part() of the object, the versions that it has seen.
 //
-// Writing: each function returns a delta under a fresh dot that supersedes the versions `object`
-// shows, of every element, and nothing else. The caller stamps it:
-// HlcClock::next_after(object.highest_hlc(), now). Objects may be full or at rest. There is no time
-// here: code that finds an object expired erases it first and goes on from the tombstone.
+// Each write function returns a delta with a new dot that supersedes exactly the versions in
+// `object`, of every element. The caller supplies the HLC:
+// HlcClock::next_after(object.highest_hlc(), now). Objects may be full or at rest. These functions
+// ignore the current time, so a caller that finds an object expired must first erase it and then
+// continue from the tombstone.
 //
 // Thread: pure functions.
 #pragma once
@@ -29,49 +30,50 @@
 namespace quorate::object {
 
 struct StringValue {
-  BlobRef bytes;  // shared with the winner unless increments count on top
+  BlobRef bytes;  // shared with the winner unless increments were added
   uint64_t expiry_ms = 0;
   Kind kind = Kind::raw;
 };
 
-// The winner among the versions with a value; null if increments or nothing are all there is.
+// Returns the winner, or null if the object has no value or only increments.
 [[nodiscard]] const Version* winner(const Object& object, const ActorTable& actors);
 
-// Empty if there is no value. overflow: increments from both sides of a partition add up beyond 64
-// bits.
+// Returns nullopt if there is no value. Fails with `overflow` if increments from both sides of a
+// partition add up to more than 64 bits.
 [[nodiscard]] std::expected<std::optional<StringValue>, CounterError> read_string(
     const Object& object, const ActorTable& actors);
 
-// What read_string would say of the expiry, also where increments add up beyond 64 bits; empty if
+// Returns the same expiry as read_string(), even if the increments overflow. Returns nullopt if
 // there is no value.
 [[nodiscard]] std::optional<uint64_t> read_expiry(const Object& object, const ActorTable& actors);
 
 struct SiblingValue {
   BlobRef bytes;
-  uint64_t expiry_ms = 0;            // its own
-  const Version* version = nullptr;  // null: nothing but increments
+  uint64_t expiry_ms = 0;            // this version's own expiry
+  const Version* version = nullptr;  // null if the value consists only of increments
 };
 
-// Every version that holds a value, the winner first, then by (HLC, dot), the newest first.
-// Increments count on top of the winner as in read_string(), or are the only value there is.
+// Returns every version that has a value, by descending (HLC, dot), so the winner is first.
+// Increments are added to the winner as in read_string(); without a winner they form the only
+// value.
 [[nodiscard]] std::vector<SiblingValue> read_siblings(const Object& object,
                                                       const ActorTable& actors);
 
-// By (HLC, dot): the same on every node.
+// Compares by (HLC, dot), which gives the same result on every node.
 [[nodiscard]] bool is_newer(const Version& a, const Version& b, const ActorTable& actors);
 
 // How many versions hold a value.
 [[nodiscard]] std::size_t count_values(const Object& object);
 
-// SET and whatever replaces the value. REQUIRES: kind is raw or hyperloglog.
+// Implements SET and other commands that replace the value. REQUIRES: kind is raw or hyperloglog.
 [[nodiscard]] Delta write_string(const Object& object, Dot dot, Hlc hlc, BlobRef payload,
                                  uint64_t expiry_ms, Kind kind = Kind::raw);
 
-// DEL, expiry, eviction. Leaves a tombstone; if increments were ever seen, one with their totals.
+// Implements DEL, expiry and eviction. The resulting tombstone keeps any counter totals.
 [[nodiscard]] Delta erase(const Object& object, Dot dot, Hlc hlc);
 
-// EXPIRE and, with 0, PERSIST: the same value with another expiry. REQUIRES: read_string gives a
-// value.
+// Implements EXPIRE and, with expiry 0, PERSIST, by rewriting the value with a new expiry.
+// REQUIRES: read_string() returns a value.
 [[nodiscard]] std::expected<Delta, CounterError> set_expiry(const Object& object,
                                                             const ActorTable& actors, Dot dot,
                                                             Hlc hlc, uint64_t expiry_ms);

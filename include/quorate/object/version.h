@@ -1,7 +1,8 @@
-// One version of one element of an object (docs/internals/merging.md).
+// A Version is one value of one element of an object, with its dot and HLC
+// (docs/internals/merging.md).
 //
-// Immutable once written: its dot names it everywhere and for ever, two versions with one dot are
-// the same version. Thread: values; payloads are shared (blob.h).
+// A version is immutable. Its dot identifies it on all nodes forever, so two versions with the same
+// dot are the same version. Thread: values; payloads are shared (blob.h).
 #pragma once
 
 #include <cstdint>
@@ -16,7 +17,7 @@ enum class Kind : uint8_t {
   raw,          // payload: the client's bytes
   counter,      // payload: the total of all increments by the dot's actor (baseline.h)
   hyperloglog,  // payload: Redis's HYLL string
-  reset,        // no payload: a delete that keeps, as its baseline, the totals it took away
+  reset,        // no payload; a deletion whose baseline records the totals that it erased
 };
 
 struct Version {

@@ -33,7 +33,7 @@ std::string head_of(ElementType type, const object::CausalContext& seen) {
   return head;
 }
 
-// Of the elements that visit_all() visits.
+// Builds an object from the elements that visit_all() visits.
 template <class VisitAll>
 object::Object object_with(const VisitAll& visit_all) {
   object::Object object;
@@ -95,10 +95,10 @@ void Collection::set(const ElementPlace& place, std::string_view id, const Entry
     }
   }
   choose_type({id, state}, was_newest);
-  keep_ranks();
+  update_rank_index();
 }
 
-// Whether it can be seen and is newer than all that was there.
+// Whether the element is live and newer than the newest element so far.
 bool Collection::is_newest(const ElementView& element) const {
   const EntryState& state = element.state;
   if (type_of(element.id) == ElementType::expiry || state.form == Form::tombstone) return false;
@@ -145,14 +145,14 @@ void Collection::rank(const ElementView& element, int change) {
   change > 0 ? ranks_->put(place, {id, {}}) : ranks_->erase(place);
 }
 
-void Collection::keep_ranks() {
+void Collection::update_rank_index() {
   const size_t unranked_max = ranks_ == nullptr ? kUnrankedMax : kUnrankedMax / 2;
-  // What is removed but stays, for its totals, is in the way, too.
+  // Removed elements that remain for their counter totals also slow a scan, so they count here.
   const bool wanted = type_ == ElementType::sorted_set && tree_.size() > unranked_max;
   if (wanted != (ranks_ != nullptr)) ranks_ = wanted ? make_ranks() : nullptr;
 }
 
-// Adds them in their order, which takes a fraction of the time.
+// Sorts the elements first, because inserting them in order is several times faster.
 std::unique_ptr<ElementTree> Collection::make_ranks() const {
   std::vector<std::pair<uint64_t, std::string_view>> order;
   order.reserve(size_);
@@ -171,8 +171,8 @@ std::unique_ptr<ElementTree> Collection::make_ranks() const {
   return ranks;
 }
 
-// After an element was set. The newest one says what is seen, where there are several types or none
-// was seen yet.
+// Updates the key's type after an element was set. If there are elements of several types, or none
+// of the current type, the newest element determines it.
 void Collection::choose_type(const ElementView& set, bool was_newest) {
   if (shadows() == 0 && size_ != 0) {
     if (rare_ != nullptr) rare_->newest.reset();
@@ -183,12 +183,13 @@ void Collection::choose_type(const ElementView& set, bool was_newest) {
   if (newer && type_of(set.id) == type_) {
     rare_->newest = {type_, set.state.hlc, set.state.dot};
   } else if (!newest || newer || was_newest) {
-    look_for_type();
+    rescan_type();
   }
 }
 
-// If a cold segment cannot be read the type stays, until the next change.
-void Collection::look_for_type() {
+// Scans all elements for the newest. If a cold segment cannot be read, the type stays as it is
+// until the next change.
+void Collection::rescan_type() {
   if (rare_ == nullptr) return;
   rare_->newest.reset();
   if (shadows() == 0) return;
@@ -234,7 +235,7 @@ std::optional<object::Dot> Collection::renumber(object::Dot first) {
     lowest = std::min(lowest, state.dot.n);
     highest = std::max(highest, state.dot.n);
   });
-  // The numbers between them are lost to the slot, which has 2^63.
+  // The unused dot numbers between the lowest and the highest are wasted. A slot has 2^63 of them.
   if (!simple || highest - lowest > kRenumberedMax) return std::nullopt;
   const uint64_t shift = first.n - lowest;  // modulo 2^64
   tree_.shift_dots(shift);
@@ -352,7 +353,7 @@ bool Collection::Builder::add_blocks(std::string_view blocks) {
   return true;
 }
 
-// A backlog has no counters, so both of its digests are the same.
+// A backlog has no counters, so its digest_of() equals its versions_digest().
 void Collection::Builder::add_cold(const ColdLeaf& leaf) {
   collection_->tree_.add_cold_leaf(leaf, highest_);
   collection_->digest_ += leaf.sum.digest;
@@ -366,8 +367,8 @@ std::unique_ptr<Collection> Collection::Builder::finish() {
     collection_->encode(bytes.data());
     return decode(bytes, tree().context());
   }
-  if (has_several_types()) collection_->look_for_type();
-  collection_->keep_ranks();
+  if (has_several_types()) collection_->rescan_type();
+  collection_->update_rank_index();
   return std::move(collection_);
 }
 
@@ -409,7 +410,7 @@ bool PackedCollection::holds(std::string_view encoded) {
   object::ByteReader in(encoded);
   const bool known = in.byte() == kFormat;
   const auto type = static_cast<ElementType>(in.byte());
-  const bool saw_more = in.byte() != 0;  // than its slot's clock says
+  const bool saw_more = in.byte() != 0;  // a causal context beyond the slot clock
   if (!known || saw_more || key_type(type) == ElementType::string) return false;
   const ElementBlock::Packed block = ElementBlock::Packed::read(in);
   bool plain = in.finished() && block.count > 0;

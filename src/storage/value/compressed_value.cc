@@ -14,7 +14,7 @@ namespace {
 
 constexpr int kLevel = 3;
 constexpr std::string_view kMagic = "\x28\xb5\x2f\xfd";
-// Two bytes of the frame's header, three of its block's.
+// A zstd frame has at least a two-byte frame header and a three-byte block header.
 constexpr size_t kFrameBytesMin = 5;
 
 size_t head_bytes(Form form) { return form == Form::collection ? PackedCollection::kHeadBytes : 0; }
@@ -36,7 +36,7 @@ ZSTD_CCtx* compressing_context() {
     std::unique_ptr<ZSTD_CCtx, decltype(&ZSTD_freeCCtx)> made(allocated(ZSTD_createCCtx()),
                                                               &ZSTD_freeCCtx);
     ZSTD_CCtx_setParameter(made.get(), ZSTD_c_compressionLevel, kLevel);
-    // The payload says both in fewer bytes.
+    // The payload already stores the size and the dictionary id, in fewer bytes.
     ZSTD_CCtx_setParameter(made.get(), ZSTD_c_contentSizeFlag, 0);
     ZSTD_CCtx_setParameter(made.get(), ZSTD_c_dictIDFlag, 0);
     return made;
@@ -92,7 +92,7 @@ void ValueEncoder::encode(Form form, std::string_view plain, std::string& out) c
   ZSTD_CCtx_refCDict(context, tables_.get());
   const size_t bytes =
       ZSTD_compress2(context, frame.data(), frame.size(), rest.data(), rest.size());
-  if (ZSTD_isError(bytes) != 0) throw std::bad_alloc();  // there is room for any frame
+  if (ZSTD_isError(bytes) != 0) throw std::bad_alloc();  // the buffer fits any frame
   object::ByteWriter writer(out);
   writer.raw(plain.substr(0, head_bytes(form)));
   writer.varint(id_);

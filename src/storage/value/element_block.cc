@@ -19,7 +19,7 @@ namespace {
 
 constexpr uint8_t kElementFormMask = 0x03;
 constexpr uint8_t kElementExpires = 0x04;
-constexpr uint8_t kElementOtherActor = 0x08;  // than the first element's
+constexpr uint8_t kElementOtherActor = 0x08;  // the actor differs from the first element's
 constexpr uint8_t kElementBits = kElementFormMask | kElementExpires | kElementOtherActor;
 constexpr size_t kSlotBytes = sizeof(uint32_t);
 constexpr unsigned kTagShift = 16;
@@ -30,7 +30,7 @@ size_t varint_bytes(uint64_t value) {
   return (static_cast<size_t>(std::bit_width(value | 1)) + 6) / 7;
 }
 
-// Reads what a block wrote.
+// Reads bytes that a block wrote, without bounds checks.
 class Unpacker {
  public:
   explicit Unpacker(const char* at) : at_(at) {}
@@ -56,7 +56,7 @@ class Unpacker {
   const char* at_;
 };
 
-// `in` is an Unpacker or, for bytes from elsewhere, an object::ByteReader.
+// `in` is an Unpacker or, for untrusted bytes, an object::ByteReader.
 template <class Reader>
 uint8_t read_element(Reader& in, const ElementBlock::Packed& first, ElementView& element) {
   const uint8_t flags = in.byte();
@@ -111,12 +111,12 @@ size_t ElementBlock::memory_bytes() const {
   return allocation_bytes(sizeof(ElementBlock) + capacity_);
 }
 
-// For one more element of so many bytes.
-ElementBlock* ElementBlock::with_room(ElementBlock* block, size_t bytes) {
+// Grows the block, if necessary, to fit one more element of this size.
+ElementBlock* ElementBlock::reserve(ElementBlock* block, size_t bytes) {
   const size_t slots = kSlotBytes * block->count_;
   const size_t wanted = block->used_ + bytes + slots + kSlotBytes;
   if (wanted <= block->capacity_) return block;
-  // No more than a full block, which is a size that the allocator has.
+  // Spare capacity is capped at a full block, which is one of the allocator's size classes.
   constexpr size_t kFull = kBytesMax - sizeof(ElementBlock);
   ElementBlock* const grown =
       allocate(std::max(wanted, std::min(kFull, wanted + block->used_ / 8)));
@@ -132,10 +132,10 @@ ElementBlock* ElementBlock::with_room(ElementBlock* block, size_t bytes) {
   return grown;
 }
 
-// An element as a block writes it.
-class ElementBlock::Writing {
+// Encodes one element relative to a block's first element.
+class ElementBlock::ElementEncoder {
  public:
-  Writing(const Packed& block, const ElementView& element) : element_(element) {
+  ElementEncoder(const Packed& block, const ElementView& element) : element_(element) {
     const EntryState& state = element.state;
     assert(state.collection == nullptr);
     flags_ = static_cast<unsigned>(state.form);
@@ -183,9 +183,9 @@ ElementBlock* ElementBlock::append(ElementBlock* block, const ElementView& eleme
     block->first_n_ = state.dot.n;
     block->first_hlc_ = state.hlc;
   }
-  const Writing writing(block->packed(), element);
+  const ElementEncoder writing(block->packed(), element);
   const size_t bytes = writing.bytes();
-  block = with_room(block, bytes);
+  block = reserve(block, bytes);
   writing.write(block->data() + block->used_);
   block->slot(block->count_++) = uint32_t{tag} << kTagShift | block->used_;
   block->used_ += static_cast<uint32_t>(bytes);
@@ -196,7 +196,7 @@ ElementBlock::Packed ElementBlock::pack(std::span<const ElementView> elements, s
   Packed packed{elements.size(), elements.front().state.dot, elements.front().state.hlc, {}};
   size_t bytes = 0;
   for (const ElementView& element : elements) {
-    const Writing writing(packed, element);
+    const ElementEncoder writing(packed, element);
     const size_t begin = std::exchange(bytes, bytes + writing.bytes());
     if (data.size() < bytes) data.resize(bytes);
     writing.write(data.data() + begin);
@@ -206,7 +206,7 @@ ElementBlock::Packed ElementBlock::pack(std::span<const ElementView> elements, s
 }
 
 bool ElementBlock::overwrite(size_t index, const ElementView& element) {
-  const Writing writing(packed(), element);
+  const ElementEncoder writing(packed(), element);
   const bool fits = writing.bytes() == element_bytes(index);
   if (fits) writing.write(data() + offset(index));
   return fits;

@@ -18,7 +18,8 @@ std::string bound_at(const ElementOrder& point) {
   return bound.append(point.id);
 }
 
-// A hashed id may be long, so it is left out unless the previous leaf has the same number.
+// Returns the bound at which the leaf begins. A hashed id may be long, so it is omitted unless the
+// previous leaf has the same number.
 std::string bound_before(const ElementTree& tree, const ElementTree::Leaf& leaf) {
   const ElementOrder first = tree.first_of(*leaf.block);
   const ElementOrder number_alone{first.number, {}};

@@ -14,7 +14,7 @@ namespace quorate::storage {
 namespace {
 
 constexpr size_t kBranchBytes = sizeof(ElementBranch);
-// A leaf with less is merged with a neighbour if both then have at most the other.
+// A leaf below kSmallBytes is merged with a neighbour if together they fit in kMergedBytesMax.
 constexpr size_t kSmallBytes = ElementBlock::kBytesMax / 4;
 constexpr size_t kMergedBytesMax = ElementBlock::kBytesMax * 3 / 4;
 
@@ -25,7 +25,7 @@ const ElementBlock& first_leaf(const void* node, unsigned height) {
   return *static_cast<const ElementBlock*>(node);
 }
 
-// Of the ordered ids in a leaf, the first that is not lower.
+// Returns the index of the leaf's first ordered id that is not less than `id`.
 size_t lower_bound(const ElementBlock& leaf, std::string_view id) {
   size_t index = 0;
   for (size_t size = leaf.size(); size > 0;) {
@@ -38,10 +38,10 @@ size_t lower_bound(const ElementBlock& leaf, std::string_view id) {
   return index;
 }
 
-// Ordered elements that come at an end of a full leaf begin another: a list leaves full ones
-// behind.
+// An ordered element that is added at either end of a full leaf starts a new leaf instead of
+// splitting it, so a growing list has full leaves.
 bool begins_leaf(const ElementPlace& place, const ElementView& element) {
-  constexpr size_t kNumbersBytes = 24;  // beside id and payload, nearly always
+  constexpr size_t kNumbersBytes = 24;  // the usual maximum overhead beyond id and payload
   const ElementBlock* const leaf = place.leaf;
   if (leaf == nullptr || !is_ordered(element.id)) return false;
   const size_t bytes = element.id.size() + element.state.payload.size() + kNumbersBytes;
@@ -69,7 +69,8 @@ uint64_t ElementTree::number_of(std::string_view id) const {
   return object::get_big_endian<uint64_t>(first.data());
 }
 
-// `height`: of the branch. Among children that begin with the same number, their first ids decide.
+// `height` is the branch's height. Children that begin with the same number are compared by their
+// first ids.
 unsigned ElementTree::child_for(const ElementBranch& branch, unsigned height,
                                 const ElementOrder& point) const {
   unsigned end = branch.child_for(point.number) + 1, begin = end;
@@ -85,7 +86,7 @@ unsigned ElementTree::child_for(const ElementBranch& branch, unsigned height,
   return end - 1;
 }
 
-// The first place of the leaf, which may be cold.
+// Returns the first place in the leaf where `point` belongs. The leaf may be cold.
 ElementPlace ElementTree::leaf_of(const ElementOrder& point) const {
   ElementPlace place;
   place.number = point.number;
@@ -100,8 +101,9 @@ ElementPlace ElementTree::leaf_of(const ElementOrder& point) const {
   return place;
 }
 
-// The same place with a path of now. A leaf that is in memory stays where it is when another loads.
-ElementPlace ElementTree::renewed(const ElementPlace& place) const {
+// Recomputes the path of a place after a cold leaf was loaded. Loading does not move the leaves
+// that are already in memory.
+ElementPlace ElementTree::with_current_path(const ElementPlace& place) const {
   ElementPlace now = place;
   now.path = leaf_of(order_of(place.leaf->id(0))).path;
   now.loads = loads_;
@@ -171,7 +173,7 @@ ElementTree::Leaf ElementTree::leaf_at(size_t rank) const {
 
 size_t ElementTree::rank_of(const ElementPlace& place) const {
   if (place.leaf != nullptr && place.loads != loads_) [[unlikely]]
-    return rank_of(renewed(place));
+    return rank_of(with_current_path(place));
   size_t rank = place.index;
   for (const auto& [branch, child] : place.path) {
     for (unsigned i = 0; i < child; ++i) rank += branch->elements[i];
@@ -183,16 +185,16 @@ bool ElementTree::move(ElementPlace& place, Way way) const {
   const bool on = way == Way::on;
   if (on ? ++place.index < place.leaf->size() : place.index-- > 0) return true;
   if (place.loads != loads_) [[unlikely]]
-    place = renewed(place);
+    place = with_current_path(place);
   size_t level = place.path.size();
   const auto is_last = [&](const ElementPlace::Step& step) {
     return on ? step.child + 1 == step.branch->size : step.child == 0;
   };
   while (level > 0 && is_last(place.path[level - 1])) --level;
   if (level == 0) return false;
-  ElementPlace::Step& turn = place.path[level - 1];
-  turn.child = on ? turn.child + 1 : turn.child - 1;
-  void* node = turn.branch->at[turn.child];
+  ElementPlace::Step& pivot = place.path[level - 1];
+  pivot.child = on ? pivot.child + 1 : pivot.child - 1;
+  void* node = pivot.branch->at[pivot.child];
   for (; level < place.path.size(); ++level) {
     auto* const branch = static_cast<ElementBranch*>(node);
     place.path[level] = {branch, on ? 0 : branch->size - 1};
@@ -275,7 +277,8 @@ void ElementTree::add_leaf(ElementBlock* leaf, uint64_t low, uint64_t highest) {
   const bool behind =
       size_ == 0 || low > highest || (low == highest && low < kHashed && last_id() < leaf->id(0));
   if (!behind) {
-    // Saved when numbers were others, or by a release that could have an element twice.
+    // The leaf is out of order: it was saved with different id numbers, or by a release that could
+    // store an element twice.
     for (size_t i = 0; i < leaf->size(); ++i) {
       const ElementView element = leaf->at(i);
       const ElementPlace place = place_of(element.id);
@@ -284,11 +287,11 @@ void ElementTree::add_leaf(ElementBlock* leaf, uint64_t low, uint64_t highest) {
     }
     return destroy(leaf);
   }
-  add_leaf_behind(size_ == 0 ? Path() : leaf_of_rank(size_ - 1).path, leaf, low);
+  insert_leaf_after(size_ == 0 ? Path() : leaf_of_rank(size_ - 1).path, leaf, low);
 }
 
-// Behind the leaf in which the path ends.
-void ElementTree::add_leaf_behind(const Path& path, ElementBlock* leaf, uint64_t low) {
+// Inserts `leaf` after the leaf at which `path` ends.
+void ElementTree::insert_leaf_after(const Path& path, ElementBlock* leaf, uint64_t low) {
   if (root_ == nullptr && !leaf->is_cold()) {  // a small collection needs no digest
     root_ = leaf;
     size_ = static_cast<uint32_t>(leaf->size());
@@ -296,7 +299,7 @@ void ElementTree::add_leaf_behind(const Path& path, ElementBlock* leaf, uint64_t
   }
   const ElementSum sum = sum_below(leaf, 0);
   add_along(path, sum);
-  if (root_ != nullptr) return add_behind(path, {low, sum, leaf});
+  if (root_ != nullptr) return insert_after(path, {low, sum, leaf});
   root_ = leaf;
 }
 
@@ -306,22 +309,23 @@ void ElementTree::relink(const Path& path, ElementBlock* leaf) {
 
 void ElementTree::put(ElementPlace place, const ElementView& element) {
   if (place.leaf != nullptr && place.loads != loads_) [[unlikely]]
-    place = renewed(place);
+    place = with_current_path(place);
   if (place.path.empty()) {
     size_ += place.found ? 0 : 1;
   } else {
     add_along(place.path, sum_of(element) - (place.found ? sum_of(place.element()) : ElementSum{}));
   }
   if (place.found) {
-    // Room that was needed once is given back.
-    const bool much =
+    // An oversized block is freed rather than reused, to release its memory.
+    const bool is_oversized =
         place.leaf->size() == 1 && place.leaf->memory_bytes() > 2 * ElementBlock::kBytesMax;
-    if (!much && place.leaf->overwrite(place.index, element)) return;
+    if (!is_oversized && place.leaf->overwrite(place.index, element)) return;
     place.leaf->erase(place.index);
-    if (much) destroy(std::exchange(place.leaf, nullptr));
+    if (is_oversized) destroy(std::exchange(place.leaf, nullptr));
   } else {
-    // Nothing may come behind an element that is larger than a block. A loaded leaf may be that
-    // large with many: its first element was newer when it was saved.
+    // Nothing may be appended after an element that is larger than a block. A loaded leaf with many
+    // elements may also be oversized, because the differences were encoded against a newer first
+    // element when it was saved.
     const bool alone = place.leaf != nullptr && place.leaf->size() == 1 &&
                        place.leaf->bytes() > ElementBlock::kBytesMax;
     if (alone || begins_leaf(place, element)) return put_beside(place, element);
@@ -332,24 +336,25 @@ void ElementTree::put(ElementPlace place, const ElementView& element) {
     if (place.leaf->size() > 1) split(place);
     return;
   }
-  // A small collection is shown in the order in which its elements came, as in Redis.
+  // A small collection keeps its insertion order, as in Redis.
   const bool has_place = is_ordered(element.id) || (place.found && height_ == 0);
   if (has_place && place.index + 1 < place.leaf->size()) place.leaf->move_last_to(place.index);
 }
 
-// In a leaf of its own. REQUIRES: it belongs before or behind all that the place's leaf has.
+// Puts the element into a new leaf. REQUIRES: it sorts before or after all elements of place.leaf.
 void ElementTree::put_beside(const ElementPlace& place, const ElementView& element) {
-  const std::string_view its_id = place.leaf->id(0);
-  const uint64_t its_number = number_of(its_id);
-  const bool behind = place.number == its_number ? element.id > its_id : place.number > its_number;
-  // More will follow at the end of a long list: its leaf need not grow step by step.
-  const bool goes_on = height_ > 1 && is_ordered(element.id) && place.leaf->size() > 1;
-  ElementBlock* fresh = goes_on ? ElementBlock::make_roomy() : nullptr;
-  if (goes_on) memory_bytes_ += fresh->memory_bytes();
+  const std::string_view leaf_id = place.leaf->id(0);
+  const uint64_t leaf_number = number_of(leaf_id);
+  const bool behind =
+      place.number == leaf_number ? element.id > leaf_id : place.number > leaf_number;
+  // More elements will follow at the end of a long list, so the leaf is allocated at full size.
+  const bool is_growing_list = height_ > 1 && is_ordered(element.id) && place.leaf->size() > 1;
+  ElementBlock* fresh = is_growing_list ? ElementBlock::make_roomy() : nullptr;
+  if (is_growing_list) memory_bytes_ += fresh->memory_bytes();
   append(fresh, element, place.number);
-  if (behind) return add_behind(place.path, {place.number, sum_of(element), fresh});
+  if (behind) return insert_after(place.path, {place.number, sum_of(element), fresh});
   relink(place.path, fresh);
-  add_behind(place.path, {its_number, sum_below(place.leaf, 0), place.leaf});
+  insert_after(place.path, {leaf_number, sum_below(place.leaf, 0), place.leaf});
 }
 
 ElementTree::Order ElementTree::sorted(const ElementBlock& leaf) const {
@@ -369,8 +374,8 @@ ElementOrder ElementTree::first_of(const ElementBlock& leaf) const {
   return first;
 }
 
-// How many elements stay in a leaf that is too large: half of its bytes, so that full blocks are
-// not split in step.
+// Returns how many elements stay in an oversized leaf when it is split. They make up half of its
+// bytes, so that full blocks are not all split at the same time.
 size_t ElementTree::cut_of(const ElementBlock& whole, const Order& order) {
   size_t cut = 0;
   for (size_t bytes = 0; cut < order.size() && bytes < whole.bytes() / 2; ++cut) {
@@ -392,7 +397,7 @@ void ElementTree::split_at(const ElementPlace& place, const Order& order, size_t
   }
   destroy(whole);
   relink(place.path, halves[0]);
-  add_behind(place.path, {order[cut].first, sum_below(halves[1], 0), halves[1]});
+  insert_after(place.path, {order[cut].first, sum_below(halves[1], 0), halves[1]});
   // With an element larger than a block a half may still be too large.
   for (const ElementBlock* const half : halves) {
     if (half->bytes() <= ElementBlock::kBytesMax || half->size() == 1) continue;
@@ -400,8 +405,9 @@ void ElementTree::split_at(const ElementPlace& place, const Order& order, size_t
   }
 }
 
-// The child takes its elements from the one in which the path ends.
-void ElementTree::add_behind(Path path, ElementBranch::Child child) {
+// Inserts `child` after the node at which `path` ends, whose sum still includes the child's
+// elements.
+void ElementTree::insert_after(Path path, ElementBranch::Child child) {
   if (path.empty()) {
     auto* const root = new ElementBranch;
     memory_bytes_ += kBranchBytes;
@@ -420,12 +426,12 @@ void ElementTree::add_behind(Path path, ElementBranch::Child child) {
   memory_bytes_ += kBranchBytes;
   branch->split(kHalf, *right);
   at < kHalf ? branch->insert(at + 1, child) : right->insert(at + 1 - kHalf, child);
-  add_behind(path, {right->low[0], right->sum_before(right->size), right});
+  insert_after(path, {right->low[0], right->sum_before(right->size), right});
 }
 
 void ElementTree::erase(const ElementPlace& place) {
   if (place.loads != loads_) [[unlikely]]
-    return erase(renewed(place));
+    return erase(with_current_path(place));
   add_along(place.path,
             ElementSum{} - (place.path.empty() ? ElementSum{1, 0} : sum_of(place.element())));
   place.leaf->erase(place.index);
@@ -437,7 +443,7 @@ void ElementTree::erase(const ElementPlace& place) {
   }
 }
 
-// What the path ends in is gone.
+// Unlinks the node at which `path` ends. The caller has already destroyed it.
 void ElementTree::remove_child(Path path) {
   if (path.empty()) {
     root_ = nullptr;
@@ -483,7 +489,8 @@ void ElementTree::merge_small(const ElementPlace& place) {
 
 // ---- cold leaves
 
-// Its element's id is `from`, its dot and time have the sum, and its payload has the rest.
+// The block has one placeholder element. Its id is `from`, its dot and HLC store the sum, and its
+// payload stores the directory pointer and `until`.
 ElementBlock* ElementTree::make_cold_block(const ColdLeaf& leaf) {
   std::string payload(sizeof(void*), '\0');
   std::memcpy(payload.data(), static_cast<const void*>(&leaf.directory), sizeof(void*));
@@ -504,10 +511,11 @@ ColdLeaf ElementTree::cold_leaf_of(const ElementBlock& block) {
 void ElementTree::add_cold_leaf(const ColdLeaf& leaf, uint64_t& highest) {
   highest = number_of(leaf.from);
   const Path last = size_ == 0 ? Path() : leaf_of_rank(size_ - 1).path;
-  add_leaf_behind(last, make_cold_block(leaf), highest);
+  insert_leaf_after(last, make_cold_block(leaf), highest);
 }
 
-// Makes the element of that rank the first of a leaf, to which all numbers above `low` lead.
+// Makes the element of this rank the first of a leaf, and routes numbers from `low` on to that
+// leaf.
 void ElementTree::begin_leaf_at(size_t rank, uint64_t low) {
   ElementPlace place = leaf_of_rank(rank);
   if (place.index != 0) {
@@ -549,7 +557,7 @@ void ElementTree::make_resident(std::string_view from, std::vector<OwnedBlock> b
       add_along(cold.path, sum_below(leaf, 0) - sum_below(cold.leaf, 0));
       relink(cold.path, leaf);
     } else {
-      add_leaf_behind(leaf_of_rank(end - 1).path, leaf, number_of(leaf->id(0)));
+      insert_leaf_after(leaf_of_rank(end - 1).path, leaf, number_of(leaf->id(0)));
     }
     end += leaf->size();
   }

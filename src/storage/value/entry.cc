@@ -36,9 +36,9 @@ Entry* Entry::allocate(Shape at_least, std::string_view key, const EntryState& s
   assert(key.size() < kKeyBytesMax && payload_bytes <= object::Blob::kMaxBytes);
   const Shape shape = std::max({at_least, shape_for(state.expiry_ms, state.dot, state.hlc),
                                 key.size() >= kLongKey ? Shape::wide : Shape::lasting});
-  // All of its class, which assign() may come to use.
+  // Allocate the whole size class, because assign() may use the spare bytes later.
   void* memory = ::operator new(allocated_bytes(shape, key.size(), payload_bytes));
-  // The analyzer does not see that a class is never smaller than what was asked for.
+  // The analyzer does not see that a size class is never smaller than the requested size.
   // NOLINTNEXTLINE(clang-analyzer-cplusplus.PlacementNew)
   auto* entry = new (memory) Entry;
   entry->shape_ = std::to_underlying(shape) & kLowBits<2>;
@@ -46,10 +46,10 @@ Entry* Entry::allocate(Shape at_least, std::string_view key, const EntryState& s
   entry->payload_bytes_ = std::min(payload_bytes, kBlobBytesMin) & kBlobBytesMin;
   if (entry->is_wide()) {
     const Wide wide{0, 0, {}, static_cast<uint32_t>(key.size())};
-    std::memcpy(entry->writable(entry->behind_header() + kExpiryBytes), &wide, sizeof wide);
+    std::memcpy(entry->writable(entry->after_header() + kExpiryBytes), &wide, sizeof wide);
   }
   entry->set_header(state);
-  // GCC 12 makes a loop over single bytes of std::ranges::copy.
+  // GCC 12 compiles std::ranges::copy to a byte-by-byte loop.
   key.copy(entry->writable(entry->tail()), key.size());
   return entry;
 }
@@ -58,7 +58,7 @@ Entry* Entry::make(std::string_view key, const EntryState& state) {
   const std::string_view payload = state.payload;
   if (is_blob_size(payload.size())) return make(key, state, object::Blob::make(payload));
   Entry* entry = allocate(Shape::lasting, key, state, payload.size());
-  payload.copy(entry->writable(entry->behind_key()), payload.size());
+  payload.copy(entry->writable(entry->after_key()), payload.size());
   return entry;
 }
 
@@ -69,7 +69,7 @@ Entry* Entry::make(std::string_view key, const EntryState& state, object::BlobRe
     return make(key, inlined);
   }
   Entry* entry = allocate(Shape::wide, key, state, blob.size());
-  entry->hold(std::move(blob).detach());
+  entry->set_payload_pointer(std::move(blob).detach());
   return entry;
 }
 
@@ -78,14 +78,15 @@ Entry* Entry::make(std::string_view key, const EntryState& state,
   EntryState head = state;
   head.form = Form::collection;
   Entry* entry = allocate(Shape::holding, key, head, sizeof(void*));
-  entry->hold(collection.release());
+  entry->set_payload_pointer(collection.release());
   return entry;
 }
 
 void Entry::destroy(Entry* entry) {
   delete entry->collection();
   if (is_blob_size(entry->payload_bytes_)) {
-    const object::BlobRef released = object::BlobRef::attach(entry->held<object::Blob>());
+    const object::BlobRef released =
+        object::BlobRef::attach(entry->payload_pointer<object::Blob>());
   }
   entry->~Entry();
   ::operator delete(static_cast<void*>(entry));
@@ -102,11 +103,11 @@ bool Entry::assign(const EntryState& state) {
     return false;
   }
   if (is_blob_size(size)) {
-    // Also when the payload is this entry's own: the new blob is made before the old one goes.
-    const object::BlobRef released = object::BlobRef::attach(held<object::Blob>());
-    hold(object::Blob::make(state.payload).detach());
+    // The payload may be this entry's own, so the new blob is made before the old one is released.
+    const object::BlobRef released = object::BlobRef::attach(payload_pointer<object::Blob>());
+    set_payload_pointer(object::Blob::make(state.payload).detach());
   } else {
-    if (size > 0) std::memmove(writable(behind_key()), state.payload.data(), size);
+    if (size > 0) std::memmove(writable(after_key()), state.payload.data(), size);
     payload_bytes_ = size & kBlobBytesMin;
   }
   set_header(state);
@@ -115,25 +116,25 @@ bool Entry::assign(const EntryState& state) {
 
 object::BlobRef Entry::blob() const {
   if (!is_blob_size(payload_bytes_)) return {};
-  // A second reference: attach() takes over the entry's own, the copy gives it back.
-  object::BlobRef own = object::BlobRef::attach(held<object::Blob>());
+  // attach() borrows the entry's reference so that it can be copied; detach() returns it.
+  object::BlobRef own = object::BlobRef::attach(payload_pointer<object::Blob>());
   object::BlobRef shared = own;
   static_cast<void>(std::move(own).detach());
   return shared;
 }
 
 std::unique_ptr<Collection> Entry::release_collection() {
-  std::unique_ptr<Collection> released(held<Collection>());
-  hold(nullptr);
+  std::unique_ptr<Collection> released(payload_pointer<Collection>());
+  set_payload_pointer(nullptr);
   return released;
 }
 
 void Entry::set_expiry(uint64_t expiry_ms, object::Dot dot, object::Hlc hlc) {
   assert(has_room_for(expiry_ms, dot, hlc) && static_cast<uint32_t>(dot.actor) < kActorsMax);
-  if (shape() != Shape::lasting) std::memcpy(writable(behind_header()), &expiry_ms, kExpiryBytes);
+  if (shape() != Shape::lasting) std::memcpy(writable(after_header()), &expiry_ms, kExpiryBytes);
   if (is_wide()) {
     const Wide fields{hlc, dot.n, dot.actor, wide().key_bytes};
-    std::memcpy(writable(behind_header() + kExpiryBytes), &fields, sizeof fields);
+    std::memcpy(writable(after_header() + kExpiryBytes), &fields, sizeof fields);
     return;
   }
   hlc_ = hlc & kLowBits<kHlcBits>;
@@ -151,7 +152,7 @@ size_t Entry::memory_bytes_with(size_t payload_bytes) const {
 }
 
 void Entry::touch_memory() const {
-  const char* last = behind_key() + inline_bytes(payload_bytes_) - 1;
+  const char* last = after_key() + inline_bytes(payload_bytes_) - 1;
   [[maybe_unused]] const volatile char byte = *static_cast<const volatile char*>(last);
 }
 
@@ -161,8 +162,8 @@ void Entry::set_header(const EntryState& state) {
   set_expiry(state.expiry_ms, state.dot, state.hlc);
 }
 
-void Entry::hold(const void* payload) {
-  std::memcpy(writable(behind_key()), static_cast<const void*>(&payload), sizeof payload);
+void Entry::set_payload_pointer(const void* payload) {
+  std::memcpy(writable(after_key()), static_cast<const void*>(&payload), sizeof payload);
 }
 
 }  // namespace quorate::storage

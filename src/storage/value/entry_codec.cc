@@ -25,7 +25,7 @@ void write_change(PlaceWriter& out, const EntryState& state) {
   out.varint(state.hlc);
 }
 
-// Up to the payload.
+// Writes everything that precedes the payload's bytes.
 void write_head(PlaceWriter& to, std::string_view key, const EntryState& state,
                 size_t payload_bytes) {
   // A local writer stays in a register; the caller's would be reloaded after every byte.
@@ -135,7 +135,7 @@ size_t encode_record(const Record& record, char* out) {
     case RecordType::merged:
       write_sized(record.context);
       [[fallthrough]];
-    case RecordType::put:  // in one place, which the compiler then inlines
+    case RecordType::put:  // a single call site lets the compiler inline write_entry()
       write_entry(writer, record.key, record.state);
       if (!record.element.empty()) write_sized(record.element);
       break;

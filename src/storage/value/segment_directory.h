@@ -1,4 +1,5 @@
-// SegmentDirectory: the rows in which a large collection is saved (segment_rows.h).
+// A SegmentDirectory lists the segments in which a large collection is saved. Each segment is a
+// range of elements with rows of its own (segment_rows.h).
 //
 // The segments divide the order of elements without gaps. Writes do not touch the directory: a
 // segment is dirty when the sum of its range in the tree differs from the sum that was saved. A
@@ -25,11 +26,11 @@ namespace quorate::storage {
 class Collection;
 
 struct SavedSegment {
-  std::optional<uint32_t> number;  // of its rows; nothing until a first checkpoint gets there
-  // Nothing if the row also has elements of an earlier range, which a split has left in it.
+  std::optional<uint32_t> number;  // identifies its rows; unset until it is first checkpointed
+  // Unset if a split has left elements of an earlier range in the row.
   std::optional<ElementSum> sum;
-  size_t bytes = 0;     // of the row
-  uint64_t commit = 0;  // the row is on disk once the shard has made so many commits
+  size_t bytes = 0;     // the size of the row
+  uint64_t commit = 0;  // the row is on disk once the shard's commit count reaches this
   uint64_t load = 0;    // the number of the shard's load that last made it resident
   bool cold = false;
 };
@@ -37,11 +38,11 @@ struct SavedSegment {
 struct SegmentDirectory {
   using Segments = std::map<std::string, SavedSegment, std::less<>>;
 
-  uint64_t id = 0;  // random, of kSegmentIdBits
-  RowKey row;       // of the key
+  uint64_t id = 0;  // a random number of kSegmentIdBits bits
+  RowKey row;       // the row of the collection's key
   std::string name;
   Collection* collection = nullptr;
-  Segments segments;  // by the bound at which each begins; the first is empty
+  Segments segments;  // keyed by start bound; the first bound is empty
   std::vector<uint32_t> free_numbers;
   uint32_t next_number = 0;
   size_t cold_bytes = 0;

@@ -14,10 +14,10 @@
 namespace quorate::storage {
 namespace {
 
-// Beyond so many, the superseded dots of a change travel as a context.
+// A change that supersedes more dots than this is sent as a delta with a causal context.
 constexpr uint64_t kSupersededMax = 64;
 
-// The version, if it is all there is and a simple entry can hold it.
+// Returns the object's only version if a simple entry can store it, else null.
 const object::Version* only_version(const object::Object& object) {
   if (!object.seen.empty() || object.elements.size() != 1) return nullptr;
   const object::Element& element = object.elements.front();
@@ -26,7 +26,7 @@ const object::Version* only_version(const object::Object& object) {
   return version.baseline.empty() ? &version : nullptr;
 }
 
-// Total of a contribution that fits a simple entry.
+// Returns the total of a counter contribution if it fits in a simple entry.
 std::optional<SmallTotal> small_total(const object::Version& version) {
   const auto item = object::total_of(version);
   if (!item || item->total < INT64_MIN || item->total > INT64_MAX) return std::nullopt;
@@ -46,7 +46,8 @@ SmallTotal total_of(const EntryState& state) {
   SmallTotal item;
   assert(state.form == Form::counter && state.payload.size() == sizeof item);
   std::memcpy(&item, state.payload.data(), sizeof item);
-  // A lone node numbers what it moves anew. Nobody else has a part of such a sum.
+  // A lone node renumbers the dots of a value that it moves, which can leave `since` above the dot.
+  // No other node has a part of such a total.
   if (item.since > state.dot.n) item.since = 0;
   return item;
 }

@@ -5,10 +5,11 @@
 //   sizes      = kStamped | name's number << 3 | value's size; all ones in a field: it follows
 //   stamp      = zigzag(n - expected n) << 3 | oddities, zigzag(hlc - expected hlc), [actor]
 //
-// Elements begin at the end where the newest is. The first is expected to have the entry's dot and
-// time, each other one those just before: one command writes them so. A name is an id without its
-// type, and its number is its size. A position in a list has no name: its number is the zigzag
-// difference to the one before.
+// Elements are written starting from the end that has the newest one. The first is predicted to
+// have the entry's dot and HLC, and each later one the values just below its predecessor's, as a
+// single command assigns them. A name is an id without its type byte, and the name's number is its
+// length. A list position has no name; its number is the zigzag difference from the previous
+// position.
 #include "storage/value/terse_collection.h"
 
 #include <algorithm>
@@ -24,20 +25,21 @@ namespace {
 constexpr uint8_t kOldestFirst = 0x80, kStamped = 0x80;
 constexpr uint64_t kNameEscape = 15, kValueEscape = 7;
 constexpr unsigned kNameShift = 3, kOddityBits = 3;
-// The element is a counter; is of another actor than expected; has its whole id as its name.
+// These flags mean: the element is a counter; its actor is not the predicted one; its name is the
+// whole id.
 constexpr uint64_t kOddForm = 1, kOddActor = 2, kOddId = 4;
-// As most positions are (coordinator/values/list_position.h).
+// The size of most list positions (coordinator/values/list_position.h).
 constexpr size_t kPositionBytes = 6;
 constexpr uint64_t kMiddlePosition = uint64_t{1} << (8 * kPositionBytes - 1);
 
-// Each takes a byte at least.
+// Each element takes at least one byte, which bounds their number.
 using TerseElements = boost::container::static_vector<ElementView, kTerseBytesMax>;
 
-// What the next element is expected to be.
+// The prediction for the next element.
 struct Expected {
   Expected(ElementType of_type, const EntryState& entry)
       : type(of_type), dot(entry.dot), hlc(entry.hlc) {}
-  void follow(const EntryState& element) {
+  void advance_past(const EntryState& element) {
     dot = {element.dot.actor, element.dot.n - 1};
     hlc = element.hlc - 1;
   }
@@ -48,7 +50,7 @@ struct Expected {
   uint64_t position = kMiddlePosition;
 };
 
-// False if it is too far from what is expected.
+// Returns false if the element's dot is too far from the prediction to be encoded.
 bool write_terse(const ElementView& element, Expected& expected, object::ByteWriter& out) {
   const EntryState& state = element.state;
   const bool listed = expected.type == ElementType::list;
@@ -79,11 +81,11 @@ bool write_terse(const ElementView& element, Expected& expected, object::ByteWri
   if (state.payload.size() >= kValueEscape) out.varint(state.payload.size());
   out.raw(name);
   out.raw(state.payload);
-  expected.follow(state);
+  expected.advance_past(state);
   return true;
 }
 
-// Its id is written to `ids`.
+// The element's id is written to `ids`, and the result points there.
 ElementView read_terse(object::ByteReader& in, Expected& expected, object::PlaceWriter& ids) {
   EntryState state{.dot = expected.dot, .hlc = expected.hlc};
   const uint8_t sizes = in.byte();
@@ -108,7 +110,7 @@ ElementView read_terse(object::ByteReader& in, Expected& expected, object::Place
     ids.raw(in.raw(number));
   }
   state.payload = in.raw(value_bytes);
-  expected.follow(state);
+  expected.advance_past(state);
   return {{id, ids.end()}, state};
 }
 
@@ -138,8 +140,8 @@ void expand_terse(const EntryState& terse, std::string& out) {
   object::ByteReader in(terse.payload);
   const bool oldest_first = (in.byte() & kOldestFirst) != 0;
   Expected expected(Collection::type_in(terse.payload), terse);
-  std::array<char, kTerseBytesMax * (1 + kPositionBytes)> room{};
-  object::PlaceWriter ids(room.data());
+  std::array<char, kTerseBytesMax * (1 + kPositionBytes)> id_buffer{};
+  object::PlaceWriter ids(id_buffer.data());
   TerseElements elements;
   while (in.remaining() > 0) {
     ElementView& element = elements.emplace_back(read_terse(in, expected, ids));

@@ -1,9 +1,9 @@
-// The payload of a packed collection that is too short for zstd, without what can be predicted:
-// most of it is dots, times and positions that follow from those of its entry. A list of three
-// letters takes 7 bytes in place of 55.
+// The terse encoding shrinks a packed collection that is too short for zstd. Most of such a payload
+// is dots, HLCs and list positions, which are omitted where they can be predicted from the entry's
+// own dot and HLC. A list of three letters takes 7 bytes instead of 55.
 //
-// It counts as compressed (EntryState), but is only in memory: rows have the packed collection.
-// Thread: pure functions. See docs/internals/compression.md.
+// A terse payload has EntryState::compressed set, but exists only in memory: rows store the packed
+// collection. Thread: pure functions. See docs/internals/compression.md.
 #pragma once
 
 #include <cstddef>
@@ -21,10 +21,12 @@ inline bool is_terse(const EntryState& state) {
          !Collection::is_encoded(state.payload);
 }
 
-// Makes `out` the terse payload of a state with this one's dot, time and expiry. False if that
-// would have more than kTerseBytesMax. REQUIRES: PackedCollection::holds(packed.payload).
+// Replaces `out` with the terse payload, which is valid only with the dot, HLC and expiry of
+// `packed`. Returns false if it would exceed kTerseBytesMax. REQUIRES:
+// PackedCollection::holds(packed.payload).
 bool make_terse(const EntryState& packed, std::string& out);
-// Makes `out` the packed collection. REQUIRES: is_terse(), as make_terse() made it.
+// Replaces `out` with the packed collection. REQUIRES: is_terse(terse), and make_terse() produced
+// the payload.
 void expand_terse(const EntryState& terse, std::string& out);
 
 }  // namespace quorate::storage

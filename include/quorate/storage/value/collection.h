@@ -1,25 +1,29 @@
-// Collection: the value of a hash, set, sorted set, list or stream, in memory.
+// Collection is the in-memory value of a hash, set, sorted set, list or stream. It is a CRDT: a map
+// from element ids to versions, in which all elements share the key's causal context.
 //
-// An element is like a key of its own, with the clock of its key: its state has the same forms, and
-// is changed and merged in the same way (shard_store.h). The first byte of an element's id says
-// what it belongs to (ElementType). A string is the element without an id, which is here only while
-// a hash and a string, written without knowledge of each other, stand side by side. Then the type
-// of the newest element is the key's, and its elements alone are seen.
+// Each element behaves like a key of its own: its state has the same forms, and is changed and
+// merged in the same way (storage/store/shard_store.h). The first byte of an element's id gives its
+// type (ElementType). A string is the element with the empty id. It appears here only while a
+// string and a collection that were written concurrently both exist. When elements of several types
+// exist, the type of the newest element is the key's type, and only elements of that type are
+// visible.
 //
-// What an id names is the type's matter: a field, a member, a place in a list. A large sorted set
-// has its elements a second time in ranks(), which is derived from them and never stored.
+// Each data type defines what its ids mean: a field, a member, a position in a list. A large sorted
+// set also has an index by score, ranks(), which is derived from the elements and never stored.
 //
-// A long string that is changed in part is a collection, too, of pieces
-// (coordinator/values/string_ref.h).
+// A long string that is modified in part is also a collection, whose elements are pieces of the
+// string (coordinator/values/string_ref.h).
 //
-// An element that was removed leaves nothing, because the key saw all that its slot clock says.
-// What it saw ahead of that clock is in seen(). Only the totals of counters stay, as an element
-// that no client sees.
+// A removed element leaves no tombstone, because the key's causal context includes the slot clock.
+// The part of the context that is ahead of that clock is in seen(). Only the totals of a removed
+// counter remain, as an element that is invisible to clients.
 //
-// A large collection is saved in segments (storage/value/segment_directory.h). Those in the middle
-// of a list or stream may be cold: whatever needs their elements may throw UnreadableSegment.
+// A large collection is saved in segments (storage/value/segment_directory.h). Segments in the
+// middle of a list or stream may be cold (only on disk). Any function that needs their elements may
+// throw UnreadableSegment.
 //
-// Thread: the shard's. States and ids that are returned view the collection, until it changes.
+// Thread: the shard's. Returned states and ids point into the collection and are valid until it
+// changes.
 #pragma once
 
 #include <algorithm>
@@ -44,17 +48,17 @@
 namespace quorate::storage {
 
 enum class ElementType : char {
-  string = '\0',     // no id
-  piece = 'B',       // of a long string; ordered (element_tree.h)
-  expiry = 'x',      // the key's expiry; no part of the value
+  string = '\0',     // the id is empty
+  piece = 'B',       // a piece of a long string; ordered (element_tree.h)
+  expiry = 'x',      // the key's expiry; not part of the value
   hash = 'h',        // a field
   set = 's',         // a member, without a value
   sorted_set = 'z',  // a member; its value is the score (object/score.h)
   list = 'L',        // a position (coordinator/values/list_ref.h); ordered
-  stream = 'S',      // an entry, or what belongs to it (coordinator/values/stream_ref.h); ordered
+  stream = 'S',      // an entry or metadata (coordinator/values/stream_ref.h); ordered
 };
 
-// What clients take the key for whose elements these are.
+// Returns the type that clients see for a key with elements of this type.
 constexpr ElementType key_type(ElementType elements) {
   return elements == ElementType::piece ? ElementType::string : elements;
 }
@@ -64,27 +68,27 @@ class Collection {
   static constexpr std::string_view kExpiryId = "x";
 
   explicit Collection(const CollectionContext& context) : tree_(context) {}
-  // Equal to the object, which is at rest.
+  // Builds the collection that equals `object`. REQUIRES: the object is at rest (object/object.h).
   Collection(const CollectionContext& context, const object::Object& object);
   object::Object object() const;
 
   ElementType type() const { return type_; }
-  // Elements of that type. Those whose own expiry is past are among them.
+  // The number of elements of type(), including those that have expired.
   size_t size() const { return size_; }
-  // Elements of another type, which no client sees.
+  // The number of elements of other types, which are invisible to clients.
   size_t shadows() const { return rare().others; }
   std::optional<EntryState> find(std::string_view id) const;
-  // A state that says nothing removes the element. REQUIRES: it views nothing of this; the place is
-  // the id's in tree().
+  // Sets the state of an element. A bare tombstone removes the element. REQUIRES: `state` does not
+  // point into this collection, and `place` is the place of `id` in tree().
   void set(const ElementPlace& place, std::string_view id, const EntryState& state);
   void set(std::string_view id, const EntryState& state) { set(tree_.place_of(id), id, state); }
 
-  // Of the key, 0 if it has none.
+  // The expiry time of the key, or 0 if it has none.
   uint64_t expiry_ms() const;
-  // No element expires earlier; UINT64_MAX if none does at all.
+  // A lower bound for the expiry times of all elements; UINT64_MAX if none expires.
   uint64_t next_expiry_ms() const { return rare().next_expiry_ms; }
-  // When to look for elements that have expired: at once then, but in a large collection not all
-  // the time.
+  // The time of the next scan for expired elements. This is next_expiry_ms(), or later if the scans
+  // of a large collection are being rate-limited.
   uint64_t next_look_ms() const { return std::max(next_expiry_ms(), rare().next_look_ms); }
   void looked(uint64_t next_expiry_ms, uint64_t next_look_ms) {
     Rare& rare = make_rare();
@@ -102,7 +106,7 @@ class Collection {
     if (!seen.empty() || rare_ != nullptr) make_rare().seen = ScatteredDots(seen);
   }
   void add_seen(const ScatteredDots::Run& dots) { make_rare().seen.add(dots); }
-  // As ScatteredDots::drop_while(), for what the slot's clock has come to cover.
+  // Drops the dots that the slot clock now covers. See ScatteredDots::drop_while().
   template <class IsKnown>
   void forget_seen(IsKnown&& is_known) {
     make_rare().seen.drop_while(is_known);
@@ -111,42 +115,42 @@ class Collection {
   uint64_t digest() const { return digest_; }
   size_t memory_bytes() const;
   bool has_cold_segments() const { return full_bytes() != tree_.memory_bytes(); }
-  // With the segments that are cold.
+  // The size of the elements in bytes, including cold segments.
   size_t full_bytes() const;
-  // Of a long list or stream: about how much was written to it since mark_saved().
+  // For a long list or stream, the approximate number of bytes written since mark_saved().
   size_t unsaved_bytes() const { return rare().unsaved_bytes; }
   void mark_saved() { make_rare().unsaved_bytes = 0; }
-  // Null unless it is saved in segments.
+  // Null unless the collection is saved in segments.
   SegmentDirectory* segments() const { return rare().segments.get(); }
   void set_segments(std::unique_ptr<SegmentDirectory> segments);
-  // As those of ElementTree.
+  // See the functions of the same names in ElementTree.
   void make_cold(const ColdLeaf& leaf) { tree_.make_cold(leaf); }
   void make_resident(std::string_view from, std::vector<OwnedBlock> blocks) {
     tree_.make_resident(from, std::move(blocks));
   }
-  // The ids of a list's elements or a stream's entries; nothing for other types. A backlog grows at
-  // its end, and its middle is rarely used.
+  // Returns the id range of the backlog (a list's elements or a stream's entries), or nullopt for
+  // other types. A backlog grows at its end, and its middle is rarely accessed.
   static std::optional<object::ElementRange> backlog_of(ElementType type);
 
-  // Whether it is worth encoding it to ask PackedCollection::holds().
+  // A cheap test of whether to encode the collection and try PackedCollection::holds().
   bool may_be_packed() const;
   const ElementTree& tree() const { return tree_; }
   void set_context(const CollectionContext& context) {
     tree_.set_context(context);
     if (ranks_ != nullptr) ranks_->set_context(context);
   }
-  // The elements of a sorted set by score and member: their ids are rank_id(). Null if it is so
-  // small that they are made when they are needed.
+  // ranks() indexes a sorted set by score and member; its ids are made by rank_id(). It is null for
+  // a small set, whose index is built on demand with make_ranks().
   static constexpr size_t kUnrankedMax = 32;
   const ElementTree* ranks() const { return ranks_.get(); }
   std::unique_ptr<ElementTree> make_ranks() const;
   using RankId = boost::container::small_vector<char, 64>;
   static constexpr size_t kRankHeadBytes = 1 + sizeof(uint64_t);
-  // `order`: object::score_order().
+  // `order` is the result of object::score_order().
   static RankId rank_id(uint64_t order, std::string_view member);
 
-  // Calls visit(const ElementView&) for each element of type(), in no order that means anything,
-  // until it returns false. A view of a cold segment lasts for the call.
+  // Calls visit(const ElementView&) for each element of type(), in unspecified order, until it
+  // returns false. A view into a cold segment is valid only during the call.
   template <class Visit>
   void visit(Visit&& visit) const {
     tree_.visit_blocks_while([&](const ElementBlock& block) {
@@ -157,7 +161,7 @@ class Collection {
       return true;
     });
   }
-  // Whether a client sees the element, apart from its expiry.
+  // Whether the element is visible to clients, ignoring its expiry.
   bool is_shown(const ElementView& element) const {
     return type_of(element.id) == type_ && element.state.form != Form::tombstone;
   }
@@ -165,42 +169,44 @@ class Collection {
     return id.empty() ? ElementType::string : static_cast<ElementType>(id.front());
   }
 
-  // The payload of Form::collection, in a row or a record.
+  // The encoding is the payload of Form::collection in a row or a journal record.
   size_t encoded_bytes() const;
-  char* encode(char* out) const;  // returns its end
-  // What comes before the blocks in that.
+  char* encode(char* out) const;  // returns the end of the output
+  // The part of the encoding that precedes the blocks.
   std::string encoded_head() const;
   std::string first_id() const { return std::string(tree_.first_of(*tree_.place_at(0).leaf).id); }
-  // Of another collection with the same elements, each as `renew` leaves its state.
+  // Encodes a copy of the collection in which `renew` has modified the state of each element.
   std::string encode_renewed(const std::function<void(EntryState&)>& renew) const;
-  // Gives the elements dots from this one on, at the distances they have, and returns the last.
-  // Nothing, and nothing is changed, if an element is not just one value that its actor wrote, if
-  // they are far apart, or if some are cold.
+  // Shifts the dots of all elements so that the lowest becomes `first`, and returns the highest.
+  // Returns nullopt and changes nothing unless every element is a single value written by
+  // first.actor, the dots are close together, and no segment is cold.
   std::optional<object::Dot> renumber(object::Dot first);
-  // Whether a client could have siblings of an element, or has merged it.
+  // Whether all elements are of one type and each is a single version, without siblings or merge
+  // metadata.
   bool is_simple() const;
-  // Of a collection of that type without elements.
+  // Returns the encoding of an empty collection of this type.
   static std::string encoded_type(ElementType type);
   // Null if the bytes are malformed.
   static std::unique_ptr<Collection> decode(std::string_view bytes,
                                             const CollectionContext& context);
   class Builder;
-  // What can be said without reading the elements, also of a compressed payload. Empty or `string`
-  // if the bytes are malformed.
+  // These read the head of an encoding without decoding the elements, so they also work on a
+  // compressed payload. They return an empty result, or `string`, if the bytes are malformed.
   static object::CausalContext seen_in(std::string_view encoded);
   static ElementType type_in(std::string_view encoded);
   static std::string_view blocks_in(std::string_view encoded);
-  // Whether the bytes begin as encode() does; those of terse_collection.h do not.
+  // Whether the bytes start like the output of encode(). A terse payload (terse_collection.h) does
+  // not.
   static bool is_encoded(std::string_view bytes);
 
  private:
-  // The newest element that could be seen, while there are several types: it says which is.
+  // While elements of several types exist, the newest live element determines the key's type.
   struct Newest {
     ElementType type{};
     object::Hlc hlc = 0;
     object::Dot dot;
   };
-  // What few collections have.
+  // Fields that few collections need. They are allocated on demand.
   struct Rare {
     Rare();
     ~Rare();
@@ -209,7 +215,7 @@ class Collection {
     std::unique_ptr<SegmentDirectory> segments;
     size_t unsaved_bytes = 0;
     uint64_t next_expiry_ms = UINT64_MAX, next_look_ms = 0;
-    size_t others = 0;  // elements of other types that could be seen
+    size_t others = 0;  // the number of live elements of other types
     std::optional<Newest> newest;
   };
   const Rare& rare() const { return rare_ == nullptr ? kNothingRare : *rare_; }
@@ -223,9 +229,9 @@ class Collection {
   void count(const ElementView& element, int change);
   void count_as(ElementType type, ptrdiff_t change);
   void rank(const ElementView& element, int change);
-  void keep_ranks();
+  void update_rank_index();
   void choose_type(const ElementView& set, bool was_newest);
-  void look_for_type();
+  void rescan_type();
   bool is_newest(const ElementView& element) const;
 
   ElementTree tree_;
@@ -237,15 +243,15 @@ class Collection {
 };
 static_assert(sizeof(Collection) == 64, "there may be millions of small ones");
 
-// Makes a collection from its blocks, best in the order of the tree.
+// Builds a collection from its encoded blocks. This is fastest if they arrive in tree order.
 class Collection::Builder {
  public:
-  // Takes the type and the context from the beginning of `encoded`.
+  // Reads the type and the causal context from the head of `encoded`.
   Builder(std::string_view encoded, const CollectionContext& context);
 
-  // False if they are malformed; the builder is then good for nothing.
+  // Returns false if the blocks are malformed. The builder must then be discarded.
   [[nodiscard]] bool add_blocks(std::string_view blocks);
-  // REQUIRES: as for ElementTree::add_cold_leaf(); the run is of a backlog.
+  // REQUIRES: as for ElementTree::add_cold_leaf(), and the run is part of a backlog.
   void add_cold(const ColdLeaf& leaf);
   const ElementTree& tree() const { return collection_->tree_; }
   bool has_several_types() const { return collection_->shadows() != 0; }
@@ -258,16 +264,17 @@ class Collection::Builder {
   size_t counted_ = 0;
 };
 
-// PackedCollection: a small collection that was not changed lately, as its entry keeps it: the
-// bytes of Collection::encode(), which take half the memory. All elements but the key's expiry are
-// of one type, and each has one value that does not expire. Views the bytes.
+// PackedCollection is a read-only view of a small collection that has not changed recently. The
+// entry stores such a collection as the bytes of Collection::encode(), which need half the memory.
+// All elements except the key's expiry have the same type, and each has a single value that does
+// not expire. The bytes must outlive the view.
 class PackedCollection {
  public:
   static constexpr size_t kBytesMax = 512;
-  static constexpr size_t kHeadBytes = 3;  // format, type, nothing seen
-  // Whether these bytes are such a collection.
+  static constexpr size_t kHeadBytes = 3;  // format, type, empty causal context
+  // Whether these bytes encode a collection that meets the conditions above.
   static bool holds(std::string_view encoded);
-  // Makes `out` the bytes of one with these elements. REQUIRES: there is one at least.
+  // Replaces `out` with the encoding of these elements. REQUIRES: there is at least one.
   static void encode(ElementType type, std::span<const ElementView> elements, std::string& out);
 
   // REQUIRES: holds(encoded).
@@ -277,7 +284,7 @@ class PackedCollection {
   std::optional<EntryState> find(std::string_view id) const {
     return ElementBlock::find_in(block_, id);
   }
-  // As Collection::visit().
+  // See Collection::visit().
   template <class Visit>
   void visit(Visit&& visit) const {
     bool on = true;
@@ -286,7 +293,7 @@ class PackedCollection {
     });
   }
   object::Object object() const;
-  // The key's expiry, too.
+  // Like visit(), but includes the element that holds the key's expiry.
   template <class Visit>
   void visit_all(Visit&& visit) const {
     ElementBlock::unpack(block_, visit);

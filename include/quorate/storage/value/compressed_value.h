@@ -1,10 +1,11 @@
-// The payload of a compressed string or packed collection, the same in memory and in its row:
+// This file defines the payload of a compressed string or packed collection. It is the same in
+// memory and in the row on disk:
 //
-//     head | id of the dictionary, 0: none | bytes of the rest | the rest as a frame of zstd
+//     head | dictionary id (0: none) | uncompressed size of the rest | the rest as a zstd frame
 //
-// The head is what a collection says before its elements, so that its type is known without
-// expanding it; a string has none. Numbers are varints. The frame lacks zstd's magic number.
-// Thread: any. See docs/internals/compression.md.
+// The head is the part of a collection's encoding that precedes its elements, so the type can be
+// read without decompressing. A string has no head. Numbers are varints. The frame omits zstd's
+// magic number. Thread: any. See docs/internals/compression.md.
 #pragma once
 
 #include <cstddef>
@@ -21,21 +22,21 @@ struct ZSTD_DDict_s;
 
 namespace quorate::storage {
 
-// Values that are expected to look alike.
+// A group of values that are expected to be similar and therefore share a dictionary.
 struct Family {
   uint16_t db = 0;
   Form form = Form::raw;
-  std::string prefix;  // of their keys (dictionary_trainer.h); empty: any
+  std::string prefix;  // the key prefix (dictionary_trainer.h); empty matches any key
   auto operator<=>(const Family&) const = default;
 };
 
-// What the values of a family have in common. Immutable.
+// A zstd dictionary trained on the values of one family. It is immutable.
 class Dictionary {
  public:
   using Id = uint32_t;
   static constexpr Id kNone = 0;
 
-  // Null if zstd does not take the bytes.
+  // Returns null if zstd rejects the bytes.
   static std::shared_ptr<const Dictionary> make(Id id, Family family, std::string bytes);
 
   Id id = kNone;
@@ -45,15 +46,15 @@ class Dictionary {
 };
 
 struct CompressedValue {
-  // To expand a longer one would hold up other clients.
+  // Decompressing a longer value would delay other clients.
   static constexpr size_t kPlainBytesMax = 256u << 10;
 
-  // Views the payload; nothing if it is malformed.
+  // The result points into `payload`. Returns nullopt if the payload is malformed.
   static std::optional<CompressedValue> parse(Form form, std::string_view payload);
 
   size_t plain_bytes() const { return head.size() + rest_bytes; }
-  // Writes plain_bytes() to `out`. `with` is the dictionary of that id. False if the frame is
-  // malformed.
+  // Decompresses plain_bytes() bytes to `out`. `with` is the dictionary whose id is `dictionary`.
+  // Returns false if the frame is malformed.
   bool expand(const Dictionary* with, char* out) const;
 
   std::string_view head;
@@ -69,7 +70,8 @@ class ValueEncoder {
   explicit ValueEncoder(const Dictionary& dictionary);
 
   Dictionary::Id dictionary() const { return id_; }
-  // Appends the payload. REQUIRES: at most kPlainBytesMax; a collection is a packed one.
+  // Appends the compressed payload to `out`. REQUIRES: `plain` has at most kPlainBytesMax bytes,
+  // and is a packed collection if the form is collection.
   void encode(Form form, std::string_view plain, std::string& out) const;
 
  private:

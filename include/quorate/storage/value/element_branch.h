@@ -1,5 +1,6 @@
-// ElementBranch: an inner node of an ElementTree. For each child it has the lowest number, and the
-// count and the digest of the elements below. Thread: the shard's.
+// An ElementBranch is an inner node of an ElementTree. For each child it stores the lowest id
+// number (element_tree.h), and the count and digest of the elements in the child's subtree. Thread:
+// the shard's.
 #pragma once
 
 #include <array>
@@ -25,14 +26,14 @@ struct ElementSum {
 struct ElementBranch {
   static constexpr unsigned kChildrenMax = 62;  // fills a size class of the allocator
   struct Child {
-    uint64_t low = 0;  // no number below it is lower, but for a first child
+    uint64_t low = 0;  // a lower bound for the numbers in the subtree, except in a first child
     ElementSum sum;
     void* at = nullptr;  // an ElementBlock on the lowest level, else an ElementBranch
   };
-  // The last one whose `low` is not above the number, else the first.
+  // Returns the last child whose `low` is at most `number`, or the first child if there is none.
   unsigned child_for(uint64_t number) const {
     unsigned child = 0;
-    for (unsigned rest = size; rest > 1;) {  // no step depends on a branch of the processor's
+    for (unsigned rest = size; rest > 1;) {  // a branchless binary search
       const unsigned half = rest / 2;
       child += low[child + half] <= number ? half : 0;
       rest -= half;
@@ -48,11 +49,11 @@ struct ElementBranch {
   // REQUIRES: size < kChildrenMax.
   void insert(unsigned place, const Child& child);
   void erase(unsigned place);
-  // Moves the children from there on to a branch that has none.
+  // Moves the children from `place` on to `to`, which must be empty.
   void split(unsigned place, ElementBranch& to);
 
   unsigned size = 0;
-  // By child; apart, because a search reads only the first.
+  // These arrays are indexed by child. They are separate because a search reads only `low`.
   std::array<uint64_t, kChildrenMax> low{};
   std::array<void*, kChildrenMax> at{};
   std::array<uint32_t, kChildrenMax> elements{};

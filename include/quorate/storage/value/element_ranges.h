@@ -1,4 +1,5 @@
-// Ranges of an ElementTree, by which checkpoints and transfers divide a large collection.
+// These functions work on ranges of an ElementTree. Checkpoints and transfers between nodes use
+// ranges to divide a large collection.
 //
 // A bound is an ordered id or a prefix of one, or else the eight bytes of a number followed by an
 // optional id. Bounds compare as bytes in the order of the tree, and mean the same on every node,
@@ -24,7 +25,8 @@ using object::ElementRange;
 ElementOrder order_of_bound(std::string_view bound);
 bool contains(const ElementTree& tree, const ElementRange& range, std::string_view id);
 
-// The elements before a range and those up to its end. Their counts are its ranks.
+// The sums of the elements before a range and up to its end. Their counts are the ranks at which
+// the range begins and ends.
 struct RangeSums {
   ElementSum begin, end;
 
@@ -32,27 +34,28 @@ struct RangeSums {
 };
 RangeSums sums_of(const ElementTree& tree, const ElementRange& range);
 
-// A range of ordered ids without the room before its first element and behind its last one. It is
-// empty, at the range's beginning, if there is no element. Loads nothing.
+// Shrinks a range of ordered ids so that it spans just its first to its last element. If it has no
+// elements, returns an empty range at its beginning. Loads no cold leaf.
 ElementRange span_of_ids(const ElementTree& tree, const ElementRange& range);
 
-// The first leaves of a range, until they have `bytes_max` bytes. A cold leaf counts as that many.
+// measure() takes leaves from the start of a range until they total `bytes_max` bytes. A cold leaf
+// counts as `bytes_max`.
 struct Extent {
   size_t bytes = 0;
-  std::optional<std::string> cut;  // where the other leaves begin, if there are any
+  std::optional<std::string> cut;  // the bound at which the remaining leaves begin, if any
 };
 Extent measure(const ElementTree& tree, const ElementRange& range, size_t bytes_max);
 
-// Whether all elements of the range are in one leaf, and that is in memory.
+// Whether all elements of the range are in one leaf that is in memory.
 bool is_within_leaf(const ElementTree& tree, const RangeSums& sums);
-// Divides a range between its leaves, into about `parts` ranges with as many elements each. Loads a
-// cold leaf only if the range has no other.
+// Divides a range at leaf boundaries into about `parts` ranges with similar element counts. Loads a
+// cold leaf only if it is the range's only leaf.
 std::vector<ElementRange> divide(const ElementTree& tree, const ElementRange& range, size_t parts);
 
 enum class ColdLeaves : uint8_t { read, skip };
 
-// Calls visit(const ElementBlock&, bool whole) for each block with elements of the range; `whole`
-// says that it has no others. Cold leaves stay cold.
+// Calls visit(const ElementBlock&, bool whole) for each block that has elements in the range.
+// `whole` is true if all its elements are in the range. Cold leaves stay cold.
 template <class Visit>
 void visit_blocks_of(const ElementTree& tree, const RangeSums& sums, Visit&& visit,
                      ColdLeaves cold = ColdLeaves::read) {
@@ -68,7 +71,8 @@ void visit_blocks_of(const ElementTree& tree, const RangeSums& sums, Visit&& vis
   }
 }
 
-// Calls visit(const ElementView&) for each element of the range. The view lasts for the call.
+// Calls visit(const ElementView&) for each element of the range. The view is valid only during the
+// call.
 template <class Visit>
 void visit_range(const ElementTree& tree, const ElementRange& range, Visit&& visit,
                  ColdLeaves cold = ColdLeaves::read) {

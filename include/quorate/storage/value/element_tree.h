@@ -1,18 +1,18 @@
-// ElementTree: the elements of a collection as a B+ tree whose leaves are blocks.
+// An ElementTree stores the elements of a collection in a B+ tree whose leaves are ElementBlocks.
 //
-// Ids that begin with a capital letter are ordered: their elements stand first, in the order of the
-// ids' bytes. The others follow in the order of their hashes, and of their bytes where hashes are
-// equal; a leaf keeps them in the order in which they came, and only a split and a scan sort them.
-// An id's *number* is what the branches compare: of an ordered one its first eight bytes, whose
-// highest bit is clear, else its hash with that bit set. The hash has no seed, so that all nodes
-// have the same order. Ids that are made to collide cost a binary search per level.
+// Ids that begin with a capital letter are *ordered*: their elements come first, sorted by the
+// bytes of the id. All other elements follow, sorted by hash and then by bytes. Within a leaf these
+// are stored in insertion order; only splits and scans sort them. Branches compare an id's
+// *number*. For an ordered id this is its first eight bytes, whose highest bit is clear. For any
+// other id it is the hash with that bit set. The hash has no seed, so all nodes have the same
+// order. Deliberately colliding ids cost one binary search per level.
 //
-// Each branch has the count and the digest of the elements below each child. So the n-th element is
-// found as quickly as one by its id, and so is the digest of any range. A small collection is a
-// single block.
+// Each branch stores the count and the digest of the elements in each child's subtree, as in an
+// order-statistic tree or a Merkle tree. Finding the n-th element, or the digest of any range,
+// therefore costs as much as a lookup by id. A small collection is a single block.
 //
-// A *cold leaf* stands for a run of ordered elements that is only on disk. An operation that needs
-// one of them has the ColdLeafReader load the run, and passes on its exception.
+// A *cold leaf* is a placeholder for a run of ordered elements that is only on disk. A function
+// that needs one of them calls the ColdLeafReader to load the run, and propagates its exception.
 //
 // Thread: the shard's. An ElementPlace is valid until an element is put or erased, or a run becomes
 // cold.
@@ -47,35 +47,35 @@ struct ElementOrder {
 struct SegmentDirectory;
 
 struct ColdLeaf {
-  std::string_view from, until;  // ordered ids; all elements in between are in the run
+  std::string_view from, until;  // ordered ids that bound the run
   ElementSum sum;
   SegmentDirectory* directory = nullptr;
 };
 
-// The elements of a cold leaf cannot be read. Nothing of the tree has changed.
+// Thrown when the elements of a cold leaf cannot be read. The tree is unchanged.
 class UnreadableSegment : public std::runtime_error {
  public:
   using std::runtime_error::runtime_error;
 };
 
-// Both functions throw UnreadableSegment.
+// Reads the elements of cold leaves from disk. Both functions throw UnreadableSegment on failure.
 class ColdLeafReader {
  public:
   virtual ~ColdLeafReader() = default;
   // Returns the blocks of the run, in order. The leaf stays cold.
   virtual std::vector<OwnedBlock> read(const ColdLeaf& leaf) = 0;
-  // Passes these blocks to ElementTree::make_resident().
+  // Reads the blocks of the run and passes them to ElementTree::make_resident().
   virtual void load(const ColdLeaf& leaf) = 0;
 };
 
-// Outlives all that use it.
+// The dependencies of a collection. A context must outlive all collections that use it.
 struct CollectionContext {
   const object::ActorTable& actors;
-  ColdLeafReader* cold_leaves = nullptr;  // null: no cold leaf is used with this context
+  ColdLeafReader* cold_leaves = nullptr;  // may be null if there are no cold leaves
   uint64_t hash_mask = UINT64_MAX;        // tests keep few bits, so that hashes collide
 };
 
-// Where an element is, or would be.
+// The position at which an element is stored, or would be inserted.
 struct ElementPlace {
   struct Step {
     ElementBranch* branch;
@@ -84,8 +84,8 @@ struct ElementPlace {
   boost::container::static_vector<Step, 12> path;  // from the root
   ElementBlock* leaf = nullptr;
   size_t index = 0;
-  uint64_t number = 0;  // of the id
-  uint16_t loads = 0;   // of the tree; another load of a cold leaf outdates the path
+  uint64_t number = 0;  // the id's number
+  uint16_t loads = 0;   // the tree's load count; `path` is stale once that changes
   bool found = false;
 
   ElementView element() const { return leaf->at(index); }
@@ -97,7 +97,7 @@ constexpr bool is_ordered(std::string_view id) {
 
 class ElementTree {
  public:
-  static constexpr uint64_t kHashed = uint64_t{1} << 63;  // in the number of an id
+  static constexpr uint64_t kHashed = uint64_t{1} << 63;  // set in the number of every hashed id
 
   explicit ElementTree(const CollectionContext& context) : context_(&context) {}
   ~ElementTree();
@@ -105,28 +105,29 @@ class ElementTree {
   ElementTree& operator=(const ElementTree&) = delete;
 
   const CollectionContext& context() const { return *context_; }
-  // Which says the same of all that is here.
+  // REQUIRES: the new context agrees with the old one on all actors and hashes in this tree.
   void set_context(const CollectionContext& context) { context_ = &context; }
   size_t size() const { return size_; }
   size_t memory_bytes() const { return memory_bytes_; }
 
   ElementOrder order_of(std::string_view id) const { return {number_of(id), id}; }
   ElementPlace place_of(std::string_view id) const;
-  // What a search for an id begins with, in a collection of several blocks (element_prefetch.h).
+  // The starting point for prefetching an element in a tree of several blocks (element_prefetch.h).
   struct Search {
-    const ElementBranch* branch = nullptr;  // above the leaf; nothing of it was read
+    const ElementBranch* branch = nullptr;  // the leaf's parent, which has not been read yet
     uint64_t number = 0;
     uint16_t tag = 0;
   };
   std::optional<Search> search_for(std::string_view id) const;
-  // Sets the element whose place that is. REQUIRES: it views nothing of the tree.
+  // Inserts or replaces the element at its place. REQUIRES: it does not point into the tree.
   void put(ElementPlace place, const ElementView& element);
   // REQUIRES: place.found.
   void erase(const ElementPlace& place);
 
-  // Adds what a block was, best behind all other elements, and calls visit(const ElementView&) for
-  // each. False if it is malformed; the tree is then good for nothing. `highest`: of all numbers
-  // that were added so, at first 0.
+  // Adds the elements of an encoded block and calls visit(const ElementView&) for each. This is
+  // fastest if they sort after all existing elements. Returns false if the block is malformed; the
+  // tree must then be discarded. `highest` tracks the highest id number added so far, and must
+  // start at 0.
   template <class Visit>
   bool add_leaf(const ElementBlock::Packed& packed, uint64_t& highest, Visit&& visit) {
     ElementBlock* leaf = nullptr;
@@ -142,10 +143,10 @@ class ElementTree {
     highest = std::max(highest, high);
     return leaf != nullptr && whole;
   }
-  // REQUIRES: the run stands behind all other elements, and is not empty.
+  // REQUIRES: the run is not empty and sorts after all existing elements.
   void add_cold_leaf(const ColdLeaf& leaf, uint64_t& highest);
-  // Replaces the elements of the run. REQUIRES: they are in memory, `leaf.sum` is theirs, and there
-  // are elements before and behind them.
+  // Replaces the elements of the run with a cold leaf. REQUIRES: they are in memory, `leaf.sum` is
+  // their sum, and there are elements both before and after them.
   void make_cold(const ColdLeaf& leaf);
   // REQUIRES: `blocks` are the run of the cold leaf that begins at `from`.
   void make_resident(std::string_view from, std::vector<OwnedBlock> blocks);
@@ -154,7 +155,7 @@ class ElementTree {
   void shift_dots(uint64_t by);
 
   ElementSum sum() const { return root_ == nullptr ? ElementSum{} : sum_below(root_, height_); }
-  // Of the elements that stand before this point. Loads nothing.
+  // Returns the sum of the elements before `point`. Cold leaves stay cold.
   ElementSum sum_before(const ElementOrder& point) const;
 
   // REQUIRES: rank < size().
@@ -163,10 +164,12 @@ class ElementTree {
   // How many elements come before the place.
   size_t rank_of(const ElementPlace& place) const;
   enum class Way : uint8_t { on, back };
-  // To the next element; false if there is none. REQUIRES: there is an element at the place.
+  // Moves `place` to the next or previous element. Returns false if there is none. REQUIRES: there
+  // is an element at `place`.
   bool move(ElementPlace& place, Way way) const;
 
-  // The leaf that has the element of a rank, which may be cold. REQUIRES: rank < size().
+  // leaf_at() returns the leaf that contains the element of this rank. The leaf may be cold.
+  // REQUIRES: rank < size().
   struct Leaf {
     const ElementBlock* block = nullptr;
     size_t begin = 0, end = 0;  // ranks
@@ -185,8 +188,8 @@ class ElementTree {
     return std::ranges::all_of(blocks, [&](const OwnedBlock& block) { return visit(*block); });
   }
 
-  // Calls visit(number, const ElementView&) in the order of numbers, from this one on, until it
-  // returns false. Returns false if it did. visit() must not change the tree.
+  // Calls visit(number, const ElementView&) in ascending order of id numbers, starting at `from`,
+  // until it returns false. Returns false if it did. visit() must not change the tree.
   template <class Visit>
   bool scan(uint64_t from, Visit&& visit) const {
     const auto visit_sorted = [&](const ElementBlock& block) {
@@ -196,10 +199,10 @@ class ElementTree {
     };
     return root_ == nullptr || visit_below(root_, height_, from, visit_sorted);
   }
-  // Of the elements in a block the first one, in the order of the tree.
+  // Returns the position of the block's first element in tree order.
   ElementOrder first_of(const ElementBlock& leaf) const;
-  // Calls visit(const ElementBlock&) for each block, in order, from the one on where the element is
-  // or would be, until it returns false. Returns false if it did.
+  // Calls visit(const ElementBlock&) for each block in order, starting with the block where `id`
+  // belongs, until it returns false. Returns false if it did.
   template <class Visit>
   bool visit_blocks_from(std::string_view id, Visit&& visit) const {
     ElementPlace place = place_of(id);
@@ -231,7 +234,7 @@ class ElementTree {
   unsigned child_for(const ElementBranch& branch, unsigned height, const ElementOrder& point) const;
   ElementPlace leaf_of(const ElementOrder& point) const;
   ElementPlace leaf_of_rank(size_t rank) const;
-  ElementPlace renewed(const ElementPlace& place) const;
+  ElementPlace with_current_path(const ElementPlace& place) const;
   Order sorted(const ElementBlock& leaf) const;
   ElementSum sum_of(const ElementView& element) const;
   ElementSum sum_below(const void* node, unsigned height) const;
@@ -239,20 +242,20 @@ class ElementTree {
   void append(ElementBlock*& block, const ElementView& element, uint64_t number);
   void destroy(ElementBlock* block);
   void add_leaf(ElementBlock* leaf, uint64_t low, uint64_t highest);
-  void add_leaf_behind(const Path& path, ElementBlock* leaf, uint64_t low);
+  void insert_leaf_after(const Path& path, ElementBlock* leaf, uint64_t low);
   void relink(const Path& path, ElementBlock* leaf);
   void put_beside(const ElementPlace& place, const ElementView& element);
   static size_t cut_of(const ElementBlock& whole, const Order& order);
   void split(const ElementPlace& place);
   void split_at(const ElementPlace& place, const Order& order, size_t cut);
   void begin_leaf_at(size_t rank, uint64_t low);
-  void add_behind(Path path, ElementBranch::Child child);
+  void insert_after(Path path, ElementBranch::Child child);
   void remove_child(Path path);
   void merge_small(const ElementPlace& place);
   void destroy_below(void* node, unsigned height);
   ElementBlock* make_cold_block(const ColdLeaf& leaf);
 
-  // Leaves out children whose numbers are all below `from`.
+  // Skips children whose numbers are all below `from`.
   template <class Visit>
   bool visit_below(const void* node, unsigned height, uint64_t from, Visit& visit) const {
     if (height == 0) return visit_leaf(*static_cast<const ElementBlock*>(node), Way::on, visit);
@@ -269,7 +272,7 @@ class ElementTree {
   size_t memory_bytes_ = 0;
   uint32_t size_ = 0;
   uint16_t height_ = 0;
-  uint16_t loads_ = 0;  // of cold leaves; wraps around
+  uint16_t loads_ = 0;  // counts loads of cold leaves; wraps around
 };
 static_assert(sizeof(ElementTree) == 32, "there may be millions of small ones");
 

@@ -1,26 +1,28 @@
-// Entry: one key of the object table, in one allocation.
+// An Entry is one key of the object table together with its value, in one allocation.
 //
-// At rest nearly every string has one version whose context the slot clock already says; such an
-// entry holds the version's dot, HLC and expiry in its header and the payload behind the key, so
-// that a GET reads nothing else. Everything richer (siblings, contexts, baselines) is
-// Form::encoded: the payload is object::encode()'s canonical form (stored_object.h). A hash is a
-// Collection, which the entry owns, or packed, if it is small and at rest. A tombstone stands for a
-// deleted key: one whose row is still on disk or, while there are replicas, one they may still have
-// to hear of. It has a payload, the same as Form::encoded, only if its slot clock does not say all
-// that it saw, or if it keeps totals of counters.
+// Nearly every string has a single version, and the slot clock covers its causal context. Such an
+// entry stores the version's dot, HLC and expiry in its header and the payload after the key, so a
+// GET reads no other memory. Anything more complex (siblings, contexts, baselines) has
+// Form::encoded, whose payload is the output of Object::encode() (stored_object.h). A collection is
+// either a Collection that the entry owns or, if it is small and idle, a PackedCollection.
+//
+// A tombstone represents a deleted key whose row is still on disk, or whose deletion may not have
+// reached all replicas. It has a payload, as in Form::encoded, only if its causal context is ahead
+// of the slot clock or it keeps counter totals.
 //
 // The payload of a string or of a packed collection may be compressed (compressed_value.h,
 // terse_collection.h): read it through ShardStore::read().
 //
 // Layout:  header (20) | expiry (8) | Wide (24) | key | payload
 //
-// The header's fields are as narrow as nearly all keys allow. An entry has an expiry only if it
-// needs one, and Wide only if a field is too narrow or the payload lies elsewhere: in a Collection,
-// or, from kBlobBytesMin on, in an object::Blob that journal, checkpoint and replies can share.
+// The header's fields are just wide enough for nearly all keys. The expiry is present only if
+// needed. Wide is present only if a header field is too narrow or the payload is stored elsewhere:
+// in a Collection or, from kBlobBytesMin bytes on, in an object::Blob that the journal, checkpoints
+// and replies can share.
 //
-// Invariants: the key never changes, and memory_bytes() only with the collection; `dirty` means
-// that the row in LMDB, if any, does not yet say what this entry says; a dirty entry never leaves
-// memory. Thread: the shard's. Units: bytes, Unix ms. See docs/internals/storage.md and
+// Invariants: the key never changes, and memory_bytes() changes only when the collection does.
+// `dirty` means that the row in LMDB, if any, does not yet reflect this entry. A dirty entry never
+// leaves memory. Thread: the shard's. Units: bytes, Unix ms. See docs/internals/storage.md and
 // docs/internals/merging.md.
 #pragma once
 
@@ -43,16 +45,19 @@ class Collection;
 enum class Form : uint8_t {
   raw,        // payload: the string's bytes
   counter,    // payload: one contribution of the dot's actor (SmallTotal)
-  encoded,    // payload: object::encode() of the whole object
-  tombstone,  // nothing a client sees; payload: none, or object::encode() of what was seen
-  // Elements. In memory `collection`, else its encoding as payload (collection.h).
+  encoded,    // payload: Object::encode() of the whole object
+  tombstone,  // invisible to clients; payload: none, or Object::encode() of the context
+  // The elements are in EntryState::collection or, if that is null, encoded in the payload
+  // (collection.h).
   collection,
 };
 
-// What an entry says, apart from its key. `payload` is borrowed. dot and hlc: of the version if
-// there is just one (raw, counter), else some dot of the key that its slot clock covers, that of
-// the last change as a rule, and an HLC that no version here exceeds. expiry_ms: that of the value
-// a plain client sees, 0 for a tombstone.
+// The contents of an entry without its key. `payload` is borrowed.
+//
+// If there is a single version (raw, counter), `dot` and `hlc` are that version's. Otherwise `dot`
+// is a dot of the key that the slot clock covers, usually that of the last change, and `hlc` is at
+// least the HLC of every version. `expiry_ms` is the expiry of the value that plain commands
+// return, and 0 for a tombstone.
 struct EntryState {
   Form form = Form::raw;
   object::Dot dot{};
@@ -66,16 +71,16 @@ struct EntryState {
 class [[gnu::packed, gnu::aligned(4)]] Entry {
  public:
   static constexpr size_t kBlobBytesMin = 4095;
-  // Handles of actors are below kActorsMax, keys shorter than kKeyBytesMax.
+  // Actor handles must be below kActorsMax, and keys shorter than kKeyBytesMax.
   static constexpr uint32_t kActorsMax = 1u << 21;
   static constexpr size_t kKeyBytesMax = size_t{1} << 29;
 
-  // A new entry, aligned to 16 bytes, with access() 0 and no mark set.
+  // Allocates an entry that is aligned to 16 bytes, with access() 0 and no mark set.
   static Entry* make(std::string_view key, const EntryState& state);
-  // The same, sharing `blob` as payload (state.payload is ignored) when it is large enough to be
-  // one.
+  // The same, but the payload is `blob` and state.payload is ignored. The blob is shared if it has
+  // at least kBlobBytesMin bytes, and copied otherwise.
   static Entry* make(std::string_view key, const EntryState& state, object::BlobRef blob);
-  // Of Form::collection, whatever `state` says.
+  // The same, but the entry owns `collection` and has Form::collection regardless of state.form.
   static Entry* make(std::string_view key, const EntryState& state,
                      std::unique_ptr<Collection> collection);
   static void destroy(Entry* entry);
@@ -89,18 +94,18 @@ class [[gnu::packed, gnu::aligned(4)]] Entry {
     return {tail(), key_bytes_ != kLongKey ? key_bytes_ : wide().key_bytes};
   }
   std::string_view payload() const {
-    if (payload_bytes_ < kBlobBytesMin) return {behind_key(), payload_bytes_};
-    return held<object::Blob>()->view();
+    if (payload_bytes_ < kBlobBytesMin) return {after_key(), payload_bytes_};
+    return payload_pointer<object::Blob>()->view();
   }
   // The shared payload, or null when it is held inline.
   object::BlobRef blob() const;
-  // Null unless the form is collection, and if that is packed.
+  // Returns null unless the entry is a collection that is not packed.
   Collection* collection() const {
-    return shape() == Shape::holding ? held<Collection>() : nullptr;
+    return shape() == Shape::holding ? payload_pointer<Collection>() : nullptr;
   }
-  // Whether it is a collection of which there are only the bytes (PackedCollection).
+  // Whether the entry is a collection that is stored in encoded form (PackedCollection).
   bool packed() const { return form() == Form::collection && shape() != Shape::holding; }
-  // The entry is then only good for removal. REQUIRES: collection() is not null.
+  // Afterwards the entry may only be removed. REQUIRES: collection() is not null.
   std::unique_ptr<Collection> release_collection();
   EntryState state() const {
     const Collection* const elements = collection();
@@ -116,9 +121,10 @@ class [[gnu::packed, gnu::aligned(4)]] Entry {
   }
   object::Hlc hlc() const { return is_wide() ? wide().hlc : object::Hlc{hlc_}; }
   uint64_t expiry_ms() const {
-    return shape() == Shape::lasting ? 0 : load<uint64_t>(behind_header());
+    return shape() == Shape::lasting ? 0 : load<uint64_t>(after_header());
   }
-  // Whether set_expiry() can keep these; always with a collection in memory or a blob.
+  // Whether set_expiry() can store these values. Always true if the entry owns a Collection or a
+  // blob.
   bool has_room_for(uint64_t expiry_ms, object::Dot dot, object::Hlc hlc) const {
     return shape_for(expiry_ms, dot, hlc) <= shape();
   }
@@ -134,23 +140,24 @@ class [[gnu::packed, gnu::aligned(4)]] Entry {
   bool referenced() const { return (marks_ & kReferenced) != 0; }
   void set_dirty(bool on) { set_mark(kDirty, on); }
   void set_stored(bool on) { set_mark(kStored, on); }
-  // Whether that row, once the checkpoint under way has committed, is a tombstone's.
+  // Whether the key's row will be a tombstone once the running checkpoint has committed.
   bool row_tombstone() const { return (marks_ & kRowTombstone) != 0; }
   void set_row_tombstone(bool on) { set_mark(kRowTombstone, on); }
-  // Whether it has an expiry.
+  // Whether that row has an expiry.
   bool row_expires() const { return (marks_ & kRowExpires) != 0; }
   void set_row_expires(bool on) { set_mark(kRowExpires, on); }
-  // The clock hand's second-chance bit, set by every access.
+  // The second-chance bit of the CLOCK algorithm. Every access sets it.
   void set_referenced(bool on) { set_mark(kReferenced, on); }
   // Whether the key was used, on any node, after the command that created it.
   bool reused() const { return (marks_ & kReused) != 0; }
   void set_reused(bool on) { set_mark(kReused, on); }
-  // Whether it waits to be compressed (CompressionQueue), and has been used since it began to.
+  // queued(): the entry is in the CompressionQueue. used(): it was accessed since it was queued.
   bool queued() const { return queued_ != 0; }
   void set_queued(bool on) { queued_ = on; }
   bool used() const { return used_ != 0; }
   void set_used(bool on) { used_ = on; }
-  // Which checkpoint last wrote it, modulo kGenerations: not evictable while that one is under way.
+  // The number of the checkpoint that last wrote the entry, modulo kGenerations. The entry must
+  // stay in memory while that checkpoint is running.
   static constexpr unsigned kGenerations = 4;
   unsigned generation() const { return uint32_t{marks_} >> kGenerationShift; }
   void set_generation(unsigned generation) {
@@ -163,11 +170,11 @@ class [[gnu::packed, gnu::aligned(4)]] Entry {
   uint32_t access() const { return access_; }
   void set_access(uint32_t access) { access_ = access & kAccessMax; }
 
-  // What the allocator spends on this entry, its own blob included.
+  // The bytes that the allocator uses for this entry, including its blob or collection.
   size_t memory_bytes() const;
-  // About what it would spend with a payload of that size.
+  // An estimate of memory_bytes() if the payload had this size.
   size_t memory_bytes_with(size_t payload_bytes) const;
-  // Reads its first and last byte, so that its memory is at hand.
+  // Reads the entry's first and last byte to bring it into the CPU cache.
   void touch_memory() const;
 
  private:
@@ -178,7 +185,9 @@ class [[gnu::packed, gnu::aligned(4)]] Entry {
     marks_ = static_cast<uint8_t>(on ? marks_ | mark : marks_ & ~mark);
   }
 
-  // What stands between header and key; each has what those before it have.
+  // The optional fields between header and key. Each shape includes the fields of the previous
+  // ones: none, the expiry, Wide. `holding` is `wide` with a pointer to a Collection as the
+  // payload.
   enum class Shape : uint8_t { lasting, expiring, wide, holding };
   struct Wide {
     object::Hlc hlc;
@@ -189,7 +198,8 @@ class [[gnu::packed, gnu::aligned(4)]] Entry {
   static constexpr size_t kExpiryBytes = sizeof(uint64_t);
   static constexpr std::array<uint8_t, 4> kShapeBytes{0, kExpiryBytes, kExpiryBytes + sizeof(Wide),
                                                       kExpiryBytes + sizeof(Wide)};
-  // A time before the year 2109, 4,096 lives of nodes, and 2^30 changes of a slot in one life.
+  // These widths suffice for times before the year 2109, 4,096 node incarnations, and 2^30 changes
+  // per slot and incarnation.
   static constexpr unsigned kHlcBits = 58, kActorBits = 12, kDotBits = 30;
   static constexpr uint32_t kLongKey = 255;
 
@@ -207,7 +217,7 @@ class [[gnu::packed, gnu::aligned(4)]] Entry {
   static Entry* allocate(Shape at_least, std::string_view key, const EntryState& state,
                          size_t payload_bytes);
   void set_header(const EntryState& state);
-  void hold(const void* payload);
+  void set_payload_pointer(const void* payload);
 
   template <class Value>
   static Value load(const char* from) {
@@ -217,16 +227,16 @@ class [[gnu::packed, gnu::aligned(4)]] Entry {
   }
   Shape shape() const { return static_cast<Shape>(shape_); }
   bool is_wide() const { return shape() >= Shape::wide; }
-  Wide wide() const { return load<Wide>(behind_header() + kExpiryBytes); }
+  Wide wide() const { return load<Wide>(after_header() + kExpiryBytes); }
   template <class Payload>
-  Payload* held() const {
-    return static_cast<Payload*>(load<void*>(behind_key()));
+  Payload* payload_pointer() const {
+    return static_cast<Payload*>(load<void*>(after_key()));
   }
-  const char* behind_header() const { return reinterpret_cast<const char*>(this + 1); }
-  const char* tail() const { return behind_header() + kShapeBytes[shape_]; }
-  const char* behind_key() const { return tail() + key().size(); }
+  const char* after_header() const { return reinterpret_cast<const char*>(this + 1); }
+  const char* tail() const { return after_header() + kShapeBytes[shape_]; }
+  const char* after_key() const { return tail() + key().size(); }
   char* writable(const char* part) {
-    return reinterpret_cast<char*>(this + 1) + (part - behind_header());
+    return reinterpret_cast<char*>(this + 1) + (part - after_header());
   }
 
   uint64_t hlc_ : kHlcBits = 0;
@@ -238,13 +248,13 @@ class [[gnu::packed, gnu::aligned(4)]] Entry {
   uint32_t used_ : 1 = 0;
   uint32_t access_ : 24 = 0;
   uint32_t marks_ : 8 = 0;
-  uint32_t key_bytes_ : 8 = 0;       // kLongKey: Wide has them
-  uint32_t payload_bytes_ : 12 = 0;  // kBlobBytesMin: the blob has them
+  uint32_t key_bytes_ : 8 = 0;       // kLongKey means that the size is in Wide
+  uint32_t payload_bytes_ : 12 = 0;  // kBlobBytesMin means that the size is in the blob
   uint32_t actor_ : kActorBits = 0;
 };
 static_assert(sizeof(Entry) == 20);
 
-// One that is in no table.
+// OwnedEntry owns an entry that is not in a table.
 struct DestroyEntry {
   void operator()(Entry* entry) const { Entry::destroy(entry); }
 };

@@ -1,9 +1,10 @@
-// How an entry is written: the same bytes in a journal record and in a row's chain.
+// This file encodes and decodes entries. Journal records and LMDB rows use the same encoding.
 //
-// Encoding: form, flags, actor, dot, HLC, expiry, key and payload, numbers as LEB128 varints; no
-// format byte of its own, the journal segment and the row carry one. A journal payload is a
-// sequence of records; each begins with a byte that holds its RecordType (low four bits), its
-// Before (two bits) and whether it names an element. Decoding never trusts a length. Thread: any.
+// An entry is encoded as form, flags, actor, dot, HLC, expiry, key and payload, with numbers as
+// LEB128 varints. It has no format byte, because the journal segment and the row each carry one. A
+// journal payload is a sequence of records. Each starts with a byte that contains its RecordType
+// (low four bits), its Before (two bits) and a flag for whether it names an element. Decoding
+// checks every length. Thread: any.
 #pragma once
 
 #include <boost/container/vector.hpp>
@@ -19,25 +20,32 @@
 namespace quorate::storage {
 
 enum class RecordType : uint8_t {
-  put = 1,     // the key's whole new state
-  remove = 2,  // the key has no state any more; carries the dot of the change
-  flush = 3,   // every key of (slot range of the shard, db) is gone; carries nothing else but the
-               // dots taken
-  // Of changes that other replicas made. What is simple is logged as a put.
-  merged = 4,   // a put, with all the dots the slot clock then covers as CausalContext::encode()
-  joined = 5,   // an object, Object::encode(), to be merged into the key's state; takes no dot
-  flushed = 6,  // a flush's dot, n = 0 for several flushes, which take none, and what is covered, a
-                // CausalContext: every key has seen that
-  clock = 7,    // dots that the slot clock covers from here on, a CausalContext
-  // Of an operation over several shards. What comes behind a `part` in its batch, up to the next
-  // one, counts only if the journal of some shard says `done`. Their HLC is the operation's number;
-  // 0: of none.
+  put = 1,     // The key's whole new state.
+  remove = 2,  // The key has no state any more. The record carries the dot of the change.
+  // All keys of the database in the shard's slots are gone. The record carries only the dots that
+  // the flush used.
+  flush = 3,
+
+  // The next four types record changes made by other replicas. A simple change is logged as a put.
+
+  // A put, plus the dots that the slot clock covers as a result, as CausalContext::encode().
+  merged = 4,
+  joined = 5,  // An object (Object::encode()) to be merged into the key's state. It uses no dot.
+  // The dot of a flush (n = 0 for several flushes, which use no dot), and the CausalContext that it
+  // covers. Every key has seen that context.
+  flushed = 6,
+  clock = 7,  // A CausalContext with dots that the slot clock covers from now on.
+
+  // These two make a transaction over several shards atomic. The records that follow a `part` in
+  // its batch, up to the next `part`, take effect only if some shard's journal has the matching
+  // `done`. The HLC field contains the transaction id, or 0 for no transaction.
   part = 8,
   done = 9,
-  dropped = 10,  // nothing of the slot is here any more: other nodes hold it; its dot is the last
-                 // one that was issued
-  commit = 11,   // the record of a distributed transaction, or its erasure (commit_records.h)
-  range = 12,    // its number in the slot, and a RangeState for the key; takes no dot
+
+  // The slot has moved to other nodes and its data here is gone. The dot is the last one issued.
+  dropped = 10,
+  commit = 11,  // A distributed transaction's commit record, or its erasure (commit_records.h).
+  range = 12,   // Its sequence number in the slot, and a RangeState for the key. It uses no dot.
 };
 
 // What a put or a remove replaced, so that recovery need not read the row to count keys.
@@ -54,26 +62,28 @@ struct Record {
   uint16_t slot = 0;
   uint16_t db = 0;
   std::string_view key;  // empty for flush
-  // put, merged: everything; the others: dot and hlc (flush: one record per slot).
+  // Complete for put and merged. Other types use only dot and hlc. A flush has one record per slot.
   EntryState state;
   std::string_view context{};  // merged, joined, flushed, clock, commit, range: the payload
-  // put, merged: what the state is of, if not of the key itself (collection.h).
+  // For put and merged: the element that `state` belongs to (collection.h); empty for the key.
   std::string_view element{};
-  // In recovery: of an operation that took long. Newer changes of the slot, to other keys, may have
-  // been replayed.
+  // Set during recovery if the record belongs to a long-running transaction. Newer changes to other
+  // keys of the slot may already have been replayed.
   bool late = false;
 };
 
-// Upper bound of encode_record()'s output. `payload_bytes`: of state, element and context.
+// Returns an upper bound for encode_record()'s output. `payload_bytes` is the combined size of the
+// state's payload, the element and the context.
 size_t record_bytes_max(size_t key_bytes, size_t payload_bytes);
-// Of the payload, in a record or row.
+// Returns the size of the payload as it is encoded in a record or row.
 size_t payload_bytes(const EntryState& state);
-// Writes to `out`, which has record_bytes_max() room; returns the bytes written.
+// Writes to `out`, which must have record_bytes_max() bytes. Returns the number of bytes written.
 size_t encode_record(const Record& record, char* out);
 // Takes one record off the front of `bytes`; nullopt (bytes unchanged) if it is malformed.
 std::optional<Record> decode_record(std::string_view& bytes);
 
-// Rows: format byte, then a chain of (key, state). Room for them is not cleared first.
+// A row is a format byte followed by a chain of (key, state) pairs. RowBytes can grow without
+// zeroing the new bytes.
 using RowBytes = boost::container::vector<char>;
 void append_row_header(RowBytes& out);
 void append_row_entry(RowBytes& out, std::string_view key, const EntryState& state);

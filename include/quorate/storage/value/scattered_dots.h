@@ -1,8 +1,9 @@
-// ScatteredDots: a causal context with many gaps, which takes dots in any order.
+// ScatteredDots is a causal context that stays fast when it has many gaps and dots arrive in any
+// order.
 //
-// A slot that is fetched gives its keys in the order of storage, so that half of its dots stand
-// alone for a while. A CausalContext, which is quick for the few runs that there are otherwise,
-// would move all behind each. Thread: values, no shared state.
+// A slot that is fetched from a replica arrives in storage order, so for a while half of its dots
+// are isolated. CausalContext is a sorted vector that is optimised for a few runs, and would shift
+// all later runs on each insertion. Thread: values, no shared state.
 #pragma once
 
 #include <algorithm>
@@ -49,7 +50,7 @@ class ScatteredDots {
     return first.actor == run.actor && last >= run.last;
   }
 
-  // Removes the first runs, as long as is_known(run). True if none is left.
+  // Removes runs from the front while is_known(run) is true. Returns true if none is left.
   template <class IsKnown>
   bool drop_while(IsKnown&& is_known) {
     for (auto at = runs_.begin(); at != runs_.end(); at = runs_.erase(at)) {
@@ -67,7 +68,7 @@ class ScatteredDots {
   }
 
  private:
-  std::map<object::Dot, uint64_t> runs_;  // first dot, last n; they never touch
+  std::map<object::Dot, uint64_t> runs_;  // maps a run's first dot to its last n; runs never touch
 };
 
 }  // namespace quorate::storage

@@ -1,8 +1,8 @@
-// What an entry and the object it stands for have to do with each other.
+// These functions convert between an entry's state and the object::Object that it represents.
 //
-// Simple entries (one version or a deletion, whose context the slot clock says) hold their object's
-// parts in place; all else is Object::encode() in the payload. Objects here are at rest (object.h).
-// Thread: pure functions.
+// A simple entry has one version or is a deletion, and the slot clock covers its causal context. It
+// stores the object's fields directly. Any other entry has Object::encode() as its payload. All
+// objects here are at rest (object/object.h). Thread: pure functions.
 #pragma once
 
 #include <array>
@@ -21,14 +21,14 @@ inline bool is_visible(const Entry* entry) {
   return entry != nullptr && entry->form() != Form::tombstone;
 }
 
-// Of what a client sees. REQUIRES: it is no tombstone.
+// Returns the type that clients see. REQUIRES: the state is not a tombstone.
 inline ElementType type_of(const EntryState& state) {
   if (state.form != Form::collection) return ElementType::string;
   return key_type(state.collection != nullptr ? state.collection->type()
                                               : Collection::type_in(state.payload));
 }
 
-// An object without versions and without a context of its own.
+// A bare tombstone has no versions and no causal context beyond the slot clock.
 inline bool is_bare_tombstone(Form form, std::string_view payload) {
   return form == Form::tombstone && payload.empty();
 }
@@ -43,21 +43,23 @@ struct SmallTotal {
 // REQUIRES: form counter.
 SmallTotal total_of(const EntryState& state);
 
-// A counter with an expiry, which only a lone node makes, is the text it stands for: contributions
-// have none. REQUIRES: not compressed.
+// Returns the object that the state represents. A counter with an expiry, which only a lone node
+// creates, becomes its decimal text, because a counter contribution cannot have an expiry.
+// REQUIRES: the state is not compressed.
 object::Object object_of(const EntryState& state);
 
-// Of an element of a sorted set: the newest, and what increments add up to.
+// Returns the score of a sorted set's element: the newest value plus any increments on top of it.
 double score_of(const EntryState& state, const object::ActorTable& actors);
 
-// The sum of the digests of all versions (ActorTable::digest); 0 if there are none. What only says
-// which increments were erased counts only where it still lowers a sum: else one replica may have
-// forgotten it before another. REQUIRES: no compressed collection.
+// Returns the sum of the digests of all versions (ActorTable::digest), or 0 if there are none. A
+// counter reset is included only while it still lowers the counter's value, because one replica may
+// forget an obsolete reset before another. REQUIRES: the state is not a compressed collection.
 uint64_t digest_of(const EntryState& state, const object::ActorTable& actors);
 uint64_t digest_of(const object::Object& object, const object::ActorTable& actors);
 
-// `dot` and `hlc` as Entry says, unless one version is all there is. `scratch` holds the payload.
-// REQUIRES: `object` at rest, without elements of collections that a client could see.
+// Returns the state that represents `object`. Unless the object is a single version, the state uses
+// `dot` and `hlc` (see EntryState). The payload is stored in `scratch`. REQUIRES: `object` is at
+// rest and has no visible collection elements.
 EntryState entry_state_of(const object::Object& object, const object::ActorTable& actors,
                           object::Dot dot, object::Hlc hlc, std::string& scratch);
 
@@ -65,14 +67,16 @@ EntryState entry_state_of(const object::Object& object, const object::ActorTable
 EntryState entry_state_of(const object::Object& object, const CollectionContext& context,
                           object::Dot dot, object::Hlc hlc, std::string& scratch);
 
-// Of an element of a collection, with the dot and time of its newest version: so that every replica
-// sees the same element as the newest; `dot` and `hlc` if none is left. REQUIRES: the object's only
-// element has no id, and it saw nothing that its key's clock does not say.
+// Returns the state for an element of a collection. It has the dot and HLC of the newest version,
+// so that all replicas agree on which element is the newest, or `dot` and `hlc` if no version is
+// left. REQUIRES: the object's only element has the empty id, and the key's clock covers the
+// object's causal context.
 EntryState element_state_of(const object::Object& element, const object::ActorTable& actors,
                             object::Dot dot, object::Hlc hlc, std::string& scratch);
 
-// The change of `delta`, apart from slot, db and key: the compact kind that says everything, if
-// there is one. `payload` and `superseded` hold what it views. REQUIRES: one own dot, `dot`.
+// Converts `delta` to a Change of the most compact kind that can express it. Slot, db and key are
+// left unset. The result points into `payload` and `superseded`. REQUIRES: `dot` is the delta's
+// only own dot.
 object::Change change_of(const object::Delta& delta, object::Dot dot, object::Hlc hlc,
                          std::string& payload, std::vector<object::Dot>& superseded);
 

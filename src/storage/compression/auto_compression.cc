@@ -13,8 +13,8 @@ constexpr uint64_t kShortOfUsableDivisor = 2;
 
 }  // namespace
 
-// Every start walks the table, so memory stays short until its use is a quarter below the
-// threshold.
+// Each start of compression walks the whole table, so there is hysteresis: memory counts as short
+// until its use is a quarter below the threshold.
 void MemoryPressure::update(uint64_t used_bytes, uint64_t saved_bytes, uint64_t max_bytes,
                             uint64_t usable_bytes) {
   const uint64_t threshold =
@@ -24,8 +24,8 @@ void MemoryPressure::update(uint64_t used_bytes, uint64_t saved_bytes, uint64_t 
   short_ = used_bytes + saved_bytes > (short_ ? threshold - threshold / 4 : threshold);
 }
 
-// By Little's law a key lives for as long as it takes to remove as many keys as there are. Turnover
-// stays fast until keys live twice as long as kShortLifeUs.
+// By Little's law, the average lifetime of a key is the time it takes to remove as many keys as
+// exist. For hysteresis, turnover stays fast until the lifetime reaches twice kShortLifeUs.
 void KeyTurnover::update(uint64_t now_us, uint64_t keys, uint64_t created_keys) {
   // Modulo 2^64: keys that were on disk at the start do not count as created.
   const uint64_t removed_keys = created_keys - keys;
@@ -33,8 +33,8 @@ void KeyTurnover::update(uint64_t now_us, uint64_t keys, uint64_t created_keys) 
       static_cast<int64_t>(removed_keys - std::exchange(removed_keys_, removed_keys));
   const uint64_t elapsed_us = now_us - std::exchange(since_us_, now_us);
   if (!std::exchange(started_, true)) return;
-  const uint64_t life_us = fast_ ? 2 * kShortLifeUs : kShortLifeUs;
-  fast_ = static_cast<double>(removed) * static_cast<double>(life_us) >
+  const uint64_t lifetime_us = fast_ ? 2 * kShortLifeUs : kShortLifeUs;
+  fast_ = static_cast<double>(removed) * static_cast<double>(lifetime_us) >
           static_cast<double>(keys) * static_cast<double>(elapsed_us);
 }
 

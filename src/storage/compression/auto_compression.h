@@ -1,5 +1,6 @@
-// The decisions of `value-compression auto`, which CompressionQueue carries out: whether values are
-// compressed at all, which are worth an attempt, and when writers wait for the compressor.
+// These classes make the decisions for `value-compression auto`, and CompressionQueue carries them
+// out: whether to compress at all, which values are worth an attempt, and when writers must wait
+// for the compressor.
 //
 // None of these classes reads a clock or the store. Thread: the shard's. Units: bytes,
 // microseconds. See docs/internals/compression.md.
@@ -11,22 +12,23 @@
 
 namespace quorate::storage {
 
-// Whether memory is short. Sizes are those of the whole node.
+// Decides whether memory is short. All sizes refer to the whole node.
 class MemoryPressure {
  public:
-  // `saved_bytes` is what the values would take more without compression. `max_bytes` is maxmemory,
-  // `usable_bytes` the memory of the container or machine; either is 0 if there is no such limit.
+  // `saved_bytes` is the memory that compression currently saves. `max_bytes` is maxmemory, and
+  // `usable_bytes` is the memory of the container or machine; either is 0 if there is no such
+  // limit.
   void update(uint64_t used_bytes, uint64_t saved_bytes, uint64_t max_bytes, uint64_t usable_bytes);
   // Memory would be short without compression.
   bool is_short() const { return short_; }
-  // It is short even so: new values should not wait for the delay.
+  // Memory is short even with compression, so new values should be compressed without delay.
   bool is_urgent() const { return urgent_; }
 
  private:
   bool short_ = false, urgent_ = false;
 };
 
-// Whether keys are removed so soon after they were created that compressing them does not pay.
+// Detects when keys are so short-lived that compressing them does not pay.
 class KeyTurnover {
  public:
   static constexpr uint64_t kWindowUs = 1'000'000;
@@ -42,11 +44,11 @@ class KeyTurnover {
   bool started_ = false, fast_ = false;
 };
 
-// Skips most values of a size of which none has shrunk for a while.
+// Skips most values in a size class in which recent attempts have all failed to shrink a value.
 class AttemptBackoff {
  public:
-  // More than the samples of a family's first two dictionaries, without which short values do not
-  // shrink.
+  // This exceeds the sample size of a family's first two dictionaries, because short values do not
+  // shrink until those exist.
   static constexpr uint64_t kFailedBytesMax = uint64_t{2} << 20;
   static constexpr unsigned kValuesPerProbe = 64;
 
@@ -61,8 +63,8 @@ class AttemptBackoff {
   std::array<SizeClass, 65> classes_{};  // by the bit width of the size
 };
 
-// While a cache is about to evict keys only because values wait for the compressor, lets writers
-// add one value for every two that are compressed.
+// Applies backpressure when a cache is about to evict keys only because values are waiting for the
+// compressor. Writers may then add one value for every two that are compressed.
 class WriteThrottle {
  public:
   static constexpr uint64_t kPauseUsMax = 20'000;
@@ -74,12 +76,12 @@ class WriteThrottle {
   void note_queued() { debt_ += 2; }
   void note_dequeued(size_t values) { debt_ -= values < debt_ ? values : debt_; }
   void note_batch_done() { ++batches_; }
-  // At the end of each turn, and kPauseUsMax after a pause has begun.
+  // Call this at the end of each turn, and kPauseUsMax after a pause has begun.
   void update(uint64_t now_us, bool compressor_is_behind);
   bool pauses_writers() const { return paused_; }
 
  private:
-  uint64_t debt_ = 0;  // values to be compressed before more may come
+  uint64_t debt_ = 0;  // values to compress before writers may add more
   uint64_t paused_since_us_ = 0, retry_at_us_ = 0;
   unsigned batches_ = 0;  // since the pause began
   bool paused_ = false;

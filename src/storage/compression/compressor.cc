@@ -13,8 +13,9 @@ namespace quorate::storage {
 namespace {
 
 constexpr uint64_t kSweepEveryUs = 3'600'000'000;
-// Between them values are compressed, and LMDB may use old pages again.
-constexpr size_t kRowsPerStretch = 1024;
+// The sweep reads this many rows per transaction. In between, values are compressed and LMDB can
+// reuse old pages.
+constexpr size_t kRowsPerTransaction = 1024;
 
 }  // namespace
 
@@ -53,7 +54,8 @@ void Compressor::compress(CompressionBatch batch, runtime::Executor& reply_to,
   });
 }
 
-// Learns from all values first, so that the first ones of a family have its dictionary, too.
+// Trains on all values first, so that even a family's first values are compressed with its
+// dictionary.
 void Compressor::compress(CompressionBatch& batch) {
   std::vector<Family> families;
   families.reserve(batch.values.size());
@@ -81,8 +83,8 @@ void Compressor::flushed(uint16_t db) {
   });
 }
 
-// What was compressed before is in a shard's table before its checkpoint begins: both are tasks
-// from this thread.
+// Values that were compressed earlier are in the shard's table before its checkpoint begins,
+// because this thread posts both tasks in that order.
 void Compressor::begin_sweep() {
   next_sweep_us_ = 0;
   sweep_again_ = sweeping_;
@@ -114,15 +116,16 @@ void Compressor::sweep_rows(RowKey from) {
   const auto visit = [&](const RowStore::Row& row) {
     if (row.key.slot >= object::kSlots) return false;  // segments are not compressed
     from = row.key;
-    if (++rows > kRowsPerStretch) return false;
+    if (++rows > kRowsPerTransaction) return false;
     readable = !row.damaged && visit_row(row.value, note_needed);
     return readable && !unneeded_.empty();
   };
   if (auto reading = rows_.begin_read(); !reading || !(*reading)->scan(from, visit)) {
     readable = false;
   }
-  if (!readable) unneeded_.clear();  // the value may be in memory, and need any of them
-  if (unneeded_.empty() || rows <= kRowsPerStretch) return end_sweep();
+  // An unreadable row's value may be in memory and need any dictionary.
+  if (!readable) unneeded_.clear();
+  if (unneeded_.empty() || rows <= kRowsPerTransaction) return end_sweep();
   thread_.post([this, from] { sweep_rows(from); });
 }
 
@@ -137,7 +140,8 @@ void Compressor::end_sweep() {
     }
     checkpoint_thread_.post([this] {
       if (auto saved = dictionaries_.save(rows_); !saved) {
-        spdlog::warn("Unneeded dictionaries stay until a checkpoint: {}", saved.error().message);
+        spdlog::warn("Cannot remove unused dictionaries before the next checkpoint: {}",
+                     saved.error().message);
       }
     });
   }

@@ -13,7 +13,7 @@ namespace quorate::storage {
 namespace {
 
 constexpr std::string_view kRecordPrefix = "dictionary ";
-// Beside the bytes, twice: what zstd keeps to expand with them.
+// The size of zstd's decompression tables. A dictionary needs them and two copies of its bytes.
 constexpr size_t kTablesBytes = 27u << 10;
 
 std::string record_name(Dictionary::Id id) {
@@ -75,8 +75,8 @@ void DictionarySet::expand(const EntryState& state, std::string& scratch) const 
     whole = value->expand(with != by_id.end() ? with->second.get() : nullptr, scratch.data());
   }
   if (!whole) {
-    // Rows and dictionaries have checksums, so this process has damaged its memory.
-    spdlog::critical("A compressed value cannot be expanded");
+    // Rows and dictionaries have checksums, so this is memory corruption.
+    spdlog::critical("A compressed value cannot be decompressed");
     std::abort();
   }
 }

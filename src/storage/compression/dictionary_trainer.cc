@@ -12,17 +12,17 @@ constexpr size_t kLearnersMax = 32;
 constexpr size_t kRareMax = 256;
 constexpr unsigned kFrequent = 64;
 constexpr size_t kDictionaryBytesMax = 32u << 10;
-// The first dictionary comes soon; the next ones are better.
+// The first dictionary is trained early on few samples; later ones use more and are better.
 constexpr size_t kFirstSamplesBytes = 64u << 10, kSamplesBytes = 1u << 20;
 constexpr size_t kSampleBytesMax = 8u << 10;
 constexpr size_t kSamplesMin = 32;
-constexpr size_t kSampleBytesPerByte = 8;  // of a dictionary
-constexpr size_t kTrainedPerTried = 7;
+constexpr size_t kSampleBytesPerByte = 8;  // sample bytes per byte of dictionary
+constexpr size_t kTrainingPerTestSample = 7;
 constexpr double kBetter = 0.95, kWorse = 1.2;
-constexpr uint64_t kGrowthPerTrial = 16;
-// After a trial; twice as long after each one in vain.
-constexpr uint64_t kRestBytes = 2u << 20;
-constexpr unsigned kVainTrialsMax = 12;
+constexpr uint64_t kGrowthPerTraining = 16;
+// The bytes of values between two trainings. This doubles after each that brings no improvement.
+constexpr uint64_t kBackoffBytes = 2u << 20;
+constexpr unsigned kFailedTrainingsMax = 12;
 
 Family of_any_key(const Family& family) { return {family.db, family.form, {}}; }
 
@@ -48,11 +48,11 @@ DictionaryTrainer::DictionaryTrainer(Dictionaries& dictionaries) : dictionaries_
   for (const auto& [id, dictionary] : all->by_id) {
     Learner& learner = learners_[dictionary->family];
     learner.encoder = ValueEncoder(*dictionary);
-    learner.due_bytes = kRestBytes;
+    learner.due_bytes = kBackoffBytes;
   }
 }
 
-// Counts as Misra and Gries do, so that any number of rare prefixes takes little memory.
+// Uses the Misra-Gries heavy-hitters algorithm, so any number of rare prefixes takes little memory.
 bool DictionaryTrainer::is_frequent(const Family& family) {
   if (const auto at = rare_.find(family); at != rare_.end()) {
     if (++at->second < kFrequent) return false;
@@ -69,7 +69,8 @@ bool DictionaryTrainer::is_frequent(const Family& family) {
   return false;
 }
 
-// That of any key if the prefix is rare. Null if there are too many.
+// Returns the family's learner, and creates it if needed. Returns null if the prefix is rare or
+// there are too many learners.
 DictionaryTrainer::Learner* DictionaryTrainer::learner_of(const Family& family) {
   if (const auto at = learners_.find(family); at != learners_.end()) return &at->second;
   if (learners_.size() >= kLearnersMax) return nullptr;
@@ -93,7 +94,7 @@ void DictionaryTrainer::learn(const Family& family, std::string_view plain) {
   learner->sample_sizes.push_back(sample.size());
   if (learner->samples.size() >= learner->wanted_bytes &&
       learner->sample_sizes.size() >= kSamplesMin) {
-    try_dictionary(family, *learner);
+    train_dictionary(family, *learner);
   }
 }
 
@@ -105,34 +106,34 @@ const ValueEncoder& DictionaryTrainer::encoder_of(const Family& family) const {
   return family.prefix.empty() ? without_dictionary_ : encoder_of(of_any_key(family));
 }
 
-void DictionaryTrainer::try_dictionary(const Family& family, Learner& learner) {
+void DictionaryTrainer::train_dictionary(const Family& family, Learner& learner) {
   const std::string samples = std::exchange(learner.samples, {});
   const std::vector<size_t> sizes = std::exchange(learner.sample_sizes, {});
   std::string trained;
   std::vector<size_t> trained_sizes;
-  std::vector<std::string_view> tried;
+  std::vector<std::string_view> test_samples;
   for (size_t i = 0, at = 0; i < sizes.size(); at += sizes[i++]) {
     const std::string_view sample = std::string_view(samples).substr(at, sizes[i]);
-    if (i % (kTrainedPerTried + 1) == 0) {
-      tried.push_back(sample);
+    if (i % (kTrainingPerTestSample + 1) == 0) {
+      test_samples.push_back(sample);
     } else {
       trained += sample;
       trained_sizes.push_back(sample.size());
     }
   }
   const auto ratio_with = [&](const ValueEncoder& encoder) {
-    Shrinking shrinking;
+    SizeTotals totals;
     std::string payload;
-    for (const std::string_view sample : tried) {
+    for (const std::string_view sample : test_samples) {
       payload.clear();
       encoder.encode(family.form, sample, payload);
-      shrinking.plain_bytes += sample.size();
-      shrinking.compressed_bytes += payload.size();
+      totals.plain_bytes += sample.size();
+      totals.compressed_bytes += payload.size();
     }
-    return shrinking.ratio();
+    return totals.ratio();
   };
   learner.ratio = ratio_with(encoder_of(family));
-  learner.vain_trials = std::min(learner.vain_trials + 1, kVainTrialsMax);
+  learner.failed_trainings = std::min(learner.failed_trainings + 1, kFailedTrainingsMax);
 
   std::string bytes(std::min(kDictionaryBytesMax, trained.size() / kSampleBytesPerByte), '\0');
   const size_t size =
@@ -145,13 +146,13 @@ void DictionaryTrainer::try_dictionary(const Family& family, Learner& learner) {
     if (const auto added = helps ? dictionaries_.add(family, std::move(bytes)) : nullptr) {
       learner.encoder = ValueEncoder(*added);
       learner.ratio = ratio;
-      learner.vain_trials = 0;
+      learner.failed_trainings = 0;
     }
   }
   const bool first = std::exchange(learner.wanted_bytes, 0) == kFirstSamplesBytes;
-  learner.due_bytes = first ? 0 : learner.seen_bytes * kGrowthPerTrial;
-  learner.rested_bytes = learner.seen_bytes + (kRestBytes << learner.vain_trials);
-  learner.lately = {};
+  learner.due_bytes = first ? 0 : learner.seen_bytes * kGrowthPerTraining;
+  learner.earliest_bytes = learner.seen_bytes + (kBackoffBytes << learner.failed_trainings);
+  learner.recent = {};
 }
 
 Dictionary::Id DictionaryTrainer::compress(const Family& family, std::string_view plain,
@@ -163,11 +164,11 @@ Dictionary::Id DictionaryTrainer::compress(const Family& family, std::string_vie
   if (at == learners_.end()) at = learners_.find(of_any_key(family));
   if (at == learners_.end()) return encoder.dictionary();
   Learner& learner = at->second;
-  learner.lately.plain_bytes += plain.size();
-  learner.lately.compressed_bytes += out.size() - before;
-  if (learner.lately.plain_bytes >= kSamplesBytes) {
-    const double ratio = std::exchange(learner.lately, {}).ratio();
-    if (ratio > kWorse * learner.ratio && learner.seen_bytes >= learner.rested_bytes) {
+  learner.recent.plain_bytes += plain.size();
+  learner.recent.compressed_bytes += out.size() - before;
+  if (learner.recent.plain_bytes >= kSamplesBytes) {
+    const double ratio = std::exchange(learner.recent, {}).ratio();
+    if (ratio > kWorse * learner.ratio && learner.seen_bytes >= learner.earliest_bytes) {
       learner.due_bytes = 0;
     }
   }

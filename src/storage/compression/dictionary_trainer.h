@@ -1,9 +1,11 @@
-// DictionaryTrainer: learns from the values that are compressed, and says with which dictionary.
+// The DictionaryTrainer trains zstd dictionaries on the values that it compresses, and chooses the
+// dictionary for each value.
 //
-// A family's values are sampled; a dictionary made from most samples is tried on the others, and
-// taken if it beats what the family would use without it. That one rule gives a family its first
-// dictionary, a prefix its own, and changed data a new one. Trials come as the family grows, and
-// when its values shrink less than they did. Thread: the compressing one.
+// It samples a family's values, trains a candidate dictionary on most of the samples, and evaluates
+// it on the rest. The candidate is adopted if it beats what the family would otherwise use. This
+// one rule gives a family its first dictionary, a prefix its own, and changed data a new one.
+// Training is repeated as the family grows, and when its compression ratio gets worse. Thread: the
+// compressor's.
 #pragma once
 
 #include <cstddef>
@@ -17,51 +19,51 @@
 
 namespace quorate::storage {
 
-// The parts of a key before its last colon, without those that look like an id: "user:" and "cart:"
-// of "user:17:cart:2".
+// Returns the parts of a key before its last colon, without those that look like an id. For
+// "user:17:cart:2" it returns "user:cart:".
 std::string prefix_of(std::string_view key);
 
 class DictionaryTrainer {
  public:
-  // Goes on with the newest dictionary of each family.
+  // Starts with the newest stored dictionary of each family.
   explicit DictionaryTrainer(Dictionaries& dictionaries);
 
-  // May train, which takes a tenth of a second.
+  // Samples the value. This may train a dictionary, which takes a tenth of a second.
   void learn(const Family& family, std::string_view plain);
   // Appends the compressed payload, and returns the id of its dictionary.
   Dictionary::Id compress(const Family& family, std::string_view plain, std::string& out);
-  // Forgets the samples of a database, and uses its dictionaries no more.
+  // Discards the samples of a database and stops using its dictionaries.
   void forget_database(uint16_t db);
   void forget_dictionary(Dictionary::Id id);
 
  private:
-  struct Shrinking {
+  struct SizeTotals {
     uint64_t plain_bytes = 0, compressed_bytes = 0;
     double ratio() const {
       return static_cast<double>(compressed_bytes) / static_cast<double>(plain_bytes);
     }
   };
   struct Learner {
-    ValueEncoder encoder;  // without a dictionary if the family has none of its own
+    ValueEncoder encoder;  // has no dictionary until the family gets its own
     std::string samples;
     std::vector<size_t> sample_sizes;
-    size_t wanted_bytes = 0;  // of samples for the next trial; 0: none is being prepared
-    // Bytes of all values so far, and at how many the next trial is due or, at the earliest, may
-    // be.
-    uint64_t seen_bytes = 0, due_bytes = 0, rested_bytes = 0;
-    unsigned vain_trials = 0;  // in a row
-    double ratio = 1;          // at the last trial
-    Shrinking lately;
+    size_t wanted_bytes = 0;  // sample bytes for the next training; 0 while not sampling
+    // seen_bytes is the total size of all values so far. The next training is due when it reaches
+    // due_bytes. A worse ratio can trigger one earlier, but not before earliest_bytes.
+    uint64_t seen_bytes = 0, due_bytes = 0, earliest_bytes = 0;
+    unsigned failed_trainings = 0;  // consecutive trainings without improvement
+    double ratio = 1;               // measured at the last training
+    SizeTotals recent;
   };
 
   Learner* learner_of(const Family& family);
   bool is_frequent(const Family& family);
   const ValueEncoder& encoder_of(const Family& family) const;
-  void try_dictionary(const Family& family, Learner& learner);
+  void train_dictionary(const Family& family, Learner& learner);
 
   Dictionaries& dictionaries_;
   std::map<Family, Learner> learners_;
-  std::map<Family, unsigned> rare_;  // how often prefixes without a learner were met, at least
+  std::map<Family, unsigned> rare_;  // a lower bound for the count of each prefix without a learner
   const ValueEncoder without_dictionary_;
 };
 

@@ -1,7 +1,7 @@
-// The writing side of the journal. What happens on which thread: the shard fills and writes
-// batches; sync, allocation and removal are jobs on the sync thread, at most one of each kind at a
-// time, whose results come back to the shard as a task. A job holds what it needs (files by shared
-// pointer, paths by value), so that the journal may be destroyed meanwhile.
+// This file implements the journal's write path. The shard fills and writes batches. Sync,
+// allocation and removal are jobs on the sync thread, at most one of each kind at a time, and their
+// results return to the shard as tasks. A job owns what it needs (files by shared pointer, paths by
+// value), so the journal may be destroyed while it runs.
 #include "quorate/storage/journal/journal.h"
 
 #include <algorithm>
@@ -25,9 +25,9 @@ using runtime::Result;
 using runtime::Status;
 
 constexpr uint64_t kTickUs = 1'000'000;       // everysec, retries, shrinking the buffer
-constexpr size_t kBufferBytesMin = 64 << 10;  // kept by an idle shard
-constexpr uint64_t kLowSpaceBytesMax = 4ull
-                                       << 20;  // left in a segment without successor: writes stop
+constexpr size_t kBufferBytesMin = 64 << 10;  // the buffer size of an idle shard
+// If the next segment cannot be allocated, writes stop with at most this much space left.
+constexpr uint64_t kLowSpaceBytesMax = 4ull << 20;
 
 struct FreeDeleter {
   void operator()(char* memory) const { std::free(memory); }
@@ -85,7 +85,7 @@ class SegmentedJournal final : public Journal {
   void shrink_buffer();
 
   Segment& current() { return segments_.back(); }
-  uint64_t room() const { return current_spoiled_ ? 0 : segments_.back().room(); }
+  uint64_t room() const { return current_write_failed_ ? 0 : segments_.back().room(); }
   bool space_is_low() const;
   void update_blocked();
 
@@ -103,9 +103,9 @@ class SegmentedJournal final : public Journal {
   void finish_allocation(Result<Segment> made, bool fresh_start);
   void finish_restart(Segment segment);
 
-  void pump_sync();
+  void maybe_start_sync();
   void finish_sync(SyncOutcome outcome);
-  void pump_removal();
+  void maybe_start_removal();
   void finish_removal(RemovalOutcome outcome);
   void tick();
 
@@ -128,32 +128,32 @@ class SegmentedJournal final : public Journal {
   runtime::Executor& sync_thread_;
   Options options_;
   const uint32_t checksum_seed_;
-  std::shared_ptr<void> alive_ = std::make_shared<char>();  // jobs ask whether the journal still is
+  std::shared_ptr<void> alive_ = std::make_shared<char>();  // expires when the journal is destroyed
   std::unique_ptr<runtime::Timer> tick_;
 
-  std::unique_ptr<char, FreeDeleter>
-      buffer_;                // room for the batch header, then the pending records
+  // Space for the batch header, followed by the pending records.
+  std::unique_ptr<char, FreeDeleter> buffer_;
   size_t largest_batch_ = 0;  // since the last tick
 
-  std::deque<Segment> segments_;  // oldest first; the last one is written to
-  bool current_spoiled_ = false;  // a write to it has failed
+  std::deque<Segment> segments_;       // oldest first; the last one is written to
+  bool current_write_failed_ = false;  // a write to it has failed
   std::optional<Segment> next_;
-  uint64_t next_start_;        // positions below belong to segments made or tried
-  uint64_t wanted_bytes_ = 0;  // what the pending batch needs, if more than a segment
+  uint64_t next_start_;        // lower positions were used by earlier allocation attempts
+  uint64_t wanted_bytes_ = 0;  // the size of the pending batch; may exceed a segment
   bool allocating_ = false;
-  std::optional<Error> allocation_error_;  // of the last try
+  std::optional<Error> allocation_error_;  // from the last attempt
 
   uint64_t written_ = 0;
   uint64_t synced_ = 0;
-  uint64_t needed_ = 0;       // a checkpoint holds everything below
-  uint64_t sync_wanted_ = 0;  // the position somebody asked to be synced
+  uint64_t needed_ = 0;       // a checkpoint covers everything below this position
+  uint64_t sync_wanted_ = 0;  // the highest position for which a sync was requested
   bool syncing_ = false;
   std::optional<Error> write_error_;  // why the pending batch could not be written
   std::optional<Error> sync_error_;   // set from a failed sync until the restart is complete
   bool restarting_ = false;
   std::string blocked_reason_;
 
-  std::deque<std::string> doomed_;  // paths to remove, oldest first
+  std::deque<std::string> pending_removals_;  // paths to remove, oldest first
   bool removing_ = false;
 
   std::function<void()> on_synced_;
@@ -179,7 +179,7 @@ void SegmentedJournal::grow(size_t bytes_max) {
   resize_buffer(std::max(needed, buffer_bytes() * 2));
 }
 
-// Once a second: a buffer that a rare huge batch has blown up gives its memory back.
+// Runs once a second, and releases the memory that an unusually large batch has left in the buffer.
 void SegmentedJournal::shrink_buffer() {
   const size_t fitting = std::max(kBufferBytesMin, 2 * std::max(largest_batch_, pending_bytes()));
   if (buffer_bytes() > 2 * fitting) resize_buffer(fitting);
@@ -202,7 +202,7 @@ Status SegmentedJournal::write_batch() {
   return written;
 }
 
-// One try in the current segment and, if that has no room or fails, one in the next.
+// Tries the current segment and, if it is full or the write fails, tries once more in the next.
 Status SegmentedJournal::write_pending() {
   const uint64_t batch_bytes = kBatchHeaderBytes + pending_bytes();
   for (bool last_try = false;; last_try = true) {
@@ -219,8 +219,8 @@ Status SegmentedJournal::write_pending() {
       break;
     }
     ++statistics_.write_failures;
-    current_spoiled_ = true;
-    spdlog::error("journal: {}; going on in a new segment", stored.error().message);
+    current_write_failed_ = true;
+    spdlog::error("journal: {}; continuing in a new segment", stored.error().message);
     if (last_try) return stored;
   }
   if (synced_ >= written_) {
@@ -232,8 +232,8 @@ Status SegmentedJournal::write_pending() {
   largest_batch_ = std::max<size_t>(largest_batch_, batch_bytes);
   cursor_ = buffer_.get() + kBatchHeaderBytes;
   if (options_.policy == SyncPolicy::always) request_sync();
-  // Early enough that the next is there long before this one is full, late enough to cost an idle
-  // shard one.
+  // Allocate the next segment once this one is an eighth full. That is early enough to have it
+  // ready in time, and late enough that an idle shard needs only one segment.
   if (!next_ && !allocation_error_ && room() < current().capacity - current().capacity / 8) {
     request_allocation();
   }
@@ -248,7 +248,7 @@ Status SegmentedJournal::roll(uint64_t batch_bytes) {
     next_.reset();
   }
   if (!next_) {
-    // After a failure only the background tries again: not every turn of a loop on a full disk.
+    // After a failure, only the background timer retries, so a full disk does not slow every turn.
     if (allocation_error_) return std::unexpected(*allocation_error_);
     const SegmentHeader header = next_header();
     auto made = create_segment(files_, options_.directory, header, segment_file_bytes());
@@ -269,19 +269,20 @@ void SegmentedJournal::adopt(Segment segment) {
     segments_.pop_back();
   }
   segments_.push_back(std::move(segment));
-  current_spoiled_ = false;
+  current_write_failed_ = false;
 }
 
 void SegmentedJournal::retire(Segment segment) {
-  doomed_.push_back(std::move(segment.path));
-  pump_removal();
+  pending_removals_.push_back(std::move(segment.path));
+  maybe_start_removal();
 }
 
-// A segment that could not be made, in case something of it stays behind. It is empty, and a reader
-// passes over it, but only while it sees the segments around it: so it goes before they do.
+// Schedules the removal of a segment whose creation failed, in case a partial file remains.
+// Recovery skips such an empty segment only while its neighbours exist, so it must be removed
+// first.
 void SegmentedJournal::abandon(const SegmentName& name) {
-  doomed_.push_back(options_.directory + "/" + format_segment_name(name));
-  pump_removal();
+  pending_removals_.push_back(options_.directory + "/" + format_segment_name(name));
+  maybe_start_removal();
 }
 
 bool SegmentedJournal::space_is_low() const {
@@ -304,8 +305,8 @@ void SegmentedJournal::update_blocked() {
 // ---- allocation
 
 SegmentHeader SegmentedJournal::next_header() {
-  // Each try has a start, hence a name, of its own: a late one from the sync thread clashes with
-  // nothing.
+  // Each attempt gets its own start position, and thus its own file name, so an attempt that
+  // finishes late on the sync thread cannot collide with another.
   next_start_ = std::max(next_start_, current().start + current().capacity);
   SegmentHeader header;
   header.name = {options_.generation, options_.shard, next_start_++};
@@ -333,15 +334,16 @@ void SegmentedJournal::request_allocation() {
 void SegmentedJournal::finish_allocation(Result<Segment> made, bool fresh_start) {
   allocating_ = false;
   if (!made) {
-    // Said once per trouble, not once per try.
-    if (!allocation_error_) spdlog::warn("journal: no next segment: {}", made.error().message);
+    // Log only the first of consecutive failures.
+    if (!allocation_error_)
+      spdlog::warn("journal: cannot allocate the next segment: {}", made.error().message);
     allocation_error_ = std::move(made.error());
   } else {
     allocation_error_.reset();
     if (fresh_start) {
       finish_restart(*std::move(made));
     } else if (restarting_ || next_ || made->start < current().start) {
-      retire(*std::move(made));  // too late: a later one had to be made meanwhile
+      retire(*std::move(made));  // a later segment was created meanwhile
     } else {
       next_ = *std::move(made);
     }
@@ -354,7 +356,7 @@ void SegmentedJournal::finish_allocation(Result<Segment> made, bool fresh_start)
 
 void SegmentedJournal::request_sync() {
   sync_wanted_ = written_;
-  pump_sync();
+  maybe_start_sync();
 }
 
 void SegmentedJournal::set_policy(SyncPolicy policy) {
@@ -362,7 +364,7 @@ void SegmentedJournal::set_policy(SyncPolicy policy) {
   if (policy == SyncPolicy::always) request_sync();
 }
 
-void SegmentedJournal::pump_sync() {
+void SegmentedJournal::maybe_start_sync() {
   if (syncing_ || sync_error_ || sync_wanted_ <= synced_) return;
   syncing_ = true;
   std::vector<std::shared_ptr<runtime::File>> unsynced;
@@ -387,7 +389,7 @@ void SegmentedJournal::finish_sync(SyncOutcome outcome) {
   syncing_ = false;
   if (outcome.error) {
     ++statistics_.sync_failures;
-    spdlog::error("journal: {}; writes stop until a checkpoint holds everything",
+    spdlog::error("journal: {}; writes are refused until a checkpoint has saved all data",
                   outcome.error->message);
     sync_error_ = std::move(outcome.error);
     update_blocked();
@@ -398,7 +400,7 @@ void SegmentedJournal::finish_sync(SyncOutcome outcome) {
   statistics_.last_sync_monotonic_us = outcome.began_us;
   statistics_.unsynced_since_monotonic_us = outcome.began_us;
   synced_ = outcome.target;
-  pump_sync();
+  maybe_start_sync();
   if (on_synced_) on_synced_();
 }
 
@@ -413,15 +415,15 @@ Status SegmentedJournal::restart(uint64_t covered_position) {
   return {};
 }
 
-// The fresh segment's header, already durable, says that nothing before it is needed.
+// The new segment's header is already durable, and marks all earlier segments as obsolete.
 void SegmentedJournal::finish_restart(Segment segment) {
   if (next_) retire(*std::exchange(next_, std::nullopt));
   needed_ = segment.start;
-  // Not further: what is pending has been promised an end position beyond, and is not in the
-  // checkpoint.
+  // Pending records must not count as synced: their end_position() is beyond written_, and the
+  // checkpoint does not contain them.
   synced_ = written_;
   segments_.push_back(std::move(segment));
-  current_spoiled_ = false;
+  current_write_failed_ = false;
   remove_before(needed_);
   restarting_ = false;
   sync_error_.reset();
@@ -434,23 +436,23 @@ void SegmentedJournal::finish_restart(Segment segment) {
 void SegmentedJournal::remove_before(uint64_t position) {
   needed_ = std::max(needed_, position);
   while (segments_.size() > 1 && segments_.front().end <= position) {
-    doomed_.push_back(std::move(segments_.front().path));
+    pending_removals_.push_back(std::move(segments_.front().path));
     segments_.pop_front();
   }
-  pump_removal();
+  maybe_start_removal();
 }
 
-void SegmentedJournal::pump_removal() {
-  if (removing_ || doomed_.empty()) return;
+void SegmentedJournal::maybe_start_removal() {
+  if (removing_ || pending_removals_.empty()) return;
   removing_ = true;
   run_on_sync_thread(
       [&files = files_, directory = options_.directory,
-       paths = std::vector<std::string>(doomed_.begin(), doomed_.end())] {
+       paths = std::vector<std::string>(pending_removals_.begin(), pending_removals_.end())] {
         RemovalOutcome outcome;
         for (const std::string& path : paths) {
           Status done = files.remove(path);
           if (!done && done.error().code == ENOENT) done = {};
-          // Each name goes for good before the next: a crash leaves no gap in the middle.
+          // Make each removal durable before the next, so that a crash leaves no gap in the middle.
           if (done) done = files.sync_directory(directory);
           if (!done) {
             outcome.error = std::move(done.error());
@@ -465,11 +467,12 @@ void SegmentedJournal::pump_removal() {
 
 void SegmentedJournal::finish_removal(RemovalOutcome outcome) {
   removing_ = false;
-  doomed_.erase(doomed_.begin(), doomed_.begin() + static_cast<ptrdiff_t>(outcome.removed));
+  pending_removals_.erase(pending_removals_.begin(),
+                          pending_removals_.begin() + static_cast<ptrdiff_t>(outcome.removed));
   if (outcome.error) {
-    spdlog::warn("journal: segment not removed, trying again: {}", outcome.error->message);
+    spdlog::warn("journal: cannot remove a segment, will retry: {}", outcome.error->message);
   } else {
-    pump_removal();
+    maybe_start_removal();
   }
 }
 
@@ -478,7 +481,7 @@ void SegmentedJournal::finish_removal(RemovalOutcome outcome) {
 void SegmentedJournal::tick() {
   if (options_.policy == SyncPolicy::everysec) request_sync();
   if (allocation_error_) request_allocation();
-  pump_removal();
+  maybe_start_removal();
   shrink_buffer();
 }
 
@@ -500,7 +503,7 @@ Result<std::unique_ptr<Journal>> Journal::open(runtime::FileSystem& files, runti
   header.shards = options.shards;
   uint64_t bytes = options.segment_bytes;
   auto first = create_segment(files, options.directory, header, bytes);
-  // On a full disk it starts, too, to serve what it has.
+  // On a full disk, fall back to smaller segments so that the node can start and serve reads.
   while (!first && first.error().code == ENOSPC && bytes > kSegmentBytesMin) {
     bytes = std::max(bytes / 4, kSegmentBytesMin);
     first = create_segment(files, options.directory, header, bytes);

@@ -1,9 +1,9 @@
-// The reading side of the journal: what a directory of segments says after a crash.
+// This file implements the journal's read path, which recovery uses after a restart or crash.
 //
-// The segments of one (generation, shard) are a chain: each batch names the end of the one before
-// it, so a batch is delivered only if everything before it was. Where the chain stops, the newest
-// position known synced decides what it means; only then is the rest searched, for headers that
-// know of a later one.
+// The segments of one (generation, shard) form a chain. Each batch records where the previous one
+// ended, so a batch is delivered only if all earlier ones were. When the chain breaks, the newest
+// position known to be synced distinguishes a torn tail from damage. Only then are the remaining
+// bytes searched for headers that record a later synced position.
 #include <algorithm>
 #include <array>
 #include <cstring>
@@ -24,7 +24,7 @@ using runtime::Result;
 using runtime::Status;
 
 constexpr size_t kReadBytes = 1 << 20;
-constexpr const char* kWayOut = " (repair-journal yes cuts the journal there and starts)";
+constexpr const char* kRepairHint = " (repair-journal yes cuts the journal there and starts)";
 constexpr std::string_view kZeros("\0\0\0\0\0\0\0\0", 8);
 
 bool all_zero(std::string_view bytes) {
@@ -33,7 +33,7 @@ bool all_zero(std::string_view bytes) {
          std::memcmp(bytes.data(), bytes.data() + kZeros.size(), bytes.size() - kZeros.size()) == 0;
 }
 
-// A window on a file that moves forward; a view stays valid until the next call.
+// A buffered window that moves forward through a file. A view is valid until the next call.
 class FileWindow {
  public:
   FileWindow(runtime::File& file, uint64_t size, std::vector<char>& buffer)
@@ -41,7 +41,8 @@ class FileWindow {
 
   uint64_t size() const { return size_; }
 
-  // At least `bytes` from `offset` on, more if they are at hand; fewer only at the end of the file.
+  // Returns at least `bytes` bytes from `offset` on, or more if they are buffered. Returns fewer
+  // only at the end of the file.
   Result<std::string_view> view(uint64_t offset, size_t bytes) {
     if (offset < begin_ || offset + bytes > begin_ + filled_) {
       if (auto loaded = load(offset, bytes); !loaded)
@@ -84,23 +85,24 @@ struct SegmentFile {
   uint64_t bytes = 0;
   bool header_intact = false;
   SegmentHeader header;
-  // Where the batch before this segment's first one ended; nothing if it has no intact first one.
-  std::optional<uint64_t> follows;
-  uint64_t delivered_end = kSegmentHeaderBytes;  // offset
+  // The end of the batch that precedes this segment's first batch. Unset if the segment has no
+  // intact first batch.
+  std::optional<uint64_t> previous_end;
+  uint64_t delivered_end = kSegmentHeaderBytes;  // a file offset
 };
 
-// Where delivery of a chain ended.
+// The point at which delivery of a chain stopped.
 struct Stop {
   size_t segment = 0;  // index in the chain
   uint64_t offset = 0;
   std::string reason;
-  bool damage = false;  // for certain, wherever the newest synced position is
+  bool damage = false;  // definitely damage, regardless of the synced position
 };
 
-// What lies behind a stop.
+// A summary of the bytes after a Stop.
 struct Remains {
-  uint64_t synced = 0;  // the newest position any intact header there knows synced
-  uint64_t bytes = 0;   // up to the last one that is not zero, over all segments
+  uint64_t synced = 0;  // the newest synced position in any intact header
+  uint64_t bytes = 0;   // up to the last non-zero byte, summed over all segments
 };
 
 // Calls back at most once per kReadBytes.
@@ -144,19 +146,19 @@ class Chain {
 
  private:
   Status read_header(SegmentFile& segment);
-  void skip_needless();
+  void skip_checkpointed();
   uint64_t end_of_segment(size_t index) const;
   Result<std::optional<Stop>> read_segment(size_t index, const Deliver& deliver,
                                            ReadProgress& progress, JournalSurvey& survey);
   Result<std::optional<BatchHeader>> batch_at(FileWindow& window, uint64_t offset, uint64_t start);
-  Status judge(const Stop& stop, JournalSurvey& survey);
-  Status look_behind(const SegmentFile& segment, uint64_t offset, Remains& remains);
-  Status discard_behind(const Stop& stop);
-  Status secure(SegmentFile& segment);
+  Status classify_stop(const Stop& stop, JournalSurvey& survey);
+  Status scan_remainder(const SegmentFile& segment, uint64_t offset, Remains& remains);
+  Status remove_segments_after(const Stop& stop);
+  Status make_durable(SegmentFile& segment);
 
   static std::unexpected<Error> unreadable(const SegmentFile& segment, const Error& error) {
-    return std::unexpected(
-        Error{error.code, fmt::format("journal {}: {}{}", segment.path, error.message, kWayOut)});
+    return std::unexpected(Error{
+        error.code, fmt::format("journal {}: {}{}", segment.path, error.message, kRepairHint)});
   }
 
   runtime::FileSystem& files_;
@@ -165,7 +167,7 @@ class Chain {
   std::vector<char>& buffer_;
   const uint32_t checksum_seed_;
   bool delivered_any_ = false;
-  uint64_t expected_ = 0;  // the end of what was delivered; before that, the oldest segment's start
+  uint64_t expected_ = 0;  // end of the delivered batches; at first the oldest segment's start
   uint64_t synced_ = 0;    // newest position known synced so far
 };
 
@@ -173,7 +175,7 @@ Status Chain::read_headers() {
   for (SegmentFile& segment : segments_) {
     if (auto read = read_header(segment); !read) return read;
   }
-  skip_needless();
+  skip_checkpointed();
   expected_ = segments_.front().name.start;
   return {};
 }
@@ -197,12 +199,12 @@ Status Chain::read_header(SegmentFile& segment) {
   }
   auto first = batch_at(window, kSegmentHeaderBytes, segment.name.start);
   if (!first) return repair_ ? Status{} : unreadable(segment, first.error());
-  if (*first) segment.follows = (**first).previous_end;
+  if (*first) segment.previous_end = (**first).previous_end;
   return {};
 }
 
-// What a checkpoint held when a later segment was made is not even looked at.
-void Chain::skip_needless() {
+// Skips the segments that a later segment's header marks as covered by a checkpoint.
+void Chain::skip_checkpointed() {
   uint64_t needed = 0;
   for (const SegmentFile& segment : segments_) needed = std::max(needed, segment.header.needed);
   size_t first = 0;
@@ -219,29 +221,29 @@ Status Chain::read_batches(const Deliver& deliver, ReadProgress& progress, Journ
     stop = *std::move(read);
   }
   if (stop) {
-    if (auto judged = judge(*stop, survey); !judged) return judged;
-    if (auto discarded = discard_behind(*stop); !discarded) return discarded;
+    if (auto classified = classify_stop(*stop, survey); !classified) return classified;
+    if (auto discarded = remove_segments_after(*stop); !discarded) return discarded;
   }
   uint64_t bytes = 0;
   for (SegmentFile& segment : segments_) {
     bytes += segment.bytes;
-    auto secured = secure(segment);
-    if (!secured && !repair_) return unreadable(segment, secured.error());
+    auto durable = make_durable(segment);
+    if (!durable && !repair_) return unreadable(segment, durable.error());
   }
   progress.reach(done_before + bytes);
   return {};
 }
 
-// A segment's batches end where the next segment that has any goes on: what lies behind was given
-// up by the writer after a failed write.
+// A segment's valid batches end where the next non-empty segment continues the chain. The writer
+// abandoned anything beyond that after a failed write.
 uint64_t Chain::end_of_segment(size_t index) const {
   for (size_t later = index + 1; later < segments_.size(); ++later) {
-    if (segments_[later].follows) return *segments_[later].follows;
+    if (segments_[later].previous_end) return *segments_[later].previous_end;
   }
   return UINT64_MAX;
 }
 
-// The intact batch at `offset`, if there is one and it belongs there.
+// Returns the batch at `offset` if it is intact and its header has the matching position.
 Result<std::optional<BatchHeader>> Chain::batch_at(FileWindow& window, uint64_t offset,
                                                    uint64_t start) {
   auto bytes = window.view(offset, kBatchHeaderBytes);
@@ -260,7 +262,7 @@ Result<std::optional<BatchHeader>> Chain::batch_at(FileWindow& window, uint64_t 
   return batch;
 }
 
-// Delivers the segment's batches. Nothing: the chain goes on in the next segment.
+// Delivers the segment's batches. Returns nullopt if the chain continues in the next segment.
 Result<std::optional<Stop>> Chain::read_segment(size_t index, const Deliver& deliver,
                                                 ReadProgress& progress, JournalSurvey& survey) {
   SegmentFile& segment = segments_[index];
@@ -269,8 +271,8 @@ Result<std::optional<Stop>> Chain::read_segment(size_t index, const Deliver& del
   const auto stop_at = [&](uint64_t where, std::string reason, bool damage = false) {
     return std::optional<Stop>(Stop{index, where, std::move(reason), damage});
   };
-  if (expected_ < end && segment.follows && !segment.header_intact) {
-    // It was durable before any batch was written behind it.
+  if (expected_ < end && segment.previous_end && !segment.header_intact) {
+    // The header was durable before any batch was written, so this cannot be a torn write.
     return stop_at(0, "the segment's header is damaged", true);
   }
   FileWindow window(*segment.file, segment.bytes, buffer_);
@@ -308,23 +310,23 @@ Result<std::optional<Stop>> Chain::read_segment(size_t index, const Deliver& del
   return std::nullopt;
 }
 
-// Whether a stop is the end, a torn tail or damage.
-Status Chain::judge(const Stop& stop, JournalSurvey& survey) {
+// Decides whether a stop is the clean end of the journal, a torn tail, or damage.
+Status Chain::classify_stop(const Stop& stop, JournalSurvey& survey) {
   Remains remains{synced_, 0};
   for (size_t index = stop.segment; index < segments_.size(); ++index) {
     const SegmentFile& segment = segments_[index];
     const uint64_t from = index == stop.segment
                               ? std::max<uint64_t>(stop.offset, kSegmentHeaderBytes)
                               : kSegmentHeaderBytes;
-    auto looked = look_behind(segment, from, remains);
-    if (!looked && !repair_) return unreadable(segment, looked.error());
+    auto scanned = scan_remainder(segment, from, remains);
+    if (!scanned && !repair_) return unreadable(segment, scanned.error());
   }
   const std::string& path = segments_[stop.segment].path;
   const bool damaged = stop.damage || remains.synced > expected_;
   if (damaged && !repair_) {
     return runtime::fail(
         fmt::format("journal {}: damaged at offset {}: {} (position {}, known synced up to {}){}",
-                    path, stop.offset, stop.reason, expected_, remains.synced, kWayOut));
+                    path, stop.offset, stop.reason, expected_, remains.synced, kRepairHint));
   }
   if (damaged || remains.bytes > 0) {
     survey.torn.push_back(fmt::format("journal {}: {} at offset {}: {}, {} bytes dropped", path,
@@ -334,12 +336,12 @@ Status Chain::judge(const Stop& stop, JournalSurvey& survey) {
   return {};
 }
 
-// Later segments may begin with intact batches of the tail that was cut. Once the segment with the
-// cut has been removed, nothing would tell that they must not be delivered, so they go first.
-Status Chain::discard_behind(const Stop& stop) {
+// Later segments may begin with intact batches from the tail that was cut. Once the segment with
+// the cut is removed, nothing would show that they must not be delivered, so they are removed now.
+Status Chain::remove_segments_after(const Stop& stop) {
   const std::string directory = segments_.front().path.substr(0, segments_.front().path.rfind('/'));
   while (segments_.size() > stop.segment + 1) {
-    if (segments_.back().follows) {
+    if (segments_.back().previous_end) {
       if (auto gone = files_.remove(segments_.back().path); !gone) return gone;
       if (auto gone = files_.sync_directory(directory); !gone) return gone;
     }
@@ -348,7 +350,7 @@ Status Chain::discard_behind(const Stop& stop) {
   return {};
 }
 
-Status Chain::look_behind(const SegmentFile& segment, uint64_t offset, Remains& remains) {
+Status Chain::scan_remainder(const SegmentFile& segment, uint64_t offset, Remains& remains) {
   constexpr size_t kMagicBytes = 4;
   const uint64_t begin = offset;
   uint64_t used_end = offset;
@@ -374,10 +376,10 @@ Status Chain::look_behind(const SegmentFile& segment, uint64_t offset, Remains& 
   return {};
 }
 
-// Makes durable what was delivered. A sync alone does not: if one of the last run has failed, the
-// kernel takes its pages for clean although they never reached the disk. So what is not known
-// synced is written once more.
-Status Chain::secure(SegmentFile& segment) {
+// Makes the delivered batches durable. A sync alone is not enough: if a sync failed in the previous
+// run, the kernel considers the pages clean although they never reached the disk. So everything
+// that is not known to be synced is written again.
+Status Chain::make_durable(SegmentFile& segment) {
   const uint64_t known = synced_ > segment.name.start ? synced_ - segment.name.start : 0;
   uint64_t offset = kSegmentHeaderBytes + known;
   FileWindow window(*segment.file, segment.delivered_end, buffer_);
@@ -399,7 +401,7 @@ Result<SegmentFile> open_segment(runtime::FileSystem& files, const std::string& 
   auto file = files.open(segment.path, runtime::OpenMode::read_write);
   if (!file) return std::unexpected(std::move(file.error()));
   segment.file = *std::move(file);
-  auto size = segment.file->written_end();  // segments are allocated whole
+  auto size = segment.file->written_end();  // segments are preallocated
   if (!size) return std::unexpected(std::move(size.error()));
   segment.bytes = *size;
   return segment;
@@ -413,8 +415,8 @@ Result<JournalSurvey> read_journals(runtime::FileSystem& files, const std::strin
                                     const std::function<void(uint64_t, uint64_t)>& progress) {
   auto names = list_segments(files, directory);
   if (!names) return std::unexpected(std::move(names.error()));
-  // Not even a look at what is being written: pages that were read come in large pieces, and small
-  // writes to those take two to three times as long.
+  // Do not read the current generation's files at all. Reading caches their pages in large chunks,
+  // and small writes to those take two to three times as long.
   std::erase_if(*names, [&](const SegmentName& name) { return name.generation >= generation; });
   JournalSurvey survey;
   std::vector<char> buffer;
@@ -434,7 +436,7 @@ Result<JournalSurvey> read_journals(runtime::FileSystem& files, const std::strin
     }
     chains.emplace_back(files, std::move(segments), repair, buffer);
   }
-  // All headers first: a version we do not know is refused before anything is delivered.
+  // Read all headers first, so that an unknown version is rejected before anything is delivered.
   for (Chain& chain : chains) {
     if (auto read = chain.read_headers(); !read) return std::unexpected(std::move(read.error()));
   }

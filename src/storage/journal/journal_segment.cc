@@ -190,9 +190,9 @@ runtime::Result<Segment> create_segment(runtime::FileSystem& files, const std::s
   if (!file) return std::unexpected(std::move(file.error()));
   if (auto prepared = prepare_segment(files, **file, directory, header, file_bytes); !prepared) {
     file->reset();
-    // At once, because the disk may be full; it is the caller's if that fails.
+    // Remove the file at once, because the disk may be full. If this fails, the caller retries.
     if (auto removed = files.remove(segment.path); !removed) {
-      spdlog::warn("journal: an unfinished segment stays behind: {}", removed.error().message);
+      spdlog::warn("journal: cannot remove an unfinished segment: {}", removed.error().message);
     }
     return std::unexpected(std::move(prepared.error()));
   }

@@ -1,10 +1,10 @@
-// What a journal segment looks like on disk: file names, segment headers, batch headers.
+// This file defines the on-disk format of a journal segment: file names, segment headers and batch
+// headers.
 //
-// The segment header's layout and checksum are the same in every format version, so that a newer
-// version is told apart from damage. All numbers are little-endian. A batch's checksum covers
-// generation and shard too: blocks of another journal that surface in a file after a crash are not
-// mistaken for its own. Thread: any, except that create_segment() blocks on the disk. See
-// docs/internals/storage.md.
+// The segment header's layout and checksum are the same in every format version, so a newer version
+// can be distinguished from damage. All numbers are little-endian. A batch's checksum also covers
+// generation and shard, so stale blocks of another journal that appear in a file after a crash are
+// rejected. Thread: any, but create_segment() blocks on the disk. See docs/internals/storage.md.
 #pragma once
 
 #include <compare>
@@ -23,11 +23,11 @@ namespace quorate::storage {
 inline constexpr size_t kSegmentHeaderBytes = 64;
 inline constexpr size_t kBatchHeaderBytes = 40;
 inline constexpr uint32_t kJournalVersion = 8;
-// Released, and read as they are: 7 has no ranges and no segment rows, 6 has no commit records
-// either, and beside 5 no row is compressed.
+// Versions 5 to 7 were released and are read without conversion. Version 7 has no ranges or segment
+// rows, 6 also has no commit records, and a store with version 5 also has no compressed rows.
 inline constexpr uint32_t kPlainRowsVersion = 5;
-// Released, too: strings alone, and the databases but 0 spread over all slots (spread_databases.h).
-// 1, 3 and 4 never were.
+// Version 2 was released too. It has only strings, and spreads every database over all slots
+// (spread_databases.h). Versions 1, 3 and 4 were never released.
 inline constexpr uint32_t kSpreadDatabasesVersion = 2;
 
 struct SegmentName {
@@ -38,7 +38,7 @@ struct SegmentName {
 };
 
 std::string format_segment_name(const SegmentName& name);
-// Nothing for a file that is not a segment.
+// Returns nullopt for a file that is not a segment.
 std::optional<SegmentName> parse_segment_name(std::string_view file_name);
 // The directory's segments in the order of recovery: by generation, shard, start.
 runtime::Result<std::vector<SegmentName>> list_segments(runtime::FileSystem& files,
@@ -47,8 +47,8 @@ runtime::Result<std::vector<SegmentName>> list_segments(runtime::FileSystem& fil
 struct SegmentHeader {
   SegmentName name;
   uint32_t shards = 0;
-  uint64_t synced = 0;  // newest position known synced when the segment was made
-  uint64_t needed = 0;  // a checkpoint holds everything below
+  uint64_t synced = 0;  // the newest synced position when the segment was created
+  uint64_t needed = 0;  // a checkpoint covers everything below this position
 };
 
 enum class HeaderState : uint8_t { intact, damaged, other_version };
@@ -66,38 +66,38 @@ ParsedSegmentHeader parse_segment_header(std::string_view bytes);
 struct BatchHeader {
   uint64_t payload_bytes = 0;
   uint64_t position = 0;
-  uint64_t previous_end =
-      0;  // where the batch before it ended: its own position, unless a segment lies between
-  uint64_t synced = 0;  // newest position known synced when the batch was written
+  // The end of the previous batch. It equals `position` except after a change of segment.
+  uint64_t previous_end = 0;
+  uint64_t synced = 0;  // the newest synced position when the batch was written
 
   uint64_t end() const { return position + kBatchHeaderBytes + payload_bytes; }
 };
 
 // The part of a batch's checksum that is the same for all batches of one (generation, shard).
 uint32_t batch_checksum_seed(uint64_t generation, uint32_t shard);
-// Fills the header in front of a payload that already stands at batch + kBatchHeaderBytes.
+// Writes the header and checksum for a payload that is already at batch + kBatchHeaderBytes.
 void seal_batch(const BatchHeader& header, uint32_t checksum_seed, char* batch);
-// What the first kBatchHeaderBytes of `bytes` say; nothing if they cannot be the header of a batch,
-// because the magic is missing or the numbers contradict each other. The checksum is not looked at.
+// Parses the first kBatchHeaderBytes of `bytes`. Returns nullopt if the magic is missing or the
+// fields contradict each other. Does not verify the checksum.
 std::optional<BatchHeader> parse_batch_header(std::string_view bytes);
-// Whether `batch`, header and payload, is intact.
+// Verifies the checksum of `batch`, which includes header and payload.
 bool batch_is_intact(std::string_view batch, uint32_t checksum_seed);
-// Where the next bytes that could begin a batch are, from `from` on; npos if nowhere.
+// Returns the offset of the next batch magic at or after `from`, or npos.
 size_t find_batch_magic(std::string_view bytes, size_t from);
 
 // A segment that is open for writing.
 struct Segment {
   uint64_t start = 0;
-  uint64_t capacity = 0;  // batch bytes the file has room for
-  uint64_t end = 0;       // position behind the last batch written
+  uint64_t capacity = 0;  // how many bytes of batches fit in the file
+  uint64_t end = 0;       // the position after the last batch written
   std::string path;
   std::shared_ptr<runtime::File> file;
 
   uint64_t room() const { return start + capacity - end; }
 };
 
-// Makes a segment of `file_bytes` that survives a power loss, name and header included. What was
-// made of it is removed again when that fails.
+// Creates a segment of `file_bytes` whose name and header are durable. On failure, it tries to
+// remove the partial file.
 runtime::Result<Segment> create_segment(runtime::FileSystem& files, const std::string& directory,
                                         const SegmentHeader& header, uint64_t file_bytes);
 

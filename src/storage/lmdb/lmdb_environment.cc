@@ -31,7 +31,7 @@ int code_of(int result) {
     case MDB_CURSOR_FULL:
     case MDB_INCOMPATIBLE:
     case MDB_BAD_DBI:
-    case MDB_BAD_TXN:  // after damage that LMDB did not tell
+    case MDB_BAD_TXN:  // follows damage that LMDB did not report
       return kDamaged;
     case MDB_VERSION_MISMATCH:
       return ENOTSUP;
@@ -46,12 +46,11 @@ int code_of(int result) {
   }
 }
 
-// LMDB calls this before it aborts the process on a page that contradicts itself.
+// LMDB calls this before it aborts the process because of an inconsistent page.
 void on_broken_invariant(MDB_env* handle, const char* message) {
   const char* directory = "?";
   mdb_env_get_path(handle, &directory);
-  spdlog::critical("the row store in {} is structurally damaged, the process cannot go on: {}",
-                   directory, message);
+  spdlog::critical("the row store in {} is structurally damaged, aborting: {}", directory, message);
 }
 
 int configure_and_open(MDB_env* handle, const RowStore::Options& options, uint64_t map_bytes) {
@@ -59,8 +58,8 @@ int configure_and_open(MDB_env* handle, const RowStore::Options& options, uint64
   if (result == 0) result = mdb_env_set_maxreaders(handle, options.readers_max);
   if (result == 0) result = mdb_env_set_maxdbs(handle, 2);
   if (result == 0) result = mdb_env_set_assert(handle, on_broken_invariant);
-  // NOTLS: a read transaction belongs to its object, not to a thread. NORDAHEAD: cold reads are
-  // random, and what read-ahead brings in would push out pages that are wanted.
+  // NOTLS ties a read transaction to its object instead of a thread. NORDAHEAD is set because cold
+  // reads are random, and read-ahead would evict useful pages.
   const unsigned flags = MDB_NOTLS | MDB_NORDAHEAD | (options.sync ? 0u : MDB_NOSYNC);
   if (result == 0) {
     result = mdb_env_open(handle, options.directory.c_str(), flags, kFilePermissions);
@@ -81,18 +80,18 @@ Status LmdbEnvironment::open(const RowStore::Options& options) {
   MDB_stat statistics{};
   mdb_env_stat(handle.get(), &statistics);
   page_bytes = statistics.ms_psize;
-  // Readers of a process that died would keep old pages from being used again.
+  // Reader slots left by a dead process would prevent the reuse of old pages.
   int dead_readers = 0;
   mdb_reader_check(handle.get(), &dead_readers);
   if (auto extended = extend_to_last_page(); !extended) return extended;
   if (auto opened = open_databases(); !opened) return opened;
-  if (auto synced = options.sync ? sync_names() : Status(); !synced) return synced;
+  if (auto synced = options.sync ? sync_directories() : Status(); !synced) return synced;
   return locate_map();
 }
 
-// LMDB writes to lock.mdb through a shared map: where a full disk has no block for that, the
-// process ends. So the file has all of its blocks before, and keeps them: btrfs would else take a
-// new one for each write.
+// LMDB writes lock.mdb through a shared mapping, which kills the process if the disk is too full to
+// allocate a block. So all blocks are allocated in advance, and copy-on-write is disabled, because
+// btrfs would otherwise need a new block for each write.
 Status LmdbEnvironment::prepare_lock_file(unsigned readers) const {
   constexpr off_t kHeaderBytesMax = 4096;
   constexpr off_t kReaderBytes = 64;
@@ -113,14 +112,14 @@ Status LmdbEnvironment::prepare_lock_file(unsigned readers) const {
   return failure(error, "give lock.mdb its blocks");
 }
 
-// Else a power cut may leave a directory without the file that was synced.
-Status LmdbEnvironment::sync_names() const {
+// Syncs the directory entries. Otherwise a power loss could lose a file whose data was synced.
+Status LmdbEnvironment::sync_directories() const {
   const auto files = runtime::make_posix_file_system();
   if (auto synced = files->sync_directory(directory); !synced) return synced;
   return files->sync_directory(std::filesystem::absolute(directory).parent_path());
 }
 
-// LMDB says EIO when only a part was written: the next write tells why.
+// LMDB reports a partial write as EIO. This probes with one more write to find the real errno.
 int LmdbEnvironment::reason_of_failed_write() const {
   const auto end = static_cast<off_t>(file_bytes());
   const std::string page(page_bytes, '\0');
@@ -139,18 +138,18 @@ Status LmdbEnvironment::open_handle(const RowStore::Options& options) {
     if (result == 0) result = configure_and_open(made, options, map_bytes);
     if (result == 0) {
       if (map_bytes < options.map_bytes) {
-        spdlog::warn("row store in {}: address space for {} GiB only", options.directory,
-                     map_bytes >> 30);
+        spdlog::warn("row store in {}: only {} GiB of address space are available",
+                     options.directory, map_bytes >> 30);
       }
       return {};
     }
-    const bool too_large = result == ENOMEM || result == EINVAL;  // the latter by valgrind
+    const bool too_large = result == ENOMEM || result == EINVAL;  // valgrind returns EINVAL
     if (!too_large || map_bytes / 2 < kMapBytesMin) return failure(result, "open");
   }
 }
 
-// Gives a file that was cut its size back, with lost pages: LMDB would make it one with pages of
-// zeros at its next write, and end the process when it comes to one of them.
+// Extends a truncated file to its full size with lost-page markers. Otherwise LMDB's next write
+// would extend it with zero pages, and LMDB aborts the process when it reads one of those.
 Status LmdbEnvironment::extend_to_last_page() const {
   MDB_envinfo info{};
   mdb_env_info(handle.get(), &info);
@@ -181,8 +180,8 @@ Status LmdbEnvironment::open_databases() {
   return {};
 }
 
-// LMDB does not tell where its map begins. Every page begins with its number, so any record tells:
-// here the one that describes "rows" in the unnamed database.
+// LMDB does not expose the address of its mapping. Every page starts with its page number, so the
+// address can be computed from any record. This uses the record for "rows" in the unnamed database.
 Status LmdbEnvironment::locate_map() {
   MDB_txn* transaction = nullptr;
   int result = mdb_txn_begin(handle.get(), nullptr, MDB_RDONLY, &transaction);
@@ -227,7 +226,7 @@ uint64_t LmdbEnvironment::file_bytes() const {
   return ::fstat(descriptor(), &status) == 0 ? static_cast<uint64_t>(status.st_size) : 0;
 }
 
-// Only a new transaction is told.
+// Checks whether the failure was fatal. LMDB reports MDB_PANIC only to a new transaction.
 void LmdbEnvironment::note_failed_commit() {
   MDB_txn* transaction = nullptr;
   const int result = mdb_txn_begin(handle.get(), nullptr, MDB_RDONLY, &transaction);

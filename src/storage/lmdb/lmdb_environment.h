@@ -1,8 +1,9 @@
-// The LMDB environment of a row store: opening it, its errors, and what its pages tell.
+// LmdbEnvironment opens and owns the LMDB environment of a row store, translates its errors, and
+// tracks its memory mapping.
 //
-// Two named databases: "rows" and "meta". They are apart so that a scan never meets a meta record
-// and the row count is exact; it costs two pages per commit. Thread: any, once open; `writing` is
-// set by the one writer.
+// It has two named databases, "rows" and "meta". They are separate so that a scan never meets a
+// meta record and the row count is exact, at a cost of two pages per commit. Thread: any, once
+// open; only the single writer sets `writing`.
 #pragma once
 
 #include <atomic>
@@ -34,34 +35,34 @@ struct LmdbEnvironment {
   MDB_dbi rows = 0;
   MDB_dbi meta = 0;
   size_t page_bytes = 0;
-  // Where the file is mapped: a view from there is of a committed page, all others are of dirty
-  // ones.
+  // The file's mapping. A pointer into it refers to a committed page, and any other to a dirty
+  // page.
   char* map_begin = nullptr;
   char* map_end = nullptr;
-  LostPages lost_pages;  // ends before the handle, which ends the map
+  LostPages lost_pages;  // must be destroyed before `handle`, which unmaps the file
   LostRows lost_rows;
   std::atomic<bool> writing = false;
-  std::atomic<bool> broken = false;  // LMDB refuses everything until it is opened anew
+  std::atomic<bool> broken = false;  // LMDB rejects every call until it is reopened
 
   // REQUIRES: called once, on a new object.
   runtime::Status open(const RowStore::Options& options);
 
   bool maps(const void* address) const { return address >= map_begin && address < map_end; }
   runtime::Result<LmdbCursor> open_cursor(MDB_txn* transaction, MDB_dbi database) const;
-  int descriptor() const;  // of data.mdb
+  int descriptor() const;  // the file descriptor of data.mdb
   runtime::Status extend_to_last_page() const;
   int reason_of_failed_write() const;
   void note_failed_commit();
   uint64_t file_bytes() const;
   RowStore::Statistics statistics() const;
 
-  // "<what> in <directory>: <reason>" with the code that row_store.h promises; `result` is LMDB's.
+  // Converts LMDB's `result` to "<what> in <directory>: <reason>", with a code from row_store.h.
   std::unexpected<runtime::Error> failure(int result, const char* what) const;
   std::unexpected<runtime::Error> damage(const char* what) const;
 
  private:
   runtime::Status prepare_lock_file(unsigned readers) const;
-  runtime::Status sync_names() const;
+  runtime::Status sync_directories() const;
   runtime::Status open_handle(const RowStore::Options& options);
   runtime::Status open_databases();
   runtime::Status locate_map();

@@ -1,4 +1,4 @@
-// The keys of the rows in LMDB: slot, db and hash, big-endian, so that memcmp order is row order.
+// A row's key in LMDB is its slot, db and hash in big-endian, so that memcmp order is row order.
 #pragma once
 
 #include <array>
@@ -22,7 +22,7 @@ inline KeyBytes encode_key(const RowKey& key) {
   return bytes;
 }
 
-// REQUIRES: kKeyBytes bytes.
+// REQUIRES: `from` points to kKeyBytes bytes.
 inline RowKey decode_key(const void* from) {
   const auto* bytes = static_cast<const unsigned char*>(from);
   return {object::get_big_endian<uint16_t>(bytes), object::get_big_endian<uint16_t>(bytes + 2),

@@ -1,7 +1,7 @@
-// RowStore on LMDB: rows, checksums and transactions.
+// This file implements RowStore on LMDB.
 //
-// Every value begins with a CRC32C of its key and the bytes behind it, so a flipped bit in either
-// shows.
+// Every value begins with a CRC32C of its key and the rest of the value, so a flipped bit in either
+// is detected.
 #include <cerrno>
 #include <chrono>
 #include <condition_variable>
@@ -32,8 +32,8 @@ using runtime::Status;
 
 constexpr size_t kChecksumBytes = 4;
 constexpr size_t kReadAheadBytes = 16u << 10;
-constexpr unsigned kStepsMax = 4;  // a search costs about as much
-constexpr size_t kNodeBytes = 10;  // what LMDB adds per row: node header and its entry in the page
+constexpr unsigned kStepsMax = 4;  // this many cursor steps cost about as much as a search
+constexpr size_t kNodeBytes = 10;  // LMDB's overhead per row: node header and page index entry
 
 // LMDB takes keys as pointers to mutable bytes, which it does not change.
 MDB_val value_of(const void* bytes, size_t size) { return {size, const_cast<void*>(bytes)}; }
@@ -54,7 +54,7 @@ void seal_into(void* out, const MDB_val& key, std::string_view bytes) {
   if (!bytes.empty()) std::memcpy(to + kChecksumBytes, bytes.data(), bytes.size());
 }
 
-// The bytes behind the checksum, or nothing if it is wrong.
+// Returns the bytes after the checksum, or nullopt if the checksum is wrong.
 std::optional<std::string_view> unseal(const MDB_val& key, const MDB_val& value) {
   if (value.mv_size < kChecksumBytes) return std::nullopt;
   const std::string_view bytes = view_of(value).substr(kChecksumBytes);
@@ -63,13 +63,13 @@ std::optional<std::string_view> unseal(const MDB_val& key, const MDB_val& value)
   return bytes;
 }
 
-// The environment, for as long as a transaction needs it.
-using EnvironmentUse = std::shared_ptr<LmdbEnvironment>;
+// Keeps the environment from being reopened while a transaction uses it.
+using EnvironmentRef = std::shared_ptr<LmdbEnvironment>;
 
 class LmdbWriteTransaction final : public RowStore::WriteTransaction {
  public:
   // REQUIRES: environment.writing was set by the caller; it is cleared here.
-  LmdbWriteTransaction(EnvironmentUse use, MDB_txn* transaction, LmdbCursor cursor)
+  LmdbWriteTransaction(EnvironmentRef use, MDB_txn* transaction, LmdbCursor cursor)
       : use_(std::move(use)),
         environment_(*use_),
         transaction_(transaction),
@@ -111,8 +111,8 @@ class LmdbWriteTransaction final : public RowStore::WriteTransaction {
     for (auto step = MDB_GET_CURRENT; erased < rows_max && !at_end_; step = MDB_NEXT, ++erased) {
       result = outcome(mdb_cursor_get(cursor_.get(), &key, &value, step));
       if (result == MDB_NOTFOUND) break;
-      if (result != 0) return fail_for_good(result, "scan rows");
-      if (key.mv_size != kKeyBytes) return fail_for_good(MDB_CORRUPTED, "scan rows");
+      if (result != 0) return fail_permanently(result, "scan rows");
+      if (key.mv_size != kKeyBytes) return fail_permanently(MDB_CORRUPTED, "scan rows");
       if (std::memcmp(key.mv_data, from.data(), kPrefixBytes) != 0) break;
       at_ = decode_key(key.mv_data);
       if (auto touched = count_touched(value); !touched) return std::unexpected(touched.error());
@@ -126,7 +126,7 @@ class LmdbWriteTransaction final : public RowStore::WriteTransaction {
     MDB_val key = value_of(name);
     MDB_val data{kChecksumBytes + value.size(), nullptr};
     const int result = outcome(mdb_put(transaction_, environment_.meta, &key, &data, MDB_RESERVE));
-    if (result != 0) return fail_for_good(result, "put a meta record");
+    if (result != 0) return fail_permanently(result, "put a meta record");
     seal_into(data.mv_data, key, value);
     new_bytes_ += kNodeBytes + name.size() + data.mv_size;
     return {};
@@ -137,7 +137,7 @@ class LmdbWriteTransaction final : public RowStore::WriteTransaction {
     MDB_val key = value_of(name);
     const int result = outcome(mdb_del(transaction_, environment_.meta, &key, nullptr));
     if (result != 0 && result != MDB_NOTFOUND) {
-      return fail_for_good(result, "erase a meta record");
+      return fail_permanently(result, "erase a meta record");
     }
     return {};
   }
@@ -154,7 +154,7 @@ class LmdbWriteTransaction final : public RowStore::WriteTransaction {
     cursor_.reset();
     int result = mdb_txn_commit(std::exchange(transaction_, nullptr));
     if (result == EIO) result = environment_.reason_of_failed_write();
-    environment_.lost_pages.restore();  // it may have written to some
+    environment_.lost_pages.restore();  // the commit may have overwritten lost pages
     environment_.writing.store(false, std::memory_order_release);
     failed_ = Error{EINVAL, "the transaction in " + environment_.directory + " has ended"};
     if (result != 0) {
@@ -166,7 +166,7 @@ class LmdbWriteTransaction final : public RowStore::WriteTransaction {
   }
 
  private:
-  // With the rows of a slot goes what is not known of them.
+  // Erasing a slot's rows also clears its lost ranges.
   Status forget_lost(uint16_t slot, uint16_t db) {
     if (!environment_.lost_rows.any()) return {};
     const LostRows::Ranges before = lost_after_ ? *lost_after_ : environment_.lost_rows.ranges();
@@ -176,15 +176,15 @@ class LmdbWriteTransaction final : public RowStore::WriteTransaction {
     return put_meta(LostRows::kRecord, LostRows::encode(*lost_after_));
   }
 
-  // LMDB searches the page again, unless it is told that the cursor is there already; then it takes
-  // no reserved place.
+  // MDB_CURRENT saves LMDB a second search of the page. It cannot be combined with MDB_RESERVE
+  // here, so the value is assembled in scratch_.
   Status replace_current(const KeyBytes& key, std::string_view value) {
     MDB_val name = value_of(key);
     scratch_.resize(kChecksumBytes + value.size());
     seal_into(scratch_.data(), name, value);
     MDB_val data = value_of(scratch_);
     const int result = outcome(mdb_cursor_put(cursor_.get(), &name, &data, MDB_CURRENT));
-    if (result != 0) return fail_for_good(result, "put a row");
+    if (result != 0) return fail_permanently(result, "put a row");
     return {};
   }
 
@@ -192,13 +192,13 @@ class LmdbWriteTransaction final : public RowStore::WriteTransaction {
     MDB_val name = value_of(key);
     MDB_val data{kChecksumBytes + value.size(), nullptr};
     const int result = outcome(mdb_cursor_put(cursor_.get(), &name, &data, MDB_RESERVE));
-    if (result != 0) return fail_for_good(result, "put a row");
+    if (result != 0) return fail_permanently(result, "put a row");
     seal_into(data.mv_data, name, value);
     return {};
   }
 
-  // Moves to the first row at or behind `key` and counts its page. Returns the bytes its value has
-  // if it is the row of this very key.
+  // Moves the cursor to the first row at or after the key, and counts its page as dirty. Returns
+  // the size of the row's value if the key matches exactly.
   Result<std::optional<size_t>> seek(const KeyBytes& bytes) {
     if (failed_) return std::unexpected(*failed_);
     at_ = decode_key(bytes.data());
@@ -208,7 +208,7 @@ class LmdbWriteTransaction final : public RowStore::WriteTransaction {
     at_end_ = result == MDB_NOTFOUND;
     placed_ = result == 0;
     if (at_end_) return std::nullopt;
-    if (result != 0) return fail_for_good(result, "find a row");
+    if (result != 0) return fail_permanently(result, "find a row");
     if (auto touched = count_touched(value); !touched) return std::unexpected(touched.error());
     if (key.mv_size != kKeyBytes || std::memcmp(key.mv_data, bytes.data(), kKeyBytes) != 0) {
       return std::nullopt;
@@ -216,8 +216,8 @@ class LmdbWriteTransaction final : public RowStore::WriteTransaction {
     return value.mv_size;
   }
 
-  // A checkpoint puts rows in their order and most of those there are: the next one that is wanted
-  // is as a rule one of the next there are.
+  // A checkpoint writes rows in order and usually rewrites most of them, so the wanted row is often
+  // only a few steps ahead of the cursor.
   int step_to(const KeyBytes& bytes, MDB_val& key, MDB_val& value) {
     for (unsigned steps = 0; placed_ && steps < kStepsMax; ++steps) {
       const int result = mdb_cursor_get(cursor_.get(), &key, &value, MDB_NEXT);
@@ -230,34 +230,35 @@ class LmdbWriteTransaction final : public RowStore::WriteTransaction {
     return mdb_cursor_get(cursor_.get(), &key, &value, MDB_SET_RANGE);
   }
 
-  // A value in the map is on a page that this transaction has not written to yet but is about to:
-  // LMDB will copy that page. One row may thus cost a page, which is what has to be bounded.
+  // A value inside the mapping is on a page that this transaction has not yet modified, so LMDB is
+  // about to copy that page. Each row may thus dirty a whole page, which dirty_bytes() must count.
   Status count_touched(const MDB_val& value) {
     if (!environment_.maps(value.mv_data)) return {};
     const auto page = reinterpret_cast<uintptr_t>(value.mv_data) / environment_.page_bytes;
     if (page == last_touched_) return {};
     last_touched_ = page;
     ++touched_pages_;
-    // A large value has pages of its own. LMDB frees as many as the first one says.
+    // A large value has overflow pages, and LMDB frees as many as the first one states. Touch that
+    // page now to find out whether it is readable.
     static_cast<void>(*static_cast<const volatile char*>(value.mv_data));
-    if (outcome(0) != 0) return fail_for_good(EIO, "read a row");
+    if (outcome(0) != 0) return fail_permanently(EIO, "read a row");
     return {};
   }
 
   Status erase_current() {
     placed_ = false;
     const int result = outcome(mdb_cursor_del(cursor_.get(), 0));
-    if (result != 0) return fail_for_good(result, "erase a row");
+    if (result != 0) return fail_permanently(result, "erase a row");
     return {};
   }
 
-  // Once a page is lost it is not known what LMDB has made of it.
+  // Returns EIO if a page was lost during this transaction, because LMDB's state is then unknown.
   int outcome(int result) const {
     return environment_.lost_pages.changes() == changes_ ? result : EIO;
   }
 
   // A transaction that failed once cannot be committed; every later call repeats the first reason.
-  std::unexpected<Error> fail_for_good(int result, const char* what) {
+  std::unexpected<Error> fail_permanently(int result, const char* what) {
     auto failure = environment_.failure(result, what);
     failed_ = failure.error();
     if (failed_->code == EIO || failed_->code == kDamaged) environment_.lost_rows.suspect(at_);
@@ -270,15 +271,15 @@ class LmdbWriteTransaction final : public RowStore::WriteTransaction {
     environment_.writing.store(false, std::memory_order_release);
   }
 
-  const EnvironmentUse use_;
+  const EnvironmentRef use_;
   LmdbEnvironment& environment_;
   MDB_txn* transaction_;
   LmdbCursor cursor_;
-  const uint64_t changes_;                      // of the lost pages, when it began
-  std::string scratch_;                         // a row to be put
-  RowKey at_;                                   // where the last call went
-  std::optional<LostRows::Ranges> lost_after_;  // the commit, if it changes them
-  bool placed_ = false;  // the cursor is at a row that was put or found, none was erased since
+  const uint64_t changes_;                      // LostPages::changes() at the start
+  std::string scratch_;                         // the value being written
+  RowKey at_;                                   // the key of the last call
+  std::optional<LostRows::Ranges> lost_after_;  // the lost ranges after the commit, if changed
+  bool placed_ = false;  // the cursor is on a row, and nothing was erased since the seek
   bool at_end_ = false;
   uintptr_t last_touched_ = 0;
   uint64_t touched_pages_ = 0;
@@ -288,7 +289,7 @@ class LmdbWriteTransaction final : public RowStore::WriteTransaction {
 
 class LmdbReadTransaction final : public RowStore::ReadTransaction {
  public:
-  LmdbReadTransaction(EnvironmentUse use, MDB_txn* transaction)
+  LmdbReadTransaction(EnvironmentRef use, MDB_txn* transaction)
       : use_(std::move(use)), environment_(*use_), transaction_(transaction) {}
   ~LmdbReadTransaction() override { mdb_txn_abort(transaction_); }
 
@@ -308,7 +309,7 @@ class LmdbReadTransaction final : public RowStore::ReadTransaction {
     }
     if (result == 0) return row_of(key, name, value);
     const auto failure = environment_.failure(result, "get a row");
-    // LMDB takes no more questions in a transaction that has met damage.
+    // LMDB rejects further reads in a transaction that has hit damage.
     if (auto renewed = refresh(); !renewed) return std::unexpected(renewed.error());
     if (failure.error().code != kDamaged) return failure;
     environment_.lost_rows.suspect(key);
@@ -328,7 +329,7 @@ class LmdbReadTransaction final : public RowStore::ReadTransaction {
       if (key.mv_size != kKeyBytes) return environment_.damage("a row key has a wrong size");
       const RowKey found = decode_key(key.mv_data);
       if (!visit_lost(at, found, visit) || !visit(row_of(found, key, value))) return {};
-      at = key_behind(found);
+      at = key_after(found);
       result = mdb_cursor_get(cursor->get(), &key, &value, MDB_NEXT);
     }
     const bool whole = environment_.lost_pages.changes() == changes;
@@ -380,14 +381,15 @@ class LmdbReadTransaction final : public RowStore::ReadTransaction {
   }
 
  private:
-  // Tells of lost rows as of one damaged one between two that are there. False: enough.
+  // Reports the lost rows between two existing rows as one damaged row. Returns false if the
+  // visitor stops the scan.
   bool visit_lost(const RowKey& from, const RowKey& until,
                   const std::function<bool(const RowStore::Row&)>& visit) const {
     const auto lost = environment_.lost_rows.first(from, until);
     return !lost || visit({*lost, {}, true});
   }
 
-  // The map has no read-ahead, so each page of a large value would take a read of its own.
+  // The mapping has no read-ahead, so each page of a large value would need its own disk read.
   void read_ahead(const MDB_val& value) const {
     const size_t offset = reinterpret_cast<uintptr_t>(value.mv_data) % environment_.page_bytes;
     ::madvise(static_cast<char*>(value.mv_data) - offset, offset + value.mv_size, MADV_WILLNEED);
@@ -400,14 +402,14 @@ class LmdbReadTransaction final : public RowStore::ReadTransaction {
     return {key, bytes.value_or(std::string_view()), !bytes.has_value()};
   }
 
-  const EnvironmentUse use_;
+  const EnvironmentRef use_;
   LmdbEnvironment& environment_;
   MDB_txn* transaction_;
 };
 
-Result<std::unique_ptr<LmdbWriteTransaction>> begin_change(EnvironmentUse use) {
+Result<std::unique_ptr<LmdbWriteTransaction>> begin_change(EnvironmentRef use) {
   LmdbEnvironment& environment = *use;
-  // LMDB would wait for the other writer, for ever if that is the same thread.
+  // LMDB would wait for the other writer, and deadlock if that is the same thread.
   if (environment.writing.exchange(true, std::memory_order_acquire)) {
     return environment.failure(EBUSY, "begin a second write transaction");
   }
@@ -427,14 +429,14 @@ Result<std::unique_ptr<LmdbWriteTransaction>> begin_change(EnvironmentUse use) {
   return std::make_unique<LmdbWriteTransaction>(std::move(use), transaction, std::move(*cursor));
 }
 
-Result<std::unique_ptr<LmdbReadTransaction>> begin_reading(EnvironmentUse use) {
+Result<std::unique_ptr<LmdbReadTransaction>> begin_reading(EnvironmentRef use) {
   MDB_txn* transaction = nullptr;
   const int result = mdb_txn_begin(use->handle.get(), nullptr, MDB_RDONLY, &transaction);
   if (result != 0) return use->failure(result, "begin a read transaction");
   return std::make_unique<LmdbReadTransaction>(std::move(use), transaction);
 }
 
-Status note_lost(const EnvironmentUse& use, const LostRows::Ranges& ranges) {
+Status record_lost_ranges(const EnvironmentRef& use, const LostRows::Ranges& ranges) {
   use->lost_rows.set(ranges);
   auto writing = begin_change(use);
   if (!writing) return std::unexpected(writing.error());
@@ -444,8 +446,8 @@ Status note_lost(const EnvironmentUse& use, const LostRows::Ranges& ranges) {
   return (*writing)->commit();
 }
 
-// Replaces the lost pages that were met, or no row around them could be written.
-Status mend(const EnvironmentUse& use) {
+// Replaces the lost pages that were found. Otherwise no row near them could be written.
+Status repair_lost_pages(const EnvironmentRef& use) {
   LmdbEnvironment& environment = *use;
   const std::set<RowKey> suspects = environment.lost_rows.take_suspects();
   if (suspects.empty() || environment.writing) return {};
@@ -456,7 +458,7 @@ Status mend(const EnvironmentUse& use) {
   std::map<uint64_t, LmdbTree::Leaf> lost;
   LostRows::Ranges ranges = environment.lost_rows.ranges();
   for (const RowKey& key : suspects) {
-    if (auto mended = tree.mend_value(key); !mended) return mended;
+    if (auto repaired = tree.repair_value(key); !repaired) return repaired;
     for (const LmdbTree::Leaf& leaf : tree.lost_leaves(key)) {
       if (lost.emplace(leaf.page, leaf).second) ranges = LostRows::with(ranges, leaf.rows);
     }
@@ -464,15 +466,15 @@ Status mend(const EnvironmentUse& use) {
   if (lost.empty()) return {};
   spdlog::error("{} pages of the row store in {} cannot be read: their keys are damaged",
                 lost.size(), environment.directory);
-  // First of all, or their rows would be absent after a crash.
-  if (auto noted = note_lost(use, ranges); !noted) return noted;
+  // Record the lost ranges first. Otherwise their rows would appear absent after a crash.
+  if (auto recorded = record_lost_ranges(use, ranges); !recorded) return recorded;
   for (const auto& [page, leaf] : lost) {
     if (auto replaced = tree.replace(leaf); !replaced) return replaced;
   }
   return {};
 }
 
-Status load_lost(const EnvironmentUse& use) {
+Status load_lost(const EnvironmentRef& use) {
   const auto reading = begin_reading(use);
   if (!reading) return std::unexpected(reading.error());
   const auto record = (*reading)->get_meta(LostRows::kRecord);
@@ -483,9 +485,9 @@ Status load_lost(const EnvironmentUse& use) {
   return {};
 }
 
-// After a write of its first pages has failed LMDB refuses everything until it is opened anew. That
-// has to wait for the transactions under way: two environments of one file would take each other's
-// readers for dead, and write over what they read.
+// After a failed write of its meta pages, LMDB rejects every call until it is reopened. Reopening
+// must wait for running transactions: two environments on one file would consider each other's
+// readers dead, and overwrite the pages that they are reading.
 class LmdbRowStore final : public RowStore {
  public:
   explicit LmdbRowStore(Options options) : options_(std::move(options)) {}
@@ -501,7 +503,8 @@ class LmdbRowStore final : public RowStore {
   Result<std::unique_ptr<WriteTransaction>> begin_write() override {
     const auto environment = use();
     if (!environment) return std::unexpected(environment.error());
-    if (auto mended = mend(*environment); !mended) return std::unexpected(mended.error());
+    if (auto repaired = repair_lost_pages(*environment); !repaired)
+      return std::unexpected(repaired.error());
     return begin_change(*environment);
   }
 
@@ -517,23 +520,23 @@ class LmdbRowStore final : public RowStore {
   }
 
  private:
-  static constexpr std::chrono::seconds kPatience{1};
+  static constexpr std::chrono::seconds kReopenTimeout{1};
 
-  Result<EnvironmentUse> use() {
+  Result<EnvironmentRef> use() {
     std::unique_lock lock(mutex_);
     if (environment_ != nullptr && environment_->broken) {
       const auto unused = [this] { return uses_ == 0; };
-      if (!ended_.wait_for(lock, kPatience, unused)) {
+      if (!ended_.wait_for(lock, kReopenTimeout, unused)) {
         return environment_->failure(EAGAIN, "open the row store anew");
       }
       if (environment_ != nullptr && environment_->broken) environment_.reset();
     }
     if (environment_ == nullptr) {
       if (auto opened = open(); !opened) return std::unexpected(opened.error());
-      spdlog::info("The row store in {} was opened anew", options_.directory);
+      spdlog::info("The row store in {} was reopened", options_.directory);
     }
     ++uses_;
-    return EnvironmentUse(environment_.get(), [this](LmdbEnvironment*) {
+    return EnvironmentRef(environment_.get(), [this](LmdbEnvironment*) {
       const std::lock_guard ending(mutex_);
       if (--uses_ == 0) ended_.notify_all();
     });
@@ -543,7 +546,7 @@ class LmdbRowStore final : public RowStore {
   mutable std::mutex mutex_;
   std::condition_variable ended_;
   unsigned uses_ = 0;
-  std::shared_ptr<LmdbEnvironment> environment_;  // none: it could not be opened anew yet
+  std::shared_ptr<LmdbEnvironment> environment_;  // null while reopening has not succeeded
 };
 
 }  // namespace

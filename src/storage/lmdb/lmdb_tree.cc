@@ -20,14 +20,14 @@ constexpr uint16_t kBranch = 0x01;
 constexpr uint16_t kLeaf = 0x02;
 constexpr uint16_t kOverflow = 0x04;
 constexpr uint16_t kBigData = 0x01;
-// In the record that describes a tree.
+// Offsets in the record that describes a tree.
 constexpr size_t kDepthOffset = 6;
 constexpr size_t kRootOffset = 40;
 constexpr size_t kTreeBytes = 48;
 
 constexpr RowKey kLastKey{UINT16_MAX, UINT16_MAX, UINT64_MAX};
 
-// LMDB writes numbers as the processor has them.
+// LMDB stores numbers in native byte order.
 template <class T>
 T number_at(std::string_view bytes, size_t offset) {
   T value{};
@@ -43,9 +43,9 @@ void put_number(std::string& bytes, size_t offset, T value) {
 struct Node {
   std::string_view key;
   uint16_t flags = 0;
-  uint32_t value_bytes = 0;  // of a leaf's
-  uint64_t child = 0;        // of a branch's
-  uint64_t value_page = 0;   // of a leaf's with kBigData
+  uint32_t value_bytes = 0;  // leaf nodes only
+  uint64_t child = 0;        // branch nodes only
+  uint64_t value_page = 0;   // leaf nodes with kBigData only
 };
 
 uint16_t flags_of(std::string_view page) { return number_at<uint16_t>(page, 10); }
@@ -108,7 +108,7 @@ LmdbTree::Place LmdbTree::find(const RowKey& key) const {
     }
     if (lost || flags_of(page) != kBranch) return place;
     const size_t count = count_of(page);
-    size_t index = 0;  // the first one has no key: it leads to all that are less than the second
+    size_t index = 0;  // the first node has no key and covers everything below the second
     while (index + 1 < count && node_at(page, index + 1).key <= wanted) ++index;
     for (const size_t edge : {index, index + 1}) {
       if (edge == 0 || edge >= count) continue;
@@ -145,13 +145,13 @@ Status LmdbTree::replace(const Leaf& leaf) {
   put_number(page, 14, place);
   put_number(page, kHeaderBytes, place);
   put_number(page, place + 6, static_cast<uint16_t>(kKeyBytes));
-  // Without a value, and so without a checksum: it is damaged.
+  // The row has no value and thus no checksum, so it reads as damaged.
   const KeyBytes key = encode_key(leaf.rows.begin);
   std::ranges::copy(key, page.begin() + place + static_cast<ptrdiff_t>(kNodeHeaderBytes));
   return write(leaf.page, page);
 }
 
-Status LmdbTree::mend_value(const RowKey& key) {
+Status LmdbTree::repair_value(const RowKey& key) {
   const Place place = find(key);
   if (place.state != State::whole) return {};
   const std::string leaf = read(place.leaf.page);
@@ -160,13 +160,13 @@ Status LmdbTree::mend_value(const RowKey& key) {
   for (size_t index = 0; index < count_of(leaf); ++index) {
     const Node node = node_at(leaf, index);
     if (node.key != wanted || (node.flags & kBigData) == 0) continue;
-    return mend_pages(node.value_page, node.value_bytes);
+    return repair_overflow_pages(node.value_page, node.value_bytes);
   }
   return {};
 }
 
-// Of a large value: the first one says how many there are.
-Status LmdbTree::mend_pages(uint64_t first, size_t value_bytes) {
+// Replaces the lost overflow pages of a large value. The first page stores their count.
+Status LmdbTree::repair_overflow_pages(uint64_t first, size_t value_bytes) {
   const std::string lost = LostPages::image(environment_.page_bytes);
   const size_t pages = (kHeaderBytes - 1 + value_bytes) / lost.size() + 1;
   for (size_t i = 0; i < pages; ++i) {
@@ -195,7 +195,7 @@ std::string LmdbTree::read(uint64_t page) const {
   return bytes;
 }
 
-// Readers see either page as a whole: the lost one covers it meanwhile.
+// The lost-page marker covers the page during the write, so readers never see it half written.
 Status LmdbTree::write(uint64_t page, const std::string& bytes) {
   environment_.lost_pages.cover(environment_.map_begin + page * bytes.size());
   const auto place = static_cast<off_t>(page * bytes.size());

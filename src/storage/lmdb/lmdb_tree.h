@@ -1,10 +1,10 @@
-// LmdbTree: the tree of the rows as it is in data.mdb, to find lost pages and to replace them.
+// LmdbTree reads the B+ tree of the rows directly from data.mdb, to find and replace lost pages.
 //
-// LMDB can neither change nor drop a page that it cannot read, so a checkpoint could never write to
-// the rows around it. A page that leads to rows gets a leaf in its place that has one damaged row;
-// those of a large value get zeros. A disk gives such a block another place when it is written.
-// What cannot be replaced: a lost page that leads to other pages, about one in a hundred. Thread:
-// the writer's, between two transactions. The format is that of LMDB 0.9.
+// LMDB can neither change nor free a page that it cannot read, so a checkpoint could never write
+// the rows around it. A lost leaf is replaced with a leaf that has one damaged row, and the lost
+// overflow pages of a large value with zeros. The write makes the disk remap the bad block. A lost
+// branch page, about one page in a hundred, cannot be replaced. Thread: the writer's, between two
+// transactions. The format is that of LMDB 0.9.
 #pragma once
 
 #include <cstdint>
@@ -27,13 +27,13 @@ class LmdbTree {
 
   struct Leaf {
     uint64_t page = 0;
-    LostRows::Range rows;  // that can be in it
+    LostRows::Range rows;  // the keys that belong in this leaf
   };
-  // The leaf where `key` would be, if it is lost, and those beside it.
+  // Returns the lost leaves at and next to the position of `key`.
   std::vector<Leaf> lost_leaves(const RowKey& key) const;
-  // REQUIRES: its rows are known as lost, for good.
+  // REQUIRES: the leaf's rows are durably recorded as lost.
   runtime::Status replace(const Leaf& leaf);
-  runtime::Status mend_value(const RowKey& key);
+  runtime::Status repair_value(const RowKey& key);
 
  private:
   enum class State : uint8_t { whole, lost, unreachable };
@@ -43,7 +43,7 @@ class LmdbTree {
   };
 
   Place find(const RowKey& key) const;
-  runtime::Status mend_pages(uint64_t first, size_t value_bytes);
+  runtime::Status repair_overflow_pages(uint64_t first, size_t value_bytes);
   std::string read(uint64_t page) const;
   runtime::Status write(uint64_t page, const std::string& bytes);
 

@@ -13,17 +13,18 @@ namespace quorate::storage {
 namespace {
 
 constexpr size_t kMapsMax = 256;
-// Each lost page splits the map, and a process may have 65530 maps.
+// Each lost page splits the mapping, and a process may have at most 65530 mappings.
 constexpr unsigned kCoveredMax = 8192;
 
 std::array<std::atomic<LostPages*>, kMapsMax> watched;
 thread_local LostPages* opening = nullptr;
 struct sigaction before{};
 
-// A branch and a leaf at once, because LMDB asserts that neighbours of leaves are leaves. Its two
-// entries are the header itself: read as an entry, `number` says that the value is on another page,
-// and any page number read here is beyond the end. A list of free pages is empty here, and a page
-// with the roots says that the file is larger than the map.
+// The marker page is flagged as both branch and leaf, because LMDB asserts that the neighbours of a
+// leaf are leaves. Its two entries point at the header itself. Read as an entry, `number` says that
+// the value is on another page, and every page number in it is beyond the end of the file. Read as
+// a free list the page is empty, and read as a meta page it says that the file is larger than the
+// mapping.
 struct LostPage {
   uint64_t number = 0x0000'fff1'ffff'ffff;
   uint16_t unused = 0;
@@ -43,7 +44,8 @@ void on_bus_error(int /*signal*/, siginfo_t* info, void* /*context*/) {
     covered = pages != nullptr && pages->cover(address);
   }
   errno = error;
-  // No page of a row store: the access is repeated and ends as it would have ended.
+  // The fault is not in a row store. Restore the previous handler, which the retried access
+  // invokes.
   if (!covered) ::sigaction(SIGBUS, &before, nullptr);
 }
 
@@ -96,7 +98,7 @@ runtime::Status LostPages::watch(char* address, size_t map_bytes, size_t page_by
   return runtime::fail_errno(EMFILE, "watch a row store");
 }
 
-// LMDB's pages may be smaller than those of the memory, or larger.
+// LMDB's pages may be smaller or larger than the system's memory pages.
 runtime::Status LostPages::make_image(size_t page_bytes) {
   page_bytes_ = std::max(page_bytes, static_cast<size_t>(::sysconf(_SC_PAGESIZE)));
   if (image_ < 0) image_ = ::memfd_create("lost-page", MFD_CLOEXEC);
@@ -118,7 +120,7 @@ bool LostPages::cover(char* address) {
     covered_ = 1;
     map_file();
   }
-  // Before the map is known its pages are taken for those of the memory.
+  // Until the mapping is known, assume that its pages are memory pages.
   const auto offset = reinterpret_cast<uintptr_t>(address) - reinterpret_cast<uintptr_t>(begin);
   return ::mmap(address - offset % page_bytes_, page_bytes_, PROT_READ, MAP_SHARED | MAP_FIXED,
                 image_, 0) != MAP_FAILED;
@@ -130,7 +132,7 @@ void LostPages::restore() {
   map_file();
 }
 
-// As LMDB maps it.
+// Maps the file with the same flags as LMDB.
 bool LostPages::map_file() {
   char* const at = begin_;
   const auto bytes = static_cast<size_t>(end_ - at);

@@ -1,11 +1,14 @@
-// LostPages: stands in for the pages of data.mdb that the disk does not give back.
+// LostPages lets the process survive read errors in data.mdb, by substituting a marker for each
+// page that the disk cannot read.
 //
-// LMDB reads through a map, so a read error is a SIGBUS. The handler cannot leave LMDB, which may
-// hold its lock: it lays a *lost page* over the unreadable one, and the read goes on. LMDB answers
-// MDB_PAGE_NOTFOUND wherever it meets a lost page; as a part of a value it is a wrong checksum.
-// A look-up that began before a page was laid may have seen half of each: what it found is sure
-// only if changes() is what it was. The same goes for a write transaction as a whole, which must
-// not be committed then. Thread: any; watch() and restore() from one at a time.
+// LMDB reads through a memory mapping, so a read error raises SIGBUS. The signal handler cannot
+// jump out of LMDB, which may hold its lock. Instead it maps a *lost page* marker over the
+// unreadable page, and the read continues. LMDB returns MDB_PAGE_NOTFOUND when it meets a marker in
+// the tree, and a marker inside a value causes a checksum mismatch.
+//
+// A lookup that began before a marker was mapped may have read parts of both pages, so its result
+// is reliable only if changes() has not changed. The same holds for a whole write transaction,
+// which must not be committed otherwise. Thread: any; watch() and restore() from one at a time.
 #pragma once
 
 #include <atomic>
@@ -24,31 +27,31 @@ class LostPages {
   LostPages(const LostPages&) = delete;
   LostPages& operator=(const LostPages&) = delete;
 
-  // Begins with what this thread reads, wherever that is mapped, until watch() or the destructor.
+  // Starts handling this thread's faults at any address, until watch() or the destructor is called.
   runtime::Status begin();
-  // From here on: the map of `file` at `address`, whatever thread reads there.
+  // From now on, handles the faults of any thread in the mapping of `file` at `address`.
   runtime::Status watch(char* address, size_t map_bytes, size_t page_bytes, int file);
 
   uint64_t changes() const { return changes_.load(std::memory_order_acquire); }
-  // Maps the file again where lost pages were laid: it may be readable or written by now.
+  // Removes the markers by mapping the file again. The pages may be readable or rewritten by now.
   void restore();
 
-  // Lays a lost page over the one at `address`. False if that is not in this map.
+  // Maps a marker over the page at `address`. Returns false if the address is outside this mapping.
   // Async-signal-safe.
   bool cover(char* address);
 
-  // What a lost page looks like.
+  // Returns the bytes of a marker page.
   static std::string image(size_t page_bytes);
 
  private:
   runtime::Status make_image(size_t page_bytes);
   bool map_file();
 
-  std::atomic<char*> begin_ = nullptr;  // of the map, null: not known yet
+  std::atomic<char*> begin_ = nullptr;  // the start of the mapping; null until it is known
   std::atomic<char*> end_ = nullptr;
   size_t page_bytes_ = 0;
   int file_ = -1;
-  int image_ = -1;  // a file in memory with one lost page
+  int image_ = -1;  // a memfd that contains one marker page
   std::atomic<uint64_t> changes_ = 0;
   std::atomic<unsigned> covered_ = 0;
 };

@@ -17,7 +17,7 @@ void put_key(object::ByteWriter& out, const RowKey& key) {
   out.fixed64(key.hash);
 }
 
-RowKey take_key(object::ByteReader& in) {
+RowKey read_row_key(object::ByteReader& in) {
   const auto slot = static_cast<uint16_t>(in.varint());
   const auto db = static_cast<uint16_t>(in.varint());
   return {slot, db, in.fixed64()};
@@ -25,7 +25,7 @@ RowKey take_key(object::ByteReader& in) {
 
 }  // namespace
 
-RowKey key_behind(const RowKey& key) {
+RowKey key_after(const RowKey& key) {
   RowKey next = key;
   if (++next.hash == 0 && ++next.db == 0) ++next.slot;
   return next;
@@ -51,8 +51,8 @@ std::optional<LostRows::Ranges> LostRows::decode(std::string_view record) {
   Ranges ranges;
   object::ByteReader in(record);
   while (in.remaining() > 0 && in.ok()) {
-    const RowKey begin = take_key(in);
-    ranges.push_back({begin, take_key(in)});
+    const RowKey begin = read_row_key(in);
+    ranges.push_back({begin, read_row_key(in)});
   }
   if (!in.ok()) return std::nullopt;
   return ranges;
@@ -85,14 +85,14 @@ LostRows::Ranges LostRows::with(Ranges ranges, const Range& more) {
 
 LostRows::Ranges LostRows::without(const Ranges& ranges, uint16_t slot, uint16_t db) {
   const RowKey begin{slot, db, 0};
-  const RowKey end = key_behind({slot, db, UINT64_MAX});
+  const RowKey end = key_after({slot, db, UINT64_MAX});
   Ranges left;
   for (const Range& range : ranges) {
     if (const Range before{range.begin, std::min(range.end, begin)}; before.begin < before.end) {
       left.push_back(before);
     }
-    if (const Range behind{std::max(range.begin, end), range.end}; behind.begin < behind.end) {
-      left.push_back(behind);
+    if (const Range after{std::max(range.begin, end), range.end}; after.begin < after.end) {
+      left.push_back(after);
     }
   }
   return left;
@@ -106,7 +106,7 @@ std::optional<RowKey> LostRows::first(const RowKey& from, const RowKey& until) c
   return std::max(range->begin, from);
 }
 
-bool LostRows::contains(const RowKey& key) const { return first(key, key_behind(key)).has_value(); }
+bool LostRows::contains(const RowKey& key) const { return first(key, key_after(key)).has_value(); }
 
 void LostRows::suspect(const RowKey& key) {
   const std::unique_lock lock(mutex_);

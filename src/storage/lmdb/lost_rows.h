@@ -1,9 +1,9 @@
-// LostRows: the keys whose rows went with lost pages. They are not absent: nothing is known of
-// them.
+// LostRows tracks the keys whose rows were on lost pages. Their state is unknown, which is not the
+// same as absent.
 //
-// They are kept as ranges, in a meta record that commits before a page without them takes the place
-// of the lost one. Also known here: the keys at which a lost page was met (suspects), for the next
-// writer to mend. Thread: any. See storage/lmdb_mending.h.
+// The keys are stored as ranges in a meta record, which is committed before the lost page is
+// replaced. The class also collects *suspects*: keys whose access hit a lost page, for the next
+// writer to repair. Thread: any. See lmdb_tree.h and lost_pages.h.
 #pragma once
 
 #include <atomic>
@@ -22,23 +22,23 @@ class LostRows {
  public:
   struct Range {
     RowKey begin;
-    RowKey end;  // the first one behind it
+    RowKey end;  // exclusive
     bool operator==(const Range&) const = default;
   };
-  using Ranges = std::vector<Range>;  // in order, apart from each other
+  using Ranges = std::vector<Range>;  // sorted and disjoint
 
   static constexpr std::string_view kRecord = "lost-rows";
   static std::string encode(const Ranges& ranges);
-  static std::optional<Ranges> decode(std::string_view record);  // nothing: damaged
+  static std::optional<Ranges> decode(std::string_view record);  // nullopt if malformed
 
   Ranges ranges() const;
   void set(Ranges ranges);
-  // The ranges with another one, or without the keys of a database's slot.
+  // with() adds a range, and without() removes the keys of (slot, db).
   static Ranges with(Ranges ranges, const Range& more);
   static Ranges without(const Ranges& ranges, uint16_t slot, uint16_t db);
 
   bool any() const { return any_.load(std::memory_order_acquire); }
-  // The first lost key from `from` on and before `until`.
+  // Returns the first lost key in [from, until).
   std::optional<RowKey> first(const RowKey& from, const RowKey& until) const;
   bool contains(const RowKey& key) const;
 
@@ -53,7 +53,7 @@ class LostRows {
   std::atomic<bool> suspicious_ = false;
 };
 
-RowKey key_behind(const RowKey& key);
+RowKey key_after(const RowKey& key);
 RowKey key_before(const RowKey& key);
 
 }  // namespace quorate::storage

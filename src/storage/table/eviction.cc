@@ -59,7 +59,8 @@ uint8_t lfu_counter(const EvictionSettings& settings, uint32_t access, uint64_t 
 
 uint32_t idle_s(uint32_t access, uint64_t now_ms) {
   const uint32_t idle = (static_cast<uint32_t>(now_ms / 1000) - access) & Entry::kAccessMax;
-  // Used later than now: the clock was set back. But for a little that key is as old as any.
+  // An access time in the future means that the clock was set back. A small step back counts as no
+  // idle time, and a larger one makes the key look very old.
   return idle > Entry::kAccessMax - kClockStepS ? 0 : idle;
 }
 

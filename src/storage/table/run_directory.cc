@@ -1,8 +1,8 @@
-// The directory of a run that outgrew one leaf: how RunEditor splits and merges leaves.
+// This file has the part of RunEditor that splits and merges the leaves of a directory (extendible
+// hashing).
 //
-// Directories have no size of their own to keep right: a leaf stands in 2^(directory depth - leaf
-// depth) places, and the root counts the leaves that stand in one place only. When none is left,
-// the directory gets shallower.
+// A leaf occupies 2^(directory depth - leaf depth) places. The root's `size` counts the leaves that
+// occupy only one place. When none is left, the directory shrinks.
 
 #include <algorithm>
 #include <bit>
@@ -13,7 +13,7 @@
 
 namespace quorate::storage {
 
-// Writes `leaf` to all places of its hashes, `hash` being one of them.
+// Writes `leaf` to all its places in the directory. `hash` is any hash that belongs to the leaf.
 void RunEditor::store(Run& root, uint64_t hash, const Run& leaf) {
   if (!root.is_directory()) {
     root = leaf;
@@ -24,9 +24,9 @@ void RunEditor::store(Run& root, uint64_t hash, const Run& leaf) {
   std::fill_n(root.leaves + first, copies, leaf);
 }
 
-// Makes two leaves of sorted_, which was gathered from a leaf of `depth` and is released already,
-// at the first bit that tells its hashes apart. False, and nothing changes, if that would take too
-// deep a directory.
+// Splits sorted_ into two leaves at the first bit in which its hashes differ. sorted_ has the cells
+// of a leaf of this depth that was already released. Returns false and changes nothing if the
+// directory would become too deep.
 bool RunEditor::split(Run& root, unsigned depth, size_t slot_cells) {
   const uint64_t low = hash_of(sorted_.front());
   const uint64_t high = hash_of(sorted_.back());
@@ -43,7 +43,7 @@ bool RunEditor::split(Run& root, unsigned depth, size_t slot_cells) {
   const auto middle = std::partition_point(sorted_.begin(), sorted_.end(), [&](Cell cell) {
     return ((hash_of(cell) ^ low) >> (64 - split_depth)) == 0;
   });
-  tag_anew(split_depth);
+  recompute_tags(split_depth);
   const auto low_size = static_cast<uint32_t>(middle - sorted_.begin());
   const auto size = static_cast<uint32_t>(sorted_.size());
   store(root, low, lay_out(sorted_.data(), low_size, split_depth));
@@ -52,7 +52,7 @@ bool RunEditor::split(Run& root, unsigned depth, size_t slot_cells) {
   return true;
 }
 
-// Makes a directory of at least `depth` out of the root.
+// Turns the root into a directory of at least this depth.
 void RunEditor::deepen(Run& root, unsigned depth) {
   if (root.is_directory() && root.depth >= depth) return;
   Run deeper;
@@ -66,8 +66,8 @@ void RunEditor::deepen(Run& root, unsigned depth) {
   root = deeper;
 }
 
-// Merges the leaf of `hash` with its buddy, the other half of the leaf they once were, as long as
-// both together are small.
+// Merges the leaf of `hash` with its buddy (the other half of the split that created it), and
+// repeats while the two together are small.
 void RunEditor::merge(Run& root, uint64_t hash) {
   while (root.is_directory()) {
     const Run leaf = leaf_of(root, hash);
@@ -81,7 +81,7 @@ void RunEditor::merge(Run& root, uint64_t hash) {
     release(low);
     release(high);
     const unsigned depth = leaf.depth - 1u;
-    tag_anew(depth);
+    recompute_tags(depth);
     store(root, hash, lay_out(sorted_.data(), static_cast<uint32_t>(sorted_.size()), depth));
     if (leaf.depth == root.depth) {
       root.size -= 2;

@@ -15,15 +15,15 @@ uint32_t cells_class(uint32_t cells) {
   return static_cast<uint32_t>(allocation_bytes(cells * sizeof(Cell)) / sizeof(Cell));
 }
 
-// How many of a probed leaf's cells may be in use. Simulated for leaves of 15 to 600 cells: at
-// 13/16 a cell is 0.9 to 1.8 places from home on average; at 7/8, which saves a twentieth of the
-// cells, it is 1.1 to 2.7 places.
+// The maximum load of a probed leaf. In simulations of leaves with 15 to 600 cells, a cell is on
+// average 0.9 to 1.8 places from its home at a load of 13/16. At 7/8, which saves a twentieth of
+// the cells, it is 1.1 to 2.7 places.
 constexpr uint32_t size_max(uint32_t span) { return span * 13 / 16; }
 
-// A leaf is laid out anew below two fifths; lay_out() itself never leaves less than a half.
+// A leaf is rebuilt when its load falls below two fifths. lay_out() leaves it at least half full.
 constexpr bool is_sparse(uint32_t size, uint32_t span) { return size * 5 < span * 2; }
 
-// Cells behind the homes, for what collides near the end.
+// The number of overflow cells after the home positions, for collisions near the end.
 constexpr uint32_t tail_of(uint32_t span) { return std::min(1 + span / 16, 16u); }
 
 bool fits(const Cell* cells, uint32_t size, uint32_t span) {
@@ -33,7 +33,7 @@ bool fits(const Cell* cells, uint32_t size, uint32_t span) {
   return next <= span;
 }
 
-// The smallest allocation in which the cells can be probed, 0 if they had better be packed.
+// Returns the smallest number of cells for a probed layout, or 0 if the leaf should be packed.
 uint32_t probed_span(const Cell* cells, uint32_t size) {
   if (size <= Run::kPackedMax || size > size_max(RunEditor::kCellsMax)) return 0;
   const uint32_t limit = std::min(RunEditor::kCellsMax, 2 * size);
@@ -53,7 +53,7 @@ void move_cells(Cell* to, const Cell* from, size_t count) {
 void RunEditor::insert(Run& root, uint64_t hash, Entry* entry, size_t slot_cells) {
   Run leaf = leaf_of(root, hash);
   const Cell cell(leaf.tag_of(hash), entry);
-  // Behind those of the same hash.
+  // Insert after the cells with the same hash.
   Cell* to = first_of_hash(leaf, hash, hash_of_);
   while (to != leaf.end() && to->tag() == cell.tag() && hash_of(*to) == hash) ++to;
   if (place(leaf, to, cell)) {
@@ -102,7 +102,7 @@ bool RunEditor::clear_next(Run& root, size_t& place) {
   return true;
 }
 
-// Puts the cell there unless the leaf must be laid out anew first.
+// Inserts the cell at `to`. Returns false and changes nothing if the leaf must be rebuilt first.
 bool RunEditor::place(Run& leaf, Cell* to, Cell cell) {
   Cell* gap = leaf.end();
   if (leaf.is_packed()) {
@@ -119,11 +119,11 @@ bool RunEditor::place(Run& leaf, Cell* to, Cell cell) {
   return true;
 }
 
-// Takes the cell out; false if the leaf must be laid out anew now.
+// Removes the entry's cell. Returns false if the leaf must now be rebuilt.
 bool RunEditor::remove(Run& leaf, uint64_t hash, const Entry* entry) {
   Cell* const cell = cell_of(leaf, hash, entry);
   Cell* const end = leaf.end();
-  Cell* last = cell;  // of those that close up
+  Cell* last = cell;  // the last cell that shifts left
   if (leaf.is_packed()) {
     last = end - 1;
   } else {
@@ -139,13 +139,13 @@ bool RunEditor::remove(Run& leaf, uint64_t hash, const Entry* entry) {
   return cells_class(leaf.size) == cells_class(before);
 }
 
-// Appends those that are not empty to sorted_.
+// Appends the non-empty cells to sorted_.
 void RunEditor::gather(const Cell* first, const Cell* end) {
   std::copy_if(first, end, std::back_inserter(sorted_), [](Cell cell) { return !cell.empty(); });
 }
 
-// Gives the cells of sorted_ the tags that they have in leaves of that depth.
-void RunEditor::tag_anew(unsigned depth) {
+// Recomputes the tags in sorted_ for leaves of this depth.
+void RunEditor::recompute_tags(unsigned depth) {
   Cell* cell = sorted_.data();
   visit_entries(cell, cell + sorted_.size(), [&](Entry* entry) {
     *cell++ = {Cell::tag_of(hash_of_(entry->key()), depth), entry};
@@ -183,7 +183,7 @@ Run RunEditor::pack(const Cell* cells, uint32_t size, unsigned depth) {
   return leaf;
 }
 
-// Hashes that cannot be split may make it large for once.
+// Frees the scratch buffer if a leaf that could not be split has made it unusually large.
 void RunEditor::trim_scratch() {
   if (sorted_.capacity() > size_t{4} * kCellsMax) std::vector<Cell>().swap(sorted_);
 }

@@ -15,7 +15,7 @@ namespace {
 
 constexpr size_t kLargeBytes = 512u << 10;
 
-// SplitMix64's finaliser: one random number makes as many as a sample needs.
+// SplitMix64's finaliser. It derives all the random numbers for a sample from one.
 uint64_t mixed(uint64_t value) {
   value += 0x9e3779b97f4a7c15u;
   value = (value ^ (value >> 30)) * 0xbf58476d1ce4e5b9u;
@@ -23,7 +23,7 @@ uint64_t mixed(uint64_t value) {
   return value ^ (value >> 31);
 }
 
-// A number below `limit`.
+// Scales a random number to [0, limit).
 size_t scaled(uint64_t random, size_t limit) {
   return static_cast<size_t>(static_cast<object::Uint128>(random) * limit >> 64);
 }
@@ -171,8 +171,8 @@ Entry* Table::sample(uint16_t db, uint64_t random, object::Key* key) const {
   const size_t rank = scaled(mixed(random), database.cells);
   random = mixed(~random);
   const Run& leaf = leaf_at_random(database, rank, random, &index);
-  // Positions are tried anew while they are empty: going on to the next cell instead would prefer
-  // cells behind gaps. At the lowest load, one sample in a hundred ends up there all the same.
+  // Retry random positions while they are empty, because taking the next cell would favour cells
+  // after gaps. At the lowest load, one sample in a hundred still falls back to the next cell.
   const auto span = static_cast<size_t>(leaf.end() - leaf.cells);
   size_t position = 0;
   for (int attempt = 0; attempt < 8; ++attempt) {
@@ -187,8 +187,8 @@ Entry* Table::sample(uint16_t db, uint64_t random, object::Key* key) const {
   return entry;
 }
 
-// The leaf of the cell of that rank, or, in a directory, one of its slot's as likely as its share
-// of the hash space.
+// Returns the leaf that contains the cell of this rank. If that slot is a directory, picks one of
+// its leaves with a probability proportional to the leaf's share of the hash space.
 const Run& Table::leaf_at_random(const Database& database, size_t rank, uint64_t random,
                                  size_t* index) const {
   size_t group = 0;

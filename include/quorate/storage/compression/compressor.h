@@ -1,15 +1,15 @@
-// Compressor: compresses values for all shards of a node, on a thread of its own, and keeps the
-// node's dictionaries as long as a value needs them.
+// The Compressor compresses values for all shards of a node on its own thread. It keeps each of the
+// node's dictionaries for as long as a value needs it.
 //
-// A sweep finds the dictionaries that may go, at the start, after a flush and once an hour:
+// A mark-and-sweep pass finds unused dictionaries at startup, after a flush, and once an hour:
 //
-//     every dictionary is unneeded, until a value is compressed with it
-//     every shard takes a checkpoint    // now each compressed value in memory has its row
-//     read rows, until each dictionary was met
-//     remove those that are still unneeded
+//     mark every dictionary as unneeded; compressing a value with it clears the mark
+//     checkpoint every shard, so that each compressed value in memory has a row
+//     scan the rows and clear the mark of each dictionary used, until no mark is left
+//     remove the dictionaries that are still marked
 //
-// Thread: any. Call stop(), end its thread, then the checkpoint thread, then the compressor. See
-// docs/internals/compression.md.
+// Thread: any. To shut down, call stop(), join the compressor's thread, join the checkpoint thread,
+// and then destroy the compressor. See docs/internals/compression.md.
 #pragma once
 
 #include <atomic>
@@ -31,7 +31,7 @@ namespace quorate::storage {
 
 class DictionaryTrainer;
 
-// Values on their way to the compressor and back.
+// A batch of values that a shard sends to the compressor, and receives back compressed.
 struct CompressionBatch {
   struct Value {
     RowKey row;
@@ -50,32 +50,34 @@ struct CompressionBatch {
   std::vector<Value> values;
   std::string input, output;
   uint64_t now_us = 0;
-  std::shared_ptr<const DictionarySet> dictionaries;  // with those that `output` needs
+  std::shared_ptr<const DictionarySet> dictionaries;  // includes all that `output` needs
 };
 
 class Compressor {
  public:
-  // Reads the dictionaries. All three outlive it.
+  // Loads the dictionaries. All three arguments must outlive the compressor.
   static runtime::Result<std::unique_ptr<Compressor>> open(RowStore& rows,
                                                            runtime::Executor& thread,
                                                            runtime::Executor& checkpoint_thread);
   Compressor(RowStore& rows, runtime::Executor& thread, runtime::Executor& checkpoint_thread);
   ~Compressor();
 
-  // The functions are called on its loop.
+  // A shard's callbacks. They are called on its loop.
   struct Shard {
     runtime::Executor* loop = nullptr;
     std::function<void(std::function<void()> done)> checkpoint;
     std::function<void(std::shared_ptr<const DictionarySet>)> use_dictionaries;
   };
-  // One of so many shards has recovered.
+  // Registers a shard that has finished recovery. `shards` is the total number of shards.
   void join(Shard shard, unsigned shards);
-  // REQUIRES: `done` puts the values into the shard's table before it returns, or never.
+  // Calls `done` on `reply_to`. REQUIRES: `done` either puts the values into the shard's table
+  // before it returns, or discards them.
   void compress(CompressionBatch batch, runtime::Executor& reply_to,
                 std::move_only_function<void(const CompressionBatch&)> done);
-  // Keys of the database were flushed. Its dictionaries hold pieces of them: they are used no more.
+  // Reports a flush of the database. Its dictionaries contain fragments of the flushed data, so
+  // they are no longer used for new values.
   void flushed(uint16_t db);
-  // Gives up a sweep, which the end of the thread would wait for.
+  // Cancels a running sweep, which would delay joining the thread.
   void stop() { stopped_ = true; }
   Dictionaries& dictionaries() { return dictionaries_; }
 
@@ -90,13 +92,13 @@ class Compressor {
   runtime::Executor& checkpoint_thread_;
   Dictionaries dictionaries_;
   std::atomic<bool> stopped_ = false;
-  // What follows belongs to its thread.
+  // The remaining members belong to the compressor's thread.
   std::unique_ptr<DictionaryTrainer> trainer_;
   std::vector<Shard> shards_;
   bool all_joined_ = false, sweeping_ = false, sweep_again_ = false;
   size_t checkpoints_missing_ = 0;
-  std::set<Dictionary::Id> unneeded_;  // as far as the sweep knows
-  uint64_t next_sweep_us_ = 0;         // 0: an hour after the next batch
+  std::set<Dictionary::Id> unneeded_;  // dictionaries that the sweep has not yet seen in use
+  uint64_t next_sweep_us_ = 0;         // 0 means an hour after the next batch
 };
 
 }  // namespace quorate::storage

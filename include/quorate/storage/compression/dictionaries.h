@@ -1,4 +1,4 @@
-// Dictionaries: those of a node, in memory and as records of its row store.
+// Dictionaries keeps a node's zstd dictionaries in memory, and as meta records in the row store.
 //
 // Invariant: a dictionary is on disk before the first row that needs it, because a checkpoint calls
 // save() before it writes rows. Thread: any; save() on the checkpoint thread.
@@ -16,12 +16,12 @@
 
 namespace quorate::storage {
 
-// The dictionaries of one moment. Immutable, so that a shard reads its own without a lock.
+// A snapshot of the dictionaries. It is immutable, so each shard reads its copy without a lock.
 struct DictionarySet {
-  // Whether a compressed state, of a row, is well-formed and its dictionary is here.
+  // Whether a compressed state from a row is well-formed, and its dictionary is in this set.
   bool can_expand(const EntryState& state) const;
-  // The state with its plain payload, which is kept in `scratch` if it was compressed.
-  // REQUIRES: can_expand(), if it is compressed and of a row.
+  // Returns the state with an uncompressed payload, which is stored in `scratch` if it had to be
+  // decompressed. REQUIRES: can_expand(state), if it is a compressed state from a row.
   EntryState plain(const EntryState& state, std::string& scratch) const;
   size_t memory_bytes() const;
 
@@ -35,15 +35,15 @@ class Dictionaries {
  public:
   static constexpr size_t kMax = 127;
 
-  // Before anything else.
+  // Must be called before any other method.
   runtime::Status load(RowStore& rows);
 
   std::shared_ptr<const DictionarySet> all() const;
-  // Null if there are kMax already.
+  // Returns null if there are already kMax dictionaries.
   std::shared_ptr<const Dictionary> add(Family family, std::string bytes);
-  // REQUIRES: no value needs it.
+  // REQUIRES: no value needs the dictionary.
   void remove(Dictionary::Id id);
-  // Makes the records what add() and remove() have made of the dictionaries.
+  // Writes the effects of add() and remove() to the row store.
   runtime::Status save(RowStore& rows);
 
  private:

@@ -1,33 +1,40 @@
-// Journal: the append-only record of every change of one shard, written once per loop turn.
+// The Journal is a shard's write-ahead log. It records every change, and is written once per turn.
 //
-// Records of a turn gather in memory and leave in one write_at() as one batch, before any reply of
-// that turn does; so a killed process loses no acknowledged write at any setting. How long a batch
-// may stay unsynced is SyncPolicy's matter: fdatasync runs on the journal-sync thread, never here.
+// The records of a turn collect in memory and are written as one batch with one write_at() (group
+// commit), before any reply of that turn is sent. A killed process therefore loses no acknowledged
+// write under any SyncPolicy. The policy decides how long a batch may stay unsynced. fdatasync runs
+// on the journal-sync thread, never on the shard's.
 //
-// Positions are logical byte offsets, growing over all segments of one (generation, shard). A
-// segment owns the positions its file has room for, so positions skip what is left unused when a
-// batch rolls to the next one; each batch names the end of the one before it, which shows a reader
-// that nothing is missing. A generation is one run of the process; segments are never appended to
-// by a later one. File name: journal-<generation>-<shard>-<start position>.qj, numbers as 16 hex
-// digits. Segment: a header (magic, format version, shard, thread count, generation, start
-// position, newest synced position and oldest needed position known when it was made, CRC32C),
-// preallocated, zeros behind the last batch. Batch: a header (magic, CRC32C over the rest of the
-// header, the payload, generation and shard; payload length, position, end of the batch before it,
-// newest position known synced), payload.
+// A *generation* is one run of the process; a later run never appends to an earlier one's segments.
+// *Positions* are logical byte offsets that increase across all segments of one (generation,
+// shard). A segment owns as many positions as its file can hold, so positions skip the unused space
+// when the journal rolls over to the next segment. Each batch records where the previous one ended,
+// which lets recovery verify that none is missing.
 //
-// Space is reserved ahead: the next segment is allocated on the sync thread while the current one
-// fills. When that fails (disk full), accepts_writes() turns false while the current segment still
-// has room for what is in flight, the reason is in blocked_reason(), and allocation is tried again
-// every second.
+// Format:
+// - File name: journal-<generation>-<shard>-<start position>.qj, each number as 16 hex digits.
+// - Segment: a header, then batches, then preallocated zeros. The header contains magic, format
+//   version, shard, thread count, generation, start position, the newest synced position and the
+//   oldest needed position at the time of creation, and a CRC32C.
+// - Batch: a header, then the payload. The header contains magic, a CRC32C (over the rest of the
+//   header, the payload, generation and shard), payload length, position, the end of the previous
+//   batch, and the newest position known to be synced.
 //
-// A failed write (EIO) never trusts the same bytes again: the batch goes to a new segment. After a
-// failed fdatasync the kernel has dropped what it could not write, so nothing beyond
-// synced_position() can be relied on and the journal, which keeps no copy, cannot repair it: it
-// blocks and calls on_failed(). The shard then checkpoints everything it holds and calls restart(),
-// which goes on in a segment that declares everything before it as no longer needed. Thread: the
-// shard's. The file system, the loop and the sync thread outlive the journal and the tasks it
-// posted. Errors: a failed write_batch() keeps the batch and is tried again by the next call.
-// Destroying a journal neither writes nor syncs what is pending. See docs/internals/storage.md.
+// Space is reserved in advance: the sync thread allocates the next segment while the current one
+// fills. If that fails (disk full), accepts_writes() becomes false while the current segment still
+// has room for writes in flight. blocked_reason() gives the cause, and allocation is retried every
+// second.
+//
+// After a failed write (EIO), the same disk location is never used again: the batch goes to a new
+// segment. After a failed fdatasync, the kernel has dropped the pages that it could not write, so
+// nothing beyond synced_position() is reliable. The journal keeps no copy and cannot repair this,
+// so it refuses writes and calls the on_failed() callback. The shard then checkpoints all its data
+// and calls restart(), which continues in a new segment that marks all earlier ones as obsolete.
+//
+// Thread: the shard's. The file system, the loop and the sync thread must outlive the journal and
+// the tasks that it has posted. Errors: a failed write_batch() keeps the batch, and the next call
+// retries it. The destructor neither writes nor syncs pending records. See
+// docs/internals/storage.md.
 #pragma once
 
 #include <cstdint>
@@ -56,8 +63,8 @@ class Journal {
     SyncPolicy policy = SyncPolicy::everysec;
   };
 
-  // Makes and syncs the first segment. `loop` is the shard's; `sync_thread` runs fdatasync,
-  // allocation and removal of segments, and may be shared by all shards.
+  // Creates and syncs the first segment. `loop` is the shard's. `sync_thread` runs fdatasync and
+  // allocates and removes segments; all shards may share it.
   static runtime::Result<std::unique_ptr<Journal>> open(runtime::FileSystem& files,
                                                         runtime::Loop& loop,
                                                         runtime::Executor& sync_thread,
@@ -66,8 +73,8 @@ class Journal {
   Journal& operator=(const Journal&) = delete;
   virtual ~Journal() = default;
 
-  // Room for a record of at most `bytes_max`, valid until the next call; commit() says how many
-  // were used. Records are opaque here.
+  // Returns space for a record of at most `bytes_max` bytes, valid until the next call. The caller
+  // writes the record and passes its size to commit(). The journal does not interpret records.
   char* reserve(size_t bytes_max) {
     if (static_cast<size_t>(limit_ - cursor_) < bytes_max) [[unlikely]]
       grow(bytes_max);
@@ -75,44 +82,46 @@ class Journal {
   }
   void commit(size_t bytes) { cursor_ += bytes; }
 
-  // Everything committed so far ends here: once written_position() or synced_position() has reached
-  // it, it is written or synced. A place to replay from is taken from written_position() instead,
-  // right after a write_batch(): replay is by whole batches.
+  // The end of all committed records. They are written or synced once written_position() or
+  // synced_position() reaches this position. Replay works on whole batches, so a position to replay
+  // from must instead be taken from written_position() right after write_batch().
   virtual uint64_t end_position() const = 0;
-  // Everything below survives the end of the process / of the machine.
+  // Everything below written_position() survives a crash of the process. Everything below
+  // synced_position() also survives a power loss.
   virtual uint64_t written_position() const = 0;
   virtual uint64_t synced_position() const = 0;
 
-  // Writes what was committed since the last call, as one batch; nothing to write is no error.
-  // Under SyncPolicy::always it also asks the sync thread for a sync (one at a time; batches
-  // written meanwhile share the next). Under everysec a timer does.
+  // Writes the records committed since the last call as one batch, if there are any. Under
+  // SyncPolicy::always it also requests a sync. One sync runs at a time, and batches written
+  // meanwhile share the next one. Under everysec a timer requests the syncs.
   virtual runtime::Status write_batch() = 0;
 
   // Called on the shard's thread each time synced_position() has advanced.
   virtual void on_synced(std::function<void()> callback) = 0;
   // Called on the shard's thread when a sync has failed: see restart().
   virtual void on_failed(std::function<void()> callback) = 0;
-  // Asks for a sync of everything written so far, whatever the policy.
+  // Requests a sync of everything written so far, regardless of the policy.
   virtual void request_sync() = 0;
 
   virtual bool accepts_writes() const = 0;
   virtual const std::string& blocked_reason() const = 0;  // empty when writes are accepted
   virtual void set_policy(SyncPolicy policy) = 0;
 
-  // Removes segments that lie wholly below `position`, which a durable checkpoint has made
-  // needless. In the background; failures are logged, tried again.
+  // Removes the segments that end at or before `position`, which a durable checkpoint covers. This
+  // runs in the background; failures are logged and retried.
   virtual void remove_before(uint64_t position) = 0;
 
-  // After on_failed(): a durable checkpoint now holds everything below `covered_position`, which
-  // must be at least written_position(). Once a new segment is allocated (tried every second),
-  // synced_position() passes everything written, on_synced() is called and writes are accepted
-  // again. Without a failure it does nothing.
+  // Resumes after a failed sync, and does nothing if there was none. The caller guarantees that a
+  // durable checkpoint covers everything below `covered_position`, which must be at least
+  // written_position(). Once a new segment is allocated (retried every second), synced_position()
+  // catches up with written_position(), the on_synced() callback runs, and writes are accepted
+  // again.
   virtual runtime::Status restart(uint64_t covered_position) = 0;
 
   struct Statistics {
     uint64_t batches = 0, bytes = 0, syncs = 0;
-    uint64_t last_sync_monotonic_us = 0;       // when the last completed sync had begun
-    uint64_t unsynced_since_monotonic_us = 0;  // while there is anything unsynced: none is older
+    uint64_t last_sync_monotonic_us = 0;       // when the last completed sync started
+    uint64_t unsynced_since_monotonic_us = 0;  // no unsynced batch, if there is any, is older
     uint64_t sync_failures = 0, write_failures = 0;
     uint64_t segments = 0, memory_bytes = 0;
   };
@@ -120,52 +129,55 @@ class Journal {
 
  protected:
   Journal() = default;
-  // Makes room for `bytes_max` more behind cursor_.
+  // Grows the buffer so that `bytes_max` more bytes fit after cursor_.
   virtual void grow(size_t bytes_max) = 0;
 
-  char* cursor_ = nullptr;  // end of what is committed
+  char* cursor_ = nullptr;  // end of the committed records
   char* limit_ = nullptr;   // end of the batch buffer
 };
 
-// What recovery finds in a directory. Batches come in order per (generation, shard), generations
-// ascending.
+// A batch that recovery has read. Batches are delivered in order within each (generation, shard),
+// and generations in ascending order.
 struct RecoveredBatch {
   uint64_t generation = 0;
   uint32_t shard = 0;
   uint32_t shards = 0;
-  uint64_t position = 0;     // of the first byte of the payload's batch
+  uint64_t position = 0;     // the position at which the batch starts
   std::string_view payload;  // valid during the call
 };
 
 struct JournalSurvey {
   uint64_t bytes = 0;  // valid payload bytes delivered
   uint64_t batches = 0;
-  std::vector<std::string> torn;   // log lines: which file was cut where, and how many bytes went
-  std::vector<std::string> files;  // all segment files seen, paths, oldest first
+  std::vector<std::string> torn;   // log lines: file, offset and bytes dropped for each cut
+  std::vector<std::string> files;  // the paths of all segment files, oldest first
 };
 
-// Reads the directory's segments of all generations below `generation`, which is the caller's own,
-// and calls `deliver` for every intact batch. Damage behind the newest position known synced (by
-// any later batch or segment header of that generation and shard) is a torn tail: delivery for that
-// generation and shard ends there and it is noted in `torn`. Damage before it is an error naming
-// file and offset, unless `repair`, which then treats it as a tail too. A missing segment in the
-// middle is damage; segments before the oldest existing one are taken as removed by a checkpoint.
-// Segments behind a cut are removed, lest a later recovery take them for a chain of their own. What
-// was delivered will be built upon, so what of it is not known synced is written once more and
-// synced before this returns. A format version that was never released is an error. `progress` (may
-// be null) is called with bytes read and bytes in all.
+// Reads the segments of all generations before `generation`, which is the caller's own, and calls
+// `deliver` for every intact batch. `progress`, which may be null, receives the bytes read and the
+// total bytes.
+//
+// Damage beyond the newest position known to be synced (according to any later batch or segment
+// header of that generation and shard) is a *torn tail*. Delivery for that generation and shard
+// stops there, and the cut is reported in `torn`. Damage before that position is an error that
+// names the file and offset, unless `repair` is set, which treats it as a torn tail too. A missing
+// segment in the middle is damage; segments before the oldest existing one are assumed to have been
+// removed by a checkpoint. An unknown or unreleased format version is an error.
+//
+// Segments after a cut are removed, so that a later recovery cannot mistake them for a separate
+// chain. New writes will depend on the delivered batches, so any that are not known to be synced
+// are rewritten and synced before this returns.
 runtime::Result<JournalSurvey> read_journals(
     runtime::FileSystem& files, const std::string& directory, uint64_t generation, bool repair,
     const std::function<runtime::Status(const RecoveredBatch&)>& deliver,
     const std::function<void(uint64_t, uint64_t)>& progress);
 
-// Whether a journal of this format version is there; what cannot be read has none.
+// Whether the directory has a segment of this format version. Unreadable files are ignored.
 runtime::Result<bool> has_journal_of(runtime::FileSystem& files, const std::string& directory,
                                      uint32_t version);
 
-// Removes the segments of the generations from `first` to below `end`, oldest first and each
-// durably before the next, so that a crash on the way leaves nothing that looks like damage.
-// Blocks.
+// Removes the segments of the generations in [first, end), oldest first. Each removal is durable
+// before the next starts, so a crash leaves no gap that looks like damage. Blocks on the disk.
 runtime::Status remove_journals(runtime::FileSystem& files, const std::string& directory,
                                 uint64_t first, uint64_t end);
 

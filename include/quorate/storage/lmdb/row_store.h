@@ -1,12 +1,14 @@
-// RowStore: the sorted home of all keys on disk, an LMDB environment.
+// The RowStore is the sorted on-disk store of all keys, implemented as an LMDB environment.
 //
-// Rows are ordered by (slot, db, hash); a row's value holds every key of that hash (collisions are
-// chained in it) and carries a CRC32C. A few named records ("meta") live beside the rows and commit
-// with them. A committed transaction is durable: LMDB's default flags, no NOSYNC, no WRITEMAP. Not
-// known here: entries, clocks, the journal. Thread: one writer at a time (the checkpoint thread),
-// any number of readers, one ReadTransaction per thread. Views returned by a transaction die with
-// it. Errors: ENOSPC for a full disk or map, EIO; structural damage (MDB_CORRUPTED, MDB_INVALID …)
-// has code kDamaged. See docs/internals/storage.md.
+// Rows are ordered by (slot, db, hash). A row's value contains all keys with that hash, chained if
+// they collide, and has a CRC32C. A few named *meta records* are stored next to the rows and commit
+// atomically with them. A committed transaction is durable: LMDB runs with its default flags,
+// without NOSYNC or WRITEMAP. The store knows nothing about entries, clocks or the journal.
+//
+// Thread: one writer at a time (the checkpoint thread) and any number of readers, with one
+// ReadTransaction per thread. Views returned by a transaction are valid until it ends. Errors:
+// ENOSPC for a full disk or map, EIO, and kDamaged for structural damage (MDB_CORRUPTED,
+// MDB_INVALID …). See docs/internals/storage.md.
 #pragma once
 
 #include <cstdint>
@@ -33,26 +35,27 @@ class RowStore {
  public:
   struct Options {
     std::string directory;
-    uint64_t map_bytes = 1ull << 44;  // address space, not disk: the file's largest size
-    bool sync = true;  // false only in the simulator, which decides itself what survives
+    uint64_t map_bytes = 1ull << 44;  // reserved address space, which limits the file size
+    bool sync = true;                 // false only in the simulator, which models durability itself
     unsigned readers_max = 126;
   };
-  // Makes the environment if missing.
+  // Creates the environment if it does not exist.
   static runtime::Result<std::unique_ptr<RowStore>> open(const Options& options);
   virtual ~RowStore() = default;
 
-  // Aborts unless committed.
+  // The destructor aborts the transaction unless it was committed.
   class WriteTransaction {
    public:
     virtual ~WriteTransaction() = default;
-    // `value` without checksum; the store adds and verifies it.
+    // `value` has no checksum; the store adds it and verifies it on reads.
     virtual runtime::Status put(const RowKey& key, std::string_view value) = 0;
     virtual runtime::Status erase(const RowKey& key) = 0;  // no error if absent
-    // Erases rows of (slot, db), at most `rows_max`; returns how many. Call until it returns 0.
+    // Erases up to `rows_max` rows of (slot, db) and returns how many. Call it until it returns 0.
     virtual runtime::Result<uint64_t> erase_slot(uint16_t slot, uint16_t db, uint64_t rows_max) = 0;
     virtual runtime::Status put_meta(std::string_view name, std::string_view value) = 0;
     virtual runtime::Status erase_meta(std::string_view name) = 0;
-    // Bytes put since begin: the caller commits before they pass its limit.
+    // An estimate of the bytes that this transaction has dirtied. The caller uses it to bound the
+    // size of a commit.
     virtual uint64_t dirty_bytes() const = 0;
     virtual runtime::Status commit() = 0;
   };
@@ -61,21 +64,21 @@ class RowStore {
   struct Row {
     RowKey key;
     std::string_view value;
-    bool damaged = false;  // checksum wrong: the value is unknown, not absent
+    bool damaged = false;  // the row is corrupt or lost: its value is unknown, not absent
   };
   class ReadTransaction {
    public:
     virtual ~ReadTransaction() = default;
     virtual runtime::Result<std::optional<Row>> get(const RowKey& key) = 0;
-    // Rows with key >= from in ascending order, until visit returns false.
+    // Visits the rows with key >= from in ascending order, until visit returns false.
     virtual runtime::Status scan(const RowKey& from,
                                  const std::function<bool(const Row&)>& visit) = 0;
     virtual runtime::Result<std::optional<std::string>> get_meta(std::string_view name) = 0;
-    // Meta records whose name begins with `prefix`, in order.
+    // Visits the meta records whose names begin with `prefix`, in order.
     virtual runtime::Status scan_meta(
         std::string_view prefix,
         const std::function<void(std::string_view name, std::string_view value)>& visit) = 0;
-    // Moves on to the newest committed state; views die.
+    // Switches to the newest committed snapshot, which invalidates all views.
     virtual runtime::Status refresh() = 0;
   };
   virtual runtime::Result<std::unique_ptr<ReadTransaction>> begin_read() = 0;

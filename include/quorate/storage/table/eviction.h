@@ -1,8 +1,9 @@
-// Which key a cache gives up first: Redis's eviction policies over Entry::access.
+// These functions implement Redis's eviction policies, which decide which key a cache drops first.
 //
-// Entry::access is what the policy in force makes of it: under LFU policies 16 bits of minutes and
-// an 8 bit logarithmic counter that decays with time (Redis 4.0's scheme), otherwise the second of
-// the last access. Thread: the shard's. Source: Redis 7.2 evict.c, redis.conf "maxmemory-policy".
+// The meaning of Entry::access depends on the current policy. Under LFU it is 16 bits of minutes
+// and an 8-bit logarithmic counter that decays over time, as in Redis 4.0. Otherwise it is the time
+// of the last access in seconds. Thread: the shard's. Source: Redis 7.2 evict.c, redis.conf
+// "maxmemory-policy".
 #pragma once
 
 #include <cstdint>
@@ -43,31 +44,31 @@ struct EvictionSettings {
   bool volatile_only() const { return policy >= EvictionPolicy::volatile_lru; }
 };
 
-// Is told whenever a command on this node uses a key, with Entry::access before and after.
+// Is notified whenever a command on this node uses a key, with Entry::access before and after.
 class UseObserver {
  public:
   virtual ~UseObserver() = default;
   virtual void used(const object::Key& key, uint32_t access_before, uint32_t access_after) = 0;
 };
 
-// Entry::access of a key made now.
+// Returns Entry::access for a new key.
 uint32_t initial_access(const EvictionSettings& settings, uint64_t now_ms);
-// Entry::access of a key used now that had `access` before.
+// Returns the new Entry::access for a key that is accessed now.
 uint32_t next_access(const EvictionSettings& settings, uint32_t access, uint64_t now_ms,
                      runtime::Random& random);
-// How many uses a step of next_access() stands for under an LFU policy: 0 if the counter did not
-// grow, else as many as that takes on average.
+// Estimates how many accesses one call of next_access() represents under LFU: 0 if the counter did
+// not grow, and otherwise the average number that an increment takes.
 uint64_t lfu_uses_between(const EvictionSettings& settings, uint32_t before, uint32_t after,
                           uint64_t now_ms);
-// Marks the entry as used now, on another node. `uses` is a sum of lfu_uses_between().
+// Records accesses that happened on another node. `uses` is a sum of lfu_uses_between() results.
 void add_reported_uses(const EvictionSettings& settings, Entry& entry, uint64_t uses,
                        uint64_t now_ms, runtime::Random& random);
-// The greater, the sooner the entry should go. Under LRU this clears Entry::referenced, so that the
-// next sample of the entry shows whether it was used in between.
+// Entries with higher scores are evicted first. Under LRU this clears Entry::referenced, so that
+// the next sample of the entry shows whether it was used in between.
 uint64_t eviction_score(const EvictionSettings& settings, Entry& entry, uint64_t now_ms,
                         runtime::Random& random);
-// Seconds since the last use, as OBJECT IDLETIME shows them. As in Redis they begin again after 194
-// days.
+// Returns the seconds since the last access, for OBJECT IDLETIME. As in Redis, the value wraps
+// around after 194 days.
 uint32_t idle_s(uint32_t access, uint64_t now_ms);
 // The LFU counter with its decay applied, as OBJECT FREQ shows it.
 uint8_t lfu_counter(const EvictionSettings& settings, uint32_t access, uint64_t now_ms);

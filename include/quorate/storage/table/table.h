@@ -1,15 +1,16 @@
-// Table: the resident keys of one shard, in the order (slot, db, hash).
+// The Table is a shard's hash table of the keys that are in memory, ordered by (slot, db, hash).
 //
-// Each (db, slot) owns a run of cells of 8 bytes, kept sorted by the hashes of their keys: a cell's
-// home is the hash scaled to the run's capacity, collisions move right, so that the run is at once
-// an open-addressing table and an ordered sequence for checkpoints, SCAN and slot transfer.
-// Capacities follow the allocator's classes, four per doubling; above RunEditor::kCellsMax cells a
-// run splits in two by the next bit of the hash (extendible hashing, order kept), so no insertion
-// ever moves more than one run. Keys with equal hashes stand side by side and are told apart by
-// name. table_run.h has the details.
+// Each (db, slot) has a *run*: an array of 8-byte cells, sorted by the hashes of their keys. A
+// cell's home position is its hash scaled to the run's capacity, and collisions move right. A run
+// is therefore both an open-addressing table with ordered linear probing and a sorted sequence for
+// checkpoints, SCAN and slot transfers. Capacities follow the allocator's size classes, four per
+// doubling. Above RunEditor::kCellsMax cells, a run splits in two by the next bit of the hash
+// (order-preserving extendible hashing), so an insertion never moves more than one run. Keys with
+// equal hashes are adjacent and are distinguished by name. table_run.h has the details.
 //
-// Looking up takes three dependent reads: run, cell, entry. prefetch_*() start them for a whole
-// batch. Thread: the shard's. The table owns its entries. See docs/internals/storage.md.
+// A lookup takes three dependent memory reads: run, cell, entry. The prefetch functions start them
+// for a whole batch of keys. Thread: the shard's. The table owns its entries. See
+// docs/internals/storage.md.
 #pragma once
 
 #include <boost/container/small_vector.hpp>
@@ -29,38 +30,39 @@ namespace quorate::storage {
 
 class RunEditor;
 
-// What the shard keeps per (db, slot) beside the cells. Plain data: the table only stores it,
-// except `resident` and `entry_bytes`, which it maintains. A cache line, which every change
-// touches.
+// The shard's counters for one (db, slot). The table maintains `resident` and `entry_bytes`, and
+// only stores the others. They fit in one cache line, because every change touches them.
 struct alignas(64) SlotCounts {
-  uint32_t resident = 0;       // cells in the table, tombstones included
-  uint32_t live = 0;           // keys a client can see (expired but not yet removed ones included)
-  uint32_t cold = 0;           // rows on disk that have no cell, tombstones included
-  uint32_t volatile_keys = 0;  // live keys with an expiry, cold ones included
-  uint32_t dirty = 0;          // resident entries whose change no checkpoint has taken yet
-  uint32_t on_disk = 0;  // keys in the slot's rows once the checkpoint under way has committed
-  uint32_t volatile_on_disk = 0;    // of them those whose row has an expiry
-  uint32_t tombstones_on_disk = 0;  // of them those whose row is a tombstone
+  uint32_t resident = 0;          // cells in the table, tombstones included
+  uint32_t live = 0;              // keys visible to clients, including expired ones not yet removed
+  uint32_t cold = 0;              // rows on disk that have no cell, tombstones included
+  uint32_t volatile_keys = 0;     // live keys with an expiry, cold ones included
+  uint32_t dirty = 0;             // resident entries with changes that are not yet checkpointed
+  uint32_t on_disk = 0;           // keys in the slot's rows after the running checkpoint commits
+  uint32_t volatile_on_disk = 0;  // the part of on_disk that has an expiry
+  uint32_t tombstones_on_disk = 0;  // the part of on_disk that is tombstones
   bool rows_stale = false;          // rows on disk predate a flush and must not be read
-  // Some row on disk may say more than the slot's saved clock: checkpoints took the slot in parts.
+  // A row on disk may be newer than the slot's saved clock, because the slot was checkpointed in
+  // parts.
   bool rows_ahead = false;
-  bool rows_shared = false;  // some row on disk may hold several keys, which have one hash
+  bool rows_shared = false;  // a row on disk may contain several keys with the same hash
   uint64_t next_expiry_ms = UINT64_MAX;  // no key of the slot expires before this
-  uint64_t entry_bytes = 0;              // of the resident entries
-  uint64_t dirty_bytes = 0;              // of the dirty ones
+  uint64_t entry_bytes = 0;              // memory used by the resident entries
+  uint64_t dirty_bytes = 0;              // memory used by the dirty entries
 };
 static_assert(sizeof(SlotCounts) == 64);
 
 class Table {
  public:
-  // For the slots with slot % shards == shard. Every key has the hash that `hash_of` gives it.
+  // The table serves the slots with slot % shards == shard. `hash_of` must return each key's hash.
   Table(unsigned shard, unsigned shards, unsigned databases, KeyHash hash_of);
   ~Table();
   Table(const Table&) = delete;
   Table& operator=(const Table&) = delete;
 
-  // For a whole batch: hash all keys, then prefetch all runs and, for changes, counts, then all
-  // entries, then find. In one loop with the hashing they overlap less.
+  // To look up a batch, make separate passes: hash all keys, prefetch all runs (and counts, for
+  // writes), prefetch all entries, then find. The cache misses overlap less if the prefetches share
+  // a loop with the hashing.
   void prefetch_run(const object::Key& key) const {
     const Database& database = databases_[key.db];
     if (database.runs != nullptr) prefetch_lines(&database.runs[index_of(key.slot)], 1);
@@ -69,8 +71,9 @@ class Table {
     const Database& database = databases_[key.db];
     if (database.runs != nullptr) prefetch_lines(&database.counts[index_of(key.slot)], 1);
   }
-  // for_each_key(visit) calls visit(const object::Key&) for each key of the batch. The loops are
-  // short: the processor walks page tables for several keys at once only then.
+  // for_each_key(visit) must call visit(const object::Key&) for each key of the batch. The loop
+  // bodies are kept short, because only then does the CPU overlap the page-table walks of several
+  // keys.
   template <class ForEachKey>
   void prefetch_entries(ForEachKey&& for_each_key) const {
     const auto for_each_leaf = [&](auto&& visit) {
@@ -93,8 +96,8 @@ class Table {
   Entry* find(const object::Key& key) const {
     return find_if(key, [&key](const Entry* entry) { return entry->key() == key.name; });
   }
-  // Calls visit(entry) for the entries, of whatever name, that have the key's hash. visit must not
-  // change the table, but for replace().
+  // Calls visit(entry) for all entries with the key's hash, whatever their name. visit must not
+  // change the table, except by replace().
   template <class Visit>
   void visit_hash(const object::Key& key, Visit&& visit) const {
     find_if(key, [&](Entry* entry) {
@@ -113,17 +116,17 @@ class Table {
   void replace(const object::Key& key, Entry* before, Entry* after) {
     discard(exchange(key, before, after));
   }
-  // The same, and the caller gets `before`.
+  // Like replace(), but returns `before` to the caller.
   OwnedEntry exchange(const object::Key& key, Entry* before, Entry* after);
-  // An entry of the place has come to take so many bytes more; modulo 2^64.
+  // Accounts for an entry in the (db, slot) of `place` that has grown by `more` bytes, modulo 2^64.
   void resized(const object::Key& place, size_t more);
-  // Entry::assign() of one that is here.
+  // Calls Entry::assign() on an entry of this table, and updates the tally.
   bool assign(Entry* entry, const EntryState& state);
   // REQUIRES: find(key) == entry. Removes and destroys it.
   void erase(const object::Key& key, Entry* entry);
 
-  // Calls visit(hash, entry) in ascending hash order for cells of (db, slot) with hash >= from,
-  // until it returns false. visit must not change the table, but for replace(). Returns false if
+  // Calls visit(hash, entry) in ascending hash order for the cells of (db, slot) with hash >= from,
+  // until it returns false. visit must not change the table, except by replace(). Returns false if
   // visit stopped it.
   template <class Visit>
   bool visit_slot(uint16_t db, uint16_t slot, uint64_t from, Visit&& visit) const {
@@ -131,12 +134,12 @@ class Table {
     return root == nullptr || visit_cells(*root, from, hash_of_, std::forward<Visit>(visit));
   }
 
-  // Removes all entries of (db, slot) at once, however many, and keeps them to be destroyed by
-  // free_detached().
+  // Removes all entries of (db, slot) in constant time. free_detached() destroys them later.
   void detach_slot(uint16_t db, uint16_t slot);
-  // Destroys about so many of them, a leaf at a time; whether all are gone.
+  // Destroys about `entries` detached entries, a leaf at a time. Returns whether none is left.
   bool free_detached(size_t entries);
-  // Large collections whose entries are gone: to free one takes long, which any thread can do.
+  // Returns the large collections whose entries were destroyed. Freeing them is slow, so the caller
+  // can do it on another thread.
   std::vector<std::unique_ptr<Collection>> take_discarded() {
     return std::exchange(discarded_, {});
   }
@@ -144,29 +147,30 @@ class Table {
   // REQUIRES: slot % shards == shard, db < databases.
   SlotCounts& counts(uint16_t db, uint16_t slot);
   const SlotCounts& counts(uint16_t db, uint16_t slot) const;
-  // Whether the database has ever held a key here; counts() of one that has not are all zero.
+  // Whether the database has ever had a key in this table. If not, its counts() are all zero.
   bool has_database(uint16_t db) const;
 
-  // A cell picked at random (for sampling eviction), every one as likely as another unless hashes
-  // are spread very unevenly; null if the database is empty here. Reads up to 2 KiB of sizes;
-  // hundreds of ns when they are cold.
+  // Picks a random entry for eviction sampling, or returns null if the database is empty. The
+  // choice is uniform unless the hashes are very skewed. It reads up to 2 KiB of sizes, which takes
+  // hundreds of nanoseconds if they are not cached.
   Entry* sample(uint16_t db, uint64_t random, object::Key* key) const;
 
   size_t size() const;  // cells, all databases
   size_t size(uint16_t db) const { return databases_[db].cells; }
-  size_t memory_bytes() const;  // cells, entries and what is kept per slot, as the allocator counts
-  // Of entries, detached ones included.
+  size_t memory_bytes() const;  // allocated bytes of cells, entries and per-slot data
+  // Statistics over all entries, including detached ones.
   struct Tally {
     size_t tombstone_bytes = 0;
-    size_t compressed_values = 0, saved_bytes = 0;  // the latter modulo 2^64
+    size_t compressed_values = 0, saved_bytes = 0;  // saved_bytes is modulo 2^64
   };
   const Tally& tally() const { return tally_; }
   unsigned databases() const { return static_cast<unsigned>(databases_.size()); }
-  // Moved within runs so far, by any operation: what bounds the time of an insertion.
+  // The total number of cells moved within runs, which measures the work of insertions and
+  // erasures.
   uint64_t moved_cells() const;
 
  private:
-  // Runs and counts apart: look-ups read only the runs, which stay in the cache.
+  // Runs and counts are separate arrays, so that lookups read only the runs, which stay cached.
   struct Database {
     std::unique_ptr<Run[]> runs;  // by slot / shards; null until first used
     std::unique_ptr<SlotCounts[]> counts;
@@ -174,13 +178,13 @@ class Table {
     size_t cells = 0;
   };
   static constexpr size_t kGroupSlots = 128;
-  // The cells that are counted without a branch; header, key and a payload of a hundred bytes.
-  // Measured on a busy machine, the third line of an entry costs a bare find 6 to 13 ns and saves
-  // one that reads such a payload 20 to 30.
+  // kProbeLines covers the cells that cells_below() reads. kEntryLines covers the header, the key
+  // and a payload of a hundred bytes. Measured on a busy machine, the third line costs a bare find
+  // 6 to 13 ns, and saves 20 to 30 ns when such a payload is read.
   static constexpr int kProbeLines = 2;
   static constexpr int kEntryLines = 3;
 
-  // slot / shards_, which a division would make the slowest step of a look-up.
+  // Computes slot / shards_ by multiplication; a division would be the slowest step of a lookup.
   size_t index_of(uint16_t slot) const { return (slot * reciprocal_) >> 32; }
   const Run* root_of(uint16_t db, uint16_t slot) const {
     const Run* runs = databases_[db].runs.get();
@@ -213,7 +217,7 @@ class Table {
   std::unique_ptr<RunEditor> editor_;
   std::vector<std::unique_ptr<Collection>> discarded_;
   std::deque<Run> detached_;
-  size_t detached_place_ = 0;  // of the first one, if it is a directory: leaves before it are gone
+  size_t detached_place_ = 0;  // the next leaf to free, if detached_.front() is a directory
 };
 
 }  // namespace quorate::storage

@@ -1,17 +1,19 @@
-// Run: the cells of one (db, slot) of the object table, or of a part of its hash space. The part of
-// Table that its inlined look-ups need; all other code uses Table.
+// A Run contains the cells of one (db, slot) of the object table, or of a part of its hash space.
+// This header has the internals that Table's inlined lookups need; all other code uses Table.
 //
-// A cell is an entry's address and a tag: the 20 bits of its key's hash behind those that all keys
-// of the leaf share. The whole hash is made anew from the key where tags do not say enough.
+// A cell is an entry's address and a *tag*: the 20 bits of the key's hash that follow the prefix
+// shared by all keys of the leaf. Where tags are not enough, the full hash is recomputed from the
+// key.
 //
-// A run has one of three shapes. All keep the cells sorted by hash, equal hashes side by side.
-// - packed: `size` cells without gaps, searched by bisection. For up to kPackedMax cells, and for
-//   hashes so unevenly spread that probing cannot hold them (one hash shared by thousands of keys).
-// - probed: `homes` positions, of which a cell's own is its tag, scaled; cells that find theirs
-//   taken stand to the right of it, the last ones in the `tail` behind. There is no empty cell
-//   between a cell and its home. An empty cell is above all tags, so one comparison ends a probe.
-// - directory: 2^depth leaves, found by the first `depth` bits of the hash. A leaf of a smaller
-//   depth fills several places with equal copies.
+// A run has one of three shapes. All keep the cells sorted by hash, with equal hashes adjacent.
+// - packed: `size` cells without gaps, found by binary search. It is used for up to kPackedMax
+//   cells, and for hashes too skewed for probing, such as one hash shared by thousands of keys.
+// - probed: `homes` positions. A cell's home position is its tag scaled to that number. A cell
+//   whose home is taken is stored to the right of it, overflowing into the `tail` at the end. There
+//   is no empty cell between a cell and its home. An empty cell compares above all tags, so one
+//   comparison ends a probe.
+// - directory: 2^depth leaves, indexed by the first `depth` bits of the hash. A leaf of a smaller
+//   depth is copied to several adjacent places.
 //
 // Thread: the shard's. See docs/internals/storage.md. Source: extendible hashing: Fagin,
 // Nievergelt, Pippenger and Strong, 1979.
@@ -30,7 +32,7 @@
 
 namespace quorate::storage {
 
-// The hash of the key of that name.
+// Returns the hash of a key's name.
 using KeyHash = std::function<uint64_t(std::string_view name)>;
 
 class Cell {
@@ -38,12 +40,12 @@ class Cell {
   using Tag = uint32_t;
   static constexpr unsigned kTagBits = 20;
 
-  // Ascends with the hashes that share their first `depth` bits.
+  // Among hashes that share their first `depth` bits, tags are in the same order as the hashes.
   static Tag tag_of(uint64_t hash, unsigned depth) {
     return std::min(static_cast<Tag>(hash << depth >> kEntryBits), Cell().tag() - 1);
   }
 
-  Cell() = default;  // an empty one
+  Cell() = default;  // an empty cell
   Cell(Tag tag, Entry* entry)
       : bits_(uint64_t{tag} << kEntryBits | reinterpret_cast<uintptr_t>(entry) >> kAlignmentBits) {
     assert(this->entry() == entry);  // an address of 48 bits, aligned to 16 bytes
@@ -70,17 +72,18 @@ struct Run {
 
   union {
     Cell* cells = nullptr;
-    Run* leaves;  // of a directory
+    Run* leaves;  // if this is a directory
   };
-  uint32_t size = 0;  // cells in use; of a directory: its leaves whose depth is the directory's
-  uint16_t homes = kPacked;  // or the shape
+  uint32_t size = 0;         // cells in use; in a directory, the number of leaves at full depth
+  uint16_t homes = kPacked;  // the number of home positions, or kPacked, or kDirectory
   uint8_t tail = 0;
-  // Leading bits that the hashes here have in common; of a directory: log2 of its length.
+  // In a leaf, the number of leading bits that all its hashes share. In a directory, log2 of its
+  // length.
   uint8_t depth = 0;
 
   bool is_packed() const { return homes == kPacked; }
   bool is_directory() const { return homes == kDirectory; }
-  // Cells of a probed run, empty ones included.
+  // The number of cells in a probed run, including empty ones.
   uint32_t span() const { return uint32_t{homes} + tail; }
   Cell* end() const { return cells + (is_packed() ? size : span()); }
   Cell::Tag tag_of(uint64_t hash) const { return Cell::tag_of(hash, depth); }
@@ -100,17 +103,17 @@ inline Cell* first_probe(const Run& leaf, Cell::Tag tag) {
   return leaf.cells + home_of(tag, leaf.homes);
 }
 
-// How far a cell is from home cannot be predicted, so the first few are counted without a branch;
-// they are at most two cache lines. From a home on, cells below the tag come first: what stands
-// behind an empty cell has a higher home.
+// A cell's distance from its home is unpredictable, so the first few cells are counted without
+// branching; they span at most two cache lines. Starting from a home position, the cells below the
+// tag come first, because any cell after an empty one has a higher home.
 inline constexpr int kCellsCounted = 5;
 inline int cells_below(const Cell* cell, Cell::Tag tag) {
   const auto is_below = [=](int i) { return static_cast<int>(cell[i].is_below(tag)); };
   return is_below(0) + is_below(1) + is_below(2) + is_below(3) + is_below(4);
 }
 
-// The first cell that is not below the tag, the empty cell that says there is none before it, or
-// the end of the leaf.
+// Returns the first cell from the tag's home on that is empty or not below the tag, or the end of
+// the leaf.
 inline Cell* first_of_tag(const Run& leaf, Cell::Tag tag) {
   Cell* const end = leaf.end();
   if (leaf.is_packed() && leaf.size > Run::kPackedMax) {
@@ -126,7 +129,7 @@ inline Cell* first_of_tag(const Run& leaf, Cell::Tag tag) {
   return cell;
 }
 
-// The same for a whole hash.
+// The same for a full hash.
 inline Cell* first_of_hash(const Run& leaf, uint64_t hash, const KeyHash& hash_of) {
   const Cell::Tag tag = leaf.tag_of(hash);
   Cell* const first = first_of_tag(leaf, tag);
@@ -153,9 +156,9 @@ inline Cell* cell_of(const Run& leaf, uint64_t hash, const Entry* entry) {
   return cell;
 }
 
-// The entry of the first cell of the tag, if that is near its home, else some address that costs
-// nothing to prefetch. No branch depends on a cell: one mispredicted would throw away the
-// prefetches of the keys that follow.
+// Returns the entry of the first cell with this tag if it is near its home, and otherwise an
+// address that is free to prefetch. No branch depends on a cell's contents, because a misprediction
+// would discard the prefetches for the following keys.
 inline const void* entry_near_home(const Run& leaf, Cell::Tag tag) {
   const Cell* cell = first_probe(leaf, tag);
   if (leaf.is_packed() || leaf.end() - cell <= kCellsCounted) {
@@ -166,8 +169,8 @@ inline const void* entry_near_home(const Run& leaf, Cell::Tag tag) {
   return cell->tag() == tag ? static_cast<const void*>(cell->entry()) : cell;
 }
 
-// Calls visit(entry) for the cells in order, until it returns false; whether it never did. The next
-// few entries are on their way from memory meanwhile.
+// Calls visit(entry) for the cells in order until it returns false, and prefetches the next few
+// entries. Returns false if visit did.
 template <class Visit>
 bool visit_entries(const Cell* cell, const Cell* end, Visit&& visit) {
   constexpr ptrdiff_t kCellsAhead = 10;
@@ -181,8 +184,8 @@ bool visit_entries(const Cell* cell, const Cell* end, Visit&& visit) {
   return true;
 }
 
-// Calls visit(leaf) for every leaf of `root` whose hashes reach `from`, in order, until it returns
-// false; whether it never did.
+// Calls visit(leaf) in order for the leaves of `root`, starting with the one that contains the hash
+// `from`, until it returns false. Returns false if it did.
 template <class Visit>
 bool visit_leaves(const Run& root, uint64_t from, Visit&& visit) {
   if (!root.is_directory()) return visit(root);
@@ -196,11 +199,11 @@ bool visit_leaves(const Run& root, uint64_t from, Visit&& visit) {
   return true;
 }
 
-// Calls visit(hash, entry) for every cell with hash >= from, in order, until it returns false;
-// whether it never did.
+// Calls visit(hash, entry) in order for every cell with hash >= from, until it returns false.
+// Returns false if it did.
 template <class Visit>
 bool visit_cells(const Run& root, uint64_t from, const KeyHash& hash_of, Visit&& visit) {
-  bool first = true;  // only that leaf reaches below `from`
+  bool first = true;  // only the first leaf can have hashes below `from`
   return visit_leaves(root, from, [&](const Run& leaf) {
     const Cell* const begin =
         std::exchange(first, false) ? first_of_hash(leaf, from, hash_of) : leaf.cells;

@@ -18,15 +18,15 @@ constexpr std::string_view kReadQuorum = "read-quorum";
 constexpr std::string_view kWriteQuorum = "write-quorum";
 constexpr uint64_t kDigestFactor = 0x9e3779b97f4a7c15U;
 
-unsigned number_of(const MemberList& members, std::string_view name, unsigned normally) {
+unsigned number_of(const MemberList& members, std::string_view name, unsigned fallback) {
   const Setting* setting = members.setting(name);
-  if (setting == nullptr) return normally;
+  if (setting == nullptr) return fallback;
   const std::string& text = setting->value;
   unsigned value = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
-  const bool sound = error == std::errc{} && end == text.data() + text.size() && value >= 1 &&
+  const bool valid = error == std::errc{} && end == text.data() + text.size() && value >= 1 &&
                      value <= Ring::kReplicasMax;
-  return sound ? value : normally;
+  return valid ? value : fallback;
 }
 
 Place find_in(std::span<const ClusterView::Node> nodes, const NodeId& id) {
@@ -42,7 +42,7 @@ ClusterView::Node node_of(const Member& member) {
           member.epoch, Liveness::alive, alone ? member.id : member.admitted};
 }
 
-// The member that comes or goes, as the node may see it; null if none does.
+// Returns the joining or leaving member that this node's view must take into account, or null.
 const Member* moving_member_in(const ClusterView::Source& source) {
   const Member* const self = source.members.find(source.self);
   const Member* admitted = nullptr;
@@ -60,11 +60,11 @@ const Member* moving_member_in(const ClusterView::Source& source) {
 }  // namespace
 
 Quorum quorum_of(const MemberList& members) {
-  const Quorum normally;
+  const Quorum defaults;
   Quorum quorum;
-  quorum.replicas = number_of(members, kReplicas, normally.replicas);
-  quorum.read = std::min(number_of(members, kReadQuorum, normally.read), quorum.replicas);
-  quorum.write = std::min(number_of(members, kWriteQuorum, normally.write), quorum.replicas);
+  quorum.replicas = number_of(members, kReplicas, defaults.replicas);
+  quorum.read = std::min(number_of(members, kReadQuorum, defaults.read), quorum.replicas);
+  quorum.write = std::min(number_of(members, kWriteQuorum, defaults.write), quorum.replicas);
   return quorum;
 }
 
@@ -104,7 +104,7 @@ std::shared_ptr<const ClusterView> ClusterView::make(const Source& source,
   const unsigned replicas = std::max(view->ring_->replicas(), 1U);
   view->quorum_ = {replicas, std::min(view->configured_.read, replicas),
                    std::min(view->configured_.write, replicas)};
-  view->take_liveness(source.liveness);
+  view->set_liveness(source.liveness);
   return view;
 }
 
@@ -112,7 +112,7 @@ std::shared_ptr<const ClusterView> ClusterView::make(
     const std::function<Liveness(const NodeId&)>& liveness, const ClusterView& previous) {
   const std::shared_ptr<ClusterView> view(new ClusterView(previous));
   ++view->version_;
-  view->take_liveness(liveness);
+  view->set_liveness(liveness);
   return view;
 }
 
@@ -127,7 +127,7 @@ void ClusterView::make_rings(const Source& source, const ClusterView* previous) 
   std::vector<RingMember> members;
   ring_digest_ = configured_.replicas * kDigestFactor;
   for (const auto& [id, member] : source.members.members()) {
-    // As long as this node does not admit its leaving a member is what it was.
+    // A leaving member counts as normal until this node has admitted its move.
     const bool stays = member.status == MemberStatus::leaving && &member != mover;
     if (member.status != MemberStatus::normal && !stays) continue;
     Member placed = member;
@@ -148,17 +148,18 @@ void ClusterView::make_rings(const Source& source, const ClusterView* previous) 
       other = std::make_shared<const Ring>(std::move(members), configured_.replicas);
       const bool on_both =
           mover->status == MemberStatus::handover || mover->status == MemberStatus::leaving;
-      if (on_both) std::swap(ring_, other);  // the one that has it is in use
+      // In these stages the ring that includes the mover is the active one.
+      if (on_both) std::swap(ring_, other);
     }
   }
-  take_members(source);
+  set_members(source);
   mover_ = mover == nullptr ? kNobody : find(mover->id);
-  if (other != nullptr) take_other(std::move(other));
+  if (other != nullptr) set_other_ring(std::move(other));
 }
 
-void ClusterView::take_other(std::shared_ptr<const Ring> ring) {
+void ClusterView::set_other_ring(std::shared_ptr<const Ring> ring) {
   auto other = std::make_shared<OtherRing>();
-  std::vector<Place> place_of;  // of the ring's members
+  std::vector<Place> place_of;  // maps the ring's places to places in members_
   for (const RingMember& member : ring->members()) place_of.push_back(find(member.id));
   other->all_from.push_back(0);
   for (unsigned number = 0; number < object::kSlots; ++number) {
@@ -181,7 +182,7 @@ bool ClusterView::holds(uint16_t slot, Place place) const {
   return std::ranges::find(of, place) != of.end();
 }
 
-void ClusterView::take_members(const Source& source) {
+void ClusterView::set_members(const Source& source) {
   std::vector<Node> others;
   for (const RingMember& of : ring_->members()) {
     members_.push_back(node_of(*source.members.find(of.id)));
@@ -194,19 +195,20 @@ void ClusterView::take_members(const Source& source) {
   self_ = find(self_id_);
 }
 
-void ClusterView::take_liveness(const std::function<Liveness(const NodeId&)>& liveness) {
+void ClusterView::set_liveness(const std::function<Liveness(const NodeId&)>& liveness) {
   for (Node& node : members_) {
     node.liveness = liveness(node.id);
   }
   healthy_ = static_cast<size_t>(std::ranges::count_if(members_, &Node::healthy));
-  const auto unwell = [this](std::span<const Place> list) {
+  const auto count_unhealthy = [this](std::span<const Place> list) {
     return static_cast<size_t>(
         std::ranges::count_if(list, [this](Place of) { return !members_[of].healthy(); }));
   };
   for (unsigned slot = 0; slot < object::kSlots; ++slot) {
     const auto list = preference_list(static_cast<uint16_t>(slot));
-    // With fewer nodes than copies the other list may be shorter, or longer.
-    const size_t missing = std::max(unwell(list), unwell(other_list(static_cast<uint16_t>(slot))));
+    // With few members, the other list may be shorter or longer than this one.
+    const size_t missing =
+        std::max(count_unhealthy(list), count_unhealthy(other_list(static_cast<uint16_t>(slot))));
     healthy_replicas_[slot] = static_cast<uint8_t>(list.size() - std::min(missing, list.size()));
     const auto best =
         std::ranges::min_element(list, {}, [this](Place of) { return members_[of].liveness; });
@@ -232,17 +234,17 @@ void ClusterView::choose_stand_ins() {
   for (size_t slot = 0; slot < object::kSlots; ++slot) {
     const auto list = preference_list(static_cast<uint16_t>(slot));
     const auto first = stand_ins_.begin() + static_cast<ptrdiff_t>(slot * copies);
-    const auto well = [&](Place of) { return members_[of].healthy(); };
-    const auto replicas = std::ranges::copy_if(list, first, well).out;
+    const auto is_healthy = [&](Place of) { return members_[of].healthy(); };
+    const auto replicas = std::ranges::copy_if(list, first, is_healthy).out;
     std::ranges::stable_sort(first, replicas, {}, [&](Place of) { return members_[of].liveness; });
     const bool enough = replicas - first >= std::max(quorum_.read, quorum_.write);
-    // Beginning elsewhere for each slot, so that all have a part of the work.
+    // The search starts at a different member for each slot, to spread the load.
     auto next = replicas;
     for (size_t i = 0; !enough && i < all.size() && next != first + copies; ++i) {
       const auto place = static_cast<Place>((slot + i) % all.size());
       const bool stays = members_[place].status == MemberStatus::normal;
       const bool holds = std::ranges::find(list, place) != list.end();
-      if (well(place) && stays && !holds) *next++ = place;
+      if (is_healthy(place) && stays && !holds) *next++ = place;
     }
     if (next == replicas) std::fill(first, replicas, kNobody);
     any = any || next != replicas;

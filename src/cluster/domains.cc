@@ -7,8 +7,8 @@
 namespace quorate::cluster {
 namespace {
 
-// The smallest limit at which the domains together hold `wanted` copies; each can hold as many as
-// `sizes` says at most.
+// Returns the smallest per-domain limit at which `wanted` replicas fit. `holds(limit)` returns how
+// many replicas all domains together can take under that limit.
 template <class Holds>
 unsigned smallest_limit(unsigned wanted, const Holds& holds) {
   unsigned limit = 1;
@@ -25,7 +25,7 @@ Domains::Domains(const std::vector<RingMember>& members, unsigned replicas)
   for (const RingMember& member : members) {
     zone_of_.push_back(
         zones.emplace(member.zone, static_cast<uint16_t>(zones.size())).first->second);
-    // Who does not say where it runs is alone there.
+    // A member without a host name counts as a host of its own.
     const std::string host = member.host.empty() ? object::node_id_text(member.id) : member.host;
     host_of_.push_back(
         hosts.emplace(std::pair(member.zone, host), static_cast<uint16_t>(hosts.size()))
@@ -84,7 +84,7 @@ std::vector<double> Domains::shares() const {
     for (size_t i = 0; i < weights_.size(); ++i) {
       if (!fixed[i]) shares[i] = left * weights_[i] / weight;
     }
-    // The domain that is furthest over its limit gets just that, and the others share the rest.
+    // The domain that exceeds its limit the most is capped at it, and the others share the rest.
     const Group* worst = nullptr;
     double worst_ratio = 1 + 1e-9, scale = 1;
     for (const Group& group : limits) {

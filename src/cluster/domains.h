@@ -1,8 +1,11 @@
-// Which members may hold copies of one slot together, and how much of everything each should hold.
+// Domains describes the failure domains (zones and hosts) of the members. It decides which members
+// may replicate the same slot, and what share of all replicas each member should get.
 //
-// As many copies in one zone as must be, and no more: one if there are N zones. Likewise hosts in
-// their zone (a host's name counts within its zone only, so the limits nest, and choosing greedily
-// in order of preference is the best choice: the sets allowed are those of a matroid).
+// A zone gets as few replicas of a slot as possible: one, if there are at least N zones. The same
+// applies to the hosts within a zone. A host name is scoped to its zone, so the limits nest and the
+// allowed sets form a matroid. Choosing greedily in order of preference is therefore optimal.
+//
+// Thread: any, since the object is immutable.
 #pragma once
 
 #include <vector>
@@ -13,11 +16,12 @@ namespace quorate::cluster {
 
 class Domains {
  public:
-  // `members` all hold data.
+  // REQUIRES: all `members` have tokens.
   Domains(const std::vector<RingMember>& members, unsigned replicas);
 
   unsigned replicas() const { return replicas_; }
-  // Whether a slot that `held` hold may have a copy at `candidate`, who is none of them, too.
+  // Whether a slot that has replicas on `held` may have another one on `candidate`. REQUIRES:
+  // `candidate` is not in `held`.
   template <class Places>
   bool admits(const Places& held, Ring::Place candidate) const {
     unsigned in_zone = 0, on_host = 0;
@@ -27,8 +31,8 @@ class Domains {
     }
     return in_zone < zone_limit_ && on_host < host_limit_;
   }
-  // Copies of slots for each member: in proportion to weight, as far as no member, host or zone
-  // holds more of a slot than it may.
+  // Returns the number of slot replicas that each member should get. It is proportional to the
+  // member's weight, as far as the per-slot limits of members, hosts and zones allow.
   std::vector<double> shares() const;
 
  private:

@@ -27,7 +27,7 @@ class GossipOfMembers final : public Gossip {
         self_(self),
         incarnation_(incarnation_for(own, incarnation)),
         own_(own) {
-    for (const auto& [id, member] : list_.members()) take_up(member);
+    for (const auto& [id, member] : list_.members()) track_member(member);
   }
 
   void start() override;
@@ -49,17 +49,17 @@ class GossipOfMembers final : public Gossip {
   using TimerHandle = std::unique_ptr<runtime::Timer>;
   struct Probe {
     NodeId target{};
-    uint64_t sequence = 0;  // 0: none under way
+    uint64_t sequence = 0;  // 0 if no probe is in flight
     unsigned nacks_due = 0;
   };
   struct Doubt {
-    uint64_t sequence = 0;  // of its probe; 0: it has answered
+    uint64_t sequence = 0;  // of the probe; 0 once the member has responded
     uint64_t due_us = 0;
     TimerHandle timer;
   };
-  struct Relay {  // a probe for someone else
-    NodeId asker{};
-    uint64_t sequence = 0;  // the asker's
+  struct Relay {  // an indirect probe on behalf of another member
+    NodeId requester{};
+    uint64_t sequence = 0;  // from the requester's message
     TimerHandle timer;
   };
   struct Suspicion {
@@ -76,51 +76,54 @@ class GossipOfMembers final : public Gossip {
   // ---- probing
   void probe_next();
   void conclude_probe(bool stalled);
-  void ask_doubted(const NodeId& member);
+  void probe_doubted(const NodeId& member);
   void conclude_doubt(const NodeId& member);
   void accuse(const NodeId& member);
-  void ask_others(uint64_t sequence);
+  void probe_indirectly(uint64_t sequence);
   const NodeId* next_target();
-  void relay(const NodeId& asker, const GossipMessage& message);
-  void take_ack(uint64_t sequence);
+  void relay(const NodeId& requester, const GossipMessage& message);
+  void handle_ack(uint64_t sequence);
   void change_health(int by);
 
   // ---- sending
-  void send(const NodeId& to, GossipMessage message);  // with what there is of news
+  void send(const NodeId& to, GossipMessage message);  // piggybacks queued rumors
   void send_only(const NodeId& to, GossipMessage message);
-  void tell_all(const News& news);
-  // Without records: only what is known of each member's liveness.
+  void broadcast(const News& news);
+  // Sends the member list and all liveness beliefs. If `records` is false, it sends only the
+  // beliefs.
   void send_list(const NodeId& to, Kind kind, bool records = true);
-  void keep_rounds();
+  void schedule_round();
   void run_round();
   std::vector<NodeId> pick(size_t count, const NodeId& except, Liveness worst) const;
   unsigned transmissions() const;
 
-  // ---- hearing
-  void hear(const NodeId& from, const GossipMessage& message);
-  void hear(const LivenessRumor& rumor);
+  // ---- receiving
+  void handle_message(const NodeId& from, const GossipMessage& message);
+  void apply_rumor(const LivenessRumor& rumor);
   void refute(uint64_t incarnation);
-  // A node that hears that it is thought gone says that it is not, and what it thinks of this node.
-  void tell_what_is_thought(const NodeId& unwell) {
-    send(unwell, {Kind::probe, ++sequence_, unwell, 0, {}});
+  // Probes a suspected or dead member. send() attaches our belief about it, so the member can
+  // refute that, and its ack carries its belief about this node.
+  void invite_refutation(const NodeId& suspect) {
+    send(suspect, {Kind::probe, ++sequence_, suspect, 0, {}});
   }
-  void hear_member(const Member& record);
-  void hear_news(const News& news, bool of_list);
+  void merge_member(const Member& record);
+  void merge_news(const News& news, bool from_exchange);
   void compare_lists(const NodeId& from, uint64_t digest);
-  void take_up(const Member& member);
-  void note_news(const auto& record);
-  void say_how_it_is();
+  void track_member(const Member& member);
+  void spread_record(const auto& record);
+  void spread_own_liveness();
 
   // ---- suspicion
   double scale() const { return std::max(1.0, std::log10(static_cast<double>(list_.size()))); }
   SuspicionTimes suspicion_times() const;
-  void watch(const NodeId& member, const LivenessTable::Belief& belief);
-  void give_up(const NodeId& member);
-  // A node that is only slow is suspected for a moment, and says by itself that it is not gone.
+  void start_suspicion_timer(const NodeId& member, const LivenessTable::Belief& belief);
+  void expire_suspicion(const NodeId& member);
+  // Whether the member is dead, or has been suspected for a while. A member that is merely slow is
+  // suspected only briefly and refutes that without prompting.
   bool seems_gone(const NodeId& member) const {
     const auto at = suspicions_.find(member);
     if (at == suspicions_.end()) return liveness(member) == Liveness::dead;
-    return now_us() > at->second.since_us + kMomentUs;
+    return now_us() > at->second.since_us + kBriefSuspicionUs;
   }
 
   const Parts parts_;
@@ -133,25 +136,26 @@ class GossipOfMembers final : public Gossip {
   RumorQueue rumors_;
   Statistics statistics_;
 
-  std::vector<NodeId> others_;  // that belong, in the order of this round of probes
+  std::vector<NodeId> others_;  // the other members, in this round's probe order
   size_t next_ = 0;
   Probe probe_;
   uint64_t probe_due_us_ = 0;
   uint64_t sequence_ = 0;
   unsigned health_ = 0;
-  boost::unordered_flat_map<uint64_t, Relay> relays_;  // by our sequence
+  boost::unordered_flat_map<uint64_t, Relay> relays_;  // by the sequence number of our probe
   boost::unordered_flat_map<NodeId, Doubt, NodeIdHash> doubts_;
   boost::unordered_flat_map<NodeId, Suspicion, NodeIdHash> suspicions_;
   uint64_t list_changed_us_ = 0;
   uint64_t compared_us_ = 0;
-  bool list_news_ = false;  // the observer is still to be told
-  TimerHandle probe_timer_, ask_timer_, round_timer_, exchange_timer_, reconnect_timer_;
+  bool list_changed_ = false;  // the observer has yet to be notified of a change
+  TimerHandle probe_timer_, indirect_probe_timer_, round_timer_, exchange_timer_, reconnect_timer_;
 };
 
 // ---- members
 
-// Keeps others_ as the list says. New ones come at a random place of the round, as SWIM 4.3 asks.
-void GossipOfMembers::take_up(const Member& member) {
+// Keeps others_ in step with the member list. A new member is inserted at a random position of the
+// probe order (SWIM, section 4.3).
+void GossipOfMembers::track_member(const Member& member) {
   if (member.id == self_ || member.belongs() == beliefs_.watches(member.id)) return;
   if (member.belongs()) {
     const auto place = static_cast<ptrdiff_t>(parts_.random.below(others_.size() + 1));
@@ -168,37 +172,39 @@ void GossipOfMembers::take_up(const Member& member) {
 
 void GossipOfMembers::announce(const Member& record) {
   if (!list_.merge(record)) return;
-  take_up(record);
-  tell_all({{}, {record}, {}});
-  note_news(record);
+  track_member(record);
+  broadcast({{}, {record}, {}});
+  spread_record(record);
 }
 
-// While only some know a slot's coordinator, commands wait. The rounds are for messages that are
-// lost.
-void GossipOfMembers::tell_all(const News& news) {
+// Sends to all members that are not dead at once, because commands stall while members disagree
+// about a slot's coordinator. The gossip rounds make up for lost messages.
+void GossipOfMembers::broadcast(const News& news) {
   for (const NodeId& peer : others_) {
     if (liveness(peer) != Liveness::dead) send_only(peer, {Kind::news, 0, {}, 0, news});
   }
 }
 
 void GossipOfMembers::announce(const Setting& record) {
-  if (list_.merge(record)) note_news(record);
+  if (list_.merge(record)) spread_record(record);
 }
 
-void GossipOfMembers::note_news(const auto& record) {
+void GossipOfMembers::spread_record(const auto& record) {
   list_changed_us_ = now_us();
   rumors_.add(record);
-  keep_rounds();
+  schedule_round();
   parts_.observer.members_changed();
 }
 
-void GossipOfMembers::hear_member(const Member& record) {
+void GossipOfMembers::merge_member(const Member& record) {
   const Member* known = list_.find(record.id);
   if (known != nullptr && *known == record) return;
   if (record.id == self_ && record.belongs()) {
-    // Someone has an older life's or a foreign record of this node: ours must be above it.
+    // Another node has a record of this node from an earlier incarnation, or one that this node did
+    // not write. Our record must supersede it.
     if (known == nullptr || record.version < known->version) return;
-    // If it started from an older copy of its directory, it may have joined or moved since.
+    // If this node started from an older copy of its directory, it may have joined or moved since
+    // that copy was made.
     const bool moved = record.version > known->version && record.status == MemberStatus::normal;
     Member own = moved ? placed_as(*known, record) : *known;
     own.version = record.version + 1;
@@ -206,36 +212,36 @@ void GossipOfMembers::hear_member(const Member& record) {
   }
   if (!list_.merge(record)) return;
   list_changed_us_ = now_us();
-  list_news_ = true;
-  take_up(record);
+  list_changed_ = true;
+  track_member(record);
   rumors_.add(record);
   if (record.id == self_) parts_.observer.removed();
 }
 
-void GossipOfMembers::hear_news(const News& news, bool of_list) {
-  for (const Member& record : news.members) hear_member(record);
+void GossipOfMembers::merge_news(const News& news, bool from_exchange) {
+  for (const Member& record : news.members) merge_member(record);
   for (const Setting& record : news.settings) {
     if (!list_.merge(record)) continue;
     list_changed_us_ = now_us();
-    list_news_ = true;
+    list_changed_ = true;
     rumors_.add(record);
   }
   for (LivenessRumor rumor : news.liveness) {
-    // What one side of a partition found dead may be alive on the other: it shall have the time to
-    // refute.
-    if (of_list && rumor.liveness == Liveness::dead) rumor.liveness = Liveness::suspected;
-    hear(rumor);
+    // A member that is dead for one side of a partition may be alive on the other side. Treating it
+    // as suspected gives it time to refute.
+    if (from_exchange && rumor.liveness == Liveness::dead) rumor.liveness = Liveness::suspected;
+    apply_rumor(rumor);
   }
-  if (std::exchange(list_news_, false)) parts_.observer.members_changed();
-  keep_rounds();
+  if (std::exchange(list_changed_, false)) parts_.observer.members_changed();
+  schedule_round();
 }
 
 // ---- probing
 
 void GossipOfMembers::start() {
-  say_how_it_is();
+  spread_own_liveness();
   for (const NodeId& peer : pick(kFirstExchanges, self_, Liveness::dead)) exchange_with(peer);
-  // Nodes that start together do not probe together.
+  // A random delay keeps nodes that start together from probing in lockstep.
   const uint64_t delay_us = parts_.random.below(settings_.probe_interval_us);
   probe_due_us_ = now_us() + delay_us;
   probe_timer_ = after(delay_us, [this] { probe_next(); });
@@ -249,7 +255,7 @@ void GossipOfMembers::start() {
       settings_.reconnect_interval_us, settings_.reconnect_interval_us, [this] {
         std::vector<NodeId> gone = others_;
         std::erase_if(gone, [this](const NodeId& id) { return !seems_gone(id); });
-        if (!gone.empty()) tell_what_is_thought(gone[parts_.random.below(gone.size())]);
+        if (!gone.empty()) invite_refutation(gone[parts_.random.below(gone.size())]);
       });
 }
 
@@ -262,12 +268,12 @@ void GossipOfMembers::probe_next() {
   if (target == nullptr) return;
   probe_ = {*target, ++sequence_, 0};
   send(*target, {Kind::probe, sequence_, *target, 0, {}});
-  ask_timer_ = after(settings_.probe_timeout_us * (health_ + 1),
-                     [this, sequence = sequence_] { ask_others(sequence); });
+  indirect_probe_timer_ = after(settings_.probe_timeout_us * (health_ + 1),
+                                [this, sequence = sequence_] { probe_indirectly(sequence); });
 }
 
 const NodeId* GossipOfMembers::next_target() {
-  for (size_t tries = 0; tries < others_.size(); ++tries) {
+  for (size_t attempts = 0; attempts < others_.size(); ++attempts) {
     if (next_ >= others_.size()) {
       for (size_t i = others_.size(); i > 1; --i) {
         std::swap(others_[i - 1], others_[parts_.random.below(i)]);
@@ -280,7 +286,7 @@ const NodeId* GossipOfMembers::next_target() {
   return nullptr;
 }
 
-void GossipOfMembers::ask_others(uint64_t sequence) {
+void GossipOfMembers::probe_indirectly(uint64_t sequence) {
   if (probe_.sequence != sequence) return;
   const NodeId target = probe_.target;
   for (const NodeId& peer : pick(settings_.indirect_probes, target, Liveness::impaired)) {
@@ -294,39 +300,40 @@ void GossipOfMembers::conclude_probe(bool stalled) {
   const Probe failed = std::exchange(probe_, {});
   ++statistics_.probes_failed;
   if (stalled) return change_health(1);
-  // If the nodes asked to probe the target are silent as well, the fault may be this node's.
-  const bool asked = settings_.indirect_probes > 0 && others_.size() > 1;
-  change_health(asked ? static_cast<int>(failed.nacks_due) : 1);
+  // If the members that were to probe indirectly sent no nack either, the fault may be local.
+  const bool probed_indirectly = settings_.indirect_probes > 0 && others_.size() > 1;
+  change_health(probed_indirectly ? static_cast<int>(failed.nacks_due) : 1);
   accuse(failed.target);
 }
 
-// Members stop answering a node that has left. Were they suspected for it, other members would give
-// up the writes that they have sent there.
+// A node that has left accuses nobody, because members stop responding to it. If they were
+// suspected for that, other members would abandon the writes that they have sent to them.
 void GossipOfMembers::accuse(const NodeId& member) {
   const Member* const own = list_.find(self_);
   if (own != nullptr && !own->belongs()) return;
-  hear(LivenessRumor{member, Liveness::suspected, beliefs_.belief(member).incarnation, self_});
-  keep_rounds();
+  apply_rumor(
+      LivenessRumor{member, Liveness::suspected, beliefs_.belief(member).incarnation, self_});
+  schedule_round();
 }
 
-// Its time passes also after an answer: one doubt at a time.
+// A doubt lasts for its full timeout even if the member responds. This limits the rate of probes.
 void GossipOfMembers::doubt(const NodeId& member) {
-  const bool in_question = beliefs_.watches(member) && liveness(member) <= Liveness::impaired;
-  if (!in_question || doubts_.contains(member)) return;
-  const uint64_t patience_us = settings_.doubt_timeout_us * (health_ + 1);
-  doubts_[member] = {++sequence_, now_us() + patience_us, nullptr};
-  ask_doubted(member);
+  const bool eligible = beliefs_.watches(member) && liveness(member) <= Liveness::impaired;
+  if (!eligible || doubts_.contains(member)) return;
+  const uint64_t timeout_us = settings_.doubt_timeout_us * (health_ + 1);
+  doubts_[member] = {++sequence_, now_us() + timeout_us, nullptr};
+  probe_doubted(member);
 }
 
-// Several times: a node that is just starting again hears only the last.
-void GossipOfMembers::ask_doubted(const NodeId& member) {
+// Probes several times, because a node that is just restarting receives only the last probe.
+void GossipOfMembers::probe_doubted(const NodeId& member) {
   Doubt& doubt = doubts_[member];
   const uint64_t now = now_us();
   if (now >= doubt.due_us) return conclude_doubt(member);
-  const uint64_t pause_us = settings_.doubt_timeout_us / kDoubtedAsked * (health_ + 1);
+  const uint64_t pause_us = settings_.doubt_timeout_us / kDoubtProbes * (health_ + 1);
   doubt.timer = after(std::min(pause_us, doubt.due_us - now), [this, member] {
     const TimerHandle timer = std::move(doubts_[member].timer);
-    ask_doubted(member);
+    probe_doubted(member);
   });
   if (doubt.sequence == 0) return;
   send(member, {Kind::probe, doubt.sequence, member, 0, {}});
@@ -344,25 +351,25 @@ void GossipOfMembers::conclude_doubt(const NodeId& member) {
   accuse(member);
 }
 
-void GossipOfMembers::relay(const NodeId& asker, const GossipMessage& message) {
+void GossipOfMembers::relay(const NodeId& requester, const GossipMessage& message) {
   if (relays_.size() >= kRelaysMax || !beliefs_.watches(message.target)) return;
   const uint64_t sequence = ++sequence_;
-  // Before the asker's own patience ends.
+  // The nack must arrive before the requester's own timeout.
   auto nack = [this, sequence] {
     const auto at = relays_.find(sequence);
     if (at == relays_.end()) return;
-    const Relay unanswered = std::move(at->second);
+    const Relay expired = std::move(at->second);
     relays_.erase(at);
-    send(unanswered.asker, {Kind::nack, unanswered.sequence, {}, 0, {}});
+    send(expired.requester, {Kind::nack, expired.sequence, {}, 0, {}});
   };
-  const uint64_t patience_us = std::min(settings_.probe_timeout_us,
-                                        settings_.probe_interval_us - settings_.probe_timeout_us) /
-                               5 * 4;
-  relays_[sequence] = {asker, message.sequence, after(patience_us, std::move(nack))};
+  const uint64_t timeout_us = std::min(settings_.probe_timeout_us,
+                                       settings_.probe_interval_us - settings_.probe_timeout_us) /
+                              5 * 4;
+  relays_[sequence] = {requester, message.sequence, after(timeout_us, std::move(nack))};
   send(message.target, {Kind::probe, sequence, message.target, 0, {}});
 }
 
-void GossipOfMembers::take_ack(uint64_t sequence) {
+void GossipOfMembers::handle_ack(uint64_t sequence) {
   if (sequence == probe_.sequence && sequence != 0) {
     probe_ = {};
     return change_health(-1);
@@ -372,9 +379,9 @@ void GossipOfMembers::take_ack(uint64_t sequence) {
   }
   const auto at = relays_.find(sequence);
   if (at == relays_.end()) return;
-  const Relay answered = std::move(at->second);
+  const Relay acked = std::move(at->second);
   relays_.erase(at);
-  send(answered.asker, {Kind::ack, answered.sequence, {}, 0, {}});
+  send(acked.requester, {Kind::ack, acked.sequence, {}, 0, {}});
 }
 
 void GossipOfMembers::change_health(int by) {
@@ -418,7 +425,7 @@ void GossipOfMembers::send_list(const NodeId& to, Kind kind, bool records) {
   send_only(to, std::move(message));
 }
 
-void GossipOfMembers::keep_rounds() {
+void GossipOfMembers::schedule_round() {
   if (rumors_.empty() || round_timer_ || others_.empty()) return;
   round_timer_ = after(settings_.round_interval_us, [this] { run_round(); });
 }
@@ -429,15 +436,15 @@ void GossipOfMembers::run_round() {
     if (rumors_.empty()) break;
     send(peer, {Kind::news, 0, {}, 0, {}});
   }
-  keep_rounds();
+  schedule_round();
 }
 
-// Others that belong and are no worse than `worst`, in random order.
+// Returns up to `count` random other members whose liveness is no worse than `worst`.
 std::vector<NodeId> GossipOfMembers::pick(size_t count, const NodeId& except,
                                           Liveness worst) const {
   std::vector<NodeId> picked;
   if (others_.empty()) return picked;
-  // Going on from a random place prefers no member for long: the order is shuffled every round.
+  // A scan from a random position is fair over time, because the order is shuffled every round.
   const size_t first = parts_.random.below(others_.size());
   for (size_t i = 0; i < others_.size() && picked.size() < count; ++i) {
     const NodeId& id = others_[(first + i) % others_.size()];
@@ -446,7 +453,7 @@ std::vector<NodeId> GossipOfMembers::pick(size_t count, const NodeId& except,
   return picked;
 }
 
-// ---- hearing
+// ---- receiving
 
 void GossipOfMembers::receive(const NodeId& from, std::string_view bytes) {
   const auto message = decode_gossip(bytes);
@@ -457,20 +464,20 @@ void GossipOfMembers::receive(const NodeId& from, std::string_view bytes) {
   ++statistics_.received;
   const auto doubted = doubts_.find(from);
   if (doubted != doubts_.end()) doubted->second.sequence = 0;
-  hear(from, *message);
+  handle_message(from, *message);
 }
 
-void GossipOfMembers::hear(const NodeId& from, const GossipMessage& message) {
+void GossipOfMembers::handle_message(const NodeId& from, const GossipMessage& message) {
   const bool lists = message.kind == Kind::exchange || message.kind == Kind::exchange_reply;
   if (!lists && !beliefs_.watches(from)) {
-    // One that was removed while it was away must learn of it.
+    // A node that was removed while it was down must learn of its removal.
     if (list_.find(from) != nullptr) send_list(from, Kind::exchange_reply);
     return;
   }
   if (lists && !beliefs_.watches(from) && !parts_.observer.admits(from, message.news.members))
     return;
   const uint64_t own_digest = list_.digest();
-  hear_news(message.news, lists);
+  merge_news(message.news, lists);
   switch (message.kind) {
     case Kind::probe:
       if (message.target == self_) send(from, {Kind::ack, message.sequence, {}, 0, {}});
@@ -479,7 +486,7 @@ void GossipOfMembers::hear(const NodeId& from, const GossipMessage& message) {
       relay(from, message);
       break;
     case Kind::ack:
-      take_ack(message.sequence);
+      handle_ack(message.sequence);
       break;
     case Kind::nack:
       if (message.sequence == probe_.sequence && probe_.nacks_due > 0) --probe_.nacks_due;
@@ -497,19 +504,19 @@ void GossipOfMembers::hear(const NodeId& from, const GossipMessage& message) {
 void GossipOfMembers::compare_lists(const NodeId& from, uint64_t digest) {
   if (digest == list_.digest()) return;
   const uint64_t now = now_us();
-  if (now < list_changed_us_ + kDigestPatienceUs) return;
+  if (now < list_changed_us_ + kDigestTimeoutUs) return;
   if (now < compared_us_ + settings_.probe_interval_us) return;
   compared_us_ = now;
   exchange_with(from);
 }
 
-void GossipOfMembers::hear(const LivenessRumor& rumor) {
+void GossipOfMembers::apply_rumor(const LivenessRumor& rumor) {
   if (rumor.about == self_) {
     const bool wrong = rumor.liveness > own_ && rumor.incarnation >= incarnation_;
     if (wrong || rumor.incarnation > incarnation_) {
       refute(rumor.incarnation);
     } else if (rumor.liveness != own_) {
-      say_how_it_is();  // someone has missed the refutation
+      spread_own_liveness();  // the sender has missed the refutation
     }
     return;
   }
@@ -522,10 +529,10 @@ void GossipOfMembers::hear(const LivenessRumor& rumor) {
     rumors_.add(rumor);
   }
   if (belief.liveness == Liveness::suspected) {
-    watch(rumor.about, belief);
+    start_suspicion_timer(rumor.about, belief);
   } else {
     suspicions_.erase(rumor.about);
-    if (probe_.target == rumor.about) probe_.sequence = 0;  // that is answer enough
+    if (probe_.target == rumor.about) probe_.sequence = 0;  // the rumor makes the probe unnecessary
   }
   if (belief.liveness == before) return;
   parts_.observer.liveness_changed(rumor.about, belief.liveness);
@@ -534,23 +541,23 @@ void GossipOfMembers::hear(const LivenessRumor& rumor) {
 void GossipOfMembers::refute(uint64_t incarnation) {
   incarnation_ = incarnation_for(own_, incarnation + 1);
   change_health(1);
-  say_how_it_is();
-  // A node that was cut off holds others for gone. They hear it, and answer that they are not.
+  spread_own_liveness();
+  // This node may have been cut off, and may wrongly consider others gone. Let them refute that.
   for (const NodeId& id : others_) {
-    if (liveness(id) > Liveness::impaired) tell_what_is_thought(id);
+    if (liveness(id) > Liveness::impaired) invite_refutation(id);
   }
 }
 
-void GossipOfMembers::say_how_it_is() {
+void GossipOfMembers::spread_own_liveness() {
   rumors_.add(LivenessRumor{self_, own_, incarnation_, self_});
-  keep_rounds();
+  schedule_round();
 }
 
 void GossipOfMembers::set_own_liveness(Liveness own) {
   if (std::exchange(own_, own) == own) return;
   incarnation_ = incarnation_for(own, incarnation_ + 1);
-  tell_all({{{self_, own_, incarnation_, self_}}, {}, {}});
-  say_how_it_is();
+  broadcast({{{self_, own_, incarnation_, self_}}, {}, {}});
+  spread_own_liveness();
   parts_.observer.liveness_changed(self_, own_);
 }
 
@@ -559,30 +566,33 @@ void GossipOfMembers::set_own_liveness(Liveness own) {
 SuspicionTimes GossipOfMembers::suspicion_times() const {
   const auto min_us = static_cast<uint64_t>(scale() * settings_.suspicion_factor *
                                             static_cast<double>(settings_.probe_interval_us));
-  // Beside the suspected one and the first accuser there may not be that many.
+  // A small cluster may have too few members, besides the suspect and the first accuser, to
+  // confirm.
   const size_t others = list_.size() > 2 ? list_.size() - 2 : 0;
   const unsigned wanted = std::max(settings_.suspicion_factor, 2U) - 2;
   return {min_us, kSuspicionSpan * min_us, static_cast<unsigned>(std::min<size_t>(wanted, others))};
 }
 
-void GossipOfMembers::watch(const NodeId& member, const LivenessTable::Belief& belief) {
+void GossipOfMembers::start_suspicion_timer(const NodeId& member,
+                                            const LivenessTable::Belief& belief) {
   Suspicion& suspicion = suspicions_[member];
   if (belief.accusers.size() <= 1) suspicion.since_us = now_us();
   suspicion.due_us = suspicion.since_us + suspicion_times().duration_us(belief.accusers.size());
   const uint64_t now = now_us();
   suspicion.timer = after(suspicion.due_us > now ? suspicion.due_us - now : 0,
-                          [this, member] { give_up(member); });
+                          [this, member] { expire_suspicion(member); });
 }
 
-void GossipOfMembers::give_up(const NodeId& member) {
+void GossipOfMembers::expire_suspicion(const NodeId& member) {
   Suspicion& suspicion = suspicions_[member];
   if (now_us() > suspicion.due_us + kLatenessUs) {
     suspicion.due_us = now_us() + settings_.probe_timeout_us;
-    suspicion.timer = after(settings_.probe_timeout_us, [this, member] { give_up(member); });
+    suspicion.timer =
+        after(settings_.probe_timeout_us, [this, member] { expire_suspicion(member); });
     return;
   }
-  hear(LivenessRumor{member, Liveness::dead, beliefs_.belief(member).incarnation, self_});
-  keep_rounds();
+  apply_rumor(LivenessRumor{member, Liveness::dead, beliefs_.belief(member).incarnation, self_});
+  schedule_round();
 }
 
 }  // namespace

@@ -15,31 +15,31 @@ using object::ByteWriter;
 constexpr uint8_t kFormat = 1;
 constexpr size_t kRumorBytesMin = 2 + 2 * sizeof(object::NodeId);
 constexpr size_t kNewsRecordBytesMin = 20;
-// By their numbers in messages.
-constexpr Liveness kSaid[] = {Liveness::alive, Liveness::impaired, Liveness::suspected,
-                              Liveness::dead};
-// Bits of an incarnation that no node of 0.1.0 has both.
+// The index of a liveness in this array is its code on the wire.
+constexpr Liveness kWireLiveness[] = {Liveness::alive, Liveness::impaired, Liveness::suspected,
+                                      Liveness::dead};
+// These bits of an incarnation number mark `returning`. Release 0.1.0 never sets both.
 constexpr uint64_t kReturning = (uint64_t{1} << 31) | 1;
 
 uint8_t number_of(Liveness liveness) {
-  const Liveness said = liveness == Liveness::returning ? Liveness::impaired : liveness;
-  return static_cast<uint8_t>(std::ranges::find(kSaid, said) - kSaid);
+  const Liveness on_wire = liveness == Liveness::returning ? Liveness::impaired : liveness;
+  return static_cast<uint8_t>(std::ranges::find(kWireLiveness, on_wire) - kWireLiveness);
 }
 
 LivenessRumor read_rumor(ByteReader& in) {
   LivenessRumor rumor;
   rumor.about = read_node_id(in);
   const uint8_t liveness = in.byte();
-  if (liveness >= std::size(kSaid)) {
+  if (liveness >= std::size(kWireLiveness)) {
     in.reject();
   } else {
-    rumor.liveness = kSaid[liveness];
+    rumor.liveness = kWireLiveness[liveness];
   }
   rumor.incarnation = in.varint();
   if (rumor.liveness == Liveness::impaired && (rumor.incarnation & kReturning) == kReturning) {
     rumor.liveness = Liveness::returning;
   }
-  // So that it can be refuted.
+  // A refutation needs a higher incarnation number.
   if (rumor.incarnation == UINT64_MAX) in.reject();
   rumor.from = read_node_id(in);
   return rumor;

@@ -1,7 +1,9 @@
-// What gossip sends: one message type with a kind, and news that any of them may carry.
+// GossipMessage is the wire format of gossip. There is one message type with several kinds, and
+// every kind can piggyback news.
 //
-// Encoding: format byte, kind, then the fields, numbers as varints. Decoding trusts nothing; what
-// has an unknown kind or a newer format is refused as a whole. Thread: values.
+// A message is encoded as a format byte, the kind and then the fields, with numbers as varints. The
+// decoder validates all input, and rejects the whole message if its kind or format is unknown.
+// Thread: plain values without shared state.
 #pragma once
 
 #include <cstdint>
@@ -15,12 +17,12 @@
 
 namespace quorate::cluster {
 
-// What someone says of a member's liveness.
+// One node's claim about the liveness of a member.
 struct LivenessRumor {
   object::NodeId about{};
   Liveness liveness = Liveness::alive;
   uint64_t incarnation = 0;
-  object::NodeId from{};  // the accuser; the member itself if alive
+  object::NodeId from{};  // the accuser, or the member itself if it reports its own state
 
   friend bool operator==(const LivenessRumor&, const LivenessRumor&) = default;
 };
@@ -35,25 +37,26 @@ struct News {
 
 struct GossipMessage {
   enum class Kind : uint8_t {
-    news = 1,           // nothing else
-    probe = 2,          // answer me with an ack of `sequence`
-    probe_request = 3,  // probe `target` for me and answer with an ack or a nack of `sequence`
+    news = 1,           // carries only news
+    probe = 2,          // requests an ack with `sequence`
+    probe_request = 3,  // requests a probe of `target`, and an ack or nack with `sequence`
     ack = 4,
-    nack = 5,            // I am well, but `target` did not answer me
-    exchange = 6,        // my list; tell me yours unless `digest` is yours
-    exchange_reply = 7,  // mine, for your exchange
+    nack = 5,            // the sender is up, but `target` did not respond to it
+    exchange = 6,        // the sender's list; requests the receiver's unless `digest` matches
+    exchange_reply = 7,  // the response to an exchange
   };
   Kind kind = Kind::news;
   uint64_t sequence = 0;    // probe, probe_request, ack, nack
-  object::NodeId target{};  // probe, probe_request: the member to answer
-  uint64_t digest = 0;      // of the sender's list
-  News news;                // exchange: the whole list and what is known of each member
+  object::NodeId target{};  // probe, probe_request: the member being probed
+  uint64_t digest = 0;      // of the sender's member list
+  News news;                // exchange: the full member list and all liveness beliefs
 
   friend bool operator==(const GossipMessage&, const GossipMessage&) = default;
 };
 
-// The incarnation, `least` or more, with which a node says `own` of itself. `returning` travels as
-// `impaired` with an incarnation that marks it: so older nodes understand it, and pass it on.
+// Returns an incarnation number of at least `least` with which a node can report `own` as its
+// liveness. `returning` is encoded as `impaired` with marker bits in the incarnation number, so
+// that older releases understand the rumor and forward it intact.
 uint64_t incarnation_for(Liveness own, uint64_t least);
 
 std::string encode_gossip(const GossipMessage& message);

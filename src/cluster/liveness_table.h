@@ -1,9 +1,12 @@
-// LivenessTable: what this node believes of each member's liveness, and which rumor changes it.
+// LivenessTable stores what this node believes about each member's liveness, and decides whether a
+// rumor overrides that belief.
 //
-// The order of beliefs (SWIM section 4.2): a higher incarnation overrides all below it; of equal
-// ones dead overrides suspected overrides alive. Only the member itself raises its incarnation.
-// Who does not answer, or did not until a moment ago, accuses nobody: it was cut off itself.
-// Thread: the control thread's. Units: microseconds.
+// The precedence is SWIM's (section 4.2): a higher incarnation number overrides all lower ones; for
+// equal numbers, dead overrides suspected, which overrides alive. Only the member itself raises its
+// incarnation number. Accusations by a member that is suspected or dead, or recently was, are
+// ignored, because that member may itself have been cut off.
+//
+// Thread: the control thread. Times are in microseconds.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>
@@ -21,25 +24,26 @@ class LivenessTable {
   struct Belief {
     Liveness liveness = Liveness::alive;
     uint64_t incarnation = 0;
-    std::vector<object::NodeId> accusers;  // while suspected: who said so, each once
-    uint64_t accuses_from_us = 0;          // accusations by it count from then on
+    std::vector<object::NodeId> accusers;  // while suspected: the distinct accusers
+    uint64_t accuses_from_us = 0;          // its own accusations count from this time on
   };
   using Beliefs = boost::unordered_flat_map<object::NodeId, Belief, NodeIdHash>;
   enum class Outcome : uint8_t {
-    known,      // nothing new
-    confirmed,  // one more accuser of a suspicion that stands
-    changed,    // of liveness or incarnation
+    known,      // the rumor changes nothing
+    confirmed,  // an existing suspicion has gained an accuser
+    changed,    // the liveness or the incarnation number has changed
   };
 
-  static constexpr uint64_t kReturnUs = 5'000'000;  // until who was away knows better
+  // A member's accusations are ignored for this long after it was last suspected or dead.
+  static constexpr uint64_t kReturnUs = 5'000'000;
 
-  // Begins with alive at incarnation 0.
+  // Starts tracking a member, as alive with incarnation number 0.
   void watch(const object::NodeId& member) { beliefs_.try_emplace(member); }
   void forget(const object::NodeId& member) { beliefs_.erase(member); }
   bool watches(const object::NodeId& member) const { return beliefs_.contains(member); }
-  // What is said of a member that is not watched is nothing new.
+  // Applies a rumor. A rumor about an untracked member yields Outcome::known.
   Outcome apply(const LivenessRumor& rumor, uint64_t now_us);
-  // Alive at incarnation 0 for who is not watched.
+  // An untracked member is reported as alive with incarnation number 0.
   const Belief& belief(const object::NodeId& member) const;
   const Beliefs& beliefs() const { return beliefs_; }
 
@@ -52,11 +56,11 @@ class LivenessTable {
   Beliefs beliefs_;
 };
 
-// How long a suspicion lasts that `accusers` members share, of whom the first does not count
-// (Lifeguard, section IV.B).
+// Computes the suspicion timeout, which shrinks with each accuser after the first (Lifeguard,
+// section IV.B).
 struct SuspicionTimes {
   uint64_t min_us = 0, max_us = 0;
-  unsigned accusers_wanted = 1;  // beside the first, to come down to min_us
+  unsigned accusers_wanted = 1;  // accusers after the first that bring the timeout to min_us
 
   uint64_t duration_us(size_t accusers) const;
 };

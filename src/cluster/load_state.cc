@@ -5,11 +5,11 @@
 namespace quorate::cluster {
 namespace {
 
-// The value is one of these, then the name of the file.
+// The setting's value is one of these prefixes, followed by the file name.
 constexpr std::string_view kLoadRunning = "running ", kLoadFailed = "failed ";
 
-// A node that restarts marks its load as failed before it hears that another load has begun since,
-// or that the operator has ended this one. These take the larger step, and so prevail.
+// A node that restarts marks its load as failed before it learns that another load has begun or
+// that the operator has ended this one. Those two changes raise the version by more, so they win.
 constexpr uint64_t kFailureStep = 1, kDecisionStep = 2;
 
 Setting successor(const MemberList& members, std::string_view name, uint64_t step,

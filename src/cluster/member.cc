@@ -7,7 +7,7 @@
 namespace quorate::cluster {
 namespace {
 
-constexpr uint8_t kMemberFormat = 3;  // 1 had no `admitted`, 2 no `returns`
+constexpr uint8_t kMemberFormat = 3;  // format 1 lacks `admitted`; 1 and 2 lack `returns`
 constexpr uint8_t kSettingFormat = 1;
 constexpr size_t kTokenBytesMin = 1;
 
@@ -23,7 +23,7 @@ uint64_t read_up_to(object::ByteReader& in, uint64_t max) {
   return in.ok() ? value : 0;
 }
 
-// Versions are counted up by hand and by machines, never to here.
+// No legitimate version gets this high. The limit leaves space to increment any accepted version.
 constexpr uint64_t kVersionMax = UINT64_MAX / 2;
 
 uint8_t read_format(object::ByteReader& in, uint8_t newest) {

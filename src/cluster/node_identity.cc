@@ -38,7 +38,8 @@ bool read_number(std::string_view text, Number& value, int base = 10) {
 
 uint64_t checksum(std::string_view text) { return object::key_hash(text, 0); }
 
-// The "name value" lines behind the first, up to the checksum line; nothing if that does not fit.
+// Parses the "name value" lines before the checksum line. Returns nullopt if the checksum is
+// missing or wrong.
 std::optional<std::map<std::string, std::string, std::less<>>> read_lines(std::string_view text) {
   const size_t check = text.rfind("check ");
   if (check == std::string_view::npos) return std::nullopt;
@@ -92,7 +93,8 @@ bool NodeIdentity::begin_incarnation(bool store_known) {
 }
 
 void NodeIdentity::begin_member_incarnation(runtime::Random& random) {
-  // Above the epochs that a lone node counts through, and within a client's signed 32 bits.
+  // The range lies above the epochs that a lone node counts through, and fits a client's signed
+  // 32-bit integer.
   constexpr uint32_t kEpochMin = 1 << 20, kEpochs = 2'000'000'000;
   if (!runtime::mutant(runtime::Mutant::member_counts_epochs)) {
     while (actors.find(actor())) epoch = kEpochMin + static_cast<uint32_t>(random.below(kEpochs));
@@ -120,7 +122,8 @@ runtime::Result<NodeIdentity> NodeIdentity::decode(std::string_view text) {
   auto lines = read_lines(text);
   if (!lines) return runtime::fail("it is damaged (checksum)");
   auto& of = *lines;
-  of.emplace("cluster-key", of["hash-seed"]);  // they were one number in earlier releases
+  // Earlier releases used one number for both.
+  of.emplace("cluster-key", of["hash-seed"]);
   NodeIdentity identity;
   const auto node = object::parse_node_id(of["node"]);
   const auto actor_bytes = from_hex(of["actors"]);

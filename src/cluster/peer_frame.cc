@@ -14,7 +14,7 @@ namespace {
 static_assert(std::endian::native == std::endian::little, "numbers are sent as they are in memory");
 
 constexpr size_t kLengthBytes = sizeof(uint32_t);
-constexpr size_t kPartialKeptBytes = 64 * 1024;  // of a buffer that is not needed for now
+constexpr size_t kPartialKeptBytes = 64 * 1024;  // the capacity that an idle buffer may keep
 
 void store(char* at, size_t value) {
   const auto number = static_cast<uint32_t>(value);
@@ -95,7 +95,8 @@ std::optional<PeerMessage> FrameReader::next() {
   return message;
 }
 
-// Sets `payload_` to the next frame's; false if it is not all here or malformed.
+// Points `payload_` at the next frame's payload. Returns false if the frame is incomplete or
+// malformed.
 bool FrameReader::next_frame() {
   if (partial_done_) {
     partial_done_ = false;
@@ -113,7 +114,8 @@ bool FrameReader::next_frame() {
   return true;
 }
 
-// The next frame, header included, where it stands; what there is of it is kept if it is not whole.
+// Points `frame` at the next frame, including its header. If the frame is incomplete, this buffers
+// the available bytes and returns false.
 bool FrameReader::whole_frame(std::string_view& frame) {
   if (!partial_.empty()) complete_partial(kFrameHeaderBytes);
   const std::string_view known = partial_.empty() ? input_ : std::string_view(partial_);
@@ -143,7 +145,7 @@ bool FrameReader::whole_frame(std::string_view& frame) {
   return true;
 }
 
-// Moves input to `partial_` until that has `size` bytes or there is none left.
+// Moves input to `partial_` until it has `size` bytes or the input is exhausted.
 void FrameReader::complete_partial(size_t size) {
   const size_t step = std::min(size - std::min(size, partial_.size()), input_.size());
   partial_.append(input_.substr(0, step));

@@ -9,7 +9,7 @@
 namespace quorate::cluster {
 namespace {
 
-// Not text, so that neither a Redis client nor a browser gets past the first byte.
+// The first byte is not ASCII, so a Redis client or a browser is rejected at once.
 constexpr std::string_view kHandshakeMagic = "\xf1Quorate";
 constexpr size_t kPacketHeaderBytes = 3;
 constexpr size_t kHelloBytesMax = 1024;
@@ -27,7 +27,7 @@ std::string printable(std::string_view text) {
   return shown;
 }
 
-// Fit to stand in logs and in replies to clients.
+// Whether the text is safe to include in logs and in replies to clients.
 bool is_plain_word(std::string_view text) {
   return std::ranges::all_of(text, [](char c) { return c > ' ' && c <= '~'; });
 }
@@ -120,7 +120,7 @@ LaneRequest peek_lane(std::string_view bytes) {
   object::ByteReader in(body);
   in.varint();  // the versions
   in.varint();
-  in.sized();  // the cluster
+  in.sized();  // the cluster name
   in.raw(sizeof(object::NodeId));
   in.varint();  // the epoch
   const uint8_t lane = in.byte();
@@ -167,7 +167,7 @@ void PeerHandshake::refuse(Objection objection, const std::string& reason) {
   send(Packet::refusal, body);
 }
 
-// Moves bytes to `packet_` until that has `size`; false if there are not enough.
+// Moves bytes to `packet_` until it has `size` of them. Returns false if there are too few.
 bool PeerHandshake::collect(std::string_view& bytes, size_t size) {
   const size_t step = std::min(size - std::min(size, packet_.size()), bytes.size());
   packet_.append(bytes.substr(0, step));
@@ -175,7 +175,7 @@ bool PeerHandshake::collect(std::string_view& bytes, size_t size) {
   return packet_.size() >= size;
 }
 
-// Whether `packet_` is whole. Says what is wrong as soon as it can be known.
+// Returns whether `packet_` is complete. Refuses malformed input as early as possible.
 bool PeerHandshake::collect_packet(std::string_view& bytes) {
   if (!magic_seen_) {
     const bool whole = collect(bytes, kHandshakeMagic.size());
@@ -219,7 +219,7 @@ void PeerHandshake::handle_packet() {
 }
 
 void PeerHandshake::handle_hello(std::string_view body) {
-  // What stands behind the versions may be different in ones that this release does not know.
+  // Check the versions first, because an unknown version may encode the other fields differently.
   object::ByteReader in(body);
   PeerHello versions;
   versions.version_min = read_u16(in);

@@ -7,7 +7,7 @@
 namespace quorate::cluster {
 namespace {
 
-constexpr size_t kBufferKeptBytes = size_t{1} << 20;  // of one that a burst has made large
+constexpr size_t kBufferKeptBytes = size_t{1} << 20;  // the capacity that an empty buffer may keep
 constexpr size_t kPieceBytes = size_t{256} << 10;
 
 void empty(std::string& buffer) {
@@ -56,7 +56,7 @@ void PeerLink::on_read(size_t size) {
   if (state_ == State::ready) read_frames(bytes);
 }
 
-// Leaves in `bytes` what comes after the handshake.
+// Leaves in `bytes` whatever follows the handshake.
 void PeerLink::shake_hands(std::string_view& bytes) {
   bytes = handshake_->receive(bytes);
   send_handshake();
@@ -121,7 +121,7 @@ void PeerLink::write_batch() {
   write(batch_, std::exchange(awaited_in_batch_, 0));
 }
 
-// Leaves `bytes` empty: what the stream does not take at once is in flight.
+// Leaves `bytes` empty. Whatever the stream does not accept at once becomes the pending write.
 void PeerLink::write(std::string& bytes, size_t awaited) {
   const size_t written = stream_->try_write(bytes);
   if (written == bytes.size()) return empty(bytes);
@@ -140,7 +140,7 @@ void PeerLink::on_drained() {
   if (state_ == State::ready) owner_.on_drained(*this);
 }
 
-// ---- the end
+// ---- closing
 
 void PeerLink::on_closed() {
   if (state_ != State::closing) {
@@ -150,7 +150,7 @@ void PeerLink::on_closed() {
   state_ = State::closing;
   deadline_.reset();
   const std::string reason = std::move(reason_);
-  owner_.on_closed(*this, reason);  // which may destroy this
+  owner_.on_closed(*this, reason);  // may destroy this link
 }
 
 }  // namespace quorate::cluster

@@ -16,7 +16,8 @@ constexpr unsigned kDoublingsMax = 16;
 PeerLinks::PeerLinks(Parts parts, PeerLinksSettings settings)
     : parts_(parts), settings_(std::move(settings)), read_buffer_(kReadBufferBytes) {}
 
-PeerLink* PeerLinks::make_link(Role role, std::unique_ptr<runtime::Stream> stream, Held held) {
+PeerLink* PeerLinks::make_link(Role role, std::unique_ptr<runtime::Stream> stream,
+                               LinkEntry entry) {
   PeerHello hello = settings_.hello;
   parts_.random.fill(hello.nonce);
   const PeerLinkSettings settings{.proof = settings_.proof,
@@ -25,23 +26,23 @@ PeerLink* PeerLinks::make_link(Role role, std::unique_ptr<runtime::Stream> strea
                                   .awaited_bytes_max = settings_.awaited_bytes_max,
                                   .read_buffer = read_buffer_};
   PeerLinkOwner& owner = *this;
-  held.link = std::make_unique<PeerLink>(role, std::move(stream), std::move(hello), settings,
-                                         parts_.loop, owner);
-  PeerLink* const link = held.link.get();
-  links_.push_back(std::move(held));
+  entry.link = std::make_unique<PeerLink>(role, std::move(stream), std::move(hello), settings,
+                                          parts_.loop, owner);
+  PeerLink* const link = entry.link.get();
+  links_.push_back(std::move(entry));
   return link;
 }
 
-std::vector<PeerLinks::Held>::iterator PeerLinks::held_of(const PeerLink& link) {
-  return std::ranges::find(links_, &link, [](const Held& held) { return held.link.get(); });
+std::vector<PeerLinks::LinkEntry>::iterator PeerLinks::entry_of(const PeerLink& link) {
+  return std::ranges::find(links_, &link, [](const LinkEntry& entry) { return entry.link.get(); });
 }
 
 void PeerLinks::accept(std::unique_ptr<runtime::Stream> stream) {
-  if (shut_ || strangers_ >= settings_.strangers_max) return;
-  ++strangers_;
-  Held held;
-  held.stranger = true;
-  make_link(Role::accepts, std::move(stream), std::move(held));
+  if (shut_ || unauthenticated_ >= settings_.strangers_max) return;
+  ++unauthenticated_;
+  LinkEntry entry;
+  entry.unauthenticated = true;
+  make_link(Role::accepts, std::move(stream), std::move(entry));
 }
 
 // ---- sending
@@ -58,9 +59,9 @@ size_t PeerLinks::queued_bytes(const NodeId& node) const {
 
 uint64_t PeerLinks::large_frame_bytes(const NodeId& node) const {
   uint64_t bytes = 0;
-  for (const Held& held : links_) {
-    if (held.link->ready() && held.link->peer().node == node) {
-      bytes += held.link->large_frame_bytes();
+  for (const LinkEntry& entry : links_) {
+    if (entry.link->ready() && entry.link->peer().node == node) {
+      bytes += entry.link->large_frame_bytes();
     }
   }
   return bytes;
@@ -92,7 +93,7 @@ void PeerLinks::when_free(const NodeId& to, std::move_only_function<void()> run)
   run_waiters(to);
 }
 
-// What one of them does may make and lose links.
+// Looks the route up again for each waiter, because a waiter may open or close links.
 void PeerLinks::run_waiters(const NodeId& to) {
   while (true) {
     const auto at = routes_.find(to);
@@ -114,7 +115,7 @@ void PeerLinks::flush() {
       const auto at = routes_.find(node);
       if (at == routes_.end() || at->second.link == nullptr) continue;
       at->second.link->flush();
-      if (!at->second.waiters.empty()) run_waiters(node);  // which sends more
+      if (!at->second.waiters.empty()) run_waiters(node);  // waiters may send more
     }
     flushing_.clear();
   }
@@ -130,8 +131,9 @@ void PeerLinks::send_waiting(Route& route) {
 
 // ---- connecting
 
-// The route to a node, begun if need be; null if it cannot be reached for now. Who waits for an
-// answer has just been heard.
+// Returns the route to a node and starts connecting if necessary. Returns null if the node cannot
+// be reached at present. Need::awaited bypasses the backoff, because a node that waits for a
+// response has just sent a request.
 PeerLinks::Route* PeerLinks::connect(const NodeId& to, Need need) {
   if (shut_) return nullptr;
   Route& route = routes_[to];
@@ -153,24 +155,24 @@ void PeerLinks::begin_route(const NodeId& to,
   Route& route = routes_[to];
   const auto done = std::move(route.pending);
   if (!got) return route_failed(to, got.error().message);
-  Held held;
-  held.expected = to;
-  held.routed = true;
-  route.link = make_link(Role::connects, *std::move(got), std::move(held));
+  LinkEntry entry;
+  entry.expected = to;
+  entry.routed = true;
+  route.link = make_link(Role::connects, *std::move(got), std::move(entry));
 }
 
 void PeerLinks::route_failed(const NodeId& to, const std::string& reason) {
   Route& route = routes_[to];
-  // It may have refused this node because it did not know it yet. Now it does, and waits for
-  // answers.
+  // The peer may have refused this node because it did not know it yet. It has connected to us
+  // since, so it knows us now and is waiting for responses: retry at once.
   if (std::exchange(route.is_back, false) && connect(to) != nullptr) return;
   route.waiting.clear();
   route.waiting_bytes = 0;
-  const auto lost = std::exchange(route.waiters, {});  // until all else is done
+  const auto lost = std::exchange(route.waiters, {});  // destroyed last, on return
   const uint64_t wait_us = std::min(
       settings_.retry_max_us, settings_.retry_min_us << std::min(route.failures, kDoublingsMax));
   ++route.failures;
-  // Nodes that lost the same peer do not come back to it together.
+  // Jitter keeps nodes that lost the same peer from reconnecting at the same time.
   route.retry_at_us =
       parts_.loop.clock().monotonic_us() + wait_us / 2 + parts_.random.below(wait_us / 2 + 1);
   parts_.owner.on_down(to, reason);
@@ -185,9 +187,9 @@ void PeerLinks::meet(const std::string& host, uint16_t port, Met done) {
       host, port, settings_.connect_timeout_us,
       [this, id](runtime::Result<std::unique_ptr<runtime::Stream>> got) {
         if (!got) return finish_meeting(id, std::unexpected(got.error()));
-        Held held;
-        held.meeting = id;
-        make_link(Role::connects, *std::move(got), std::move(held));
+        LinkEntry entry;
+        entry.meeting = id;
+        make_link(Role::connects, *std::move(got), std::move(entry));
       });
 }
 
@@ -202,7 +204,7 @@ void PeerLinks::finish_meeting(uint64_t id, runtime::Result<NodeId> result) {
 // ---- links
 
 runtime::Status PeerLinks::judge(PeerLink& link, const PeerHello& peer) {
-  const auto at = held_of(link);
+  const auto at = entry_of(link);
   if (at != links_.end() && at->routed && at->expected != peer.node) {
     return runtime::fail("another node has this address now");
   }
@@ -215,12 +217,13 @@ runtime::Status PeerLinks::judge(PeerLink& link, const PeerHello& peer) {
 void PeerLinks::on_ready(PeerLink& link) {
   const NodeId node = link.peer().node;
   parts_.owner.on_proved(link.peer(), link.local_address());
-  Held& held = *held_of(link);  // what that did may have made further links
-  held.since_us = parts_.loop.clock().monotonic_us();
-  if (std::exchange(held.stranger, false)) {
-    --strangers_;
+  LinkEntry& entry = *entry_of(link);  // looked up now, since on_proved() may have added links
+  entry.since_us = parts_.loop.clock().monotonic_us();
+  if (std::exchange(entry.unauthenticated, false)) {
+    --unauthenticated_;
     replace_earlier(link);
-    // Who was away is evidently back, and waits for answers, which go the other way.
+    // The peer is evidently up again. Reset the backoff, because responses to its requests need our
+    // outgoing connection.
     const auto back = routes_.find(node);
     if (back != routes_.end()) {
       Route& route = back->second;
@@ -230,14 +233,14 @@ void PeerLinks::on_ready(PeerLink& link) {
     }
     return;
   }
-  const uint64_t meeting = std::exchange(held.meeting, 0);
+  const uint64_t meeting = std::exchange(entry.meeting, 0);
   Route& route = routes_[node];
   if (route.link != nullptr && route.link != &link) {
-    // Met again by its address: one connection is enough.
+    // meet() has reached a node that is already connected. One connection is enough.
     link.close("there is a connection already");
   } else {
-    held.expected = node;
-    held.routed = true;
+    entry.expected = node;
+    entry.routed = true;
     route.pending.reset();
     route.link = &link;
     route.failures = 0;
@@ -250,16 +253,16 @@ void PeerLinks::on_ready(PeerLink& link) {
   if (meeting != 0) finish_meeting(meeting, node);
 }
 
-// Who connects anew has given up its last connection, which may be gone here already. On the lane
-// of gossip nodes also meet so.
+// A peer that connects again has abandoned its previous connection, which may already be closed
+// here. This does not apply to the gossip lane, where meet() opens additional connections.
 void PeerLinks::replace_earlier(const PeerLink& accepted) {
   if (settings_.hello.lane == PeerLane::gossip) return;
-  for (Held& held : links_) {
-    PeerLink& link = *held.link;
+  for (LinkEntry& entry : links_) {
+    PeerLink& link = *entry.link;
     const bool earlier = &link != &accepted && link.role() == Role::accepts && link.ready() &&
                          link.peer().node == accepted.peer().node;
     if (!earlier) continue;
-    held.replaced = true;
+    entry.replaced = true;
     link.close("it has connected anew");
   }
   parts_.owner.on_unheard(accepted.peer().node);
@@ -270,36 +273,38 @@ void PeerLinks::on_message(PeerLink& link, uint8_t type, std::string_view body) 
 }
 
 void PeerLinks::on_closed(PeerLink& link, const std::string& reason) {
-  const auto at = held_of(link);
-  const Held held = std::move(*at);
+  const auto at = entry_of(link);
+  const LinkEntry entry = std::move(*at);
   links_.erase(at);
-  if (held.stranger) --strangers_;
-  const auto& refusal = held.link->refusal();
+  if (entry.unauthenticated) --unauthenticated_;
+  const auto& refusal = entry.link->refusal();
   const bool itself = refusal && refusal->objection == Objection::itself;
-  if (held.meeting != 0 && itself) {
-    finish_meeting(held.meeting, settings_.hello.node);
-  } else if (held.meeting != 0) {
-    finish_meeting(held.meeting, runtime::fail(reason));
+  if (entry.meeting != 0 && itself) {
+    finish_meeting(entry.meeting, settings_.hello.node);
+  } else if (entry.meeting != 0) {
+    finish_meeting(entry.meeting, runtime::fail(reason));
   }
-  if (!held.routed) {
-    const bool heard = held.since_us != 0 && held.link->role() == Role::accepts && !held.replaced;
-    if (heard) parts_.owner.on_unheard(held.link->peer().node);
-    if (refusal && held.stranger && !itself) parts_.owner.on_refused(link.peer_address(), reason);
+  if (!entry.routed) {
+    const bool was_receiving =
+        entry.since_us != 0 && entry.link->role() == Role::accepts && !entry.replaced;
+    if (was_receiving) parts_.owner.on_unheard(entry.link->peer().node);
+    if (refusal && entry.unauthenticated && !itself)
+      parts_.owner.on_refused(link.peer_address(), reason);
     return;
   }
-  const auto route = routes_.find(held.expected);
+  const auto route = routes_.find(entry.expected);
   if (route == routes_.end() || route->second.link != &link) return;
   route->second.link = nullptr;
-  route_failed(held.expected, reason);
+  route_failed(entry.expected, reason);
 }
 
 std::vector<PeerLinks::LinkStats> PeerLinks::established() const {
   std::vector<LinkStats> stats;
-  for (const Held& held : links_) {
-    const PeerLink& link = *held.link;
+  for (const LinkEntry& entry : links_) {
+    const PeerLink& link = *entry.link;
     if (!link.ready()) continue;
     const bool outgoing = link.role() == Role::connects;
-    stats.push_back({link.peer().node, outgoing, held.since_us, link.queued_bytes()});
+    stats.push_back({link.peer().node, outgoing, entry.since_us, link.queued_bytes()});
   }
   return stats;
 }
@@ -308,18 +313,19 @@ void PeerLinks::shut() {
   constexpr const char* kReason = "this node stops";
   shut_ = true;
   meetings_.clear();
-  for (const Held& held : links_) held.link->close(kReason);
-  std::vector<NodeId> unmade;
+  for (const LinkEntry& entry : links_) entry.link->close(kReason);
+  std::vector<NodeId> cancelled;
   for (auto& [node, route] : routes_) {
-    if (std::exchange(route.pending, nullptr)) unmade.push_back(node);
+    if (std::exchange(route.pending, nullptr)) cancelled.push_back(node);
   }
-  for (const NodeId& node : unmade) route_failed(node, kReason);
+  for (const NodeId& node : cancelled) route_failed(node, kReason);
 }
 
 void PeerLinks::drop(const NodeId& node, const std::string& reason) {
-  for (const Held& held : links_) {
-    PeerLink& link = *held.link;
-    const bool its = held.routed ? held.expected == node : link.ready() && link.peer().node == node;
+  for (const LinkEntry& entry : links_) {
+    PeerLink& link = *entry.link;
+    const bool its =
+        entry.routed ? entry.expected == node : link.ready() && link.peer().node == node;
     if (its) link.close(reason);
   }
   const auto route = routes_.find(node);
@@ -339,8 +345,8 @@ void PeerLinks::renew(const NodeId& node) {
     const bool was_up = old->ready();
     old->flush();
     old->close(kReason);
-    if (was_up) route_failed(node, kReason);  // what was asked on it has no answer
-    connect(node, Need::awaited);             // and what is sent from now on waits for this one
+    if (was_up) route_failed(node, kReason);  // fails the requests in flight on it
+    connect(node, Need::awaited);             // new messages queue for this connection
     return;
   }
   const bool waits = std::exchange(route.pending, nullptr) != nullptr;

@@ -20,11 +20,12 @@ namespace {
 
 using Place = Ring::Place;
 
-// How far a member may be above its share, for the sake of keys that then need not move.
+// The fraction by which a member may exceed its share. The slack reduces the number of keys that
+// move.
 constexpr double kLoadSlack = 0.0198;
 constexpr double kFirstSlack = 0.04;
 
-// The members in the order in which a walk meets them; walked only as far as somebody asked.
+// The distinct members in the order in which a clockwise walk reaches them, computed lazily.
 class Walk {
  public:
   Walk(size_t first_token, size_t tokens) : next_token_(first_token), tokens_left_(tokens) {}
@@ -33,7 +34,7 @@ class Walk {
     Place member;
     size_t token;
   };
-  // Nothing behind the last member.
+  // Returns the member with that rank in the walk, or null if there are not that many.
   const Stop* stop(const TokenRing& ring, size_t rank) {
     while (stops_.size() <= rank) {
       if (tokens_left_ == 0) return nullptr;
@@ -52,16 +53,16 @@ class Walk {
   size_t tokens_left_;
 };
 
-// A slot that a member holds; the greatest is the first that it gives up.
+// A slot that is assigned to a member. An overloaded member gives up its greatest claim first.
 struct Claim {
-  uint16_t rank;  // of the member in the slot's walk
+  uint16_t rank;  // the member's rank in the slot's walk
   RingPosition distance;
   uint16_t slot;
 
   friend auto operator<=>(const Claim&, const Claim&) = default;
 };
 
-// What one member holds against how much it may.
+// The slots assigned to one member, and the limit on their number.
 class Holding {
  public:
   Holding(double share, double slack)
@@ -75,7 +76,7 @@ class Holding {
     claims_.pop();
     return worst;
   }
-  // What was given up is kept after all, and for good.
+  // Counts a claim returned by give_up() as kept permanently.
   void keep() { ++kept_; }
 
  private:
@@ -84,10 +85,10 @@ class Holding {
   std::priority_queue<Claim> claims_;
 };
 
-// Both passes are deferred acceptance (Gale and Shapley 1962). A slot asks the members in the order
-// of its walk; a member that is full gives up the slot whose walk reaches it latest, which then
-// asks on. What a member gives up is thus what it would hold without the newest member, mostly. A
-// slot that nobody else can take is kept, whatever the load.
+// Both passes use deferred acceptance (Gale and Shapley 1962). A slot proposes to the members in
+// the order of its walk. A full member rejects the slot whose walk reaches it latest, and that slot
+// proposes to its next member. So a member mostly gives up the slots that it would have only
+// without the newest member. A slot that no other member can take is kept regardless of the load.
 class Placement {
  public:
   Placement(const TokenRing& ring, const Domains& domains) : ring_(ring), domains_(domains) {
@@ -107,9 +108,9 @@ class Placement {
  private:
   using Ranks = boost::container::small_vector<uint16_t, 4>;
   struct Slot {
-    size_t walk = 0;  // of walks_
+    size_t walk = 0;  // an index into walks_
     Ranks held, refused;
-    size_t first = 0;  // of held, once that is in order
+    size_t first = 0;  // an index into `held`, once that is sorted
   };
 
   static bool contains(const Ranks& ranks, uint16_t rank) {
@@ -119,7 +120,7 @@ class Placement {
     return walks_[slot.walk].stop(ring_, rank);
   }
   Claim claim(size_t slot, uint16_t rank);
-  bool ask_next(Slot& slot);
+  bool propose_to_next(Slot& slot);
   bool can_do_without(Slot& slot, uint16_t rank);
   void fill(size_t slot);
   std::vector<Holding> holdings(double divisor, double slack) const;
@@ -136,8 +137,8 @@ Claim Placement::claim(size_t slot, uint16_t rank) {
   return {rank, ring_[met.token].position - slot_begin(slot), static_cast<uint16_t>(slot)};
 }
 
-// Adds to what the slot holds the next in its walk that may. False if there is none.
-bool Placement::ask_next(Slot& slot) {
+// Assigns the slot to the next eligible member of its walk. Returns false if there is none.
+bool Placement::propose_to_next(Slot& slot) {
   PlaceList held;
   for (const uint16_t rank : slot.held) held.push_back(stop(slot, rank)->member);
   for (uint16_t rank = 0;; ++rank) {
@@ -150,13 +151,13 @@ bool Placement::ask_next(Slot& slot) {
   }
 }
 
-// Whether the slot would find all its places without this one.
+// Whether the slot would still find all its replicas without the member of that rank.
 bool Placement::can_do_without(Slot& slot, uint16_t rank) {
   Slot without = slot;
   without.held.erase(std::ranges::find(without.held, rank));
   without.refused.push_back(rank);
   while (without.held.size() < domains_.replicas()) {
-    if (!ask_next(without)) return false;
+    if (!propose_to_next(without)) return false;
   }
   return true;
 }
@@ -167,7 +168,7 @@ void Placement::fill(size_t slot) {
     const size_t filling = unfilled.back();
     unfilled.pop_back();
     Slot& of = slots_[filling];
-    while (of.held.size() < domains_.replicas() && ask_next(of)) {
+    while (of.held.size() < domains_.replicas() && propose_to_next(of)) {
       const uint16_t rank = of.held.back();
       Holding& holding = holdings_[stop(of, rank)->member];
       holding.take(claim(filling, rank));
@@ -201,20 +202,20 @@ void Placement::bound_loads() {
 void Placement::even_out_firsts() {
   holdings_ = holdings(domains_.replicas(), kFirstSlack);
   for (size_t slot = 0; slot < object::kSlots; ++slot) {
-    for (std::optional<size_t> asking = slot; asking;) {
-      Slot& of = slots_[*asking];
+    for (std::optional<size_t> proposing = slot; proposing;) {
+      Slot& of = slots_[*proposing];
       const uint16_t rank = of.held[of.first];
       Holding& holding = holdings_[stop(of, rank)->member];
-      holding.take(claim(*asking, rank));
-      asking.reset();
-      while (!asking && holding.over()) {
+      holding.take(claim(*proposing, rank));
+      proposing.reset();
+      while (!proposing && holding.over()) {
         const Claim worst = holding.give_up();
         Slot& loser = slots_[worst.slot];
         if (loser.first + 1 == loser.held.size()) {
           holding.keep();
         } else {
           ++loser.first;
-          asking = worst.slot;
+          proposing = worst.slot;
         }
       }
     }
@@ -251,7 +252,7 @@ Ring::Ring(std::vector<RingMember> members, unsigned replicas) : members_(std::m
   std::sort(members_.begin(), members_.end(),
             [](const RingMember& left, const RingMember& right) { return left.id < right.id; });
   std::vector<RingMember> holding;
-  std::vector<Place> place_of;  // among members_, of those who hold something
+  std::vector<Place> place_of;  // maps indices in `holding` to indices in members_
   std::vector<Token> tokens;
   for (size_t i = 0; i < members_.size(); ++i) {
     if (members_[i].tokens.empty()) continue;

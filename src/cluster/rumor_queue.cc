@@ -26,19 +26,19 @@ void RumorQueue::take(News& news, size_t bytes_max, unsigned times_max) {
   std::vector<At> order;
   for (auto at = rumors_.begin(); at != rumors_.end(); ++at) order.push_back(at);
   std::sort(order.begin(), order.end(), [](At left, At right) {
-    return std::tuple(left->second.left, right->second.age) <
-           std::tuple(right->second.left, left->second.age);
+    return std::tuple(left->second.times_sent, right->second.age) <
+           std::tuple(right->second.times_sent, left->second.age);
   });
   size_t bytes = 0;
   for (const At at : order) {
     Rumor& rumor = at->second;
-    // A record that is larger than a message leaves alone.
+    // The first record is always included, so one that exceeds the limit is sent alone.
     if (bytes != 0 && bytes + rumor.bytes > bytes_max) continue;
     bytes += rumor.bytes;
     append(news.liveness, rumor.news.liveness);
     append(news.members, rumor.news.members);
     append(news.settings, rumor.news.settings);
-    if (++rumor.left >= times_max) rumors_.erase(at);
+    if (++rumor.times_sent >= times_max) rumors_.erase(at);
     if (bytes >= bytes_max) return;
   }
 }

@@ -1,7 +1,8 @@
-// RumorQueue: news that this node still has to pass on, each so many times.
+// RumorQueue contains the updates that this node still has to gossip. Each is sent a limited number
+// of times (SWIM's infection-style dissemination).
 //
-// News of the same subject replaces what was queued of it. A message takes what has left least
-// often, newest first, up to its size. Thread: the control thread's.
+// An update replaces a queued one about the same subject. A message is filled with the updates that
+// have been sent least often, newest first, up to its size limit. Thread: the control thread.
 #pragma once
 
 #include <cstdint>
@@ -19,15 +20,16 @@ class RumorQueue {
   void add(const Setting& setting) { add('s' + setting.name, {{}, {}, {setting}}); }
 
   bool empty() const { return rumors_.empty(); }
-  // Adds to `news` up to about `bytes_max`; what has left `times_max` times is dropped.
+  // Appends about `bytes_max` of updates to `news`, and drops those that have been sent `times_max`
+  // times.
   void take(News& news, size_t bytes_max, unsigned times_max);
 
  private:
   struct Rumor {
     News news;  // exactly one record
     size_t bytes = 0;
-    unsigned left = 0;  // how often
-    uint64_t age = 0;   // higher: newer
+    unsigned times_sent = 0;
+    uint64_t age = 0;  // higher is newer
   };
   static std::string text_of(const object::NodeId& id) { return {id.begin(), id.end()}; }
   void add(std::string subject, News news);

@@ -41,7 +41,7 @@ bool knows_functions(const MemberList& members) {
 
 std::vector<Setting> text_settings(const MemberList& members, TextKind kind,
                                    const SharedTexts& changes) {
-  // 1 is what a node brings from its configuration.
+  // Version 1 is reserved for texts from a node's configuration.
   const uint64_t first_version = members.size() > 1 ? kClusterTextVersion : 2;
   std::vector<Setting> settings;
   for (const auto& [name, text] : changes) {

@@ -16,12 +16,12 @@ using Place = Ring::Place;
 
 constexpr unsigned kCandidates = 4096;
 constexpr unsigned kTokensMin = 8, kTokensMax = 512;
-// A slot too many as the first of its list counts as much as this many too many of all copies.
+// The weight of an imbalance in first places, relative to an imbalance in replicas.
 constexpr double kFirstWeight = 2;
 
 double square(double x) { return x * x; }
 
-// The ring while a member joins it token by token, before loads are bounded.
+// Models the ring, without bounded loads, while the joining member's tokens are added one by one.
 class Joining {
  public:
   Joining(const std::vector<RingMember>& members, Place joiner, unsigned replicas)
@@ -34,8 +34,8 @@ class Joining {
   }
 
   bool alone() const { return ring_.size() == 0; }
-  // How much closer to their shares a token at `position` would bring all members, the joiner being
-  // content with `part` of its own.
+  // Returns how much closer a token at `position` would bring all members to their shares. The
+  // joiner's target is the fraction `part` of its share.
   double gain(RingPosition position, double part);
   void take(RingPosition position) {
     ring_.insert({position, joiner_});
@@ -46,8 +46,9 @@ class Joining {
   struct Load {
     double places = 0, firsts = 0;
   };
-  // What a new token does to a member's load: wherever it stands between two others, and for each
-  // slot that lies between the first of them and it.
+  // The effect of a new token between two existing ones on a member's load. `fixed` does not depend
+  // on the exact position. `per_slot` applies to each slot between the preceding token and the new
+  // one.
   struct Change {
     Place member;
     Load fixed, per_slot;
@@ -65,7 +66,7 @@ class Joining {
     return tokens;
   }
 
-  // How many slots begin in (from, to], which is all of them if the two are the same.
+  // Returns the number of slots that begin in (from, to], which is all of them if from == to.
   static int slots_between(RingPosition from, RingPosition to) {
     const int slots = slot_of(to) - slot_of(from);
     return slots + (to <= from ? object::kSlots : 0);
@@ -75,7 +76,7 @@ class Joining {
     if (fresh && domains_.admits(list, member)) list.push_back(member);
     return list.size() == domains_.replicas();
   }
-  // The list of the slots whose walk begins at `token`.
+  // Returns the preference list of the slots whose walk begins at `token`.
   PlaceList walk(size_t token) const {
     PlaceList list;
     for (size_t left = ring_.size(); left > 0; --left, token = ring_.after(token)) {
@@ -83,8 +84,8 @@ class Joining {
     }
     return list;
   }
-  // The same, if the joiner stood before the token `next`. Empty if the walk ends before that, or
-  // meets the joiner sooner.
+  // Like walk(), but as if the joiner had a token just before the token `next`. The result is empty
+  // if the walk ends, or reaches the joiner, before that point.
   PlaceList walk_past(size_t token, size_t next) const {
     PlaceList list;
     for (; token != next; token = ring_.after(token)) {
@@ -104,8 +105,10 @@ class Joining {
   const std::vector<double> shares_;
   std::vector<Load> loads_;
   TokenRing ring_;
-  std::vector<PlaceList> lists_;                 // of each token's slots
-  std::vector<std::optional<Changes>> changes_;  // by a new token before each, once asked for
+  // The preference list of each token's slots.
+  std::vector<PlaceList> lists_;
+  // For each token, the effect of a new token just before it, computed on demand.
+  std::vector<std::optional<Changes>> changes_;
 };
 
 void Joining::count() {

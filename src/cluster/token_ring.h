@@ -1,4 +1,5 @@
-// The tokens of all members in order, and the clockwise walks from them.
+// TokenRing contains the tokens of all members, sorted by position, and supports clockwise walks
+// over them. Thread: a plain value without shared state.
 #pragma once
 
 #include <algorithm>
@@ -14,12 +15,12 @@ struct Token {
   RingPosition position = 0;
   Ring::Place member = 0;
 
-  // Two at one position (of 2^64) are told apart by their members' ids, whose order the places
-  // have.
+  // Tokens at the same position (one of 2^64) are ordered by place, which is the order of their
+  // members' ids.
   friend auto operator<=>(const Token&, const Token&) = default;
 };
 
-// Those who hold one slot, in order.
+// The replicas of one slot, in order of preference.
 using PlaceList = boost::container::static_vector<Ring::Place, Ring::kReplicasMax>;
 
 class TokenRing {
@@ -30,7 +31,7 @@ class TokenRing {
 
   size_t size() const { return tokens_.size(); }
   const Token& operator[](size_t token) const { return tokens_[token]; }
-  // The token where a walk from `position` begins.
+  // Returns the first token at or after `position`, wrapping around.
   size_t first_from(RingPosition position) const {
     const auto found = std::lower_bound(tokens_.begin(), tokens_.end(), Token{position, 0});
     return found == tokens_.end() ? 0 : static_cast<size_t>(found - tokens_.begin());

@@ -1,13 +1,16 @@
-// ClusterView: the cluster as this node sees it at one moment, for all that routes.
+// ClusterView is an immutable snapshot of the cluster as this node sees it: members, their
+// liveness, the placement of slots and the cluster settings. All routing decisions use it.
 //
-// Made on the control thread from the member list and from what gossip believes of each member's
-// liveness; never changed afterwards, shared by pointer. The nodes that belong are in members(),
-// those on the ring first and in its order, so that a Ring::Place is an index into it. Placement is
-// the ring's alone; the coordinator of a slot follows from liveness. While a member comes or goes
-// there are two rings, with and without it (docs/internals/cluster.md, "Joining"). It counts for
-// nothing until this node has admitted it (Member::admitted, on disk before the view is published).
+// The control thread builds a view from the member list and from the liveness that gossip reports,
+// and shares it by pointer. members() lists the current members, beginning with those on the ring
+// in the ring's order, so a Ring::Place is an index into it. The ring alone decides which nodes
+// replicate a slot; liveness decides which of them is the coordinator.
 //
-// version() grows with each view of a process. Thread: immutable, any thread.
+// While a member joins or leaves there are two rings, one with it and one without it
+// (docs/cluster.md, "Joining"). The first stage of such a move has no effect on the view until this
+// node has admitted the member (Member::admitted, which is on disk before the view is published).
+//
+// version() increases with each view that a process builds. Thread: any, since a view is immutable.
 #pragma once
 
 #include <array>
@@ -33,8 +36,8 @@
 
 namespace quorate::cluster {
 
-// How many copies there are, and how many of them a read and a write need
-// (docs/internals/cluster.md).
+// Dynamo's N, R and W: the number of replicas of a key, and how many of them a read and a write
+// need (docs/cluster.md).
 struct Quorum {
   unsigned replicas = 3;  // N
   unsigned read = 2;      // R
@@ -43,10 +46,10 @@ struct Quorum {
   friend bool operator==(const Quorum&, const Quorum&) = default;
 };
 
-// The cluster's, from the settings in its list; what those do not say or what makes no sense is the
-// default's.
+// Reads the cluster's quorum from the settings in the member list. A missing or invalid value gets
+// its default.
 Quorum quorum_of(const MemberList& members);
-// As settings of a list, written by `writer`.
+// Encodes the quorum as cluster settings written by `writer`.
 std::vector<Setting> quorum_settings(const Quorum& quorum, const object::NodeId& writer);
 
 class ClusterView {
@@ -62,15 +65,18 @@ class ClusterView {
     uint32_t weight = 1;
     uint32_t epoch = 1;
     Liveness liveness = Liveness::alive;
-    object::NodeId conductor{};  // of its coming or going: itself, or another if it is dead
-    uint16_t tls_port = 0;       // 0: none but perhaps that of `address`
+    // The node that drives this member's join or leave: the member itself, or another node if the
+    // member is dead.
+    object::NodeId conductor{};
+    // The separate TLS port, or 0 if there is none. The port in `address` may still use TLS.
+    uint16_t tls_port = 0;
 
-    // Whether its copies count.
+    // Whether the member's replicas count towards quorums.
     bool healthy() const { return liveness <= Liveness::returning; }
     bool answers() const { return liveness <= Liveness::impaired; }
-    // Whether others take it out of the cluster, as it was dead.
+    // Whether another node is removing this member from the cluster because it was dead.
     bool removed() const { return status > MemberStatus::normal && conductor != id; }
-    // The port for a client that speaks TLS, or does not.
+    // Returns the port to give to a client, depending on whether the client uses TLS.
     uint16_t port_for(bool tls) const { return tls && tls_port != 0 ? tls_port : address.port; }
   };
   struct Source {
@@ -81,86 +87,92 @@ class ClusterView {
     bool seed_conflict = false;
   };
 
-  // `previous` is the view before this one, or null.
+  // Builds a view. `previous` is the preceding view, or null.
   static std::shared_ptr<const ClusterView> make(const Source& source, const ClusterView* previous);
-  // The same members as in `previous`, with other liveness.
+  // Builds a view that differs from `previous` only in the members' liveness.
   static std::shared_ptr<const ClusterView> make(
       const std::function<Liveness(const object::NodeId&)>& liveness, const ClusterView& previous);
 
   uint64_t version() const { return version_; }
   std::span<const Node> members() const { return members_; }
   const Node& member(Place place) const { return members_[place]; }
-  // kNobody if the node does not belong.
+  // Returns kNobody if the node is not a member.
   Place find(const object::NodeId& id) const;
-  // The other members that seem well, but for that one; none if it does not.
+  // Returns the nodes that could relay a message to `id`: all healthy members except `id` and this
+  // node. The result is empty if `id` itself is unknown, unhealthy or being removed.
   std::vector<object::NodeId> ways_around(const object::NodeId& id) const;
-  // kNobody if this node was removed from the cluster.
+  // Returns kNobody if this node was removed from the cluster.
   Place self() const { return self_; }
   const object::NodeId& self_id() const { return self_id_; }
   bool self_is_alive() const {
     return self_ != kNobody && member(self_).liveness == Liveness::alive;
   }
   bool alone() const { return members_.size() == 1 && self_ == 0; }
-  // This node was told to join others and has not done so: it serves no data.
+  // Whether this node is configured to join a cluster and has not yet done so. It serves no data
+  // until then.
   bool yet_to_join() const { return yet_to_join_; }
-  // A seed holds the data of another cluster of the same name, which may be the right one.
+  // Whether a seed has the data of another cluster with the same name, which may be the right one.
   bool seed_conflict() const { return seed_conflict_; }
   size_t healthy_members() const { return healthy_; }
 
-  // By which reads and coordination go.
+  // The active ring, which decides where reads go and who coordinates a slot.
   const Ring& ring() const { return *ring_; }
-  // The member that comes or goes; kNobody if none does.
+  // The member that is joining or leaving, or kNobody.
   Place mover() const { return mover_; }
-  // The ring in use is the one that will stay, and what is read must agree in both.
+  // Whether a move is in its second stage: the active ring is already the final one, and reads need
+  // a quorum in both rings.
   bool handing_over() const {
     if (mover_ == kNobody) return false;
     const MemberStatus status = member(mover_).status;
     return status == MemberStatus::handover || status == MemberStatus::parting;
   }
-  // Of everything that decides where slots are, N and the mover's stage included: equal views of
-  // placement have equal ones.
+  // A hash of everything that decides placement, including N and the mover's stage. Views with the
+  // same placement have the same digest.
   uint64_t ring_digest() const { return ring_digest_; }
-  // What the cluster is set to, and what that comes to with the members there are.
+  // The configured quorum, and the effective one, which is capped by the number of members.
   const Quorum& configured() const { return configured_; }
   const Quorum& quorum() const { return quorum_; }
   const ConflictPolicies& conflict_policies() const { return *conflict_policies_; }
-  // The same object as in the view before unless some have changed.
+  // These return the same object as in the previous view unless the texts have changed.
   const std::shared_ptr<const SharedTexts>& function_libraries() const { return libraries_; }
   const std::shared_ptr<const SharedTexts>& users() const { return users_; }
 
   const DatabaseMap& databases() const { return databases_; }
-  // The Redis that the cluster replicates, if it does.
+  // The Redis master that the cluster replicates, if any.
   const std::optional<FollowedMaster>& followed() const { return followed_; }
   Promotion promotion() const { return promotion_; }
   const LeftOut& left_out() const { return left_out_; }
-  // The load that has begun to replace all keys and has not finished. No data is served meanwhile.
+  // The unfinished load of a file that replaces all keys, if any. No data is served during a load.
   const std::optional<LoadState>& load() const { return load_; }
-  // Whether there is such a load, and it has failed or its node is not healthy.
+  // Whether there is an unfinished load that has failed or whose node is unhealthy.
   bool load_interrupted() const;
 
-  // Places of members, in order of preference, whatever their liveness.
+  // The slot's replicas on the active ring, in order of preference and regardless of liveness.
   std::span<const Place> preference_list(uint16_t slot) const {
     return ring_->preference_list(slot);
   }
-  // The same on the other ring while a member comes, else empty: changes need W copies there, too.
+  // The slot's preference list on the other ring while a member joins or leaves; otherwise empty. A
+  // write needs W copies in this list, too.
   std::span<const Place> other_list(uint16_t slot) const {
     return other_ == nullptr ? std::span<const Place>() : other_->list(slot);
   }
-  // Both, the preference list first, everyone once.
+  // The union of both lists, beginning with the preference list.
   std::span<const Place> replicas(uint16_t slot) const {
     return other_ == nullptr ? preference_list(slot) : other_->replicas(slot);
   }
   bool holds(uint16_t slot, Place place) const;
-  // While a member comes or goes: on the ring that has fewer.
+  // The number of the slot's healthy replicas. With two rings, the one with more unhealthy replicas
+  // counts.
   unsigned healthy_replicas(uint16_t slot) const { return healthy_replicas_[slot]; }
-  // The first member of the preference list among those of the best liveness; kNobody if no member
-  // owns slots.
+  // The slot's coordinator: the first member of the preference list that has the best liveness in
+  // that list. Returns kNobody if no member owns slots.
   Place coordinator(uint16_t slot) const { return coordinators_[slot]; }
   bool self_coordinates(uint16_t slot) const { return coordinators_[slot] == self_; }
   bool self_coordinates(const object::SlotSet& slots) const;
-  // The members that take part in changing and reading a sloppy key while fewer replicas of its
-  // slot are well than R or W asks for: the first N members that are, its replicas before others.
-  // The first one coordinates. Empty in all other cases, and while the ring changes.
+  // Sloppy quorum with hinted handoff: returns the members that serve reads and writes of a sloppy
+  // key while its slot has fewer healthy replicas than R or W. These are up to N healthy members,
+  // the slot's own replicas first and then the stand-ins. The first one coordinates. The result is
+  // empty in all other cases, and during a handover.
   std::span<const Place> stand_ins(const object::Key& key) const {
     if (stand_ins_.empty()) [[likely]]
       return {};
@@ -169,12 +181,12 @@ class ClusterView {
   std::span<const Place> stand_ins(uint16_t slot) const;
 
  private:
-  // A ring beside the one that is in use, in places of members().
+  // The inactive ring during a join or leave. Its places are indices into members().
   struct OtherRing {
     std::shared_ptr<const Ring> ring;
-    std::vector<Place> lists;        // ring->replicas() for each slot
-    std::vector<Place> all;          // with the preference list, slot after slot
-    std::vector<uint32_t> all_from;  // by slot, and the end
+    std::vector<Place> lists;        // ring->replicas() entries per slot
+    std::vector<Place> all;          // each slot's union with the preference list, concatenated
+    std::vector<uint32_t> all_from;  // each slot's offset in `all`, then the end offset
 
     std::span<const Place> list(uint16_t slot) const {
       const unsigned n = ring->replicas();
@@ -186,11 +198,11 @@ class ClusterView {
   };
 
   ClusterView() = default;
-  // Of `previous` if that is of the same members.
+  // Reuses the rings of `previous` if the placement has not changed.
   void make_rings(const Source& source, const ClusterView* previous);
-  void take_other(std::shared_ptr<const Ring> ring);
-  void take_members(const Source& source);
-  void take_liveness(const std::function<Liveness(const object::NodeId&)>& liveness);
+  void set_other_ring(std::shared_ptr<const Ring> ring);
+  void set_members(const Source& source);
+  void set_liveness(const std::function<Liveness(const object::NodeId&)>& liveness);
   void choose_stand_ins();
   std::span<const Node> on_ring() const { return members().first(ring_->members().size()); }
 
@@ -202,7 +214,7 @@ class ClusterView {
   std::vector<Node> members_;
   size_t healthy_ = 0;
   std::shared_ptr<const Ring> ring_;
-  std::shared_ptr<const OtherRing> other_;  // null: no member comes
+  std::shared_ptr<const OtherRing> other_;  // null unless a member is joining or leaving
   Place mover_ = kNobody;
   uint64_t ring_digest_ = 0;
   Quorum configured_, quorum_;
@@ -215,7 +227,8 @@ class ClusterView {
   std::optional<LoadState> load_;
   std::array<Place, object::kSlots> coordinators_{};
   std::array<uint8_t, object::kSlots> healthy_replicas_{};
-  std::vector<Place> stand_ins_;  // N of each slot, kNobody behind the last; empty: none has any
+  // N entries per slot, padded with kNobody. Empty if no slot has stand-ins.
+  std::vector<Place> stand_ins_;
 };
 
 }  // namespace quorate::cluster

@@ -1,8 +1,8 @@
-// ConflictPolicies: what becomes of values of a key that were written without knowledge of each
-// other, by the beginning of its name (docs/internals/merging.md, "Conflict policy"). A setting of
-// the cluster.
+// ConflictPolicies maps key prefixes to the policy for concurrent writes of a key: keep them as
+// siblings or let the last write win, with a strict or a sloppy quorum (docs/merging.md, "Conflict
+// policy"). The rules are a cluster setting.
 //
-// Thread: immutable, any thread.
+// Thread: any, since the object is immutable.
 #pragma once
 
 #include <cstdint>
@@ -15,9 +15,9 @@
 namespace quorate::cluster {
 
 enum class ConflictPolicy : uint8_t {
-  siblings,  // clients are shown all, until one that has seen them writes
+  siblings,  // clients see all concurrent versions until a write supersedes them
   lww,       // the last write wins
-  sloppy,    // as siblings, with a sloppy quorum
+  sloppy,    // like siblings, with a sloppy quorum
   sloppy_lww,
 };
 
@@ -34,12 +34,12 @@ struct ConflictRule {
 class ConflictPolicies {
  public:
   ConflictPolicies() = default;
-  // Of several rules with one prefix the last one counts.
+  // If several rules have the same prefix, the last one wins.
   explicit ConflictPolicies(const std::vector<ConflictRule>& rules);
-  // The cluster's, from the setting in its list; none if that makes no sense.
+  // Reads the rules from the cluster setting. A missing or malformed setting yields no rules.
   static ConflictPolicies of(const MemberList& members);
 
-  // The rule with the longest prefix of the name says; without one, siblings.
+  // Returns the policy of the rule with the longest matching prefix, or `siblings` if none matches.
   ConflictPolicy of_key(std::string_view name) const;
   bool last_wins(std::string_view name) const {
     const ConflictPolicy policy = of_key(name);
@@ -48,13 +48,13 @@ class ConflictPolicies {
   bool sloppy(std::string_view name) const { return of_key(name) >= ConflictPolicy::sloppy; }
   bool any_sloppy() const;
   bool empty() const { return rules_.empty(); }
-  // As a setting of a list, written by `writer`.
+  // Encodes the rules as a cluster setting written by `writer`.
   Setting setting(const object::NodeId& writer) const;
 
   friend bool operator==(const ConflictPolicies&, const ConflictPolicies&) = default;
 
  private:
-  std::vector<ConflictRule> rules_;  // the longest prefix first, then in order
+  std::vector<ConflictRule> rules_;  // sorted by descending prefix length, then by prefix
 };
 
 }  // namespace quorate::cluster

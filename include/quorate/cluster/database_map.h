@@ -1,8 +1,9 @@
-// DatabaseMap: where the data of each database is stored, so that SWAPDB moves no key.
+// DatabaseMap maps the database numbers that clients use to the numbers under which the data is
+// stored, so that SWAPDB does not have to move keys.
 //
-// A database is `shown` to clients under one number and `stored` under another: tables, journals
-// and messages between nodes know the latter. The map is a setting of the cluster: every member,
-// and each that joins, has it on its disk. Thread: values. See docs/internals/storage.md.
+// Clients see the `shown` number. Tables, journals and peer messages use the `stored` number. The
+// map is a cluster setting, so every member has it on disk, including members that join later.
+// Thread: a plain value without shared state. See docs/storage.md.
 #pragma once
 
 #include <algorithm>
@@ -20,8 +21,7 @@ inline constexpr std::string_view kDatabasesSetting = "databases";
 class DatabaseMap {
  public:
   DatabaseMap() = default;
-  // The cluster's, from the setting in its list. Without one, or if that makes no sense, nothing
-  // was swapped.
+  // Reads the map from the cluster setting. A missing or malformed setting yields the identity map.
   static DatabaseMap of(const MemberList& members);
 
   template <class Number>
@@ -34,17 +34,17 @@ class DatabaseMap {
     const auto at = std::ranges::find(stored_, stored);
     return at == stored_.end() ? stored : static_cast<Number>(at - stored_.begin());
   }
-  // Exchanges what is shown as these two.
+  // Swaps two databases, given by their shown numbers.
   void swap(uint16_t one, uint16_t other);
-  // Databases from this number on are stored as they are shown.
+  // All databases from this number on are stored under their shown number.
   size_t size() const { return stored_.size(); }
-  // As a setting that takes the place of the list's.
+  // Encodes the map as a setting that supersedes the one in `members`.
   Setting setting(const MemberList& members) const;
 
   friend bool operator==(const DatabaseMap&, const DatabaseMap&) = default;
 
  private:
-  std::vector<uint16_t> stored_;  // by the number shown
+  std::vector<uint16_t> stored_;  // indexed by the shown number
 };
 
 }  // namespace quorate::cluster

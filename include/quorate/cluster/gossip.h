@@ -1,13 +1,16 @@
-// Gossip: how members learn of each other's records and find out which do not answer
-// (docs/internals/cluster.md, "Gossip").
+// Gossip disseminates the member list and the cluster settings, and detects failed members
+// (docs/cluster.md, "Gossip").
 //
-// Failure detection is SWIM's (Das, Gupta, Motivala, DSN 2002) with the refinements of Lifeguard
-// (Dadgar, Phillips, Currey, 2018): a node that misses answers trusts itself less and slows down; a
-// suspicion runs the shorter the more members share it; the suspected one is told so first.
+// The failure detector is SWIM (Das, Gupta, Motivala, DSN 2002) with the refinements of Lifeguard
+// (Dadgar, Phillips, Currey, 2018): a node that misses acks distrusts itself and probes more
+// slowly; a suspicion times out sooner the more members confirm it; and a suspected member is
+// notified first.
 //
-// Invariants: a member's incarnation is raised by that member alone; liveness never changes the
-// member list. What is dead or suspected here is this node's view. Messages may be lost, repeated
-// and reordered; each is complete in itself. Thread: that of the loop. Units: microseconds.
+// Invariants: only a member itself raises its incarnation number, and liveness never changes the
+// member list. "Suspected" and "dead" are this node's local view. Messages may be lost, duplicated
+// and reordered; each one is self-contained.
+//
+// Thread: the thread of the loop. Times are in microseconds.
 #pragma once
 
 #include <cstdint>
@@ -22,11 +25,11 @@
 
 namespace quorate::cluster {
 
-// In the order in which one overrides the other.
+// The state of a member. For equal incarnation numbers, a later value overrides an earlier one.
 enum class Liveness : uint8_t {
   alive,
-  returning,  // it says itself that it stores, but has not caught up since its start
-  impaired,   // it says itself that it stores nothing now, or stops
+  returning,  // self-reported: it accepts writes, but has not caught up since it started
+  impaired,   // self-reported: it cannot store anything at present, or is shutting down
   suspected,
   dead,
 };
@@ -35,19 +38,20 @@ std::string_view liveness_text(Liveness liveness);
 class GossipTransport {
  public:
   virtual ~GossipTransport() = default;
-  // Best effort, never waits: a message that cannot leave now may be dropped.
+  // Sends on a best-effort basis and never blocks. A message that cannot be sent now may be
+  // dropped.
   virtual void send(const object::NodeId& to, std::string message) = 0;
 };
 
 class GossipObserver {
  public:
   virtual ~GossipObserver() = default;
-  // Records of the list were added or changed. The list is members().
+  // Called when records in Gossip::members() have been added or changed.
   virtual void members_changed() = 0;
   virtual void liveness_changed(const object::NodeId& member, Liveness liveness) = 0;
-  // Another node has made this one a member that left.
+  // Called when another node has marked this node as `left`.
   virtual void removed() = 0;
-  // Whether the list of a node that is no member, `theirs`, is to be merged with ours.
+  // Decides whether to merge `theirs`, the member list of a node that is not a member, into ours.
   virtual bool admits(const object::NodeId& /*stranger*/, std::span<const Member> /*theirs*/) {
     return true;
   }
@@ -55,18 +59,18 @@ class GossipObserver {
 
 struct GossipSettings {
   uint64_t probe_interval_us = 1'000'000;
-  uint64_t probe_timeout_us = 500'000;  // then others are asked to probe
-  uint64_t doubt_timeout_us = 400'000;  // for the answer of a doubted member
+  uint64_t probe_timeout_us = 500'000;  // after this, indirect probes are sent
+  uint64_t doubt_timeout_us = 400'000;  // for the ack of a member reported by doubt()
   unsigned indirect_probes = 3;
-  uint64_t round_interval_us = 200'000;  // of news, while there is some
+  uint64_t round_interval_us = 200'000;  // between gossip rounds, while rumors are queued
   unsigned round_peers = 3;
-  unsigned retransmit_factor = 4;  // news leaves this × log10(members) times
-  // A suspicion lasts probe intervals × log10(members) × this at least, if enough members share it,
-  // and at most six times that.
+  unsigned retransmit_factor = 4;  // a rumor is sent this × log10(members) times
+  // The minimum suspicion timeout is this × log10(members) probe intervals; it applies when enough
+  // members confirm the suspicion. The maximum is six times as long.
   unsigned suspicion_factor = 4;
   uint64_t exchange_interval_us = 60'000'000;
-  uint64_t reconnect_interval_us = 1'000'000;  // between attempts at some member that seems gone
-  size_t news_bytes_max = 4096;                // in a message
+  uint64_t reconnect_interval_us = 1'000'000;  // between probes of members that seem gone
+  size_t news_bytes_max = 4096;                // per message
 };
 
 class Gossip {
@@ -81,32 +85,34 @@ class Gossip {
     uint64_t sent = 0, received = 0, malformed = 0, probes_failed = 0;
   };
 
-  // `members` includes this node. `incarnation` is above all it ever had (the start counter in the
-  // upper half will do). `own` is no worse than impaired. REQUIRES: the parts outlive it.
+  // `members` includes this node. `incarnation` must exceed every incarnation number that this node
+  // has used; putting the start counter into the upper 32 bits achieves that. REQUIRES: `own` is no
+  // worse than impaired, and the parts outlive the result.
   static std::unique_ptr<Gossip> make(Parts parts, const GossipSettings& settings,
                                       MemberList members, const object::NodeId& self,
                                       uint64_t incarnation, Liveness own = Liveness::alive);
   virtual ~Gossip() = default;
 
-  // Begins to probe; asks some members for what happened meanwhile.
+  // Starts probing, and exchanges member lists with a few members to learn what this node missed.
   virtual void start() = 0;
   virtual void receive(const object::NodeId& from, std::string_view message) = 0;
-  // There is reason to think that the member does not answer: its connection ended, or questions
-  // wait for it. It is probed at once, directly and by others, and suspected if that is in vain.
-  // Called as often as the reason is there.
+  // Reports a sign that the member may be down: its connection closed, or requests to it get no
+  // response. The member is probed at once, directly and indirectly, and is suspected if no ack
+  // arrives. It is safe to call this repeatedly.
   virtual void doubt(const object::NodeId& member) = 0;
-  // Tells the others at once. REQUIRES: no worse than impaired.
+  // Sets this node's liveness and broadcasts it at once. REQUIRES: `own` is no worse than impaired.
   virtual void set_own_liveness(Liveness own) = 0;
-  // Exchanges lists with a node, member or not: how two clusters become one.
+  // Exchanges member lists with a node, which need not be a member. This is how two clusters merge.
   virtual void exchange_with(const object::NodeId& peer) = 0;
-  // Spreads a record that this node has changed, with a higher version.
+  // Merges and disseminates a record that this node has changed. The record needs a higher version.
   virtual void announce(const Member& record) = 0;
   virtual void announce(const Setting& record) = 0;
 
   virtual const MemberList& members() const = 0;
-  // Alive for a node that was never heard of.
+  // Returns `alive` for an unknown node.
   virtual Liveness liveness(const object::NodeId& member) const = 0;
-  // Lifeguard's local health: 0 is well, every point slows probing by the interval once more.
+  // Returns Lifeguard's local health multiplier. 0 is healthy, and each point lengthens the time
+  // between probes by one probe interval.
   virtual unsigned health() const = 0;
   virtual const Statistics& statistics() const = 0;
 };

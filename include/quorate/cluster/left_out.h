@@ -1,8 +1,8 @@
-// LeftOut: counts the data of another server that this cluster could not take over while it
-// replicated that server or loaded its files.
+// LeftOut counts the data of another server that this cluster could not import while it replicated
+// that server or loaded its files.
 //
-// The counts are a setting of the cluster, so every member has them on disk. A load replaces all
-// keys and therefore the counts, too. Thread: values.
+// The counts are a cluster setting, so every member has them on disk. A load replaces all keys and
+// therefore the counts, too. Thread: a plain value without shared state.
 #pragma once
 
 #include <cstdint>
@@ -15,13 +15,13 @@ namespace quorate::cluster {
 inline constexpr std::string_view kLeftOutSetting = "left-out";
 
 struct LeftOut {
-  uint64_t commands = 0;  // that were unknown or failed
-  uint64_t keys = 0;      // of modules
+  uint64_t commands = 0;  // commands that were unknown or failed
+  uint64_t keys = 0;      // keys whose types belong to Redis modules
 
   uint64_t total() const { return commands + keys; }
 
   static LeftOut of(const MemberList& members);
-  // The setting that replaces the counts in the list by these.
+  // Encodes the counts as a setting that supersedes the one in `members`.
   Setting setting(const MemberList& members) const;
 
   friend bool operator==(const LeftOut&, const LeftOut&) = default;

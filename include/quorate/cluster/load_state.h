@@ -1,8 +1,8 @@
-// LoadState: the load of a file that has begun to replace all keys of the cluster.
+// LoadState describes an unfinished load of a file that replaces all keys of the cluster.
 //
-// It is a setting of the cluster, so every member has it on its disk. It is set before the first
-// key is removed and cleared when the last one is stored; in between no member serves data. Each
-// member acknowledges every version in a setting of its own. Thread: values.
+// It is a cluster setting, so every member has it on disk. It is set before the first key is
+// removed and cleared when the last one is stored; in between no member serves data. Each member
+// acknowledges every version in a setting of its own. Thread: a plain value without shared state.
 #pragma once
 
 #include <optional>
@@ -23,16 +23,16 @@ struct LoadState {
 
   friend bool operator==(const LoadState&, const LoadState&) = default;
 
-  // Nothing: the last load has finished, or there never was one.
+  // Returns nullopt if the last load has finished, or if there never was one.
   static std::optional<LoadState> of(const MemberList& members);
-  // The setting that replaces the list's with this state.
+  // Encodes this state as a setting that supersedes the one in `members`.
   Setting setting(const MemberList& members) const;
-  // The setting that ends the load.
+  // Returns the setting that ends the load.
   static Setting none(const MemberList& members, const object::NodeId& writer);
 
-  // Whether the node has the list's present version of the setting on its disk.
+  // Whether `node` has acknowledged that it has the current version of the setting on disk.
   static bool acknowledged_by(const MemberList& members, const object::NodeId& node);
-  // The setting that says so; empty if it says so already.
+  // Returns the setting with this node's acknowledgement. Empty if it has already acknowledged.
   static std::vector<Setting> acknowledgement(const MemberList& members,
                                               const object::NodeId& self);
 };

@@ -1,10 +1,12 @@
-// Member: one node as the whole cluster knows it, and Setting: what must be equal on all of them.
+// Member is the record of one node in the member list. Setting is a named value that all members
+// share (a cluster setting).
 //
-// Both are versioned records that merge by picking one of two: the higher version, then, so that
-// every node picks the same, what cluster/member_list.h says of equal ones. A member's record is
-// changed by the member itself, or by any node on an operator's word (CLUSTER FORGET). Whether a
-// member answers is not in it: that is liveness (cluster/gossip.h), which never changes placement.
-// Thread: values. See docs/internals/cluster.md.
+// Both are versioned records. A merge keeps the one with the higher version, and breaks ties
+// deterministically (cluster/member_list.h). A member's record is changed by the member itself, or
+// by any node on an operator's command (CLUSTER FORGET). The record does not say whether the member
+// is up: that is liveness (cluster/gossip.h), which never changes placement.
+//
+// Thread: plain values without shared state. See docs/cluster.md.
 #pragma once
 
 #include <cstdint>
@@ -17,64 +19,70 @@
 
 namespace quorate::cluster {
 
-// In the order a member passes through; of two records that are equal up to it the later one stays.
+// The stages of a member's lifecycle, in order. Of two records with the same version, the one with
+// the later stage wins.
 enum class MemberStatus : uint8_t {
-  joining = 1,  // without tokens it waits for its turn; with them it receives writes beside the old
-                // owners and fetches its slots
+  // Without tokens, the member waits until no other one is joining. With tokens, it receives writes
+  // in addition to the old owners, and fetches its slots.
+  joining = 1,
   handover = 2,  // owns its slots together with the old owners
   normal = 3,
-  // The same backwards: others receive writes beside it, then own its slots together with it and
-  // fetch them.
+  // Leaving mirrors joining. In `leaving`, the future owners receive writes in addition to this
+  // member. In `parting`, they own its slots together with it and fetch them.
   leaving = 4,
   parting = 5,
-  left = 6,  // kept so that old news of it is recognised; it owns nothing and is not contacted
+  // A tombstone that supersedes stale records. The node owns nothing and is not contacted.
+  left = 6,
 };
 std::string_view member_status_text(MemberStatus status);
 
 struct NodeAddress {
   std::string ip;          // numeric
-  uint16_t port = 0;       // of clients
-  uint16_t peer_port = 0;  // of other nodes: Redis's cluster bus port
+  uint16_t port = 0;       // for clients
+  uint16_t peer_port = 0;  // for other nodes, like Redis's cluster bus port
 
   friend bool operator==(const NodeAddress&, const NodeAddress&) = default;
 };
-// "ip:port@peer_port", as in CLUSTER NODES.
+// Returns "ip:port@peer_port", as in CLUSTER NODES.
 std::string node_address_text(const NodeAddress& address);
 
 struct Member {
-  static constexpr size_t kNameBytesMax = 255;  // of address, zone and host
+  static constexpr size_t kNameBytesMax = 255;  // for the address, the zone and the host
   static constexpr uint32_t kWeightMax = 1000;
   static constexpr size_t kTokensMax = 8192;
 
   object::NodeId id{};
   uint64_t version = 1;
   MemberStatus status = MemberStatus::joining;
-  uint32_t epoch = 1;  // of the actor under which it writes (docs/internals/merging.md)
+  uint32_t epoch = 1;  // the epoch of the actor that it writes as (docs/merging.md)
   NodeAddress address;
   uint32_t weight = 1;
   std::string zone, host;
   std::vector<TokenIndex> tokens;
-  // The member that comes or goes with which this one sends writes to both owners of slots; zero:
-  // none. One at a time, and no other before that one has become normal or has left
-  // (ClusterView). Of that one itself: the node that conducts it.
+  // The joining or leaving member whose move this member has admitted, or zero. This member then
+  // sends writes to both the old and the new owners of the affected slots. It admits one move at a
+  // time, and no other until that member is normal or has left (see ClusterView). In the record of
+  // the moving member itself, this field names the node that drives the move.
   object::NodeId admitted{};
-  // Of one that leaves to join again with another weight or zone, until it has.
+  // Set while the member leaves in order to rejoin with another weight or zone, until it has
+  // rejoined.
   bool returns = false;
 
   friend bool operator==(const Member&, const Member&) = default;
 
-  // Whether it takes part in placement, now or when it has joined.
+  // Whether the member takes part in placement, now or once it has joined.
   bool has_tokens() const { return belongs() && !tokens.empty(); }
-  // Whether it is to be heard and contacted.
+  // Whether the node is still a member, so that others contact it and accept its messages.
   bool belongs() const { return status != MemberStatus::left; }
   RingMember on_ring() const { return {id, weight, zone, host, tokens}; }
 
   void encode(object::ByteWriter& out) const;
-  // Rejects through `in` what is malformed, beyond a limit or of an unknown status.
+  // Marks `in` as failed if the record is malformed, exceeds a limit or has an unknown status.
   static Member decode(object::ByteReader& in);
 };
 
-// `member` with the stage and the place on the ring of `other`.
+// Returns the record `other`, with its stage and ring position, but with the epoch and the address
+// of `member`.
 Member placed_as(const Member& member, const Member& other);
 
 struct Setting {

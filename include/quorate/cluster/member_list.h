@@ -1,15 +1,16 @@
-// MemberList: the nodes that belong to the cluster, and the settings that are equal everywhere; a
-// map that merges.
+// MemberList is the replicated state of the cluster: the records of all members and the cluster
+// settings. It is a state-based CRDT, a map of versioned records.
 //
-// merge() is commutative, associative and idempotent: nodes that have heard the same records, in
-// any order and however often, hold equal lists. Of two records of one member the higher version
-// stays; of equal versions, which only an operator's word on two sides of a partition makes, the
-// later status, then the greater encoding. Members that left stay as records.
+// merge() is commutative, associative and idempotent: nodes that have received the same records, in
+// any order and any number of times, have equal lists. Of two records of one member, the higher
+// version wins. Equal versions arise only from operator commands on both sides of a partition; then
+// the later status wins, and then the greater encoding. Members that left remain as tombstones.
 //
-// digest(), of everything, is how nodes find out that they have the same list. It is kept up with
-// each change. On disk the list is one file, replaced atomically, checksummed; a damaged or newer
-// one is refused with a reason.
-// Thread: the control thread's. See docs/internals/cluster.md.
+// digest() covers all records and is updated incrementally. Nodes compare digests to find out
+// whether their lists are equal. On disk the list is one checksummed file that is replaced
+// atomically. A damaged file, or one in a newer format, is rejected with a reason.
+//
+// Thread: the control thread. See docs/cluster.md.
 #pragma once
 
 #include <cstdint>
@@ -26,7 +27,7 @@
 
 namespace quorate::cluster {
 
-// Of what decides where slots are: what differs in it places them differently. 0 if it left.
+// Returns a hash of the member's fields that affect the placement of slots, or 0 if it has left.
 uint64_t placement_digest(const Member& member);
 
 class MemberList {
@@ -34,20 +35,20 @@ class MemberList {
   using Members = std::map<object::NodeId, Member>;
   using Settings = std::map<std::string, Setting, std::less<>>;
 
-  // True if the record is news and was taken over.
+  // Returns true if the record was new or superseded the known one, and was therefore stored.
   bool merge(const Member& record);
   bool merge(const Setting& record);
 
-  // Null if it was never heard of. A member that left is found, too.
+  // Returns null for an unknown node. Members that have left are found, too.
   const Member* find(const object::NodeId& id) const;
   const Setting* setting(std::string_view name) const;
   const Members& members() const { return members_; }
   const Settings& settings() const { return settings_; }
-  // Members that belong().
+  // The number of members that have not left.
   size_t size() const { return size_; }
 
   uint64_t digest() const { return digest_; }
-  // Those that will own slots when all changes under way are done.
+  // Returns the members that will own slots once all joins and leaves in progress have finished.
   std::vector<RingMember> on_ring() const;
 
   std::string encode() const;
@@ -59,10 +60,10 @@ class MemberList {
   Members members_;
   Settings settings_;
   size_t size_ = 0;
-  uint64_t digest_ = 0;  // sum of the records' hashes, so that a change costs one
+  uint64_t digest_ = 0;  // the sum of the records' hashes, so that it can be updated incrementally
 };
 
-// Nothing if the file does not exist.
+// Returns nullopt if the file does not exist.
 runtime::Result<std::optional<MemberList>> load_members(runtime::FileSystem& files,
                                                         const std::string& path);
 runtime::Status save_members(runtime::FileSystem& files, const std::string& path,

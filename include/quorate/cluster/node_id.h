@@ -1,4 +1,4 @@
-// Node ids in messages and in tables.
+// These helpers encode node ids in messages and hash them for tables.
 //
 // Thread: pure functions.
 #pragma once
@@ -13,7 +13,7 @@
 
 namespace quorate::cluster {
 
-// Node ids are random: any eight of their bytes are a hash.
+// Node ids are random, so any eight of their bytes make a good hash.
 struct NodeIdHash {
   size_t operator()(const object::NodeId& id) const {
     size_t hash = 0;

@@ -1,14 +1,17 @@
-// NodeIdentity: the id of this node, and which life of it this is.
+// NodeIdentity is the persistent identity of this node: its id and its current incarnation.
 //
-// Kept in one small text file in the data directory, replaced atomically. At each start it is
-// rewritten, synced, before anything is served: the start counter names the journal's generation,
-// and the clean-stop mark is consumed. A node whose last life did not end cleanly, or whose row
-// store is not the one it knows (lost, foreign, restored), takes a new epoch, so that no dot is
-// ever issued twice. A member of a cluster takes a random epoch at every start: its directory may
-// be an older copy, which cannot know which dots the other members have from it. The table of
-// actors gives dots in storage their meaning; handles in it never change. Errors: a damaged or
-// foreign file is refused with a reason, never guessed at. Thread: the control thread. See
-// docs/internals/merging.md.
+// It is stored in a small text file in the data directory, which is replaced atomically. Each start
+// rewrites and syncs the file before anything is served: it increments the start counter, which
+// names the journal's generation, and clears the clean-shutdown flag.
+//
+// A dot must never be issued twice. So a node takes a new epoch if its last incarnation did not
+// shut down cleanly, or if its row store is not the expected one (lost, foreign or restored). A
+// member of a cluster takes a random epoch at every start, because its directory may be an older
+// copy that does not know which of its dots the other members have. The actor table resolves the
+// actor handles in stored dots; a handle never changes.
+//
+// Errors: a damaged or foreign file is rejected with a reason. Thread: the control thread. See
+// docs/merging.md.
 #pragma once
 
 #include <cstdint>
@@ -26,18 +29,18 @@ struct NodeIdentity {
   object::NodeId node{};
   uint32_t epoch = 1;
   uint64_t starts = 0;
-  uint64_t hash_seed = 0;    // of this node's tables and rows
-  uint64_t cluster_key = 0;  // the same in all nodes of a cluster
-  std::string store_id;      // 32 hex digits; the row store carries the same
+  uint64_t hash_seed = 0;    // for this node's tables and rows
+  uint64_t cluster_key = 0;  // the same on all nodes of a cluster
+  std::string store_id;      // 32 hex digits; the row store records the same id
   bool clean = false;
   object::ActorTable actors;
 
   static NodeIdentity make(runtime::Random& random);
 
-  // Begins a new life. `store_known`: the row store is the one of this identity. Returns whether
-  // the epoch is a new one.
+  // Begins a new incarnation. `store_known` says whether the row store belongs to this identity.
+  // Returns whether the epoch has changed.
   bool begin_incarnation(bool store_known);
-  // The same for a member of a cluster, under a random epoch that this identity never had.
+  // Begins a new incarnation of a cluster member, with a random epoch that it has never used.
   void begin_member_incarnation(runtime::Random& random);
   object::Actor actor() const { return {node, epoch}; }
 
@@ -45,13 +48,13 @@ struct NodeIdentity {
   static runtime::Result<NodeIdentity> decode(std::string_view text);
 };
 
-// Nothing if the file does not exist.
+// Returns nullopt if the file does not exist.
 runtime::Result<std::optional<NodeIdentity>> load_identity(runtime::FileSystem& files,
                                                            const std::string& path);
 runtime::Status save_identity(runtime::FileSystem& files, const std::string& path,
                               const NodeIdentity& identity);
 
-// `count` random bytes as hex digits.
+// Returns `count` random bytes as hex digits.
 std::string random_hex(runtime::Random& random, size_t count);
 
 }  // namespace quorate::cluster

@@ -1,19 +1,20 @@
-// Frames: what two nodes exchange on a connection after their handshake
-// (docs/internals/cluster.md).
+// This is the codec for frames, which two nodes exchange on a connection after their handshake
+// (docs/cluster.md).
 //
 //   frame   = payload bytes u32, CRC-32C u32 of those four bytes and the payload; payload
 //   payload = message …, at least one
 //   message = type u8, body bytes u32, body
 //
 // All numbers are little-endian. A message's length has a fixed width because its body is encoded
-// where it will be sent from, before its length is known. Everything that a loop turn sends to one
-// peer is one frame, except that a frame of kFrameBatchBytes takes no further message: the next
-// begins another frame. Which types there are, and what their bodies hold, is not the codec's
-// matter: a node that does not know a type passes it over, so that two releases share a cluster.
+// directly into the send buffer, before the length is known. All messages that one turn of the loop
+// sends to a peer share a frame, except that a new frame begins once kFrameBatchBytes is reached.
+// The codec does not interpret types or bodies. A node skips types that it does not know, so that
+// different releases can run in one cluster.
 //
-// A FrameReader trusts nothing: a length beyond its limit, a wrong checksum and a message that does
-// not fit its frame are one error each, and nothing comes after it. What it holds grows with what
-// has arrived, never with what a length announces. Thread: values, no shared state.
+// FrameReader validates all input. An excessive length, a wrong checksum and a message that
+// overruns its frame are errors, after which it returns no more messages. Its buffer grows only
+// with the bytes received, never with an announced length. Thread: plain values without shared
+// state.
 #pragma once
 
 #include <cstddef>
@@ -30,24 +31,24 @@ namespace quorate::cluster {
 
 inline constexpr size_t kFrameHeaderBytes = 8;
 inline constexpr size_t kMessageHeaderBytes = 5;
-// Room for the largest value that Redis takes (proto-max-bulk-len, 512 MiB) among others.
+// This fits the largest value that Redis accepts (proto-max-bulk-len, 512 MiB) and further data.
 inline constexpr size_t kMessageBodyBytesMax = size_t{1} << 30;
 inline constexpr size_t kFrameBatchBytes = size_t{1} << 20;
 inline constexpr size_t kFramePayloadBytesMax =
     kFrameBatchBytes + kMessageHeaderBytes + kMessageBodyBytesMax;
 
-// Fills the header in front of a payload that already stands at frame + kFrameHeaderBytes.
+// Writes the frame header. The payload must already be at frame + kFrameHeaderBytes.
 void seal_frame(std::span<char> frame);
 
-// Appends frames to a string, which only it changes between a message and seal(). No allocation but
-// that of the string.
+// FrameWriter appends frames to a string. Nobody else may change the string between add() and
+// seal(). The writer allocates nothing apart from growing the string.
 class FrameWriter {
  public:
   explicit FrameWriter(std::string& out, size_t body_bytes_max = kMessageBodyBytesMax)
       : out_(out), body_bytes_max_(body_bytes_max) {}
 
-  // Calls encode(std::string&), which appends the message's body. False, and the message is not
-  // there, if the body is longer than body_bytes_max.
+  // Adds a message by calling encode(std::string&), which appends the body. If the body is longer
+  // than body_bytes_max, this removes the message again and returns false.
   template <class Encode>
   [[nodiscard]] bool add(uint8_t type, Encode&& encode) {
     const size_t message = begin_message(type);
@@ -57,7 +58,7 @@ class FrameWriter {
 
   // Whether there is a frame that seal() would complete.
   [[nodiscard]] bool open() const { return frame_ != kNone; }
-  // Completes the frame, if there is one. Then the string may be sent, and emptied.
+  // Completes the open frame, if any. Afterwards the string may be sent and cleared.
   void seal();
 
   [[nodiscard]] uint64_t frames() const { return frames_; }  // completed so far
@@ -65,13 +66,13 @@ class FrameWriter {
  private:
   static constexpr size_t kNone = SIZE_MAX;
 
-  // Returns where the message begins.
+  // Returns the offset of the message.
   size_t begin_message(uint8_t type);
   bool end_message(size_t message);
 
   std::string& out_;
   const size_t body_bytes_max_;
-  size_t frame_ = kNone;  // where the open frame begins
+  size_t frame_ = kNone;  // the offset of the open frame
   uint64_t frames_ = 0;
 };
 
@@ -81,27 +82,29 @@ struct PeerMessage {
   std::string_view body;
 };
 
-// Takes the bytes of a connection as they arrive, in any pieces:
+// FrameReader parses the bytes of a connection, which may arrive in arbitrary pieces:
 //
 //   reader.feed(bytes);
 //   while (const auto message = reader.next()) …
 //   if (!reader.status()) …
 //
-// What stands in one feed() as a whole is not copied; a frame that is cut is put together here.
+// A frame that lies entirely within one feed() is not copied. Other frames are reassembled in a
+// buffer.
 class FrameReader {
  public:
-  // REQUIRES: next() has said that there is nothing left. `bytes` must stay until it says so again.
+  // REQUIRES: next() has returned nullopt for the previous input. `bytes` must stay valid until it
+  // returns nullopt again.
   void feed(std::string_view bytes) { input_ = bytes; }
 
-  // Its body is valid until the next call.
+  // Returns the next message, whose body is valid until the next call.
   std::optional<PeerMessage> next();
 
-  // An error for good once the bytes were malformed.
+  // After malformed input, this is an error permanently.
   [[nodiscard]] const runtime::Status& status() const { return status_; }
-  [[nodiscard]] uint64_t frames() const { return frames_; }  // intact ones so far
-  // What is kept of a frame of which more is to come.
+  [[nodiscard]] uint64_t frames() const { return frames_; }  // valid frames so far
+  // The capacity of the buffer for an incomplete frame.
   [[nodiscard]] size_t held_bytes() const { return partial_.capacity(); }
-  // So far, of frames that long, also of one of which more is to come.
+  // The total bytes received of frames of at least kLargeFrameBytes, including an incomplete one.
   [[nodiscard]] uint64_t large_frame_bytes() const { return large_frame_bytes_; }
   static constexpr size_t kLargeFrameBytes = size_t{1} << 20;
 
@@ -111,10 +114,10 @@ class FrameReader {
   void complete_partial(size_t size);
   std::optional<PeerMessage> fail(std::string reason);
 
-  std::string_view input_;     // fed and not yet looked at
-  std::string_view payload_;   // messages left of the frame under way
-  std::string partial_;        // the beginning of a frame, or a whole one that came in pieces
-  bool partial_done_ = false;  // `payload_` is in it
+  std::string_view input_;     // fed, but not yet parsed
+  std::string_view payload_;   // the remaining messages of the current frame
+  std::string partial_;        // an incomplete frame, or a reassembled one
+  bool partial_done_ = false;  // `payload_` points into `partial_`
   runtime::Status status_;
   uint64_t frames_ = 0;
   uint64_t large_frame_bytes_ = 0;

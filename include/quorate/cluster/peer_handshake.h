@@ -1,21 +1,23 @@
-// The handshake of two nodes: their ids, and that both know what nodes of the cluster know
-// (peer_proof.h).
+// PeerHandshake begins every connection between two nodes. The nodes exchange their ids and
+// authenticate each other by challenge and response with a shared secret (peer_proof.h).
 //
 //   each side   = magic, packet …
 //   packet      = type u8, body bytes u16 little-endian, body
 //
-//   connects: hello            accepts: hello, once it has no objection
-//   connects: proof            accepts: proof, once that one is right
+//   1. The connecting side sends its hello.
+//   2. The accepting side checks it and sends its own hello.
+//   3. The connecting side sends its proof.
+//   4. The accepting side verifies it and sends its own proof.
 //
-// A proof is HMAC-SHA256(secret, role of the proving side | both hellos as sent), so that neither a
-// proof overheard nor one's own can be given back; the nonces make every handshake's different. The
-// secret follows from both hellos, and may be empty. The accepting side tells a stranger its
-// own hello and no more. What one side objects to it also tells the other, in words, before it ends
-// the connection, so that both can log the reason; only a peer that has not sent the magic is not
-// answered. Later versions may add fields behind those of a hello; what stands before them stays.
+// A proof is HMAC-SHA256(secret, role of the proving side | both hellos as sent). The role prevents
+// reflection of a proof, and the nonces in the hellos prevent replay. The hellos determine which
+// secret is used; it may be empty. The accepting side reveals only its hello to an unauthenticated
+// peer. A side that refuses the connection sends the reason as text before it closes, so that both
+// sides can log it; only a peer that has not sent the magic gets no response. Later versions may
+// append fields to the hello, but must keep the existing ones.
 //
-// A state machine without I/O. Every length is limited, and nothing is kept beyond one packet.
-// Thread: values, no shared state. Errors: Refusal.
+// The class is a state machine without I/O. Every length is limited, and it buffers at most one
+// incoming packet. Errors are reported as a Refusal. Thread: plain values without shared state.
 #pragma once
 
 #include <array>
@@ -33,14 +35,14 @@
 
 namespace quorate::cluster {
 
-// The versions of the peer protocol that this release speaks.
+// The range of peer protocol versions that this release supports.
 inline constexpr uint16_t kPeerVersionMin = 2;
 inline constexpr uint16_t kPeerVersionMax = 2;
 
 inline constexpr size_t kClusterNameBytesMax = 255;
 inline constexpr size_t kAddressBytesMax = 255;
 
-// What a connection is for. Bulk transfer has one of its own, so that it delays nothing else.
+// The purpose of a connection. Bulk transfers have their own lane, so that they delay nothing else.
 enum class PeerLane : uint8_t { gossip = 0, data = 1, bulk = 2 };
 
 struct PeerHello {
@@ -49,91 +51,93 @@ struct PeerHello {
   std::string cluster_name;
   object::NodeId node{};
   uint32_t epoch = 0;
-  PeerLane lane = PeerLane::gossip;  // the accepting side repeats those of the connecting one
+  PeerLane lane = PeerLane::gossip;  // the accepting side echoes the lane and its index
   uint16_t lane_index = 0;
-  uint16_t shards = 0;              // of the node that says so
-  std::array<uint8_t, 16> nonce{};  // from runtime::Random, a new one for each connection
-  std::string ip;                   // as announced, numeric; empty: as the connection shows it
+  uint16_t shards = 0;              // the sender's number of shards
+  std::array<uint8_t, 16> nonce{};  // from runtime::Random, fresh for each connection
+  std::string ip;                   // announced, numeric; if empty, the socket's address applies
   uint16_t client_port = 0;
   uint16_t peer_port = 0;
-  // To compare; the key itself is not for strangers. 0: this node takes over the cluster's.
+  // A digest of the cluster key, which must not be revealed to unauthenticated peers. 0 means that
+  // the sender will adopt the key of the cluster that it joins.
   uint64_t cluster_key_digest = 0;
-  // Of the key that it has now, if it may still change, too. 0: a release that cannot prove that it
-  // knows one.
+  // A digest of the sender's current cluster key, even if it may still adopt another one. 0 means
+  // an older release that cannot prove knowledge of a key.
   uint64_t known_key_digest = 0;
 
   friend bool operator==(const PeerHello&, const PeerHello&) = default;
 
-  // The body of the packet. REQUIRES: name and ip within their limits.
+  // Writes the body of the hello packet. REQUIRES: `cluster_name` and `ip` are within their limits.
   void encode(object::ByteWriter& out) const;
   static runtime::Result<PeerHello> decode(std::string_view body);
 };
 
-// The highest version that both sides speak.
+// Returns the highest version that both sides support.
 std::optional<uint16_t> common_version(const PeerHello& a, const PeerHello& b);
 
-// Which lane the first bytes of a connection ask for, so that they can be looked at before anyone
-// takes them.
+// The lane that the first bytes of a connection request. The acceptor peeks at them to choose the
+// thread that takes over the connection.
 struct LaneRequest {
   enum class State : uint8_t {
-    incomplete,  // more bytes will tell
+    incomplete,  // more bytes are needed
     known,
-    other,  // not a hello: the gossip lane's handshake says what is wrong with it
+    other,  // not a hello; the gossip lane's handshake will report the error
   };
   State state = State::incomplete;
   PeerLane lane = PeerLane::gossip;
   uint16_t index = 0;
 };
 LaneRequest peek_lane(std::string_view bytes);
-// More bytes than these never tell more.
+// peek_lane() never needs more bytes than this.
 inline constexpr size_t kLanePeekBytes = 512;
 
-// Why there is no connection. The values are sent.
+// The reason why a handshake was refused. The values are part of the wire format.
 enum class Objection : uint8_t {
-  other = 0,  // one of a later release
+  other = 0,  // a reason that only a later release knows
   malformed = 1,
-  version = 2,       // none in common
-  cluster_name = 3,  // another
+  version = 2,       // there is no common protocol version
+  cluster_name = 3,  // the cluster names differ
   itself = 4,        // the peer has this node's id
-  secret = 5,        // another
-  judged = 6,        // the owner's own reasons
-  deadline = 7,      // it took too long
+  secret = 5,        // the secrets differ
+  judged = 6,        // the Judge rejected the peer
+  deadline = 7,      // the handshake timed out
 };
 
-// How the text of a Refusal begins, and with it the reason that a link's end has.
+// The prefix of every Refusal::text, and therefore of the close reason of a refused link.
 inline constexpr std::string_view kRefusedPrefix = "refused ";
 
 struct Refusal {
   Objection objection = Objection::other;
   bool by_peer = false;
-  std::string text;  // for the log: printable, says which side objected
+  std::string text;  // printable text for the log, which says which side refused
 };
 
 class PeerHandshake {
  public:
   enum class Role : uint8_t { connects = 'c', accepts = 'a' };
   enum class State : uint8_t { under_way, done, refused };
-  // An error is an objection. The accepting side asks once the peer has proved itself; the
-  // connecting one asks before it proves itself, and must not yet act on what the hello says.
+  // Decides whether to accept the peer; an error refuses it. The accepting side calls this after
+  // the peer has authenticated. The connecting side calls it before either side has, so there it
+  // must not yet act on the contents of the hello.
   using Judge = std::move_only_function<runtime::Status(const PeerHello&)>;
 
   PeerHandshake(Role role, PeerHello own, PeerProof proof, Judge judge);
 
-  // Takes what arrived and returns what is not the handshake's: once it is done, frames. Nothing
-  // after a refusal.
+  // Consumes received bytes. Once the handshake is done, this returns the remaining bytes, which
+  // belong to frames. After a refusal it returns nothing.
   std::string_view receive(std::string_view bytes);
-  // Ends it, if it is under way.
+  // Refuses the peer, if the handshake is still in progress.
   void refuse(Objection objection, const std::string& reason);
 
-  // What is to be sent now: by the connecting side from the beginning, then after each receive() or
-  // refuse().
+  // Returns the bytes to send. Call this after each receive() or refuse(), and on the connecting
+  // side also after construction.
   [[nodiscard]] std::string take_output();
 
   [[nodiscard]] State state() const { return state_; }
-  // REQUIRES: done.
+  // REQUIRES: state() is done.
   [[nodiscard]] const PeerHello& peer() const { return peer_; }
   [[nodiscard]] uint16_t version() const { return version_; }
-  // REQUIRES: refused.
+  // REQUIRES: state() is refused.
   [[nodiscard]] const Refusal& refusal() const { return refusal_; }
 
  private:
@@ -162,9 +166,9 @@ class PeerHandshake {
   Expected expected_ = Expected::hello;
   bool magic_sent_ = false;
   bool magic_seen_ = false;
-  std::string packet_;  // of the peer, as far as it has arrived
+  std::string packet_;  // the peer's current packet, possibly incomplete
   std::string output_;
-  std::string own_hello_, peer_hello_;  // as packets
+  std::string own_hello_, peer_hello_;  // complete packets, as sent
   PeerHello peer_;
   uint16_t version_ = 0;
   Refusal refusal_;

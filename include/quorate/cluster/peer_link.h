@@ -1,18 +1,21 @@
-// PeerLink: one connection between two nodes, from its first byte to its last.
+// PeerLink is one connection between two nodes. It performs the handshake and then exchanges
+// frames.
 //
-// It shakes hands, then exchanges frames. send() encodes a message into the frame of the turn;
-// flush(), which the owner calls at the end of each loop turn, writes that frame in one piece.
-// While the socket still holds back an earlier write, messages gather for the next frame, which
-// leaves by itself when the socket is free; many are put aside in pieces, since one buffer that
-// grows with a peer that stands still would be copied whole, again and again. A link holds at most
-// queued_bytes_max and one message, and as much again as awaited_bytes_max of what a peer has asked
-// for and waits for: beyond, and as long as the peer does not read, send() says overflow, and what
-// to give up is the owner's decision.
+// send() encodes a message into the current frame. The owner calls flush() at the end of each turn
+// of the loop, which writes that frame with one call. While an earlier write is still pending,
+// messages accumulate, and are written automatically when the socket drains. A large backlog is
+// split into pieces, because a single growing buffer would be copied repeatedly while the peer
+// stalls.
 //
-// on_ready() comes at most once and before any message, on_closed() once, last and on a later turn
-// than what caused it. The link may be destroyed within on_closed() or outside of all calls of its
-// owner; the connection then ends without further calls. Thread: that of the loop. Units: bytes of
-// a frame include its header. See docs/internals/cluster.md.
+// Backpressure: a link queues at most queued_bytes_max plus one message, and separately at most
+// awaited_bytes_max plus one message of responses that the peer waits for. Beyond that, send()
+// returns `overflow` until the peer reads, and the owner decides what to drop.
+//
+// on_ready() is called at most once, before any message. on_closed() is called once, as the last
+// callback, on a later turn than its cause. The link may be destroyed inside on_closed() or outside
+// all callbacks; the connection then closes without further callbacks.
+//
+// Thread: the thread of the loop. Byte counts include frame headers. See docs/cluster.md.
 #pragma once
 
 #include <cstdint>
@@ -36,16 +39,18 @@ class PeerLink;
 class PeerLinkOwner {
  public:
   virtual ~PeerLinkOwner() = default;
-  // An error refuses the peer with that reason; see PeerHandshake::Judge.
+  // Decides whether to accept the peer. An error refuses it with that reason; see
+  // PeerHandshake::Judge.
   virtual runtime::Status judge(PeerLink& link, const PeerHello& peer) = 0;
-  // The peer has proved itself; link.peer() is its id. Messages may be sent from now on.
+  // Called when the peer has authenticated. From now on link.peer() is valid and messages may be
+  // sent.
   virtual void on_ready(PeerLink& link) = 0;
-  // `body` is valid until this returns. Types it does not know it passes over.
+  // `body` is valid only during the call. The owner must ignore unknown types.
   virtual void on_message(PeerLink& link, uint8_t type, std::string_view body) = 0;
-  // The messages since the last of these calls left the peer together.
+  // Called after the last message of a frame. The peer sent the frame's messages as one batch.
   virtual void on_frame_end(PeerLink& link) = 0;
   virtual void on_closed(PeerLink& link, const std::string& reason) = 0;
-  // The connection has taken what it held back; what was sent meanwhile has been given to it.
+  // Called when a pending write has completed, after the messages queued since have been flushed.
   virtual void on_drained(PeerLink& /*link*/) {}
 };
 
@@ -54,32 +59,33 @@ struct PeerLinkSettings {
   uint64_t handshake_timeout_us = 5'000'000;
   size_t queued_bytes_max = size_t{64} << 20;
   size_t awaited_bytes_max = size_t{128} << 20;
-  size_t body_bytes_max = kMessageBodyBytesMax;  // of a message that is sent
-  // Where all links of a thread read to; must outlive them. One read per turn fits in.
+  size_t body_bytes_max = kMessageBodyBytesMax;  // the limit for outgoing messages
+  // The read buffer that all links of a thread share. It must outlive them, and its size limits the
+  // one read of each turn.
   std::span<char> read_buffer;
 };
 
-// What becomes of a message that is dropped: its sender knows, and may try again, or its receiver
-// waits for it in vain.
+// Selects the queue limit of a message by the cost of dropping it. With `told`, the sender learns
+// of the drop and can retry. With `awaited`, the message is a response that the receiver would wait
+// for in vain.
 enum class Need : uint8_t { told, awaited };
 
 enum class SendResult : uint8_t {
   queued,
-  not_ready,  // before on_ready(), or after the link's end has begun
-  overflow,   // the peer does not keep up
-  too_long,   // longer than body_bytes_max
+  not_ready,  // before on_ready(), or after the link has begun to close
+  overflow,   // the peer does not read fast enough
+  too_long,   // the body is longer than body_bytes_max
 };
 
 class PeerLink final : private runtime::StreamHandler {
  public:
-  // Begins the handshake on a connection that was made or accepted. The owner must outlive the
-  // link.
+  // Starts the handshake on an outgoing or accepted connection. The owner must outlive the link.
   PeerLink(PeerHandshake::Role role, std::unique_ptr<runtime::Stream> stream, PeerHello own,
            const PeerLinkSettings& settings, runtime::Loop& loop, PeerLinkOwner& owner);
   PeerLink(const PeerLink&) = delete;
   PeerLink& operator=(const PeerLink&) = delete;
 
-  // Calls encode(std::string&), which appends the body where it is sent from.
+  // Queues a message by calling encode(std::string&), which appends the body to the send buffer.
   template <class Encode>
   SendResult send(uint8_t type, Encode&& encode, Need need = Need::told) {
     if (state_ != State::ready) return SendResult::not_ready;
@@ -93,21 +99,21 @@ class PeerLink final : private runtime::StreamHandler {
     return SendResult::queued;
   }
   void flush();
-  // Ends the connection; what is queued is lost.
+  // Closes the connection and discards queued messages.
   void close(std::string reason);
 
   [[nodiscard]] bool ready() const { return state_ == State::ready; }
-  // REQUIRES: on_ready() has come.
+  // REQUIRES: on_ready() has been called.
   [[nodiscard]] const PeerHello& peer() const { return peer_; }
   [[nodiscard]] PeerHandshake::Role role() const { return role_; }
-  // What the handshake failed on, if it did.
+  // The reason why the handshake was refused, if it was.
   [[nodiscard]] const std::optional<Refusal>& refusal() const { return refusal_; }
   [[nodiscard]] std::string peer_address() const { return stream_->peer_address(); }
   [[nodiscard]] std::string local_address() const { return stream_->local_address(); }
   [[nodiscard]] size_t queued_bytes() const {
     return batch_.size() + aside_bytes_ + unwritten_bytes_;
   }
-  // See FrameReader.
+  // See FrameReader::large_frame_bytes().
   [[nodiscard]] uint64_t large_frame_bytes() const { return reader_.large_frame_bytes(); }
 
  private:
@@ -131,26 +137,28 @@ class PeerLink final : private runtime::StreamHandler {
   const std::span<char> read_buffer_;
   PeerLinkOwner& owner_;
   State state_ = State::handshake;
-  std::string reason_;  // of the end
+  std::string reason_;  // why the link is closing
 
-  std::unique_ptr<PeerHandshake> handshake_;  // until it is over
+  std::unique_ptr<PeerHandshake> handshake_;  // null once the handshake has succeeded
   std::unique_ptr<runtime::Timer> deadline_;
   PeerHello peer_;
   std::optional<Refusal> refusal_;
 
   FrameReader reader_;
-  std::string batch_;  // not yet given to the stream
+  std::string batch_;  // not yet passed to the stream
   FrameWriter writer_;
   struct Piece {
     std::string frames;
     size_t awaited = 0;
   };
-  std::deque<Piece> aside_;  // before batch_; none unless there is something in flight
+  std::deque<Piece> aside_;  // sent before batch_; empty unless a write is pending
   size_t aside_bytes_ = 0;
-  std::string in_flight_;  // given to write()
+  std::string in_flight_;  // the buffer of the pending write
   size_t unwritten_bytes_ = 0;
-  size_t awaited_in_batch_ = 0, awaited_aside_ = 0, awaited_in_flight_ = 0;  // of those three
-  std::unique_ptr<runtime::Stream> stream_;                                  // the first to go
+  // The bytes of Need::awaited messages in batch_, aside_ and in_flight_.
+  size_t awaited_in_batch_ = 0, awaited_aside_ = 0, awaited_in_flight_ = 0;
+  // Declared last, so that it is destroyed before the buffers.
+  std::unique_ptr<runtime::Stream> stream_;
 };
 
 }  // namespace quorate::cluster

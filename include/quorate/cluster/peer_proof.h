@@ -1,13 +1,13 @@
-// PeerProof: what a node must know to be let in by others, and proves without sending it
-// (peer_handshake.h).
+// PeerProof contains the credentials with which nodes authenticate each other. The handshake proves
+// knowledge of them without sending them (peer_handshake.h).
 //
-// With a cluster-secret that is it. Without one members know the cluster key, whatever has become
-// of passwords since they joined, and a node that joins knows the password of clients: else
-// any program that reaches the port of nodes could read all keys without it. Releases before this
-// one prove nothing but a cluster-secret. Those of them that are members may stay until all members
-// can.
+// If cluster-secret is set, it is the credential. Otherwise members prove that they know the
+// cluster key, so password changes do not affect them, and a joining node proves that it knows the
+// clients' password. Without that check, any program that can reach the peer port could read all
+// keys without the password. Older releases can prove only a cluster-secret. Those that are already
+// members are tolerated until all members support the newer proof.
 //
-// Thread: values, no shared state.
+// Thread: a plain value without shared state.
 #pragma once
 
 #include <cstdint>
@@ -18,28 +18,29 @@ namespace quorate::cluster {
 
 struct PeerProof {
   std::string secret = {};
-  std::string password = {};  // a digest of it; empty: none is needed
+  std::string password = {};  // a digest of the password; empty if none is required
   uint64_t cluster_key = 0;
-  bool by_all = false;  // every member can prove what it knows
+  bool by_all = false;  // every member supports the proof by cluster key
 
   friend bool operator==(const PeerProof&, const PeerProof&) = default;
 
-  // Whether a release that can prove nothing but a secret is to be kept out, if it is no member.
+  // Whether to refuse a non-member that runs an older release, which can prove only a secret.
   bool guards() const { return secret.empty() && !password.empty(); }
-  // Whether anybody may join.
+  // Whether any node may join without credentials.
   bool open() const { return secret.empty() && password.empty(); }
-  // For a PeerHello: equal where cluster keys and secrets are, and not 0.
+  // Returns the digest for a PeerHello; see cluster_key_digest().
   uint64_t key_digest() const;
-  // What both sides have to know. `own_key` and `peer_key` are what their hellos say.
+  // Returns the secret that both sides must know. `own_key` and `peer_key` are the values of
+  // known_key_digest in their hellos.
   std::string shared_with(uint64_t own_key, uint64_t peer_key) const;
 };
 
-// The objection to a release that is kept out.
+// The reason given when an older release is refused.
 inline constexpr const char* kCannotProve =
     "its release cannot prove that it knows the password: it needs a newer one, or all nodes a "
     "cluster-secret";
 
-// Equal for equal keys and secrets, and not 0.
+// Returns a non-zero digest that is equal for equal keys and secrets.
 uint64_t cluster_key_digest(uint64_t cluster_key, std::string_view secret);
 
 }  // namespace quorate::cluster

@@ -1,9 +1,9 @@
-// Texts by name that are settings of the cluster, one each: the libraries of functions (FUNCTION
-// LOAD) and the users (ACL SETUSER). So every member has them, on its disk, and each that joins or
-// was down hears of them (docs/using/scripts.md, docs/operating/users.md).
+// Shared texts are named texts that are stored as one cluster setting each: function libraries
+// (FUNCTION LOAD) and users (ACL SETUSER). Every member therefore has them on disk, and a node that
+// joins or was down receives them by gossip (docs/scripts.md, docs/users.md).
 //
-// A text that was deleted stays as a setting without a value, or a member that has missed that
-// would bring it back. Thread: pure functions.
+// A deleted text remains as a tombstone, a setting with an empty value. Otherwise a member that
+// missed the deletion would bring the text back. Thread: pure functions.
 #pragma once
 
 #include <map>
@@ -15,22 +15,23 @@
 namespace quorate::cluster {
 
 enum class TextKind : uint8_t { function_library, user };
-// By name.
+// Maps names to texts.
 using SharedTexts = std::map<std::string, std::string, std::less<>>;
 
 inline constexpr size_t kTextNameBytesMax = 200;
 inline constexpr size_t kTextBytesMax = Setting::kValueBytesMax;
 
 SharedTexts shared_texts_of(const MemberList& members, TextKind kind);
-// Whether there ever was one.
+// Whether a function library has ever been stored, even if it has since been deleted.
 bool knows_functions(const MemberList& members);
-// The settings that give texts new values, or none, which deletes them. Nodes with equal lists make
-// equal ones.
+// Returns the settings that apply `changes`, in which an empty text is a deletion. Nodes with equal
+// member lists produce equal settings.
 std::vector<Setting> text_settings(const MemberList& members, TextKind kind,
                                    const SharedTexts& changes);
-// What a cluster has changed outweighs what lone nodes have, however often they changed it.
+// The lowest version of a text written in a cluster of several members. It makes such a text win
+// over that of a lone node, however often the lone node has changed it.
 inline constexpr uint64_t kClusterTextVersion = 1 << 20;
-// Those of at least that version.
+// Merges the texts of that kind whose version is at least `version` into `to`.
 void copy_texts(const MemberList& from, MemberList& to, TextKind kind, uint64_t version = 0);
 
 }  // namespace quorate::cluster

@@ -1,5 +1,6 @@
-// The port for clients with TLS that a member has beside the one in its record: a setting of the
-// cluster, because releases that know none pass settings on as they are.
+// These functions read and write a member's TLS port for clients, which it may have in addition to
+// the port in its record. The port is a cluster setting rather than a field of the record, because
+// older releases forward unknown settings unchanged.
 //
 // Thread: pure functions.
 #pragma once
@@ -11,9 +12,9 @@
 
 namespace quorate::cluster {
 
-// 0: none.
+// Returns 0 if the node has no separate TLS port.
 uint16_t tls_port_of(const MemberList& members, const object::NodeId& node);
-// What makes it that port.
+// Returns the setting that records the port. Empty if nothing changes.
 std::vector<Setting> tls_port_settings(const MemberList& members, const object::NodeId& node,
                                        uint16_t port);
 

@@ -1,10 +1,12 @@
-// Choosing a joining member's tokens, so that the plain walk over the ring is balanced already.
+// choose_tokens() picks the tokens of a joining member so that the ring is balanced even before
+// loads are bounded.
 //
-// Of many candidates it takes those that bring all loads, and the first places, closest to their
-// shares (docs/internals/cluster.md, "Members"). Members that join at the same time choose without
-// knowing of each other; what that costs in balance the bounded load of Ring makes up for.
+// From many candidates it greedily picks those that bring each member closest to its share, both of
+// all replicas and of first places in preference lists (docs/cluster.md, "Members"). Members that
+// join at the same time choose independently; the bounded loads of Ring correct the resulting
+// imbalance.
 //
-// Thread: pure functions. Takes some tens of milliseconds of CPU.
+// Thread: a pure function. It takes some tens of milliseconds of CPU time.
 #pragma once
 
 #include <vector>
@@ -13,11 +15,11 @@
 
 namespace quorate::cluster {
 
-// For a member of average weight.
+// The number of tokens of a member of average weight.
 inline constexpr unsigned kTokensOfAverage = 32;
 
-// `joining` need not be among `members`; if it is, its old tokens do not count. Never empty, no
-// index twice.
+// Returns at least one token, without duplicates. `joining` need not be in `members`; if it is, its
+// old tokens are ignored.
 std::vector<TokenIndex> choose_tokens(const std::vector<RingMember>& members,
                                       const RingMember& joining, unsigned replicas);
 

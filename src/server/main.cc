@@ -1,4 +1,4 @@
-// The server's entry point: arguments, then a node.
+// This is the entry point of quorate-server. It parses the arguments and then runs a node.
 #include <cstdio>
 #include <cstdlib>
 #include <string>
@@ -11,8 +11,9 @@
 #include "quorate/server/node/node.h"
 #include "quorate/server/process/log.h"
 
-// jemalloc: give freed pages back after ten seconds, as in Redis, and not on the thread that freed
-// them; those of large values, too, for which fresh pages cost more than copying them.
+// jemalloc returns freed pages to the kernel after ten seconds, as in Redis, on a background
+// thread. That includes the pages of large values, because faulting in fresh pages costs more than
+// copying the value.
 extern "C" {
 extern const char* malloc_conf;
 const char* malloc_conf =
@@ -44,10 +45,10 @@ int main(int argc, char** argv) {
     return copied ? EXIT_SUCCESS : EXIT_FAILURE;
   }
   Config& config = command_line->config;
-  // A supervisor that waits for READY=1 keeps its process.
+  // Do not daemonize under a supervisor that waits for READY=1, because it tracks this process.
   const bool behind = config.daemonize && std::getenv("NOTIFY_SOCKET") == nullptr;
   if (behind) {
-    if (config.pidfile.empty()) config.pidfile = "/var/run/redis.pid";  // as Redis
+    if (config.pidfile.empty()) config.pidfile = "/var/run/redis.pid";  // as in Redis
     if (auto went = quorate::runtime::go_behind(); !went) {
       std::fprintf(stderr, "%s\n", went.error().message.c_str());
       return EXIT_FAILURE;

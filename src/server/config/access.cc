@@ -24,11 +24,11 @@ constexpr std::string_view kProtectedMode =
     "password for the default user. NOTE: You only need to do one of the above things in order for "
     "the server to start accepting connections from the outside.\r\n";
 
-// The system gives the lowest free descriptor: one this close to the last leaves too few for the
-// journal and for other nodes.
+// The kernel assigns the lowest free descriptor. So a descriptor this close to the limit means that
+// too few are left for the journal and for peers.
 constexpr uint64_t kFilesKept = 5;
 
-// The default user, by his rules if there are any.
+// Whether the default user needs no password. Its ACL rules, if any, override requirepass.
 bool needs_no_password(const Config& config) {
   constexpr std::string_view kName = "user default ";
   const size_t at = config.users.find(kName);
@@ -52,7 +52,7 @@ std::optional<std::string_view> refusal_of_client(const Config& config, uint64_t
 }
 
 uint64_t clients_possible(uint64_t open_files) {
-  constexpr uint64_t kReserved = 32;  // as Redis
+  constexpr uint64_t kReserved = 32;  // as in Redis
   return std::max(open_files, kReserved + 1) - kReserved;
 }
 

@@ -1,6 +1,7 @@
-// Which connections a node takes: not more than maxclients, and under protected mode, without a
-// password or a secret, only those of this machine. Source: Redis 7.2, acceptCommonHandler. Thread:
-// any.
+// These functions decide which connections a node accepts. They enforce maxclients, and protected
+// mode, which allows only local connections unless a password or a secret is set.
+//
+// Thread: any. Source: Redis 7.2, acceptCommonHandler.
 #pragma once
 
 #include <cstdint>
@@ -12,18 +13,18 @@
 
 namespace quorate::server {
 
-// Whether the descriptor is one of the last, which the journal and other nodes need.
+// Whether the descriptor is one of the last few, which are reserved for the journal and for peers.
 bool is_scarce(const Config& config, int descriptor);
-// What a client that may not connect is told. Nothing if it may.
+// Returns the error reply for a client that may not connect, or nullopt if it may.
 std::optional<std::string_view> refusal_of_client(const Config& config, uint64_t connected,
                                                   int descriptor);
-// How many clients there can be with so many open files.
+// Returns the largest maxclients that this limit on open files allows.
 uint64_t clients_possible(uint64_t open_files);
-// Returns what to warn of, if clients have to be fewer than configured.
+// Lowers maxclients to what `open_files` allows. Returns a warning if it had to.
 std::optional<std::string> limit_clients(Config& config, uint64_t open_files);
-// `open`: nodes need to know nothing to join.
+// Whether to accept a peer connection. `open` means that nodes need no credentials to join.
 bool may_connect_node(const Config& config, int descriptor, bool open);
-// Whether nodes of other machines may connect then.
+// Whether nodes on other machines can connect even if no credentials are required.
 bool is_open_to_others(const Config& config);
 
 }  // namespace quorate::server

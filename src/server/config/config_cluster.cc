@@ -1,4 +1,4 @@
-// The directives of the cluster.
+// This file defines the cluster directives.
 #include <array>
 #include <fmt/format.h>
 
@@ -42,7 +42,7 @@ std::string get_seeds(const Config& config) {
       std::vector<std::string_view>(config.cluster_seeds.begin(), config.cluster_seeds.end()), " ");
 }
 
-// A * behind the prefix stands for what follows it; alone it is the prefix of all keys.
+// A trailing * in a prefix is optional and is removed. So * alone matches all keys.
 runtime::Status set_conflict_rules(Config& config, Words words) {
   if (words.empty()) config.conflict_rules.clear();
   if (words.size() % 2 != 0) return runtime::fail("arguments must be pairs of prefix and policy");
@@ -77,7 +77,7 @@ std::string get_conflict_rules(const Config& config) {
   return result;
 }
 
-// Text of a limited length, which others are sent.
+// Returns a text directive with a length limit, for values that are sent to other nodes.
 Directive name(std::string_view of, std::string Config::* field, size_t bytes_max,
                std::string_view summary) {
   Directive directive = text(of, field, 0, summary);
@@ -91,7 +91,7 @@ Directive name(std::string_view of, std::string Config::* field, size_t bytes_ma
   return directive;
 }
 
-// The name is printed as a line of INFO.
+// The value must be a single line, because INFO prints it.
 runtime::Status set_availability_zone(Config& config, Words words) {
   constexpr size_t kBytesMax = cluster::Member::kNameBytesMax;
   if (words[0].size() > kBytesMax || words[0].find_first_of("\r\n") != std::string_view::npos) {

@@ -58,7 +58,7 @@ std::vector<std::string_view> split_at_spaces(Words values) {
 runtime::Status apply_directive(const Directive& directive, Config& config, Words words) {
   std::vector<std::string_view> parts;
   if (directive.has(kWords)) {
-    // A line of a file has its words apart already: one in quotes may have spaces.
+    // A line of a file is already split into words, and a quoted word may contain spaces.
     const bool apart = directive.has(kFileOnly) && words.size() > 1;
     if (!apart) {
       parts = split_at_spaces(words);
@@ -84,7 +84,7 @@ constexpr size_t kBindAddressesMax = 16;
 
 using Table = std::vector<Directive>;
 
-// --- values with a form of their own ---
+// --- values with their own syntax ---
 
 runtime::Status set_bind(Config& config, Words words) {
   if (words.size() > kBindAddressesMax) return runtime::fail("Too many bind addresses specified.");
@@ -103,7 +103,7 @@ runtime::Status set_unixsocketperm(Config& config, Words words) {
   return {};
 }
 
-// Redis takes any number and works with the nearest it can.
+// Like Redis, this accepts any non-negative number and clamps it to the supported range.
 runtime::Status set_hz(Config& config, Words words) {
   const auto value = parse_integer(words[0], 0, kIntMax);
   if (!value) return std::unexpected(value.error());
@@ -133,7 +133,7 @@ runtime::Status set_dump_name(Config& config, Words words) {
   return {};
 }
 
-// Spells them as Redis does: A for all but K, E, m and n.
+// Normalizes the classes as Redis does: A stands for all of them except K, E, m and n.
 runtime::Status set_event_classes(Config& config, Words words) {
   constexpr std::string_view kInA = "g$lshzxetd", kOthers = "nKEm";
   const std::string_view given = words[0];
@@ -261,7 +261,7 @@ runtime::Status add_rename(Config& config, Words words) {
   return {};
 }
 
-// Whether the rules make sense is found out when there is a table of commands.
+// The rules are validated later, once the command table exists.
 runtime::Status add_user(Config& config, Words words) {
   if (words.empty()) {
     config.users.clear();
@@ -274,7 +274,7 @@ runtime::Status add_user(Config& config, Words words) {
         "': Duplicate user found. A user can only be defined once in config files");
   }
   config.users += name;
-  // A password may have spaces.
+  // Passwords are stored as digests, because they may contain spaces.
   for (const std::string_view rule : words.subspan(1)) {
     const bool password = rule.starts_with('>');
     config.users += password ? "#" + redis::password_digest(rule.substr(1)) : std::string(rule);
@@ -284,7 +284,7 @@ runtime::Status add_user(Config& config, Words words) {
   return {};
 }
 
-// --- the table, a section of conf/quorate.conf each ---
+// --- the table: one function per section of conf/quorate.conf ---
 
 void add_network(Table& table) {
   using C = Config;

@@ -1,9 +1,11 @@
-// The one table of directives: what the configuration file, the options, CONFIG GET and CONFIG SET
-// know.
+// The directive table defines every directive once, for the configuration file, the command line,
+// CONFIG GET and CONFIG SET.
 //
-// Typed directives are fields of Config; ignored ones are Redis directives that mean nothing to
-// Quorate and live as text in Config::ignored. A default is what get() says of a Config{}; it is
-// written nowhere else. Thread: the table is built on first use and never changes; any thread.
+// Typed directives are fields of Config. Ignored directives are those of Redis that have no effect
+// in Quorate; they are stored as text in Config::ignored. A directive's default is what get()
+// returns for Config{}, and is defined nowhere else.
+//
+// Thread: any. The table is built on first use and never changes.
 #pragma once
 
 #include <cstdint>
@@ -24,39 +26,42 @@ inline constexpr uint8_t kMutable = 1;    // CONFIG SET may change it
 inline constexpr uint8_t kSensitive = 2;  // its value is never shown in an error or a log
 inline constexpr uint8_t kWords = 4;  // takes any number of words; arguments are split at spaces
 inline constexpr uint8_t kAccumulates =
-    8;                                  // each line of a file adds to it; an empty value clears it
-inline constexpr uint8_t kHidden = 16;  // no pattern finds it, only its name
-inline constexpr uint8_t kFileOnly = 32;  // not a setting: CONFIG GET and SET do not know it
-inline constexpr uint8_t kIgnored = 64;   // no meaning here
-inline constexpr uint8_t kFound = 128;  // but for what a Redis has left, which an empty node loads
+    // Each line of a file adds to its value, and an empty value clears it.
+    8;
+inline constexpr uint8_t kHidden = 16;  // CONFIG GET finds it only by name, not by pattern
+inline constexpr uint8_t kFileOnly = 32;  // CONFIG GET and CONFIG SET do not know it
+inline constexpr uint8_t kIgnored = 64;  // it has no effect in Quorate
+// The directive is ignored, except when an empty node loads the files that a Redis has left.
+inline constexpr uint8_t kFound = 128;
 
 struct Directive {
   std::string_view name;
-  std::string_view alias;  // an older name of Redis, or empty
-  std::string type;        // "yes or no", "0..65535": for the documentation
+  std::string_view alias;  // an older name in Redis, or empty
+  std::string type;  // for the documentation, such as "yes or no" or "0..65535"
   uint8_t flags = 0;
   std::string_view summary;  // one line; empty for ignored directives
-  // Called by apply_directive() only: exactly one word unless kWords. On an error the Config is
-  // unchanged or to be thrown away.
+  // Parses and stores the value. Only apply_directive() calls this, with exactly one word unless
+  // the directive has kWords. After an error the Config may be partly changed and must be
+  // discarded.
   std::function<runtime::Status(Config&, Words)> set;
-  // The value as one string, which apply_directive() accepts as its only word.
+  // Returns the value as one string, which apply_directive() accepts as its only word.
   std::function<std::string(const Config&)> get;
 
   [[nodiscard]] bool has(uint8_t flag) const { return (flags & flag) != 0; }
 };
 
-// Typed directives in the order of conf/quorate.conf, then the ignored ones.
+// Returns the typed directives in the order of conf/quorate.conf, followed by the ignored ones.
 [[nodiscard]] const std::vector<Directive>& directives();
 
-// By name or alias, in any case; nullptr if unknown.
+// Looks up a name or alias case-insensitively. Returns nullptr if it is unknown.
 [[nodiscard]] const Directive* find_directive(std::string_view name);
 
-// Sets from the words of a line, or from one string as CONFIG SET has it. The error is the reason
-// alone.
+// Sets a directive from the words of a line, or from the single string of CONFIG SET. An error
+// contains only the reason, without the directive or the place.
 [[nodiscard]] runtime::Status apply_directive(const Directive& directive, Config& config,
                                               Words words);
 
-// Directives whose values do not go together, and why.
+// A set of directives whose values contradict each other, and the reason.
 struct Contradiction {
   std::vector<std::string_view> directives;
   std::string reason;
@@ -68,7 +73,7 @@ struct Contradiction {
 [[nodiscard]] std::vector<std::string> protection_warnings(const Config& before,
                                                            const Config& after);
 
-// The parts of the table.
+// Each of these appends one section of the table.
 void add_typed_directives(std::vector<Directive>& table);
 void add_tls_directives(std::vector<Directive>& table);
 void add_replication_directives(std::vector<Directive>& table);

@@ -1,7 +1,7 @@
-// Directives of Redis 7.0 and 7.2 that mean nothing to Quorate: they describe RDB and AOF files,
-// replicas of one master, encodings, and processes that do not exist here. Their values are
-// checked as Redis checks them, so that a typing error is found in them too, and kept for CONFIG
-// GET. Those with kFound say which files of a Redis an empty node loads (redis_files.h).
+// This file lists the directives of Redis 7.0 and 7.2 that have no effect in Quorate. They concern
+// RDB and AOF files, master-replica replication, encodings, and processes that do not exist here.
+// Their values are validated as in Redis, so that typos are still caught, and are kept for CONFIG
+// GET. Those with kForRedisFiles decide which files of a Redis an empty node loads (redis_files.h).
 // A directive that protects something in Redis also needs a row in config_unprotected.cc.
 #include <algorithm>
 #include <array>
@@ -164,7 +164,7 @@ constexpr TextRow kTexts[] = {
     {"cluster-announce-human-nodename", "", ""},
 };
 
-// The accepted value as CONFIG GET shows it, or the reason against it.
+// Validates a value, and returns it in the form that CONFIG GET shows.
 using Check = std::function<runtime::Result<std::string>(Words)>;
 
 void add(std::vector<Directive>& table, std::string_view name, std::string_view alias,
@@ -214,7 +214,7 @@ runtime::Result<std::string> check_oom_scores(Words words) {
   return join(words, " ");
 }
 
-// A directive of several words that only a file or an option can hold.
+// Returns the check for a file-only directive that takes at least `count` words.
 Check at_least(size_t count) {
   return [count](Words words) -> runtime::Result<std::string> {
     if (words.size() < count) {

@@ -1,5 +1,5 @@
-// From files, standard input and options to a Config: includes, precedence, errors with their
-// place, warnings.
+// This file builds a Config from files, standard input and command-line options. It handles
+// includes, precedence, errors with their location, and warnings.
 #include <algorithm>
 #include <array>
 #include <cerrno>
@@ -19,15 +19,18 @@ namespace quorate::server {
 namespace {
 
 constexpr size_t kTextBytesMax = size_t{16}
-                                 << 20;  // of one file; a device without end must not fill memory
+                                 // The limit for one file, so that an endless device cannot exhaust
+                                 // memory.
+                                 << 20;
 constexpr int kIncludeDepthMax = 16;
-constexpr int kFilesMax = 4096;  // files that include each other twice multiply
+constexpr int kFilesMax = 4096;  // repeated includes can multiply exponentially
 
 std::vector<std::string_view> views(const std::vector<std::string>& words) {
   return {words.begin(), words.end()};
 }
 
-// A line as its error shows it: values of secrets do not reach a terminal or a log.
+// Returns a line for an error message. Secret values are hidden, to keep them out of terminals and
+// logs.
 std::string shown(std::string_view line, std::string_view name, const Directive* directive) {
   if (directive == nullptr || !directive->has(kSensitive)) return std::string(line);
   return std::string(name) + " (hidden)";
@@ -57,7 +60,7 @@ class Loader {
     return load_words(words, line, "Reading the command line", 0);
   }
 
-  // What does not go together is reported at the line that came last.
+  // Reports contradicting directives, at the line of the one that was given last.
   runtime::Status check() const {
     const auto found = contradiction_in(result_.config);
     if (!found) return {};
@@ -177,23 +180,25 @@ class Loader {
   std::string_view version_;
   CommandLine result_;
   struct Given {
-    size_t number = 0;  // counts lines of all sources
+    size_t number = 0;  // the line's position across all sources
     std::string place, line;
   };
   std::map<std::string_view, Given> given_;  // the last line of each directive
   size_t lines_ = 0;
-  std::vector<std::string_view> ignored_;  // each once, in the order of appearance
+  std::vector<std::string_view> ignored_;  // without duplicates, in order of appearance
   int files_read_ = 0;
 };
 
-// What redis-server's arguments ask for, before any of it is read.
+// The configuration sources that the arguments name, before any of them is read.
 struct Plan {
   std::optional<std::string> file;
   bool use_stdin = false;
-  std::vector<std::vector<std::string>> options;  // words of a line each; the first is the name
+  // Each option as the words of a line, beginning with its name.
+  std::vector<std::vector<std::string>> options;
 };
 
-// `argument` begins with "--". True if it holds its value too, as in "--port 6380".
+// Adds the option `argument`, which begins with "--". Returns true if it includes its value, as in
+// "--port 6380".
 bool begin_option(Plan& plan, std::string_view argument) {
   auto words = split_line(argument.substr(2));
   if (!words) words.emplace({std::string(argument.substr(2))});
@@ -217,7 +222,7 @@ Plan plan_of(std::span<const std::string_view> arguments) {
       plan.use_stdin = true;
     } else if (!value_expected && argument.starts_with("--")) {
       value_expected = !begin_option(plan, argument);
-      // `--save` alone means `--save ""`, the only option that may stand without a value.
+      // `--save` alone means `--save ""`. It is the only option whose value may be omitted.
       const bool alone = last || arguments[i + 1].starts_with("--");
       if (value_expected && alone && equal_nocase(argument, "--save")) {
         plan.options.back().emplace_back();
@@ -233,7 +238,7 @@ Plan plan_of(std::span<const std::string_view> arguments) {
   return plan;
 }
 
-// Takes what a copy or comparison is about out of the arguments; returns the others.
+// Parses --import or --compare and their arguments into `into`. Returns the remaining arguments.
 runtime::Result<std::vector<std::string_view>> take_copying(
     std::span<const std::string_view> arguments, CommandLine& into) {
   std::vector<std::string_view> rest(arguments.begin(), arguments.end());

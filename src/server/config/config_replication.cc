@@ -1,4 +1,4 @@
-// The directives of a replica: which Redis it follows, and how.
+// This file defines the directives for replication from and to Redis.
 #include "server/config/config_types.h"
 
 namespace quorate::server {

@@ -1,4 +1,4 @@
-// CONFIG REWRITE: the configuration as text, in the place and with the comments of the old one.
+// This file implements CONFIG REWRITE, which keeps the order and the comments of the old file.
 #include <set>
 #include <string>
 
@@ -10,20 +10,20 @@
 namespace quorate::server {
 namespace {
 
-// As the line of a file.
+// Formats the directive's current value as a line of a configuration file.
 std::string line_of(const Directive& directive, const Config& config) {
   const std::string value = directive.get(config);
   const auto words = split_line(value);
   const bool plain = words && words->size() == 1 && words->front() == value;
   const std::string name = std::string(directive.name) + ' ';
-  // Not beside what an included file says.
+  // Clear the value first, so that it does not add to that of an included file.
   const std::string cleared = directive.has(kAccumulates) ? name + "\"\"\n" : "";
   return cleared + name + (plain ? value : quoted_word(value)) + '\n';
 }
 
-// Lines of an aclfile, which knows no quotes, as lines of a configuration file.
+// Converts the lines of an aclfile, which has no quoting, to lines of a configuration file.
 std::string user_lines(std::string_view users) {
-  std::string lines = "user \"\"\n";  // not beside those of an included file
+  std::string lines = "user \"\"\n";  // clears the users of included files
   while (!users.empty()) {
     const size_t end = users.find_first_of(" \n");
     const std::string word(users.substr(0, end));
@@ -35,7 +35,7 @@ std::string user_lines(std::string_view users) {
   return lines;
 }
 
-// Whether the line, alone, says what the configuration does.
+// Whether this line by itself yields the directive's current value.
 bool says(const Directive& directive, const std::vector<std::string>& words, const Config& config) {
   Config alone;
   const std::vector<std::string_view> values(words.begin() + 1, words.end());
@@ -55,7 +55,8 @@ std::string rewritten(std::string_view text, const Config& config) {
     const auto words = split_line(trimmed(line));
     const bool comment = trimmed(line).starts_with('#') || !words || words->empty();
     const Directive* const directive = comment ? nullptr : find_directive(words->front());
-    if (directive != nullptr && directive->name == "user") continue;  // all of them follow
+    // Users are appended at the end.
+    if (directive != nullptr && directive->name == "user") continue;
     if (directive == nullptr || directive->has(kFileOnly)) {
       result.append(line).append("\n");
     } else if (said.insert(directive->name).second) {

@@ -52,8 +52,8 @@ std::unexpected<runtime::Error> refused(std::string_view name, std::string_view 
       fmt::format("CONFIG SET failed (possibly related to argument '{}') - {}", name, reason));
 }
 
-// Redis looks at all names before any value; the first fault found is the one reported. What cannot
-// change may be set to what it is: tools write back whole configurations.
+// Like Redis, this checks all names before any value and reports the first error. An immutable
+// directive may be set to its current value, because tools write back whole configurations.
 runtime::Status check_names(std::span<const redis::Settings::Change> changes,
                             const Config& current) {
   for (size_t i = 0; i < changes.size(); ++i) {

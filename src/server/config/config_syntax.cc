@@ -44,7 +44,7 @@ class Splitter {
     return true;
   }
 
-  // Both read behind the opening quote and say whether a closing one was found.
+  // These two start after the opening quote, and return whether they found the closing one.
   bool read_double(std::string& word) {
     while (!rest_.empty()) {
       const char c = rest_.front();

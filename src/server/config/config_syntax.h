@@ -1,8 +1,9 @@
-// The syntax of a configuration line: words, quotes and escapes as redis.conf has them.
+// These functions split and quote configuration lines with the syntax of redis.conf.
 //
-// Words are separated by white space. "…" knows \n \r \t \b \a, \xHH and takes any other escaped
-// byte as it is; '…' knows only \'. A closing quote ends its word. Pure functions, any thread.
-// Source: Redis 7.2, sdssplitargs (sds.c).
+// Words are separated by white space. Double quotes support \n \r \t \b \a and \xHH, and any other
+// escaped byte stands for itself. Single quotes support only \'. A closing quote must end its word.
+//
+// Thread: pure functions. Source: Redis 7.2, sdssplitargs (sds.c).
 #pragma once
 
 #include <optional>
@@ -12,10 +13,10 @@
 
 namespace quorate::server {
 
-// Nothing if a quote is not closed, or is closed inside a word.
+// Returns nullopt if a quote is not closed, or is closed in the middle of a word.
 [[nodiscard]] std::optional<std::vector<std::string>> split_line(std::string_view line);
 
-// The word in double quotes, so that split_line() gives it back.
+// Returns the word in double quotes, escaped so that split_line() restores it.
 [[nodiscard]] std::string quoted_word(std::string_view word);
 
 [[nodiscard]] std::string_view trimmed(std::string_view line);

@@ -1,4 +1,4 @@
-// The directives of TLS.
+// This file defines the TLS directives.
 #include "server/config/config_types.h"
 
 namespace quorate::server {
@@ -6,7 +6,7 @@ namespace {
 
 using Settings = runtime::TlsSettings;
 
-// A field of Config::tls, as those of Config itself.
+// Returns an accessor for a field of Config::tls, usable like a pointer to a member of Config.
 template <class T>
 auto in_tls(T Settings::* field) {
   return [field](auto& config) -> auto& { return config.tls.*field; };
@@ -16,7 +16,7 @@ constexpr int64_t kSessionsMax = std::numeric_limits<int32_t>::max();
 
 }  // namespace
 
-// Files are read again whenever CONFIG SET names them: they may have changed.
+// CONFIG SET reloads the files whenever it names them, because their contents may have changed.
 void add_tls_directives(std::vector<Directive>& table) {
   table.push_back(integer("tls-port", &Config::tls_port, 0, 65535, kMutable,
                           "TCP port for clients with TLS; 0 for none"));

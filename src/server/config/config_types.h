@@ -1,5 +1,5 @@
-// Rows of the table of directives, a function per type of value. A `field` is a member of Config,
-// or leads from a Config to what it names.
+// These functions build rows of the directive table, one function per type of value. A `field` is a
+// pointer to a member of Config, or a function that returns a reference into a Config.
 //
 // Thread: pure functions.
 #pragma once

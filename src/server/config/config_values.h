@@ -1,8 +1,8 @@
-// Values of directives as text: parsing with Redis's errors, and printing in the form that parses
-// again.
+// These functions parse the values of directives, with Redis's error texts, and format them so that
+// they parse back to the same value.
 //
-// Errors are the reason alone ("argument must be a memory value"); the caller adds directive and
-// place. Pure functions, any thread.
+// An error contains only the reason ("argument must be a memory value"); the caller adds the
+// directive and the place. Thread: pure functions.
 #pragma once
 
 #include <cstdint>
@@ -20,21 +20,22 @@ using Words = std::span<const std::string_view>;
 [[nodiscard]] std::string lower_case(std::string_view text);
 
 [[nodiscard]] runtime::Result<bool> parse_yes_no(std::string_view text);
-// Canonical decimal only: "07" and "+7" are no integers, as in Redis.
+// Accepts only canonical decimals. As in Redis, "07" and "+7" are rejected.
 [[nodiscard]] runtime::Result<int64_t> parse_integer(std::string_view text, int64_t min,
                                                      int64_t max);
-// Digits and one of b k kb m mb g gb, in any case: k is 1000, kb is 1024. At most INT64_MAX bytes.
+// Parses digits with an optional case-insensitive unit (b, k, kb, m, mb, g or gb), where k is 1000
+// and kb is 1024. The result is at most INT64_MAX bytes.
 [[nodiscard]] runtime::Result<uint64_t> parse_memory(std::string_view text, uint64_t min,
                                                      uint64_t max);
 [[nodiscard]] runtime::Result<uint32_t> parse_octal(std::string_view text, uint32_t max);
-// The index of the word.
+// Returns the index of `text` in `words`, ignoring case.
 [[nodiscard]] runtime::Result<size_t> parse_choice(std::string_view text, Words words);
 
-// A finite decimal number.
+// Accepts only finite numbers.
 [[nodiscard]] runtime::Result<double> parse_decimal(std::string_view text);
 
 [[nodiscard]] std::string format_octal(uint32_t value);
-// The shortest decimal that reads back as the same number.
+// Returns the shortest decimal that parses back to the same number.
 [[nodiscard]] std::string format_decimal(double value);
 [[nodiscard]] std::string join(Words words, std::string_view between);
 

@@ -61,7 +61,7 @@ void ActorRegistry::write(DiskJobs::Done done) {
             });
 }
 
-// Tells all copies of the actors that are in the file now.
+// Sends the newly saved actors to the copies of all shards.
 void ActorRegistry::publish(size_t saved) {
   std::vector<object::Actor> fresh;
   for (; saved_ < saved; ++saved_) {

@@ -1,9 +1,11 @@
-// ActorRegistry: who has written data that is here, for all shards of the process.
+// ActorRegistry assigns handles to the actors (node id and epoch) whose writes are stored on this
+// node, for all shards of the process.
 //
-// The node's identity holds the one table, in whose file a new actor is before anything is stored
-// under its handle. Every shard thread has a copy of its own, so that nobody waits for another to
-// read it; actors are added to all copies in the same order, so a handle is the same everywhere.
-// Thread: the registry's is the control thread; each ShardActors belongs to its shard's.
+// The master table is part of the node's identity. A new actor is saved to the identity file before
+// anything is stored under its handle. Each shard has its own copy of the table, so reads need no
+// lock. Actors are added to all copies in the same order, so a handle is the same on all shards.
+//
+// Thread: the registry belongs to the control thread, and each ShardActors to its shard's thread.
 #pragma once
 
 #include <string>
@@ -22,10 +24,10 @@ namespace quorate::server {
 
 class ActorRegistry;
 
-// The copy of one shard.
+// One shard's copy of the actor table.
 class ShardActors final : public coordinator::ActorDirectory {
  public:
-  // Before the shard's thread runs.
+  // REQUIRES: the shard's thread has not started yet.
   ShardActors(ActorRegistry& registry, runtime::Executor& shard);
 
   const object::ActorTable& table() const { return table_; }
@@ -41,7 +43,7 @@ class ShardActors final : public coordinator::ActorDirectory {
 
 class ActorRegistry {
  public:
-  // `identity` is loaded; the registry keeps it up to date and saved from now on.
+  // `identity` must already be loaded. From now on the registry updates and saves it.
   ActorRegistry(runtime::Executor& control, runtime::Executor& disk, runtime::FileSystem& files,
                 std::string path, cluster::NodeIdentity& identity)
       : control_(control),
@@ -51,16 +53,17 @@ class ActorRegistry {
         identity_(identity),
         saved_(identity.actors.size()) {}
 
-  // The members will write here: then nobody has to wait for the disk.
+  // Registers the actors of all members in advance, so that their first writes need not wait for
+  // the disk.
   void expect(const cluster::ClusterView& view);
-  // After a change of what else it says; waits for the disk.
+  // Saves the identity after a change to one of its other fields. Blocks on the disk.
   runtime::Status save_now();
 
  private:
   friend class ShardActors;
 
   using Handles = runtime::Result<std::vector<object::ActorId>>;
-  // From any thread.
+  // May be called from any thread. `done` runs on the requester's shard.
   void intern(std::vector<object::Actor> actors, ShardActors& asker,
               coordinator::ActorDirectory::Done done);
   void write(DiskJobs::Done done);
@@ -71,7 +74,7 @@ class ActorRegistry {
   runtime::FileSystem& files_;
   const std::string path_;
   cluster::NodeIdentity& identity_;
-  size_t saved_;  // so many of its actors are in the file and in all copies
+  size_t saved_;  // the number of actors that are saved and published to the copies
   std::vector<ShardActors*> copies_;
 };
 

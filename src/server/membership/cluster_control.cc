@@ -29,9 +29,10 @@ using cluster::MemberStatus;
 using cluster::PeerHello;
 using object::NodeId;
 
-constexpr uint64_t kConnectAgainUs = 1'000'000;  // at most, to an unreachable node
-constexpr uint64_t kDrainUs = 2'000'000;         // for the news to spread that this node leaves
-// Of a record that says its node was forgotten: above what that node, cut off, makes of its own.
+constexpr uint64_t kConnectAgainUs = 1'000'000;  // the longest backoff for an unreachable node
+constexpr uint64_t kDrainUs = 2'000'000;  // time for this node's departure to be gossiped
+// CLUSTER FORGET raises the record's version by this much, so that the record supersedes any change
+// that the node makes to it while it is cut off.
 constexpr uint64_t kForgottenLead = 1 << 20;
 constexpr unsigned kLifeBits = 32, kRestartBits = 16;
 
@@ -116,7 +117,7 @@ class ClusterControlImpl final : public ClusterControl,
   bool admits(const NodeId& stranger, std::span<const Member> theirs) override;
 
   PeerHello hello();
-  // What links that begin now say of this node, and ask of others.
+  // Sets the hello and the credentials for new peer connections.
   void introduce_links() {
     links_.set_hello(hello());
     links_.set_proof(proof());
@@ -137,8 +138,8 @@ class ClusterControlImpl final : public ClusterControl,
 
   void make_gossip(MemberList list);
   bool holds_data() { return parts_.host.holds_data() || has_settings_of_data(members()); }
-  // Whether the key is not to be changed any more: here or somewhere in the cluster there is data.
-  // What was agreed upon among nodes that hold nothing can still change when they meet others.
+  // Whether the cluster key can no longer change, because this node or another member has data. A
+  // key that empty nodes have agreed on can still change when they meet other nodes.
   bool key_is_fixed() { return agreed_for_good() || holds_data(); }
   bool agreed_for_good() const { return has_fixed_key(members()); }
   void fix_key();
@@ -147,7 +148,8 @@ class ClusterControlImpl final : public ClusterControl,
   void expect_data();
   void join();
   void give_up(const std::string& reason);
-  // What is here may hold keys that the cluster removes meanwhile: it must not come back with them.
+  // Gives this node a new random cluster key. Its data may include keys that the cluster deletes
+  // later, so it must not be able to rejoin with that data.
   void draw_key() { (void)parts_.host.adopt_cluster_key(key_ = parts_.random.next(), true); }
   void go_alone();
   bool may_serve() const;
@@ -162,26 +164,31 @@ class ClusterControlImpl final : public ClusterControl,
   LogLimiter refusals_{parts_.loop};
   ProvingNodes proving_;
   SeedConflict conflict_;
-  std::set<NodeId> empty_peers_;  // whose cluster held no data when they last connected
-  std::set<NodeId> met_;          // to be listened to although they are no members yet
-  std::pair<NodeId, cluster::NodeAddress> refused_;  // the last one, yet to be told
-  NodeId to_reach_{};                                // … or to show that it can be reached
+  std::set<NodeId> empty_peers_;  // peers whose cluster had no data when they last connected
+  std::set<NodeId> met_;  // non-members whose gossip is accepted
+  // The last non-member that was turned away. Its address is kept in order to send it the response.
+  std::pair<NodeId, cluster::NodeAddress> refused_;
+  // A non-member that is introduced again once the outgoing connection to it is up.
+  NodeId to_reach_{};
   std::unique_ptr<cluster::Gossip> gossip_;
-  uint64_t restarts_ = 0;  // of gossip
+  uint64_t restarts_ = 0;  // how often gossip_ was created
   OwnAddress address_;
   bool started_ = false, was_alone_ = true, leaving_ = false, told_to_leave_ = false;
   bool yet_to_join_ = false, list_changed_ = false, liveness_changed_ = false;
-  bool expelled_ = false;  // and may not serve what it has, since its clients look for the others
+  // Whether this node was removed from its cluster. It must not serve its data then, because its
+  // clients expect the cluster.
+  bool expelled_ = false;
   std::unique_ptr<runtime::Timer> drain_, join_timeout_;
   MoveWait move_{parts_.loop, [this] { go_on_joining(); }};
-  std::vector<runtime::Task> when_published_;  // the list as it is now
+  // These tasks run once a view of the current member list has been published.
+  std::vector<runtime::Task> when_published_;
   std::shared_ptr<const cluster::ClusterView> view_;
   uint64_t transferred_ring_ = 0;
-  std::set<unsigned> transferred_;  // shards that are done under it
-  std::vector<Liveness> own_;       // by shard
+  std::set<unsigned> transferred_;  // the shards that are done under transferred_ring_
+  std::vector<Liveness> own_;  // this node's liveness, per shard
 };
 
-// ---- beginning
+// ---- starting
 
 PeerHello ClusterControlImpl::hello() {
   PeerHello hello = hello_of(settings_, own().address);
@@ -231,13 +238,13 @@ void ClusterControlImpl::start() {
 
 // ---- the cluster key
 
-// A node that meets this one must learn the key that it cannot change.
+// Announces the key as fixed once this node has data, so that nodes that meet it learn the key.
 void ClusterControlImpl::fix_key() {
   if (!agreed_for_good() && holds_data())
     gossip_->announce(fixed_key_setting(key_, settings_.node));
 }
 
-// Among members that all hold nothing the one with the lowest id says which key it shall be.
+// Adopts the cluster's key. If all members are empty, the one with the lowest id chooses it.
 void ClusterControlImpl::agree_on_key() {
   if (members().size() > 1) fix_key();
   const cluster::Setting* const setting = members().setting(kClusterKeySetting);
@@ -263,11 +270,13 @@ void ClusterControlImpl::introduce(const NodeId& node) {
   gossip_->exchange_with(node);
 }
 
-// Where there would be more members than copies, some must join in stages.
+// Decides whether to merge the list of a non-member. If the merged cluster would have more than N
+// members, one side must first become `joining`, and then joins in stages.
 bool ClusterControlImpl::admits(const NodeId& stranger, std::span<const Member> theirs) {
   const auto record = std::ranges::find(theirs, stranger, &Member::id);
-  if (record == theirs.end()) return false;  // each of our nodes lists itself
-  // One that cannot be reached would leave a node that was alone without a quorum.
+  if (record == theirs.end()) return false;  // a valid list contains its sender
+  // A lone node with data first verifies that it can reach the other node. An unreachable member
+  // would leave it without a quorum.
   if (members().size() == 1 && holds_data() && !links_.up(stranger)) {
     refused_ = {to_reach_ = stranger, record->address};
     links_.send(stranger, kMeetMessage, {});
@@ -275,7 +284,7 @@ bool ClusterControlImpl::admits(const NodeId& stranger, std::span<const Member> 
   }
   const Holders holders = compare_holders(members(), theirs);
   const auto& [news, news_to_them, here] = holders;
-  // If no member here holds slots, this node has been told to join, and hears of the cluster now.
+  // If no member here owns slots, this node is already `joining` and now learns of the cluster.
   if (here == 0 || news.empty() || here + news.size() <= quorum_of(members()).replicas) return true;
   const Joiner joiner = who_joins(holders, settings_.node, stranger, key_is_fixed(),
                                   !empty_peers_.contains(stranger));
@@ -292,10 +301,11 @@ bool ClusterControlImpl::admits(const NodeId& stranger, std::span<const Member> 
   }
   const auto joining = let_join(news_to_them);
   if (!joining) refuse(stranger, theirs, joining.error().message);
-  return joining && joiner == Joiner::this_node;  // else those meet again
+  return joining && joiner == Joiner::this_node;  // otherwise they have to meet again
 }
 
-// Members of this node's cluster are to join another one, which has enough copies: tells them.
+// Makes these members of this node's cluster `joining`, because they are to join another cluster
+// that already has enough members. Fails if this node is one of them and has data.
 runtime::Status ClusterControlImpl::let_join(std::span<const NodeId> nodes) {
   const bool asked = own().status != MemberStatus::joining &&
                      std::ranges::find(nodes, settings_.node) != nodes.end();
@@ -350,8 +360,9 @@ void ClusterControlImpl::on_proved(const PeerHello& peer, const std::string& loc
   if (const auto changed = address_.learn(own(), local_address)) gossip_->announce(*changed);
 }
 
-// An empty node that is about to join nodes with data must not get slots before it has caught up.
-// Its shards say when that is. It is alive again if it is still alone after a while.
+// An empty node that is about to join nodes with data must not coordinate slots before it has
+// caught up, so it becomes `returning` until its shards report otherwise. If it is still alone
+// after a timeout, it becomes `alive` again.
 void ClusterControlImpl::expect_data() {
   constexpr uint64_t kJoinTimeoutUs = 3'000'000;
   const auto replace = [this](Liveness from, Liveness to) {
@@ -375,7 +386,7 @@ void ClusterControlImpl::join() {
 // ---- joining in stages
 
 void ClusterControlImpl::go_on_joining() {
-  if (members().size() == 1) told_to_leave_ = false;  // the others were quicker
+  if (members().size() == 1) told_to_leave_ = false;  // the others have left first
   if (leaving_ || members().size() == 1) return;
   const bool moves = own().returns || (move_.is_over() && may_move(members(), liveness()));
   Leaves leaves = moves ? Leaves::to_return : Leaves::no;
@@ -398,7 +409,7 @@ void ClusterControlImpl::transferred(unsigned shard, uint64_t ring_digest) {
   gossip_->announce(*std::move(changed));
 }
 
-// ---- parting
+// ---- leaving
 
 runtime::Status ClusterControlImpl::forget(std::string_view text) {
   const auto node = object::parse_node_id(text);
@@ -450,7 +461,8 @@ void ClusterControlImpl::give_up(const std::string& reason) {
 void ClusterControlImpl::go_alone() {
   const MemberList before = members();
   MemberList alone = list_alone(settings_, &before);
-  copy_texts(before, alone, cluster::TextKind::user);  // clients are connected as them
+  // Keep the users, because clients are still logged in as them.
+  copy_texts(before, alone, cluster::TextKind::user);
   make_gossip(std::move(alone));
   met_.clear();
   for (const auto& [id, member] : before.members()) links_.drop(id, "this node is alone now");
@@ -471,7 +483,7 @@ std::optional<cluster::NodeAddress> ClusterControlImpl::address_of(const NodeId&
 
 void ClusterControlImpl::on_message(const NodeId& from, uint8_t type, std::string_view body) {
   if (type == kGossipMessage && belongs(from)) return gossip_->receive(from, body);
-  // It may make this node join, which only an empty one can.
+  // The message may make this node join, which only an empty node can do.
   parts_.host.look_for_data(
       [this, from, type, body = std::string(body)] { take_message(from, type, body); });
 }
@@ -520,7 +532,8 @@ void ClusterControlImpl::change_settings(const redis::SettingsChange& change,
     MemberList changed = members();
     std::vector<cluster::Setting> settings = change(changed);
     for (const auto& setting : settings) changed.merge(setting);
-    // The caller may keep all clients waiting, which must not last as long as the disk is full.
+    // Save first and fail on an error rather than retry: the caller may be blocking all clients,
+    // which must not last for as long as the disk is full.
     file_.save(std::move(changed), [this, settings = std::move(settings),
                                     done = std::move(done)](runtime::Status saved) mutable {
       if (!saved) return done(std::move(saved));
@@ -549,10 +562,11 @@ void ClusterControlImpl::liveness_changed(const NodeId& member, Liveness livenes
   wait_to_move();
   if (belongs(member)) spdlog::info("Node {} is {}", name_of(member), liveness_text(liveness));
   if (liveness == Liveness::suspected) links_.renew(member);
-  if (liveness == Liveness::dead) links_.drop(member, "it is dead");  // TCP would wait longer
+  // Do not wait for TCP's timeout, which is longer.
+  if (liveness == Liveness::dead) links_.drop(member, "it is dead");
 }
 
-// Of a node that holds nothing. What clients write fixes its cluster key.
+// Whether an empty node may begin to serve clients. Their first write fixes its cluster key.
 bool ClusterControlImpl::may_serve() const {
   const bool joined = members().size() > 1;
   const bool agreed = !joined || members().setting(kClusterKeySetting) != nullptr;
@@ -576,12 +590,13 @@ void ClusterControlImpl::end_turn() {
     list_changed_ = true;
   }
   watch_seeds();
-  // A removed node publishes what it is on its own, in a moment.
+  // A removed node publishes no new list until go_alone() has run, which happens shortly.
   const bool removed = !belongs(settings_.node);
-  // That it was removed its next life must know.
+  // The file must keep the record of a removal, so that the next incarnation knows of it.
   const bool keeps = started_ && (removed || members().size() > 1 || !expelled_);
   if (started_ && list_changed_ && !removed) {
-    // Killed now it would not know its cluster, and serve alone.
+    // Save synchronously. If the node were killed now, it would restart without knowing its cluster
+    // and serve alone.
     if (keeps && (view_->alone())) file_.keep(members(), true);
     list_changed_ = liveness_changed_ = false;
     introduce_links();
@@ -592,7 +607,7 @@ void ClusterControlImpl::end_turn() {
     view_ = cluster::ClusterView::make(liveness(), *view_);
     parts_.host.view_changed(view_);
   }
-  // Others hear of it at once: what they hear has to be in use here, not in the file.
+  // Gossip sends changes at once. They must be in effect here by then, but need not be on disk yet.
   if (keeps) file_.keep(members());
   if (!list_changed_) {
     for (runtime::Task& task : std::exchange(when_published_, {})) task();

@@ -1,4 +1,4 @@
-// The types of messages on the lane for gossip. A receiver skips those that it does not know.
+// These are the message types of the gossip lane. A receiver skips types that it does not know.
 #pragma once
 
 #include <cstddef>
@@ -7,10 +7,13 @@
 namespace quorate::server {
 
 inline constexpr uint8_t kGossipMessage = 1;  // cluster/gossip_message.h
-inline constexpr uint8_t kMeetMessage = 2;    // no body: from now on listen to me
-inline constexpr uint8_t kRefusal = 3;        // your list is not merged; the body says why
+// Has no body. It requests that the receiver accept gossip from the sender.
+inline constexpr uint8_t kMeetMessage = 2;
+// The sender refuses to merge the receiver's member list. The body is the reason.
+inline constexpr uint8_t kRefusal = 3;
 inline constexpr uint8_t kJoinFirst =
-    4;  // the body names nodes that are to meet again as joining ones
+    // The body lists nodes that must become `joining` and then meet again.
+    4;
 inline constexpr size_t kRefusalBytesMax = 512;
 
 }  // namespace quorate::server

@@ -18,7 +18,7 @@ bool holds_slots(const Member& member) {
   return member.has_tokens() && member.status != MemberStatus::joining;
 }
 
-// With tokens, and coming or going; or between the two.
+// Whether the member is joining or leaving with tokens, or is between leaving and rejoining.
 bool is_on_its_way(const Member& member) {
   return (member.has_tokens() || member.returns) && member.status != MemberStatus::normal;
 }
@@ -29,7 +29,7 @@ bool any_member(const MemberList& members, const Condition& condition) {
                              [&](const auto& entry) { return condition(entry.second); });
 }
 
-// If all are on their way, nobody is admitted.
+// Whether all normal members have admitted the node. False if there is no normal member.
 bool admitted_by_all(const MemberList& members, const NodeId& node) {
   const auto admits = [](const Member& member) {
     return member.has_tokens() && member.status == MemberStatus::normal;
@@ -39,8 +39,8 @@ bool admitted_by_all(const MemberList& members, const NodeId& node) {
          });
 }
 
-// Whether a member that is on its way must wait for another one that is, too. One that is dead and
-// being removed cannot give way itself.
+// Whether this moving member must back off in favour of another one. A dead member that is being
+// removed always has priority, because it cannot back off itself.
 bool gives_way(const MemberList& members, const Member& own) {
   return !admitted_by_all(members, own.id) && any_member(members, [&](const Member& member) {
     const bool is_removed = member.status > MemberStatus::normal && member.admitted != member.id;
@@ -49,10 +49,10 @@ bool gives_way(const MemberList& members, const Member& own) {
   });
 }
 
-// Of a member that joins.
+// Takes the next step for a joining member.
 void take_or_give_back_tokens(const MemberList& members, Member& own) {
-  // All members were told to join another cluster. If they took slots from each other meanwhile,
-  // they would enter that cluster as holders of keys that they never pulled.
+  // All members may be about to join another cluster. If they took slots from each other meanwhile,
+  // they would enter that cluster as owners of keys that they never fetched.
   const bool all_join = !any_member(
       members, [](const Member& member) { return member.status != MemberStatus::joining; });
   if (!own.tokens.empty()) {
@@ -63,14 +63,14 @@ void take_or_give_back_tokens(const MemberList& members, Member& own) {
   const auto is_other = [&](const Member& member) {
     return member.id != own.id && is_on_its_way(member);
   };
-  // Who returns was admitted, and ends what it has begun.
+  // A rejoining member was already admitted, so it finishes its move instead of waiting for others.
   if (own.returns ? gives_way(members, own) : any_member(members, is_other)) return;
   own.tokens =
       cluster::choose_tokens(members.on_ring(), own.on_ring(), quorum_of(members).replicas);
   own.admitted = own.id;
 }
 
-// Of a member that shall leave. Two that begin at once are told apart as two that join.
+// Takes the next step for a member that wants to leave. A tie between two is broken as for joins.
 void leave_or_wait(const MemberList& members, Member& own, Leaves leaves) {
   if (own.status == MemberStatus::normal) {
     const bool last = !any_member(members, [&](const Member& member) {
@@ -89,12 +89,12 @@ void leave_or_wait(const MemberList& members, Member& own, Leaves leaves) {
   own.returns = false;
 }
 
-// Of a member that holds slots.
+// Updates which moving member this slot owner admits.
 void admit(const MemberList& members, Member& own) {
   const Member* const before = members.find(own.admitted);
   if (before != nullptr && is_on_its_way(*before)) return;
   own.admitted = {};
-  // Who is in handover was admitted by all.
+  // A member in `handover` or `parting` was admitted by all, and must finish first.
   const auto handover = [](const Member& member) {
     return is_on_its_way(member) &&
            (member.status == MemberStatus::handover || member.status == MemberStatus::parting);
@@ -133,8 +133,8 @@ Joiner who_joins(const Holders& holders, const NodeId& self, const NodeId& stran
     if (!we_hold_data) return Joiner::our_members;
     return they_hold_data ? Joiner::nobody : Joiner::they;
   }
-  // The fewer, else those with the higher id: nodes that are installed together may meet in any
-  // order.
+  // The smaller side joins, or on a tie the side with the higher id. Both sides must reach the same
+  // result, because nodes that are installed together may meet in any order.
   const bool we_do =
       std::pair(news_to_them.size(), news.front()) < std::pair(news.size(), news_to_them.front());
   if (!we_do) return Joiner::they;

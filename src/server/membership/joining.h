@@ -1,13 +1,17 @@
-// What a member changes in its own record as members join in stages (docs/internals/cluster.md,
-// "Joining").
+// These functions are the state machine of staged joins and leaves. They compute how a member
+// changes its own record (docs/cluster.md, "Joining").
 //
-// A node joins without tokens and takes them when nobody else is on its way. Members that hold
-// slots admit who has tokens, one at a time, the lowest id first, and keep to it until that one is
-// normal, has given back its tokens or left. So two that took tokens at once may each be admitted
-// by some: the higher id gives its tokens back, unless all have admitted it already, and waits.
-// Since whoever holds slots admits only one, only one can be admitted by all and go on. A member
-// that shall leave does the same; one that returns is on its way until it is normal again. Thread:
-// values. See docs/internals/cluster.md.
+// A node joins without tokens, and takes them when no other member is moving (joining or leaving).
+// Each member that owns slots admits one moving member at a time, the lowest id first, and keeps
+// that choice until the mover is normal, has given up its tokens or has left. A mover proceeds only
+// when all have admitted it, so at most one proceeds.
+//
+// Two nodes that took tokens at the same time may each be admitted by some members. Then the one
+// with the higher id gives up its tokens and waits, unless all have already admitted it. Leaving
+// members follow the same protocol. A member that leaves in order to rejoin counts as moving until
+// it is normal again.
+//
+// Thread: pure functions. See docs/cluster.md.
 #pragma once
 
 #include <functional>
@@ -23,43 +27,47 @@
 
 namespace quorate::server {
 
-// The record, changed so that its node joins.
+// Returns the next version of the record, with the status `joining` and no tokens.
 cluster::Member joining_record(cluster::Member own);
-// Whether a member shall leave: to join again, or for good.
+// Whether a member wants to leave, and if so, whether in order to rejoin or permanently.
 enum class Leaves : uint8_t { no, to_return, for_good };
-// Whether members may move: all hold their slots and are well, and there are more than copies.
+// Whether a member may begin to change its place on the ring: all members are normal and alive, and
+// there are more than N of them.
 bool may_move(const cluster::MemberList& members,
               const std::function<cluster::Liveness(const object::NodeId&)>& liveness);
-// The member's record, if the list asks for another one than it has.
+// Returns the next version of this node's record, if the member list calls for a change.
 std::optional<cluster::Member> joining_step(const cluster::MemberList& members,
                                             const object::NodeId& self, Leaves leaves);
-// The record of the stage that follows when a member that joins or leaves is done with its stage.
+// Returns the record for the next stage of a join or leave, or nullopt if there is no next stage.
 std::optional<cluster::Member> next_stage(const cluster::Member& own);
 
-// Members that hold slots as one of two lists has it.
+// The difference between two member lists, in members that own slots.
 struct Holders {
-  std::vector<object::NodeId> news;          // of theirs, not of ours
-  std::vector<object::NodeId> news_to_them;  // of ours, not of theirs
-  size_t here = 0;                           // of ours
+  std::vector<object::NodeId> news;  // owners in their list, but not in ours
+  std::vector<object::NodeId> news_to_them;  // owners in our list, but not in theirs
+  size_t here = 0;  // the number of owners in our list
 };
 Holders compare_holders(const cluster::MemberList& ours, std::span<const cluster::Member> theirs);
-// Which side joins in stages when two lists together have more holders than copies of a key. Only
-// a single node can, or nodes of a cluster without data. REQUIRES: `holders.news` is not empty.
+// Decides which side joins in stages when two lists together have more than N owners. Only a single
+// node can do so, or the nodes of a cluster without data. REQUIRES: `owners.only_theirs` is not
+// empty.
 enum class Joiner : uint8_t { nobody, they, this_node, our_members };
 Joiner who_joins(const Holders& holders, const object::NodeId& self, const object::NodeId& stranger,
                  bool we_hold_data, bool they_hold_data);
 
-// The member whose coming or going this node conducts: as a rule itself.
+// Returns the member whose join or leave this node drives. That is this node itself, unless it is
+// removing a dead member.
 const cluster::Member& stages_coordinated_by(const cluster::MemberList& members,
                                              const object::NodeId& self);
-// The record of a member that an operator removes. It has left at once while there are no more
-// members than copies, or if it has not taken over its slots. Else it must be dead, and leaves in
-// stages, which `self` conducts; before that who is on its way ends its own, without it. The record
-// is what it was while another node that is not dead conducts that already.
+// Returns the new record of a member that an operator removes (CLUSTER FORGET). The member is
+// `left` at once if there are at most N owners or if it does not own slots yet. Otherwise it must
+// be dead, and leaves in stages that `self` drives; a move that is already in progress finishes
+// first, without the dead member. The record is unchanged if another live node already drives the
+// removal.
 runtime::Result<cluster::Member> removed_record(
     const cluster::MemberList& members, const cluster::Member& member, const object::NodeId& self,
     const std::function<bool(const object::NodeId&)>& is_dead);
-// Who is to join, as the body of a message.
+// These encode and decode the body of kJoinFirst, a list of node ids.
 std::string encode_nodes(std::span<const object::NodeId> nodes);
 std::vector<object::NodeId> decode_nodes(std::string_view body);
 

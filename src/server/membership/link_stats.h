@@ -1,4 +1,4 @@
-// The connections for gossip, as CLUSTER LINKS shows them. Thread: that of the links.
+// stats_of() describes the gossip connections for CLUSTER LINKS. Thread: the thread of the links.
 #pragma once
 
 #include <vector>

@@ -17,7 +17,7 @@ runtime::Status LoadFence::check_cluster() const {
   if (view.load() && view.load()->loader != self_ && !view.load_interrupted()) {
     return runtime::fail("another node is loading keys already");
   }
-  // Else the load would fail at once, and its fence would later stop an intact cluster.
+  // Without a quorum the load would fail at once, and its fence would later stop an intact cluster.
   const unsigned needed = std::max(view.quorum().read, view.quorum().write);
   for (uint16_t slot = 0; slot < object::kSlots; ++slot) {
     if (view.healthy_replicas(slot) < needed) return runtime::fail("some slots have no quorum");
@@ -100,7 +100,8 @@ void LoadFence::view_changed() {
       view.load()->file, name_in(control_.members(), view.load()->loader));
 }
 
-// Marks a load of this node that no longer runs as failed, or else acknowledges the state.
+// Marks this node's load as failed if it is no longer running. Otherwise acknowledges the current
+// load state.
 void LoadFence::record_what_is_due() {
   const auto due = [this](const MemberList& members) -> std::vector<cluster::Setting> {
     auto load = LoadState::of(members);
@@ -113,7 +114,7 @@ void LoadFence::record_what_is_due() {
   };
   if (recording_ || due(control_.members()).empty()) return;
   recording_ = true;
-  // After an error it is tried again with the next view.
+  // After an error, the next view triggers a retry.
   control_.change_settings(due, [this](const runtime::Status&) { recording_ = false; });
 }
 

@@ -1,10 +1,10 @@
-// LoadFence: keeps all members from serving data while this node loads a file, and after a load
-// that did not finish.
+// LoadFence keeps all members from serving data while this node loads a file, and after a load that
+// did not finish.
 //
 // The fence is the cluster's LoadState (cluster/load_state.h). raise() and lower() wait until every
-// healthy member has acknowledged the change, for kAcknowledgeTimeoutUs at most, because older
-// releases never do. A fence that a failure or a crash leaves behind stays until another load has
-// finished or the operator accepts the partial data. Thread: the control thread.
+// healthy member has acknowledged the change, but at most for kAcknowledgeTimeoutUs, because older
+// releases never acknowledge. A fence that a failure or a crash leaves behind stays until another
+// load has finished or the operator accepts the partial data. Thread: the control thread.
 #pragma once
 
 #include <cstdint>
@@ -23,17 +23,18 @@ class LoadFence {
   static constexpr uint64_t kAcknowledgeTimeoutUs = 5'000'000;
   using Done = std::move_only_function<void(runtime::Status)>;
 
-  // REQUIRES: both outlive this.
+  // REQUIRES: `loop` and `control` outlive this object.
   LoadFence(runtime::Loop& loop, ClusterControl& control, const object::NodeId& self)
       : loop_(loop), control_(control), self_(self) {}
 
-  // Before the first key is removed. Fails if another node is loading, or a slot has no quorum.
+  // Call this before the first key is removed. Fails if another node is loading or a slot has no
+  // quorum.
   void raise(const std::string& file, Done done);
-  // After the last key is stored. Fails if the fence is no longer this node's.
+  // Call this after the last key is stored. Fails if another node has taken over the fence.
   void lower(Done done);
-  // The load has failed: the fence stays, and says so.
+  // Marks the load as failed. The fence stays up.
   void abandon();
-  // To be called after each view was published, in a task of its own.
+  // Call this after each view is published, in a separate task.
   void view_changed();
 
  private:
@@ -51,7 +52,7 @@ class LoadFence {
   const object::NodeId self_;
   bool loading_ = false;    // between raise() and lower() or abandon()
   bool recording_ = false;  // a change of settings is being saved
-  bool reported_ = false;   // the interruption is in the log
+  bool reported_ = false;  // the interruption has been logged
   Done waiting_;
   std::unique_ptr<runtime::Timer> timeout_;
 };

@@ -14,11 +14,13 @@ namespace {
 
 using object::NodeId;
 
-constexpr uint64_t kMeetingPatienceUs = 15'000'000;  // of CLUSTER MEET, as Redis's node timeout
+// For CLUSTER MEET. This equals Redis's default node timeout.
+constexpr uint64_t kMeetingPatienceUs = 15'000'000;
 constexpr uint64_t kRetryUs = 1'000'000;
-constexpr unsigned kRetryDoublingsMax = 2;  // seeds: up to every 4 s
-constexpr unsigned kEndsOfName = 10;        // of a seed that is a name: attempts that met somebody
-constexpr uint64_t kResponseTimeoutUs = 1'000'000;  // for the exchange of lists
+constexpr unsigned kRetryDoublingsMax = 2;  // seeds are retried at least every 4 s
+// A seed that is a DNS name is contacted until this many attempts have succeeded.
+constexpr unsigned kEndsOfName = 10;
+constexpr uint64_t kResponseTimeoutUs = 1'000'000;  // for the exchange of member lists
 
 }  // namespace
 
@@ -72,7 +74,8 @@ void Meetings::reached(uint64_t id, runtime::Result<NodeId> met) {
   Meeting& meeting = at->second;
   if (!met) {
     const std::string& reason = met.error().message;
-    // Who takes the connection and says nothing may refuse nodes of other machines.
+    // A node that accepts the connection and then stays silent counts as responding, because it may
+    // be refusing nodes from other machines.
     meeting.answered = !reason.starts_with("connecting");
     if (meeting.kind == Kind::seed && meeting.ends == 0 && reason.ends_with(kOtherClustersData)) {
       seeds_[meeting.address()] = SeedState::foreign;
@@ -96,7 +99,8 @@ void Meetings::check(uint64_t id, const NodeId& node) {
   ended(id);
 }
 
-// A name may stand for all nodes of a cluster, and each attempt has reached one of them.
+// Handles a successful attempt. A DNS name may resolve to all nodes of a cluster, of which each
+// attempt reaches only one, so such a seed is contacted several times.
 void Meetings::ended(uint64_t id) {
   Meeting& meeting = meetings_.at(id);
   if (meeting.kind == Kind::seed) seeds_[meeting.address()] = SeedState::met;
@@ -128,7 +132,7 @@ void Meetings::failed(uint64_t id, const std::string& reason, bool for_good) {
   meeting.answered = meeting.answered || for_good || meeting.reached.has_value();
   meeting.reached.reset();
   if (meeting.failures == 0) spdlog::warn("{} has not worked yet: {}", meeting.name(), reason);
-  // While clients may wait for the seed, it is tried each second.
+  // Retry every second while clients may be waiting for the seed, and back off afterwards.
   const bool late = now_us() >= meeting.give_up_us;
   const unsigned doublings = late ? std::min(meeting.failures, kRetryDoublingsMax) : 0;
   ++meeting.failures;

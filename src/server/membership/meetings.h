@@ -1,8 +1,9 @@
-// Meetings: connecting to nodes by their address until they are members.
+// Meetings connects to nodes that are known only by address (seeds and CLUSTER MEET), and retries
+// until they are members.
 //
-// A meeting ends when its node is a member, when it turns out to be this node itself, or, unless
-// it is one of a seed, when it was refused or time is up. What becomes of it is logged: that it
-// does not work at first, and how it ended. Thread: that of the loop. Units: microseconds.
+// A meeting ends when its node has become a member or turns out to be this node itself. A CLUSTER
+// MEET also ends when it is refused or times out; a seed is retried indefinitely. The first failure
+// and the outcome are logged. Thread: the thread of the loop. Times are in microseconds.
 #pragma once
 
 #include <cstdint>
@@ -25,7 +26,7 @@ class Meetings {
   static constexpr uint64_t kSeedPatienceUs = 30'000'000;
   enum class SeedState : uint8_t {
     unmet,
-    foreign,  // when it last answered, it held the data of another cluster
+    foreign,  // when it last responded, it had the data of another cluster
     met,      // it is or was a member, or is this node
   };
   using SeedStates = std::map<std::string, SeedState>;  // by "host:port"
@@ -34,22 +35,23 @@ class Meetings {
     ClusterHost& host;
     object::NodeId self;
     std::function<cluster::PeerLinks&()> links;
-    // Tells a node that was reached that it is to join, or it us.
+    // Begins to merge member lists with a node that was reached.
     std::function<void(const object::NodeId&)> introduce;
     std::function<bool(const object::NodeId&)> is_member;
   };
 
   explicit Meetings(Parts parts) : parts_(std::move(parts)) {}
 
-  // Returns what attempt() begins.
+  // Registers a meeting and returns its id. attempt() starts it.
   uint64_t add(Kind kind, const ClusterSeed& whom);
   void attempt(uint64_t id);
-  // The node will not have us.
+  // Reports that the node has refused to merge with this one.
   void refused(const object::NodeId& node, const std::string& reason);
-  // Whether a seed may lead this node to a cluster, so that an empty one does not serve clients
-  // yet: one that answers and is no member may, and for kSeedPatienceUs one that does not answer.
-  // A node that has joined others waits for kSeedPatienceUs at most while they are all empty, and
-  // only for the first attempt at each seed once they hold data.
+  // Whether a seed may still lead this node to a cluster, in which case an empty node must not
+  // serve clients yet. That is true of a seed that responds but is not a member, and for
+  // kSeedTimeoutUs of one that does not respond. A node that has already joined others waits at
+  // most kSeedTimeoutUs while they are all empty, and only for the first attempt at each seed once
+  // they have data.
   enum class Joined : uint8_t { nobody, empty_nodes, nodes_with_data };
   bool may_lead_to_a_cluster(Joined joined) const;
   SeedStates seed_states() const;
@@ -60,7 +62,7 @@ class Meetings {
     ClusterSeed whom;
     std::optional<object::NodeId> reached;
     unsigned failures = 0, ends = 0;
-    bool answered = false;  // at the last attempt
+    bool answered = false;  // in the last attempt
     uint64_t give_up_us = 0;
     std::unique_ptr<runtime::Timer> timer;
 

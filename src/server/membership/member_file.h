@@ -1,7 +1,7 @@
-// MemberFile: the member list on disk. A node that crashes before its last change is there begins
-// with the list before, as one that was away meanwhile.
+// MemberFile persists the member list. A node that crashes before its latest change is saved
+// restarts with the previous list, as if it had been down during that change.
 //
-// Thread: the control thread's.
+// Thread: the control thread.
 #pragma once
 
 #include <memory>
@@ -20,7 +20,7 @@ namespace quorate::server {
 
 class MemberFile {
  public:
-  struct Parts {  // all outlive it
+  struct Parts {  // all must outlive the MemberFile
     runtime::Loop& loop;
     runtime::Executor& disk;
     runtime::FileSystem& files;
@@ -34,18 +34,19 @@ class MemberFile {
         jobs_(parts.loop, parts.disk),
         failures_(parts.loop) {}
 
-  // Nothing if there is no file.
+  // Returns nullopt if there is no file.
   runtime::Result<std::optional<cluster::MemberList>> load() const {
     return cluster::load_members(files_, path_);
   }
-  // At the start, when nobody waits.
+  // Saves the list and blocks on the disk. This is meant for startup, when nothing else is waiting.
   runtime::Status save_now(const cluster::MemberList& members);
 
-  // Saves the list unless the file has it; to be called in each turn. `wait`: before it returns, if
-  // nothing else is being saved.
+  // Starts to save the list if it differs from the file. Call this in each turn. With `wait`, the
+  // list is saved before this returns, unless a save is in progress or has just failed.
   void keep(const cluster::MemberList& members, bool wait = false);
 
-  // For a list that is announced only if it can be saved: `task` is called when save() may be.
+  // Calls `task` once no save is in progress, so that it may call save(). This is for changes that
+  // are announced only if they could be saved.
   void when_idle(runtime::Task task) { jobs_.when_idle(std::move(task)); }
   void save(cluster::MemberList members, Saved done);
 
@@ -55,8 +56,8 @@ class MemberFile {
   const std::string path_;
   DiskJobs jobs_;
   LogLimiter failures_;
-  std::optional<uint64_t> digest_;  // of the list that is in the file
-  bool failed_ = false;             // a moment ago
+  std::optional<uint64_t> digest_;  // of the list in the file
+  bool failed_ = false;  // a save has failed, and the retry delay is running
   std::unique_ptr<runtime::Timer> retry_;
 };
 

@@ -1,7 +1,7 @@
-// MoveWait: how long a node that shall get another weight or zone waits before it gives its slots
-// away (joining.h): until nothing has changed in the cluster for a while. Then it has heard of all
-// others, and they have dropped most of what they need not hold any more. Thread: the control
-// thread's.
+// MoveWait delays the move of a node whose configured weight or zone has changed. The node gives up
+// its slots (joining.h) only after the cluster has been unchanged for kQuietUs. By then it has
+// received the state of all other members, and they have dropped most of the data that they no
+// longer own. Thread: the control thread.
 #pragma once
 
 #include <cstdint>
@@ -17,10 +17,11 @@ class MoveWait {
  public:
   static constexpr uint64_t kCalmUs = 30'000'000;
 
-  // `over` is called when the time has come.
+  // `over` is called when the quiet period has elapsed.
   MoveWait(runtime::Loop& loop, std::function<void()> over) : loop_(loop), over_(std::move(over)) {}
 
-  // Something has changed. `wanted`: the node shall move.
+  // Restarts the quiet period after a change in the cluster. `wanted` says whether the node needs
+  // to move at all.
   void begin(bool wanted) {
     is_over_ = false;
     timer_.reset();

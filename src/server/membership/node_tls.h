@@ -1,5 +1,5 @@
-// NodeTls: what nodes need to talk to each other over TLS (`tls-cluster`). Each side checks the
-// other's certificate. Thread: any.
+// NodeTls provides the TLS context for connections between nodes (`tls-cluster`). Each side
+// verifies the other's certificate. Thread: any.
 #pragma once
 
 #include <memory>
@@ -15,11 +15,12 @@ namespace quorate::server {
 
 class NodeTls {
  public:
-  // `or_plain`: also with nodes that do not speak it.
+  // `or_plain` also allows plaintext connections with nodes that do not use TLS.
   NodeTls(runtime::TlsFiles files, bool or_plain) : or_plain_(or_plain), files_(std::move(files)) {}
 
   bool or_plain() const { return or_plain_; }
-  // Asked once for a connection, of which there are few.
+  // Returns the current context. The lock is cheap, because this is called once per peer
+  // connection.
   runtime::TlsContext context() {
     const std::lock_guard lock(mutex_);
     return files_.context([](const runtime::Error& error) {
@@ -33,7 +34,7 @@ class NodeTls {
   runtime::TlsFiles files_;
 };
 
-// On the loop, which outlives it.
+// Returns a connector that uses TLS. REQUIRES: `loop` outlives it.
 inline std::unique_ptr<runtime::Connector> connector_over(std::shared_ptr<NodeTls> tls,
                                                           runtime::UvLoop& loop) {
   const bool or_plain = tls->or_plain();

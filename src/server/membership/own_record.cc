@@ -22,13 +22,13 @@ using cluster::MemberStatus;
 constexpr int kKeyBase = 16;
 constexpr uint64_t kFixedKeyVersion = 1 << 20;
 
-// All but tokens and version.
+// Applies the configuration to the record. Its tokens, stage and version stay unchanged.
 Member record_of(const ClusterControlSettings& settings, const Member& before) {
   Member own = before;
   own.id = settings.node;
   own.epoch = settings.epoch;
   own.address = settings.address;
-  // What the connections of an earlier life have shown is better than nothing.
+  // Without a configured ip, keep the one that an earlier incarnation has learned.
   if (own.address.ip.empty()) own.address.ip = before.address.ip;
   own.weight = settings.weight;
   own.zone = settings.zone;
@@ -100,7 +100,7 @@ MemberList list_at_start(const ClusterControlSettings& settings, std::optional<M
   if (!belongs) return list_alone(settings, &*file);
   if (file->size() == 1) {
     MemberList list = list_alone(settings, &*file);
-    // Of those that left they must be told, should they come back.
+    // Keep the tombstones, so that removed members learn of their removal if they come back.
     for (const auto& [id, member] : file->members()) {
       if (!member.belongs()) list.merge(member);
     }
@@ -226,7 +226,7 @@ std::optional<Member> OwnAddress::learn(Member own, std::string_view local_addre
   const std::string ip = ip_of(local_address);
   const std::string& known = own.address.ip;
   if (ip.empty() || (is_loopback(ip) && !known.empty())) return std::nullopt;
-  // An address from before the start may belong to another node by now.
+  // An address from before this start may belong to another node by now, so it is replaced.
   const bool stands = std::exchange(shown_, true) && !is_loopback(known);
   if (stands || ip == known) return std::nullopt;
   spdlog::info("Other nodes reach this one at {}", ip);

@@ -1,7 +1,7 @@
-// What a node says of itself in the member list: at its start, when it moves and when it is alone
-// again.
+// These functions compute what a node publishes about itself in the member list and in its hello:
+// at startup, when it moves on the ring, and when it becomes a lone node again.
 //
-// Thread: pure functions, and values.
+// Thread: functions and plain values without shared state.
 #pragma once
 
 #include <optional>
@@ -18,70 +18,76 @@ namespace quorate::server {
 
 inline constexpr std::string_view kClusterKeySetting = "cluster-key";
 cluster::Setting cluster_key_setting(uint64_t key, const object::NodeId& writer);
-// The same from a node that holds data. It outranks every key that empty nodes agree upon.
+// Returns the cluster key setting of a node that has data. It supersedes every key that empty nodes
+// agree on.
 cluster::Setting fixed_key_setting(uint64_t key, const object::NodeId& writer);
 bool has_fixed_key(const cluster::MemberList& members);
-// Nothing if it is malformed.
+// Returns nullopt if the setting is malformed.
 std::optional<uint64_t> cluster_key_of(const cluster::Setting& setting);
 
-// The list to begin a life with, from the file's: this node's record as the configuration has it,
-// with a higher version if that changed anything. While there are more members than copies, its
-// weight, zone and machine stay: slots have to move first.
+// Returns the member list for a new incarnation, based on the saved one. This node's record is
+// updated from the configuration, and gets a higher version if that changes it. With more than N
+// members, its weight, zone and machine stay as they were, because slots have to move first.
 cluster::MemberList list_at_start(const ClusterControlSettings& settings,
                                   std::optional<cluster::MemberList> file);
-// Of a cluster of one. `before` is its list so far, or null: of that this node's record, the
-// functions and where databases are stored stay.
+// Returns the member list of a cluster of one. `before` is the previous list, or null. This node's
+// record is carried over from it, as are function libraries, users defined in a cluster, seed
+// marks, the database map, and the state of replication and loading.
 cluster::MemberList list_alone(const ClusterControlSettings& settings,
                                const cluster::MemberList* before);
 
-// Whether the configuration gives the node another weight or zone than its record. Another machine
-// is not worth that slots move. Then it leaves in stages, and joins again with this record.
+// Whether the configured weight or zone differs from the record. If so, the node leaves in stages
+// and rejoins with the record from rejoining_record(). A different machine does not justify moving
+// slots.
 bool wants_another_place(const ClusterControlSettings& settings, const cluster::Member& own);
 cluster::Member record_elsewhere(const ClusterControlSettings& settings,
                                  const cluster::Member& own);
 
-// Whether functions were loaded or databases swapped: that is data, too.
+// Whether the list has settings that count as data: function libraries, swapped databases, a
+// replicated master or an unfinished load.
 bool has_settings_of_data(const cluster::MemberList& members);
 
-// Of all members the node has the lowest id.
+// Whether this node has the lowest id of all members.
 bool is_first(const cluster::MemberList& members, const object::NodeId& self);
-// When a node that was alone has met others: the settings that it brings, above those of nodes that
-// join later, and its record, if it is to take its tokens from where others have too much. Of two
-// that were alone the one with the higher id does.
+// These two apply when a lone node has met others. lasting_settings() returns its initial settings
+// with a higher version, so that they win over those of nodes that join later.
+// record_among_others() returns its record with new tokens that balance the ring, if it needs any.
+// Of two lone nodes, only the one with the higher id chooses new tokens.
 std::vector<cluster::Setting> lasting_settings(const cluster::MemberList& members,
                                                const object::NodeId& self);
 std::optional<cluster::Member> record_among_others(const cluster::MemberList& members,
                                                    const object::NodeId& self);
 
-// Of a node, for logs: its id, and its address if it is known.
+// Returns a node's name for logs: its id, and its address if known.
 std::string name_in(const cluster::MemberList& members, const object::NodeId& node);
 
-// Where the cluster keeps to what the configuration says otherwise.
+// Logs a warning where a cluster setting overrides this node's configuration.
 void warn_of_differences(const ClusterControlSettings& settings,
                          const cluster::MemberList& members);
 
-// All but the digests of keys.
+// Returns this node's hello, without the key digests.
 cluster::PeerHello hello_of(const ClusterControlSettings& settings,
                             const cluster::NodeAddress& address);
 
 inline constexpr const char* kOtherClustersData =
     "both sides hold data or are clusters already, each of its own: only a node that never held "
     "data can join";
-// Why two nodes cannot be of one cluster, from what they say of themselves.
+// Returns an error if the two hellos show that the nodes cannot be in one cluster.
 runtime::Status objection_to(const cluster::PeerHello& peer, const cluster::PeerHello& own);
 
-// "10.0.0.1" of "10.0.0.1:6379", "::1" of "[::1]:6379"; empty if it is no address of IP.
+// Returns "10.0.0.1" for "10.0.0.1:6379" and "::1" for "[::1]:6379". The result is empty if the
+// host is not an IP address.
 std::string ip_of(std::string_view address);
 bool is_loopback(std::string_view ip);
 
-// The address of a node that announces none is the one that its connections show.
+// OwnAddress learns this node's IP address from its peer connections, if none is configured.
 class OwnAddress {
  public:
-  // The changed record, if a connection with this local address shows a new one.
+  // Returns the updated record if a connection's local address reveals a new IP address.
   std::optional<cluster::Member> learn(cluster::Member own, std::string_view local_address);
 
  private:
-  bool shown_ = false;  // by a connection since the start
+  bool shown_ = false;  // a connection has revealed an address since startup
 };
 
 }  // namespace quorate::server

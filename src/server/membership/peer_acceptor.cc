@@ -14,7 +14,7 @@ constexpr uint64_t kLanePatienceUs = 2'000'000;
 }  // namespace
 
 void PeerAcceptor::take(int descriptor) {
-  // Who has said nothing for longest gives way: nodes speak at once.
+  // Evict the oldest silent connection. Real nodes send their hello at once.
   if (looks_.size() >= kLooksMax) looks_.erase(looks_.begin());
   const uint64_t id = ++looked_;
   const auto request = std::make_shared<LaneRequest>();

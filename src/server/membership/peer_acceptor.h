@@ -1,10 +1,11 @@
-// PeerAcceptor: where connections of other nodes come in, before it is known whose they are.
+// PeerAcceptor dispatches incoming peer connections to the thread that handles their lane.
 //
-// All lanes arrive at one port. The door shakes hands with nodes that come by TLS, looks at the
-// hello without taking it and hands the socket to gossip, on this thread, or to the shard that the
-// hello asks for. What is no hello is gossip's, whose handshake says what is wrong with it. Who
-// says nothing is let go after a while, and of those who have not said anything yet there are a
-// bounded number. Thread: that of the loop.
+// All lanes share one port. The acceptor performs the TLS handshake if the peer uses TLS, peeks at
+// the hello without consuming it, and passes the socket either to gossip, on this thread, or to the
+// shard that the hello names. Anything that is not a hello goes to gossip, whose handshake reports
+// the error. Silent connections are closed after a timeout, and their number is bounded.
+//
+// Thread: the thread of the loop.
 #pragma once
 
 #include <cstdint>
@@ -23,15 +24,15 @@ class PeerAcceptor {
  public:
   struct Ways {
     std::function<void(runtime::AcceptedSocket socket)> gossip;
-    // Of data and bulk.
+    // Receives the connections of the data and bulk lanes.
     std::function<void(const cluster::LaneRequest& lane, runtime::AcceptedSocket socket)> shard;
   };
 
-  // `tls`: null if nodes talk in plain text.
+  // `tls` is null if nodes communicate in plaintext.
   PeerAcceptor(runtime::UvLoop& loop, std::shared_ptr<NodeTls> tls, Ways ways)
       : loop_(loop), tls_(std::move(tls)), ways_(std::move(ways)) {}
 
-  // Takes an accepted socket.
+  // Takes ownership of an accepted socket.
   void take(int descriptor);
 
  private:
@@ -48,7 +49,7 @@ class PeerAcceptor {
   runtime::UvLoop& loop_;
   const std::shared_ptr<NodeTls> tls_;
   const Ways ways_;
-  std::map<uint64_t, Look> looks_;  // in their order
+  std::map<uint64_t, Look> looks_;  // in order of arrival
   uint64_t looked_ = 0;
 };
 

@@ -18,7 +18,8 @@ cluster::PeerProof proof_of(const ClusterControlSettings& settings,
                             const cluster::MemberList& members, uint64_t cluster_key,
                             std::string_view requirepass) {
   const auto users = cluster::shared_texts_of(members, cluster::TextKind::user);
-  // Where nobody logs in with a password, nobody joins without a secret: others cannot know this.
+  // If no user has full access by password, no node may join without a cluster-secret. So use a
+  // password that outsiders cannot know.
   const std::string unknown = fmt::format("{:016x}", cluster_key);
   return {.secret = settings.secret,
           .password = redis::full_password(users, requirepass).value_or(unknown),

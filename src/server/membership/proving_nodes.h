@@ -1,7 +1,8 @@
-// What a node proves to others and asks of them (cluster/peer_proof.h), as its member list says,
-// and from when on none may stay that proves nothing.
+// proof_of() derives this node's peer credentials (cluster/peer_proof.h) from its configuration and
+// the member list. ProvingNodes decides when older releases that cannot authenticate are no longer
+// tolerated.
 //
-// Thread: the control thread's.
+// Thread: the control thread.
 #pragma once
 
 #include <optional>
@@ -18,14 +19,14 @@ cluster::PeerProof proof_of(const ClusterControlSettings& settings,
                             const cluster::MemberList& members, uint64_t cluster_key,
                             std::string_view requirepass);
 
-// The nodes whose releases can prove what they know.
+// Tracks the nodes whose release can prove knowledge of the password or the cluster key.
 class ProvingNodes {
  public:
   void note(const cluster::PeerHello& peer) {
     peer.known_key_digest != 0 ? void(nodes_.insert(peer.node)) : void(nodes_.erase(peer.node));
   }
-  // The setting that keeps out all others, once every member is one of these and there is something
-  // to prove.
+  // Returns the setting that locks out older releases, once all members support the proof and a
+  // password is what protects the cluster.
   std::optional<cluster::Setting> all_of(const cluster::MemberList& members,
                                          const object::NodeId& self,
                                          const cluster::PeerProof& proof) const;

@@ -20,7 +20,8 @@ std::string mark_name(const std::string& seed) {
   return (std::string(kSeedMarkPrefix) + seed).substr(0, cluster::Setting::kNameBytesMax);
 }
 
-// The key is part of it: marks of empty nodes mean nothing in a cluster that they join later.
+// The value includes the cluster key, so that the marks of empty nodes have no effect in a cluster
+// that they join later.
 std::string mark_value(SeedMark mark, uint64_t cluster_key) {
   return fmt::format("{} {:016x}", static_cast<unsigned>(mark), cluster_key);
 }

@@ -1,11 +1,12 @@
-// SeedConflict: detects that the seeds of a node belong to two clusters which both hold data.
+// SeedConflict detects that the seeds of a node belong to two clusters which both have data (a
+// split brain).
 //
-// Empty nodes form a new cluster when a seed does not answer in time. That seed may have the only
+// Empty nodes form a new cluster when a seed does not respond in time. That seed may have the only
 // surviving disk. The new cluster therefore marks the seed in its settings, so the mark is on the
 // disk of every member. A node is in conflict, and not ready, in two cases:
 //
-// - The cluster was formed without a seed that later answered with the data of another cluster.
-// - More of its seeds hold the data of another cluster than its own cluster has healthy members.
+// - The cluster was formed without a seed that later responded with the data of another cluster.
+// - More of its seeds have the data of another cluster than its own cluster has healthy members.
 //
 // A foreign node at the address of a former member is neither, so a healthy cluster stays ready.
 // The conflict ends when the seed has become a member, or is no longer in `cluster-seeds`. Thread:
@@ -34,7 +35,7 @@ class SeedConflict {
     bool forming = false;  // this node serves clients, and its cluster holds no data yet
   };
 
-  // The marks that this node has to announce.
+  // Returns the marks that this node has to announce.
   static std::vector<cluster::Setting> new_marks(const Situation& now);
   // Returns whether active() has changed, and logs it if so.
   bool update(const Situation& now);

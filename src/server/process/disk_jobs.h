@@ -1,7 +1,7 @@
-// DiskJobs: writes small files on a thread that may block, one after the other.
+// DiskJobs runs blocking jobs, such as writes of small files, one at a time on a disk thread.
 //
-// The disk can take long, and a control thread that does not answer probes meanwhile is suspected
-// by other nodes. Thread: the one that `here` reaches.
+// The control thread must not block on a slow disk, because other nodes suspect a member that does
+// not respond to probes. Thread: that of the executor `here`.
 #pragma once
 
 #include <deque>
@@ -20,11 +20,13 @@ class DiskJobs {
   DiskJobs(runtime::Executor& here, runtime::Executor& disk) : here_(here), disk_(disk) {}
 
   bool busy() const { return busy_; }
-  // Calls `task` at once, or after the job under way and what waits for that.
+  // Calls `task` at once if no job is running. Otherwise `task` is queued behind the running job
+  // and earlier tasks.
   void when_idle(runtime::Task task);
-  // Not while busy. `job` runs there, then `done` here, in a later turn.
+  // Runs `job` on the disk thread, and then `done` on this thread in a later turn. REQUIRES:
+  // !busy().
   void run(Job job, Done done);
-  // Until the job under way has ended; its `done` is still to come.
+  // Blocks until the running job has finished. Its `done` is still called later.
   void wait();
 
  private:

@@ -31,7 +31,7 @@ class RedisLevelSign final : public spdlog::custom_flag_formatter {
   }
 };
 
-// Opens the file for each line, as Redis does: who moves it away need tell nobody.
+// Reopens the file for each line, as Redis does, so that log rotation needs no signal.
 class FileSink final : public spdlog::sinks::base_sink<std::mutex> {
  public:
   explicit FileSink(std::string file) : file_(std::move(file)) {}

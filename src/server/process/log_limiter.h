@@ -1,6 +1,6 @@
-// LogLimiter: says of a line that would repeat itself whether it is worth logging again.
+// LogLimiter rate-limits repeated log lines, allowing each distinct line once a minute.
 //
-// Once a minute each; what it remembers is bounded. Thread: that of the loop.
+// It remembers a bounded number of lines. Thread: the thread of the loop.
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,4 @@
-// ClusterSeed: another node's door for nodes, as the configuration and CLUSTER MEET name it.
+// ClusterSeed is the peer address of another node, as given in `cluster-seeds` or CLUSTER MEET.
 // Thread: pure functions.
 #pragma once
 
@@ -10,18 +10,18 @@
 namespace quorate::server {
 
 inline constexpr int64_t kPortMax = 65535;
-// From a node's port for clients to its port for nodes, unless it has another one; as in Redis
-// Cluster.
+// By default, a node's peer port is its client port plus this offset, as in Redis Cluster.
 inline constexpr int64_t kPeerPortOffset = 10000;
 
 struct ClusterSeed {
-  std::string host;  // name or address
+  std::string host;  // a DNS name or an IP address
   uint16_t peer_port = 0;
 
   friend bool operator==(const ClusterSeed&, const ClusterSeed&) = default;
 };
 
-// Of "host:port" or "host:port@bus-port", port being that of clients. Nothing if it is not one.
+// Parses "host:port" or "host:port@bus-port", where port is the client port. Returns nullopt if the
+// text is malformed.
 std::optional<ClusterSeed> parse_seed(std::string_view text);
 
 }  // namespace quorate::server

@@ -1,15 +1,15 @@
-// The configuration of a node: its values, where they are read from, and how they change while it
-// runs.
+// This header defines the configuration of a node: its values (Config), how they are read at
+// startup (read_command_line), and how they change at runtime (ConfigStore).
 //
-// Config holds every directive that means something to Quorate as a plain value. Directives of
-// Redis that mean nothing here are known, checked and kept as text in `ignored`, so that a stock
-// redis.conf starts and CONFIG GET answers what client libraries ask for; an unknown directive is
-// an error.
+// Config has a typed field for every directive that affects Quorate. Redis directives that have no
+// effect here are validated and kept as text in `ignored`, so that a stock redis.conf works and
+// CONFIG GET returns what client libraries expect. An unknown directive is an error.
 //
 // Syntax, names, units, limits and error texts are those of redis.conf and redis-server 7.2. A
 // Config is a value: published snapshots are immutable and may be read by any thread. Errors carry
-// the whole text to print. See ARCHITECTURE.md, docs/internals/storage.md and
-// docs/internals/cluster.md. Source: Redis 7.0 and 7.2 (redis.conf, CONFIG SET).
+// the whole text to print. See ARCHITECTURE.md, docs/storage.md and docs/cluster.md.
+//
+// Source: Redis 7.0 and 7.2 (redis.conf, CONFIG SET).
 #pragma once
 
 #include <array>
@@ -31,12 +31,12 @@
 
 namespace quorate::server {
 
-// The order of each enumeration's values is that of the words in config_directives.cc.
+// The values of each enumeration must be in the same order as the choices of its directive.
 enum class LogLevel : uint8_t { debug, verbose, notice, warning, nothing };
 enum class ValueCompression : uint8_t { no, yes, always, automatic };
 enum class AppendFsync : uint8_t { everysec, always, no };
 enum class DebugCommand : uint8_t { no, yes, local };
-enum class TlsCluster : uint8_t { no, yes, prefer };  // the last: where both sides can
+enum class TlsCluster : uint8_t { no, yes, prefer };  // prefer: TLS if both sides support it
 enum class MaxmemoryPolicy : uint8_t {
   volatile_lru,
   volatile_lfu,
@@ -48,8 +48,8 @@ enum class MaxmemoryPolicy : uint8_t {
   noeviction,
 };
 
-// A client is disconnected at once above `hard_bytes`, or when it stays above `soft_bytes` for
-// `soft_s` seconds. 0 is no limit.
+// A client is disconnected as soon as its output buffer exceeds `hard_bytes`, or when the buffer
+// stays above `soft_bytes` for `soft_s` seconds. 0 means no limit.
 struct OutputBufferLimit {
   uint64_t hard_bytes = 0;
   uint64_t soft_bytes = 0;
@@ -71,15 +71,16 @@ enum class ClientClass : uint8_t { normal, replica, pubsub };
 struct Config {
   // Network
   std::vector<std::string> bind{"*",
-                                "-::*"};  // a leading '-': no error if the address is not there
+                                // With a leading '-', it is no error if the address is unavailable.
+                                "-::*"};
   uint16_t port = 6379;                   // 0: no TCP
   std::string unixsocket;                 // a path; empty: none
-  uint32_t unixsocketperm = 0;            // mode bits; 0: as the umask says
+  uint32_t unixsocketperm = 0;  // mode bits; 0: use the umask
   uint32_t tcp_backlog = 511;
-  uint32_t timeout_s = 0;          // of an idle client; 0: never
+  uint32_t timeout_s = 0;  // for idle clients; 0: never
   uint32_t tcp_keepalive_s = 300;  // 0: off
   uint32_t maxclients = 10000;
-  // No directive: what the system allows this process.
+  // This is not a directive, but the process's limit on open files.
   uint64_t open_files_max = UINT64_MAX;
   bool protected_mode = QUORATE_PROTECTED_MODE;
   uint16_t tls_port = 0;  // 0: none
@@ -87,7 +88,7 @@ struct Config {
   TlsCluster tls_cluster = TlsCluster::no;
   bool tls_users_by_name = false;  // tls-auth-clients-user CN
 
-  // Following a Redis
+  // Replication
   std::string replicaof;  // "host port"; empty: none
   std::string masteruser, masterauth;
   bool tls_replication = false;
@@ -98,10 +99,11 @@ struct Config {
   uint64_t repl_timeout_s = 60;
 
   // Access
-  std::string requirepass;  // of the default user, unless `users` has him; empty: no password
+  // The password of the default user, unless `users` defines that user. Empty means no password.
+  std::string requirepass;
   std::string aclfile;      // empty: none
-  std::string users;        // as lines of an aclfile (dispatch/acl/acl_text.h)
-  // Commands and what clients call them instead; empty: nothing.
+  std::string users;  // in the format of an aclfile (dispatch/acl/acl_text.h)
+  // Pairs of a command and its new name. An empty new name disables the command.
   std::vector<std::pair<std::string, std::string>> renamed_commands;
   bool acl_all_channels = false;
   uint64_t acllog_max_len = 128;
@@ -146,21 +148,21 @@ struct Config {
   // Limits of a client
   uint64_t proto_max_bulk_len_bytes = uint64_t{512} << 20;
   uint64_t client_query_buffer_limit_bytes = uint64_t{1} << 30;
-  // At most one of these is not 0. The percentage refers to maxmemory.
+  // At most one of these two is non-zero. The percentage refers to maxmemory.
   uint64_t maxmemory_clients_bytes = 0;
   uint32_t maxmemory_clients_percent = 0;
   uint64_t busy_reply_threshold_ms = 5000;
-  std::string notify_keyspace_events;            // classes, as Redis spells them; empty: none
+  std::string notify_keyspace_events;  // event classes, as in Redis; empty: none
   uint64_t tracking_table_max_keys = 1'000'000;  // 0: unlimited
   uint64_t stream_node_max_entries = 100, stream_node_max_bytes = 4096;
   std::array<OutputBufferLimit, 3> client_output_buffer_limits{{
-      // by ClientClass
+      // indexed by ClientClass
       {},
       {uint64_t{256} << 20, uint64_t{64} << 20, 60},
       {uint64_t{32} << 20, uint64_t{8} << 20, 60},
   }};
 
-  // Observation
+  // Monitoring
   int64_t slowlog_log_slower_than_us = 10000;  // negative: off; 0: every command
   uint64_t slowlog_max_len = 128;
   int64_t commandlog_request_larger_than = 1 << 20, commandlog_reply_larger_than = 1 << 20;
@@ -170,13 +172,14 @@ struct Config {
   std::vector<double> latency_tracking_info_percentiles{50, 99, 99.9};
 
   // Cluster
-  bool cluster_enabled = false;  // redirections, and what INFO says of a node that is alone
+  // Enables redirections, and makes INFO report cluster mode on a lone node, too.
+  bool cluster_enabled = false;
   uint16_t cluster_port = 0;     // 0: port + 10000
   uint16_t http_port = 0;        // 0: none
   uint16_t sentinel_port = 0;    // 0: none
   std::string sentinel_master = "mymaster";
-  std::string cluster_announce_ip;  // numeric; empty: as connections show it
-  // 0: those listened on.
+  std::string cluster_announce_ip;  // numeric; empty: learned from peer connections
+  // 0 announces the port that the node listens on.
   uint16_t cluster_announce_port = 0, cluster_announce_tls_port = 0, cluster_announce_bus_port = 0;
   std::vector<std::string> cluster_seeds;  // "host:port" or "host:port@bus-port"
   std::string cluster_name, cluster_secret;
@@ -188,47 +191,49 @@ struct Config {
   uint32_t siblings_max = 64;
   std::vector<cluster::ConflictRule> conflict_rules;
 
-  // Known directives without meaning here: name -> accepted value; absent: Redis's default.
+  // The values of known directives that have no effect here, by name. An absent one has Redis's
+  // default.
   std::map<std::string, std::string, std::less<>> ignored;
 
   bool operator==(const Config&) const = default;
 };
 
-// The shard threads to start: `threads`, or for 0 half of the machine's cores, at least 1.
+// Returns the number of shard threads: `threads`, or if that is 0, half of the cores but at least
+// 1.
 [[nodiscard]] uint32_t shard_threads(const Config& config, uint32_t cores);
 
-// What the reader of a configuration needs from outside, so that tests and the fuzzer bring their
-// own.
+// The I/O that reading a configuration needs. Tests and the fuzzer supply their own.
 struct ConfigFiles {
   std::function<runtime::Result<std::string>(const std::string& path)> read;
-  // The existing paths a pattern with *, ? or [ stands for, sorted; none is no error.
+  // Returns the sorted paths that match a glob pattern (*, ? or [). Having no match is not an
+  // error.
   std::function<std::vector<std::string>(const std::string& pattern)> expand;
   std::function<runtime::Result<std::string>()> read_stdin;
 };
 
-// The process's files and standard input. Relative paths start at the working directory, as in
-// Redis.
+// Returns the real file system and standard input. Relative paths start at the working directory,
+// as in Redis.
 [[nodiscard]] ConfigFiles process_config_files();
 
 struct CommandLine {
   enum class Action : uint8_t { serve, show_version, show_help, import_keys, compare_keys };
 
   Action action = Action::serve;
-  // Of import_keys and compare_keys: redis://…. No target: the server that this configuration is
-  // of.
+  // The redis:// URLs for import_keys and compare_keys. An empty target means the server that this
+  // configuration describes.
   std::string source, target;
   uint64_t keys_per_second = 50'000;
   Config config;
   std::string config_file;            // as given; empty: none
-  std::vector<std::string> warnings;  // to be logged once at the start
+  std::vector<std::string> warnings;  // to be logged once at startup
 };
 
-// Reads redis-server's arguments, without the program's name:
+// Parses arguments in the form of redis-server's, without the program name:
 //   [file] [--name value … | '--name value …'] … [-]     "-": also standard input
 //   -v, --version, -h, --help                            only as the first argument
-//   --import or --compare, source [target] [--rate keys a second]
-// Later values win: defaults, file, standard input, options. The first argument behind a --name is
-// its value even when it begins with dashes. The error's message is complete, e.g.
+//   --import or --compare, source [target] [--rate keys per second]
+// Later sources win: defaults, file, standard input, options. The first argument after a --name is
+// its value even if it begins with dashes. An error's message is ready to print, for example:
 //   *** FATAL CONFIG FILE ERROR (Quorate 0.1.0) ***
 //   Reading the configuration file '/etc/quorate.conf', at line 12
 //   >>> 'foo bar'
@@ -240,21 +245,22 @@ struct CommandLine {
 // The text of --help.
 [[nodiscard]] std::string command_line_help();
 
-// The text of a configuration file with what the configuration says now: comments and lines that
-// still say it stay as they are; what is missing follows at the end.
+// Implements CONFIG REWRITE: returns the file's `text`, updated to match `config`. Comments and
+// lines that are still correct stay unchanged. Missing directives are appended.
 [[nodiscard]] std::string rewritten(std::string_view text, const Config& config);
 
-// The configuration of a running node behind CONFIG GET and CONFIG SET. Every successful set()
-// publishes a new snapshot through `on_change` before it returns. Thread: the control thread only.
+// ConfigStore owns the configuration of a running node and implements CONFIG GET and CONFIG SET.
+// Every successful set() publishes a new snapshot through `on_change` before it returns. Thread:
+// the control thread only.
 class ConfigStore final : public redis::Settings {
  public:
   using Snapshot = std::shared_ptr<const Config>;
 
-  // `path`: of the configuration file; empty if there is none.
+  // `path` is that of the configuration file, or empty if there is none.
   ConfigStore(Config config, runtime::FileSystem& files, std::string path,
               std::function<void(const Snapshot&)> on_change);
 
-  // `check` may refuse what set() would publish, with the reason that the client is told.
+  // A Check can veto a configuration before set() publishes it. The client receives its error.
   using Check = std::function<runtime::Status(const Config& next, std::span<const Change> changes)>;
   void check_by(Check check) { check_ = std::move(check); }
 
@@ -265,7 +271,7 @@ class ConfigStore final : public redis::Settings {
   [[nodiscard]] runtime::Status rewrite() override;
   [[nodiscard]] runtime::Result<std::string> read_users() const override;
   [[nodiscard]] runtime::Status write_users(const std::string& lines) override;
-  // The users, which are settings of the cluster, as they are now.
+  // Updates Config::users from the cluster settings, without calling `on_change`.
   void note_users(const cluster::SharedTexts& users);
 
  private:

@@ -1,34 +1,39 @@
-// ClusterControl: this node's part in a cluster: which nodes belong, answer, come and go.
+// ClusterControl is the control plane of this node. It tracks the members and their liveness,
+// drives joins and leaves, and publishes the result as a ClusterView. It owns the member list and
+// its file, gossip, and the links of the gossip lane.
 //
-// It owns the member list with its file, gossip, and the links of the gossip lane. A node begins
-// as a cluster of one. Two become one cluster when a node of the one meets one of the other
-// (CLUSTER MEET, or seeds, which are tried until they were met); the lists merge, and a node that
-// was alone chooses its tokens anew, with the others' in sight. Only a node that has met others, or
-// is a member, is listened to. A node that learns that it was forgotten is a cluster of one again,
-// and serves no client until it is met or started again.
+// Forming a cluster. A node begins as a cluster of one. Two clusters merge when a node of one meets
+// a node of the other, through CLUSTER MEET or a seed (seeds are retried until they are met). The
+// member lists merge, and a node that was alone chooses new tokens that fit those of the others.
+// Gossip is accepted only from members and from nodes that were met. A node that learns that it was
+// removed (CLUSTER FORGET) becomes a cluster of one again, and serves no clients until it is met or
+// restarted.
 //
-// A node that holds nothing and has seeds serves no data (ClusterView::yet_to_join()) before it has
-// joined them, or knows that there is none to join: each seed is this node itself, or none could
-// be reached for Meetings::kSeedPatienceUs. Empty nodes that have met each other wait as long for
-// the remaining seeds. SeedConflict reports such a seed if it comes later with data.
+// Seeds. An empty node with seeds serves no data (ClusterView::yet_to_join()) until it has joined
+// them or knows that there is no cluster to join: every seed is this node itself, or none was
+// reachable within Meetings::kSeedTimeoutUs. Empty nodes that have met each other wait just as long
+// for the remaining seeds. SeedConflict reports such a seed if it appears later with data.
 //
-// As long as there are no more members than copies each holds everything, and a joining node is
-// `normal` at once. A further one joins in stages (docs/internals/cluster.md), and must be empty.
-// It begins without tokens and waits until no other node comes, then takes tokens. Members that
-// hold slots admit one at a time: it can go on when all have. Of two that began at once the higher
-// id gives way. What the shards do in a stage, transferred() is told; then the next one begins.
+// Joining and leaving. While there are at most N members, each has all data, and a joining node is
+// `normal` at once. Any further node must be empty, and joins in stages (joining.h). It begins
+// without tokens, and takes them when no other node is joining. Members that own slots admit one
+// node at a time, and that node proceeds once all have admitted it. If two begin at once, the one
+// with the higher id backs off. Each shard reports the end of its work in a stage to transferred();
+// then the next stage begins. A member leaves in stages, too, and shuts down once others own its
+// slots.
 //
-// A member that is told to leave does so in stages, too, and ends when others have its slots.
+// Settings. Whatever all nodes must agree on is a setting in the member list: N, R and W, function
+// libraries, users, the database map and the cluster key, a random number that distinguishes one
+// cluster's data from another's. A node that has never had data adopts the key of the cluster that
+// it joins. Two nodes that have data under different keys refuse each other.
 //
-// What all nodes must have in common are settings of the list: N, R and W, the libraries of
-// functions, the users, where databases are stored, and the cluster key, a random number that tells
-// the data of one cluster from that of others. A node that never held data takes over the key of
-// the cluster it joins; two that both do, under different keys, refuse each other.
+// Publishing. A view is published at the end of a turn in which members or liveness changed, at
+// most once per turn. The member list is saved in the background, so a view may be ahead of the
+// file. Two cases save first: change_settings(), and a change to the list while the current view is
+// that of a lone node.
 //
-// Invariants: a list is in the file before it is published. A view is published at the end of a
-// turn in which members or liveness changed, at most one a turn; while the disk refuses the list,
-// views have its last members with today's liveness. Errors: make() says what is wrong with the
-// file; later ones are logged. Thread: that of the loop. See docs/internals/cluster.md.
+// Errors: make() reports problems with the file; later ones are logged. Thread: the thread of the
+// loop. See docs/cluster.md.
 #pragma once
 
 #include <cstdint>
@@ -48,38 +53,40 @@
 
 namespace quorate::server {
 
-// The node around it, as far as the control plane changes or asks it.
+// The interface through which ClusterControl queries and changes the rest of the node.
 class ClusterHost {
  public:
   virtual ~ClusterHost() = default;
-  // Finds out whether anything was ever written here, so that the cluster key can no longer change;
-  // then calls `done`, now or later.
+  // Checks whether anything was ever written to this node, in which case the cluster key can no
+  // longer change. Then calls `done`, at once or later.
   virtual void look_for_data(runtime::Task done) = 0;
-  // As of the last look.
+  // Returns the result of the last check.
   virtual bool holds_data() = 0;
-  // False: there is data, which is that of another cluster. If it may be `anybodys`, it is of this
-  // one from now on.
+  // Makes `key` this node's cluster key. Returns false if the node has data, which belongs to
+  // another cluster. With `force`, the key is adopted anyway, and the data belongs to it from now
+  // on.
   virtual bool adopt_cluster_key(uint64_t key, bool anybodys) = 0;
   virtual void view_changed(std::shared_ptr<const cluster::ClusterView> view) = 0;
-  // Of clients, as long as no user's rules say another.
+  // Returns the clients' password, which applies unless ACL rules define another one.
   virtual std::string requirepass() const = 0;
-  // It was told to leave the cluster, and all that it held is with others.
+  // Called when this node has left the cluster on request and other members have all its data.
   virtual void left() = 0;
 };
 
 struct ClusterControlSettings {
   object::NodeId node{};
   uint32_t epoch = 1;
-  uint64_t life = 1;  // higher at each start
+  uint64_t life = 1;  // increases with each start
   uint64_t cluster_key = 0;
-  std::string file;  // of the member list
-  // How others reach this node. Without an ip it is the one that the first connection shows.
+  std::string file;  // the path of the member list
+  // The address at which other nodes reach this one. If the ip is empty, it is learned from the
+  // first connection.
   cluster::NodeAddress address;
-  std::string zone, machine;  // copies are spread over zones, then over machines
+  std::string zone, machine;  // replicas are spread over zones, then over machines
   uint32_t weight = 1;
   uint16_t shards = 1;
   std::string cluster_name, secret;
-  // Of a cluster that begins with this node.
+  // The initial settings of a cluster that is founded by this node.
   cluster::Quorum quorum;
   cluster::ConflictPolicies conflict_policies;
   cluster::SharedTexts users;
@@ -89,43 +96,45 @@ struct ClusterControlSettings {
 
 class ClusterControl : public redis::ClusterAdmin {
  public:
-  struct Parts {  // all outlive it
+  struct Parts {  // all must outlive the ClusterControl
     runtime::Loop& loop;
     runtime::Connector& connector;
     runtime::Random& random;
     runtime::FileSystem& files;
-    runtime::Executor& disk;  // for what may block
+    runtime::Executor& disk;  // for blocking I/O
     ClusterHost& host;
   };
   using Settings = ClusterControlSettings;
 
-  // Reads the file, brings this node's own record up to date and saves it.
+  // Loads the member list, updates this node's own record and saves the list.
   static runtime::Result<std::unique_ptr<ClusterControl>> make(Parts parts, Settings settings);
 
-  // Publishes the first view, begins to gossip and to meet the seeds.
+  // Publishes the first view, starts gossip and begins to meet the seeds.
   virtual void start() = 0;
-  // Takes over a connection that another node made for gossip.
+  // Takes over an incoming connection of the gossip lane.
   virtual void accept(std::unique_ptr<runtime::Stream> stream) = 0;
-  // To be called at the end of each turn of the loop.
+  // Call this at the end of each turn of the loop.
   virtual void end_turn() = 0;
 
-  // A shard of this node, which joins, is done with the stage under that ring
-  // (coordinator/rebalancing/slot_transfer.h).
+  // Reports that a shard has finished its work for the current stage of a join or leave, under the
+  // ring with that digest (coordinator/rebalancing/slot_transfer.h).
   virtual void transferred(unsigned shard, uint64_t ring_digest) = 0;
-  // A shard finds that the node does not answer.
+  // Reports that the node does not respond to a shard; see Gossip::doubt().
   virtual void doubt(const object::NodeId& node) = 0;
-  // The node is as its worst shard, and others lead its slots while that is not alive. Shards of a
-  // node that starts with other members are `returning` until they say otherwise.
+  // Sets a shard's liveness. The node's liveness is that of its worst shard, and other members
+  // coordinate its slots while that is not `alive`. If the node starts as a member of a larger
+  // cluster, its shards are `returning` until they report otherwise.
   virtual void set_liveness(unsigned shard, cluster::Liveness own) = 0;
-  // Others lead its slots from now on. REQUIRES: the shards have stopped.
+  // Marks this node as impaired, so that others coordinate its slots. REQUIRES: the shards have
+  // stopped.
   virtual void step_down() = 0;
 
   virtual const cluster::MemberList& members() const = 0;
-  // Null before start().
+  // The latest view. Before start() it is a preliminary one that has not been published.
   virtual const std::shared_ptr<const cluster::ClusterView>& view() const = 0;
-  // With what this node shows others that it belongs here.
+  // Returns the credentials with which this node authenticates to other nodes.
   virtual cluster::PeerProof proof() const = 0;
-  // To be called when requirepass has changed: from then on members may have to prove something.
+  // Call this when requirepass has changed, because members may have to authenticate from then on.
   virtual void note_proofs() = 0;
 };
 

@@ -1,9 +1,12 @@
-// The log: spdlog with Redis's line format and levels, to standard output or a file.
+// These functions set up spdlog with Redis's line format and levels, writing to standard output or
+// a file.
 //
 // Redis's levels map to spdlog's: debug = trace, verbose = debug, notice = info, warning = warn and
-// above. Lines look as Redis's do: "pid:M 22 Nov 2026 13:00:00.123 * text", the sign being . - * or
-// #. Thread: set_up_log() at the start and when CONFIG SET changes it, on the control thread;
-// logging: any.
+// above. A line looks like "pid:M 22 Nov 2026 13:00:00.123 * text", where the sign (. - * or #)
+// shows the level.
+//
+// Thread: the control thread calls these functions, at startup and on CONFIG SET. Any thread may
+// log.
 #pragma once
 
 #include <string>
@@ -13,7 +16,7 @@
 
 namespace quorate::server {
 
-// `file` empty: standard output.
+// An empty `file` means standard output.
 runtime::Status set_up_log(const std::string& file, LogLevel level);
 void set_log_level(LogLevel level);
 

@@ -46,11 +46,11 @@ int main(int argc, char** argv) {
   }
   Config& config = command_line->config;
   // Do not daemonize under a supervisor that waits for READY=1, because it tracks this process.
-  const bool behind = config.daemonize && std::getenv("NOTIFY_SOCKET") == nullptr;
-  if (behind) {
+  const bool detach = config.daemonize && std::getenv("NOTIFY_SOCKET") == nullptr;
+  if (detach) {
     if (config.pidfile.empty()) config.pidfile = "/var/run/redis.pid";  // as in Redis
-    if (auto went = quorate::runtime::go_behind(); !went) {
-      std::fprintf(stderr, "%s\n", went.error().message.c_str());
+    if (auto forked = quorate::runtime::go_behind(); !forked) {
+      std::fprintf(stderr, "%s\n", forked.error().message.c_str());
       return EXIT_FAILURE;
     }
   }
@@ -64,6 +64,6 @@ int main(int argc, char** argv) {
     std::fprintf(stderr, "%s\n", node.error().message.c_str());
     return EXIT_FAILURE;
   }
-  if (behind) quorate::runtime::leave_caller();
+  if (detach) quorate::runtime::leave_caller();
   return (*node)->run() ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -7,8 +7,8 @@
 // replicate a slot; liveness decides which of them is the coordinator.
 //
 // While a member joins or leaves there are two rings, one with it and one without it
-// (docs/cluster.md, "Joining"). The first stage of such a move has no effect on the view until this
-// node has admitted the member (Member::admitted, which is on disk before the view is published).
+// (docs/internals/cluster.md, "Joining"). The first stage of such a move has no effect on the view
+// until this node has admitted the member (Member::admitted).
 //
 // version() increases with each view that a process builds. Thread: any, since a view is immutable.
 #pragma once
@@ -37,7 +37,7 @@
 namespace quorate::cluster {
 
 // Dynamo's N, R and W: the number of replicas of a key, and how many of them a read and a write
-// need (docs/cluster.md).
+// need (docs/internals/cluster.md).
 struct Quorum {
   unsigned replicas = 3;  // N
   unsigned read = 2;      // R

@@ -1,6 +1,6 @@
 // ConflictPolicies maps key prefixes to the policy for concurrent writes of a key: keep them as
-// siblings or let the last write win, with a strict or a sloppy quorum (docs/merging.md, "Conflict
-// policy"). The rules are a cluster setting.
+// siblings or let the last write win, with a strict or a sloppy quorum (docs/internals/merging.md,
+// "Conflict policy"). The rules are a cluster setting.
 //
 // Thread: any, since the object is immutable.
 #pragma once

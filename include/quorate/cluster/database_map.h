@@ -3,7 +3,7 @@
 //
 // Clients see the `shown` number. Tables, journals and peer messages use the `stored` number. The
 // map is a cluster setting, so every member has it on disk, including members that join later.
-// Thread: a plain value without shared state. See docs/storage.md.
+// Thread: a plain value without shared state. See docs/internals/storage.md.
 #pragma once
 
 #include <algorithm>

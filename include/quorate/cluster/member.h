@@ -6,7 +6,7 @@
 // by any node on an operator's command (CLUSTER FORGET). The record does not say whether the member
 // is up: that is liveness (cluster/gossip.h), which never changes placement.
 //
-// Thread: plain values without shared state. See docs/cluster.md.
+// Thread: plain values without shared state. See docs/internals/cluster.md.
 #pragma once
 
 #include <cstdint>
@@ -54,7 +54,7 @@ struct Member {
   object::NodeId id{};
   uint64_t version = 1;
   MemberStatus status = MemberStatus::joining;
-  uint32_t epoch = 1;  // the epoch of the actor that it writes as (docs/merging.md)
+  uint32_t epoch = 1;  // the epoch of the actor that it writes as (docs/internals/merging.md)
   NodeAddress address;
   uint32_t weight = 1;
   std::string zone, host;

@@ -11,7 +11,7 @@
 // actor handles in stored dots; a handle never changes.
 //
 // Errors: a damaged or foreign file is rejected with a reason. Thread: the control thread. See
-// docs/merging.md.
+// docs/internals/merging.md.
 #pragma once
 
 #include <cstdint>

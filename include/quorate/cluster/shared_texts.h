@@ -1,6 +1,6 @@
 // Shared texts are named texts that are stored as one cluster setting each: function libraries
 // (FUNCTION LOAD) and users (ACL SETUSER). Every member therefore has them on disk, and a node that
-// joins or was down receives them by gossip (docs/scripts.md, docs/users.md).
+// joins or was down receives them by gossip (docs/using/scripts.md, docs/operating/users.md).
 //
 // A deleted text remains as a tombstone, a setting with an empty value. Otherwise a member that
 // missed the deletion would bring the text back. Thread: pure functions.

@@ -2,9 +2,9 @@
 // loads are bounded.
 //
 // From many candidates it greedily picks those that bring each member closest to its share, both of
-// all replicas and of first places in preference lists (docs/cluster.md, "Members"). Members that
-// join at the same time choose independently; the bounded loads of Ring correct the resulting
-// imbalance.
+// all replicas and of first places in preference lists (docs/internals/cluster.md, "Members").
+// Members that join at the same time choose independently; the bounded loads of Ring correct the
+// resulting imbalance.
 //
 // Thread: a pure function. It takes some tens of milliseconds of CPU time.
 #pragma once

@@ -26,7 +26,7 @@ constexpr std::string_view kProtectedMode =
 
 // The kernel assigns the lowest free descriptor. So a descriptor this close to the limit means that
 // too few are left for the journal and for peers.
-constexpr uint64_t kFilesKept = 5;
+constexpr uint64_t kReservedFiles = 5;
 
 // Whether the default user needs no password. Its ACL rules, if any, override requirepass.
 bool needs_no_password(const Config& config) {
@@ -40,7 +40,7 @@ bool needs_no_password(const Config& config) {
 }  // namespace
 
 bool is_scarce(const Config& config, int descriptor) {
-  return static_cast<uint64_t>(descriptor) + kFilesKept >= config.open_files_max;
+  return static_cast<uint64_t>(descriptor) + kReservedFiles >= config.open_files_max;
 }
 
 std::optional<std::string_view> refusal_of_client(const Config& config, uint64_t connected,

@@ -25,19 +25,18 @@ namespace quorate::server {
 inline constexpr uint8_t kMutable = 1;    // CONFIG SET may change it
 inline constexpr uint8_t kSensitive = 2;  // its value is never shown in an error or a log
 inline constexpr uint8_t kWords = 4;  // takes any number of words; arguments are split at spaces
-inline constexpr uint8_t kAccumulates =
-    // Each line of a file adds to its value, and an empty value clears it.
-    8;
-inline constexpr uint8_t kHidden = 16;  // CONFIG GET finds it only by name, not by pattern
+// Each line of a file adds to its value, and an empty value clears it.
+inline constexpr uint8_t kAccumulates = 8;
+inline constexpr uint8_t kHidden = 16;    // CONFIG GET finds it only by name, not by pattern
 inline constexpr uint8_t kFileOnly = 32;  // CONFIG GET and CONFIG SET do not know it
-inline constexpr uint8_t kIgnored = 64;  // it has no effect in Quorate
+inline constexpr uint8_t kIgnored = 64;   // it has no effect in Quorate
 // The directive is ignored, except when an empty node loads the files that a Redis has left.
-inline constexpr uint8_t kFound = 128;
+inline constexpr uint8_t kForRedisFiles = 128;
 
 struct Directive {
   std::string_view name;
   std::string_view alias;  // an older name in Redis, or empty
-  std::string type;  // for the documentation, such as "yes or no" or "0..65535"
+  std::string type;        // for the documentation, such as "yes or no" or "0..65535"
   uint8_t flags = 0;
   std::string_view summary;  // one line; empty for ignored directives
   // Parses and stores the value. Only apply_directive() calls this, with exactly one word unless

@@ -17,7 +17,7 @@ constexpr int64_t kLong = std::numeric_limits<int64_t>::max();
 constexpr uint8_t kFixed = 0;  // not mutable, as in Redis
 
 struct YesNoRow {
-  std::string_view name, alias, normally;
+  std::string_view name, alias, default_value;
   uint8_t flags = kMutable;
 };
 
@@ -42,8 +42,8 @@ constexpr YesNoRow kYesNo[] = {
     {"repl-disable-tcp-nodelay", "", "no"},
     {"disable-thp", "", "yes", kFixed},
     {"no-appendfsync-on-rewrite", "", "no"},
-    {"appendonly", "", "yes", kMutable | kFound},
-    {"aof-load-truncated", "", "yes", kMutable | kFound},
+    {"appendonly", "", "yes", kMutable | kForRedisFiles},
+    {"aof-load-truncated", "", "yes", kMutable | kForRedisFiles},
     {"aof-use-rdb-preamble", "", "yes"},
     {"aof-timestamp-enabled", "", "no"},
     {"aof-rewrite-incremental-fsync", "", "yes"},
@@ -62,7 +62,7 @@ constexpr YesNoRow kYesNo[] = {
 };
 
 struct IntegerRow {
-  std::string_view name, alias, normally;
+  std::string_view name, alias, default_value;
   int64_t min, max;
   uint8_t flags = kMutable;
 };
@@ -101,7 +101,7 @@ constexpr IntegerRow kIntegers[] = {
 };
 
 struct MemoryRow {
-  std::string_view name, alias, normally;
+  std::string_view name, alias, default_value;
   uint64_t min = 0;
 };
 
@@ -115,7 +115,7 @@ constexpr MemoryRow kMemory[] = {
 };
 
 struct ChoiceRow {
-  std::string_view name, normally;
+  std::string_view name, default_value;
   std::array<std::string_view, 9> choices;  // unused ones are empty
   uint8_t flags = kMutable;
 };
@@ -144,7 +144,7 @@ constexpr ChoiceRow kChoices[] = {
 };
 
 struct TextRow {
-  std::string_view name, alias, normally;
+  std::string_view name, alias, default_value;
   uint8_t flags = kMutable;
 };
 
@@ -168,7 +168,7 @@ constexpr TextRow kTexts[] = {
 using Check = std::function<runtime::Result<std::string>(Words)>;
 
 void add(std::vector<Directive>& table, std::string_view name, std::string_view alias,
-         std::string_view normally, uint8_t flags, std::string type, Check check) {
+         std::string_view default_value, uint8_t flags, std::string type, Check check) {
   const auto set = [name, check = std::move(check)](Config& config,
                                                     Words words) -> runtime::Status {
     auto value = check(words);
@@ -176,9 +176,9 @@ void add(std::vector<Directive>& table, std::string_view name, std::string_view 
     config.ignored.insert_or_assign(std::string(name), std::move(*value));
     return {};
   };
-  const auto get = [name, normally](const Config& config) {
+  const auto get = [name, default_value](const Config& config) {
     const auto found = config.ignored.find(name);
-    return found == config.ignored.end() ? std::string(normally) : found->second;
+    return found == config.ignored.end() ? std::string(default_value) : found->second;
   };
   table.push_back(
       {name, alias, std::move(type), static_cast<uint8_t>(flags | kIgnored), "", set, get});
@@ -227,8 +227,9 @@ Check at_least(size_t count) {
 void add_special(std::vector<Directive>& table) {
   constexpr uint8_t kLine = kWords | kFileOnly;
   for (const std::string_view name : {"appendfilename", "appenddirname"}) {
-    const std::string_view normally = name == "appendfilename" ? "appendonly.aof" : "appendonlydir";
-    add(table, name, "", normally, kFixed | kFound, "file name",
+    const std::string_view default_value =
+        name == "appendfilename" ? "appendonly.aof" : "appendonlydir";
+    add(table, name, "", default_value, kFixed | kForRedisFiles, "file name",
         [name](Words words) { return check_file_name(name, words[0]); });
   }
   add(table, "oom-score-adj-values", "", "0 200 800", kMutable | kWords, "three integers",
@@ -242,7 +243,7 @@ void add_special(std::vector<Directive>& table) {
 
 void add_ignored_directives(std::vector<Directive>& table) {
   for (const YesNoRow& row : kYesNo) {
-    add(table, row.name, row.alias, row.normally, row.flags, "yes or no",
+    add(table, row.name, row.alias, row.default_value, row.flags, "yes or no",
         [](Words words) -> runtime::Result<std::string> {
           const auto value = parse_yes_no(words[0]);
           if (!value) return std::unexpected(value.error());
@@ -250,7 +251,7 @@ void add_ignored_directives(std::vector<Directive>& table) {
         });
   }
   for (const IntegerRow& row : kIntegers) {
-    add(table, row.name, row.alias, row.normally, row.flags, "integer",
+    add(table, row.name, row.alias, row.default_value, row.flags, "integer",
         [&row](Words words) -> runtime::Result<std::string> {
           const auto value = parse_integer(words[0], row.min, row.max);
           if (!value) return std::unexpected(value.error());
@@ -258,7 +259,7 @@ void add_ignored_directives(std::vector<Directive>& table) {
         });
   }
   for (const MemoryRow& row : kMemory) {
-    add(table, row.name, row.alias, row.normally, kMutable, "bytes",
+    add(table, row.name, row.alias, row.default_value, kMutable, "bytes",
         [&row](Words words) -> runtime::Result<std::string> {
           const auto value = parse_memory(words[0], row.min, kLong);
           if (!value) return std::unexpected(value.error());
@@ -270,11 +271,11 @@ void add_ignored_directives(std::vector<Directive>& table) {
         static_cast<size_t>(std::find(row.choices.begin(), row.choices.end(), std::string_view{}) -
                             row.choices.begin());
     const Words choices(row.choices.data(), count);
-    add(table, row.name, "", row.normally, row.flags, join(choices, ", "),
+    add(table, row.name, "", row.default_value, row.flags, join(choices, ", "),
         [choices](Words words) { return check_choices(words, choices); });
   }
   for (const TextRow& row : kTexts) {
-    add(table, row.name, row.alias, row.normally, row.flags, "text",
+    add(table, row.name, row.alias, row.default_value, row.flags, "text",
         [](Words words) -> runtime::Result<std::string> { return std::string(words[0]); });
   }
   add_special(table);

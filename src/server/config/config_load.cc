@@ -18,10 +18,8 @@
 namespace quorate::server {
 namespace {
 
-constexpr size_t kTextBytesMax = size_t{16}
-                                 // The limit for one file, so that an endless device cannot exhaust
-                                 // memory.
-                                 << 20;
+// The limit for one file, so that an endless device cannot exhaust memory.
+constexpr size_t kTextBytesMax = size_t{16} << 20;
 constexpr int kIncludeDepthMax = 16;
 constexpr int kFilesMax = 4096;  // repeated includes can multiply exponentially
 
@@ -154,7 +152,7 @@ class Loader {
   }
 
   void note_ignored(const Directive& directive) {
-    if (!directive.has(kIgnored) || directive.has(kFound)) return;
+    if (!directive.has(kIgnored) || directive.has(kForRedisFiles)) return;
     if (std::find(ignored_.begin(), ignored_.end(), directive.name) != ignored_.end()) return;
     ignored_.push_back(directive.name);
   }
@@ -164,7 +162,8 @@ class Loader {
     auto& warnings = result_.warnings;
     if (find_directive("appendonly")->get(config) == "no") {
       warnings.emplace_back(
-          "'appendonly no' only says that of a Redis's files its dump is loaded: the journal is "
+          "'appendonly no' only makes an empty node load a Redis's dump, not its AOF: the journal "
+          "is "
           "always on; 'appendfsync' says when it is synced");
     }
     for (std::string& warning : protection_warnings(Config{}, config)) {
@@ -239,7 +238,7 @@ Plan plan_of(std::span<const std::string_view> arguments) {
 }
 
 // Parses --import or --compare and their arguments into `into`. Returns the remaining arguments.
-runtime::Result<std::vector<std::string_view>> take_copying(
+runtime::Result<std::vector<std::string_view>> parse_copy_arguments(
     std::span<const std::string_view> arguments, CommandLine& into) {
   std::vector<std::string_view> rest(arguments.begin(), arguments.end());
   const auto at = std::ranges::find_if(rest, [](std::string_view argument) {
@@ -322,7 +321,7 @@ runtime::Result<CommandLine> read_command_line(std::span<const std::string_view>
     }
   }
   CommandLine copying;
-  const auto rest = take_copying(arguments, copying);
+  const auto rest = parse_copy_arguments(arguments, copying);
   if (!rest) return std::unexpected(rest.error());
   const Plan plan = plan_of(*rest);
   Loader loader(files, version);

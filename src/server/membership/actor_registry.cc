@@ -19,24 +19,25 @@ void ShardActors::intern(std::vector<object::Actor> actors, Done done) {
   done(std::move(handles));
 }
 
-void ActorRegistry::intern(std::vector<object::Actor> actors, ShardActors& asker,
+void ActorRegistry::intern(std::vector<object::Actor> actors, ShardActors& requester,
                            coordinator::ActorDirectory::Done done) {
-  control_.post([this, actors = std::move(actors), &asker, done = std::move(done)]() mutable {
+  control_.post([this, actors = std::move(actors), &requester, done = std::move(done)]() mutable {
     std::vector<object::ActorId> handles;
     handles.reserve(actors.size());
     for (const object::Actor& actor : actors) handles.push_back(identity_.actors.intern(actor));
-    jobs_.when_idle([this, handles = std::move(handles), &asker, done = std::move(done)]() mutable {
-      auto answer = [&asker, handles = std::move(handles),
-                     done = std::move(done)](const runtime::Status& saved) mutable {
-        Handles result = std::move(handles);
-        if (!saved) result = std::unexpected(saved.error());
-        asker.shard_.post([result = std::move(result), done = std::move(done)]() mutable {
-          done(std::move(result));
+    jobs_.when_idle(
+        [this, handles = std::move(handles), &requester, done = std::move(done)]() mutable {
+          auto respond = [&requester, handles = std::move(handles),
+                          done = std::move(done)](const runtime::Status& saved) mutable {
+            Handles result = std::move(handles);
+            if (!saved) result = std::unexpected(saved.error());
+            requester.shard_.post([result = std::move(result), done = std::move(done)]() mutable {
+              done(std::move(result));
+            });
+          };
+          if (identity_.actors.size() == saved_) return respond({});
+          write(std::move(respond));
         });
-      };
-      if (identity_.actors.size() == saved_) return answer({});
-      write(std::move(answer));
-    });
   });
 }
 

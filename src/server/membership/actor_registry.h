@@ -64,7 +64,7 @@ class ActorRegistry {
 
   using Handles = runtime::Result<std::vector<object::ActorId>>;
   // May be called from any thread. `done` runs on the requester's shard.
-  void intern(std::vector<object::Actor> actors, ShardActors& asker,
+  void intern(std::vector<object::Actor> actors, ShardActors& requester,
               coordinator::ActorDirectory::Done done);
   void write(DiskJobs::Done done);
   void publish(size_t saved);

@@ -29,12 +29,12 @@ using cluster::MemberStatus;
 using cluster::PeerHello;
 using object::NodeId;
 
-constexpr uint64_t kConnectAgainUs = 1'000'000;  // the longest backoff for an unreachable node
-constexpr uint64_t kDrainUs = 2'000'000;  // time for this node's departure to be gossiped
+constexpr uint64_t kReconnectMaxUs = 1'000'000;  // the longest backoff for an unreachable node
+constexpr uint64_t kDrainUs = 2'000'000;         // time for this node's departure to be gossiped
 // CLUSTER FORGET raises the record's version by this much, so that the record supersedes any change
 // that the node makes to it while it is cut off.
-constexpr uint64_t kForgottenLead = 1 << 20;
-constexpr unsigned kLifeBits = 32, kRestartBits = 16;
+constexpr uint64_t kForgetVersionStep = 1 << 20;
+constexpr unsigned kIncarnationShift = 32, kRestartShift = 16;
 
 class ClusterControlImpl final : public ClusterControl,
                                  private cluster::PeerLinksOwner,
@@ -47,10 +47,10 @@ class ClusterControlImpl final : public ClusterControl,
         file_({parts.loop, parts.disk, parts.files}, settings_.file),
         key_(settings_.cluster_key),
         links_({parts.loop, parts.connector, parts.random, *this},
-               {.hello = {}, .proof = {}, .retry_max_us = kConnectAgainUs}),
+               {.hello = {}, .proof = {}, .retry_max_us = kReconnectMaxUs}),
         meetings_({parts.loop, parts.host, settings_.node,
                    [this]() -> cluster::PeerLinks& {
-                     introduce_links();
+                     update_link_credentials();
                      return links_;
                    },
                    [this](const NodeId& node) { introduce(node); },
@@ -97,7 +97,7 @@ class ClusterControlImpl final : public ClusterControl,
   std::optional<cluster::NodeAddress> address_of(const NodeId& node) override;
   runtime::Status judge(const PeerHello& peer) override;
   void on_message(const NodeId& from, uint8_t type, std::string_view body) override;
-  void take_message(const NodeId& from, uint8_t type, std::string_view body);
+  void handle_message(const NodeId& from, uint8_t type, std::string_view body);
   void on_up(const NodeId& node) override {
     if (to_reach_ == node) introduce(std::exchange(to_reach_, {}));
   }
@@ -118,7 +118,7 @@ class ClusterControlImpl final : public ClusterControl,
 
   PeerHello hello();
   // Sets the hello and the credentials for new peer connections.
-  void introduce_links() {
+  void update_link_credentials() {
     links_.set_hello(hello());
     links_.set_proof(proof());
   }
@@ -127,31 +127,33 @@ class ClusterControlImpl final : public ClusterControl,
     const Member* const member = members().find(node);
     return member != nullptr && member->belongs();
   }
-  runtime::Status let_join(std::span<const NodeId> nodes);
+  runtime::Status make_joining(std::span<const NodeId> nodes);
   void refuse(const NodeId& stranger, std::span<const Member> theirs, const std::string& reason);
-  void wait_to_move() { move_.begin(started_ && wants_another_place(settings_, own())); }
-  void go_on_joining();
+  void wait_to_move() { move_.begin(started_ && needs_ring_move(settings_, own())); }
+  void advance_move();
   std::string name_of(const NodeId& node) const { return name_in(members(), node); }
   std::function<Liveness(const NodeId&)> liveness() const {
     return [this](const NodeId& node) { return gossip_->liveness(node); };
   }
 
   void make_gossip(MemberList list);
-  bool holds_data() { return parts_.host.holds_data() || has_settings_of_data(members()); }
+  bool holds_data() { return parts_.host.holds_data() || has_data_settings(members()); }
   // Whether the cluster key can no longer change, because this node or another member has data. A
   // key that empty nodes have agreed on can still change when they meet other nodes.
-  bool key_is_fixed() { return agreed_for_good() || holds_data(); }
-  bool agreed_for_good() const { return has_fixed_key(members()); }
+  bool key_is_fixed() { return cluster_has_fixed_key() || holds_data(); }
+  bool cluster_has_fixed_key() const { return has_fixed_key(members()); }
   void fix_key();
   void agree_on_key();
   void introduce(const NodeId& node);
   void expect_data();
   void join();
-  void give_up(const std::string& reason);
+  void abandon_cluster(const std::string& reason);
   // Gives this node a new random cluster key. Its data may include keys that the cluster deletes
   // later, so it must not be able to rejoin with that data.
-  void draw_key() { (void)parts_.host.adopt_cluster_key(key_ = parts_.random.next(), true); }
-  void go_alone();
+  void replace_cluster_key() {
+    (void)parts_.host.adopt_cluster_key(key_ = parts_.random.next(), true);
+  }
+  void become_lone_node();
   bool may_serve() const;
   void watch_seeds();
 
@@ -165,7 +167,7 @@ class ClusterControlImpl final : public ClusterControl,
   ProvingNodes proving_;
   SeedConflict conflict_;
   std::set<NodeId> empty_peers_;  // peers whose cluster had no data when they last connected
-  std::set<NodeId> met_;  // non-members whose gossip is accepted
+  std::set<NodeId> met_;          // non-members whose gossip is accepted
   // The last non-member that was turned away. Its address is kept in order to send it the response.
   std::pair<NodeId, cluster::NodeAddress> refused_;
   // A non-member that is introduced again once the outgoing connection to it is up.
@@ -173,19 +175,19 @@ class ClusterControlImpl final : public ClusterControl,
   std::unique_ptr<cluster::Gossip> gossip_;
   uint64_t restarts_ = 0;  // how often gossip_ was created
   OwnAddress address_;
-  bool started_ = false, was_alone_ = true, leaving_ = false, told_to_leave_ = false;
+  bool started_ = false, was_alone_ = true, leaving_ = false, leave_requested_ = false;
   bool yet_to_join_ = false, list_changed_ = false, liveness_changed_ = false;
   // Whether this node was removed from its cluster. It must not serve its data then, because its
   // clients expect the cluster.
   bool expelled_ = false;
   std::unique_ptr<runtime::Timer> drain_, join_timeout_;
-  MoveWait move_{parts_.loop, [this] { go_on_joining(); }};
+  MoveWait move_{parts_.loop, [this] { advance_move(); }};
   // These tasks run once a view of the current member list has been published.
   std::vector<runtime::Task> when_published_;
   std::shared_ptr<const cluster::ClusterView> view_;
   uint64_t transferred_ring_ = 0;
   std::set<unsigned> transferred_;  // the shards that are done under transferred_ring_
-  std::vector<Liveness> own_;  // this node's liveness, per shard
+  std::vector<Liveness> own_;       // this node's liveness, per shard
 };
 
 // ---- starting
@@ -201,7 +203,7 @@ runtime::Status ClusterControlImpl::open() {
   if (!loaded) return std::unexpected(loaded.error());
   const Member* const own = *loaded ? (*loaded)->find(settings_.node) : nullptr;
   const bool removed = own != nullptr && !own->belongs();
-  if (removed) draw_key();
+  if (removed) replace_cluster_key();
   expelled_ = removed && !settings_.seeds.empty();
   MemberList list = list_at_start(settings_, std::move(*loaded));
   if (auto saved = expelled_ ? runtime::Status() : file_.save_now(list); !saved) return saved;
@@ -212,7 +214,7 @@ runtime::Status ClusterControlImpl::open() {
 }
 
 void ClusterControlImpl::make_gossip(MemberList list) {
-  const uint64_t incarnation = settings_.life << kLifeBits | restarts_++ << kRestartBits;
+  const uint64_t incarnation = settings_.life << kIncarnationShift | restarts_++ << kRestartShift;
   was_alone_ = list.size() == 1;
   gossip_.reset();
   gossip_ =
@@ -222,7 +224,7 @@ void ClusterControlImpl::make_gossip(MemberList list) {
 
 void ClusterControlImpl::start() {
   started_ = true;
-  told_to_leave_ = own().status > MemberStatus::normal && !own().returns;
+  leave_requested_ = own().status > MemberStatus::normal && !own().returns;
   if (!was_alone_) warn_of_differences(settings_, members());
   list_changed_ = true;
   for (const ClusterSeed& seed : settings_.seeds) {
@@ -233,14 +235,14 @@ void ClusterControlImpl::start() {
   gossip_->start();
   agree_on_key();
   wait_to_move();
-  go_on_joining();
+  advance_move();
 }
 
 // ---- the cluster key
 
 // Announces the key as fixed once this node has data, so that nodes that meet it learn the key.
 void ClusterControlImpl::fix_key() {
-  if (!agreed_for_good() && holds_data())
+  if (!cluster_has_fixed_key() && holds_data())
     gossip_->announce(fixed_key_setting(key_, settings_.node));
 }
 
@@ -249,7 +251,7 @@ void ClusterControlImpl::agree_on_key() {
   if (members().size() > 1) fix_key();
   const cluster::Setting* const setting = members().setting(kClusterKeySetting);
   if (setting == nullptr) {
-    if (members().size() > 1 && is_first(members(), settings_.node)) {
+    if (members().size() > 1 && has_lowest_id(members(), settings_.node)) {
       gossip_->announce(cluster_key_setting(key_, settings_.node));
     }
     return;
@@ -257,7 +259,7 @@ void ClusterControlImpl::agree_on_key() {
   const auto key = cluster_key_of(*setting);
   if (!key || *key == key_) return;
   if (!parts_.host.adopt_cluster_key(*key, false))
-    return give_up("it holds data of another cluster");
+    return abandon_cluster("it holds data of another cluster");
   key_ = *key;
 }
 
@@ -282,12 +284,14 @@ bool ClusterControlImpl::admits(const NodeId& stranger, std::span<const Member> 
     links_.send(stranger, kMeetMessage, {});
     return false;
   }
-  const Holders holders = compare_holders(members(), theirs);
-  const auto& [news, news_to_them, here] = holders;
+  const OwnerDiff owners = compare_owners(members(), theirs);
+  const auto& [only_theirs, only_ours, here] = owners;
   // If no member here owns slots, this node is already `joining` and now learns of the cluster.
-  if (here == 0 || news.empty() || here + news.size() <= quorum_of(members()).replicas) return true;
-  const Joiner joiner = who_joins(holders, settings_.node, stranger, key_is_fixed(),
-                                  !empty_peers_.contains(stranger));
+  if (here == 0 || only_theirs.empty() ||
+      here + only_theirs.size() <= quorum_of(members()).replicas)
+    return true;
+  const Joiner joiner =
+      who_joins(owners, settings_.node, stranger, key_is_fixed(), !empty_peers_.contains(stranger));
   if (joiner == Joiner::nobody) {
     refuse(stranger, theirs,
            "both are clusters, and would have more members than there are copies of a key: only "
@@ -296,20 +300,20 @@ bool ClusterControlImpl::admits(const NodeId& stranger, std::span<const Member> 
   }
   if (joiner == Joiner::they) {
     refused_ = {stranger, record->address};
-    links_.send(stranger, kJoinFirst, encode_nodes(news));
+    links_.send(stranger, kJoinFirst, encode_nodes(only_theirs));
     return false;
   }
-  const auto joining = let_join(news_to_them);
+  const auto joining = make_joining(only_ours);
   if (!joining) refuse(stranger, theirs, joining.error().message);
   return joining && joiner == Joiner::this_node;  // otherwise they have to meet again
 }
 
 // Makes these members of this node's cluster `joining`, because they are to join another cluster
 // that already has enough members. Fails if this node is one of them and has data.
-runtime::Status ClusterControlImpl::let_join(std::span<const NodeId> nodes) {
-  const bool asked = own().status != MemberStatus::joining &&
-                     std::ranges::find(nodes, settings_.node) != nodes.end();
-  if (asked && holds_data()) {
+runtime::Status ClusterControlImpl::make_joining(std::span<const NodeId> nodes) {
+  const bool includes_self = own().status != MemberStatus::joining &&
+                             std::ranges::find(nodes, settings_.node) != nodes.end();
+  if (includes_self && holds_data()) {
     return runtime::fail(
         "a node that holds data cannot join a cluster that has as many members as there are copies "
         "of a key");
@@ -319,7 +323,7 @@ runtime::Status ClusterControlImpl::let_join(std::span<const NodeId> nodes) {
       links_.send(node, kJoinFirst, encode_nodes({{node}}));
     }
   }
-  if (asked) gossip_->announce(joining_record(own()));
+  if (includes_self) gossip_->announce(joining_record(own()));
   return {};
 }
 
@@ -338,7 +342,7 @@ void ClusterControlImpl::refuse(const NodeId& stranger, std::span<const Member> 
 
 void ClusterControlImpl::accept(std::unique_ptr<runtime::Stream> stream) {
   parts_.host.look_for_data([this, stream = std::move(stream)]() mutable {
-    introduce_links();
+    update_link_credentials();
     links_.accept(std::move(stream));
   });
 }
@@ -347,7 +351,7 @@ runtime::Status ClusterControlImpl::judge(const PeerHello& peer) {
   fix_key();
   const bool may_be_old = belongs(peer.node) || !proof().guards();
   if (peer.known_key_digest == 0 && !may_be_old) return runtime::fail(cluster::kCannotProve);
-  return objection_to(peer, hello());
+  return check_compatible(peer, hello());
 }
 
 void ClusterControlImpl::on_proved(const PeerHello& peer, const std::string& local_address) {
@@ -385,12 +389,12 @@ void ClusterControlImpl::join() {
 
 // ---- joining in stages
 
-void ClusterControlImpl::go_on_joining() {
-  if (members().size() == 1) told_to_leave_ = false;  // the others have left first
+void ClusterControlImpl::advance_move() {
+  if (members().size() == 1) leave_requested_ = false;  // the others have left first
   if (leaving_ || members().size() == 1) return;
   const bool moves = own().returns || (move_.is_over() && may_move(members(), liveness()));
   Leaves leaves = moves ? Leaves::to_return : Leaves::no;
-  if (told_to_leave_) leaves = Leaves::for_good;
+  if (leave_requested_) leaves = Leaves::for_good;
   auto changed = joining_step(members(), settings_.node, leaves);
   if (changed) gossip_->announce(*std::move(changed));
 }
@@ -404,7 +408,7 @@ void ClusterControlImpl::transferred(unsigned shard, uint64_t ring_digest) {
   auto changed = next_stage(stages_coordinated_by(members(), settings_.node));
   if (!changed) return;
   transferred_.clear();
-  if (changed->returns && !changed->belongs()) changed = record_elsewhere(settings_, own());
+  if (changed->returns && !changed->belongs()) changed = rejoining_record(settings_, own());
   spdlog::info("Node {} is {} now", name_of(changed->id), member_status_text(changed->status));
   gossip_->announce(*std::move(changed));
 }
@@ -424,7 +428,7 @@ runtime::Status ClusterControlImpl::forget(std::string_view text) {
   if (!changed) return std::unexpected(changed.error());
   if (*changed == *known) return {};
   spdlog::info("CLUSTER FORGET: removing node {}", name_of(*node));
-  changed->version += kForgottenLead;
+  changed->version += kForgetVersionStep;
   met_.erase(*node);
   gossip_->announce(*std::move(changed));
   return {};
@@ -432,8 +436,8 @@ runtime::Status ClusterControlImpl::forget(std::string_view text) {
 
 runtime::Status ClusterControlImpl::leave() {
   if (members().size() == 1) return runtime::fail("This node is in no cluster");
-  told_to_leave_ = true;
-  go_on_joining();
+  leave_requested_ = true;
+  advance_move();
   return {};
 }
 
@@ -441,24 +445,25 @@ void ClusterControlImpl::removed() {
   if (std::exchange(leaving_, true)) return;
   expelled_ = true;
   spdlog::warn(
-      "This node was removed from its cluster: it serves nobody until its directory is emptied, or "
+      "This node was removed from its cluster: it serves no clients until its directory is "
+      "emptied, or "
       "it is started without cluster-seeds");
-  draw_key();
-  parts_.loop.post([this] { go_alone(); });
+  replace_cluster_key();
+  parts_.loop.post([this] { become_lone_node(); });
 }
 
-void ClusterControlImpl::give_up(const std::string& reason) {
+void ClusterControlImpl::abandon_cluster(const std::string& reason) {
   if (std::exchange(leaving_, true)) return;
   spdlog::error("This node leaves its cluster: {}", reason);
   Member changed = own();
   ++changed.version;
   changed.status = MemberStatus::left;
   gossip_->announce(changed);
-  drain_ =
-      parts_.loop.start_timer(kDrainUs, 0, [this] { parts_.loop.post([this] { go_alone(); }); });
+  drain_ = parts_.loop.start_timer(kDrainUs, 0,
+                                   [this] { parts_.loop.post([this] { become_lone_node(); }); });
 }
 
-void ClusterControlImpl::go_alone() {
+void ClusterControlImpl::become_lone_node() {
   const MemberList before = members();
   MemberList alone = list_alone(settings_, &before);
   // Keep the users, because clients are still logged in as them.
@@ -466,7 +471,7 @@ void ClusterControlImpl::go_alone() {
   make_gossip(std::move(alone));
   met_.clear();
   for (const auto& [id, member] : before.members()) links_.drop(id, "this node is alone now");
-  leaving_ = told_to_leave_ = false;
+  leaving_ = leave_requested_ = false;
   yet_to_join_ = expelled_;
   list_changed_ = true;
   gossip_->start();
@@ -485,10 +490,10 @@ void ClusterControlImpl::on_message(const NodeId& from, uint8_t type, std::strin
   if (type == kGossipMessage && belongs(from)) return gossip_->receive(from, body);
   // The message may make this node join, which only an empty node can do.
   parts_.host.look_for_data(
-      [this, from, type, body = std::string(body)] { take_message(from, type, body); });
+      [this, from, type, body = std::string(body)] { handle_message(from, type, body); });
 }
 
-void ClusterControlImpl::take_message(const NodeId& from, uint8_t type, std::string_view body) {
+void ClusterControlImpl::handle_message(const NodeId& from, uint8_t type, std::string_view body) {
   if (type == kMeetMessage) {
     met_.insert(from);
   } else if (type == kRefusal) {
@@ -496,7 +501,7 @@ void ClusterControlImpl::take_message(const NodeId& from, uint8_t type, std::str
     meetings_.refused(from, std::string(body.substr(0, kRefusalBytesMax)));
   } else if (type == kJoinFirst && (met_.contains(from) || belongs(from))) {
     const bool before = own().status == MemberStatus::joining;
-    const auto joining = let_join(decode_nodes(body));
+    const auto joining = make_joining(decode_nodes(body));
     const bool now = !before && own().status == MemberStatus::joining;
     if (now) gossip_->exchange_with(from);
     if (joining || belongs(from)) return;
@@ -546,7 +551,7 @@ void ClusterControlImpl::change_settings(const redis::SettingsChange& change,
 void ClusterControlImpl::members_changed() {
   list_changed_ = true;
   wait_to_move();
-  if (told_to_leave_ && !belongs(settings_.node) && !std::exchange(leaving_, true)) {
+  if (leave_requested_ && !belongs(settings_.node) && !std::exchange(leaving_, true)) {
     drain_ = parts_.loop.start_timer(kDrainUs, 0, [this] { parts_.host.left(); });
   }
   if (!started_ || leaving_ || !belongs(settings_.node)) return;
@@ -554,7 +559,7 @@ void ClusterControlImpl::members_changed() {
   if (std::exchange(was_alone_, members().size() == 1) && !was_alone_) join();
   agree_on_key();
   note_proofs();
-  go_on_joining();
+  advance_move();
 }
 
 void ClusterControlImpl::liveness_changed(const NodeId& member, Liveness liveness) {
@@ -571,7 +576,7 @@ bool ClusterControlImpl::may_serve() const {
   const bool joined = members().size() > 1;
   const bool agreed = !joined || members().setting(kClusterKeySetting) != nullptr;
   using Joined = Meetings::Joined;
-  const Joined others = agreed_for_good() ? Joined::nodes_with_data : Joined::empty_nodes;
+  const Joined others = cluster_has_fixed_key() ? Joined::nodes_with_data : Joined::empty_nodes;
   return agreed && (joined || !expelled_) &&
          !meetings_.may_lead_to_a_cluster(joined ? others : Joined::nobody);
 }
@@ -590,16 +595,16 @@ void ClusterControlImpl::end_turn() {
     list_changed_ = true;
   }
   watch_seeds();
-  // A removed node publishes no new list until go_alone() has run, which happens shortly.
+  // A removed node publishes no new list until become_lone_node() has run, which happens shortly.
   const bool removed = !belongs(settings_.node);
   // The file must keep the record of a removal, so that the next incarnation knows of it.
-  const bool keeps = started_ && (removed || members().size() > 1 || !expelled_);
+  const bool should_save = started_ && (removed || members().size() > 1 || !expelled_);
   if (started_ && list_changed_ && !removed) {
     // Save synchronously. If the node were killed now, it would restart without knowing its cluster
     // and serve alone.
-    if (keeps && (view_->alone())) file_.keep(members(), true);
+    if (should_save && (view_->alone())) file_.keep(members(), true);
     list_changed_ = liveness_changed_ = false;
-    introduce_links();
+    update_link_credentials();
     view_ = cluster::ClusterView::make(
         {members(), settings_.node, liveness(), yet_to_join_, conflict_.active()}, view_.get());
     parts_.host.view_changed(view_);
@@ -608,7 +613,7 @@ void ClusterControlImpl::end_turn() {
     parts_.host.view_changed(view_);
   }
   // Gossip sends changes at once. They must be in effect here by then, but need not be on disk yet.
-  if (keeps) file_.keep(members());
+  if (should_save) file_.keep(members());
   if (!list_changed_) {
     for (runtime::Task& task : std::exchange(when_published_, {})) task();
   }

@@ -11,9 +11,8 @@ inline constexpr uint8_t kGossipMessage = 1;  // cluster/gossip_message.h
 inline constexpr uint8_t kMeetMessage = 2;
 // The sender refuses to merge the receiver's member list. The body is the reason.
 inline constexpr uint8_t kRefusal = 3;
-inline constexpr uint8_t kJoinFirst =
-    // The body lists nodes that must become `joining` and then meet again.
-    4;
+// The body lists nodes that must become `joining` and then meet again.
+inline constexpr uint8_t kJoinFirst = 4;
 inline constexpr size_t kRefusalBytesMax = 512;
 
 }  // namespace quorate::server

@@ -14,12 +14,12 @@ using cluster::MemberList;
 using cluster::MemberStatus;
 using object::NodeId;
 
-bool holds_slots(const Member& member) {
+bool owns_slots(const Member& member) {
   return member.has_tokens() && member.status != MemberStatus::joining;
 }
 
 // Whether the member is joining or leaving with tokens, or is between leaving and rejoining.
-bool is_on_its_way(const Member& member) {
+bool is_moving(const Member& member) {
   return (member.has_tokens() || member.returns) && member.status != MemberStatus::normal;
 }
 
@@ -41,30 +41,30 @@ bool admitted_by_all(const MemberList& members, const NodeId& node) {
 
 // Whether this moving member must back off in favour of another one. A dead member that is being
 // removed always has priority, because it cannot back off itself.
-bool gives_way(const MemberList& members, const Member& own) {
+bool must_back_off(const MemberList& members, const Member& own) {
   return !admitted_by_all(members, own.id) && any_member(members, [&](const Member& member) {
     const bool is_removed = member.status > MemberStatus::normal && member.admitted != member.id;
-    return member.id != own.id && is_on_its_way(member) &&
+    return member.id != own.id && is_moving(member) &&
            (member.id < own.id || is_removed || admitted_by_all(members, member.id));
   });
 }
 
 // Takes the next step for a joining member.
-void take_or_give_back_tokens(const MemberList& members, Member& own) {
+void update_joining_tokens(const MemberList& members, Member& own) {
   // All members may be about to join another cluster. If they took slots from each other meanwhile,
   // they would enter that cluster as owners of keys that they never fetched.
   const bool all_join = !any_member(
       members, [](const Member& member) { return member.status != MemberStatus::joining; });
   if (!own.tokens.empty()) {
-    if (all_join || gives_way(members, own)) own = joining_record(own);
+    if (all_join || must_back_off(members, own)) own = joining_record(own);
     return;
   }
   if (all_join) return;
   const auto is_other = [&](const Member& member) {
-    return member.id != own.id && is_on_its_way(member);
+    return member.id != own.id && is_moving(member);
   };
   // A rejoining member was already admitted, so it finishes its move instead of waiting for others.
-  if (own.returns ? gives_way(members, own) : any_member(members, is_other)) return;
+  if (own.returns ? must_back_off(members, own) : any_member(members, is_other)) return;
   own.tokens =
       cluster::choose_tokens(members.on_ring(), own.on_ring(), quorum_of(members).replicas);
   own.admitted = own.id;
@@ -76,14 +76,14 @@ void leave_or_wait(const MemberList& members, Member& own, Leaves leaves) {
     const bool last = !any_member(members, [&](const Member& member) {
       return member.id != own.id && member.has_tokens() && member.status == MemberStatus::normal;
     });
-    if (last || any_member(members, is_on_its_way)) return;
+    if (last || any_member(members, is_moving)) return;
     own.status = MemberStatus::leaving;
     own.admitted = own.id;
     own.returns = leaves == Leaves::to_return;
     return;
   }
   own.returns = own.returns && leaves == Leaves::to_return;
-  if (own.status != MemberStatus::leaving || !gives_way(members, own)) return;
+  if (own.status != MemberStatus::leaving || !must_back_off(members, own)) return;
   own.status = MemberStatus::normal;
   own.admitted = {};
   own.returns = false;
@@ -92,42 +92,42 @@ void leave_or_wait(const MemberList& members, Member& own, Leaves leaves) {
 // Updates which moving member this slot owner admits.
 void admit(const MemberList& members, Member& own) {
   const Member* const before = members.find(own.admitted);
-  if (before != nullptr && is_on_its_way(*before)) return;
+  if (before != nullptr && is_moving(*before)) return;
   own.admitted = {};
   // A member in `handover` or `parting` was admitted by all, and must finish first.
   const auto handover = [](const Member& member) {
-    return is_on_its_way(member) &&
+    return is_moving(member) &&
            (member.status == MemberStatus::handover || member.status == MemberStatus::parting);
   };
   if (any_member(members, handover)) return;
   const auto first = std::ranges::find_if(
-      members.members(), [](const auto& entry) { return is_on_its_way(entry.second); });
+      members.members(), [](const auto& entry) { return is_moving(entry.second); });
   if (first != members.members().end()) own.admitted = first->first;
 }
 
 }  // namespace
 
-Holders compare_holders(const MemberList& ours, std::span<const Member> theirs) {
-  Holders of;
+OwnerDiff compare_owners(const MemberList& ours, std::span<const Member> theirs) {
+  OwnerDiff of;
   for (const Member& member : theirs) {
     const Member* const known = ours.find(member.id);
-    const bool is_news = known == nullptr || !holds_slots(*known);
-    if (holds_slots(member) && is_news) of.news.push_back(member.id);
+    const bool is_news = known == nullptr || !owns_slots(*known);
+    if (owns_slots(member) && is_news) of.only_theirs.push_back(member.id);
   }
   for (const auto& [id, member] : ours.members()) {
-    if (!holds_slots(member)) continue;
+    if (!owns_slots(member)) continue;
     ++of.here;
     const auto at = std::ranges::find(theirs, id, &Member::id);
-    if (at == theirs.end() || !holds_slots(*at)) of.news_to_them.push_back(id);
+    if (at == theirs.end() || !owns_slots(*at)) of.only_ours.push_back(id);
   }
   return of;
 }
 
-Joiner who_joins(const Holders& holders, const NodeId& self, const NodeId& stranger,
+Joiner who_joins(const OwnerDiff& owners, const NodeId& self, const NodeId& stranger,
                  bool we_hold_data, bool they_hold_data) {
-  const auto& [news, news_to_them, here] = holders;
-  const bool they_can = news_to_them.empty() || news == std::vector{stranger};
-  const bool we_can = news_to_them == std::vector{self};
+  const auto& [only_theirs, only_ours, here] = owners;
+  const bool they_can = only_ours.empty() || only_theirs == std::vector{stranger};
+  const bool we_can = only_ours == std::vector{self};
   if (they_can != we_can) return we_can ? Joiner::this_node : Joiner::they;
   if (!we_can && (we_hold_data || they_hold_data)) {
     if (!we_hold_data) return Joiner::our_members;
@@ -135,8 +135,8 @@ Joiner who_joins(const Holders& holders, const NodeId& self, const NodeId& stran
   }
   // The smaller side joins, or on a tie the side with the higher id. Both sides must reach the same
   // result, because nodes that are installed together may meet in any order.
-  const bool we_do =
-      std::pair(news_to_them.size(), news.front()) < std::pair(news.size(), news_to_them.front());
+  const bool we_do = std::pair(only_ours.size(), only_theirs.front()) <
+                     std::pair(only_theirs.size(), only_ours.front());
   if (!we_do) return Joiner::they;
   return we_can ? Joiner::this_node : Joiner::our_members;
 }
@@ -151,21 +151,21 @@ Member joining_record(Member own) {
 
 bool may_move(const MemberList& members,
               const std::function<cluster::Liveness(const NodeId&)>& liveness) {
-  size_t holders = 0;
+  size_t owners = 0;
   for (const auto& [id, member] : members.members()) {
     if (!member.belongs()) continue;
-    const bool well = liveness(id) == cluster::Liveness::alive;
-    if (!well || !member.has_tokens() || member.status != MemberStatus::normal) return false;
-    ++holders;
+    const bool is_alive = liveness(id) == cluster::Liveness::alive;
+    if (!is_alive || !member.has_tokens() || member.status != MemberStatus::normal) return false;
+    ++owners;
   }
-  return holders > quorum_of(members).replicas;
+  return owners > quorum_of(members).replicas;
 }
 
 std::optional<Member> joining_step(const MemberList& members, const NodeId& self, Leaves leaves) {
   const Member& before = *members.find(self);
   Member own = before;
   if (own.status == MemberStatus::joining) {
-    take_or_give_back_tokens(members, own);
+    update_joining_tokens(members, own);
   } else if (leaves != Leaves::no) {
     leave_or_wait(members, own, leaves);
   }
@@ -199,7 +199,7 @@ std::optional<Member> next_stage(const Member& own) {
 const Member& stages_coordinated_by(const MemberList& members, const NodeId& self) {
   const Member& own = *members.find(self);
   const Member* const mover = members.find(own.admitted);
-  const bool coordinates_stages = mover != nullptr && is_on_its_way(*mover) &&
+  const bool coordinates_stages = mover != nullptr && is_moving(*mover) &&
                                   mover->status > MemberStatus::normal && mover->admitted == self;
   return coordinates_stages ? *mover : own;
 }
@@ -209,9 +209,9 @@ runtime::Result<Member> removed_record(const MemberList& members, const Member& 
                                        const std::function<bool(const NodeId&)>& is_dead) {
   Member removed = member;
   removed.returns = false;
-  const auto holders = std::ranges::count_if(
-      members.members(), [](const auto& entry) { return holds_slots(entry.second); });
-  if (!holds_slots(member) || std::cmp_less_equal(holders, quorum_of(members).replicas)) {
+  const auto owners = std::ranges::count_if(
+      members.members(), [](const auto& entry) { return owns_slots(entry.second); });
+  if (!owns_slots(member) || std::cmp_less_equal(owners, quorum_of(members).replicas)) {
     removed.status = MemberStatus::left;
     removed.tokens.clear();
     removed.admitted = {};

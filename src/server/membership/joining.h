@@ -1,5 +1,5 @@
 // These functions are the state machine of staged joins and leaves. They compute how a member
-// changes its own record (docs/cluster.md, "Joining").
+// changes its own record (docs/internals/cluster.md, "Joining").
 //
 // A node joins without tokens, and takes them when no other member is moving (joining or leaving).
 // Each member that owns slots admits one moving member at a time, the lowest id first, and keeps
@@ -11,7 +11,7 @@
 // members follow the same protocol. A member that leaves in order to rejoin counts as moving until
 // it is normal again.
 //
-// Thread: pure functions. See docs/cluster.md.
+// Thread: pure functions. See docs/internals/cluster.md.
 #pragma once
 
 #include <functional>
@@ -42,18 +42,18 @@ std::optional<cluster::Member> joining_step(const cluster::MemberList& members,
 std::optional<cluster::Member> next_stage(const cluster::Member& own);
 
 // The difference between two member lists, in members that own slots.
-struct Holders {
-  std::vector<object::NodeId> news;  // owners in their list, but not in ours
-  std::vector<object::NodeId> news_to_them;  // owners in our list, but not in theirs
-  size_t here = 0;  // the number of owners in our list
+struct OwnerDiff {
+  std::vector<object::NodeId> only_theirs;  // owners in their list, but not in ours
+  std::vector<object::NodeId> only_ours;    // owners in our list, but not in theirs
+  size_t here = 0;                          // the number of owners in our list
 };
-Holders compare_holders(const cluster::MemberList& ours, std::span<const cluster::Member> theirs);
+OwnerDiff compare_owners(const cluster::MemberList& ours, std::span<const cluster::Member> theirs);
 // Decides which side joins in stages when two lists together have more than N owners. Only a single
 // node can do so, or the nodes of a cluster without data. REQUIRES: `owners.only_theirs` is not
 // empty.
 enum class Joiner : uint8_t { nobody, they, this_node, our_members };
-Joiner who_joins(const Holders& holders, const object::NodeId& self, const object::NodeId& stranger,
-                 bool we_hold_data, bool they_hold_data);
+Joiner who_joins(const OwnerDiff& owners, const object::NodeId& self,
+                 const object::NodeId& stranger, bool we_hold_data, bool they_hold_data);
 
 // Returns the member whose join or leave this node drives. That is this node itself, unless it is
 // removing a dead member.

@@ -61,7 +61,7 @@ void LoadFence::lower(Done done) {
 
 void LoadFence::abandon() {
   loading_ = false;
-  record_what_is_due();
+  record_pending_state();
 }
 
 void LoadFence::await_members(Done done) {
@@ -89,7 +89,7 @@ void LoadFence::end_wait() {
 
 void LoadFence::view_changed() {
   if (waiting_ != nullptr && acknowledged_by_all()) end_wait();
-  record_what_is_due();
+  record_pending_state();
   const cluster::ClusterView& view = *control_.view();
   const bool interrupted = view.load_interrupted();
   if (std::exchange(reported_, interrupted) || !interrupted) return;
@@ -102,7 +102,7 @@ void LoadFence::view_changed() {
 
 // Marks this node's load as failed if it is no longer running. Otherwise acknowledges the current
 // load state.
-void LoadFence::record_what_is_due() {
+void LoadFence::record_pending_state() {
   const auto due = [this](const MemberList& members) -> std::vector<cluster::Setting> {
     auto load = LoadState::of(members);
     if (!loading_ && is_own(load)) {

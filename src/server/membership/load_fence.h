@@ -45,14 +45,14 @@ class LoadFence {
   void await_members(Done done);
   bool acknowledged_by_all() const;
   void end_wait();
-  void record_what_is_due();
+  void record_pending_state();
 
   runtime::Loop& loop_;
   ClusterControl& control_;
   const object::NodeId self_;
   bool loading_ = false;    // between raise() and lower() or abandon()
   bool recording_ = false;  // a change of settings is being saved
-  bool reported_ = false;  // the interruption has been logged
+  bool reported_ = false;   // the interruption has been logged
   Done waiting_;
   std::unique_ptr<runtime::Timer> timeout_;
 };

@@ -15,29 +15,29 @@ namespace {
 using object::NodeId;
 
 // For CLUSTER MEET. This equals Redis's default node timeout.
-constexpr uint64_t kMeetingPatienceUs = 15'000'000;
+constexpr uint64_t kMeetTimeoutUs = 15'000'000;
 constexpr uint64_t kRetryUs = 1'000'000;
 constexpr unsigned kRetryDoublingsMax = 2;  // seeds are retried at least every 4 s
 // A seed that is a DNS name is contacted until this many attempts have succeeded.
-constexpr unsigned kEndsOfName = 10;
+constexpr unsigned kContactsPerName = 10;
 constexpr uint64_t kResponseTimeoutUs = 1'000'000;  // for the exchange of member lists
 
 }  // namespace
 
 std::string Meetings::Meeting::address() const {
-  return fmt::format("{}:{}", whom.host, whom.peer_port);
+  return fmt::format("{}:{}", target.host, target.peer_port);
 }
 
 std::string Meetings::Meeting::name() const {
   return (kind == Kind::seed ? "Seed " : "CLUSTER MEET ") + address();
 }
 
-uint64_t Meetings::add(Kind kind, const ClusterSeed& whom) {
+uint64_t Meetings::add(Kind kind, const ClusterSeed& target) {
   const uint64_t id = ++begun_;
   Meeting& meeting = meetings_[id];
   meeting.kind = kind;
-  meeting.whom = whom;
-  meeting.give_up_us = now_us() + (kind == Kind::seed ? kSeedPatienceUs : kMeetingPatienceUs);
+  meeting.target = target;
+  meeting.deadline_us = now_us() + (kind == Kind::seed ? kSeedTimeoutUs : kMeetTimeoutUs);
   if (kind == Kind::seed) seeds_.emplace(meeting.address(), SeedState::unmet);
   return id;
 }
@@ -46,8 +46,8 @@ bool Meetings::may_lead_to_a_cluster(Joined joined) const {
   return std::ranges::any_of(meetings_, [&](const auto& entry) {
     const Meeting& meeting = entry.second;
     if (meeting.kind != Kind::seed || has_met(meeting)) return false;
-    const bool in_time = now_us() < meeting.give_up_us;
-    if (joined == Joined::nobody) return meeting.answered || in_time;
+    const bool in_time = now_us() < meeting.deadline_us;
+    if (joined == Joined::nobody) return meeting.responded || in_time;
     const bool waits = joined == Joined::empty_nodes && in_time;
     return meeting.ends == 0 && (meeting.failures == 0 || waits);
   });
@@ -62,8 +62,8 @@ Meetings::SeedStates Meetings::seed_states() const {
 }
 
 void Meetings::attempt(uint64_t id) {
-  parts_.host.look_for_data([this, id, whom = meetings_.at(id).whom] {
-    parts_.links().meet(whom.host, whom.peer_port,
+  parts_.host.look_for_data([this, id, target = meetings_.at(id).target] {
+    parts_.links().meet(target.host, target.peer_port,
                         [this, id](runtime::Result<NodeId> met) { reached(id, std::move(met)); });
   });
 }
@@ -76,7 +76,7 @@ void Meetings::reached(uint64_t id, runtime::Result<NodeId> met) {
     const std::string& reason = met.error().message;
     // A node that accepts the connection and then stays silent counts as responding, because it may
     // be refusing nodes from other machines.
-    meeting.answered = !reason.starts_with("connecting");
+    meeting.responded = !reason.starts_with("connecting");
     if (meeting.kind == Kind::seed && meeting.ends == 0 && reason.ends_with(kOtherClustersData)) {
       seeds_[meeting.address()] = SeedState::foreign;
     }
@@ -94,7 +94,7 @@ void Meetings::reached(uint64_t id, runtime::Result<NodeId> met) {
 
 void Meetings::check(uint64_t id, const NodeId& node) {
   const auto at = meetings_.find(id);
-  if (!parts_.is_member(node)) return failed(id, "it did not tell its members", false);
+  if (!parts_.is_member(node)) return failed(id, "it did not send its member list", false);
   spdlog::info("{}: met node {}", at->second.name(), object::node_id_text(node));
   ended(id);
 }
@@ -104,8 +104,8 @@ void Meetings::check(uint64_t id, const NodeId& node) {
 void Meetings::ended(uint64_t id) {
   Meeting& meeting = meetings_.at(id);
   if (meeting.kind == Kind::seed) seeds_[meeting.address()] = SeedState::met;
-  const bool others = meeting.kind == Kind::seed && !runtime::is_ip_address(meeting.whom.host);
-  if (!others || ++meeting.ends == kEndsOfName) {
+  const bool others = meeting.kind == Kind::seed && !runtime::is_ip_address(meeting.target.host);
+  if (!others || ++meeting.ends == kContactsPerName) {
     meetings_.erase(id);
     return;
   }
@@ -120,20 +120,20 @@ void Meetings::refused(const NodeId& node, const std::string& reason) {
   for (const uint64_t id : with) failed(id, reason, true);
 }
 
-void Meetings::failed(uint64_t id, const std::string& reason, bool for_good) {
+void Meetings::failed(uint64_t id, const std::string& reason, bool permanent) {
   Meeting& meeting = meetings_.at(id);
   const bool seed = meeting.kind == Kind::seed;
-  const bool ends = !seed && (for_good || now_us() >= meeting.give_up_us);
+  const bool ends = !seed && (permanent || now_us() >= meeting.deadline_us);
   if (ends) {
     spdlog::warn("{} failed: {}", meeting.name(), reason);
     meetings_.erase(id);
     return;
   }
-  meeting.answered = meeting.answered || for_good || meeting.reached.has_value();
+  meeting.responded = meeting.responded || permanent || meeting.reached.has_value();
   meeting.reached.reset();
   if (meeting.failures == 0) spdlog::warn("{} has not worked yet: {}", meeting.name(), reason);
   // Retry every second while clients may be waiting for the seed, and back off afterwards.
-  const bool late = now_us() >= meeting.give_up_us;
+  const bool late = now_us() >= meeting.deadline_us;
   const unsigned doublings = late ? std::min(meeting.failures, kRetryDoublingsMax) : 0;
   ++meeting.failures;
   meeting.timer = parts_.loop.start_timer(kRetryUs << doublings, 0, [this, id] { attempt(id); });

@@ -23,7 +23,7 @@ namespace quorate::server {
 class Meetings {
  public:
   enum class Kind : uint8_t { command, seed };
-  static constexpr uint64_t kSeedPatienceUs = 30'000'000;
+  static constexpr uint64_t kSeedTimeoutUs = 30'000'000;
   enum class SeedState : uint8_t {
     unmet,
     foreign,  // when it last responded, it had the data of another cluster
@@ -43,7 +43,7 @@ class Meetings {
   explicit Meetings(Parts parts) : parts_(std::move(parts)) {}
 
   // Registers a meeting and returns its id. attempt() starts it.
-  uint64_t add(Kind kind, const ClusterSeed& whom);
+  uint64_t add(Kind kind, const ClusterSeed& target);
   void attempt(uint64_t id);
   // Reports that the node has refused to merge with this one.
   void refused(const object::NodeId& node, const std::string& reason);
@@ -59,11 +59,11 @@ class Meetings {
  private:
   struct Meeting {
     Kind kind = Kind::command;
-    ClusterSeed whom;
+    ClusterSeed target;
     std::optional<object::NodeId> reached;
     unsigned failures = 0, ends = 0;
-    bool answered = false;  // in the last attempt
-    uint64_t give_up_us = 0;
+    bool responded = false;  // in the last attempt
+    uint64_t deadline_us = 0;
     std::unique_ptr<runtime::Timer> timer;
 
     std::string address() const;
@@ -77,7 +77,7 @@ class Meetings {
   void reached(uint64_t id, runtime::Result<object::NodeId> met);
   void check(uint64_t id, const object::NodeId& node);
   void ended(uint64_t id);
-  void failed(uint64_t id, const std::string& reason, bool for_good);
+  void failed(uint64_t id, const std::string& reason, bool permanent);
 
   Parts parts_;
   std::map<uint64_t, Meeting> meetings_;

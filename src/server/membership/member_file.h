@@ -57,7 +57,7 @@ class MemberFile {
   DiskJobs jobs_;
   LogLimiter failures_;
   std::optional<uint64_t> digest_;  // of the list in the file
-  bool failed_ = false;  // a save has failed, and the retry delay is running
+  bool failed_ = false;             // a save has failed, and the retry delay is running
   std::unique_ptr<runtime::Timer> retry_;
 };
 

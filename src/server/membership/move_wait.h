@@ -15,7 +15,7 @@ namespace quorate::server {
 
 class MoveWait {
  public:
-  static constexpr uint64_t kCalmUs = 30'000'000;
+  static constexpr uint64_t kQuietUs = 30'000'000;
 
   // `over` is called when the quiet period has elapsed.
   MoveWait(runtime::Loop& loop, std::function<void()> over) : loop_(loop), over_(std::move(over)) {}
@@ -26,7 +26,7 @@ class MoveWait {
     is_over_ = false;
     timer_.reset();
     if (!wanted) return;
-    timer_ = loop_.start_timer(kCalmUs, 0, [this] {
+    timer_ = loop_.start_timer(kQuietUs, 0, [this] {
       const auto timer = std::move(timer_);
       is_over_ = true;
       over_();

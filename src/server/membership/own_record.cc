@@ -107,9 +107,9 @@ MemberList list_at_start(const ClusterControlSettings& settings, std::optional<M
     return list;
   }
   Member own = record_of(settings, *before);
-  const auto holders = std::ranges::count_if(
+  const auto owners = std::ranges::count_if(
       file->members(), [](const auto& entry) { return entry.second.has_tokens(); });
-  if (std::cmp_greater(holders, quorum_of(*file).replicas)) {
+  if (std::cmp_greater(owners, quorum_of(*file).replicas)) {
     own.weight = before->weight;
     own.zone = before->zone;
     own.host = before->host;
@@ -124,11 +124,11 @@ MemberList list_at_start(const ClusterControlSettings& settings, std::optional<M
   return *std::move(file);
 }
 
-bool wants_another_place(const ClusterControlSettings& settings, const Member& own) {
+bool needs_ring_move(const ClusterControlSettings& settings, const Member& own) {
   return own.weight != settings.weight || own.zone != settings.zone;
 }
 
-Member record_elsewhere(const ClusterControlSettings& settings, const Member& own) {
+Member rejoining_record(const ClusterControlSettings& settings, const Member& own) {
   Member elsewhere = joining_record(own);
   elsewhere.weight = settings.weight;
   elsewhere.zone = settings.zone;
@@ -136,13 +136,13 @@ Member record_elsewhere(const ClusterControlSettings& settings, const Member& ow
   return elsewhere;
 }
 
-bool has_settings_of_data(const MemberList& members) {
+bool has_data_settings(const MemberList& members) {
   return cluster::knows_functions(members) ||
          members.setting(cluster::kDatabasesSetting) != nullptr ||
          members.setting(cluster::kFollowedSetting) != nullptr || cluster::LoadState::of(members);
 }
 
-bool is_first(const MemberList& members, const object::NodeId& self) {
+bool has_lowest_id(const MemberList& members, const object::NodeId& self) {
   const auto first = std::ranges::find_if(members.members(),
                                           [](const auto& entry) { return entry.second.belongs(); });
   return first->first == self;
@@ -162,7 +162,7 @@ std::vector<cluster::Setting> lasting_settings(const MemberList& members,
 std::optional<Member> record_among_others(const MemberList& members, const object::NodeId& self) {
   Member own = *members.find(self);
   const bool both_alone = members.size() == 2;
-  if (own.status != MemberStatus::normal || (both_alone && is_first(members, self))) return {};
+  if (own.status != MemberStatus::normal || (both_alone && has_lowest_id(members, self))) return {};
   ++own.version;
   own.tokens =
       cluster::choose_tokens(members.on_ring(), own.on_ring(), quorum_of(members).replicas);
@@ -172,11 +172,11 @@ std::optional<Member> record_among_others(const MemberList& members, const objec
 void warn_of_differences(const ClusterControlSettings& settings, const MemberList& members) {
   const cluster::Quorum quorum = quorum_of(members);
   if (quorum != settings.quorum) {
-    spdlog::warn("The cluster has N={} R={} W={}, whatever the configuration says", quorum.replicas,
-                 quorum.read, quorum.write);
+    spdlog::warn("The cluster has N={} R={} W={}, which overrides the configuration",
+                 quorum.replicas, quorum.read, quorum.write);
   }
   if (cluster::ConflictPolicies::of(members) != settings.conflict_policies) {
-    spdlog::warn("The cluster has another conflict-policy than the configuration, and keeps it");
+    spdlog::warn("The cluster's conflict-policy differs from the configuration and overrides it");
   }
 }
 
@@ -199,7 +199,7 @@ cluster::PeerHello hello_of(const ClusterControlSettings& settings,
   return hello;
 }
 
-runtime::Status objection_to(const cluster::PeerHello& peer, const cluster::PeerHello& own) {
+runtime::Status check_compatible(const cluster::PeerHello& peer, const cluster::PeerHello& own) {
   if (peer.lane != cluster::PeerLane::gossip) return runtime::fail("this is the lane of gossip");
   if (peer.shards != own.shards) {
     return runtime::fail(fmt::format(

@@ -39,16 +39,16 @@ cluster::MemberList list_alone(const ClusterControlSettings& settings,
 // Whether the configured weight or zone differs from the record. If so, the node leaves in stages
 // and rejoins with the record from rejoining_record(). A different machine does not justify moving
 // slots.
-bool wants_another_place(const ClusterControlSettings& settings, const cluster::Member& own);
-cluster::Member record_elsewhere(const ClusterControlSettings& settings,
+bool needs_ring_move(const ClusterControlSettings& settings, const cluster::Member& own);
+cluster::Member rejoining_record(const ClusterControlSettings& settings,
                                  const cluster::Member& own);
 
 // Whether the list has settings that count as data: function libraries, swapped databases, a
 // replicated master or an unfinished load.
-bool has_settings_of_data(const cluster::MemberList& members);
+bool has_data_settings(const cluster::MemberList& members);
 
 // Whether this node has the lowest id of all members.
-bool is_first(const cluster::MemberList& members, const object::NodeId& self);
+bool has_lowest_id(const cluster::MemberList& members, const object::NodeId& self);
 // These two apply when a lone node has met others. lasting_settings() returns its initial settings
 // with a higher version, so that they win over those of nodes that join later.
 // record_among_others() returns its record with new tokens that balance the ring, if it needs any.
@@ -73,7 +73,7 @@ inline constexpr const char* kOtherClustersData =
     "both sides hold data or are clusters already, each of its own: only a node that never held "
     "data can join";
 // Returns an error if the two hellos show that the nodes cannot be in one cluster.
-runtime::Status objection_to(const cluster::PeerHello& peer, const cluster::PeerHello& own);
+runtime::Status check_compatible(const cluster::PeerHello& peer, const cluster::PeerHello& own);
 
 // Returns "10.0.0.1" for "10.0.0.1:6379" and "::1" for "[::1]:6379". The result is empty if the
 // host is not an IP address.

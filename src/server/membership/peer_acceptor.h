@@ -29,28 +29,28 @@ class PeerAcceptor {
   };
 
   // `tls` is null if nodes communicate in plaintext.
-  PeerAcceptor(runtime::UvLoop& loop, std::shared_ptr<NodeTls> tls, Ways ways)
-      : loop_(loop), tls_(std::move(tls)), ways_(std::move(ways)) {}
+  PeerAcceptor(runtime::UvLoop& loop, std::shared_ptr<NodeTls> tls, Ways handlers)
+      : loop_(loop), tls_(std::move(tls)), handlers_(std::move(handlers)) {}
 
   // Takes ownership of an accepted socket.
   void take(int descriptor);
 
  private:
-  struct Look {
+  struct Pending {
     std::unique_ptr<runtime::PendingPeek> peek;
     std::unique_ptr<runtime::PendingHandshake> handshake;
   };
 
-  void looked(uint64_t id, runtime::Result<int> descriptor, const cluster::LaneRequest& request,
-              bool by_tls);
+  void on_peeked(uint64_t id, runtime::Result<int> descriptor, const cluster::LaneRequest& request,
+                 bool by_tls);
   void shake_hands(uint64_t id, int descriptor);
-  void let_in(runtime::AcceptedSocket socket, const cluster::LaneRequest& request);
+  void dispatch(runtime::AcceptedSocket socket, const cluster::LaneRequest& request);
 
   runtime::UvLoop& loop_;
   const std::shared_ptr<NodeTls> tls_;
-  const Ways ways_;
-  std::map<uint64_t, Look> looks_;  // in order of arrival
-  uint64_t looked_ = 0;
+  const Ways handlers_;
+  std::map<uint64_t, Pending> pending_;  // in order of arrival
+  uint64_t last_id_ = 0;
 };
 
 }  // namespace quorate::server

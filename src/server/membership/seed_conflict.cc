@@ -81,7 +81,7 @@ bool SeedConflict::update(const Situation& now) {
       "node is not ready until the nodes of one side are emptied and have joined the other: see "
       "'Two clusters of one name' in docs/operating/running-a-cluster.md",
       fmt::join(foreign, ", "),
-      marked ? "This cluster began empty while they were away, so they may have the older keys."
+      marked ? "This cluster began empty while they were down, so they may have the older keys."
              : "They outnumber the healthy members of this cluster.");
   return true;
 }

@@ -7,7 +7,8 @@
 //
 // Syntax, names, units, limits and error texts are those of redis.conf and redis-server 7.2. A
 // Config is a value: published snapshots are immutable and may be read by any thread. Errors carry
-// the whole text to print. See ARCHITECTURE.md, docs/storage.md and docs/cluster.md.
+// the whole text to print. See ARCHITECTURE.md, docs/internals/storage.md and
+// docs/internals/cluster.md.
 //
 // Source: Redis 7.0 and 7.2 (redis.conf, CONFIG SET).
 #pragma once
@@ -70,14 +71,13 @@ enum class ClientClass : uint8_t { normal, replica, pubsub };
 
 struct Config {
   // Network
-  std::vector<std::string> bind{"*",
-                                // With a leading '-', it is no error if the address is unavailable.
-                                "-::*"};
-  uint16_t port = 6379;                   // 0: no TCP
-  std::string unixsocket;                 // a path; empty: none
+  // With a leading '-', it is no error if the address is unavailable.
+  std::vector<std::string> bind{"*", "-::*"};
+  uint16_t port = 6379;         // 0: no TCP
+  std::string unixsocket;       // a path; empty: none
   uint32_t unixsocketperm = 0;  // mode bits; 0: use the umask
   uint32_t tcp_backlog = 511;
-  uint32_t timeout_s = 0;  // for idle clients; 0: never
+  uint32_t timeout_s = 0;          // for idle clients; 0: never
   uint32_t tcp_keepalive_s = 300;  // 0: off
   uint32_t maxclients = 10000;
   // This is not a directive, but the process's limit on open files.
@@ -101,8 +101,8 @@ struct Config {
   // Access
   // The password of the default user, unless `users` defines that user. Empty means no password.
   std::string requirepass;
-  std::string aclfile;      // empty: none
-  std::string users;  // in the format of an aclfile (dispatch/acl/acl_text.h)
+  std::string aclfile;  // empty: none
+  std::string users;    // in the format of an aclfile (dispatch/acl/acl_text.h)
   // Pairs of a command and its new name. An empty new name disables the command.
   std::vector<std::pair<std::string, std::string>> renamed_commands;
   bool acl_all_channels = false;
@@ -152,7 +152,7 @@ struct Config {
   uint64_t maxmemory_clients_bytes = 0;
   uint32_t maxmemory_clients_percent = 0;
   uint64_t busy_reply_threshold_ms = 5000;
-  std::string notify_keyspace_events;  // event classes, as in Redis; empty: none
+  std::string notify_keyspace_events;            // event classes, as in Redis; empty: none
   uint64_t tracking_table_max_keys = 1'000'000;  // 0: unlimited
   uint64_t stream_node_max_entries = 100, stream_node_max_bytes = 4096;
   std::array<OutputBufferLimit, 3> client_output_buffer_limits{{
@@ -174,9 +174,9 @@ struct Config {
   // Cluster
   // Enables redirections, and makes INFO report cluster mode on a lone node, too.
   bool cluster_enabled = false;
-  uint16_t cluster_port = 0;     // 0: port + 10000
-  uint16_t http_port = 0;        // 0: none
-  uint16_t sentinel_port = 0;    // 0: none
+  uint16_t cluster_port = 0;   // 0: port + 10000
+  uint16_t http_port = 0;      // 0: none
+  uint16_t sentinel_port = 0;  // 0: none
   std::string sentinel_master = "mymaster";
   std::string cluster_announce_ip;  // numeric; empty: learned from peer connections
   // 0 announces the port that the node listens on.

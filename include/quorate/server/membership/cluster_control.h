@@ -33,7 +33,7 @@
 // that of a lone node.
 //
 // Errors: make() reports problems with the file; later ones are logged. Thread: the thread of the
-// loop. See docs/cluster.md.
+// loop. See docs/internals/cluster.md.
 #pragma once
 
 #include <cstdint>
@@ -65,7 +65,7 @@ class ClusterHost {
   // Makes `key` this node's cluster key. Returns false if the node has data, which belongs to
   // another cluster. With `force`, the key is adopted anyway, and the data belongs to it from now
   // on.
-  virtual bool adopt_cluster_key(uint64_t key, bool anybodys) = 0;
+  virtual bool adopt_cluster_key(uint64_t key, bool force) = 0;
   virtual void view_changed(std::shared_ptr<const cluster::ClusterView> view) = 0;
   // Returns the clients' password, which applies unless ACL rules define another one.
   virtual std::string requirepass() const = 0;

@@ -53,7 +53,7 @@ char* put_scientific(char* to, const Decimal& decimal) {
 
 // Chooses between plain and scientific notation exactly where Redis 7.2 does.
 char* put_decimal(char* to, const Decimal& decimal) {
-  const int trailing_zeros = decimal.point - decimal.count;  // negative: digits behind the point
+  const int trailing_zeros = decimal.point - decimal.count;  // negative: digits after the point
   const int magnitude = std::abs(decimal.point - 1);
   if (trailing_zeros >= 0 && magnitude < decimal.count + 7) {
     to = copy(to, decimal.digits, decimal.count);

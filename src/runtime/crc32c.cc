@@ -15,7 +15,7 @@ static_assert(std::endian::native == std::endian::little, "words are read as lit
 
 constexpr uint32_t kPolynomial = 0x82f63b78;  // bit-reflected
 
-// tables[k][b]: what byte b, followed by k zero bytes, leaves in the register.
+// tables[k][b] is the CRC register after byte b and k zero bytes.
 constexpr std::array<std::array<uint32_t, 256>, 8> make_tables() {
   std::array<std::array<uint32_t, 256>, 8> tables{};
   for (uint32_t byte = 0; byte < 256; ++byte) {
@@ -42,10 +42,11 @@ uint64_t load_word(const unsigned char* at) {
 
 #ifdef __SSE4_2__
 
-constexpr size_t kStreamBytes =
-    512;  // of each of the three streams; short, so that small batches gain too
+// The length of each of the three streams. It is short, so that small batches benefit too.
+constexpr size_t kStreamBytes = 512;
 
-// Moves a register over kStreamBytes zero bytes, four bits at a time (it is linear in its bits).
+// Advances a CRC register over kStreamBytes zero bytes. The map is linear, so it is tabulated for
+// four bits at a time.
 using ShiftTable = std::array<std::array<uint32_t, 16>, 8>;
 
 constexpr ShiftTable make_shift_table() {

@@ -29,7 +29,7 @@ Fiber::Fiber(size_t stack_bytes, std::function<void()> work) : work_(std::move(w
 }
 
 Fiber::~Fiber() {
-  dropped_ = true;
+  unwinding_ = true;
   resume();
 #ifdef QUORATE_FIBER_THREADS
   __tsan_destroy_fiber(inner_.thread);
@@ -40,12 +40,12 @@ boost::context::fiber Fiber::run(boost::context::fiber outside) {
   outside_ = std::move(outside);
   switched(nullptr, &outer_);
   try {
-    while (!dropped_) {
+    while (!unwinding_) {
       work_();
       working_ = false;
       leave();
     }
-  } catch (const Dropped&) {
+  } catch (const Unwind&) {
     work_ = nullptr;
   }
   switch_to(outer_, nullptr);
@@ -57,35 +57,35 @@ bool Fiber::resume() {
   outer_.thread = __tsan_get_current_fiber();
 #endif
   working_ = true;
-  void* kept = nullptr;
-  switch_to(inner_, &kept);
+  void* fake_stack = nullptr;
+  switch_to(inner_, &fake_stack);
   inside_ = std::move(inside_).resume();
-  switched(kept, nullptr);
+  switched(fake_stack, nullptr);
   return !working_;
 }
 
 void Fiber::leave() {
-  void* kept = nullptr;
-  switch_to(outer_, &kept);
+  void* fake_stack = nullptr;
+  switch_to(outer_, &fake_stack);
   outside_ = std::move(outside_).resume();
-  switched(kept, &outer_);
-  if (dropped_) throw Dropped{};
+  switched(fake_stack, &outer_);
+  if (unwinding_) throw Unwind{};
 }
 
-// `kept`: null when the stack that is left is not needed any more.
-void Fiber::switch_to([[maybe_unused]] const Stack& to, [[maybe_unused]] void** kept) {
+// `fake_stack` is null when the stack being left will not be resumed.
+void Fiber::switch_to([[maybe_unused]] const Stack& to, [[maybe_unused]] void** fake_stack) {
 #ifdef QUORATE_FIBER_ADDRESSES
-  __sanitizer_start_switch_fiber(kept, to.lowest, to.bytes);
+  __sanitizer_start_switch_fiber(fake_stack, to.lowest, to.bytes);
 #elifdef QUORATE_FIBER_THREADS
   __tsan_switch_to_fiber(to.thread, 0);
 #endif
 }
 
-void Fiber::switched([[maybe_unused]] void* kept, [[maybe_unused]] Stack* from) {
+void Fiber::switched([[maybe_unused]] void* fake_stack, [[maybe_unused]] Stack* from) {
 #ifdef QUORATE_FIBER_ADDRESSES
   const void* lowest = nullptr;
   size_t bytes = 0;
-  __sanitizer_finish_switch_fiber(kept, &lowest, &bytes);
+  __sanitizer_finish_switch_fiber(fake_stack, &lowest, &bytes);
   if (from != nullptr) {
     from->lowest = lowest;
     from->bytes = bytes;

@@ -1,4 +1,4 @@
-// Whole files over any FileSystem.
+// This file implements read_file() and replace_file() on top of any FileSystem.
 #include "quorate/runtime/files.h"
 
 #include <tuple>
@@ -12,7 +12,7 @@ std::string directory_of(const std::string& path) {
   return slash == 0 ? "/" : path.substr(0, slash);
 }
 
-// `path` is new or left over from a process that died in between.
+// `path` may be left over from a process that crashed before the rename.
 Status write_synced(FileSystem& files, const std::string& path, std::string_view contents) {
   auto file = files.open(path, OpenMode::create);
   if (!file) return std::unexpected(file.error());

@@ -16,7 +16,7 @@ void lower_to_limits(const std::filesystem::path& mount, std::filesystem::path g
                      const char* file, std::optional<uint64_t>& lowest) {
   for (;; group = group.parent_path()) {
     std::ifstream in(mount / group / file);
-    uint64_t limit = 0;  // "max" is no number, and means no limit
+    uint64_t limit = 0;  // "max" does not parse, and means no limit
     if (in >> limit && limit != 0) lowest = std::min(limit, lowest.value_or(limit));
     if (group.empty()) return;
   }

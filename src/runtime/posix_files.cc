@@ -1,4 +1,4 @@
-// Files of the operating system: the production FileSystem.
+// This file implements the production FileSystem with POSIX calls.
 #include <algorithm>
 #include <array>
 #include <cerrno>
@@ -62,7 +62,7 @@ class PosixFile final : public File {
         return ::pwrite(descriptor_.number(), bytes.data(), bytes.size(),
                         static_cast<off_t>(offset));
       });
-      if (written == 0) errno = EIO;  // a device that takes nothing would keep us here for ever
+      if (written == 0) errno = EIO;  // retrying a zero-length write could loop forever
       if (written <= 0) return failure("write", offset);
       bytes.remove_prefix(static_cast<size_t>(written));
       offset += static_cast<uint64_t>(written);
@@ -97,7 +97,7 @@ class PosixFile final : public File {
     if (bytes == 0) return {};
     if (*before == 0) write_in_place(descriptor_.number());
     Status reserved = reserve(*before, bytes);
-    // What was reserved in part is of no use and is missed elsewhere when the disk is full.
+    // Release a partial reservation, because a full disk needs the space elsewhere.
     if (!reserved && *before < bytes) std::ignore = truncate(*before);
     return reserved;
   }
@@ -116,7 +116,7 @@ class PosixFile final : public File {
       const off_t data = ::lseek(descriptor_.number(), end, SEEK_DATA);
       if (data < 0 && errno == ENXIO) return static_cast<uint64_t>(end);
       if (data >= 0) end = ::lseek(descriptor_.number(), data, SEEK_HOLE);
-      if (data < 0 || end < 0) return size();  // a file system that cannot tell
+      if (data < 0 || end < 0) return size();  // SEEK_DATA is not supported
     }
   }
 
@@ -136,7 +136,7 @@ class PosixFile final : public File {
     return failure("allocate");
   }
 
-  // For file systems that cannot reserve: a block that was written once is there.
+  // The fallback for file systems without fallocate(): writing a block allocates it.
   Status append_zeros(uint64_t from, uint64_t to) {
     static constexpr std::array<char, 65536> kZeros{};
     while (from < to) {
@@ -204,8 +204,8 @@ class PosixFileSystem final : public FileSystem {
   }
 
   Result<std::vector<std::string>> list(const std::string& directory) override {
-    // Not opendir: ThreadSanitizer does not see it open a descriptor, nor libuv close the
-    // connection that had the number before, and reports a race of the two.
+    // Avoid opendir(). ThreadSanitizer sees neither its open nor libuv's close of the connection
+    // that had the same descriptor number before, and reports a false race between the two.
     Descriptor descriptor = open_descriptor(directory, O_RDONLY | O_DIRECTORY);
     if (!descriptor.valid()) return fail_errno(errno, "list " + directory);
     const std::unique_ptr<DIR, int (*)(DIR*)> stream(::fdopendir(descriptor.number()), ::closedir);
@@ -231,7 +231,7 @@ class PosixFileSystem final : public FileSystem {
   Status sync_directory(const std::string& directory) override {
     const Descriptor descriptor = open_descriptor(directory, O_RDONLY | O_DIRECTORY);
     if (!descriptor.valid()) return fail_errno(errno, "open directory " + directory);
-    // EINVAL: a file system that keeps its names durable without being asked.
+    // EINVAL means that the file system has no directory sync; its names are taken to be durable.
     if (uninterrupted([&] { return ::fsync(descriptor.number()); }) < 0 && errno != EINVAL) {
       return fail_errno(errno, "sync directory " + directory);
     }

@@ -34,7 +34,7 @@ namespace {
 
 constexpr int kBackgroundNiceness = 10;
 
-// struct sched_attr of linux/sched/types.h, which does not go with glibc's sched.h.
+// A copy of struct sched_attr from linux/sched/types.h, which conflicts with glibc's sched.h.
 struct SchedulingAttributes {
   uint32_t size = 48;
   uint32_t policy = 0;
@@ -44,7 +44,7 @@ struct SchedulingAttributes {
   uint64_t runtime_ns = 0, deadline_ns = 0, period_ns = 0;
 };
 
-int to_caller = -1;  // of go_behind()
+int parent_pipe = -1;  // the pipe to the parent that waits in go_behind()
 
 uint64_t clock_us(clockid_t id) {
   timespec now{};
@@ -61,7 +61,7 @@ class SystemClock final : public Clock {
 uint64_t resident_bytes() {
   std::FILE* file = std::fopen("/proc/self/statm", "r");
   if (file == nullptr) return 0;
-  // Without the pages of files, such as the row store's: the system can take them back.
+  // Exclude file-backed pages, such as the row store's, because the kernel can reclaim them.
   unsigned long long size = 0, resident = 0, shared = 0;
   const int fields = std::fscanf(file, "%llu %llu %llu", &size, &resident, &shared);
   std::fclose(file);
@@ -78,23 +78,23 @@ double seconds(const timeval& time) {
   return static_cast<double>(time.tv_sec) + static_cast<double>(time.tv_usec) / 1e6;
 }
 
-// On Linux the niceness of a thread, not of the process.
+// On Linux this sets the niceness of the calling thread, not of the whole process.
 void set_niceness(int niceness) { setpriority(PRIO_PROCESS, 0, niceness); }
 
-// EEVDF takes the runtime of an ordinary thread as the slice it asks for, and prefers short ones
-// when they wake; SCHED_BATCH never interrupts another thread by waking (sched_setattr(2),
-// sched(7), kernel/sched/fair.c).
+// EEVDF treats a normal thread's runtime as its requested time slice, and favours short slices on
+// wake-up. A SCHED_BATCH thread never preempts another when it wakes (sched_setattr(2), sched(7),
+// kernel/sched/fair.c).
 void set_scheduling(WakesUp when) {
   constexpr uint64_t kShortSliceNs = 200'000;
   SchedulingAttributes attributes;
   if (syscall(SYS_sched_getattr, 0, &attributes, sizeof attributes, 0) != 0) return;
   attributes.policy = when == WakesUp::soon ? SCHED_OTHER : SCHED_BATCH;
-  attributes.runtime_ns = when == WakesUp::soon ? kShortSliceNs : 0;  // 0: the kernel's own
+  attributes.runtime_ns = when == WakesUp::soon ? kShortSliceNs : 0;  // 0 selects the default
   syscall(SYS_sched_setattr, 0, &attributes, 0);
 }
 
-// A service's system-call filter may kill the process that asks for a priority, as that of Debian's
-// redis-server.service does. So a child tries it first.
+// A service's seccomp filter may kill a process that changes its priority, as the filter of
+// Debian's redis-server.service does. So a child process tries it first.
 bool may_prioritise() {
   static const bool may = [] {
     if (prctl(PR_GET_SECCOMP) == 0) return true;  // no filter
@@ -118,7 +118,7 @@ ProcessMemory process_memory() {
   memory.resident = resident_bytes();
   memory.allocated = memory.active = memory.mapped = memory.resident;
   if (mallctl != nullptr) {
-    uint64_t epoch = 1;  // asks jemalloc to bring its statistics up to date
+    uint64_t epoch = 1;  // writing it refreshes jemalloc's statistics
     mallctl("epoch", nullptr, nullptr, &epoch, sizeof epoch);
     memory.allocated = allocator_statistic("stats.allocated");
     memory.active = allocator_statistic("stats.active");
@@ -182,7 +182,7 @@ void tell_supervisor(std::string_view state) {
   sockaddr_un address{.sun_family = AF_UNIX, .sun_path = {}};
   if (path.empty() || path.size() >= sizeof address.sun_path) return;
   path.copy(address.sun_path, path.size());
-  if (path[0] == '@') address.sun_path[0] = '\0';  // has no file
+  if (path[0] == '@') address.sun_path[0] = '\0';  // an abstract socket
   const int socket = ::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
   const auto bytes = static_cast<socklen_t>(offsetof(sockaddr_un, sun_path) + path.size());
   sendto(socket, state.data(), state.size(), MSG_NOSIGNAL,
@@ -198,7 +198,7 @@ Status go_behind() {
   close(ends[child == 0 ? 0 : 1]);
   if (child == 0) {
     setsid();
-    to_caller = ends[1];
+    parent_pipe = ends[1];
     return {};
   }
   char ready = 0;
@@ -212,8 +212,8 @@ void leave_caller() {
   const int nowhere = open("/dev/null", O_RDWR | O_CLOEXEC);
   for (const int stream : {STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO}) dup2(nowhere, stream);
   if (nowhere > STDERR_FILENO) close(nowhere);
-  [[maybe_unused]] const ssize_t sent = write(to_caller, "+", 1);
-  close(std::exchange(to_caller, -1));
+  [[maybe_unused]] const ssize_t sent = write(parent_pipe, "+", 1);
+  close(std::exchange(parent_pipe, -1));
 }
 
 std::string executable_path() {
@@ -257,10 +257,10 @@ void give_way() { sched_yield(); }
 
 GivesWay::GivesWay() : since_us_(SystemClock().monotonic_us()) {}
 
-void GivesWay::look() {
-  constexpr uint64_t kKeepsUs = 200;
+void GivesWay::yield_if_due() {
+  constexpr uint64_t kYieldIntervalUs = 200;
   const SystemClock clock;
-  if (clock.monotonic_us() - since_us_ < kKeepsUs) return;
+  if (clock.monotonic_us() - since_us_ < kYieldIntervalUs) return;
   give_way();
   since_us_ = clock.monotonic_us();
 }

@@ -46,13 +46,13 @@ Xoshiro256 seeded_generator(uint64_t seed) {
   return Xoshiro256(state);
 }
 
-// A node that cannot draw an identity or a secret must not go on with a guessable one.
+// Aborts on failure, because a node must not continue with a guessable identity or secret.
 void fill_from_system(std::span<unsigned char> bytes) {
   constexpr size_t kStepBytes = 1 << 20;  // RAND_bytes takes an int
   while (!bytes.empty()) {
     const size_t step = std::min(bytes.size(), kStepBytes);
     if (RAND_bytes(bytes.data(), static_cast<int>(step)) != 1) {
-      spdlog::critical("the system's random generator failed, the process cannot go on");
+      spdlog::critical("the system's random generator failed, aborting");
       std::abort();
     }
     bytes = bytes.subspan(step);

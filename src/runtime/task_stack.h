@@ -1,8 +1,8 @@
-// TaskStack: the lock-free mailbox behind Executor::post().
+// TaskStack is the lock-free multi-producer, single-consumer queue behind Executor::post().
 //
-// Posters push onto a shared stack; the one consumer takes it whole and reverses it, which restores
-// the order of each poster. push() tells whether the stack was empty, so that only the first task
-// of a batch pays for a wake-up. Thread: push() any, take() the consumer only.
+// Producers push onto a shared stack. The consumer takes the whole stack and reverses it, which
+// restores each producer's order. push() returns whether the stack was empty, so only the first
+// task of a batch pays for a wake-up. Thread: any for push(); only the consumer for take().
 #pragma once
 
 #include <atomic>

@@ -7,33 +7,34 @@ namespace quorate::runtime {
 
 class TlsConnector::Attempt final : public PendingConnection {
  public:
-  Attempt(const TlsConnector& of, std::string host, uint16_t port, uint64_t timeout_us,
+  Attempt(const TlsConnector& connector, std::string host, uint16_t port, uint64_t timeout_us,
           ConnectHandler on_done)
-      : of_(of),
+      : connector_(connector),
         host_(std::move(host)),
         port_(port),
         timeout_us_(timeout_us),
         on_done_(std::move(on_done)) {
-    deadline_ = of_.loop_.start_timer(timeout_us_, 0, [this] {
+    deadline_ = connector_.loop_.start_timer(timeout_us_, 0, [this] {
       finish(
           fail_errno(ETIMEDOUT, stream_ == nullptr
                                     ? "connecting"
                                     : "no answer to the TLS handshake; the port may not use TLS"));
     });
-    pending_ = of_.plain_.connect_tcp(host_, port_, timeout_us_, [this](auto stream) {
+    pending_ = connector_.plain_.connect_tcp(host_, port_, timeout_us_, [this](auto stream) {
       if (!stream) return finish(std::move(stream));
-      auto session = make_tls_session(of_.context_(), TlsSide::connects);
-      if (!of_.trusted_host_.empty()) set_server_name(*session, host_);
+      auto session = make_tls_session(connector_.context_(), TlsSide::connects);
+      if (!connector_.trusted_host_.empty()) set_server_name(*session, host_);
       session_ = session.get();
-      stream_ = shake_hands(
-          std::move(*stream), std::move(session), of_.loop_,
-          [this](const Status& shaken) { shaken ? check_host() : failed(shaken.error()); });
+      stream_ = shake_hands(std::move(*stream), std::move(session), connector_.loop_,
+                            [this](const Status& handshake) {
+                              handshake ? check_host() : failed(handshake.error());
+                            });
     });
   }
 
  private:
   void check_host() {
-    const std::string& trusted = of_.trusted_host_;
+    const std::string& trusted = connector_.trusted_host_;
     if (trusted.empty() || has_certificate_for(*session_, host_) ||
         has_certificate_for(*session_, trusted)) {
       return finish(std::move(stream_));
@@ -43,9 +44,9 @@ class TlsConnector::Attempt final : public PendingConnection {
   }
 
   void failed(const Error& why) {
-    if (!of_.or_plain_) return finish(std::unexpected(why));
-    pending_ = of_.plain_.connect_tcp(host_, port_, timeout_us_,
-                                      [this](auto stream) { finish(std::move(stream)); });
+    if (!connector_.or_plain_) return finish(std::unexpected(why));
+    pending_ = connector_.plain_.connect_tcp(host_, port_, timeout_us_,
+                                             [this](auto stream) { finish(std::move(stream)); });
   }
 
   // The handler may destroy this.
@@ -55,7 +56,7 @@ class TlsConnector::Attempt final : public PendingConnection {
     on_done(std::move(stream));
   }
 
-  const TlsConnector& of_;
+  const TlsConnector& connector_;
   const std::string host_;
   const uint16_t port_;
   const uint64_t timeout_us_;

@@ -18,7 +18,7 @@
 
 namespace quorate::runtime {
 
-// They are the same unless there is a client certificate.
+// The two contexts are the same unless a client certificate is configured.
 struct TlsContextsBySide {
   std::shared_ptr<SSL_CTX> accepts, connects;
 };
@@ -63,7 +63,7 @@ Status set_protocols(SSL_CTX* context, const std::string& names) {
   return {};
 }
 
-int give_password(char* to, int size, int /*writes*/, void* password) {
+int password_callback(char* to, int size, int /*writes*/, void* password) {
   const auto& text = *static_cast<const std::string*>(password);
   if (text.size() > static_cast<size_t>(size)) return -1;
   std::ranges::copy(text, to);
@@ -77,7 +77,7 @@ Status set_certificate(SSL_CTX* context, const TlsSettings& settings) {
   if (SSL_CTX_use_certificate_chain_file(context, settings.cert_file.c_str()) != 1) {
     return fail_tls("Failed to load certificate: " + settings.cert_file);
   }
-  SSL_CTX_set_default_passwd_cb(context, &give_password);
+  SSL_CTX_set_default_passwd_cb(context, &password_callback);
   SSL_CTX_set_default_passwd_cb_userdata(context, const_cast<std::string*>(&settings.key_pass));
   const int used =
       SSL_CTX_use_PrivateKey_file(context, settings.key_file.c_str(), SSL_FILETYPE_PEM);
@@ -173,7 +173,7 @@ Result<std::shared_ptr<SSL_CTX>> make_openssl_context(const TlsSettings& setting
 
 std::unexpected<Error> fail_tls(const std::string& what) {
   std::string message = what;
-  // The first one names the cause.
+  // The first error in the queue is the root cause.
   if (const auto code = ERR_get_error(); code != 0) {
     std::array<char, 256> text{};
     ERR_error_string_n(code, text.data(), text.size());
@@ -221,9 +221,10 @@ Result<TlsContext> make_tls_context(const TlsSettings& settings) {
 
 namespace {
 
-// Something else whenever one of the files is another, or has other contents.
-std::string look_at_files(const TlsSettings& settings) {
-  std::string seen;
+// Returns a fingerprint (inode, size, modification time) that changes when any of the files is
+// replaced or modified.
+std::string fingerprint_files(const TlsSettings& settings) {
+  std::string fingerprint;
   for (const std::string* path :
        {&settings.cert_file, &settings.key_file, &settings.client_cert_file,
         &settings.client_key_file, &settings.ca_file, &settings.ca_dir, &settings.dh_params_file}) {
@@ -232,34 +233,35 @@ std::string look_at_files(const TlsSettings& settings) {
     for (const auto part :
          {static_cast<int64_t>(file.st_ino), static_cast<int64_t>(file.st_size),
           static_cast<int64_t>(file.st_mtim.tv_sec), static_cast<int64_t>(file.st_mtim.tv_nsec)}) {
-      seen += std::to_string(part) + ' ';
+      fingerprint += std::to_string(part) + ' ';
     }
   }
-  return seen;
+  return fingerprint;
 }
 
 }  // namespace
 
 Result<TlsFiles> TlsFiles::open(TlsSettings settings) {
-  std::string seen = look_at_files(settings);  // before: what changes meanwhile is read again
+  // Take the fingerprint first, so that a concurrent change causes a reload.
+  std::string fingerprint = fingerprint_files(settings);
   auto context = make_tls_context(settings);
   if (!context) return std::unexpected(context.error());
-  return TlsFiles(std::move(settings), std::move(seen), std::move(*context));
+  return TlsFiles(std::move(settings), std::move(fingerprint), std::move(*context));
 }
 
-const TlsContext& TlsFiles::context(const std::function<void(const Error&)>& why_not) {
-  std::string now = look_at_files(settings_);
-  if (now == seen_) return context_;
-  seen_ = std::move(now);
+const TlsContext& TlsFiles::context(const std::function<void(const Error&)>& on_error) {
+  std::string now = fingerprint_files(settings_);
+  if (now == fingerprint_) return context_;
+  fingerprint_ = std::move(now);
   if (auto fresh = make_tls_context(settings_)) {
     context_ = std::move(*fresh);
   } else {
-    why_not(fresh.error());
+    on_error(fresh.error());
   }
   return context_;
 }
 
-void TlsSessionEnd::operator()(ssl_st* session) const { SSL_free(session); }
+void FreeTlsSession::operator()(ssl_st* session) const { SSL_free(session); }
 
 TlsSession make_tls_session(const TlsContext& context, TlsSide side) {
   const bool accepts = side == TlsSide::accepts;

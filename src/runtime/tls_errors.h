@@ -1,4 +1,4 @@
-// What OpenSSL says went wrong, as an error. Thread: any; OpenSSL keeps errors by thread.
+// These functions convert OpenSSL's error queue to messages. Thread: any; each has its own queue.
 #pragma once
 
 #include <string>
@@ -8,11 +8,11 @@
 
 namespace quorate::runtime {
 
-// "<what>: <OpenSSL's reason>". Forgets what OpenSSL has noted.
+// Returns "<what>: <OpenSSL's reason>", and clears the error queue.
 std::unexpected<Error> fail_tls(const std::string& what);
 
-// Why the last call on the session has failed, beginning with kTlsErrorPrefix; empty if OpenSSL
-// has noted no cause. Forgets what OpenSSL has noted.
+// Returns why the last call on the session failed, prefixed with kTlsErrorPrefix, or an empty
+// string if OpenSSL has recorded no cause. Clears the error queue.
 std::string session_failure(const ssl_st& session);
 
 }  // namespace quorate::runtime

@@ -1,5 +1,5 @@
-// TLS over another stream. OpenSSL reads and writes through a BIO of its own, which takes what has
-// arrived and gives what is to leave, so that an idle connection keeps no buffers.
+// This file implements TLS on top of another stream. OpenSSL reads and writes through a custom BIO
+// that uses per-thread buffers, so an idle connection needs no buffers of its own.
 #include <algorithm>
 #include <array>
 #include <climits>
@@ -18,8 +18,8 @@
 namespace quorate::runtime {
 namespace {
 
-constexpr size_t kArrivedMax = 64u << 10;  // in a turn, as everywhere
-constexpr size_t kSealedMax = 64u << 10;   // at once
+constexpr size_t kReadBytesMax = 64u << 10;     // per turn, as for plain connections
+constexpr size_t kEncryptBytesMax = 64u << 10;  // per call of encrypt()
 
 class TlsStream final : public Stream, private StreamHandler {
  public:
@@ -41,12 +41,12 @@ class TlsStream final : public Stream, private StreamHandler {
     resume_reading();
   }
 
-  // Shakes hands before there is a handler, which start() gives it then.
-  void shake(TlsShaken shaken) {
-    shaken_ = std::move(shaken);
+  // Starts the handshake before there is a handler. start() sets the handler afterwards.
+  void start_handshake(TlsHandshakeHandler on_handshake) {
+    on_handshake_ = std::move(on_handshake);
     started_ = reading_ = true;
     inner_->start(*this);
-    open({});
+    decrypt({});
   }
 
   void pause_reading() override {
@@ -56,32 +56,34 @@ class TlsStream final : public Stream, private StreamHandler {
 
   void resume_reading() override {
     if (std::exchange(reading_, true) || closing_) return;
-    if (kept_.empty() && SSL_has_pending(session_.get()) == 0) return inner_->resume_reading();
-    again_ = loop_.start_timer(0, 0, [this] {
-      const auto timer = std::move(again_);
+    if (buffered_input_.empty() && SSL_has_pending(session_.get()) == 0)
+      return inner_->resume_reading();
+    deferred_ = loop_.start_timer(0, 0, [this] {
+      const auto timer = std::move(deferred_);
       if (!reading_ || closing_) return;
-      const std::string kept = std::exchange(kept_, {});
-      open(kept);
+      const std::string buffered = std::exchange(buffered_input_, {});
+      decrypt(buffered);
       if (reading_ && !closing_) inner_->resume_reading();
     });
   }
 
-  // What was sealed, but not sent, is not said to be taken: the same bytes are given once more.
+  // Bytes that were encrypted but not yet sent are not reported as written. The caller passes the
+  // same bytes again, and they are then skipped.
   size_t try_write(std::string_view bytes) override {
     if (closing_ || writing_) return 0;
-    size_t taken = std::exchange(sealed_, 0);
-    while (taken < bytes.size() && !writing_ && !closing_) {
-      const size_t sealed = seal(bytes.substr(taken, kSealedMax));
-      send_sealed();
-      if (sealed == 0) break;  // hands are not shaken yet
-      writing_ ? sealed_ = sealed : taken += sealed;
+    size_t written = std::exchange(unreported_bytes_, 0);
+    while (written < bytes.size() && !writing_ && !closing_) {
+      const size_t encrypted = encrypt(bytes.substr(written, kEncryptBytesMax));
+      send_encrypted();
+      if (encrypted == 0) break;  // the handshake is not complete
+      writing_ ? unreported_bytes_ = encrypted : written += encrypted;
     }
-    return taken;
+    return written;
   }
 
   void write(std::string_view bytes) override {
     rest_ = bytes;
-    waits_ = true;
+    drain_pending_ = true;
     if (writing_ || !write_rest()) return;
     drained_ = loop_.start_timer(0, 0, [this] {
       const auto timer = std::move(drained_);
@@ -106,7 +108,7 @@ class TlsStream final : public Stream, private StreamHandler {
     return common_name(SSL_get0_peer_certificate(session_.get()));
   }
 
-  // Empty if TLS has nothing to add to the fact that the stream has ended.
+  // Returns the TLS-specific reason why the stream ended, or an empty string if there is none.
   std::string failure() const {
     if (!failure_.empty() || received_) return failure_;
     if (SSL_is_init_finished(session_.get()) != 1) {
@@ -119,35 +121,36 @@ class TlsStream final : public Stream, private StreamHandler {
   }
 
  private:
-  // ---- of the stream below
+  // ---- the handler of the inner stream
   std::span<char> read_buffer() override {
-    thread_local std::array<char, kArrivedMax> arrived;
+    thread_local std::array<char, kReadBytesMax> arrived;
     return arrived_ = arrived;
   }
-  void on_read(size_t size) override { open({arrived_.data(), size}); }
+  void on_read(size_t size) override { decrypt({arrived_.data(), size}); }
   bool on_end() override { return handler_ != nullptr && handler_->on_end(); }
   void on_drained() override {
-    unsent_ = std::exchange(late_, {});
+    unsent_ = std::exchange(queued_output_, {});
     writing_ = !unsent_.empty();
     if (writing_) return inner_->write(unsent_);
-    if (waits_ && write_rest()) handler_->on_drained();
+    if (drain_pending_ && write_rest()) handler_->on_drained();
   }
   void on_closed() override {
     closing_ = true;
-    if (shaken_) {
-      again_.reset();
-      return std::exchange(shaken_, nullptr)(fail(failure()));
+    if (on_handshake_) {
+      deferred_.reset();
+      return std::exchange(on_handshake_, nullptr)(fail(failure()));
     }
     if (handler_ != nullptr) handler_->on_closed();
   }
 
-  // ---- in
-  // Gives the handler what the bytes say, for as long as it reads.
-  void open(std::string_view bytes) {
+  // ---- reading
+
+  // Decrypts the bytes and passes them to the handler until it pauses reading.
+  void decrypt(std::string_view bytes) {
     in_ = bytes;
     ERR_clear_error();
-    if (shaken_ && !closing_) go_on_shaking();
-    while (reading_ && !closing_ && !shaken_) {
+    if (on_handshake_ && !closing_) continue_handshake();
+    while (reading_ && !closing_ && !on_handshake_) {
       const std::span<char> space = handler_->read_buffer();
       const int size = SSL_read(session_.get(), space.data(),
                                 static_cast<int>(std::min<size_t>(space.size(), INT_MAX)));
@@ -158,79 +161,82 @@ class TlsStream final : public Stream, private StreamHandler {
       }
       const int why = SSL_get_error(session_.get(), size);
       if (why == SSL_ERROR_SSL) failure_ = session_failure(*session_);
-      send_sealed();  // a step of the handshake, or why it ends
+      send_encrypted();  // a handshake message or an alert
       if (why == SSL_ERROR_WANT_READ) break;
       if (why == SSL_ERROR_ZERO_RETURN && handler_->on_end()) return pause_reading();
       return close();
     }
-    kept_.append(in_);
+    buffered_input_.append(in_);
     in_ = {};
-    // What was to be written before hands were shaken.
-    if (waits_ && !writing_ && !closing_ && write_rest()) handler_->on_drained();
+    // Send the data that was written before the handshake completed.
+    if (drain_pending_ && !writing_ && !closing_ && write_rest()) handler_->on_drained();
   }
 
-  void go_on_shaking() {
+  void continue_handshake() {
     const int done = SSL_do_handshake(session_.get());
     const int why = SSL_get_error(session_.get(), done);
     if (why == SSL_ERROR_SSL) failure_ = session_failure(*session_);
-    send_sealed();
+    send_encrypted();
     if (done != 1 && why != SSL_ERROR_WANT_READ) return close();
     if (done != 1) return;
     pause_reading();
-    // Not now: whoever is told may destroy this.
-    again_ = loop_.start_timer(0, 0, [this] {
-      const auto timer = std::move(again_);
-      std::exchange(shaken_, nullptr)(Status());
+    // Defer the callback, because it may destroy this stream.
+    deferred_ = loop_.start_timer(0, 0, [this] {
+      const auto timer = std::move(deferred_);
+      std::exchange(on_handshake_, nullptr)(Status());
     });
   }
 
-  // ---- out
-  // Leaves in out() what the bytes become; returns how many they are.
-  size_t seal(std::string_view bytes) {
+  // ---- writing
+
+  // Appends the ciphertext to out(), and returns the number of plaintext bytes consumed.
+  size_t encrypt(std::string_view bytes) {
     ERR_clear_error();
-    size_t sealed = 0;
-    while (sealed < bytes.size()) {
-      const int size =
-          SSL_write(session_.get(), bytes.data() + sealed, static_cast<int>(bytes.size() - sealed));
+    size_t encrypted = 0;
+    while (encrypted < bytes.size()) {
+      const int size = SSL_write(session_.get(), bytes.data() + encrypted,
+                                 static_cast<int>(bytes.size() - encrypted));
       if (size <= 0) break;
-      sealed += static_cast<size_t>(size);
+      encrypted += static_cast<size_t>(size);
     }
-    return sealed;
+    return encrypted;
   }
-  void send_sealed() {
-    std::string& sealed = out();
+  void send_encrypted() {
+    std::string& encrypted = out();
     if (writing_) {
-      late_ += sealed;
-    } else if (!sealed.empty()) {
-      const size_t sent = inner_->try_write(sealed);
-      if (sent < sealed.size() && !closing_) {
-        unsent_.assign(sealed, sent);
+      queued_output_ += encrypted;
+    } else if (!encrypted.empty()) {
+      const size_t sent = inner_->try_write(encrypted);
+      if (sent < encrypted.size() && !closing_) {
+        unsent_.assign(encrypted, sent);
         writing_ = true;
         inner_->write(unsent_);
       }
     }
-    sealed.clear();
+    encrypted.clear();
   }
-  // Whether that was all.
+  // Returns whether all of rest_ was written.
   bool write_rest() {
     rest_.remove_prefix(try_write(rest_));
     if (!rest_.empty() || closing_) return false;
-    waits_ = false;
+    drain_pending_ = false;
     return true;
   }
 
-  // What is to leave: no longer than a call of this, so that one of each thread is enough.
+  // The outgoing ciphertext. It is emptied within each call into the stream, so one buffer per
+  // thread is enough.
   static std::string& out() {
-    thread_local std::string sealed;
-    return sealed;
+    thread_local std::string encrypted;
+    return encrypted;
   }
 
-  // ---- what OpenSSL calls
+  // ---- the BIO callbacks
   static const BIO_METHOD* method() {
     static BIO_METHOD* const made = [] {
       BIO_METHOD* const of = BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "stream");
       BIO_meth_set_read(of, [](BIO* bio, char* to, int size) {
-        return static_cast<TlsStream*>(BIO_get_data(bio))->give(bio, to, static_cast<size_t>(size));
+        return static_cast<TlsStream*>(BIO_get_data(bio))
+            ->bio_read(bio, to, static_cast<size_t>(size));
       });
       BIO_meth_set_write(of, [](BIO*, const char* bytes, int size) {
         out().append(bytes, static_cast<size_t>(size));
@@ -242,7 +248,7 @@ class TlsStream final : public Stream, private StreamHandler {
     }();
     return made;
   }
-  int give(BIO* bio, char* to, size_t size) {
+  int bio_read(BIO* bio, char* to, size_t size) {
     BIO_clear_retry_flags(bio);
     if (in_.empty()) {
       BIO_set_retry_read(bio);
@@ -259,19 +265,19 @@ class TlsStream final : public Stream, private StreamHandler {
   Loop& loop_;
   StreamHandler* handler_ = nullptr;
   std::span<char> arrived_;
-  std::string_view in_;    // of what has arrived, while it is opened
-  std::string kept_;       // of it, since the handler reads no more
-  std::string_view rest_;  // of what write() was given
-  std::string unsent_;     // sealed, on its way
-  std::string late_;       // … and what OpenSSL had to say meanwhile
-  size_t sealed_ = 0;      // how many bytes it was, which were not said to be taken
+  std::string_view in_;          // the ciphertext that decrypt() has yet to consume
+  std::string buffered_input_;   // ciphertext that is buffered while reading is paused
+  std::string_view rest_;        // the plaintext from write() that is not yet written
+  std::string unsent_;           // ciphertext that the inner stream is writing
+  std::string queued_output_;    // ciphertext that OpenSSL has produced in the meantime
+  size_t unreported_bytes_ = 0;  // plaintext bytes in unsent_ that are not yet reported as written
   bool started_ = false, reading_ = false, closing_ = false;
-  TlsShaken shaken_;       // until hands are shaken, if shake() has begun that
-  bool writing_ = false;   // unsent_
-  bool waits_ = false;     // on_drained() is due
-  bool received_ = false;  // The handler has been given data.
+  TlsHandshakeHandler on_handshake_;  // set from start_handshake() until the handshake ends
+  bool writing_ = false;              // the inner stream is writing unsent_
+  bool drain_pending_ = false;        // the handler expects on_drained()
+  bool received_ = false;             // the handler has received data
   std::string failure_;
-  std::unique_ptr<Timer> again_, drained_;
+  std::unique_ptr<Timer> deferred_, drained_;
 };
 
 }  // namespace
@@ -303,9 +309,9 @@ std::unique_ptr<Stream> make_tls_stream(std::unique_ptr<Stream> inner, TlsSessio
 }
 
 std::unique_ptr<Stream> shake_hands(std::unique_ptr<Stream> inner, TlsSession session, Loop& loop,
-                                    TlsShaken shaken) {
+                                    TlsHandshakeHandler on_handshake) {
   auto stream = std::make_unique<TlsStream>(std::move(inner), std::move(session), loop);
-  stream->shake(std::move(shaken));
+  stream->start_handshake(std::move(on_handshake));
   return stream;
 }
 

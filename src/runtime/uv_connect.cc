@@ -1,7 +1,8 @@
-// A connection in the making: resolve, then try each address until one answers.
+// This file implements a connection attempt: it resolves the host, then tries each address until
+// one connects.
 //
-// What libuv still refers to when its owner is gone, the request for a name's addresses and the
-// handle of an attempt, lives in heap blocks that free themselves.
+// libuv may still refer to the DNS request and the poll handle after their owner is destroyed, so
+// both are in heap blocks that free themselves.
 #include "runtime/uv_connect.h"
 
 #include <algorithm>
@@ -41,7 +42,7 @@ class UvConnect final : public PendingConnection {
         timeout_us, 0, [this] { finish(fail_errno(ETIMEDOUT, "connecting to " + where_)); });
     if (getaddrinfo(endpoint.host.c_str(), port.c_str(), &hints, &addresses_) == 0) {
       to_try_ = {addresses_};
-      // Not now: the caller does not have this object yet.
+      // Defer the first attempt, because the caller does not have this object yet.
       step_ = loop_.start_timer(0, 0, [this] { try_next(); });
       return;
     }
@@ -82,7 +83,7 @@ class UvConnect final : public PendingConnection {
     if (status != 0) return owner->fail_to_resolve(status);
     owner->addresses_ = found;
     for (; found != nullptr; found = found->ai_next) owner->to_try_.push_back(found);
-    // A name may stand for several machines: not always the same one first.
+    // A name may resolve to several machines. Vary which one is tried first.
     std::ranges::rotate(owner->to_try_,
                         owner->to_try_.begin() +
                             static_cast<ptrdiff_t>(uv_hrtime() / 1000 % owner->to_try_.size()));
@@ -94,7 +95,7 @@ class UvConnect final : public PendingConnection {
         Error{EADDRNOTAVAIL, "connecting to " + where_ + ": " + uv_strerror(code)}));
   }
 
-  // Ends with an attempt under way, or with the last address's error.
+  // Starts a connection to the next usable address, or fails with the last address's error.
   void try_next() {
     int code = EADDRNOTAVAIL;
     while (!to_try_.empty()) {
@@ -125,16 +126,16 @@ class UvConnect final : public PendingConnection {
     attempt_->handle.data = attempt_;
     uv_poll_start(&attempt_->handle, UV_WRITABLE, [](uv_poll_t* h, int status, int /*events*/) {
       auto* attempt = static_cast<Attempt*>(h->data);
-      if (attempt->owner != nullptr) attempt->owner->on_answer(status);
+      if (attempt->owner != nullptr) attempt->owner->on_connect_result(status);
     });
     return 0;
   }
 
-  void on_answer(int status) {
+  void on_connect_result(int status) {
     int code = 0;
     socklen_t length = sizeof code;
     getsockopt(attempt_->descriptor, SOL_SOCKET, SO_ERROR, &code, &length);
-    if (code == 0) code = -status;  // which for every error of the socket is EBADF
+    if (code == 0) code = -status;  // libuv reports every socket error as EBADF
     const int descriptor = end_attempt();
     if (code == 0) return finish(make_uv_stream(uv_loop_, descriptor, 0));
     ::close(descriptor);
@@ -142,7 +143,7 @@ class UvConnect final : public PendingConnection {
     finish(fail_errno(code, "connecting to " + where_));
   }
 
-  // Returns its descriptor, which no handle refers to any more.
+  // Closes the attempt's poll handle and returns its descriptor, which the caller now owns.
   int end_attempt() {
     Attempt* attempt = std::exchange(attempt_, nullptr);
     attempt->owner = nullptr;
@@ -155,7 +156,7 @@ class UvConnect final : public PendingConnection {
     if (attempt_ != nullptr) ::close(end_attempt());
     if (resolution_ == nullptr) return;
     resolution_->owner = nullptr;
-    // Fails if it has begun; then its thread ends it and the callback frees it.
+    // Cancelling fails if the lookup has started. It then finishes, and the callback frees it.
     uv_cancel(reinterpret_cast<uv_req_t*>(&resolution_->request));
     resolution_ = nullptr;
   }
@@ -177,7 +178,7 @@ class UvConnect final : public PendingConnection {
   Resolution* resolution_ = nullptr;
   Attempt* attempt_ = nullptr;
   addrinfo* addresses_ = nullptr;
-  std::vector<const addrinfo*> to_try_;  // the last one next
+  std::vector<const addrinfo*> to_try_;  // tried from the back
 };
 
 }  // namespace

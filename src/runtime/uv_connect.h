@@ -1,4 +1,4 @@
-// Making TCP connections on a libuv loop. Private to runtime.
+// This file opens TCP connections on a libuv loop. It is private to runtime.
 #pragma once
 
 #include <cstdint>
@@ -15,7 +15,7 @@ struct Endpoint {
   uint16_t port = 0;
 };
 
-// What UvLoop::connect_tcp() promises. `loop` runs on `uv_loop`.
+// Implements UvLoop::connect_tcp(). `loop` runs on `uv_loop`.
 std::unique_ptr<PendingConnection> begin_connecting(Loop& loop, uv_loop_t* uv_loop,
                                                     const Endpoint& endpoint, uint64_t timeout_us,
                                                     ConnectHandler on_done);

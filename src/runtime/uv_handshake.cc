@@ -25,7 +25,8 @@ class UvHandshake final : public PendingHandshake {
     SSL_set_fd(session_.get(), descriptor_);
     deadline_ =
         loop.start_timer(timeout_us, 0, [this] { finish(fail_errno(ETIMEDOUT, "shaking hands")); });
-    begin_ = loop.start_timer(0, 0, [this] { begin(); });  // not now: the caller has no handle yet
+    // Defer the start, because the caller does not have this object yet.
+    begin_ = loop.start_timer(0, 0, [this] { begin(); });
   }
   UvHandshake(const UvHandshake&) = delete;
   UvHandshake& operator=(const UvHandshake&) = delete;
@@ -47,10 +48,10 @@ class UvHandshake final : public PendingHandshake {
     poll->owner = this;
     poll_ = poll.release();
     poll_->handle.data = poll_;
-    go_on();
+    continue_handshake();
   }
 
-  void go_on() {
+  void continue_handshake() {
     ERR_clear_error();
     int done = SSL_do_handshake(session_.get());
     if (done == 1) {
@@ -59,7 +60,7 @@ class UvHandshake final : public PendingHandshake {
       if (!enough_ || (done > 0 && enough_({bytes.data(), static_cast<size_t>(done)}))) {
         return finish(std::move(session_));
       }
-      // A hello is one record.
+      // A peer's hello is sent as a single TLS record.
       if (done > 0) return finish(fail("what follows the handshake is no hello"));
     }
     const int why = SSL_get_error(session_.get(), done);
@@ -70,11 +71,11 @@ class UvHandshake final : public PendingHandshake {
     uv_poll_start(&poll_->handle, why == SSL_ERROR_WANT_READ ? UV_READABLE : UV_WRITABLE,
                   [](uv_poll_t* handle, int /*status*/, int /*events*/) {
                     auto* poll = static_cast<Poll*>(handle->data);
-                    if (poll->owner != nullptr) poll->owner->go_on();
+                    if (poll->owner != nullptr) poll->owner->continue_handshake();
                   });
   }
 
-  // The socket is closed when libuv has let go of it, unless somebody has it by then.
+  // Closes the socket once libuv has released its handle, unless the socket was handed over.
   void release() {
     begin_.reset();
     deadline_.reset();

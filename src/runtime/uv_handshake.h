@@ -1,4 +1,5 @@
-// Shakes hands on a socket that nothing else uses yet; see runtime/tls.h and UvLoop::shake_hands().
+// This file implements UvLoop::shake_hands(), the TLS handshake on a socket that has no Stream yet.
+// See runtime/tls.h.
 #pragma once
 
 #include <memory>

@@ -52,7 +52,7 @@ class TurnClock final : public Clock {
   mutable uint64_t monotonic_us_ = 0;
 };
 
-// A libuv handle that outlives its owner until libuv has let go of it.
+// A libuv handle that outlives its owner until libuv's close callback has run.
 template <class Handle>
 struct OwnedHandle {
   Handle handle{};
@@ -75,7 +75,8 @@ class UvTimer final : public Timer {
       task();
     };
     uv_timer_init(loop, &timer_->handle);
-    // libuv counts from its own time, which is as old as the turn and cut to a millisecond.
+    // libuv counts from its cached time, which dates from the start of the turn and is truncated to
+    // milliseconds.
     uv_update_time(loop);
     const uint64_t delay_ms = delay_us == 0 ? 0 : (delay_us + 999) / 1000 + 1;
     uv_timer_start(
@@ -126,24 +127,24 @@ class UvListener final : public Listener {
   }
 
  private:
-  static constexpr int kAcceptsPerTurnMax =
-      1000;  // as Redis: a flood of connects must not starve the loop
+  // As in Redis, a flood of connections must not starve the loop.
+  static constexpr int kAcceptsPerTurnMax = 1000;
   static constexpr uint64_t kPauseUs = 100'000;
   struct Poll {
     uv_poll_t handle{};
     int descriptor = -1;
     AcceptHandler on_accept;
-    // Without a free descriptor a connection cannot even be refused, and the loop would find it
-    // again at once. So one is kept for that.
+    // Without a free descriptor, a connection cannot even be refused, and the loop would spin on
+    // it. This one is reserved for that purpose.
     int spare = open_spare();
-    std::unique_ptr<UvTimer> pause;  // while another thread has taken it
+    std::unique_ptr<UvTimer> pause;  // pauses accepting if another thread took the spare
     bool pause_ended = false;
   };
   static int open_spare() { return ::open("/dev/null", O_RDONLY | O_CLOEXEC); }
   static int accept_one(const Poll& poll) {
     return accept4(poll.descriptor, nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK);
   }
-  // False: there is none left, or it cannot be refused now.
+  // Accepts and closes one connection. Returns false if none is waiting or no descriptor is free.
   static bool refuse_one(Poll& poll) {
     if (poll.spare >= 0) ::close(poll.spare);
     const int client = accept_one(poll);
@@ -192,7 +193,7 @@ class UvLoopImpl final : public UvLoop {
     uv_check_init(&loop_, &check_);
     uv_check_start(&check_, [](uv_check_t* h) {
       auto* self = static_cast<UvLoopImpl*>(h->data);
-      // What the second poll has posted belongs to this turn, like what the first one has.
+      // Tasks posted during the second poll belong to this turn, like those from the first.
       const bool posted_in_turn =
           self->polled_again_ && uv_is_active(reinterpret_cast<uv_handle_t*>(&self->idle_)) != 0;
       if (std::exchange(self->posted_here_, false) || posted_in_turn) self->drain();
@@ -200,7 +201,8 @@ class UvLoopImpl final : public UvLoop {
       self->end_turn();
     });
     uv_idle_init(&loop_, &poll_again_);
-    // Timers run before the poll phase: their effects leave at once, not a poll later.
+    // Timers run before the poll phase. End the turn here, so their output does not wait for a
+    // poll.
     uv_prepare_init(&loop_, &prepare_);
     prepare_.data = this;
     uv_prepare_start(&prepare_, [](uv_prepare_t* h) {
@@ -243,7 +245,8 @@ class UvLoopImpl final : public UvLoop {
   void post(Task task) override {
     if (!tasks_.push(std::move(task))) return;
     if (running_here != this) return wake();
-    // No system call to wake oneself: while this is active the loop does not sleep.
+    // The loop needs no system call to wake itself: it does not block while an idle handle is
+    // active.
     uv_idle_start(&idle_,
                   [](uv_idle_t* h) { static_cast<UvLoopImpl*>(h->data)->posted_here_ = true; });
   }
@@ -294,8 +297,8 @@ class UvLoopImpl final : public UvLoop {
   }
 
  private:
-  // Not uv_async_t: who receives one spins until its sender has run on, which may be a thread that
-  // has just been interrupted.
+  // This avoids uv_async_t, whose receiver spins until the sender has finished, although the sender
+  // may just have been preempted.
   void wake() { eventfd_write(wake_descriptor_, 1); }
   void drain() {
     uv_idle_stop(&idle_);
@@ -304,7 +307,7 @@ class UvLoopImpl final : public UvLoop {
     for (Task& task : batch_) task();
     batch_.clear();
   }
-  // Whether the turn goes on with a second poll, which does not wait.
+  // Returns whether the turn continues with a second, non-blocking poll.
   bool polls_again() {
     polled_again_ = gathers_ && !polled_again_;
     if (polled_again_) {
@@ -325,7 +328,7 @@ class UvLoopImpl final : public UvLoop {
   const int wake_descriptor_ = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
   uv_poll_t wake_{};
   uv_idle_t idle_{};
-  bool posted_here_ = false;  // before this turn: its end takes it
+  bool posted_here_ = false;  // the loop posted to itself before this turn; its end runs the tasks
   bool gathers_ = false, polled_again_ = false;
   uv_idle_t poll_again_{};
   uv_check_t check_{};
@@ -419,10 +422,10 @@ bool is_local_socket(int descriptor) {
   return address.ss_family == AF_INET6 && IN6_IS_ADDR_LOOPBACK(&ip6) != 0;
 }
 
-void refuse_socket(int descriptor, std::string_view farewell) {
-  // A client that is gone already will not miss it.
+void refuse_socket(int descriptor, std::string_view message) {
+  // Errors are ignored, because the client may already have disconnected.
   [[maybe_unused]] const ssize_t sent =
-      send(descriptor, farewell.data(), farewell.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
+      send(descriptor, message.data(), message.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
   ::close(descriptor);
 }
 

@@ -9,8 +9,8 @@
 namespace quorate::runtime {
 namespace {
 
-// Bytes that were seen stay readable: asking the kernel again at once would never rest.
-constexpr uint64_t kLookAgainUs = 5'000;
+// Peeked bytes keep the socket readable, so polling again at once would busy-loop.
+constexpr uint64_t kPeekIntervalUs = 5'000;
 
 class UvPeek final : public PendingPeek {
  public:
@@ -24,7 +24,8 @@ class UvPeek final : public PendingPeek {
         bytes_(limits.bytes_max, '\0') {
     deadline_ = loop_.start_timer(
         limits.timeout_us, 0, [this] { fail_with(ETIMEDOUT, "waiting for a connection's hello"); });
-    again_ = loop_.start_timer(0, 0, [this] { wait(); });  // not now: the caller has no handle yet
+    // Defer the start, because the caller does not have this object yet.
+    retry_ = loop_.start_timer(0, 0, [this] { wait(); });
   }
   UvPeek(const UvPeek&) = delete;
   UvPeek& operator=(const UvPeek&) = delete;
@@ -49,11 +50,11 @@ class UvPeek final : public PendingPeek {
     poll_->handle.data = poll_;
     uv_poll_start(&poll_->handle, UV_READABLE, [](uv_poll_t* h, int /*status*/, int /*events*/) {
       auto* poll = static_cast<Poll*>(h->data);
-      if (poll->owner != nullptr) poll->owner->look();
+      if (poll->owner != nullptr) poll->owner->peek();
     });
   }
 
-  void look() {
+  void peek() {
     const ssize_t size = ::recv(descriptor_, bytes_.data(), bytes_.size(), MSG_PEEK | MSG_DONTWAIT);
     if (size < 0 && (errno == EAGAIN || errno == EWOULDBLOCK || errno == EINTR)) return;
     if (size < 0) return fail_with(errno, "reading a connection's hello");
@@ -65,7 +66,7 @@ class UvPeek final : public PendingPeek {
       return fail_with(EMSGSIZE, "a connection's hello");
     }
     stop_polling();
-    again_ = loop_.start_timer(kLookAgainUs, 0, [this] { wait(); });
+    retry_ = loop_.start_timer(kPeekIntervalUs, 0, [this] { wait(); });
   }
 
   void stop_polling() {
@@ -79,7 +80,7 @@ class UvPeek final : public PendingPeek {
   int release() {
     stop_polling();
     deadline_.reset();
-    again_.reset();
+    retry_.reset();
     return std::exchange(descriptor_, -1);
   }
 
@@ -102,7 +103,7 @@ class UvPeek final : public PendingPeek {
   PeekHandler on_done_;
   std::string bytes_;
   Poll* poll_ = nullptr;
-  std::unique_ptr<Timer> deadline_, again_;
+  std::unique_ptr<Timer> deadline_, retry_;
 };
 
 }  // namespace

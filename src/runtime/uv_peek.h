@@ -1,4 +1,5 @@
-// Waits on a socket for its first bytes without taking them; see runtime/socket_peek.h.
+// This file implements UvLoop::peek_socket(), which waits for a socket's first bytes without
+// consuming them. See runtime/socket_peek.h.
 #pragma once
 
 #include <memory>

@@ -50,8 +50,8 @@ void set_option(int descriptor, int level, int name, int value) {
 
 bool would_block(int code) { return code == EAGAIN || code == EWOULDBLOCK || code == EINTR; }
 
-// Reads and writes the socket itself when libuv says that it is ready: recv and send cost the
-// kernel less than the read and write of uv_stream_t.
+// UvStream uses libuv only to poll for readiness, and calls recv and send itself. They cost the
+// kernel less than the read and write that uv_stream_t uses.
 class UvStream final : public Stream {
  public:
   UvStream() = default;
@@ -64,7 +64,7 @@ class UvStream final : public Stream {
     if (!state_->closing) state_->close_handle();
   }
 
-  // Takes the descriptor in any case.
+  // Takes ownership of the descriptor, also on failure.
   Status open(uv_loop_t* loop, int descriptor, unsigned keepalive_s) {
     local_ = address_of(descriptor, &getsockname);
     peer_ = address_of(descriptor, &getpeername);
@@ -148,7 +148,8 @@ class UvStream final : public Stream {
     }
   };
 
-  // As Redis: the first probe after the given time, then three, a third of it apart.
+  // As in Redis, the first probe is sent after `seconds`, and three probes are a third of that
+  // apart.
   static void keep_alive(int descriptor, int seconds) {
     constexpr int kProbes = 3;
     set_option(descriptor, SOL_SOCKET, SO_KEEPALIVE, 1);
@@ -172,7 +173,8 @@ class UvStream final : public Stream {
     if (state->owner->reading_) state->owner->read_once();
   }
 
-  // Once: a connection that always has more must not keep the others waiting. False: nothing came.
+  // Reads only once, so that a busy connection cannot starve the others. Returns false if no data
+  // was read.
   bool read_once() {
     const std::span<char> space = handler_->read_buffer();
     const ssize_t size = ::recv(state_->descriptor, space.data(), space.size(), MSG_DONTWAIT);
@@ -189,15 +191,16 @@ class UvStream final : public Stream {
     return false;
   }
 
-  // Who closes without reading its replies breaks the connection; what it sent before is here.
+  // A peer that closes without reading its replies resets the connection. This reads what it sent
+  // before the reset.
   void read_last() {
     const bool reads = reading_;
     while (reading_ && !state_->closing && read_once()) {
     }
-    if (!reads || reading_) close();  // else the handler does
+    if (!reads || reading_) close();  // otherwise the handler has paused, and will close it
   }
 
-  // Returns how many bytes the socket took; an error ends the stream.
+  // Returns how many bytes the socket accepted. An error closes the stream.
   size_t send_some(std::string_view bytes) {
     const ssize_t size = ::send(state_->descriptor, bytes.data(), std::min(bytes.size(), kWriteMax),
                                 MSG_DONTWAIT | MSG_NOSIGNAL);
@@ -217,7 +220,7 @@ class UvStream final : public Stream {
 
   State* state_ = nullptr;
   StreamHandler* handler_ = nullptr;
-  std::string_view rest_;  // of what write() was given
+  std::string_view rest_;  // the bytes from write() that are not yet sent
   bool reading_ = false, writing_ = false;
   std::string peer_, local_;
 };

@@ -1,7 +1,7 @@
-// A connected socket as a Stream. Private to runtime.
+// This file wraps a connected socket as a Stream. It is private to runtime.
 //
-// Lifetime: the handle must outlive uv_close()'s callback, the Stream object may die earlier; so
-// the handle lives in its own heap block that closes and frees itself.
+// The libuv handle must live until uv_close()'s callback, but the Stream may be destroyed earlier.
+// The handle is therefore in its own heap block, which frees itself when it is closed.
 #pragma once
 
 #include <memory>

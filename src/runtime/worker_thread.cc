@@ -48,7 +48,8 @@ class WorkerThread final : public Executor {
     }
   }
 
-  // No lock: a loop that posts must not wait for a thread that was interrupted while it held one.
+  // The queue is lock-free, so a posting loop never waits for a thread that was preempted while
+  // holding a lock.
   TaskStack tasks_;
   std::counting_semaphore<> wakes_{0};
   std::atomic<bool> ending_{false};

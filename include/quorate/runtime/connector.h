@@ -1,7 +1,7 @@
-// Outgoing connections, as the rooms above runtime make them: through libuv in production, to
-// another node of the simulator in tests.
+// Connector opens outgoing connections for the modules above runtime. It uses libuv in production,
+// and connects to simulated nodes in tests.
 //
-// Thread: that of the loop it belongs to.
+// Thread: that of the connector's loop.
 #pragma once
 
 #include <cstdint>
@@ -14,10 +14,10 @@
 
 namespace quorate::runtime {
 
-// Whether that is an IPv4 or IPv6 address, and not a name.
+// Whether `text` is an IPv4 or IPv6 address rather than a host name.
 bool is_ip_address(const std::string& text);
 
-// A connection that is being made. Destroying it cancels: its handler is not called any more.
+// A connection attempt in progress. Destroying it cancels the attempt without calling its handler.
 class PendingConnection {
  public:
   virtual ~PendingConnection() = default;
@@ -28,9 +28,9 @@ using ConnectHandler = std::move_only_function<void(Result<std::unique_ptr<Strea
 class Connector {
  public:
   virtual ~Connector() = default;
-  // Connects to an address, or to those that a name stands for, one after the other, and never
-  // blocks. `on_done` is called once, on a later turn, and may destroy what was returned. What
-  // takes longer than `timeout_us` in all is ETIMEDOUT.
+  // Connects without blocking. If `host` is a name, its addresses are tried one after the other.
+  // `on_done` is called once, on a later turn, and may destroy the returned object. The attempt
+  // fails with ETIMEDOUT if it takes longer than `timeout_us` in total.
   [[nodiscard]] virtual std::unique_ptr<PendingConnection> connect_tcp(const std::string& host,
                                                                        uint16_t port,
                                                                        uint64_t timeout_us,

@@ -1,8 +1,8 @@
-// Message digests of OpenSSL.
+// These functions wrap OpenSSL's message digests. MD5 spreads tokens over the ring and has no
+// security role. HMAC-SHA256 proves that a peer knows a secret. SHA1 names scripts. SHA256 is used
+// to check passwords.
 //
-// Thread: pure functions. Sources: RFC 1321 (MD5: spreads tokens over the ring, protects nothing),
-// RFC 2104 and FIPS 180-4 (HMAC-SHA256: proves that a peer knows a secret; SHA1: names scripts;
-// SHA256: shows whether a password is the expected one).
+// Thread: pure functions. Sources: RFC 1321, RFC 2104 and FIPS 180-4.
 #pragma once
 
 #include <array>
@@ -19,10 +19,10 @@ Md5 md5(std::string_view bytes);
 Sha1 sha1(std::string_view bytes);
 Sha256 sha256(std::string_view bytes);
 
-// Any key, also the empty one.
+// The key may have any length, including 0.
 Sha256 hmac_sha256(std::string_view key, std::string_view bytes);
 
-// How long it takes depends on the sizes alone: what is compared with a secret is not found out by
+// The running time depends only on the sizes, so comparing with a secret leaks nothing through
 // timing.
 bool equal_in_constant_time(std::string_view a, std::string_view b);
 

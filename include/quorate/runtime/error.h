@@ -1,8 +1,8 @@
-// Errors as values: every fallible function of Quorate returns a Result or a Status.
+// Errors are values: every function of Quorate that can fail returns a Result or a Status.
 //
-// An Error carries the place and the reason in words a log line or a client can show, and the errno
-// it came from (0 if none), so that a caller can tell a full disk from a damaged one without
-// parsing text. Cheap when all is well: a Status without error is one flag. Thread: values, no
+// An Error has a message with the place and the reason, suitable for a log line or a client. It
+// also has the underlying errno (0 if none), so a caller can distinguish a full disk from a damaged
+// one without parsing text. Success is cheap: checking a Status tests one flag. Thread: values, no
 // shared state.
 #pragma once
 

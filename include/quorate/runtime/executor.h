@@ -1,9 +1,10 @@
-// Tasks and where they run: the only way one thread of Quorate reaches another.
+// An Executor runs tasks. Posting a task is the only way in which one thread of Quorate calls
+// another.
 //
-// An Executor is a mailbox onto a thread (production) or onto an actor of the simulator. Tasks
-// posted by one thread run in the order of posting; tasks of different posters interleave. post()
-// may be called from any thread and never blocks; it wakes the receiver once per batch, not once
-// per task. A task that is still queued when its executor ends is destroyed without being run.
+// An Executor is the mailbox of a thread in production, or of an actor in the simulator. Tasks from
+// one thread run in the order in which they were posted; tasks from different threads interleave.
+// post() may be called from any thread and never blocks. It wakes the receiver once per batch, not
+// once per task. Tasks that are still queued when the executor ends are destroyed without running.
 #pragma once
 
 #include <functional>

@@ -1,7 +1,8 @@
-// Fiber: work that can be left in its middle, because it has a C stack of its own.
+// A Fiber is a stackful coroutine: a function with its own C stack, which can be suspended at any
+// call depth.
 //
-// Thread: all calls come from one. The caller of resume() goes on when the work leaves or has
-// ended.
+// Thread: all calls come from the same thread. resume() returns when the function suspends or
+// finishes.
 #pragma once
 
 #include <boost/context/fiber.hpp>
@@ -13,33 +14,34 @@ namespace quorate::runtime {
 class Fiber {
  public:
   Fiber(size_t stack_bytes, std::function<void()> work);
-  // Work that was left ends where it is, by an exception that must not be caught.
+  // A suspended function is unwound by an exception, which it must not catch.
   ~Fiber();
   Fiber(const Fiber&) = delete;
   Fiber& operator=(const Fiber&) = delete;
 
-  // Goes on with the work, or begins it, also anew. Returns whether it has ended.
+  // Continues the function, or starts it if it has not started or has finished. Returns whether it
+  // has finished.
   bool resume();
-  // Lets resume() return. REQUIRES: called by the work.
+  // Suspends the function, so that resume() returns. REQUIRES: it is called from inside the fiber.
   void leave();
 
  private:
-  // What a sanitizer has to know of a stack.
+  // The description of a stack that the sanitizers need.
   struct Stack {
     const void* lowest = nullptr;
     size_t bytes = 0;
-    void* thread = nullptr;  // ThreadSanitizer's
+    void* thread = nullptr;  // ThreadSanitizer's fiber handle
   };
-  struct Dropped {};
-  static void switch_to(const Stack& to, void** kept);
-  static void switched(void* kept, Stack* from);
+  struct Unwind {};
+  static void switch_to(const Stack& to, void** fake_stack);
+  static void switched(void* fake_stack, Stack* from);
   boost::context::fiber run(boost::context::fiber outside);
 
   std::function<void()> work_;
   Stack inner_, outer_;
   boost::context::fiber inside_, outside_;
   bool working_ = false;
-  bool dropped_ = false;
+  bool unwinding_ = false;
 };
 
 }  // namespace quorate::runtime

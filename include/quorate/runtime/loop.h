@@ -1,8 +1,8 @@
-// The event loop of one thread, as the rooms above runtime see it.
+// Loop is the interface to one thread's event loop for the modules above runtime.
 //
-// A turn: input is read and handled, due timers and posted tasks run, then the turn-end hook runs
-// once. The hook is where a shard writes its journal and flushes its replies, so that a turn costs
-// one of each. Thread: everything but post() is for the loop's own thread.
+// A *turn* is one pass of the loop: it reads and handles input, runs due timers and posted tasks,
+// and then runs the turn-end hook once. A shard writes its journal and flushes its replies in that
+// hook, so each happens once per turn. Thread: the loop's own, except for post().
 #pragma once
 
 #include <cstdint>
@@ -28,8 +28,9 @@ class Loop : public Executor {
   [[nodiscard]] virtual std::unique_ptr<Timer> start_timer(uint64_t delay_us, uint64_t repeat_us,
                                                            Task task) = 0;
   virtual void set_turn_end(Task hook) = 0;
-  // How long the turn has lasted. Work that may as well be spread over turns asks it now and then:
-  // memory or a disk may be slower than any count of items foresees.
+  // The time since the turn began. Work that can be spread over several turns checks this
+  // periodically, because slow memory or a slow disk can make any fixed number of items take too
+  // long.
   virtual uint64_t turn_us() const = 0;
 };
 

@@ -1,4 +1,4 @@
-// How much memory the operating system lets this process use.
+// These functions report how much memory the operating system allows this process to use.
 //
 // Thread: any. Units: bytes. Source: the Linux kernel's documentation of cgroup v1 and v2.
 #pragma once
@@ -9,8 +9,8 @@
 
 namespace quorate::runtime {
 
-// The lowest memory limit of this process's cgroup and its ancestors; nothing if there is none or
-// it cannot be read. `root` is the directory that contains `proc` and `sys`.
+// Returns the lowest memory limit of this process's cgroup and its ancestors, or nullopt if there
+// is none or it cannot be read. `root` is the directory that contains `proc` and `sys`.
 std::optional<uint64_t> cgroup_memory_limit(const std::string& root);
 
 // The container's limit or the machine's memory, whichever is less.

@@ -1,4 +1,5 @@
-// What the operating system and the allocator know of this process.
+// These functions query and control this process and its threads, through the operating system and
+// the allocator.
 //
 // Thread: any. Units: bytes, seconds.
 #pragma once
@@ -13,12 +14,12 @@
 
 namespace quorate::runtime {
 
-// With another allocator than jemalloc all four are the same.
+// With an allocator other than jemalloc, all four values are the same.
 struct ProcessMemory {
-  uint64_t allocated = 0;  // by the program
-  uint64_t active = 0;     // pages with something allocated in them
-  uint64_t mapped = 0;     // pages that the allocator holds of the system
-  uint64_t resident = 0;   // of the whole process
+  uint64_t allocated = 0;  // bytes that the program has allocated
+  uint64_t active = 0;     // pages that contain allocations
+  uint64_t mapped = 0;     // pages that the allocator has taken from the system
+  uint64_t resident = 0;   // resident size of the process, without file-backed pages
 };
 
 struct ProcessCpu {
@@ -26,9 +27,9 @@ struct ProcessCpu {
 };
 
 ProcessMemory process_memory();
-// jemalloc's own report, for people; empty with another allocator.
+// Returns jemalloc's human-readable statistics, or an empty string with another allocator.
 std::string allocator_report();
-// Gives free pages back to the system. Takes as long as there are many.
+// Returns free pages to the system. The time it takes grows with their number.
 void release_free_memory();
 // Sets how long jemalloc keeps freed pages for reuse. Other allocators ignore it.
 void keep_freed_pages_for(int64_t duration_ms);
@@ -37,57 +38,57 @@ int process_id();
 uint64_t physical_memory();
 // Raises the limit of open files as far as this process may, and returns it.
 uint64_t allow_open_files();
-// Tells systemd, if it started this process and waits for that (sd_notify(3)).
+// Sends `state` to systemd, if it started this process and expects notifications (sd_notify(3)).
 void tell_supervisor(std::string_view state);
-// Goes on in a child without a terminal. The process that was called waits until the child leaves
-// it or ends, and ends as it does. REQUIRES: there is one thread.
+// Daemonizes: forks, and returns in the child, which has no terminal. The parent exits successfully
+// when the child calls leave_caller(), or with the child's status if the child exits first.
+// REQUIRES: the process has only one thread.
 Status go_behind();
-// The child's output goes nowhere from now on, and its caller has its prompt back.
+// Redirects the child's standard streams to /dev/null, and lets the waiting parent exit.
 void leave_caller();
 std::string executable_path();
 std::string current_directory();
 std::string host_name();
 unsigned core_count();
 void name_this_thread(const std::string& name);
-// SIGTERM and SIGINT are for the thread that runs the main loop: this one does not want them.
+// Blocks SIGTERM and SIGINT in this thread, so that the thread with the main loop receives them.
 void hold_off_end_signals();
 enum class WakesUp : uint8_t {
-  // Soon, for a short while, rather than late for long (Linux 6.12 and later; else as any thread):
-  // what this thread waits for is not kept waiting by other work on its processor.
+  // The thread gets short time slices with low wake-up latency, so other work on its CPU does not
+  // delay it. This needs Linux 6.12 or later, and otherwise has no effect.
   soon,
-  // When the thread that has its processor has come to an end: by then there is more to do at once.
-  // For a
-  // thread that hears much from others on the same machine.
+  // The thread does not preempt the running thread when it wakes (SCHED_BATCH), so it finds more
+  // work to batch. This suits a thread that gets many messages from others on the same machine.
   late,
 };
-// How the scheduler is to treat this thread. Where the system forbids it, nothing changes.
+// Sets this thread's scheduling policy. Does nothing if the system forbids it.
 void schedule_this_thread(WakesUp when);
-// The same: after all others.
+// Lowers this thread's priority below the others. Does nothing if the system forbids it.
 void work_in_background();
-// Lets the threads that wait for this thread's processor run first. Background work calls it every
-// few hundred microseconds: a kernel with a 4 ms tick would otherwise let it keep the processor
-// from a shard for that long, niceness or not.
+// Yields the CPU to waiting threads. Background work calls this every few hundred microseconds.
+// Otherwise a kernel with a 4 ms tick could let it delay a shard for that long, regardless of
+// niceness.
 void give_way();
-// Does that for work in pieces of some microseconds each, of which one thread does one after
-// another.
+// Calls give_way() periodically in a loop whose steps take a few microseconds each. Call
+// piece_done() after each step.
 class GivesWay {
  public:
   GivesWay();
   void piece_done() {
-    if (++pieces_ % kPiecesPerLook == 0) look();
+    if (++pieces_ % kPiecesPerCheck == 0) yield_if_due();
   }
 
  private:
-  static constexpr unsigned kPiecesPerLook = 16;
-  void look();
+  static constexpr unsigned kPiecesPerCheck = 16;
+  void yield_if_due();
 
   unsigned pieces_ = 0;
   uint64_t since_us_ = 0;
 };
-// Never on a loop's thread.
+// Sleeps. Never call this on a loop's thread.
 void pause_this_thread(uint64_t us);
 
-// The system's clock, read anew at each call.
+// Returns a clock that reads the system time on every call.
 std::unique_ptr<Clock> make_system_clock();
 
 }  // namespace quorate::runtime

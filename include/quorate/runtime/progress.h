@@ -1,6 +1,8 @@
-// Progress: how far long work is, for the log every few seconds and for INFO.
+// Progress tracks a long-running task. It logs its state every few seconds, and provides it for
+// INFO.
 //
-// The time that is left follows from the pace so far. Thread: that of the clock; facts are values.
+// The remaining time is extrapolated from the rate so far. Thread: the clock's; ProgressStats are
+// plain values.
 #pragma once
 
 #include <cstdint>
@@ -14,10 +16,10 @@ namespace quorate::runtime {
 
 struct ProgressStats {
   bool running = false;
-  uint64_t done = 0, all = 0;  // all is 0 if it is not known
+  uint64_t done = 0, all = 0;  // `all` is 0 if the total is unknown
   uint64_t elapsed_ms = 0;
 
-  // Nothing if that cannot be told yet.
+  // Returns nullopt if there is no estimate yet.
   std::optional<uint64_t> seconds_left() const;
   // "120 of 4096 slots, about 12 s left"
   std::string text(std::string_view unit) const;
@@ -27,13 +29,14 @@ struct ProgressStats {
 
 class Progress {
  public:
-  // Both texts are for the log, and stay.
+  // `work` and `unit` are used in log lines, and must outlive this object.
   Progress(const Clock& clock, std::string_view work, std::string_view unit)
       : clock_(clock), work_(work), unit_(unit) {}
 
-  // There is so much more to do; 0: an unknown amount. Begins the work unless it is running.
+  // Adds `more` to the total, or 0 for an unknown amount. Starts the task unless it is running.
   void expect(uint64_t more);
-  // If that was all the work stops running. Its counts stay, for the sum of all shards.
+  // Adds to the completed amount. The task stops running when it reaches the total, but keeps its
+  // counts for the sum over all shards.
   void advance(uint64_t done);
   void end() { stats_ = {}; }
   ProgressStats stats() const;

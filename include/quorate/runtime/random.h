@@ -1,8 +1,9 @@
-// Randomness as the rooms above runtime see it: seeded in the simulator, the operating system's
-// otherwise.
+// Random is the source of randomness for all modules above runtime. It is seeded in the simulator,
+// and comes from the operating system otherwise.
 //
-// next() is for decisions (sampling, jitter) and cheap; fill() is fit for identities and secrets
-// when the implementation is the system's. Thread: one instance per thread.
+// next() is cheap, and meant for decisions such as sampling and jitter. fill() is suitable for
+// identities and secrets if the instance comes from make_system_random(). Thread: one instance per
+// thread.
 #pragma once
 
 #include <cstdint>
@@ -26,7 +27,7 @@ class Random {
   }
 };
 
-// The operating system's: fill() comes from OpenSSL's generator, next() from one seeded by it.
+// fill() uses OpenSSL's generator, and next() uses a fast generator that is seeded from it.
 std::unique_ptr<Random> make_system_random();
 // Reproducible: the same seed gives the same sequence on every machine.
 std::unique_ptr<Random> make_seeded_random(uint64_t seed);

@@ -1,7 +1,7 @@
-// Looking at what arrives on an accepted socket before anyone owns it.
+// These types support peeking at the first bytes of an accepted socket, to decide who will own it.
 //
-// The bytes stay in the socket: the descriptor's next reader gets them as the first. A look is
-// bounded in bytes and in time. Thread: that of the loop which looks. Units: bytes, microseconds.
+// The bytes stay in the socket (MSG_PEEK), so its next reader receives them. A peek is limited in
+// bytes and in time. Thread: that of the loop that peeks. Units: bytes, microseconds.
 #pragma once
 
 #include <cstdint>
@@ -13,7 +13,7 @@
 
 namespace quorate::runtime {
 
-// A look that is under way. Destroying it closes the socket, without a call of its handler.
+// A peek in progress. Destroying it closes the socket without calling its handler.
 class PendingPeek {
  public:
   virtual ~PendingPeek() = default;
@@ -24,10 +24,11 @@ struct PeekLimits {
   uint64_t timeout_us = 2'000'000;
 };
 
-// Whether the first bytes, not necessarily all that there are, say enough.
+// Returns whether the bytes so far are enough to decide. More may be waiting in the socket.
 using PeekEnough = std::move_only_function<bool(std::string_view bytes)>;
-// Is given the descriptor, or why the socket was closed: it ended, took too long, or has
-// `bytes_max` bytes which are not enough. Called once, on a later turn; may destroy the look.
+// Receives the descriptor, or the reason why the socket was closed: the connection ended, timed
+// out, or sent `bytes_max` bytes that were not enough. It is called once, on a later turn, and may
+// destroy the PendingPeek.
 using PeekHandler = std::move_only_function<void(Result<int> descriptor)>;
 
 }  // namespace quorate::runtime

@@ -1,9 +1,9 @@
-// A connected byte stream (TCP or Unix socket; a link of the simulator).
+// A Stream is a connected byte stream: a TCP or Unix socket, or a link in the simulator.
 //
-// Reading hands the handler's own buffer to the socket, so that bytes are copied once, by the
-// kernel. Writing is two-step: try_write() takes what the socket accepts now, and only what is left
-// over goes through write(), whose bytes must stay where they are until on_drained(). Thread: that
-// of the loop which made it; the handler is called on the same thread and must outlive the stream.
+// Reads go directly into the handler's buffer, so bytes are copied only once, by the kernel.
+// Writing has two steps: try_write() sends what the socket accepts now, and the remainder is passed
+// to write(), whose bytes must stay valid until on_drained(). Thread: that of the loop that created
+// the stream. The handler is called on the same thread and must outlive the stream.
 #pragma once
 
 #include <cstdint>
@@ -16,17 +16,18 @@ namespace quorate::runtime {
 class StreamHandler {
  public:
   virtual ~StreamHandler() = default;
-  // Where the next bytes go; at least one byte. Valid until on_read() returns.
+  // Returns the buffer for the next read, of at least one byte. It must stay valid until on_read()
+  // returns.
   virtual std::span<char> read_buffer() = 0;
-  // `size` bytes arrived at the start of the buffer last handed out.
+  // `size` bytes were read into the start of the last read_buffer().
   virtual void on_read(size_t size) = 0;
-  // The peer sends nothing more, but may still read. True: the handler answers what has come, and
-  // ends the stream itself.
+  // The peer has half-closed the connection: it sends no more, but may still read. Return true to
+  // finish replying and close the stream later, or false to have it closed now.
   virtual bool on_end() { return false; }
-  // What write() was given has left.
+  // All bytes passed to write() have been sent.
   virtual void on_drained() = 0;
-  // The stream has ended: by the peer, an error or close(). The last call, in a later turn than
-  // any other; the stream may be destroyed in it.
+  // The stream was closed by the peer, an error or close(). This is the last call, and comes in a
+  // later turn than any other. It may destroy the stream.
   virtual void on_closed() = 0;
 };
 
@@ -36,7 +37,7 @@ class Stream {
   virtual void start(StreamHandler& handler) = 0;
   virtual void pause_reading() = 0;
   virtual void resume_reading() = 0;
-  // Returns how many bytes the socket took; 0 when it would block or while a write() is under way.
+  // Returns how many bytes the socket accepted: 0 if it would block or a write() is in progress.
   virtual size_t try_write(std::string_view bytes) = 0;
   virtual void write(std::string_view bytes) = 0;
   // Ends the stream; on_closed() follows on a later turn. Bytes not yet written are lost.
@@ -45,7 +46,7 @@ class Stream {
   virtual std::string peer_address() const = 0;
   virtual std::string local_address() const = 0;
   virtual bool is_encrypted() const { return false; }
-  // The common name in the certificate that the peer has shown; empty if it has none.
+  // The common name in the peer's certificate; empty if there is none.
   virtual std::string peer_name() const { return {}; }
 };
 

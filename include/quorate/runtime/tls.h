@@ -1,11 +1,12 @@
-// TLS around a Stream, so that what uses the stream knows nothing of it.
+// This file wraps a Stream in TLS, transparently to the stream's user.
 //
-//   make_tls_context()  certificate, key and rules, from TlsSettings; TlsFiles keeps them new
-//   make_tls_session()  the keys of one connection
-//   UvLoop::shake_hands()  agrees on them, on a loop that may be kept busy by it
-//   make_tls_stream()   the connection from then on, on its own loop
+//   make_tls_context()     loads the certificate, key and options; TlsFiles reloads them
+//   make_tls_session()     creates the TLS state of one connection
+//   UvLoop::shake_hands()  runs the handshake, on a loop that can afford the CPU time
+//   make_tls_stream()      wraps the connection afterwards, on the loop that owns it
 //
-// A connection keeps the context that it began with. Thread: contexts any; a session one at a time.
+// A connection keeps the context that it started with. Thread: any for contexts; one at a time for
+// a session.
 #pragma once
 
 #include <cstdint>
@@ -24,8 +25,8 @@ struct x509_st;
 
 namespace quorate::runtime {
 
-// Whether clients must show a certificate that the authorities have signed. The order is that of
-// the words in redis.conf.
+// Whether clients must present a certificate signed by a trusted CA. The order matches the values
+// of tls-auth-clients in redis.conf.
 enum class TlsPeers : uint8_t { no, yes, optional };
 
 struct TlsSettings {
@@ -34,11 +35,11 @@ struct TlsSettings {
   std::string client_cert_file, client_key_file, client_key_pass;
   std::string ca_file, ca_dir;
   TlsPeers peers = TlsPeers::yes;
-  // As a client of others alone: it may do without a certificate, and trusts the system's
-  // authorities unless others are named.
+  // The context is only for outgoing connections. It needs no certificate, and trusts the system's
+  // CAs unless others are configured.
   bool is_client = false;
   std::string protocols;              // as "TLSv1.2 TLSv1.3"; empty: both
-  std::string ciphers, ciphersuites;  // for TLS 1.2 and 1.3; empty: OpenSSL's
+  std::string ciphers, ciphersuites;  // for TLS 1.2 and 1.3; empty: OpenSSL's defaults
   bool prefers_own_ciphers = false;
   bool caches_sessions = true;
   uint32_t cached_sessions_max = 20 * 1024;  // 0: unlimited
@@ -52,30 +53,33 @@ using TlsContext = std::shared_ptr<const TlsContextsBySide>;
 // Errors name the file or value at fault.
 Result<TlsContext> make_tls_context(const TlsSettings& settings);
 
-struct TlsSessionEnd {
+struct FreeTlsSession {
   void operator()(ssl_st* session) const;
 };
-using TlsSession = std::unique_ptr<ssl_st, TlsSessionEnd>;
-// The context of settings whose files may be replaced in place, as certbot does. Thread: one.
+using TlsSession = std::unique_ptr<ssl_st, FreeTlsSession>;
+// Keeps a TlsContext up to date when its files are replaced in place, as certbot does. Thread: one
+// at a time.
 class TlsFiles {
  public:
   static Result<TlsFiles> open(TlsSettings settings);
 
-  // Reads the files again if they have changed. Should they be of no use, the context stays and
-  // `why_not` is told the reason, once.
-  const TlsContext& context(const std::function<void(const Error&)>& why_not);
+  // Returns the context, after reloading the files if they have changed. If they are invalid, the
+  // old context is kept and `on_error` is called once with the reason.
+  const TlsContext& context(const std::function<void(const Error&)>& on_error);
 
  private:
-  TlsFiles(TlsSettings settings, std::string seen, TlsContext context)
-      : settings_(std::move(settings)), seen_(std::move(seen)), context_(std::move(context)) {}
+  TlsFiles(TlsSettings settings, std::string fingerprint, TlsContext context)
+      : settings_(std::move(settings)),
+        fingerprint_(std::move(fingerprint)),
+        context_(std::move(context)) {}
 
   TlsSettings settings_;
-  std::string seen_;  // of the files, when they were read last
+  std::string fingerprint_;  // the files' fingerprint at the last load
   TlsContext context_;
 };
 
-// Of the certificate's subject. Empty if there is none, or one with a zero in it, which could pass
-// for what stands before that.
+// Returns the common name of the certificate's subject. Returns an empty string if there is none,
+// or if it contains a NUL byte, which could be used to impersonate the name before the NUL.
 std::string common_name(const x509_st* certificate);
 
 // The first byte of a TLS handshake. No other protocol here begins with it.
@@ -83,28 +87,29 @@ inline constexpr char kTlsBegin = 22;
 
 enum class TlsSide : uint8_t { accepts, connects };
 TlsSession make_tls_session(const TlsContext& context, TlsSide side = TlsSide::accepts);
-// Tells the server which name it is reached by (SNI). An IP address is not sent.
+// Sets the host name that is sent to the server (SNI). An IP address is not sent.
 void set_server_name(ssl_st& session, const std::string& host);
 // Whether the peer's certificate is for this host name or IP address. REQUIRES: the handshake has
 // succeeded.
 bool has_certificate_for(const ssl_st& session, const std::string& host);
 
-// Begins the message of an error that needs an operator, such as a certificate that is not
-// trusted. A connection that merely broke has another message.
+// The prefix of errors that need an operator's attention, such as an untrusted certificate.
+// Ordinary connection failures do not have it.
 inline constexpr std::string_view kTlsErrorPrefix = "TLS error: ";
 
-// Why a stream has ended, with the cause if TLS knows one. Any stream may be given.
+// Describes why a stream has ended, with the TLS cause if there is one. Accepts any stream.
 std::string close_reason(const Stream& stream);
 
-// Shakes hands itself if that was not done. REQUIRES: the loop is that of `inner`, and outlives
-// both.
+// The stream performs the handshake itself if it has not been done. REQUIRES: `loop` is the loop of
+// `inner`, and outlives both streams.
 std::unique_ptr<Stream> make_tls_stream(std::unique_ptr<Stream> inner, TlsSession session,
                                         Loop& loop);
 
-// The same for the side that connects, and shakes hands before anything else: `shaken` is called
-// once, on a later turn, before start() is. If that has failed the stream has ended.
-using TlsShaken = std::move_only_function<void(Status)>;
+// Like make_tls_stream(), but for the connecting side, and starts the handshake immediately.
+// `on_handshake` is called once, on a later turn; call start() only after that. If the handshake
+// fails, the stream is closed.
+using TlsHandshakeHandler = std::move_only_function<void(Status)>;
 std::unique_ptr<Stream> shake_hands(std::unique_ptr<Stream> inner, TlsSession session, Loop& loop,
-                                    TlsShaken shaken);
+                                    TlsHandshakeHandler on_handshake);
 
 }  // namespace quorate::runtime

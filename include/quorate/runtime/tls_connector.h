@@ -1,12 +1,11 @@
-// TlsConnector: outgoing connections over TLS.
+// A TlsConnector opens outgoing connections over TLS.
 //
-// Without a `trusted_host` any certificate of the authorities is accepted, as between nodes and
-// for replication in Redis. With one, the certificate must be for the host that is connected to or
-// for `trusted_host`: the nodes of a Redis Cluster announce IP addresses, but often share a
+// Without a `trusted_host`, any certificate from a trusted CA is accepted, as Redis does between
+// cluster nodes and for replication. With one, the certificate must be valid for the target host or
+// for `trusted_host`. The nodes of a Redis Cluster announce IP addresses, but often share a
 // certificate for the cluster's name.
 //
-// With `or_plain` a node that does not speak TLS is connected to in plain text. Thread: that of the
-// loop.
+// With `or_plain`, a failed handshake falls back to a plain-text connection. Thread: the loop's.
 #pragma once
 
 #include <functional>
@@ -21,7 +20,7 @@ namespace quorate::runtime {
 
 class TlsConnector final : public Connector {
  public:
-  // REQUIRES: both outlive it, and it all that it connects.
+  // REQUIRES: `plain` and `loop` outlive the connector, and the connector outlives its connections.
   TlsConnector(Connector& plain, Loop& loop, std::function<TlsContext()> context, bool or_plain,
                std::string trusted_host = {})
       : plain_(plain),

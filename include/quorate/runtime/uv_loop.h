@@ -1,10 +1,11 @@
-// The production loop: libuv on one thread, with sockets and signals.
+// UvLoop is the production event loop. It runs libuv on one thread, and handles sockets and
+// signals.
 //
-// post() is a lock-free stack that the loop takes whole, plus one eventfd write when it was empty:
-// FIFO per poster, one wake-up per batch. Accepted sockets travel between loops as plain
-// descriptors: the loop that listens calls on_accept with one, the loop that shall own it calls
-// adopt_socket(). Thread: run() makes the calling thread the loop's; post() and stop() from any
-// thread.
+// post() pushes onto a lock-free stack that the loop takes as a whole, and writes to an eventfd
+// only if the stack was empty. Tasks are FIFO per posting thread, with one wake-up per batch.
+// Accepted sockets move between loops as plain descriptors: the listening loop passes one to
+// on_accept, and the loop that will own it calls adopt_socket(). Thread: the caller of run()
+// becomes the loop's thread; post() and stop() may be called from any thread.
 #pragma once
 
 #include <functional>
@@ -24,7 +25,7 @@ namespace quorate::runtime {
 class Listener {
  public:
   virtual ~Listener() = default;  // stops listening
-  // The port the system chose when 0 was asked for; 0 for a Unix socket.
+  // The bound port, which the system chooses if 0 was requested. It is 0 for a Unix socket.
   virtual uint16_t port() const = 0;
 };
 
@@ -32,17 +33,18 @@ using AcceptHandler = std::move_only_function<void(int descriptor)>;
 
 // Whether the peer of an accepted socket is on this machine (loopback or a Unix socket).
 bool is_local_socket(int descriptor);
-// Sends what fits without waiting, then closes the socket.
-void refuse_socket(int descriptor, std::string_view farewell);
+// Sends as much of `message` as fits without blocking, then closes the socket.
+void refuse_socket(int descriptor, std::string_view message);
 
-// On its way from the loop that accepted it to the one that adopts it.
+// A socket in transit from the loop that accepted it to the loop that adopts it.
 struct AcceptedSocket {
   int descriptor = -1;
-  TlsSession tls;  // whose hands were shaken; null: plain text
+  TlsSession tls;  // the session after its handshake; null for plain text
 };
-// Is called once, on a later turn; may destroy the handshake. An error has closed the socket.
+// Is called once, on a later turn, and may destroy the PendingHandshake. On an error the socket is
+// already closed.
 using HandshakeHandler = std::move_only_function<void(Result<AcceptedSocket> socket)>;
-// One that is under way. Destroying it closes the socket, without a call of its handler.
+// A TLS handshake in progress. Destroying it closes the socket without calling its handler.
 class PendingHandshake {
  public:
   virtual ~PendingHandshake() = default;
@@ -55,27 +57,28 @@ class UvLoop : public Loop, public Connector {
   // Runs turns until stop(). Queued tasks that were posted before stop() still run.
   virtual void run() = 0;
   virtual void stop() = 0;
-  // Runs a turn that does not wait. REQUIRES: no thread runs the loop.
+  // Runs one turn without blocking. REQUIRES: no thread is running the loop.
   virtual void run_ready() = 0;
-  // Whether a turn also takes what arrived while its first poll was handled, without waiting for
-  // it: fewer and larger turns where more threads than cores talk to each other. Off at first.
-  // Thread: the loop's, or any before run().
+  // If on, each turn polls a second time, without blocking, for input that arrived while it handled
+  // the first poll. That gives fewer and larger turns when more threads than cores exchange
+  // messages. It is off by default. Thread: the loop's, or any before run().
   virtual void set_gathering(bool on) = 0;
 
   virtual Result<std::unique_ptr<Listener>> listen_tcp(const std::string& host, uint16_t port,
                                                        int backlog, AcceptHandler on_accept) = 0;
-  // `permissions` 0 leaves what the umask gives.
+  // If `permissions` is 0, the umask determines them.
   virtual Result<std::unique_ptr<Listener>> listen_unix(const std::string& path, int backlog,
                                                         unsigned permissions,
                                                         AcceptHandler on_accept) = 0;
-  // Takes ownership of a connected socket. TCP sockets get no-delay and, if not 0, keep-alive.
+  // Takes ownership of a connected socket. TCP sockets get TCP_NODELAY, and keep-alive unless
+  // `keepalive_s` is 0.
   virtual Result<std::unique_ptr<Stream>> adopt_socket(int descriptor, unsigned keepalive_s) = 0;
-  // Takes ownership of a connected socket until its owner is chosen.
+  // Peeks at a connected socket (socket_peek.h), and owns it until `on_done` is called.
   [[nodiscard]] virtual std::unique_ptr<PendingPeek> peek_socket(int descriptor, PeekLimits limits,
                                                                  PeekEnough enough,
                                                                  PeekHandler on_done) = 0;
-  // Takes ownership of a socket that was accepted. With `enough` it also waits for the first bytes
-  // behind the handshake, at most 512, which stay there.
+  // Takes ownership of an accepted socket and performs the TLS handshake. If `enough` is set, it
+  // also peeks at up to 512 bytes that follow the handshake, and leaves them unread.
   [[nodiscard]] virtual std::unique_ptr<PendingHandshake> shake_hands(int descriptor,
                                                                       TlsSession session,
                                                                       uint64_t timeout_us,
@@ -85,22 +88,22 @@ class UvLoop : public Loop, public Connector {
   virtual Status on_signal(int signal, Task task) = 0;
 };
 
-// As UvLoop::adopt_socket().
+// Calls UvLoop::adopt_socket(), and wraps the stream in TLS if the socket has a session.
 Result<std::unique_ptr<Stream>> adopt(UvLoop& loop, AcceptedSocket socket, unsigned keepalive_s);
 
-// How much a thread is preferred where there are more than cores.
+// The scheduling priority of a thread, which matters when there are more threads than cores.
 enum class Priority : uint8_t {
-  normal,      // as the loops' threads
-  background,  // yields to them
+  normal,      // the same as the loops' threads
+  background,  // below the loops' threads
 };
 
-// A thread of its own for work that blocks (fdatasync, LMDB): runs posted tasks in order. The
-// destructor runs what is queued, then joins.
+// Starts a thread for blocking work (fdatasync, LMDB), which runs posted tasks in order. The
+// destructor runs the queued tasks and then joins the thread.
 std::unique_ptr<Executor> make_worker_thread(const std::string& name,
                                              Priority priority = Priority::normal);
 
-// Calls `begin` with an executor and waits on this thread, which is not a loop's, for the one task
-// that is posted to it; runs the task.
+// Calls `begin` with an executor, blocks until one task is posted to it, and runs that task. Never
+// call this on a loop's thread.
 void run_and_wait(const std::function<void(Executor& caller)>& begin);
 
 }  // namespace quorate::runtime

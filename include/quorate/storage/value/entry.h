@@ -260,7 +260,7 @@ struct DestroyEntry {
 };
 using OwnedEntry = std::unique_ptr<Entry, DestroyEntry>;
 
-// What the allocator hands out for a request of `bytes` (jemalloc's size classes: four per
+// Returns the allocated size for a request of `bytes` (jemalloc's size classes: four per
 // doubling).
 inline size_t allocation_bytes(size_t bytes) {
   if (bytes <= 8) return 8;

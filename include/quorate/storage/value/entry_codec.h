@@ -48,7 +48,7 @@ enum class RecordType : uint8_t {
   range = 12,   // Its sequence number in the slot, and a RangeState for the key. It uses no dot.
 };
 
-// What a put or a remove replaced, so that recovery need not read the row to count keys.
+// The state that a put or remove replaced. It lets recovery count keys without reading the row.
 enum class Before : uint8_t {
   unknown = 0,
   absent = 1,    // no key that a client could see

@@ -36,7 +36,7 @@ COPY --from=build /quorate/build/release/quorate-server /usr/local/bin/
 COPY docker/entrypoint /usr/local/bin/quorate-entrypoint
 COPY docker/healthcheck /usr/local/bin/quorate-healthcheck
 COPY conf/quorate.conf /usr/local/etc/quorate/quorate.conf
-COPY LICENSE /usr/share/doc/quorate/LICENSE
+COPY LICENSE SECURITY.md THIRD_PARTY_NOTICES.md /usr/share/doc/quorate/
 RUN sed -i 's/^protected-mode yes$/protected-mode no/' /usr/local/etc/quorate/quorate.conf \
     && ln -s quorate-server /usr/local/bin/redis-server \
     && mkdir -p /data && chown quorate:quorate /data

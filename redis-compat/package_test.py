@@ -56,6 +56,8 @@ class Package(unittest.TestCase):
         unit = (self.root / "usr/lib/systemd/system/quorate-server.service").read_text()
         self.assertIn("ExecStart=/usr/bin/quorate-server /etc/quorate/quorate.conf", unit)
         self.assertNotIn("@CMAKE", unit)
+        for name in ("LICENSE", "SECURITY.md", "THIRD_PARTY_NOTICES.md"):
+            self.assertTrue((self.root / "usr/share/doc/quorate" / name).is_file(), name)
 
 
 @unittest.skipUnless(os.geteuid() == 0, "only root can change the owner of a file")

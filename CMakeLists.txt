@@ -1,7 +1,7 @@
 cmake_minimum_required(VERSION 3.25)
 project(quorate VERSION 0.5.0 LANGUAGES CXX)
 if(CMAKE_INSTALL_PREFIX_INITIALIZED_TO_DEFAULT)
-  set(CMAKE_INSTALL_PREFIX /usr CACHE PATH "Where Debian has its programs" FORCE)
+  set(CMAKE_INSTALL_PREFIX /usr CACHE PATH "The installation prefix; /usr as in Debian packages" FORCE)
 endif()
 
 set(CMAKE_CXX_STANDARD 23)
@@ -13,15 +13,16 @@ if(NOT CMAKE_BUILD_TYPE)
 endif()
 
 option(QUORATE_FUZZERS "Build the libFuzzer targets (needs clang)" OFF)
-option(QUORATE_UNITY "Compile the sources of a module several at a time, which is quicker in all" OFF)
-option(QUORATE_PROTECTED_MODE "Whether protected-mode is on unless configured" ON)
-option(QUORATE_LTO "Optimise the server as a whole, across its sources (GCC)" OFF)
-# units: of the modules, in the simulator, and the corpora of the fuzzers; threads: those of them
-# that run threads; clients: real processes.
+option(QUORATE_UNITY "Use unity builds, which make a full build faster" OFF)
+option(QUORATE_PROTECTED_MODE "The default of the protected-mode directive" ON)
+option(QUORATE_LTO "Build the server with link-time optimisation (GCC)" OFF)
+# units:   the unit tests, the simulator, and the fuzzers on their seed corpora
+# threads: the tests for ThreadSanitizer, which run several threads
+# clients: the tests of redis-compat/, which start real server processes
 set(QUORATE_TESTS "all" CACHE STRING "Which tests to build: all, units, threads, clients or OFF")
 set(QUORATE_SANITIZE "" CACHE STRING "Sanitizers for the whole build, e.g. address,undefined")
 set(QUORATE_TEST_PREFIX "" CACHE STRING
-  "Put before every test's name, so that one ctest run over several builds can tell them apart")
+  "A prefix for test names, so that one ctest run over several builds can tell them apart")
 
 list(APPEND CMAKE_MODULE_PATH ${CMAKE_SOURCE_DIR}/cmake)
 include(Quorate)

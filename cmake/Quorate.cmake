@@ -1,6 +1,7 @@
-# Flags, libraries and quorate_module(), the one way to declare a module.
+# Finds the libraries, sets the compiler flags, and defines quorate_module(), which declares a module.
 #
-# The include direction of ARCHITECTURE.md is also the link direction: a module links only the modules below it.
+# A module links only the modules below it, in the order that ARCHITECTURE.md gives for includes.
+# A new library also needs an entry in THIRD_PARTY_NOTICES.md.
 
 find_package(PkgConfig REQUIRED)
 find_package(Threads REQUIRED)
@@ -13,7 +14,7 @@ pkg_check_modules(LMDB REQUIRED IMPORTED_TARGET lmdb)
 pkg_check_modules(JEMALLOC REQUIRED IMPORTED_TARGET jemalloc)
 pkg_check_modules(XXHASH REQUIRED IMPORTED_TARGET libxxhash)
 pkg_check_modules(ZSTD REQUIRED IMPORTED_TARGET libzstd)
-# Linked in, so that nothing but the server has to be installed for scripts.
+# Lua and its modules are linked statically, so that scripts need no further package at run time.
 find_path(QUORATE_LUA_HEADERS lua.hpp PATH_SUFFIXES lua5.1 REQUIRED)
 find_library(QUORATE_CJSON NAMES liblua5.1-cjson.a REQUIRED)
 find_library(QUORATE_BITOP NAMES liblua5.1-bitop.a REQUIRED)
@@ -30,23 +31,23 @@ target_include_directories(quorate_flags INTERFACE ${CMAKE_SOURCE_DIR}/include)
 target_link_libraries(quorate_flags INTERFACE Boost::headers)
 target_compile_options(quorate_flags INTERFACE -Wall -Wextra -Wpedantic -Werror
   -fno-omit-frame-pointer
-  # Assertions name files as the repository does, and a compiler cache serves every clone.
+  # Relative paths in __FILE__ keep assertion messages short and let clones share a compiler cache.
   -fmacro-prefix-map=${CMAKE_SOURCE_DIR}/=)
 if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 13)
-  # GCC bug 105651: "..." + std::string is taken for an overlapping copy.
+  # GCC bug 105651: "..." + std::string is wrongly reported as an overlapping copy.
   target_compile_options(quorate_flags INTERFACE -Wno-restrict
     -Wno-unknown-warning-option)
 endif()
 if(CMAKE_CXX_COMPILER_ID STREQUAL GNU)
-  # Depends on what GCC inlines, and that on where the sources lie: no reason to build nothing.
+  # This warning depends on inlining, which varies with the path of the sources. It must not fail a build.
   target_compile_options(quorate_flags INTERFACE -Wno-error=maybe-uninitialized)
 endif()
 if(CMAKE_CXX_COMPILER_ID MATCHES Clang)
-  # libstdc++ 12's stable_sort uses what C++17 deprecated.
+  # libstdc++ 12's stable_sort calls a function that C++17 deprecated.
   target_compile_options(quorate_flags INTERFACE -Wno-deprecated-declarations)
 endif()
 if(CMAKE_SYSTEM_PROCESSOR MATCHES "x86_64|AMD64")
-  # The baseline every x86-64 server of the last decade has; CRC32C needs SSE 4.2.
+  # CRC32C needs SSE 4.2. Every x86-64 server of the last decade supports this level.
   target_compile_options(quorate_flags INTERFACE -march=x86-64-v2)
 endif()
 if(NOT QUORATE_LTO)
@@ -54,8 +55,8 @@ if(NOT QUORATE_LTO)
 else()
   set(QUORATE_LTO_FLAGS -flto=auto)
   if(QUORATE_TESTS MATCHES "all|units")
-    # Many programs link the modules. They are compiled for both, so that only what users run waits for
-    # LTO: targets with the property QUORATE_WHOLE.
+    # Many test programs link the modules. Fat objects let them skip the slow LTO link, which only
+    # targets with the property QUORATE_WHOLE (the server) get.
     list(APPEND QUORATE_LTO_FLAGS -ffat-lto-objects)
     target_link_options(quorate_flags INTERFACE
       $<IF:$<BOOL:$<TARGET_PROPERTY:QUORATE_WHOLE>>,-flto=auto,-fno-lto>)
@@ -68,10 +69,10 @@ if(QUORATE_SANITIZE)
     -fno-sanitize-recover=all)
   target_link_options(quorate_flags INTERFACE -fsanitize=${QUORATE_SANITIZE})
   if(QUORATE_SANITIZE MATCHES "address.*undefined")
-    # AddressSanitizer finds by itself what these are about; without them both build and tests are quicker.
+    # AddressSanitizer finds these errors too, and the build and the tests are faster without the checks.
     target_compile_options(quorate_flags INTERFACE -fno-sanitize=null,vptr,object-size)
   endif()
-  # Tests that would take too long do less.
+  # Slow tests use this definition to do less work.
   target_compile_definitions(quorate_flags INTERFACE QUORATE_SANITIZED)
   if(QUORATE_SANITIZE STREQUAL thread)
     target_compile_definitions(quorate_flags INTERFACE QUORATE_SANITIZED_THREADS)
@@ -81,11 +82,11 @@ if(QUORATE_FUZZERS)
   if(NOT CMAKE_CXX_COMPILER_ID MATCHES Clang)
     message(FATAL_ERROR "QUORATE_FUZZERS needs clang: use the preset fuzz")
   endif()
-  # Coverage in every module; only the fuzzers themselves link libFuzzer's main.
+  # Every module is instrumented for coverage, but only the fuzzers link libFuzzer's main().
   target_compile_options(quorate_flags INTERFACE -fsanitize=fuzzer-no-link)
 endif()
 
-# quorate_module(<name> [LINKS <targets>…]): the static library of src/<name>/.
+# quorate_module(<name> [LINKS <targets>…]): builds src/<name>/ as the static library quorate_<name>.
 function(quorate_module name)
   cmake_parse_arguments(MODULE "" "" "LINKS" ${ARGN})
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/src/${name}/*.cc)
@@ -102,8 +103,8 @@ function(quorate_module name)
   endif()
 endfunction()
 
-# quorate_embed(<library> <function> <files>…): a library with `std::string_view <function>(std::string_view name)`, which
-# returns the bytes of the file of that name, or none.
+# quorate_embed(<library> <function> <files>…): embeds the files in a static library. The library defines
+# `std::string_view <function>(std::string_view name)`, which returns a file's contents, or an empty view for an unknown name.
 function(quorate_embed library function)
   set(text "")
   foreach(path ${ARGN})

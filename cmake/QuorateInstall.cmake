@@ -1,8 +1,8 @@
-# What `cmake --install` puts where, and the Debian package that CPack makes of it (scripts/package).
+# The install rules, and the Debian package that CPack builds from them (see scripts/package).
 
 include(GNUInstallDirs)
 
-# The data has a directory of its own there, and metrics are on.
+# The installed configuration keeps the data in /var/lib/quorate and turns http-port on.
 file(READ ${CMAKE_SOURCE_DIR}/conf/quorate.conf QUORATE_CONF)
 string(REPLACE "\ndir ./\n" "\ndir /var/lib/quorate\n" QUORATE_CONF "${QUORATE_CONF}")
 string(REPLACE "\nhttp-port 0\n" "\nhttp-port 9121\n" QUORATE_CONF "${QUORATE_CONF}")

@@ -1,18 +1,18 @@
-# The ways to declare a test: quorate_tests() for GoogleTest, quorate_fuzzer() for a decoder,
-# quorate_bench() for a micro benchmark and quorate_script_test() for anything a command line runs.
+# The functions that declare tests: quorate_tests() for GoogleTest, quorate_fuzzer() for a decoder,
+# quorate_bench() for a micro benchmark and quorate_script_test() for any other command.
 
 find_package(GTest REQUIRED)
 include(GoogleTest)
 
-# Debian's interpreter, not whichever is first in PATH: its modules (python3-redis) are what setup installs.
+# Debian's interpreter is preferred to the first one in PATH, because scripts/setup installs modules for it.
 find_program(QUORATE_PYTHON python3 PATHS /usr/bin NO_DEFAULT_PATH)
 find_program(QUORATE_PYTHON python3 REQUIRED)
 
-# For the tests' own code, behind all other flags. Not optimised it compiles in a quarter of the time, and sanitizers
-# are to watch the modules.
+# These flags apply to test code only, after all other flags. Sanitized builds compile it with -O0, which takes a
+# quarter of the time, except for CPU-bound targets with the property QUORATE_BUSY.
 add_library(quorate_test_flags INTERFACE)
 if(CMAKE_CXX_COMPILER_ID STREQUAL GNU)
-  # An `if` before GoogleTest's macros needs no braces: they see to that themselves.
+  # GoogleTest's macros guard against a dangling else, so an `if` before them needs no braces.
   target_compile_options(quorate_test_flags INTERFACE -Wno-dangling-else)
 endif()
 if(QUORATE_SANITIZE)
@@ -22,15 +22,15 @@ if(QUORATE_SANITIZE)
   endif()
 endif()
 
-# quorate_tests(<directory> LINKS <targets>…): the GoogleTest executable <directory>_tests of
-# tests/<directory>/ without its main.cc, and a test of each of its suites: to start a process for each case would take
-# as long as the cases. Each sees the server's path as QUORATE_SERVER.
+# quorate_tests(<directory> LINKS <targets>…): builds the GoogleTest executable <directory>_tests from
+# tests/<directory>/, without its main.cc. Each suite is one ctest test, because starting a process for each case would
+# take as long as the cases. The environment variable QUORATE_SERVER holds the server's path.
 function(quorate_tests name)
   cmake_parse_arguments(TESTS "" "" "LINKS" ${ARGN})
   file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/tests/${name}/*.cc)
   list(FILTER sources EXCLUDE REGEX "/main\\.cc$")
   if(QUORATE_TESTS STREQUAL threads)
-    # ThreadSanitizer has nothing to say of those that run on the simulator's one thread.
+    # ThreadSanitizer cannot find anything in tests that run on the simulator's single thread.
     foreach(source ${sources})
       file(STRINGS ${source} threads REGEX "std::thread|make_worker_thread|UvLoop" LIMIT_COUNT 1)
       if(NOT threads)
@@ -59,7 +59,7 @@ function(quorate_tests name)
   list(REMOVE_DUPLICATES suites)
   set(cost 0)
   if(name MATCHES "sim|server")
-    set(cost 1)  # the long ones begin first, so that none is left alone at the end
+    set(cost 1)  # Long tests start first, so that none runs alone at the end.
   endif()
   foreach(suite ${suites})
     set(test ${QUORATE_TEST_PREFIX}${name}.${suite})
@@ -69,7 +69,7 @@ function(quorate_tests name)
   endforeach()
 endfunction()
 
-# quorate_fuzzer(<source> LINKS <targets>…): tests/fuzz/<name>_fuzzer.cc. With QUORATE_FUZZERS it is a
+# quorate_fuzzer(<source> LINKS <targets>…): builds tests/fuzz/<name>_fuzzer.cc, with QUORATE_FUZZERS as a
 # libFuzzer program. In every build a test feeds it the seeds of tests/fuzz/corpus/<name>/.
 function(quorate_fuzzer source)
   cmake_parse_arguments(FUZZER "" "" "LINKS" ${ARGN})
@@ -86,9 +86,9 @@ function(quorate_fuzzer source)
     target_sources(${fuzzer} PRIVATE ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus_driver.cc)
     set(arguments ${corpus})
     if(name STREQUAL peer_services)
-      list(APPEND arguments 1)  # each run is a whole node
+      list(APPEND arguments 1)  # Few runs, because each one starts a whole node.
     elseif(name STREQUAL commands)
-      list(APPEND arguments 16)  # each run is many commands
+      list(APPEND arguments 16)  # Few runs, because each one executes many commands.
     endif()
   endif()
   set_target_properties(${fuzzer} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/fuzzers)
@@ -97,7 +97,7 @@ function(quorate_fuzzer source)
   set_tests_properties(${QUORATE_TEST_PREFIX}fuzz.${name}.corpus PROPERTIES LABELS fuzz TIMEOUT 300)
 endfunction()
 
-# quorate_bench(<source> LINKS <targets>…): a Google Benchmark program, built but never a test.
+# quorate_bench(<source> LINKS <targets>…): builds a Google Benchmark program, which ctest does not run.
 function(quorate_bench source)
   cmake_parse_arguments(BENCH "" "" "LINKS" ${ARGN})
   get_filename_component(name ${source} NAME_WE)
@@ -110,8 +110,8 @@ endfunction()
 
 # quorate_script_test(<name> LABEL <label> [TIMEOUT <seconds>] [SERIAL] [PROCESSORS <n>]
 # COMMAND <command>…):
-# a test that a command line runs, in the repository's root, with QUORATE_SERVER in its environment.
-# SERIAL: it measures time or takes fixed ports, so nothing else runs beside it.
+# declares a test that runs the command in the repository's root, with QUORATE_SERVER in its environment.
+# SERIAL runs it alone, which is needed if it measures time or uses fixed ports.
 function(quorate_script_test name)
   cmake_parse_arguments(SCRIPT "SERIAL" "LABEL;TIMEOUT;PROCESSORS" "COMMAND" ${ARGN})
   if(NOT SCRIPT_TIMEOUT)

@@ -1,7 +1,7 @@
-# What compares Quorate with Redis: quorate-latency, and the quick tests, labelled `compat`.
+# The load generator quorate-latency, and the tests that use real servers and clients (label `compat`).
 #
-# A test exists only where quorate-server does and the client it drives is installed; what is missing
-# is reported when configuring. No benchmark is a test: bench, callgrind, latency_pairs and scale_test
+# A test is declared only if quorate-server is built and the client that it drives is installed. CMake
+# warns about missing clients. Benchmarks are not tests: bench, callgrind, latency_pairs and scale_test
 # are run by hand (README.md).
 
 add_executable(quorate-latency latency.cc)
@@ -14,7 +14,7 @@ endif()
 add_executable(compat_tests latency_histogram_test.cc)
 target_link_libraries(compat_tests PRIVATE quorate_flags GTest::gtest_main)
 gtest_discover_tests(compat_tests TEST_PREFIX ${QUORATE_TEST_PREFIX}compat. PROPERTIES LABELS compat)
-# Serial: it judges latencies.
+# This test runs alone, because it measures latencies.
 quorate_script_test(compat.latency LABEL compat TIMEOUT 120 SERIAL
   COMMAND ${QUORATE_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/latency_test.py
   --generator $<TARGET_FILE:quorate-latency>)
@@ -43,8 +43,8 @@ if(QUORATE_COMPAT_RUBY)
     RESULT_VARIABLE ruby_frameworks_missing OUTPUT_QUIET ERROR_QUIET)
 endif()
 
-# compat_test(<name> <seconds> <script> <arguments>…): a script here that starts its servers itself.
-# Those of a cluster have two processors for themselves: nodes that starve suspect each other.
+# compat_test(<name> <seconds> <script> <arguments>…): runs a script that starts its own servers.
+# A cluster test reserves two processors, because nodes that are starved of CPU suspect each other.
 function(compat_test name timeout_s script)
   set(processors 1)
   if(name MATCHES "^cluster_")
@@ -55,7 +55,8 @@ function(compat_test name timeout_s script)
     --server $<TARGET_FILE:quorate-server> ${ARGN})
 endfunction()
 
-# compat_client_test(<name> <seconds> <command>…): a program that finds its server in the environment.
+# compat_client_test(<name> <seconds> <command>…): starts a server and runs a program that reads
+# the server's address from the environment.
 function(compat_client_test name timeout_s)
   compat_test(${name} ${timeout_s} server.py -- ${ARGN})
 endfunction()
@@ -68,7 +69,7 @@ compat_test(order 300 history/order_test.py --seconds 3)
 compat_test(cluster_order 300 history/order_test.py --nodes 3 --seconds 2 --connections 4
   --maxmemory 16mb --cold-mb 24)
 compat_test(linearize 300 history/linearize_test.py --checker $<TARGET_FILE:history_check>)
-# The same, and what only several nodes can do.
+# The cluster_ tests repeat single-node tests on a cluster, or cover what needs several nodes.
 compat_test(cluster_linearize 300 history/linearize_test.py --checker $<TARGET_FILE:history_check>
   --nodes 3 --threads 1)
 compat_test(cluster_meeting 120 clients/meeting_test.py)
@@ -95,11 +96,11 @@ compat_test(cluster_node_password 120 history/node_password_test.py)
 compat_test(cluster_queue 300 history/queue_test.py --rounds 2)
 if(QUORATE_TESTS STREQUAL all AND NOT QUORATE_SANITIZE)
   compat_test(cluster_large_values 600 history/large_values_test.py)
-  # Each builds a released server first.
+  # Each of these first builds a released version of the server.
   compat_test(cluster_upgrade 7200 history/upgrade_test.py --commit 83ab77b)
   compat_test(cluster_upgrade_from_0_1 7200 history/upgrade_test.py --commit 8effdbe)
 endif()
-# Where the journal is full, and where the checkpoint is and writers wait for it.
+# The disk fills up under the journal, or under a checkpoint for which writers are waiting.
 compat_test(full_disk 120 history/full_disk_test.py)
 compat_test(full_disk_beyond_memory 120 history/full_disk_test.py --option maxmemory=12mb)
 compat_test(cluster_full_disk 120 history/full_disk_test.py --nodes 3)
@@ -215,7 +216,7 @@ else()
 endif()
 
 if(QUORATE_COMPAT_NODE AND QUORATE_COMPAT_NPM)
-  # Beside the build, never in the source tree. The lock file has no addresses: any registry serves it.
+  # The modules go into the build tree. The lock file has no URLs, so it works with any registry.
   set(modules ${CMAKE_CURRENT_BINARY_DIR}/clients)
   set(fixture ${QUORATE_TEST_PREFIX}node_modules)
   quorate_script_test(compat.node_modules LABEL compat TIMEOUT 300
@@ -240,7 +241,7 @@ if(QUORATE_COMPAT_NODE AND QUORATE_COMPAT_NPM)
   else()
     message(WARNING "promtool or Chromium is missing (Debian: prometheus, chromium): http-port is not tested")
   endif()
-  # The helm of that package is for this processor.
+  # The npm package that provides helm has an x86-64 binary only.
   if(NOT python_yaml_missing AND NOT QUORATE_SANITIZE AND CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
     compat_test(chart 180 containers/chart_test.py)
     compat_test(cluster_compose 180 containers/compose_test.py)

@@ -3,13 +3,13 @@ add_library(quorate_sim STATIC sim/sim_file_system.cc sim/sim_link.cc sim/sim_ne
 target_include_directories(quorate_sim PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(quorate_sim PUBLIC quorate_runtime)
 
-# Whole simulated nodes, and clusters of them, for the tests of tests/sim/ and fuzzers.
+# Simulated nodes and clusters, for the fuzzers. command_harness.cc sends commands as a client does.
 add_library(quorate_sim_nodes STATIC EXCLUDE_FROM_ALL sim/sim_node.cc sim/faulty_row_store.cc sim/journal_observer.cc
-  sim/lying_peer.cc sim/tls_acceptor.cc redis/command_harness.cc)  # the last: requests and replies as clients see them
+  sim/lying_peer.cc sim/tls_acceptor.cc redis/command_harness.cc)
 target_include_directories(quorate_sim_nodes PRIVATE ${CMAKE_SOURCE_DIR}/src)
 target_link_libraries(quorate_sim_nodes PUBLIC quorate_sim quorate_server GTest::gtest)
 
-# Whether what clients saw is linearizable, for the histories of tests/sim/ and redis-compat/history/.
+# The linearizability checker, for the histories of tests/sim/ and redis-compat/history/.
 add_library(quorate_history STATIC history/history.cc history/value_table.cc history/key_search.cc
   history/unread_values.cc history/explanation.cc history/linearizability.cc)
 target_include_directories(quorate_history PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
@@ -31,7 +31,7 @@ if(QUORATE_TESTS MATCHES "all|units")
   target_compile_definitions(server_tests PRIVATE QUORATE_SOURCE_DIRECTORY="${CMAKE_SOURCE_DIR}")
   quorate_tests(history LINKS quorate_flags)
   quorate_tests(sim LINKS quorate_server quorate_history)
-  target_sources(sim_tests PRIVATE redis/command_harness.cc)  # requests and replies as clients see them
+  target_sources(sim_tests PRIVATE redis/command_harness.cc)
   set_target_properties(sim_tests history_tests PROPERTIES QUORATE_BUSY ON)
 endif()
 
@@ -51,7 +51,7 @@ if(benches AND QUORATE_TESTS STREQUAL all AND NOT QUORATE_SANITIZE)
   endforeach()
 endif()
 
-# What looks at the sources is the same in every build: the plain ones ask it once.
+# The layout checks only read the sources, so sanitized builds do not repeat them.
 if(NOT QUORATE_SANITIZE)
   quorate_script_test(layout.tree LABEL layout
     COMMAND ${QUORATE_PYTHON} tests/layout/check.py .)

@@ -239,6 +239,8 @@ TEST(ConfigFile, AnErrorNamesFileLineTextAndReason) {
 }
 
 TEST(ConfigFile, ASecretIsNotShownInAnError) {
+  EXPECT_THAT(error_of(load("aclfile users.acl\nuser bob on >geheim")),
+              AllOf(HasSubstr("not in both"), Not(HasSubstr("geheim"))));
   EXPECT_THAT(error_of(load("requirepass geheim zwei")),
               EndsWith(">>> 'requirepass (hidden)'\nwrong number of arguments"));
   EXPECT_THAT(error_of(load("requirepass \"geheim")),

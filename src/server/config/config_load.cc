@@ -130,7 +130,7 @@ class Loader {
       return fatal(place, shown(line, words.front(), directive), status.error().message);
     }
     note_ignored(*directive);
-    given_[directive->name] = {++lines_, place, std::string(line)};
+    given_[directive->name] = {++lines_, place, shown(line, words.front(), directive)};
     return {};
   }
 

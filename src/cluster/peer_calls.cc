@@ -109,7 +109,9 @@ void PeerCalls::finish(uint64_t id, Response result) {
   const auto at = open_.find(id);
   if (at == open_.end()) return;  // nobody waits for it any more
   Done done = std::move(at->second.done);
-  --asked_[at->second.to].open;
+  size_t& still_open = asked_[at->second.to].open;
+  QUORATE_ASSERT(still_open > 0);
+  --still_open;
   open_.erase(at);
   done(result);
 }

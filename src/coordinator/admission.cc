@@ -6,6 +6,7 @@
 #include <string>
 #include <utility>
 
+#include "quorate/runtime/assert.h"
 #include "quorate/runtime/mutants.h"
 
 namespace quorate::coordinator {
@@ -111,7 +112,7 @@ uint64_t Admission::now_us() const {
 
 // A lease only says that no other node changes the slot.
 bool Admission::lease_counts(const object::Key& key) const {
-  return !closed_ && !parts_.catch_up.behind() && parts_.replicator.has_delivered_given_up() &&
+  return !closed_ && !parts_.catch_up.behind() && parts_.replicator.has_delivered_timed_out() &&
          !view_->conflict_policies().sloppy(key.name);
 }
 
@@ -199,10 +200,12 @@ void Admission::look(const TicketRef& ticket) {
 }
 
 void Admission::resume(const TicketRef& ticket) {
+  QUORATE_ASSERT(ticket->waits > 0);
   if (--ticket->waits == 0) look(ticket);
 }
 
 void Admission::finish(Ticket& ticket) {
+  QUORATE_ASSERT(ticket.waits == 0 && ticket.run != nullptr);  // a command runs exactly once
   const bool relies = ticket.status && ticket.changes() && !is_blind();
   for (const Progress& at : ticket.keys) {
     if (relies && !has_stand_ins(ticket, at.key)) parts_.replicator.rely(at.key.slot);
@@ -289,7 +292,7 @@ bool Admission::await_read(const TicketRef& ticket, Progress& at) {
 // A quorum read would merge changes into the slot, which ends the read lease on it. Replicas may
 // never agree on a collection that keeps changing.
 bool Admission::belongs_to_coordinator(const Ticket& ticket, const object::Key& key) const {
-  const ReadLeases& leases = parts_.replica_reads.leases();
+  const ReadLeaseHolder& leases = parts_.replica_reads.leases();
   return leases.usable() && ticket.own.empty() && !view_->self_coordinates(key.slot) &&
          (leases.has_lease_from_coordinator(key.slot) || is_collection(key));
 }

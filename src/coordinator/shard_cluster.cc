@@ -55,11 +55,13 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
             return !recovers_transactions() && !replica_reads_.grants().fenced() &&
                    replicator_.has_delivered(turn_of_loss_, SettledSlots::kPatienceUs);
           },
-          settings.shard, settings.shards, [this] { return before_promises_(); }}),
+          [this] { return before_promises_(); }}),
+      lease_grantor_(parts.loop, promises_, settings.shard, settings.shards),
       replicator_(Replicator::Parts{parts.loop, calls_, parts.coordinator, parts.actors,
                                     parts.directory, this},
                   settings.replicator),
       copy_waits_(parts.loop, calls_, replicator_),
+      handoff_(parts.coordinator.store(), replicator_),
       repair_{parts.loop,   parts.random, calls_, bulk_, parts.coordinator.store(),
               parts.actors, replicator_},
       range_source_(repair_, settings.ranges),
@@ -124,12 +126,12 @@ bool ShardCluster::recovers_transactions() {
   return coordinator_.store().commit_records().recovering();
 }
 
-void ShardCluster::ask_for_leases(const NodeId& replica, const SlotPromises::LeaseRequest& question,
-                                  SlotLeases::Refused done) {
-  calls_.call(replica, cluster::PeerService::coordinator_lease, promises_.encode(question),
+void ShardCluster::ask_for_leases(const NodeId& replica, const CoordinatorLeaseRequest& question,
+                                  CoordinatorLeaseHolder::Refused done) {
+  calls_.call(replica, cluster::PeerService::coordinator_lease, lease_grantor_.encode(question),
               cluster::CallTimeout::while_healthy(SlotPromises::kLeaseUs),
               [this, done = std::move(done)](cluster::PeerCalls::Response answer) mutable {
-                done(answer ? promises_.refused_of(*answer) : std::nullopt);
+                done(answer ? lease_grantor_.decode_refused(*answer) : std::nullopt);
               });
 }
 
@@ -145,7 +147,7 @@ void ShardCluster::serve_promises() {
                });
   calls_.serve(cluster::PeerService::coordinator_lease,
                [this](const NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply) {
-                 if (const auto answer = promises_.lease(from, body)) reply(*answer);
+                 if (const auto answer = lease_grantor_.grant(from, body)) reply(*answer);
                });
 }
 
@@ -200,11 +202,12 @@ void ShardCluster::set_view(std::shared_ptr<const ClusterView> view) {
       alone_ ? std::function<bool(uint16_t, Removal)>()
              : [this](uint16_t slot, Removal why) { return may_remove(slot, why); });
   promises_.set_view(view_);
+  lease_grantor_.set_view(view_);
   if (before != nullptr) follow_health(*before);
   settled_.set_view(view_);
   leases_.set_view(view_);
   replica_reads_.set_view(view_);
-  offer_hints(before.get());
+  handoff_.offer_hints(*view_, before.get());
   transfer_.set_view(view_);
   removals_.set_view(view_);
   admission_.let_waiters_in();
@@ -266,10 +269,23 @@ std::optional<NodeId> ShardCluster::route(uint16_t slot, Access access, QuorumCh
   return view_->member(place).id;
 }
 
+std::optional<NodeId> ShardCluster::route(const object::Key& key, Access access,
+                                          QuorumChoice own) const {
+  const auto stand_ins = alone_ ? std::span<const ClusterView::Place>() : view_->stand_ins(key);
+  if (stand_ins.empty()) [[likely]]
+    return route(key.slot, access, own);
+  if (stand_ins[0] == view_->self()) return {};
+  return view_->member(stand_ins[0]).id;
+}
+
+bool ShardCluster::keeps_hints() const {
+  return std::ranges::any_of(handoff_.count_hints(*view_), [](uint64_t keys) { return keys != 0; });
+}
+
 // Only the key's own shard knows its leases. It refuses the read if it cannot answer it.
 bool ShardCluster::prefers_replica(const object::Key& key, bool reads_string,
                                    QuorumChoice own) const {
-  const ReadLeases& leases = replica_reads_.leases();
+  const ReadLeaseHolder& leases = replica_reads_.leases();
   if (!leases.usable() || !own.empty()) return reads_string;
   if (!coordinator_.store().shape().owns(key.slot)) return true;
   return admission_.has_everything(key, Admission::Certainty::to_read) ||
@@ -373,7 +389,7 @@ ClusterStats ShardCluster::stats() const {
   stats.repaired_there = reads_.statistics().repaired_there;
   stats.read_latency = reads_.latency();
   stats.write_latency = replicator_.latency();
-  stats.uncertain_writes = replicator_.window().turns_given_up();
+  stats.uncertain_writes = replicator_.write_quorum().turns_timed_out();
   stats.changes_sent = replicator_.statistics().changes_sent;
   stats.changes_applied = replicator_.statistics().changes_applied;
   stats.compared = comparison_.total();
@@ -389,7 +405,7 @@ ClusterStats ShardCluster::stats() const {
     const bool here = coordinator_.store().shape().owns(static_cast<uint16_t>(slot));
     stats.coordinated_slots += here && view_->self_coordinates(static_cast<uint16_t>(slot)) ? 1 : 0;
   }
-  const std::vector<uint64_t> kept = hints();
+  const std::vector<uint64_t> kept = handoff_.count_hints(*view_);
   for (size_t place = 0; place < kept.size(); ++place) {
     const cluster::ClusterView::Node& node = view_->members()[place];
     if (node.id == view_->self_id()) continue;

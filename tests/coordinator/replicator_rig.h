@@ -161,7 +161,9 @@ class ReplicatorRig : public testing::Test {
       shard.coordinator->keys().put(ref, value, 0);
     });
   }
-  bool decided() const { return replicator_->decided() == ReplicationWindow::kNothingOpen; }
+  bool nothing_pending() const {
+    return replicator_->pending_from() == WriteQuorumTracker::kNothingPending;
+  }
 
   ShardRig rig_;
   sim::SimNetwork network_;

@@ -60,19 +60,19 @@ TEST_F(ReplicatorTest, DecidesWhenTheReplicaHasIt) {
   answer_with(Verdict::applied);
   set("a", "1");
   rig_.world.run_for(100);
-  EXPECT_FALSE(decided());
+  EXPECT_FALSE(nothing_pending());
   rig_.world.run_for(kSecond);
-  EXPECT_TRUE(decided());
+  EXPECT_TRUE(nothing_pending());
   EXPECT_EQ(received_.size(), 1U);
   EXPECT_EQ(replicator_->statistics().changes_sent, 1U);
-  EXPECT_EQ(replicator_->window().turns_given_up(), 0U);
+  EXPECT_EQ(replicator_->write_quorum().turns_timed_out(), 0U);
 }
 
 TEST_F(ReplicatorTest, SendsAgainUntilTheReplicaIsThere) {
   set("a", "1");
   rig_.world.run_for(3 * kSecond);
-  EXPECT_TRUE(decided());  // given up
-  EXPECT_EQ(replicator_->window().turns_given_up(), 1U);
+  EXPECT_TRUE(nothing_pending());  // given up
+  EXPECT_EQ(replicator_->write_quorum().turns_timed_out(), 1U);
   answer_with(Verdict::applied);
   rig_.world.run_for(10 * kSecond);
   EXPECT_EQ(received_.size(), 1U);
@@ -84,12 +84,12 @@ TEST_F(ReplicatorTest, SendsAgainWhatCouldNotBeAppliedYet) {
   set("a", "1");
   rig_.world.run_for(kSecond);
   EXPECT_GE(received_.size(), 3U);
-  EXPECT_FALSE(decided());
+  EXPECT_FALSE(nothing_pending());
   answer_with(Verdict::applied);
   rig_.world.run_for(kSecond / 2);
-  EXPECT_TRUE(decided());
+  EXPECT_TRUE(nothing_pending());
   EXPECT_EQ(received_.front(), received_.back());
-  EXPECT_EQ(replicator_->window().turns_given_up(), 0U);
+  EXPECT_EQ(replicator_->write_quorum().turns_timed_out(), 0U);
 }
 
 TEST_F(ReplicatorTest, LetsAReplicaFallBehindThatCannotReadOrDoesNotKeepUp) {
@@ -112,7 +112,7 @@ TEST_F(ReplicatorTest, SendsAtOnceToANodeThatHasBecomeAReplica) {
   set("a", "1");
   rig_.world.run_for(kSecond / 2);
   EXPECT_EQ(received_.size(), 1U);
-  EXPECT_TRUE(decided());
+  EXPECT_TRUE(nothing_pending());
   EXPECT_TRUE(replicator_->behind(id_of(kOther))) << "until it has caught up";
 }
 
@@ -176,15 +176,17 @@ TEST_F(ReplicatorTest, ATurnNeedsWhatItsChangesNeed) {
   rig_.shards[0].loop->post(
       [&] { replicator_->lower_write_quorum(Replicator::kWriteQuorumOfCluster); });
   rig_.world.run_for(kSecond / 100);
-  EXPECT_FALSE(decided()) << "one of them is the cluster's";
+  EXPECT_FALSE(nothing_pending()) << "one of them is the cluster's";
   rig_.world.run_for(3 * kSecond);
-  EXPECT_TRUE(decided());
-  EXPECT_EQ(replicator_->window().turns_given_up(), 1U);
+  EXPECT_TRUE(nothing_pending());
+  EXPECT_EQ(replicator_->write_quorum().turns_timed_out(), 1U);
   rig_.shards[0].loop->post([&] { replicator_->lower_write_quorum(1); });
   set("a", "3");
   rig_.world.run_for(kSecond / 100);
-  EXPECT_TRUE(decided());
-  EXPECT_EQ(replicator_->copies(object::key_slot("a"), replicator_->turn_of_last_change()), 0U);
+  EXPECT_TRUE(nothing_pending());
+  EXPECT_EQ(
+      replicator_->write_quorum().copies(object::key_slot("a"), replicator_->turn_of_last_change()),
+      0U);
 }
 
 // What it was not sent must not count as its by an acknowledgement of what came after.
@@ -208,16 +210,16 @@ TEST_F(ReplicatorTest, WhoFellBehindAcknowledgesOnlyWhatItWasSent) {
   rig_.world.run_for(kSecond / 10);
   const uint64_t sent = replicator_->turn_of_last_change();
   ASSERT_GT(sent, dropped);
-  EXPECT_EQ(replicator_->copies(slot, sent), 1U);
-  EXPECT_EQ(replicator_->copies(slot, dropped), 0U);
-  EXPECT_FALSE(decided());
+  EXPECT_EQ(replicator_->write_quorum().copies(slot, sent), 1U);
+  EXPECT_EQ(replicator_->write_quorum().copies(slot, dropped), 0U);
+  EXPECT_FALSE(nothing_pending());
   rig_.world.run_for(2 * kSecond);
-  EXPECT_EQ(replicator_->window().turns_given_up(), 1U);
-  EXPECT_EQ(replicator_->copies(slot, dropped), 0U);
+  EXPECT_EQ(replicator_->write_quorum().turns_timed_out(), 1U);
+  EXPECT_EQ(replicator_->write_quorum().copies(slot, dropped), 0U);
   progress = CatchUp::Response::done;
   rig_.world.run_for(2 * kSecond);
   EXPECT_FALSE(replicator_->behind(id_of(kOther)));
-  EXPECT_EQ(replicator_->copies(slot, dropped), 1U);
+  EXPECT_EQ(replicator_->write_quorum().copies(slot, dropped), 1U);
 }
 
 TEST_F(ReplicatorTest, HasNoRoomWhileHalfOfWhatMayWaitDoes) {
@@ -340,14 +342,14 @@ TEST_F(ReplicatorTest, CountsOnlyPromisedCopiesOfWhatNobodyRead) {
   rig_.world.run_for(kSecond);
   ASSERT_EQ(received_.size(), 1U);
   EXPECT_TRUE(received_[0].starts_with(begin_of(12345, {rig_.key("a").slot})));
-  EXPECT_TRUE(decided());
-  EXPECT_EQ(replicator_->window().turns_given_up(), 0U);
+  EXPECT_TRUE(nothing_pending());
+  EXPECT_EQ(replicator_->write_quorum().turns_timed_out(), 0U);
 
   answer_with(Verdict::unpromised);
   set("a", "2", true);
   rig_.world.run_for(kSecond / 2);
-  EXPECT_TRUE(decided());
-  EXPECT_EQ(replicator_->window().turns_given_up(), 1U);
+  EXPECT_TRUE(nothing_pending());
+  EXPECT_EQ(replicator_->write_quorum().turns_timed_out(), 1U);
   EXPECT_EQ(promises_.broken, (std::vector{std::pair(id_of(kOther), uint64_t{12345})}));
   EXPECT_EQ(replicator_->stats_of(id_of(kOther)).unacknowledged_bytes, 0U);
 
@@ -356,7 +358,7 @@ TEST_F(ReplicatorTest, CountsOnlyPromisedCopiesOfWhatNobodyRead) {
   rig_.world.run_for(kSecond / 2);
   ASSERT_EQ(received_.size(), 3U);
   EXPECT_TRUE(received_[2].starts_with(begin_of(0, {})));
-  EXPECT_EQ(replicator_->window().turns_given_up(), 1U);
+  EXPECT_EQ(replicator_->write_quorum().turns_timed_out(), 1U);
 }
 
 TEST_F(ReplicatorTest, AReplicaThatPromisedNothingCountsForNothingRelied) {
@@ -365,8 +367,8 @@ TEST_F(ReplicatorTest, AReplicaThatPromisedNothingCountsForNothingRelied) {
   rig_.world.run_for(kSecond);
   ASSERT_EQ(received_.size(), 1U);
   EXPECT_TRUE(received_[0].starts_with(begin_of(0, {})));
-  EXPECT_TRUE(decided());
-  EXPECT_EQ(replicator_->window().turns_given_up(), 1U);
+  EXPECT_TRUE(nothing_pending());
+  EXPECT_EQ(replicator_->write_quorum().turns_timed_out(), 1U);
 }
 
 TEST_F(ReplicatorTest, SaysWhetherItKeepsItsPromise) {

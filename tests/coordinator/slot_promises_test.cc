@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "quorate/cluster/token_choice.h"
+#include "quorate/coordinator/leadership/coordinator_lease_grantor.h"
 #include "quorate/object/codec.h"
 
 #include "cluster/numbered_nodes.h"
@@ -41,6 +42,7 @@ class SlotPromisesTest : public testing::Test {
     };
     view_ = ClusterView::make({list_, id_of(1), liveness}, view_.get());
     promises_.set_view(view_);
+    grantor_.set_view(view_);
   }
   uint16_t slot_of(unsigned coordinator) const {
     for (uint16_t slot = 0;; ++slot) {
@@ -59,17 +61,17 @@ class SlotPromisesTest : public testing::Test {
   }
   // Whether it is leased.
   bool lease(unsigned to, uint64_t promise, uint16_t slot) {
-    SlotPromises::LeaseRequest question{promise, {}, {}};
+    CoordinatorLeaseRequest question{promise, {}, {}};
     question.kept.add(slot);
-    const auto answer = promises_.lease(id_of(to), promises_.encode(question));
-    const auto refused = promises_.refused_of(answer.value_or("?"));
+    const auto answer = grantor_.grant(id_of(to), grantor_.encode(question));
+    const auto refused = grantor_.decode_refused(answer.value_or("?"));
     EXPECT_TRUE(refused);
     return refused && refused->empty();
   }
   void release(unsigned to, uint64_t promise, uint16_t slot) {
-    SlotPromises::LeaseRequest question{promise, {}, {}};
+    CoordinatorLeaseRequest question{promise, {}, {}};
     question.released.add(slot);
-    EXPECT_TRUE(promises_.lease(id_of(to), promises_.encode(question)));
+    EXPECT_TRUE(grantor_.grant(id_of(to), grantor_.encode(question)));
   }
   object::Change change(uint16_t slot, unsigned maker) {
     object::Change made;
@@ -90,6 +92,7 @@ class SlotPromisesTest : public testing::Test {
   bool at_rest_ = true;
   SlotPromises promises_{{*loop_, *random_, [this](const NodeId& node) { told_.push_back(node); },
                           [this] { return at_rest_; }}};
+  CoordinatorLeaseGrantor grantor_{*loop_, promises_, 0, 1};
 };
 
 TEST_F(SlotPromisesTest, PromisesASlotToWhomItSeesCoordinateIt) {

@@ -51,7 +51,7 @@ enum class PeerService : uint8_t {
   tracking = 16,
   // A transaction coordinator sends a step of two-phase commit. TransactionParticipant handles it.
   transaction_step = 17,
-  // A coordinator requests or renews its lease on slots. ShardCluster passes it to SlotPromises.
+  // A coordinator requests or renews its lease on slots. CoordinatorLeaseGrantor handles it.
   coordinator_lease = 18,
   // A replica compares the digests of a slot with another replica. SlotComparison handles it.
   compare_slot = 19,
@@ -61,10 +61,11 @@ enum class PeerService : uint8_t {
   // A node that serves a Redis replica fetches the changes of slots that it does not store.
   // ChangeFeeds handles it.
   change_feed = 21,
-  // A replica requests, renews or releases a read lease at a coordinator. ReadGrants handles it.
+  // A replica requests, renews or releases a read lease at a coordinator. ReadLeaseGrantor handles
+  // it.
   read_lease = 30,
   // A coordinator notifies a holder of a read lease of a commit, a pending change or a revocation.
-  // ReadLeases handles it.
+  // ReadLeaseHolder handles it.
   read_lease_notice = 31,
   // A replica fetches pages of several slots at once (bulk lane). SlotSource handles it. Releases
   // up to 0.3.0 do not serve it.

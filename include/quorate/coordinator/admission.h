@@ -23,9 +23,9 @@
 #include <vector>
 
 #include "quorate/cluster/cluster_view.h"
+#include "quorate/coordinator/leadership/coordinator_lease_holder.h"
 #include "quorate/coordinator/leadership/quorum_choice.h"
 #include "quorate/coordinator/leadership/settled_slots.h"
-#include "quorate/coordinator/leadership/slot_leases.h"
 #include "quorate/coordinator/leadership/slot_promises.h"
 #include "quorate/coordinator/locks/shard_coordinator.h"
 #include "quorate/coordinator/reads/quorum_reads.h"
@@ -59,7 +59,7 @@ class Admission {
     QuorumReads& reads;
     const SlotPromises& promises;
     SettledSlots& settled;
-    SlotLeases& leases;
+    CoordinatorLeaseHolder& leases;
     ReplicaReads& replica_reads;
     const CatchUp& catch_up;
     repair::SlotPuller& puller;

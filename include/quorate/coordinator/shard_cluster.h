@@ -18,9 +18,10 @@
 #include "quorate/cluster/cluster_view.h"
 #include "quorate/cluster/peer_calls.h"
 #include "quorate/coordinator/admission.h"
+#include "quorate/coordinator/leadership/coordinator_lease_grantor.h"
+#include "quorate/coordinator/leadership/coordinator_lease_holder.h"
 #include "quorate/coordinator/leadership/quorum_choice.h"
 #include "quorate/coordinator/leadership/settled_slots.h"
-#include "quorate/coordinator/leadership/slot_leases.h"
 #include "quorate/coordinator/leadership/slot_promises.h"
 #include "quorate/coordinator/locks/shard_coordinator.h"
 #include "quorate/coordinator/reads/quorum_reads.h"
@@ -30,6 +31,7 @@
 #include "quorate/coordinator/rebalancing/slot_transfer.h"
 #include "quorate/coordinator/replication/catch_up.h"
 #include "quorate/coordinator/replication/copy_waits.h"
+#include "quorate/coordinator/replication/hinted_handoff.h"
 #include "quorate/coordinator/replication/replicator.h"
 #include "quorate/object/slot_set.h"
 #include "quorate/repair/slot_comparison.h"
@@ -114,8 +116,7 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   // Called before a slot may come to have another coordinator. Returns the slots that this node
   // does not promise yet.
   void before_promises(SlotPromises::Withheld called) { before_promises_ = std::move(called); }
-  // Keys that this node took in while members were away, by their places.
-  std::vector<uint64_t> hints() const;
+  // Whether this node stores keys as a stand-in for other nodes (hinted_handoff.h).
   bool keeps_hints() const;
   // Sends what the turn has asked; after ShardCoordinator::end_turn().
   void end_turn();
@@ -202,7 +203,6 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
 
   using Removal = storage::ShardStore::Removal;
   bool may_remove(uint16_t slot, Removal why);
-  void offer_hints(const cluster::ClusterView* before);
   void serve_promises();
   void tell_liveness();
   bool recovers_transactions();
@@ -213,8 +213,8 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   void renew(uint16_t slot);
   bool loses_slots(const cluster::ClusterView& before) const;
   void tell(const object::NodeId& node);
-  void ask_for_leases(const object::NodeId& replica, const SlotPromises::LeaseRequest& question,
-                      SlotLeases::Refused done);
+  void ask_for_leases(const object::NodeId& replica, const CoordinatorLeaseRequest& question,
+                      CoordinatorLeaseHolder::Refused done);
   SettledSlots::Parts settling(runtime::Loop& loop);
   // Of those whose health has changed since the view before this one.
   void follow_health(const cluster::ClusterView& before);
@@ -237,8 +237,10 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   cluster::PeerCalls calls_;
   cluster::PeerCalls bulk_;  // pages of slots
   SlotPromises promises_;
+  CoordinatorLeaseGrantor lease_grantor_;
   Replicator replicator_;
   CopyWaits copy_waits_;
+  HintedHandoff handoff_;
   const repair::RepairParts repair_;
   repair::RangeSource range_source_;
   repair::RangePuller range_puller_;
@@ -250,7 +252,7 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   UseReports uses_;
   const bool settles_;
   SettledSlots settled_;
-  SlotLeases leases_;
+  CoordinatorLeaseHolder leases_;
   ReplicaReads replica_reads_;
   Admission admission_;
   SlotTransfer transfer_;

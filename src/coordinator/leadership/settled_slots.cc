@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "quorate/runtime/assert.h"
+
 namespace quorate::coordinator {
 namespace {
 
@@ -176,6 +178,7 @@ void SettledSlots::asked(const Batch& batch) {
     try_later(moment.slot);
   }
   const bool promises = batch.what == SlotPromises::Ask::promise;
+  QUORATE_ASSERT(under_way_ >= batch.slots.size());
   under_way_ -= batch.slots.size() - (promises ? 0 : agreed->slots.size());
   if (promises) {
     fresh_.insert(fresh_.end(), agreed->slots.begin(), agreed->slots.end());

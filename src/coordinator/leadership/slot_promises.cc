@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "quorate/object/codec.h"
+#include "quorate/runtime/assert.h"
 #include "quorate/runtime/mutants.h"
 
 namespace quorate::coordinator {
@@ -12,7 +13,7 @@ using object::NodeId;
 
 SlotPromises::SlotPromises(Parts parts)
     : parts_(std::move(parts)),
-      life_((parts_.random.next() << 32) | (uint64_t{1} << 63)),
+      incarnation_((parts_.random.next() << 32) | (uint64_t{1} << 63)),
       to_(object::kSlots, kNobody),
       numbers_(object::kSlots),
       until_us_(object::kSlots) {}
@@ -46,7 +47,7 @@ std::optional<std::string> SlotPromises::serve(const NodeId& from, std::string_v
   const uint32_t number = last_;
   std::string body;
   object::ByteWriter out(body);
-  out.fixed64(life_ | number);
+  out.fixed64(incarnation_ | number);
   while (in.ok() && in.remaining() > 0) {
     const uint64_t slot = in.varint();
     if (!in.ok() || slot >= object::kSlots) return std::nullopt;
@@ -76,7 +77,7 @@ std::optional<SlotPromises::Response> SlotPromises::response_of(std::string_view
 bool SlotPromises::kept(const NodeId& to, uint64_t number, std::span<const uint16_t> slots) const {
   if (runtime::mutant(runtime::Mutant::promises_unasked)) return true;
   const auto at = std::ranges::find(parties_, to, &Party::id);
-  if (at == parties_.end() || !is_of_this_life(number)) return false;
+  if (at == parties_.end() || !is_of_this_incarnation(number)) return false;
   const auto party = static_cast<uint16_t>(at - parties_.begin());
   return std::ranges::all_of(slots, [&](uint16_t slot) {
     return is_promised(slot, party) && numbers_[slot] <= static_cast<uint32_t>(number);
@@ -116,51 +117,15 @@ void SlotPromises::end(uint16_t slot) {
 
 // ---- leases
 
-std::string SlotPromises::encode(const LeaseRequest& question) const {
-  std::string body;
-  object::ByteWriter(body).fixed64(question.promise);
-  question.kept.gathered(parts_.shard, parts_.shards).encode(body);
-  question.released.gathered(parts_.shard, parts_.shards).encode(body);
-  return body;
+void SlotPromises::record_lease(uint16_t slot, uint64_t now_us) {
+  QUORATE_ASSERT(to_[slot] != kNobody && numbers_[slot] != kVoid);
+  until_us_[slot] = now_us + kLeaseUs;
+  claimed_.reset(slot);
 }
 
-std::optional<std::string> SlotPromises::lease(const NodeId& from, std::string_view question) {
-  if (view_ == nullptr || view_->find(from) == cluster::ClusterView::kNobody) return std::nullopt;
-  object::ByteReader in(question);
-  const uint64_t promise = in.fixed64();
-  const auto kept = object::SlotSet::decode(in), released = object::SlotSet::decode(in);
-  if (!kept || !released || !in.finished()) return std::nullopt;
-  const uint16_t to = party(from);
-  const uint64_t now = parts_.loop.clock().latest_us();
-  const bool willing = is_of_this_life(promise);
-  object::SlotSet refused;
-  const auto slot_at = [&](uint16_t place) { return parts_.shard + place * parts_.shards; };
-  released->for_each([&](uint16_t at) {
-    const unsigned of = slot_at(at);
-    if (of >= object::kSlots || kept->contains(at) || to_[of] != to) return;
-    // Unless it was promised anew since.
-    if (numbers_[of] <= static_cast<uint32_t>(promise)) until_us_[of] = 0;
-  });
-  kept->for_each([&](uint16_t at) {
-    const unsigned slot = slot_at(at);
-    if (slot >= object::kSlots) return;
-    const auto of = static_cast<uint16_t>(slot);
-    if (!willing || !is_promised(of, to) || is_claimed(of, now) || view_->self_coordinates(of)) {
-      return refused.add(at);
-    }
-    until_us_[of] = now + kLeaseUs;
-    claimed_.reset(of);
-  });
-  std::string answer;
-  refused.encode(answer);
-  return answer;
-}
-
-std::optional<object::SlotSet> SlotPromises::refused_of(std::string_view answer) const {
-  object::ByteReader in(answer);
-  const auto refused = object::SlotSet::decode(in);
-  if (!refused || !in.finished()) return std::nullopt;
-  return refused->spread(parts_.shard, parts_.shards);
+void SlotPromises::release_lease(uint16_t slot, const NodeId& holder, uint64_t promise) {
+  if (to_[slot] == kNobody || parties_[to_[slot]].id != holder) return;
+  if (numbers_[slot] <= static_cast<uint32_t>(promise)) until_us_[slot] = 0;
 }
 
 }  // namespace quorate::coordinator

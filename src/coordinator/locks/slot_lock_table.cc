@@ -1,8 +1,9 @@
 #include "quorate/coordinator/locks/slot_lock_table.h"
 
 #include <algorithm>
-#include <cassert>
 #include <utility>
+
+#include "quorate/runtime/assert.h"
 
 namespace quorate::coordinator {
 
@@ -13,7 +14,7 @@ void SlotLockTable::enter(uint16_t slot) {
 
 void SlotLockTable::leave(uint16_t slot) {
   const auto at = gates_.find(slot);
-  assert(at != gates_.end() && at->second.in_flight > 0);
+  QUORATE_ASSERT(at != gates_.end() && at->second.in_flight > 0);
   --at->second.in_flight;
   pump(slot);
   left();
@@ -48,7 +49,7 @@ void SlotLockTable::depart(Stay stay) {
 }
 
 void SlotLockTable::left() {
-  assert(inside_ > 0);
+  QUORATE_ASSERT(inside_ > 0);
   --inside_;
   if (!arrivals_.empty()) pump_arrivals();
 }
@@ -64,7 +65,7 @@ void SlotLockTable::acquire(uint16_t slot, std::span<const object::Key> keys,
 
 void SlotLockTable::release(uint16_t slot) {
   const auto at = gates_.find(slot);
-  assert(at != gates_.end() && at->second.held);
+  QUORATE_ASSERT(at != gates_.end() && at->second.held);
   at->second.held = false;
   pump(slot);
 }
@@ -77,7 +78,7 @@ void SlotLockTable::keep(const KeyIds& keys) {
 void SlotLockTable::let_go(const KeyIds& keys) {
   for (const uint64_t key : keys) {
     const auto at = kept_.find(key);
-    assert(at != kept_.end());
+    QUORATE_ASSERT(at != kept_.end());
     if (--at->second.times != 0) continue;
     std::deque<Waiting> waiting = std::move(at->second.queue);
     kept_.erase(at);
@@ -96,7 +97,7 @@ void SlotLockTable::acquire_all(runtime::Task granted) {
 }
 
 void SlotLockTable::release_all() {
-  assert(all_held_);
+  QUORATE_ASSERT(all_held_);
   all_held_ = false;
   pump_arrivals();
 }

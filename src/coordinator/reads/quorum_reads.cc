@@ -4,7 +4,7 @@
 #include <boost/container/small_vector.hpp>
 #include <utility>
 
-#include "quorate/coordinator/reads/read_grants.h"
+#include "quorate/coordinator/reads/read_lease_grantor.h"
 #include "quorate/object/codec.h"
 #include "quorate/object/object.h"
 #include "quorate/runtime/mutants.h"

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "quorate/object/codec.h"
+#include "quorate/runtime/assert.h"
 
 namespace quorate::coordinator {
 namespace {
@@ -139,6 +140,7 @@ void CatchUp::pulled(const RoundRef& round, const runtime::Status& status) {
     spdlog::warn("A slot cannot be brought up to node {}: {}", name, status.error().message);
   }
   progress_.advance(1);
+  QUORATE_ASSERT(round->missing > 0);
   if (--round->missing != 0) return;
   look_whether_behind();
   const auto level = round->failed == 0 ? spdlog::level::debug : spdlog::level::warn;

@@ -8,6 +8,8 @@
 #include <utility>
 #include <vector>
 
+#include "quorate/runtime/assert.h"
+
 namespace quorate::coordinator {
 
 // Some changes of a batch, brought to hand together. A replica applies what it is sent to keys all
@@ -29,6 +31,7 @@ class ChangeChunk {
 
   // REQUIRES: takes(change), !full(); the batch that it views stays until clear().
   void add(const object::Change& change, const object::Key& key) {
+    QUORATE_ASSERT(!full());
     Item& item = items_[size_++];
     item.change = change;
     item.key = key;
@@ -168,6 +171,7 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
   }
   void one_done(const runtime::Status& status) {
     note(status);
+    QUORATE_ASSERT(missing_ > 0);
     if (--missing_ != 0) return;
     if (!status_) return end(Applied::later);
     intake_.coordinator_.after_journal([self = shared_from_this()] { self->end(Applied::yes); });
@@ -235,6 +239,7 @@ void ChangeIntake::queue_flush(Flush flush) {
 }
 
 void ChangeIntake::next_flush() {
+  QUORATE_ASSERT(flushing_ && !flushes_.empty());
   store().pin(flushes_.front()->kept->change.slot);
   load_for_flush(0);
 }

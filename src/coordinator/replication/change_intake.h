@@ -4,7 +4,7 @@
 // here waits until all keys of its (slot, db) are, which are loaded in portions, one flush after
 // the other, so that at most one slot is held in memory for it. The rest of a batch does not wait:
 // the order of changes does not matter. So does a change of a slot of which another node still
-// holds a lease (slot_leases.h). Thread: the shard's.
+// holds a lease (coordinator_lease_holder.h). Thread: the shard's.
 #pragma once
 
 #include <deque>

@@ -31,9 +31,7 @@ CopyWaits::CopyWaits(runtime::Loop& loop, cluster::PeerCalls& calls, Replicator&
 CopyWaits::~CopyWaits() { replicator_.on_acknowledged(nullptr); }
 
 bool CopyWaits::reached(const Needs& needs, uint64_t turn) const {
-  return replicator_.holders_have(turn) && std::ranges::all_of(needs, [&](const Need& need) {
-           return need.copies == 0 || replicator_.copies(need.slot, turn) >= need.copies;
-         });
+  return replicator_.write_quorum().is_committed({needs.data(), needs.size()}, turn);
 }
 
 void CopyWaits::wait(Needs needs, uint64_t turn, uint64_t timeout_us, Done done) {
@@ -86,14 +84,15 @@ std::optional<CopyWaits::Question> CopyWaits::decode(std::string_view bytes) {
 
 // Replicas acknowledge in the order of turns: who has the last one that was opened has all before.
 void CopyWaits::count(const Question& question, Counted done) {
-  const uint64_t turn = replicator_.window().last_turn();
+  const uint64_t turn = replicator_.write_quorum().last_turn();
   Needs needs;
   for (const uint16_t slot : replicator_.one_of_each_group(question.slots)) {
     needs.push_back({slot, question.wanted});
   }
   wait(needs, turn, question.timeout_us, [this, needs, turn, done = std::move(done)](bool) mutable {
     unsigned least = UINT8_MAX;
-    for (const Need& need : needs) least = std::min(least, replicator_.copies(need.slot, turn));
+    for (const Need& need : needs)
+      least = std::min(least, replicator_.write_quorum().copies(need.slot, turn));
     done(least);
   });
 }

@@ -9,7 +9,7 @@ namespace quorate::coordinator {
 namespace {
 
 using cluster::ClusterView;
-using Peer = ReplicationWindow::Peer;
+using Peer = ReplicaMap::Peer;
 // Of replicas, one for each list.
 using Sets = std::vector<std::vector<Peer>>;
 

@@ -1,11 +1,11 @@
 #include "quorate/coordinator/replication/replicator.h"
 
 #include <algorithm>
-#include <climits>
 #include <spdlog/spdlog.h>
 #include <utility>
 
 #include "quorate/coordinator/replication/catch_up.h"
+#include "quorate/runtime/assert.h"
 
 #include "coordinator/replication/change_intake.h"
 #include "coordinator/replication/change_message.h"
@@ -15,8 +15,7 @@ namespace quorate::coordinator {
 namespace {
 
 using object::NodeId;
-using Group = ReplicationWindow::Group;
-using PeerIndex = ReplicationWindow::Peer;
+using Requirement = ReplicaMap::Requirement;
 
 constexpr unsigned kQuestionsPerPace = 16, kPacesMax = 6;
 constexpr size_t kQuestionBytesMax = cluster::kMessageBodyBytesMax - 1024;
@@ -53,12 +52,12 @@ Replicator::~Replicator() = default;
 
 // ---- own changes
 
-PeerIndex Replicator::peer_index(const NodeId& node) {
+Replicator::PeerIndex Replicator::peer_index(const NodeId& node) {
   const auto at = std::ranges::find_if(peers_, [&](const auto& peer) { return peer->id == node; });
   if (at != peers_.end()) return static_cast<PeerIndex>(at - peers_.begin());
-  peers_.push_back(std::make_unique<Peer>(node, parts_.actors));
-  peers_.back()->missed_to = window_.last_turn();
-  return static_cast<PeerIndex>(peers_.size() - 1);
+  const auto index = static_cast<PeerIndex>(peers_.size());
+  peers_.push_back(std::make_unique<Peer>(node, parts_.actors, tracker_.progress(index)));
+  return index;
 }
 
 void Replicator::set_map(std::shared_ptr<const ReplicaMap> map) {
@@ -66,44 +65,43 @@ void Replicator::set_map(std::shared_ptr<const ReplicaMap> map) {
     add_quorums(number, quorums_before_);
   }
   const std::shared_ptr<const ReplicaMap> before = std::exchange(map_, std::move(map));
-  groups_ = map_->groups;
+  std::vector<ReplicaMap::Group> groups = map_->groups;
   const auto own_number = [this](PeerIndex& peer) { peer = peer_index(map_->peers[peer]); };
-  for (ReplicaMap::Group& group : groups_) {
+  for (ReplicaMap::Group& group : groups) {
     std::ranges::for_each(group.peers, own_number);
     for (ReplicaMap::Quorum& quorum : group.quorums) {
       std::ranges::for_each(quorum.others.peers, own_number);
     }
   }
+  tracker_.set_groups(map_, std::move(groups));
   for (size_t i = 0; i < map_->peers.size(); ++i) {
     const PeerIndex peer = peer_index(map_->peers[i]);
-    window_.set_down(peer, map_->down[i]);
     // A replica that is back is asked at once, however long it was away.
-    const bool back = std::exchange(peers_[peer]->down, map_->down[i]) && !map_->down[i];
+    const bool back = tracker_.is_down(peer) && !map_->down[i];
+    tracker_.set_down(peer, map_->down[i]);
     const bool is_new = before == nullptr ||
                         std::ranges::find(before->peers, map_->peers[i]) == before->peers.end();
     // It is sent changes from now on: a join may end before the first question would be asked.
-    if (is_new && std::exchange(peers_[peer]->silent, false)) {
-      peers_[peer]->missed_to = window_.last_turn();
-      window_.missed(peer);
-    }
-    if (is_new || (back && peers_[peer]->behind)) begin_round(peer);
+    if (is_new && peers_[peer]->is_probing()) resume_sending(peer);
+    if (is_new || (back && peers_[peer]->progress.is_behind())) begin_round(peer);
   }
   // What waits for a node that has left goes. If that node comes back, it catches up.
   for (size_t i = 0; i < peers_.size(); ++i) {
     Peer& peer = *peers_[i];
     if (std::ranges::find(map_->peers, peer.id) != map_->peers.end()) continue;
-    if (!peer.silent) fall_behind(static_cast<PeerIndex>(i), "it has left");
+    if (!peer.is_probing()) fall_behind(static_cast<PeerIndex>(i), "it has left");
     peer.retry = nullptr;
     peer.catch_up = nullptr;
     peer.round = 0;
   }
-  in_turn_.assign(groups_.size(), 0);
-  release_decided();
+  in_turn_.assign(tracker_.groups().size(), 0);
+  release_replies();
 }
 
 // A group's quorums, as this turn's changes need them.
-void Replicator::add_quorums(uint16_t number, std::vector<Group>& quorums) const {
-  const ReplicaMap::Group& group = groups_[number];
+void Replicator::add_quorums(uint16_t number, std::vector<Requirement>& quorums) const {
+  QUORATE_ASSERT(in_turn_[number] != 0);
+  const ReplicaMap::Group& group = tracker_.groups()[number];
   for (const ReplicaMap::Quorum& quorum : group.quorums) {
     quorums.push_back(group.lowered(quorum, in_turn_[number]));
   }
@@ -114,14 +112,14 @@ void Replicator::changed(const object::Change& change) {
   const uint16_t number = map_->group_of(change);
   if (number == ReplicaMap::kNoGroup) return;
   if (parts_.promises != nullptr) parts_.promises->changed_here(change.slot);
-  const bool lowered = needed_max_ < groups_[number].copies_max() - 1;
-  turn_of_slot_[change.slot] = lowered ? kTooFewCopies : window_.last_turn() + 1;
-  const unsigned copies = std::min(groups_[number].copies_max() - 1, needed_max_) + 1;
+  const bool lowered = needed_max_ < tracker_.groups()[number].copies_max() - 1;
+  turn_of_slot_[change.slot] = lowered ? kTooFewCopies : tracker_.last_turn() + 1;
+  const unsigned copies = std::min(tracker_.groups()[number].copies_max() - 1, needed_max_) + 1;
   if (in_turn_[number] < copies) {
     if (in_turn_[number] == 0) turn_groups_.push_back(number);
     in_turn_[number] = static_cast<uint8_t>(copies);
   }
-  for (const PeerIndex peer : groups_[number].peers) peers_[peer]->changes.add(change);
+  for (const PeerIndex peer : tracker_.groups()[number].peers) peers_[peer]->changes.add(change);
   ++statistics_.changes_sent;
   recent_.add(change, object::key_hash(change.key, parts_.coordinator.store().shape().hash_seed));
 }
@@ -129,7 +127,7 @@ void Replicator::changed(const object::Change& change) {
 void Replicator::rely(uint16_t slot) {
   const uint16_t number = map_ == nullptr ? ReplicaMap::kNoGroup : map_->group_of_slot[slot];
   if (number == ReplicaMap::kNoGroup) return;
-  for (const PeerIndex peer : groups_[number].peers) {
+  for (const PeerIndex peer : tracker_.groups()[number].peers) {
     auto& relied = peers_[peer]->relied;
     if (relied.empty() || relied.back() != slot) relied.push_back(slot);
   }
@@ -141,7 +139,7 @@ void Replicator::end_turn(uint64_t position) {
     if (peer->changes.empty()) peer->relied.clear();
   }
   if (turn_groups_.empty() && quorums_before_.empty()) return;
-  std::vector<Group> groups = std::exchange(quorums_before_, {});
+  std::vector<Requirement> groups = std::exchange(quorums_before_, {});
   for (const uint16_t number : turn_groups_) {
     add_quorums(number, groups);
     in_turn_[number] = 0;
@@ -150,10 +148,10 @@ void Replicator::end_turn(uint64_t position) {
   const uint64_t now = parts_.loop.clock().monotonic_us();
   // A reply that waits for a turn waits for those before it, too.
   turn_deadline_us_ = std::max(turn_deadline_us_, now + write_timeout_us());
-  limit_window();
-  const uint64_t turn = window_.open(position, groups, turn_deadline_us_);
+  update_holder_limit();
+  const uint64_t turn = tracker_.open(position, groups, turn_deadline_us_);
   opened_us_.push_back(now);
-  note_decided();
+  record_latencies();
   for (PeerIndex peer = 0; peer < peers_.size(); ++peer) {
     if (!peers_[peer]->changes.empty()) send(peer, turn);
   }
@@ -170,31 +168,36 @@ uint64_t Replicator::write_timeout_us() const {
 void Replicator::send(PeerIndex index, uint64_t turn) {
   Peer& peer = *peers_[index];
   const bool relies = !peer.relied.empty();
+  QUORATE_ASSERT(!relies || parts_.promises != nullptr);
   const uint64_t promise = relies ? parts_.promises->number_of(peer.id) : 0;
   const bool counts = !relies || promise != 0;
-  if (!counts) window_.refused(index, turn);
+  if (!counts) tracker_.rejected(index, turn);
   const uint64_t now = parts_.loop.clock().monotonic_us();
-  Sent sent{turn, now, promise, begin_message(peer, turn, promise, counts)};
-  peer.changes.finish(sent.body);
-  memory_->fit(sent.body);
-  if (peer.silent) return memory_->give_back(std::move(sent.body));
-  peer.sent_bytes += sent.body.size();
-  peer.sent_weight += weight_of(sent.body.size());
-  const bool too_long = sent.body.size() > kQuestionBytesMax;
-  peer.sent.push_back(std::move(sent));
-  const size_t bytes_max = is_away(peer) ? memory_share() : settings_.unacknowledged_bytes_max;
-  if (too_long || peer.sent_weight > bytes_max) {
+  Message message{turn, now, promise, begin_message(index, turn, promise, counts)};
+  peer.changes.finish(message.body);
+  memory_->fit(message.body);
+  if (peer.is_probing()) return memory_->give_back(std::move(message.body));
+  QUORATE_ASSERT(peer.queue.empty() || peer.queue.back().turn < turn);
+  peer.queued_bytes += message.body.size();
+  peer.queued_weight += weight_of(message.body.size());
+  const bool too_long = message.body.size() > kQuestionBytesMax;
+  peer.queue.push_back(std::move(message));
+  peer.progress.set_first_unacknowledged(peer.queue.front().turn);
+  const size_t bytes_max = is_away(index) ? memory_share() : settings_.unacknowledged_bytes_max;
+  if (too_long || peer.queued_weight > bytes_max) {
     return fall_behind(index, "too much waits for it");
   }
-  ask(index, peer.sent.back());
+  ask(index, peer.queue.back());
 }
 
 // What precedes the batch.
-std::string Replicator::begin_message(Peer& peer, uint64_t turn, uint64_t promise, bool counts) {
+std::string Replicator::begin_message(PeerIndex index, uint64_t turn, uint64_t promise,
+                                      bool counts) {
+  Peer& peer = *peers_[index];
   ChangeMessage message;
   message.promise = promise;
   message.is_copy = counts;
-  if (peer.holds_lease) message.stamp = leases_->stamp(peer.id, turn);
+  if (tracker_.holds_lease(index)) message.stamp = leases_->stamp(peer.id, turn);
   if (promise != 0) message.relied.swap(peer.relied);
   std::string body = memory_->take();
   encode_head(message, body);
@@ -203,64 +206,71 @@ std::string Replicator::begin_message(Peer& peer, uint64_t turn, uint64_t promis
   return body;
 }
 
-void Replicator::ask(PeerIndex index, Sent& sent) {
-  sent.asked = true;
-  parts_.calls.call(peers_[index]->id, cluster::PeerService::replicate, sent.body,
+void Replicator::ask(PeerIndex index, Message& message) {
+  QUORATE_ASSERT(message.state == Message::State::queued);
+  message.state = Message::State::in_flight;
+  parts_.calls.call(peers_[index]->id, cluster::PeerService::replicate, message.body,
                     settings_.response_timeout_us,
-                    [this, index, turn = sent.turn](cluster::PeerCalls::Response answer) {
+                    [this, index, turn = message.turn](cluster::PeerCalls::Response answer) {
                       answered(index, turn, answer);
                     });
 }
 
 void Replicator::answered(PeerIndex index, uint64_t turn, cluster::PeerCalls::Response answer) {
   Peer& peer = *peers_[index];
-  const auto at = std::ranges::lower_bound(peer.sent, turn, {}, &Sent::turn);
-  if (at == peer.sent.end() || at->turn != turn) return;
-  at->asked = false;
+  const auto at = std::ranges::lower_bound(peer.queue, turn, {}, &Message::turn);
+  if (at == peer.queue.end() || at->turn != turn) return;
+  QUORATE_ASSERT(at->state == Message::State::in_flight);
+  at->state = Message::State::queued;
   const auto verdict =
       answer && answer->size() == 1 ? static_cast<Verdict>(answer->front()) : Verdict::later;
   switch (verdict) {
     case Verdict::unpromised:
-      window_.refused(index, turn);
+      tracker_.rejected(index, turn);
       if (parts_.promises != nullptr) parts_.promises->broken_by(peer.id, at->promise);
       acknowledged(index, *at);
-      return release_decided();
+      return release_replies();
     case Verdict::applied:
     case Verdict::unanswered:
       return acknowledged(index, *at);
     case Verdict::malformed:
       fall_behind(index, "it cannot read them");
-      return release_decided();
+      return release_replies();
     case Verdict::later:
       break;
   }
   retry_later(index);
 }
 
-void Replicator::acknowledged(PeerIndex index, Sent& sent) {
+void Replicator::acknowledged(PeerIndex index, Message& message) {
   Peer& peer = *peers_[index];
-  sent.acknowledged = true;
+  message.state = Message::State::acknowledged;
   peer.acknowledged_us = parts_.loop.clock().monotonic_us();
-  peer.lag.acknowledged(sent.overtaken_us, peer.acknowledged_us);
+  peer.lag.acknowledged(message.overtaken_us, peer.acknowledged_us);
   for (const auto& other : peers_) {
-    const auto same = std::ranges::lower_bound(other->sent, sent.turn, {}, &Sent::turn);
-    if (same == other->sent.end() || same->turn != sent.turn || same->overtaken_us != 0) continue;
+    const auto same = std::ranges::lower_bound(other->queue, message.turn, {}, &Message::turn);
+    if (same == other->queue.end() || same->turn != message.turn || same->overtaken_us != 0)
+      continue;
     same->overtaken_us = peer.acknowledged_us;
   }
-  const uint64_t first = peer.sent.front().turn;
+  const uint64_t first = peer.queue.front().turn;
   uint64_t up_to = 0;
-  while (!peer.sent.empty() && peer.sent.front().acknowledged) {
-    up_to = peer.sent.front().turn;
-    peer.sent_bytes -= peer.sent.front().body.size();
-    peer.sent_weight -= weight_of(peer.sent.front().body.size());
-    memory_->give_back(std::move(peer.sent.front().body));
-    peer.sent.pop_front();
+  while (!peer.queue.empty() && peer.queue.front().state == Message::State::acknowledged) {
+    up_to = peer.queue.front().turn;
+    peer.queued_bytes -= peer.queue.front().body.size();
+    peer.queued_weight -= weight_of(peer.queue.front().body.size());
+    memory_->give_back(std::move(peer.queue.front().body));
+    peer.queue.pop_front();
   }
   if (up_to == 0) return;
-  if (peer.holds_lease) limit_window();
-  window_.acknowledged(index, up_to);
-  if (heard_) heard_(first, peer.sent.empty() ? UINT64_MAX : peer.sent.front().turn);
-  release_decided();
+  QUORATE_ASSERT(up_to <= tracker_.last_turn());
+  QUORATE_ASSERT(!peer.queue.empty() || (peer.queued_bytes == 0 && peer.queued_weight == 0));
+  peer.progress.set_first_unacknowledged(peer.queue.empty() ? ReplicaProgress::kNoTurn
+                                                            : peer.queue.front().turn);
+  if (tracker_.holds_lease(index)) update_holder_limit();
+  tracker_.acknowledged(index, up_to);
+  if (heard_) heard_(first, peer.progress.first_unacknowledged());
+  release_replies();
   if (std::exchange(room_asked_for_, false) && room_told_) room_told_();
 }
 
@@ -272,24 +282,26 @@ size_t Replicator::memory_share() const {
   return memory == 0 ? bytes_max : std::min<size_t>(bytes_max, memory / kMemoryDivisor);
 }
 
-bool Replicator::is_away(const Peer& peer) const {
-  if (peer.down || peer.silent) return true;
-  if (peer.sent.empty()) return false;
-  const uint64_t since_us = std::max(peer.acknowledged_us, peer.sent.front().since_us);
+bool Replicator::is_away(PeerIndex index) const {
+  const Peer& peer = *peers_[index];
+  if (tracker_.is_down(index) || peer.is_probing()) return true;
+  if (peer.queue.empty()) return false;
+  const uint64_t since_us = std::max(peer.acknowledged_us, peer.queue.front().since_us);
   return parts_.loop.clock().monotonic_us() > since_us + settings_.stalled_us;
 }
 
-bool Replicator::has_room(const Peer& peer) const {
-  const size_t waiting = peer.sent_weight + peer.changes.bytes();
+bool Replicator::has_room_for(PeerIndex index) const {
+  const Peer& peer = *peers_[index];
+  const size_t waiting = peer.queued_weight + peer.changes.bytes();
   return waiting <= std::min(settings_.unacknowledged_bytes_max / 2, memory_share()) ||
-         is_away(peer);
+         is_away(index);
 }
 
 bool Replicator::has_room(uint16_t slot) const {
   const uint16_t number = widest_group(slot);
   if (number == ReplicaMap::kNoGroup) return true;
-  for (const PeerIndex peer : groups_[number].peers) {
-    if (has_room(*peers_[peer])) continue;
+  for (const PeerIndex peer : tracker_.groups()[number].peers) {
+    if (has_room_for(peer)) continue;
     room_asked_for_ = true;
     return false;
   }
@@ -298,48 +310,39 @@ bool Replicator::has_room(uint16_t slot) const {
 
 std::vector<uint16_t> Replicator::one_of_each_group(const object::SlotSet& slots) const {
   std::vector<uint16_t> chosen;
-  std::vector<bool> known(groups_.size() + 1);  // the last: slots that are not held here
+  std::vector<bool> known(tracker_.groups().size() + 1);  // the last: slots that are not held here
   for (unsigned number = 0; number < object::kSlots; ++number) {
     const auto slot = static_cast<uint16_t>(number);
     if (!slots.contains(slot)) continue;
-    const size_t at = std::min<size_t>(widest_group(slot), groups_.size());
+    const size_t at = std::min<size_t>(widest_group(slot), tracker_.groups().size());
     if (!known[at]) chosen.push_back(slot);
     known[at] = true;
   }
   return chosen;
 }
 
-unsigned Replicator::copies(uint16_t slot, uint64_t turn) const {
-  const uint16_t number = widest_group(slot);
-  if (number == ReplicaMap::kNoGroup || turn > window_.last_turn()) return 0;
-  unsigned fewest = UINT_MAX;
-  for (const ReplicaMap::Quorum& quorum : groups_[number].quorums) {
-    const auto have = static_cast<unsigned>(std::ranges::count_if(
-        quorum.others.peers, [&](PeerIndex peer) { return peers_[peer]->has(turn); }));
-    fewest = std::min(fewest, have - (quorum.own ? 0 : std::min(have, 1U)));
-  }
-  return fewest;
-}
-
 bool Replicator::has_delivered(uint64_t turn, uint64_t patience_us) const {
   if (turn == 0) return true;
-  if (window_.first_open() <= turn) return false;
+  if (tracker_.first_pending_turn() <= turn) return false;
   const uint64_t now = parts_.loop.clock().monotonic_us();
-  return std::ranges::all_of(peers_, [&](const auto& peer) {
-    return peer->down || peer->sent.empty() || peer->sent.front().turn > turn ||
-           now - peer->sent.front().since_us > patience_us;
-  });
+  for (PeerIndex index = 0; index < peers_.size(); ++index) {
+    const Peer& peer = *peers_[index];
+    if (tracker_.is_down(index) || peer.queue.empty() || peer.queue.front().turn > turn) continue;
+    if (now - peer.queue.front().since_us <= patience_us) return false;
+  }
+  return true;
 }
 
-bool Replicator::has_delivered_given_up() const {
-  const uint64_t turn = window_.last_given_up();
-  if (turn == given_up_delivered_) [[likely]]
+bool Replicator::has_delivered_timed_out() const {
+  const uint64_t turn = tracker_.last_timed_out();
+  if (turn == timed_out_delivered_) [[likely]]
     return true;
-  const auto lacks = [](const auto& peer) {
-    return peer->is_replica() && !peer->down && peer->behind;
-  };
-  if (!has_delivered(turn) || std::ranges::any_of(peers_, lacks)) return false;
-  given_up_delivered_ = turn;
+  if (!has_delivered(turn)) return false;
+  for (PeerIndex index = 0; index < peers_.size(); ++index) {
+    const Peer& peer = *peers_[index];
+    if (peer.is_replica() && !tracker_.is_down(index) && peer.progress.is_behind()) return false;
+  }
+  timed_out_delivered_ = turn;
   return true;
 }
 
@@ -347,10 +350,13 @@ bool Replicator::has_delivered_earlier_incarnations() const {
   if (earlier_lives_delivered_) [[likely]]
     return true;
   bool to_all = true;
-  for (const auto& peer : peers_) {
-    if (!peer->is_replica()) continue;
-    if (!peer->down && !peer->has(0)) return false;
-    to_all = to_all && !peer->down;
+  for (PeerIndex index = 0; index < peers_.size(); ++index) {
+    if (!peers_[index]->is_replica()) continue;
+    if (tracker_.is_down(index)) {
+      to_all = false;
+    } else if (!peers_[index]->progress.has(0)) {
+      return false;
+    }
   }
   earlier_lives_delivered_ = to_all;
   return true;
@@ -367,10 +373,10 @@ void Replicator::retry_later(PeerIndex index) {
 }
 
 void Replicator::ask_again(PeerIndex index) {
-  for (size_t i = 0; i < peers_[index]->sent.size(); ++i) {
-    Sent& sent = peers_[index]->sent[i];
-    if (sent.asked || sent.acknowledged) continue;
-    ask(index, sent);
+  for (size_t i = 0; i < peers_[index]->queue.size(); ++i) {
+    Message& message = peers_[index]->queue[i];
+    if (message.state != Message::State::queued) continue;
+    ask(index, message);
     if (peers_[index]->retry != nullptr) return;  // it cannot be reached
   }
 }
@@ -378,63 +384,67 @@ void Replicator::ask_again(PeerIndex index) {
 // ---- holders of read leases
 
 void Replicator::set_lease_holder(const NodeId& node, bool holds) {
-  peers_[peer_index(node)]->holds_lease = holds;
-  limit_window();
+  QUORATE_ASSERT(leases_ != nullptr);
+  tracker_.set_lease_holder(peer_index(node), holds);
+  update_holder_limit();
   if (holds) return;
   if (heard_) heard_(0, UINT64_MAX);
-  release_decided();
+  release_replies();
 }
 
-void Replicator::limit_window() {
-  uint64_t limit = UINT64_MAX;
-  for (const auto& peer : peers_) {
-    if (!peer->holds_lease) continue;
-    if (peer->has_missed_turns()) limit = 1;
-    if (!peer->sent.empty()) limit = std::min(limit, peer->sent.front().turn);
-    if (!peer->changes.empty()) limit = std::min(limit, window_.last_turn() + 1);
-  }
-  window_.set_limit(limit);
+void Replicator::update_holder_limit() {
+  tracker_.update_holder_limit([this](PeerIndex peer) { return !peers_[peer]->changes.empty(); });
 }
 
 void Replicator::after_holders(std::span<const uint16_t> slots, runtime::Task task) {
   if (leases_ == nullptr) return task();
   uint64_t turn = 0;
   for (const uint16_t slot : slots) turn = std::max(turn, turn_of_slot_[slot]);
-  leases_->after_holders(std::min(turn, window_.last_turn()), std::move(task));
+  leases_->after_holders(std::min(turn, tracker_.last_turn()), std::move(task));
 }
 
 bool Replicator::keeps_up(const NodeId& node) const {
   const auto at = std::ranges::find_if(peers_, [&](const auto& peer) { return peer->id == node; });
-  if (at == peers_.end() || (*at)->has_missed_turns()) return false;
+  if (at == peers_.end() || (*at)->progress.has_missed_turns()) return false;
   const Peer& peer = **at;
   const uint64_t now = parts_.loop.clock().monotonic_us();
-  if (peer.sent.empty()) return !peer.lag.is_slow(0, now);
+  if (peer.queue.empty()) return !peer.lag.is_slow(0, now);
   // Its lease must end before the oldest write times out.
-  return now < peer.sent.front().since_us + settings_.write_timeout_us / 2 &&
-         !peer.lag.is_slow(peer.sent.front().overtaken_us, now);
+  return now < peer.queue.front().since_us + settings_.write_timeout_us / 2 &&
+         !peer.lag.is_slow(peer.queue.front().overtaken_us, now);
 }
 
 // ---- replicas that fall behind, and come back
 
 void Replicator::fall_behind(PeerIndex index, const char* why) {
   Peer& peer = *peers_[index];
-  if (!peer.sent.empty()) {  // else it loses nothing
+  if (!peer.queue.empty()) {  // else it loses nothing
     spdlog::warn("Node {} gets no more changes until it can catch up: {}",
                  object::node_id_text(peer.id).substr(0, 12), why);
     ++statistics_.fell_behind;
   }
-  peer.behind = peer.silent = true;
-  if (peer.missed_to < peer.missed_from) peer.missed_from = UINT64_MAX;
-  if (!peer.sent.empty()) peer.missed_from = std::min(peer.missed_from, peer.sent.front().turn);
-  peer.missed_to = UINT64_MAX;
-  peer.sent.clear();
-  peer.sent_bytes = peer.sent_weight = 0;
+  peer.progress.become_probing();
+  peer.queue.clear();
+  peer.queued_bytes = peer.queued_weight = 0;
   begin_round(index);
+}
+
+// The order matters: changes from now on are queued, and the catch-up that follows finds all
+// earlier ones.
+void Replicator::resume_sending(PeerIndex index) {
+  QUORATE_ASSERT(peers_[index]->queue.empty());
+  peers_[index]->progress.become_catching_up(tracker_.last_turn());
+  tracker_.missed(index);
+}
+
+void Replicator::offer(const NodeId& node) {
+  const PeerIndex peer = peer_index(node);
+  if (!std::exchange(peers_[peer]->offered, true)) begin_round(peer);
 }
 
 void Replicator::begin_round(PeerIndex index) {
   Peer& peer = *peers_[index];
-  peer.questions = 0;
+  peer.requests = 0;
   // Distinct in all lives of this node, if they do not begin in the same millisecond.
   peer.round = (parts_.loop.clock().wall_ms() << 16) + ++rounds_ % (1u << 16);
   catch_up_later(index);
@@ -442,7 +452,7 @@ void Replicator::begin_round(PeerIndex index) {
 
 void Replicator::catch_up_later(PeerIndex index) {
   // A replica that cannot catch up is not to be kept busy trying.
-  const unsigned doublings = std::min(peers_[index]->questions++ / kQuestionsPerPace, kPacesMax);
+  const unsigned doublings = std::min(peers_[index]->requests++ / kQuestionsPerPace, kPacesMax);
   const uint64_t delay_us = settings_.catch_up_us << doublings;
   peers_[index]->catch_up = parts_.loop.start_timer(delay_us, 0, [this, index] {
     const auto timer = std::move(peers_[index]->catch_up);
@@ -452,7 +462,7 @@ void Replicator::catch_up_later(PeerIndex index) {
 
 void Replicator::bring_up(PeerIndex index) {
   const Peer& peer = *peers_[index];
-  const std::string question = peer.silent ? CatchUp::probe() : CatchUp::question(peer.round);
+  const std::string question = peer.is_probing() ? CatchUp::probe() : CatchUp::question(peer.round);
   parts_.calls.call(peer.id, cluster::PeerService::catch_up, question, settings_.catch_up_us,
                     [this, index, round = peer.round](cluster::PeerCalls::Response answer) {
                       told(index, round, answer);
@@ -463,40 +473,37 @@ void Replicator::told(PeerIndex index, uint64_t round, cluster::PeerCalls::Respo
   Peer& peer = *peers_[index];
   if (round != peer.round) return;
   const auto told = answer ? CatchUp::response_of(*answer) : std::nullopt;
-  if (told && peer.silent) {
-    // In this order: what changes from here on is queued, what changed before is found by
-    // comparing.
-    peer.silent = false;
-    peer.missed_to = window_.last_turn();
-    window_.missed(index);
-    peer.questions = 0;
+  if (told && peer.is_probing()) {
+    resume_sending(index);
+    peer.requests = 0;
     return bring_up(index);
   }
-  if (told != CatchUp::Response::done || peer.silent) return catch_up_later(index);
+  if (told != CatchUp::Response::done || peer.is_probing()) return catch_up_later(index);
   peer.offered = false;
-  peer.missed_from = 1;
-  peer.missed_to = 0;
+  const bool was_behind = peer.progress.is_behind();
+  peer.progress.become_replicating();
   if (heard_) heard_(0, UINT64_MAX);
-  if (!std::exchange(peer.behind, false)) return;
+  if (!was_behind) return;
   spdlog::info("Node {} has caught up", object::node_id_text(peer.id).substr(0, 12));
 }
 
 bool Replicator::behind(const NodeId& node) const {
-  return std::ranges::any_of(peers_,
-                             [&](const auto& peer) { return peer->id == node && peer->behind; });
+  return std::ranges::any_of(
+      peers_, [&](const auto& peer) { return peer->id == node && peer->progress.is_behind(); });
 }
 
-void Replicator::release_decided() {
-  note_decided();
+void Replicator::release_replies() {
+  record_latencies();
   parts_.coordinator.release_committed();
 }
 
-void Replicator::note_decided() {
+void Replicator::record_latencies() {
   const uint64_t now = parts_.loop.clock().monotonic_us();
-  for (; !opened_us_.empty() && first_opened_ < window_.first_open(); ++first_opened_) {
+  for (; !opened_us_.empty() && first_opened_ < tracker_.first_pending_turn(); ++first_opened_) {
     latency_.record(now - opened_us_.front());
     opened_us_.pop_front();
   }
+  QUORATE_ASSERT(first_opened_ + opened_us_.size() == tracker_.last_turn() + 1);
 }
 
 ClusterStats::Peer Replicator::stats_of(const NodeId& node) const {
@@ -505,22 +512,22 @@ ClusterStats::Peer Replicator::stats_of(const NodeId& node) const {
   const auto at = std::ranges::find_if(peers_, [&](const auto& peer) { return peer->id == node; });
   if (at == peers_.end()) return stats;
   const Peer& peer = **at;
-  stats.behind = peer.behind;
-  stats.unacknowledged_bytes = peer.sent_bytes;
-  if (!peer.sent.empty()) {
-    stats.lag_us = parts_.loop.clock().monotonic_us() - peer.sent.front().since_us;
+  stats.behind = peer.progress.is_behind();
+  stats.unacknowledged_bytes = peer.queued_bytes;
+  if (!peer.queue.empty()) {
+    stats.lag_us = parts_.loop.clock().monotonic_us() - peer.queue.front().since_us;
   }
   return stats;
 }
 
 void Replicator::watch_deadline() {
-  const uint64_t due_us = window_.next_deadline_us();
+  const uint64_t due_us = tracker_.next_deadline_us();
   if (deadline_ != nullptr || due_us == UINT64_MAX) return;
   const uint64_t now = parts_.loop.clock().monotonic_us();
   deadline_ = parts_.loop.start_timer(due_us - std::min(due_us, now), 0, [this] {
     const auto timer = std::move(deadline_);
-    window_.expire(parts_.loop.clock().monotonic_us());
-    release_decided();
+    tracker_.expire(parts_.loop.clock().monotonic_us());
+    release_replies();
     watch_deadline();
   });
 }
@@ -549,7 +556,7 @@ void Replicator::serve(const NodeId& from, std::string_view body, cluster::PeerC
                                               : Verdict::applied;
         if (leases_ == nullptr) return answer(verdict);
         // A read repair may return a change of this node that has not committed.
-        const uint64_t turn = is_copy ? 0 : window_.last_turn();
+        const uint64_t turn = is_copy ? 0 : tracker_.last_turn();
         leases_->after_holders(turn, [answer, verdict] { answer(verdict); });
       });
 }

@@ -26,7 +26,6 @@
 #include "quorate/cluster/cluster_view.h"
 #include "quorate/object/change.h"
 #include "quorate/object/key.h"
-#include "quorate/object/slot_set.h"
 #include "quorate/runtime/loop.h"
 #include "quorate/runtime/random.h"
 
@@ -45,19 +44,12 @@ class SlotPromises {
     std::function<void(const object::NodeId& node)> tell;
     // Whether what this node changed while it coordinated more slots has reached others.
     std::function<bool()> at_rest;
-    unsigned shard = 0, shards = 1;
     Withheld withheld = nullptr;  // slots that are not to be promised now
   };
   enum class Ask : uint8_t { ready = 0, promise = 1 };
   struct Response {
     uint64_t number = 0;
     std::vector<bool> promised;  // or ready to be; of the slots asked for, in their order
-  };
-  // Of slots of this shard.
-  struct LeaseRequest {
-    uint64_t promise = 0;      // the last one that the asker knows of
-    object::SlotSet kept;      // to be leased from now on
-    object::SlotSet released;  // were leased, and need not be any more
   };
 
   // REQUIRES: the parts outlive it.
@@ -71,11 +63,15 @@ class SlotPromises {
   static std::string question(Ask ask, std::span<const uint16_t> slots);
   static std::optional<Response> response_of(std::string_view body, size_t slots);
 
-  // Leases what it can, and answers which slots it does not; nothing if the question cannot be
-  // read.
-  std::optional<std::string> lease(const object::NodeId& from, std::string_view question);
-  std::string encode(const LeaseRequest& question) const;
-  std::optional<object::SlotSet> refused_of(std::string_view answer) const;
+  // Records that CoordinatorLeaseGrantor has leased the slot until kLeaseUs after `now_us`, to the
+  // node that it is promised to. REQUIRES: the slot is promised.
+  void record_lease(uint16_t slot, uint64_t now_us);
+  // Ends the holder's lease, unless the slot was promised again after the promise of that number.
+  void release_lease(uint16_t slot, const object::NodeId& holder, uint64_t promise);
+  // Whether another node is waiting for the slot's lease to end, so that it must not be renewed.
+  bool is_claimed(uint16_t slot, uint64_t now_us) const {
+    return claimed_[slot] && now_us < until_us_[slot] + kLeaseUs;
+  }
   // Whether this node may coordinate the slot: no other one relies on its lease. If one does it
   // gets no other lease until this node has had time to ask again.
   bool claim(uint16_t slot) {
@@ -95,6 +91,8 @@ class SlotPromises {
     return !may && is_of_rival(change, from, repairs) && !claim(change.slot);
   }
 
+  // Whether this process, and not an earlier incarnation, gave the promise of that number.
+  bool is_of_this_incarnation(uint64_t number) const { return number >> 32 == incarnation_ >> 32; }
   bool is_promised_to(uint16_t slot, const object::NodeId& node) const {
     return to_[slot] != kNobody && parties_[to_[slot]].id == node && numbers_[slot] != kVoid;
   }
@@ -117,18 +115,14 @@ class SlotPromises {
   };
 
   uint16_t party(const object::NodeId& node);
-  bool is_of_this_life(uint64_t number) const { return number >> 32 == life_ >> 32; }
   bool is_promised(uint16_t slot, uint16_t to) const {
     return to_[slot] == to && numbers_[slot] != kVoid;
-  }
-  bool is_claimed(uint16_t slot, uint64_t now_us) const {
-    return claimed_[slot] && now_us < until_us_[slot] + kLeaseUs;
   }
   bool is_of_rival(const object::Change& change, const object::NodeId& from, bool repairs) const;
   void end(uint16_t slot);
 
   const Parts parts_;
-  const uint64_t life_;  // the upper half of all numbers
+  const uint64_t incarnation_;  // the upper half of all numbers
   uint32_t last_ = 0;
   std::shared_ptr<const cluster::ClusterView> view_;
   std::vector<Party> parties_;  // all there ever were

@@ -35,7 +35,7 @@ class WriteBarrier {
   // The turn's changes were written to the journal, which now ends at `position`.
   virtual void end_turn(uint64_t position) = 0;
   // Up to where in the journal changes have enough copies, or never will have.
-  virtual uint64_t decided() const = 0;
+  virtual uint64_t pending_from() const = 0;
 };
 
 class ShardCoordinator {
@@ -88,7 +88,7 @@ class ShardCoordinator {
   uint64_t answerable() const {
     if (barrier_ == nullptr || runtime::mutant(runtime::Mutant::reply_before_copies)) [[likely]]
       return journaled();
-    return std::min(journaled(), barrier_->decided());
+    return std::min(journaled(), barrier_->pending_from());
   }
   void set_syncs_always(bool on) { syncs_always_ = on; }
   bool syncs_always() const { return syncs_always_; }

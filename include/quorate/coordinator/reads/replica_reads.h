@@ -5,8 +5,8 @@
 #include <memory>
 #include <utility>
 
-#include "quorate/coordinator/reads/read_grants.h"
-#include "quorate/coordinator/reads/read_leases.h"
+#include "quorate/coordinator/reads/read_lease_grantor.h"
+#include "quorate/coordinator/reads/read_lease_holder.h"
 #include "quorate/coordinator/replication/read_lease_observer.h"
 
 namespace quorate::coordinator {
@@ -18,10 +18,10 @@ class ReplicaReads final : public ReadLeaseObserver {
     parts.replicator.set_lease_observer(*this);
   }
 
-  ReadGrants& grants() { return grants_; }
-  const ReadGrants& grants() const { return grants_; }
-  ReadLeases& leases() { return leases_; }
-  const ReadLeases& leases() const { return leases_; }
+  ReadLeaseGrantor& grants() { return grants_; }
+  const ReadLeaseGrantor& grants() const { return grants_; }
+  ReadLeaseHolder& leases() { return leases_; }
+  const ReadLeaseHolder& leases() const { return leases_; }
 
   void set_view(const std::shared_ptr<const cluster::ClusterView>& view) {
     grants_.set_view(view);
@@ -59,8 +59,8 @@ class ReplicaReads final : public ReadLeaseObserver {
   }
 
  private:
-  ReadGrants grants_;
-  ReadLeases leases_;
+  ReadLeaseGrantor grants_;
+  ReadLeaseHolder leases_;
 };
 
 }  // namespace quorate::coordinator

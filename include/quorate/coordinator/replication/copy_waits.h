@@ -2,9 +2,9 @@
 // writes with a W of their own (docs/internals/cluster.md), and WAIT.
 //
 // A waiter names slots and how many replicas beside this node must have, durably, every change of
-// each made here up to a turn (Replicator::copies). It is called once: when all have that, or when
-// its time has passed. An acknowledgement looks only at those waiters whose turn it is news for.
-// Thread: the shard's. Units: microseconds.
+// each made here up to a turn (WriteQuorumTracker::is_committed). It is called once: when all have
+// that, or when its time has passed. An acknowledgement looks only at those waiters whose turn it
+// is news for. Thread: the shard's. Units: microseconds.
 #pragma once
 
 #include <boost/container/small_vector.hpp>
@@ -25,10 +25,7 @@ namespace quorate::coordinator {
 
 class CopyWaits {
  public:
-  struct Need {
-    uint16_t slot = 0;
-    unsigned copies = 0;  // beside this node's
-  };
+  using Need = WriteQuorumTracker::Need;
   using Needs = boost::container::small_vector<Need, 4>;
   using Done = std::move_only_function<void(bool reached)>;
 

@@ -13,19 +13,25 @@
 #include <vector>
 
 #include "quorate/cluster/cluster_view.h"
-#include "quorate/coordinator/replication/replication_window.h"
 #include "quorate/object/change.h"
 #include "quorate/object/dot.h"
 
 namespace quorate::coordinator {
 
 struct ReplicaMap {
-  using Peer = ReplicationWindow::Peer;
+  using Peer = uint32_t;
   static constexpr uint16_t kNoGroup = UINT16_MAX;
 
+  // A write needs acknowledgements from `needed` of these peers.
+  struct Requirement {
+    boost::container::small_vector<Peer, 4> peers;
+    unsigned needed = 0;  // W - 1 if the local copy counts
+
+    friend bool operator==(const Requirement&, const Requirement&) = default;
+  };
   struct Quorum {
-    ReplicationWindow::Group others;  // how many of them make W
-    bool own = true;                  // this node's copy counts, too
+    Requirement others;  // how many of them make W
+    bool own = true;     // this node's copy counts, too
   };
   struct Group {
     boost::container::small_vector<Peer, 4> peers;  // all that are sent changes
@@ -34,7 +40,7 @@ struct ReplicaMap {
     // Of the first quorum, the own one included.
     unsigned copies_max() const { return quorums.front().others.needed + 1; }
     // A quorum for changes that need only so many copies.
-    ReplicationWindow::Group lowered(const Quorum& quorum, unsigned copies) const {
+    Requirement lowered(const Quorum& quorum, unsigned copies) const {
       const unsigned less = copies_max() - std::min(copies_max(), copies);
       const unsigned needed = quorum.others.needed;
       return {quorum.others.peers, needed - std::min(needed, less)};

@@ -33,7 +33,8 @@
 #include "quorate/coordinator/replication/read_lease_observer.h"
 #include "quorate/coordinator/replication/replica_lag.h"
 #include "quorate/coordinator/replication/replica_map.h"
-#include "quorate/coordinator/replication/replication_window.h"
+#include "quorate/coordinator/replication/replica_progress.h"
+#include "quorate/coordinator/replication/write_quorum_tracker.h"
 #include "quorate/object/change.h"
 #include "quorate/object/slot_set.h"
 #include "quorate/repair/recent_dots.h"
@@ -120,7 +121,9 @@ class Replicator final : public storage::ChangeObserver,
   void rely(uint16_t slot);
   // Whether something that was changed here in the slot may not have its copies yet; or will not
   // have them soon, since it was to have fewer than others (lower_write_quorum).
-  bool is_under_way(uint16_t slot) const { return turn_of_slot_[slot] >= window_.first_open(); }
+  bool is_under_way(uint16_t slot) const {
+    return turn_of_slot_[slot] >= tracker_.first_pending_turn();
+  }
   bool has_too_few_copies(uint16_t slot) const { return turn_of_slot_[slot] == kTooFewCopies; }
   uint64_t changes_made() const { return statistics_.changes_sent; }
 
@@ -128,11 +131,6 @@ class Replicator final : public storage::ChangeObserver,
   void set_lease_observer(ReadLeaseObserver& observer) { leases_ = &observer; }
   // No turn is decided before every holder of a read lease has acknowledged it.
   void set_lease_holder(const object::NodeId& node, bool holds);
-  bool holders_have(uint64_t turn) const { return turn < window_.limit(); }
-  // The last turn that is decided and at all holders.
-  uint64_t last_committed_turn() const {
-    return std::min(window_.first_open(), window_.limit()) - 1;
-  }
   // Runs `task` once no holder lacks anything that is here of the slots. REQUIRES: their changes
   // have been sent.
   void after_holders(std::span<const uint16_t> slots, runtime::Task task);
@@ -143,7 +141,7 @@ class Replicator final : public storage::ChangeObserver,
   void changed(const object::Change& change) override;
   // WriteBarrier
   void end_turn(uint64_t position) override;
-  uint64_t decided() const override { return window_.decided(); }
+  uint64_t pending_from() const override { return tracker_.pending_from(); }
 
   // repair::ReplicaAccess
   void apply(const object::NodeId& from, std::string_view batch,
@@ -158,7 +156,10 @@ class Replicator final : public storage::ChangeObserver,
     parts_.coordinator.after_journal(std::move(task));
   }
 
-  const ReplicationWindow& window() const { return window_; }
+  const WriteQuorumTracker& write_quorum() const { return tracker_; }
+  // Former names of write_quorum() and pending_from().
+  const WriteQuorumTracker& window() const { return tracker_; }
+  uint64_t decided() const { return pending_from(); }
   // Of the shard's latest changes, own and applied.
   const repair::RecentDots& recent() const { return recent_; }
   // Sends a batch of changes once; `applied` says whether the node is known to have them.
@@ -176,10 +177,7 @@ class Replicator final : public storage::ChangeObserver,
   // make room, too.
   void on_send_window_open(std::function<void()> told) { room_told_ = std::move(told); }
   // Asks the node, until it has done so, to catch up with what is here.
-  void offer(const object::NodeId& node) {
-    const ReplicationWindow::Peer peer = peer_index(node);
-    if (!std::exchange(peers_[peer]->offered, true)) begin_round(peer);
-  }
+  void offer(const object::NodeId& node);
   // Whether the node missed changes that will not be sent again, and has not caught up since.
   bool behind(const object::NodeId& node) const;
 
@@ -190,16 +188,13 @@ class Replicator final : public storage::ChangeObserver,
   // Number of the turn in which what has been changed so far leaves, or left.
   uint64_t turn_of_last_change() const {
     const bool under_way = !turn_groups_.empty() || !quorums_before_.empty();
-    return window_.last_turn() + (under_way ? 1 : 0);
+    return tracker_.last_turn() + (under_way ? 1 : 0);
   }
-  // How many other replicas of the slot have, durably, all that was changed here up to the turn,
-  // also those that kept no promise; while a member comes, of the list that has fewer.
-  unsigned copies(uint16_t slot, uint64_t turn) const;
   // Whether all that was changed here up to the turn has its copies, and is at every healthy
   // replica. One that has acknowledged nothing for longer than the patience is not waited for.
   bool has_delivered(uint64_t turn, uint64_t patience_us = UINT64_MAX) const;
   // The same of changes that were given up, and of what only this node's disk had at its start.
-  bool has_delivered_given_up() const;
+  bool has_delivered_timed_out() const;
   bool has_delivered_earlier_incarnations() const;
   // Of the slots, one for each set of other replicas.
   std::vector<uint16_t> one_of_each_group(const object::SlotSet& slots) const;
@@ -213,74 +208,75 @@ class Replicator final : public storage::ChangeObserver,
   ClusterStats::Peer stats_of(const object::NodeId& node) const;
 
  private:
+  using PeerIndex = WriteQuorumTracker::Peer;
   static constexpr uint64_t kTooFewCopies = UINT64_MAX;
 
-  struct Sent {
+  // The message that carries one turn to one replica.
+  struct Message {
+    enum class State : uint8_t {
+      queued,        // it must be sent, or sent again
+      in_flight,     // exactly one call with it is open
+      acknowledged,  // it waits for earlier messages to be acknowledged, too
+    };
     uint64_t turn = 0;
-    uint64_t since_us = 0;
-    uint64_t promise = 0;  // that it relies on; 0: none
+    uint64_t since_us = 0;  // when it was queued
+    uint64_t promise = 0;   // the replica's promise that it relies on, or 0
     std::string body;
-    bool asked = false;  // and an answer may come
-    bool acknowledged = false;
-    uint64_t overtaken_us = 0;  // when another replica acknowledged the turn; 0: none has
+    State state = State::queued;
+    uint64_t overtaken_us = 0;  // when another replica acknowledged the turn, or 0
   };
+  // The sending side of replication to one other node.
   struct Peer {
-    Peer(const object::NodeId& node, const object::ActorTable& actors)
-        : id(node), changes(actors) {}
+    Peer(const object::NodeId& node, const object::ActorTable& actors, ReplicaProgress& tracked)
+        : id(node), progress(tracked), changes(actors) {}
     object::NodeId id{};
-    object::ChangeWriter changes;  // of this turn
-    std::vector<uint16_t> relied;  // slots of this turn, some repeatedly
-    std::deque<Sent> sent;         // in order, the first not acknowledged
-    size_t sent_bytes = 0, sent_weight = 0;
-    uint64_t acknowledged_us = 0;  // something, last
-    bool down = false;
-    bool holds_lease = false;
+    ReplicaProgress& progress;     // its state; owned by the tracker
+    object::ChangeWriter changes;  // the changes of the current turn
+    std::vector<uint16_t> relied;  // the slots passed to rely() in this turn, with duplicates
+    // Ordered by turn. The first message is unacknowledged, and progress knows its turn.
+    std::deque<Message> queue;
+    size_t queued_bytes = 0, queued_weight = 0;
+    uint64_t acknowledged_us = 0;  // the time of its last acknowledgement
     ReplicaLag lag;
-    bool behind = false;
-    bool silent = false;     // behind, and told nothing
-    bool offered = false;    // offer(), and it has not caught up since
-    uint64_t round = 0;      // of catching up; what is under way for another is void
-    unsigned questions = 0;  // in this round
-    // Turns that it was not sent, or is not known to have been; it has them when it has caught up.
-    uint64_t missed_from = 0, missed_to = 0;  // none if the second is less
+    // Catch-up rounds run in every state. Responses that belong to another round are ignored.
+    uint64_t round = 0;
+    unsigned requests = 0;  // sent in this round
+    bool offered = false;   // offer() was called, and the node has not caught up since
     std::unique_ptr<runtime::Timer> retry, catch_up;
 
-    // Whether it shares slots with this node now.
+    // Whether it shares slots with this node now, or has been offered hints.
     bool is_replica() const { return round != 0; }
-    bool has(uint64_t turn) const {
-      const bool waits = !sent.empty() && sent.front().turn <= turn;
-      return !waits && (turn < missed_from || turn > missed_to);
-    }
-    bool has_missed_turns() const { return silent || missed_from <= missed_to; }
+    bool is_probing() const { return progress.state() == ReplicaProgress::State::probing; }
   };
 
   uint16_t widest_group(uint16_t slot) const {
     return map_ == nullptr ? ReplicaMap::kNoGroup : map_->widest_group(slot);
   }
-  ReplicationWindow::Peer peer_index(const object::NodeId& node);
+  PeerIndex peer_index(const object::NodeId& node);
   void serve(const object::NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply);
-  std::string begin_message(Peer& peer, uint64_t turn, uint64_t promise, bool counts);
-  void limit_window();
-  void add_quorums(uint16_t number, std::vector<ReplicationWindow::Group>& quorums) const;
+  std::string begin_message(PeerIndex index, uint64_t turn, uint64_t promise, bool counts);
+  void update_holder_limit();
+  void add_quorums(uint16_t number, std::vector<ReplicaMap::Requirement>& quorums) const;
   uint64_t write_timeout_us() const;
-  void send(ReplicationWindow::Peer index, uint64_t turn);
-  void ask(ReplicationWindow::Peer index, Sent& sent);
-  void ask_again(ReplicationWindow::Peer index);
-  void answered(ReplicationWindow::Peer index, uint64_t turn, cluster::PeerCalls::Response answer);
-  void acknowledged(ReplicationWindow::Peer index, Sent& sent);
-  void retry_later(ReplicationWindow::Peer index);
-  void fall_behind(ReplicationWindow::Peer index, const char* why);
-  void begin_round(ReplicationWindow::Peer index);
-  void catch_up_later(ReplicationWindow::Peer index);
-  void bring_up(ReplicationWindow::Peer index);
-  void told(ReplicationWindow::Peer index, uint64_t round, cluster::PeerCalls::Response answer);
-  bool has_room(const Peer& peer) const;
+  void send(PeerIndex index, uint64_t turn);
+  void ask(PeerIndex index, Message& message);
+  void ask_again(PeerIndex index);
+  void answered(PeerIndex index, uint64_t turn, cluster::PeerCalls::Response answer);
+  void acknowledged(PeerIndex index, Message& message);
+  void retry_later(PeerIndex index);
+  void fall_behind(PeerIndex index, const char* why);
+  void resume_sending(PeerIndex index);
+  void begin_round(PeerIndex index);
+  void catch_up_later(PeerIndex index);
+  void bring_up(PeerIndex index);
+  void told(PeerIndex index, uint64_t round, cluster::PeerCalls::Response answer);
+  bool has_room_for(PeerIndex index) const;
   // Whether nothing waits for the peer: it is down, or has acknowledged nothing for long.
-  bool is_away(const Peer& peer) const;
+  bool is_away(PeerIndex index) const;
   size_t memory_share() const;
   void watch_deadline();
-  void release_decided();
-  void note_decided();
+  void release_replies();
+  void record_latencies();
 
   const Parts parts_;
   const ReplicatorSettings settings_;
@@ -289,16 +285,15 @@ class Replicator final : public storage::ChangeObserver,
   repair::RecentDots recent_{settings_.recent_dots};
   uint64_t rounds_ = 0;
   std::shared_ptr<const ReplicaMap> map_;
-  std::vector<ReplicaMap::Group> groups_;     // the map's, in own numbers
-  std::vector<std::unique_ptr<Peer>> peers_;  // all there ever were
-  ReplicationWindow window_;
+  WriteQuorumTracker tracker_;
+  std::vector<std::unique_ptr<Peer>> peers_;  // by PeerIndex; never removed
   std::vector<uint64_t> turn_of_slot_ = std::vector<uint64_t>(object::kSlots);  // last changed in
   uint64_t turn_deadline_us_ = 0;                                               // of the last one
-  std::vector<uint16_t> turn_groups_;                     // changed in this turn
-  std::vector<uint8_t> in_turn_;                          // by group: copies needed, own too
-  std::vector<ReplicationWindow::Group> quorums_before_;  // … under maps before
-  mutable uint64_t given_up_delivered_ = 0;               // the last such turn
-  mutable bool earlier_lives_delivered_ = false;          // to all replicas
+  std::vector<uint16_t> turn_groups_;                    // changed in this turn
+  std::vector<uint8_t> in_turn_;                         // by group: copies needed, own too
+  std::vector<ReplicaMap::Requirement> quorums_before_;  // … under maps before
+  mutable uint64_t timed_out_delivered_ = 0;             // the last such turn
+  mutable bool earlier_lives_delivered_ = false;         // to all replicas
   unsigned needed_max_ = kWriteQuorumOfCluster - 1;
   ReadLeaseObserver* leases_ = nullptr;
   Heard heard_;

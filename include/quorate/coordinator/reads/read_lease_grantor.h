@@ -1,4 +1,5 @@
-// ReadGrants: the coordinator's side of read leases (docs/internals/cluster.md, "Read leases").
+// ReadLeaseGrantor: the coordinator's side of read leases (docs/internals/cluster.md, "Read
+// leases").
 //
 // Invariant: while a replica holds a lease on a slot, this node reveals no state of the slot that
 // the holder lacks, unless the holder knows that the key is pending.
@@ -61,12 +62,12 @@ struct ReadLeaseParts {
   const SettledSlots& settled;
 };
 
-class ReadGrants {
+class ReadLeaseGrantor {
  public:
   // Serves lease requests from now on.
-  explicit ReadGrants(const ReadLeaseParts& parts);
-  ReadGrants(const ReadGrants&) = delete;
-  ReadGrants& operator=(const ReadGrants&) = delete;
+  explicit ReadLeaseGrantor(const ReadLeaseParts& parts);
+  ReadLeaseGrantor(const ReadLeaseGrantor&) = delete;
+  ReadLeaseGrantor& operator=(const ReadLeaseGrantor&) = delete;
 
   // The first view fences the node, because its previous incarnation may have granted leases.
   void set_view(std::shared_ptr<const cluster::ClusterView> view);

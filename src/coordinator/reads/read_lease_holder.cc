@@ -1,4 +1,4 @@
-#include "quorate/coordinator/reads/read_leases.h"
+#include "quorate/coordinator/reads/read_lease_holder.h"
 
 #include <algorithm>
 #include <utility>
@@ -21,7 +21,7 @@ constexpr size_t kPendingCells = 16'384;
 
 }  // namespace
 
-struct ReadLeases::Lease {
+struct ReadLeaseHolder::Lease {
   void mark_pending(uint64_t key_hash, uint64_t sequence) {
     uint64_t& cell = pending[key_hash % kPendingCells];
     cell = std::max(cell, sequence);
@@ -55,15 +55,15 @@ struct ReadLeases::Lease {
   uint64_t next_request_us = 0, wanted_until_us = 0;
 };
 
-ReadLeases::ReadLeases(const ReadLeaseParts& parts) : parts_(parts) {
+ReadLeaseHolder::ReadLeaseHolder(const ReadLeaseParts& parts) : parts_(parts) {
   parts_.calls.serve(cluster::PeerService::read_lease_notice,
                      [this](const object::NodeId& from, std::string_view body,
                             cluster::PeerCalls::Reply reply) { serve(from, body, reply); });
 }
 
-ReadLeases::~ReadLeases() = default;
+ReadLeaseHolder::~ReadLeaseHolder() = default;
 
-void ReadLeases::set_view(std::shared_ptr<const cluster::ClusterView> view) {
+void ReadLeaseHolder::set_view(std::shared_ptr<const cluster::ClusterView> view) {
   const auto before = std::exchange(view_, std::move(view));
   usable_ = enabled_ && allows_read_leases(*view_) && view_->self_is_alive();
   by_place_.assign(view_->members().size(), nullptr);
@@ -89,23 +89,23 @@ void ReadLeases::set_view(std::shared_ptr<const cluster::ClusterView> view) {
   }
 }
 
-void ReadLeases::set_enabled(bool enabled) {
+void ReadLeaseHolder::set_enabled(bool enabled) {
   if (std::exchange(enabled_, enabled) != enabled && view_ != nullptr) set_view(view_);
 }
 
-ReadLeases::Lease* ReadLeases::lease_for(uint16_t slot) const {
+ReadLeaseHolder::Lease* ReadLeaseHolder::lease_for(uint16_t slot) const {
   const cluster::ClusterView::Place place = usable_ ? view_->coordinator(slot) : UINT16_MAX;
   return place < by_place_.size() ? by_place_[place] : nullptr;
 }
 
-ReadLeases::Lease* ReadLeases::find(const object::NodeId& grantor, uint64_t term) const {
+ReadLeaseHolder::Lease* ReadLeaseHolder::find(const object::NodeId& grantor, uint64_t term) const {
   const auto at = leases_.find(grantor);
   return term != 0 && at != leases_.end() && at->second->term == term ? at->second.get() : nullptr;
 }
 
 // ---- reading
 
-bool ReadLeases::may_read(const object::Key& key, uint64_t now_us) {
+bool ReadLeaseHolder::may_read(const object::Key& key, uint64_t now_us) {
   Lease* const lease = lease_for(key.slot);
   if (lease == nullptr) return false;
   lease->was_read = true;
@@ -117,7 +117,7 @@ bool ReadLeases::may_read(const object::Key& key, uint64_t now_us) {
 }
 
 // Only the coordinator's clock decides whether a key or a field has expired.
-bool ReadLeases::expires_soon(const object::Key& key) const {
+bool ReadLeaseHolder::expires_soon(const object::Key& key) const {
   const storage::Entry* const entry = parts_.store.find(key);
   if (!storage::is_visible(entry)) return false;
   const storage::Collection* const elements = entry->collection();
@@ -126,12 +126,12 @@ bool ReadLeases::expires_soon(const object::Key& key) const {
   return !entry->live_at(soon_ms) || (elements != nullptr && elements->next_expiry_ms() <= soon_ms);
 }
 
-bool ReadLeases::has_lease_from_coordinator(uint16_t slot) const {
+bool ReadLeaseHolder::has_lease_from_coordinator(uint16_t slot) const {
   const Lease* const lease = lease_for(slot);
   return lease != nullptr && parts_.loop.clock().monotonic_us() < lease->until_us;
 }
 
-size_t ReadLeases::held_slots() const {
+size_t ReadLeaseHolder::held_slots() const {
   size_t slots = 0;
   for (const auto& [grantor, lease] : leases_) {
     if (parts_.loop.clock().monotonic_us() < lease->until_us) slots += lease->held.size();
@@ -141,7 +141,7 @@ size_t ReadLeases::held_slots() const {
 
 // ---- asking
 
-void ReadLeases::end_turn() {
+void ReadLeaseHolder::end_turn() {
   const uint64_t now = parts_.loop.clock().monotonic_us();
   active_ = false;
   for (Lease* const lease : by_place_) {
@@ -154,7 +154,7 @@ void ReadLeases::end_turn() {
   }
 }
 
-void ReadLeases::request(Lease& lease) {
+void ReadLeaseHolder::request(Lease& lease) {
   LeaseRequest request{view_->ring_digest(), 0, {}, std::exchange(lease.differing, {})};
   if (!lease.grant) {
     request.wanted = lease.eligible;
@@ -175,7 +175,7 @@ void ReadLeases::request(Lease& lease) {
                     });
 }
 
-void ReadLeases::granted(Lease& lease, uint64_t asked_us, LeaseResponse response) {
+void ReadLeaseHolder::granted(Lease& lease, uint64_t asked_us, LeaseResponse response) {
   if (response.term == 0) return lease.drop();
   if (std::exchange(lease.term, response.term) != response.term) {
     // Writes did not wait for this replica between the two terms.
@@ -190,7 +190,7 @@ void ReadLeases::granted(Lease& lease, uint64_t asked_us, LeaseResponse response
   commit(lease, committed);
 }
 
-void ReadLeases::release(Lease& lease) {
+void ReadLeaseHolder::release(Lease& lease) {
   const uint64_t term = lease.term;
   const bool valid = parts_.loop.clock().monotonic_us() < lease.until_us;
   lease.drop();
@@ -201,13 +201,13 @@ void ReadLeases::release(Lease& lease) {
 
 // ---- following the coordinator
 
-void ReadLeases::commit(Lease& lease, uint64_t sequence) {
+void ReadLeaseHolder::commit(Lease& lease, uint64_t sequence) {
   lease.committed = std::max(lease.committed, sequence);
   if (lease.grant && lease.committed >= lease.grant->sequence) verify_new_slots(lease);
 }
 
 // A slot that is promised to another node may be read there under that node's lease.
-void ReadLeases::verify_new_slots(Lease& lease) {
+void ReadLeaseHolder::verify_new_slots(Lease& lease) {
   const std::optional<LeaseResponse> grant = std::exchange(lease.grant, std::nullopt);
   if (!grant) return;
   const object::ActorId actor =
@@ -231,8 +231,8 @@ void ReadLeases::verify_new_slots(Lease& lease) {
   }
 }
 
-void ReadLeases::serve(const object::NodeId& from, std::string_view body,
-                       cluster::PeerCalls::Reply reply) {
+void ReadLeaseHolder::serve(const object::NodeId& from, std::string_view body,
+                            cluster::PeerCalls::Reply reply) {
   const auto notice = decode_lease_notice(body);
   if (!notice) return;
   Lease* const lease = find(from, notice->term);
@@ -249,12 +249,12 @@ void ReadLeases::serve(const object::NodeId& from, std::string_view body,
   reply({});
 }
 
-void ReadLeases::received(const object::NodeId& from, const LeaseStamp& stamp) {
+void ReadLeaseHolder::received(const object::NodeId& from, const LeaseStamp& stamp) {
   if (Lease* const lease = find(from, stamp.term)) commit(*lease, stamp.committed);
 }
 
-bool ReadLeases::note_change(const object::Change& change, uint64_t key_hash,
-                             const ChangeSender& from) {
+bool ReadLeaseHolder::note_change(const object::Change& change, uint64_t key_hash,
+                                  const ChangeSender& from) {
   Lease* const lease = from.stamp.term == 0 ? nullptr : lease_for(change.slot);
   if (lease == nullptr || lease->term != from.stamp.term) return false;
   if (object::is_flush(change.kind)) {
@@ -265,7 +265,7 @@ bool ReadLeases::note_change(const object::Change& change, uint64_t key_hash,
   return true;
 }
 
-void ReadLeases::merged(uint16_t slot) {
+void ReadLeaseHolder::merged(uint16_t slot) {
   Lease* const lease = active_ ? lease_for(slot) : nullptr;
   if (lease == nullptr || runtime::mutant(runtime::Mutant::holder_merges_silently)) return;
   lease->held.remove(slot);

@@ -1,4 +1,4 @@
-// ReadLeases: the replica's side of read leases (docs/internals/cluster.md, "Read leases").
+// ReadLeaseHolder: the replica's side of read leases (docs/internals/cluster.md, "Read leases").
 //
 // A replica that serves reads asks each coordinator for a lease, and renews it ten times a second.
 // Invariant: a slot is held only while it equals the coordinator's copy, apart from pending keys.
@@ -17,7 +17,7 @@
 #include <vector>
 
 #include "quorate/cluster/cluster_view.h"
-#include "quorate/coordinator/reads/read_grants.h"
+#include "quorate/coordinator/reads/read_lease_grantor.h"
 #include "quorate/object/change.h"
 #include "quorate/object/key.h"
 #include "quorate/object/slot_set.h"
@@ -26,13 +26,13 @@ namespace quorate::coordinator {
 
 struct LeaseResponse;
 
-class ReadLeases {
+class ReadLeaseHolder {
  public:
   // Serves the notices of coordinators from now on.
-  explicit ReadLeases(const ReadLeaseParts& parts);
-  ~ReadLeases();
-  ReadLeases(const ReadLeases&) = delete;
-  ReadLeases& operator=(const ReadLeases&) = delete;
+  explicit ReadLeaseHolder(const ReadLeaseParts& parts);
+  ~ReadLeaseHolder();
+  ReadLeaseHolder(const ReadLeaseHolder&) = delete;
+  ReadLeaseHolder& operator=(const ReadLeaseHolder&) = delete;
 
   void set_view(std::shared_ptr<const cluster::ClusterView> view);
   // Disabling gives all leases back, so that no write waits for them to expire.

@@ -1,4 +1,4 @@
-#include "quorate/coordinator/leadership/slot_leases.h"
+#include "quorate/coordinator/leadership/coordinator_lease_holder.h"
 
 #include <gtest/gtest.h>
 #include <optional>
@@ -14,7 +14,7 @@ using cluster::id_of;
 using object::SlotSet;
 
 // Copies: three, of which a write needs two. So one other replica's lease is enough.
-class SlotLeasesTest : public SettledRig {
+class CoordinatorLeaseHolderTest : public SettledRig {
  protected:
   void start() {
     publish();
@@ -39,18 +39,18 @@ class SlotLeasesTest : public SettledRig {
 
   struct LeaseAsked {
     object::NodeId to{};
-    SlotPromises::LeaseRequest question;
-    SlotLeases::Refused done;
+    CoordinatorLeaseRequest question;
+    CoordinatorLeaseHolder::Refused done;
   };
   std::vector<LeaseAsked> lease_questions_;
-  SlotLeases leases_{*loop_, slots_,
-                     [this](const auto& to, const auto& question, auto done) {
-                       lease_questions_.push_back({to, question, std::move(done)});
-                     },
-                     0, 1};
+  CoordinatorLeaseHolder leases_{*loop_, slots_,
+                                 [this](const auto& to, const auto& question, auto done) {
+                                   lease_questions_.push_back({to, question, std::move(done)});
+                                 },
+                                 0, 1};
 };
 
-TEST_F(SlotLeasesTest, HoldsWhatOneOtherReplicaLeases) {
+TEST_F(CoordinatorLeaseHolderTest, HoldsWhatOneOtherReplicaLeases) {
   start();
   EXPECT_EQ(lease_questions_.size(), 3U);
   EXPECT_FALSE(holds_any());
@@ -64,7 +64,7 @@ TEST_F(SlotLeasesTest, HoldsWhatOneOtherReplicaLeases) {
   EXPECT_FALSE(leases_.hold(elsewhere, loop_->clock().monotonic_us()));
 }
 
-TEST_F(SlotLeasesTest, EndsWithItsTimeUnlessItIsRenewed) {
+TEST_F(CoordinatorLeaseHolderTest, EndsWithItsTimeUnlessItIsRenewed) {
   start();
   const uint64_t asked_us = loop_->clock().monotonic_us();
   world_.run_for(SlotPromises::kLeaseUs / 2);
@@ -78,7 +78,7 @@ TEST_F(SlotLeasesTest, EndsWithItsTimeUnlessItIsRenewed) {
   EXPECT_TRUE(leases_.hold(slot, asked_us + SlotPromises::kLeaseUs));
 }
 
-TEST_F(SlotLeasesTest, NotWhatAllRefuseOrDoNotAnswer) {
+TEST_F(CoordinatorLeaseHolderTest, NotWhatAllRefuseOrDoNotAnswer) {
   start();
   const uint16_t slot = *coordinated().begin();
   SlotSet refused;
@@ -92,7 +92,7 @@ TEST_F(SlotLeasesTest, NotWhatAllRefuseOrDoNotAnswer) {
   EXPECT_FALSE(holds_any());
 }
 
-TEST_F(SlotLeasesTest, AnUnsettledSlotEndsAllUntilTheNextRound) {
+TEST_F(CoordinatorLeaseHolderTest, AnUnsettledSlotEndsAllUntilTheNextRound) {
   start();
   answer();
   const auto before = settled();
@@ -113,7 +113,7 @@ TEST_F(SlotLeasesTest, AnUnsettledSlotEndsAllUntilTheNextRound) {
   for (const uint16_t slot : before) EXPECT_EQ(leases_.hold(slot, now), settled().contains(slot));
 }
 
-TEST_F(SlotLeasesTest, WhoWaitsIsToldWhenItIsHeldOrCannotBe) {
+TEST_F(CoordinatorLeaseHolderTest, WhoWaitsIsToldWhenItIsHeldOrCannotBe) {
   start();
   const uint16_t slot = *coordinated().begin();
   std::vector<bool> told;
@@ -135,7 +135,7 @@ TEST_F(SlotLeasesTest, WhoWaitsIsToldWhenItIsHeldOrCannotBe) {
   EXPECT_EQ(told, (std::vector<bool>{true, false}));
 }
 
-TEST_F(SlotLeasesTest, WhoGivesUpReleasesAll) {
+TEST_F(CoordinatorLeaseHolderTest, WhoGivesUpReleasesAll) {
   start();
   answer();
   leases_.give_up();

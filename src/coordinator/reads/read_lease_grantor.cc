@@ -1,9 +1,9 @@
-#include "quorate/coordinator/reads/read_grants.h"
+#include "quorate/coordinator/reads/read_lease_grantor.h"
 
 #include <algorithm>
-#include <cassert>
 #include <utility>
 
+#include "quorate/runtime/assert.h"
 #include "quorate/runtime/mutants.h"
 
 #include "coordinator/reads/read_lease_messages.h"
@@ -22,14 +22,14 @@ constexpr uint64_t kRevokeAgainUs = 20'000;
 }  // namespace
 
 // Terms start at a random number, so that those of an earlier incarnation never match.
-ReadGrants::ReadGrants(const ReadLeaseParts& parts)
+ReadLeaseGrantor::ReadLeaseGrantor(const ReadLeaseParts& parts)
     : parts_(parts), last_term_(parts.random.next() >> 1) {
   parts_.calls.serve(cluster::PeerService::read_lease,
                      [this](const NodeId& from, std::string_view body,
                             cluster::PeerCalls::Reply reply) { serve(from, body, reply); });
 }
 
-void ReadGrants::set_view(std::shared_ptr<const ClusterView> view) {
+void ReadLeaseGrantor::set_view(std::shared_ptr<const ClusterView> view) {
   const auto before = std::exchange(view_, std::move(view));
   if (before == nullptr) {
     if (runtime::mutant(Mutant::grants_forgotten_by_restart)) return;
@@ -46,19 +46,20 @@ void ReadGrants::set_view(std::shared_ptr<const ClusterView> view) {
   if (!same_quorums || std::ranges::any_of(holders_, loses_slots)) fence();
 }
 
-void ReadGrants::set_enabled(bool enabled) {
+void ReadLeaseGrantor::set_enabled(bool enabled) {
   enabled_ = enabled;
   if (!enabled) revoke_all();
 }
 
 // A quorum read on an older release may return a value that has not committed.
-void ReadGrants::on_connected(const NodeId& node) {
+void ReadLeaseGrantor::on_connected(const NodeId& node) {
   parts_.calls.call(
       node, cluster::PeerService::read_lease_notice, encode(LeaseNotice{}), kReadLeaseUs * 100,
       [this, node](cluster::PeerCalls::Response answer) { note_release(node, answer); });
 }
 
-void ReadGrants::note_release(const NodeId& node, const cluster::PeerCalls::Response& answer) {
+void ReadLeaseGrantor::note_release(const NodeId& node,
+                                    const cluster::PeerCalls::Response& answer) {
   if (answer) {
     older_.erase(node);
   } else if (answer.error() == cluster::CallFailure::unknown_service) {
@@ -69,7 +70,8 @@ void ReadGrants::note_release(const NodeId& node, const cluster::PeerCalls::Resp
 
 // ---- granting
 
-void ReadGrants::serve(const NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply) {
+void ReadLeaseGrantor::serve(const NodeId& from, std::string_view body,
+                             cluster::PeerCalls::Reply reply) {
   const auto request = decode_lease_request(body);
   if (!request) return;
   LeaseResponse response;
@@ -95,7 +97,7 @@ void ReadGrants::serve(const NodeId& from, std::string_view body, cluster::PeerC
   reply(encode(response));
 }
 
-bool ReadGrants::may_grant(const NodeId& to, const LeaseRequest& request) const {
+bool ReadLeaseGrantor::may_grant(const NodeId& to, const LeaseRequest& request) const {
   if (!enabled_ || fenced_ || view_ == nullptr || !allows_read_leases(*view_)) return false;
   const auto is_member = [this](const NodeId& node) {
     return view_->find(node) != ClusterView::kNobody;
@@ -107,7 +109,7 @@ bool ReadGrants::may_grant(const NodeId& to, const LeaseRequest& request) const 
          (parts_.replicator.keeps_up(to) || runtime::mutant(runtime::Mutant::slow_holder_kept));
 }
 
-object::SlotSet ReadGrants::grantable(const NodeId& to, object::SlotSet slots) const {
+object::SlotSet ReadLeaseGrantor::grantable(const NodeId& to, object::SlotSet slots) const {
   slots.keep(parts_.settled.all());
   slots.remove(pulling_);
   const ClusterView::Place place = view_->find(to);
@@ -119,14 +121,14 @@ object::SlotSet ReadGrants::grantable(const NodeId& to, object::SlotSet slots) c
 }
 
 // The replica has changes that this node lacks, such as the last ones of a failed coordinator.
-void ReadGrants::pull(const NodeId& from, const object::SlotSet& slots) {
+void ReadLeaseGrantor::pull(const NodeId& from, const object::SlotSet& slots) {
   pulling_.add(slots);
   slots.for_each([&](uint16_t slot) {
     parts_.puller.pull(slot, from, [this, slot](const runtime::Status&) { pulling_.remove(slot); });
   });
 }
 
-ReadGrants::Holder& ReadGrants::extend(const NodeId& node) {
+ReadLeaseGrantor::Holder& ReadLeaseGrantor::extend(const NodeId& node) {
   Holder& holder = holders_[node];
   if (holder.term == 0) {
     holder.term = ++last_term_;
@@ -144,12 +146,13 @@ ReadGrants::Holder& ReadGrants::extend(const NodeId& node) {
   return holder;
 }
 
-ReadGrants::Holder* ReadGrants::find(const NodeId& node, uint64_t term) {
+ReadLeaseGrantor::Holder* ReadLeaseGrantor::find(const NodeId& node, uint64_t term) {
   const auto at = holders_.find(node);
   return at != holders_.end() && at->second.term == term ? &at->second : nullptr;
 }
 
-void ReadGrants::end_term(const NodeId& node) {
+void ReadLeaseGrantor::end_term(const NodeId& node) {
+  QUORATE_ASSERT(holders_.contains(node));
   holders_.erase(node);
   if (holders_.empty()) fenced_ = false;
   parts_.replicator.set_lease_holder(node, false);
@@ -157,22 +160,22 @@ void ReadGrants::end_term(const NodeId& node) {
 
 // ---- revoking
 
-void ReadGrants::merged(uint16_t slot) {
+void ReadLeaseGrantor::merged(uint16_t slot) {
   if (fenced_ || runtime::mutant(Mutant::grantor_merges_silently)) return;
   const auto has_slot = [slot](const auto& holder) { return holder.second.slots.contains(slot); };
   if (std::ranges::any_of(holders_, has_slot)) fence();
 }
 
-void ReadGrants::fence() {
+void ReadLeaseGrantor::fence() {
   fenced_ = !holders_.empty();
   revoke_all();
 }
 
-void ReadGrants::revoke_all() {
+void ReadLeaseGrantor::revoke_all() {
   for (const auto& [node, holder] : holders_) revoke(node);
 }
 
-void ReadGrants::revoke(const NodeId& node) {
+void ReadLeaseGrantor::revoke(const NodeId& node) {
   const auto at = holders_.find(node);
   if (at == holders_.end() || std::exchange(at->second.revoked, true)) return;
   if (!at->second.slots.empty()) ++revocations_;
@@ -180,7 +183,7 @@ void ReadGrants::revoke(const NodeId& node) {
 }
 
 // A call that fails at once leaves the holder in place, so callers may iterate over the holders.
-void ReadGrants::send_revocation(const NodeId& node, uint64_t term) {
+void ReadLeaseGrantor::send_revocation(const NodeId& node, uint64_t term) {
   auto done = [this, node, term](cluster::PeerCalls::Response answer) {
     note_release(node, answer);
     Holder* const holder = find(node, term);
@@ -197,8 +200,8 @@ void ReadGrants::send_revocation(const NodeId& node, uint64_t term) {
 
 // ---- commits
 
-uint64_t ReadGrants::announce(std::span<const object::Key> keys, runtime::Task done) {
-  const uint64_t turn = parts_.replicator.window().last_turn();
+uint64_t ReadLeaseGrantor::announce(std::span<const object::Key> keys, runtime::Task done) {
+  const uint64_t turn = parts_.replicator.write_quorum().last_turn();
   announcements_.push_back({turn});
   const uint64_t number = announced();
   for (auto& [node, holder] : holders_) {
@@ -221,15 +224,15 @@ uint64_t ReadGrants::announce(std::span<const object::Key> keys, runtime::Task d
   return number;
 }
 
-void ReadGrants::end_announcement(uint64_t number) {
-  assert(number > retired_ && number <= announced());
+void ReadLeaseGrantor::end_announcement(uint64_t number) {
+  QUORATE_ASSERT(number > retired_ && number <= announced());
   announcements_[number - retired_ - 1].last_turn = parts_.replicator.turn_of_last_change();
 }
 
 // Turn t has the number t + the count of announcements before it. The a-th announcement has the
 // number a + the last turn before it.
-uint64_t ReadGrants::committed() {
-  const uint64_t turn = parts_.replicator.last_committed_turn();
+uint64_t ReadLeaseGrantor::committed() {
+  const uint64_t turn = parts_.replicator.write_quorum().last_turn_readable_by_holders();
   for (; !announcements_.empty() && announcements_.front().last_turn <= turn; ++retired_) {
     announcements_.pop_front();
   }
@@ -237,13 +240,13 @@ uint64_t ReadGrants::committed() {
 }
 
 // A revoked holder may lack merged changes, so it learns of no further commit.
-LeaseStamp ReadGrants::stamp(const NodeId& holder, uint64_t turn) {
+LeaseStamp ReadLeaseGrantor::stamp(const NodeId& holder, uint64_t turn) {
   Holder& to = holders_.at(holder);
   if (!to.revoked) to.told = committed();
   return {to.term, turn + announced(), to.told};
 }
 
-void ReadGrants::tell_commit() {
+void ReadLeaseGrantor::tell_commit() {
   const uint64_t sequence = committed();
   for (auto& [node, holder] : holders_) {
     if (holder.revoked || holder.told >= sequence) continue;
@@ -254,7 +257,7 @@ void ReadGrants::tell_commit() {
   }
 }
 
-void ReadGrants::end_turn() {
+void ReadLeaseGrantor::end_turn() {
   const uint64_t sequence = committed();
   const auto is_untold = [sequence](const auto& holder) {
     return !holder.second.revoked && holder.second.told < sequence;
@@ -274,17 +277,17 @@ void ReadGrants::end_turn() {
 
 // ---- waiting for holders
 
-void ReadGrants::after_holders(uint64_t turn, runtime::Task task) {
+void ReadLeaseGrantor::after_holders(uint64_t turn, runtime::Task task) {
   wait({turn, 0, std::move(task)});
 }
 
-void ReadGrants::wait(Waiter waiter) {
+void ReadLeaseGrantor::wait(Waiter waiter) {
   if (!must_wait(waiter)) return waiter.task();
   waiters_.push_back(std::move(waiter));
 }
 
-bool ReadGrants::must_wait(const Waiter& waiter) const {
-  return fenced_ || !parts_.replicator.holders_have(waiter.turn) ||
+bool ReadLeaseGrantor::must_wait(const Waiter& waiter) const {
+  return fenced_ || !parts_.replicator.write_quorum().holders_have(waiter.turn) ||
          std::ranges::any_of(holders_, [&](const auto& holder) {
            return holder.second.announcements.contains(waiter.announcement);
          });

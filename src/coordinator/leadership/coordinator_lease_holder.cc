@@ -1,14 +1,16 @@
-#include "quorate/coordinator/leadership/slot_leases.h"
+#include "quorate/coordinator/leadership/coordinator_lease_holder.h"
 
 #include <algorithm>
 #include <utility>
+
+#include "quorate/runtime/assert.h"
 
 namespace quorate::coordinator {
 
 using cluster::ClusterView;
 using object::SlotSet;
 
-void SlotLeases::set_view(std::shared_ptr<const ClusterView> view) {
+void CoordinatorLeaseHolder::set_view(std::shared_ptr<const ClusterView> view) {
   view_ = std::move(view);
   rounds_ = {};  // others are to be asked, or more
   slots_of_.assign(view_->members().size(), {});
@@ -21,24 +23,24 @@ void SlotLeases::set_view(std::shared_ptr<const ClusterView> view) {
   if (view_->alone()) release_waiters(loop_.clock().latest_us());
 }
 
-bool SlotLeases::hold(uint16_t slot, uint64_t now_us) const {
+bool CoordinatorLeaseHolder::hold(uint16_t slot, uint64_t now_us) const {
   if (given_up_) return false;
   return std::ranges::any_of(rounds_, [&](const Round& round) {
     return round.held.contains(slot) && is_valid(round, now_us);
   });
 }
 
-void SlotLeases::when_leased(uint16_t slot, Held done) {
+void CoordinatorLeaseHolder::when_leased(uint16_t slot, Held done) {
   waiters_.push_back({slot, loop_.clock().monotonic_us(), false, std::move(done)});
 }
 
-void SlotLeases::end_turn() {
+void CoordinatorLeaseHolder::end_turn() {
   const uint64_t now = loop_.clock().latest_us();
   if (is_due(now)) renew(now);
   if (!waiters_.empty()) release_waiters(now);
 }
 
-bool SlotLeases::is_due(uint64_t now_us) const {
+bool CoordinatorLeaseHolder::is_due(uint64_t now_us) const {
   const Round& last = rounds_[last_ % rounds_.size()];
   if (last.number == 0 || now_us >= last.asked_us + kRenewUs) return true;
   const SettledSlots::Statistics& now = settled_.statistics();
@@ -51,12 +53,12 @@ bool SlotLeases::is_due(uint64_t now_us) const {
 }
 
 // A node that has just joined may be unknown here.
-unsigned SlotLeases::needed() const {
+unsigned CoordinatorLeaseHolder::needed() const {
   const unsigned others = view_->quorum().replicas - 1;
   return std::min(view_->configured().replicas - view_->quorum().write, others);
 }
 
-void SlotLeases::renew(uint64_t now_us) {
+void CoordinatorLeaseHolder::renew(uint64_t now_us) {
   Round& round = rounds_[++last_ % rounds_.size()];
   round.number = last_;
   round.asked_us = now_us;
@@ -76,10 +78,9 @@ void SlotLeases::renew(uint64_t now_us) {
   }
 }
 
-void SlotLeases::ask(Round& round, ClusterView::Place replica, const SlotSet& slots) {
+void CoordinatorLeaseHolder::ask(Round& round, ClusterView::Place replica, const SlotSet& slots) {
   const object::NodeId& id = view_->member(replica).id;
-  SlotPromises::LeaseRequest question{settled_.number_of(id), slots,
-                                      std::exchange(asked_[id], slots)};
+  CoordinatorLeaseRequest question{settled_.number_of(id), slots, std::exchange(asked_[id], slots)};
   question.released.remove(slots);
   if (question.kept.empty() && question.released.empty()) return;
   ++round.open;
@@ -88,10 +89,11 @@ void SlotLeases::ask(Round& round, ClusterView::Place replica, const SlotSet& sl
   });
 }
 
-void SlotLeases::answered(uint64_t number, const SlotSet& slots,
-                          const std::optional<SlotSet>& refused) {
+void CoordinatorLeaseHolder::answered(uint64_t number, const SlotSet& slots,
+                                      const std::optional<SlotSet>& refused) {
   Round& round = rounds_[number % rounds_.size()];
   if (round.number != number) return;
+  QUORATE_ASSERT(round.open > 0);
   --round.open;
   if (!refused) return;
   SlotSet granted = slots;
@@ -106,14 +108,14 @@ void SlotLeases::answered(uint64_t number, const SlotSet& slots,
 }
 
 // For a while until the slot is settled, and as long for an answer then.
-bool SlotLeases::waits(Waiter& waiter, uint64_t now_us) const {
+bool CoordinatorLeaseHolder::waits(Waiter& waiter, uint64_t now_us) const {
   if (given_up_ || view_->alone() || hold(waiter.slot, now_us)) return false;
   const bool settled = settled_.settled(waiter.slot);
   if (settled != std::exchange(waiter.settled, settled)) waiter.since_us = now_us;
   return settled_.may_settle(waiter.slot) && now_us < waiter.since_us + kRenewUs;
 }
 
-void SlotLeases::release_waiters(uint64_t now_us) {
+void CoordinatorLeaseHolder::release_waiters(uint64_t now_us) {
   for (Waiter& waiter : std::exchange(waiters_, {})) {
     if (waits(waiter, now_us)) {
       waiters_.push_back(std::move(waiter));

@@ -1,5 +1,5 @@
-// SlotLeases: the settled slots that no other node can change now, so that this node answers for
-// them without asking another node (docs/internals/cluster.md, "Leases").
+// CoordinatorLeaseHolder: the settled slots that no other node can change now, so that this node
+// answers for them without asking another node (docs/internals/cluster.md, "Leases").
 //
 // All settled slots are asked for in rounds, one message to each replica, long before the last one
 // ends. When a slot was unsettled another round begins at once and the earlier ones are void, since
@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "quorate/cluster/cluster_view.h"
+#include "quorate/coordinator/leadership/coordinator_lease_grantor.h"
 #include "quorate/coordinator/leadership/settled_slots.h"
 #include "quorate/coordinator/leadership/slot_promises.h"
 #include "quorate/object/slot_set.h"
@@ -24,18 +25,18 @@
 
 namespace quorate::coordinator {
 
-class SlotLeases {
+class CoordinatorLeaseHolder {
  public:
   // Of the slots that it was asked to keep, those that the replica does not lease; nothing if there
   // was no answer.
   using Refused = std::move_only_function<void(const std::optional<object::SlotSet>& refused)>;
   using Ask = std::function<void(const object::NodeId& replica,
-                                 const SlotPromises::LeaseRequest& question, Refused done)>;
+                                 const CoordinatorLeaseRequest& question, Refused done)>;
 
   // Of one shard of `shards`. REQUIRES: the loop and `settled` outlive it; nothing that `ask` was
   // given is called afterwards.
-  SlotLeases(runtime::Loop& loop, const SettledSlots& settled, Ask ask, unsigned shard,
-             unsigned shards)
+  CoordinatorLeaseHolder(runtime::Loop& loop, const SettledSlots& settled, Ask ask, unsigned shard,
+                         unsigned shards)
       : loop_(loop), settled_(settled), ask_(std::move(ask)), shard_(shard), shards_(shards) {}
 
   // After `settled` has it.

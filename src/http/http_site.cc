@@ -12,6 +12,7 @@
 #include "quorate/dispatch/acl/acl_log.h"
 #include "quorate/dispatch/acl/acl_users.h"
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/object/counter.h"
 #include "quorate/protocol/resp/reply_reader.h"
 
@@ -208,7 +209,7 @@ void Site::run(uint64_t id, const std::shared_ptr<Call>& call) {
   request.args = call->args;
   request.db = call->client.db;
   request.protocol = call->client.protocol;
-  if (engine_.loading() && !request.spec->has(command_flag::kLoading)) {
+  if (engine_.availability().loading() && !request.spec->has(command_flag::kLoading)) {
     return respond(id, {503, "The node is loading its keys.\n"});
   }
   const auto answer = [this, id, call] {
@@ -217,7 +218,7 @@ void Site::run(uint64_t id, const std::shared_ptr<Call>& call) {
                                 : HttpResponse{200, json_of_reply(reply), kJsonType});
   };
   bool deferred = false;
-  engine_.run(request, call->reply, &call->client, [&] {
+  engine_.runner().run(request, call->reply, &call->client, [&] {
     deferred = true;
     return Finish([call, answer](const std::function<void(ReplyWriter&)>& write) {
       ReplyWriter writer(call->reply, call->client.protocol);

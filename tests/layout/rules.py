@@ -42,7 +42,7 @@ FOLDERS = {
     "server": ("config", "process", "membership", "node"),
 }
 # These files still include modules above their own.
-ASSEMBLY = ("src/dispatch/engine/shard_engine.cc", "src/psync/import/copied_value.cc")
+ASSEMBLY = ("src/psync/import/copied_value.cc",)
 # tests/redis tests the modules from protocol to http, which share a namespace.
 TEST_DIRECTORIES = (*DIRECTLY_BELOW, "redis", "sim", "fuzz", "bench", "history", "layout", "mutants")
 SOURCE_DIRECTORIES = (

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "quorate/dispatch/session/file_load.h"
+#include "quorate/dispatch/session/session_table.h"
 
 #include "redis/command_harness.h"
 #include "redis/rdb_text.h"
@@ -49,7 +50,7 @@ class Feed : public testing::TestWithParam<unsigned> {
     ended_.reset();
     set_loader(kFeedId);
     harness_.rig().shards[0].loop->post([&] {
-      harness_.engine().open_session(make(harness_.engine()), kFeedId, InternalClient::yes);
+      harness_.engine().sessions().open(make(harness_.engine()), kFeedId, InternalClient::yes);
     });
     EXPECT_TRUE(harness_.run_until([this] { return ended_.has_value(); }));
     set_loader(0);
@@ -64,7 +65,7 @@ class Feed : public testing::TestWithParam<unsigned> {
     });
   }
   void set_loader(uint64_t client) {
-    for (unsigned i = 0; i < GetParam(); ++i) harness_.engine(i).set_loader(client);
+    for (unsigned i = 0; i < GetParam(); ++i) harness_.engine(i).availability().set_loader(client);
   }
   std::string ago(uint64_t ms) { return std::to_string(harness_.now_ms() - ms); }
   std::string ahead(uint64_t ms) { return std::to_string(harness_.now_ms() + ms); }
@@ -150,7 +151,7 @@ TEST_P(Feed, WaitsForWhatComesLater) {
                                               std::make_unique<GivenCommands>(commands, ended),
                                               [this](const auto& status) { end(status); });
     feed = made.get();
-    harness_.engine().open_session(std::move(made), kFeedId, InternalClient::yes);
+    harness_.engine().sessions().open(std::move(made), kFeedId, InternalClient::yes);
   });
   harness_.settle();
   EXPECT_EQ(run({"LRANGE", "l", "0", "-1"}), array({bulk("1")}));

@@ -3,6 +3,8 @@
 #include <charconv>
 #include <utility>
 
+#include "quorate/dispatch/session/session_table.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -26,7 +28,7 @@ Connection::Connection(CommandHarness& harness, unsigned shard, uint64_t id)
     : harness_(harness), shard_(shard), id_(id) {
   sim::SimLoop& loop = *harness.rig().shards[shard].loop;
   loop.post([&loop, wire = wire_, engine = &harness.engine(shard), id] {
-    engine->open_session(std::make_unique<MemoryStream>(loop, wire), id);
+    engine->sessions().open(std::make_unique<MemoryStream>(loop, wire), id);
   });
   EXPECT_TRUE(harness.run_until([this] { return wire_->stream != nullptr; }));
 }
@@ -74,8 +76,8 @@ CommandHarness::CommandHarness(coordinator::ShardRigOptions options, EngineSetti
       control_(*control_loop_) {
   register_all_commands(commands_);
   control_.cluster_admin.settings_changed = [this] {
-    for (size_t i = 0; i < engines_.size(); ++i) {
-      rig_.shards[i].loop->post([this, i, view = cluster()] { engines_[i]->set_cluster(view); });
+    for (size_t i = 0; i < assemblies_.size(); ++i) {
+      rig_.shards[i].loop->post([this, i, view = cluster()] { assemblies_[i]->set_cluster(view); });
     }
   };
   start();
@@ -87,11 +89,11 @@ void CommandHarness::start() {
   std::vector<ShardEngine*> all;
   for (unsigned i = 0; i < rig_.shards.size(); ++i) {
     coordinator::ShardRig::Shard& shard = rig_.shards[i];
-    engines_.push_back(std::make_unique<ShardEngine>(
+    assemblies_.push_back(std::make_unique<server::ShardAssembly>(
         ShardEngine::Parts{*shard.loop, *shard.random, *shard.coordinator, commands_, control_}, i,
         settings_));
-    engines_.back()->set_cluster(cluster());
-    all.push_back(engines_.back().get());
+    assemblies_.back()->set_cluster(cluster());
+    all.push_back(&assemblies_.back()->engine());
   }
   for (ShardEngine* engine : all) engine->connect(all);
   connection_ = connect(0);
@@ -99,7 +101,7 @@ void CommandHarness::start() {
 
 void CommandHarness::stop() {
   for (const auto& shard : rig_.shards) rig_.world.crash(shard.loop->node());
-  engines_.clear();
+  assemblies_.clear();
   rig_.stop();
 }
 
@@ -116,7 +118,7 @@ std::unique_ptr<Connection> CommandHarness::connect(unsigned shard) {
 
 void CommandHarness::apply(const EngineSettings& settings) {
   settings_ = settings;
-  for (const auto& engine : engines_) engine->apply(settings);
+  for (const auto& each : assemblies_) each->apply(settings);
 }
 
 }  // namespace quorate::redis

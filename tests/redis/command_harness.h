@@ -15,6 +15,7 @@
 #include "quorate/dispatch/session/session.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/protocol/table/command_table.h"
+#include "quorate/server/node/shard_assembly.h"
 
 #include "coordinator/shard_rig.h"
 #include "redis/fake_server_control.h"
@@ -84,7 +85,8 @@ class CommandHarness {
 
   uint64_t now_ms() const { return rig_.shards[0].loop->clock().wall_ms(); }
   coordinator::ShardRig& rig() { return rig_; }
-  ShardEngine& engine(unsigned shard = 0) { return *engines_[shard]; }
+  ShardEngine& engine(unsigned shard = 0) { return assemblies_[shard]->engine(); }
+  server::ShardAssembly& assembly(unsigned shard = 0) { return *assemblies_[shard]; }
   FakeServerControl& control() { return control_; }
   const CommandTable& commands() const { return commands_; }
   // Changes what CONFIG would, on every shard.
@@ -102,7 +104,7 @@ class CommandHarness {
   coordinator::ShardRig rig_;
   std::unique_ptr<sim::SimLoop> control_loop_;
   FakeServerControl control_;
-  std::vector<std::unique_ptr<ShardEngine>> engines_;
+  std::vector<std::unique_ptr<server::ShardAssembly>> assemblies_;
   std::unique_ptr<Connection> connection_;
   uint64_t clients_ = 0;
 };

@@ -50,7 +50,7 @@ TEST_P(AclCommands, TheDefaultUserHasThePasswordOfRequirepass) {
   EXPECT_EQ(run({"ACL", "GETUSER", "nobody"}), kNull);
   EngineSettings settings;
   settings.password = "foo";
-  harness_.engine(0).apply(settings);
+  harness_.assembly(0).apply(settings);
   const std::string digest = "2c26b46b68ffc68ff99b453c1d30413413422d706483bfa0f98a5e886266e7ae";
   EXPECT_EQ(run({"ACL", "LIST"}), "*1\r\n" + bulk("user default on #" + digest + " ~* &* +@all"));
   EXPECT_THAT(run({"ACL", "GETUSER", "default"}), HasSubstr("*1\r\n" + bulk(digest)));

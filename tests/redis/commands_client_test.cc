@@ -2,6 +2,8 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "quorate/dispatch/session/session_table.h"
+
 #include "redis/command_harness.h"
 #include "redis/reply_text.h"
 
@@ -178,7 +180,7 @@ TEST_P(ClientCommands, NotificationsNeedPushMessages) {
   EXPECT_EQ(run({"CLIENT", "MAINT_NOTIFICATIONS", "OFF"}), kOk);
   EXPECT_EQ(run({"CLIENT", "MAINT_NOTIFICATIONS", "MAYBE"}), kSyntaxError);
   run(on);
-  EXPECT_EQ(harness_.engine(0).send_clients_away(5), 0u) << "there is no other node";
+  EXPECT_EQ(harness_.engine(0).sessions().send_clients_away(5), 0u) << "there is no other node";
 }
 
 }  // namespace

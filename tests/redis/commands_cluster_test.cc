@@ -59,7 +59,7 @@ class ClusterCommands : public testing::TestWithParam<unsigned> {
   std::string run(const Words& words) { return harness_.run(words); }
   void tell(const Three& members) {
     const auto replies = members.replies();
-    for (unsigned i = 0; i < GetParam(); ++i) harness_.engine(i).set_cluster(replies);
+    for (unsigned i = 0; i < GetParam(); ++i) harness_.assembly(i).set_cluster(replies);
   }
   FakeClusterAdmin& admin() { return harness_.control().cluster_admin; }
 

@@ -118,7 +118,7 @@ TEST_P(LatencyCommands, EventsAreNotedFromTheThresholdOn) {
   EXPECT_THAT(run({"LATENCY", "DOCTOR"}), HasSubstr("latency-monitor-threshold"));
   EngineSettings settings = all_slow();
   settings.latency_threshold_ms = 1;
-  for (unsigned i = 0; i < GetParam(); ++i) harness_.engine(i).apply(settings);
+  for (unsigned i = 0; i < GetParam(); ++i) harness_.assembly(i).apply(settings);
   const std::string busy = "local sum = 0; for i = 1, 2000000 do sum = sum + i % 7 end return 1";
   EXPECT_EQ(run({"EVAL", busy, "1", "key"}), integer(1));
   EXPECT_THAT(run({"LATENCY", "LATEST"}),

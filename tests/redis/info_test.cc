@@ -158,7 +158,7 @@ TEST_P(Info, PersistenceShowsHowFarLoadingIs) {
   EXPECT_EQ(info({"persistence"}).find("loading_eta"), std::string::npos);
   harness_.control().loading_facts = {harness_.now_ms(), 100, 400};
   constexpr uint64_t kLoader = 77;  // another client
-  for (unsigned i = 0; i < GetParam(); ++i) harness_.engine(i).set_loader(kLoader);
+  for (unsigned i = 0; i < GetParam(); ++i) harness_.engine(i).availability().set_loader(kLoader);
   harness_.advance_ms(10'000);
   EXPECT_EQ(field("loading_total_bytes"), "400");
   EXPECT_EQ(field("loading_loaded_bytes"), "100");

@@ -13,6 +13,7 @@
 
 #include "quorate/dispatch/session/dump_client.h"
 #include "quorate/dispatch/session/file_load.h"
+#include "quorate/dispatch/session/session_table.h"
 #include "quorate/rdb/dump_payload.h"
 #include "quorate/rdb/rdb_file.h"
 #include "quorate/rdb/rdb_reader.h"
@@ -95,7 +96,7 @@ class Pieces : public testing::TestWithParam<unsigned> {
   void begin_save() {
     harness_.engine().loop().post([this] {
       ShardEngine& engine = harness_.engine();
-      engine.open_session(
+      engine.sessions().open(
           make_dump_saver(engine, engine.loop(),
                           files_.open(path_, runtime::OpenMode::create_new).value(), DumpFor::tool,
                           [this](runtime::Status status) { saved_ = std::move(status); }),
@@ -119,7 +120,7 @@ class Pieces : public testing::TestWithParam<unsigned> {
                           [&](const runtime::Result<LoadedFiles>& loaded) {
                             ended = loaded ? "" : loaded.error().message;
                           }};
-      harness_.engine().open_session(
+      harness_.engine().sessions().open(
           make_file_loader(harness_.engine(), std::move(source), std::move(handler)),
           kPieceClientId + 1, InternalClient::yes);
     });

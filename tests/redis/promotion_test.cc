@@ -21,7 +21,7 @@ class PromotionTest : public testing::TestWithParam<unsigned> {
     ASSERT_EQ(run({"REPLICAOF", "NO", "ONE"}), "+OK\r\n");
   }
   std::string run(const Words& words) { return harness_.run(words); }
-  bool is_replica() { return harness_.engine().follows(); }
+  bool is_replica() { return harness_.engine().role().is_replica(); }
   // Sends the transaction that a Sentinel sends, and returns the reply to EXEC.
   std::string demote_by_sentinel() {
     const auto sentinel = harness_.connect(GetParam() - 1);

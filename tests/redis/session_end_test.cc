@@ -3,6 +3,8 @@
 #include <memory>
 #include <string>
 
+#include "quorate/dispatch/session/session_table.h"
+
 #include "redis/command_harness.h"
 #include "redis/reply_text.h"
 
@@ -19,8 +21,8 @@ class SessionEnd : public testing::Test {
 
 TEST_F(SessionEnd, EveryShardClosesItsConnectionsAtTheEnd) {
   const auto other = harness_.connect(1);
-  harness_.engine(0).close_sessions();
-  harness_.engine(1).close_sessions();
+  harness_.engine(0).sessions().close_all();
+  harness_.engine(1).sessions().close_all();
   harness_.settle();
   EXPECT_TRUE(client().ended());
   EXPECT_TRUE(other->ended());
@@ -138,7 +140,7 @@ TEST_F(SessionEnd, AShardThatFinishesAnswersWhatHasCome) {
   harness_.settle();
   client().send(encode_request({"RENAME", here, there}) +
                 encode_request({"MSET", here, "1", there, "2"}));
-  harness_.rig().shards[0].loop->post([this] { harness_.engine(0).finish([] {}); });
+  harness_.rig().shards[0].loop->post([this] { harness_.engine(0).sessions().drain([] {}); });
   harness_.settle();
   EXPECT_EQ(client().received(), error("ERR no such key") + kOk);
   EXPECT_TRUE(client().ended());

@@ -5,6 +5,8 @@
 #include <gtest/gtest.h>
 #include <map>
 
+#include "quorate/dispatch/session/session_table.h"
+
 #include "redis/command_harness.h"
 #include "redis/reply_text.h"
 

@@ -1,6 +1,6 @@
 // Requests for some slots of a node: what each shard gives to them, and questions of other nodes
 // that are not answered.
-#include "dispatch/routing/slot_requests.h"
+#include "quorate/dispatch/routing/slot_requests.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

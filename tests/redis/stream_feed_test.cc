@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "quorate/dispatch/engine/own_key.h"
+#include "quorate/dispatch/session/session_table.h"
 
 #include "redis/command_harness.h"
 #include "redis/reply_text.h"
@@ -45,7 +46,7 @@ class StreamFeedTest : public testing::TestWithParam<unsigned> {
     handler.failed = [&heard](const runtime::Error& error) { heard.failed = error.message; };
     auto feed = std::make_unique<StreamFeed>(harness_.engine(), order, std::move(handler));
     StreamFeed& opened = *feed;
-    harness_.engine().open_session(std::move(feed), kFeedId + ++feeds_, InternalClient::yes);
+    harness_.engine().sessions().open(std::move(feed), kFeedId + ++feeds_, InternalClient::yes);
     EXPECT_TRUE(harness_.run_until([&] { return heard.looked; }));
     return opened;
   }

@@ -31,7 +31,8 @@ class ClusterClientLimits : public testing::Test {
     return engine(node).statistics().calls[engine(node).commands().find({&command, 1})->id];
   }
   void apply(const redis::EngineSettings& settings) {
-    for (unsigned node = 0; node < 3; ++node) engine(node).apply(settings);
+    for (unsigned node = 0; node < 3; ++node)
+      cluster_.node(node).shards()[0].assembly->apply(settings);
   }
   // Sends the requests through another node and crashes the coordinator when it has run `command`.
   // Returns the replies.

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "quorate/dispatch/session/dump_client.h"
+#include "quorate/dispatch/session/session_table.h"
 
 #include "redis/reply_text.h"
 #include "redis/scan_client.h"
@@ -242,7 +243,7 @@ TEST_P(ClusterKeyspace, AFileHasEachKeyOnceAlthoughItsSlotIsWalkedAgain) {
   std::optional<runtime::Status> saved;
   redis::ShardEngine& engine = *saver.shards()[0].engine;
   engine.loop().post([&] {
-    engine.open_session(
+    engine.sessions().open(
         redis::make_dump_saver(engine, disk, *std::move(file), redis::DumpFor::tool,
                                [&saved](runtime::Status status) { saved = std::move(status); }),
         1'000'000, redis::InternalClient::sees_stored);

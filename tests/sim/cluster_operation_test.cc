@@ -72,7 +72,7 @@ TEST_F(ClusterOperations, TellOfMembersOnlyWhenTheyAreNew) {
     redis::ShardEngine& engine = *cluster_.node(node).shards()[0].engine;
     redis::EngineSettings settings = engine.settings();
     settings.key_event_classes = "KA";
-    engine.apply(settings);
+    cluster_.node(node).shards()[0].assembly->apply(settings);
   }
   const auto listener = cluster_.connect(0);
   SimNode::send(*listener, redis::encode_request({"PSUBSCRIBE", "__key*"}));

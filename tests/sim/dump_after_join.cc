@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "quorate/dispatch/session/dump_client.h"
+#include "quorate/dispatch/session/session_table.h"
 
 #include "sim/sim_cluster.h"
 
@@ -44,7 +45,7 @@ std::string dump_after_join(uint64_t seed) {
     auto saver = redis::make_dump_saver(
         engine, engine.loop(), node.disk().open(path, runtime::OpenMode::create_new).value(),
         redis::DumpFor::tool, [&saved](runtime::Status status) { saved = std::move(status); });
-    engine.open_session(std::move(saver), kDumpClient, redis::InternalClient::sees_stored);
+    engine.sessions().open(std::move(saver), kDumpClient, redis::InternalClient::sees_stored);
   });
   const auto counter = cluster.connect((through + 1) % 3);
   SimNode::send(*counter, redis::encode_request({"DBSIZE"}));

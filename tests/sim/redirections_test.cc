@@ -23,7 +23,7 @@ class Redirections : public testing::Test {
       redis::ShardEngine& engine = *cluster_.node(node).shards()[0].engine;
       redis::EngineSettings settings = engine.settings();
       settings.redirects = true;
-      engine.apply(settings);
+      cluster_.node(node).shards()[0].assembly->apply(settings);
     }
     key_ = key_of(2);
   }

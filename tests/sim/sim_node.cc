@@ -7,6 +7,8 @@
 #include <sstream>
 #include <utility>
 
+#include "quorate/dispatch/session/session_table.h"
+
 namespace quorate::sim {
 namespace {
 
@@ -47,7 +49,8 @@ SimNode::~SimNode() {
 void SimNode::tear_down() {
   if (network_ != nullptr) network_->stop_listening(number_);
   for (Shard& shard : shards_) {
-    shard.engine.reset();
+    shard.assembly.reset();
+    shard.engine = nullptr;
     shard.cluster.reset();
     shard.tls_door.reset();
     shard.tls_connector.reset();
@@ -190,14 +193,15 @@ runtime::Status SimNode::open_shards(const Options& options) {
     shard.coordinator->set_syncs_always(options.policy == storage::SyncPolicy::always);
     redis::EngineSettings settings;
     settings.databases = kDatabases;
-    shard.engine = std::make_unique<redis::ShardEngine>(
+    shard.assembly = std::make_unique<server::ShardAssembly>(
         redis::ShardEngine::Parts{*shard.loop, *shard.random, *shard.coordinator, commands_,
                                   *control_},
         i, settings);
+    shard.engine = &shard.assembly->engine();
     if (network_ != nullptr) join_network(shard, i, options);
     coordinators.push_back(shard.coordinator.get());
-    shard.engine->set_cluster(redis::cluster_of_one(control_->server.node_id));
-    engines.push_back(shard.engine.get());
+    shard.assembly->set_cluster(redis::cluster_of_one(control_->server.node_id));
+    engines.push_back(shard.engine);
     shards_.push_back(std::move(shard));
   }
   for (Shard& shard : shards_) {
@@ -229,7 +233,7 @@ void SimNode::join_network(Shard& shard, unsigned index, const Options& options)
                                        identity_.actors, *this},
       settings);
   shard.cluster->replica_reads().set_enabled(options.read_leases);
-  shard.engine->set_shard_cluster(shard.cluster.get());
+  shard.assembly->serve_peers(*shard.cluster);
   const auto accept = [cluster = shard.cluster.get()](cluster::PeerLane lane, auto stream) {
     cluster->accept(lane, std::move(stream));
   };
@@ -253,8 +257,8 @@ void SimNode::intern(std::vector<object::Actor> actors, Done done) {
 void SimNode::set_view(const std::shared_ptr<const cluster::ClusterView>& view) {
   const auto replies = std::make_shared<const redis::ClusterReplies>(view);
   for (Shard& shard : shards_) {
-    shard.loop->post([engine = shard.engine.get(), cluster = shard.cluster.get(), replies] {
-      engine->set_cluster(replies);
+    shard.loop->post([assembly = shard.assembly.get(), cluster = shard.cluster.get(), replies] {
+      assembly->set_cluster(replies);
       cluster->set_view(replies->shared_view());
     });
   }
@@ -307,7 +311,8 @@ void SimNode::watch_first_checkpoints() {
 bool SimNode::stop_cleanly() {
   size_t stopping = 0;
   for (Shard& shard : shards_) {
-    shard.loop->post([&stopping, &shard] { shard.engine->finish([&stopping] { ++stopping; }); });
+    shard.loop->post(
+        [&stopping, &shard] { shard.engine->sessions().drain([&stopping] { ++stopping; }); });
   }
   const auto durable = [&] {
     return stopping == shards_.size() && std::ranges::all_of(shards_, [](const Shard& shard) {
@@ -335,8 +340,8 @@ bool SimNode::stop_cleanly() {
 std::shared_ptr<redis::Wire> SimNode::connect(unsigned shard) {
   auto wire = std::make_shared<redis::Wire>();
   SimLoop& loop = *shards_[shard].loop;
-  loop.post([&loop, wire, engine = shards_[shard].engine.get(), id = ++clients_] {
-    engine->open_session(std::make_unique<redis::MemoryStream>(loop, wire), id);
+  loop.post([&loop, wire, engine = shards_[shard].engine, id = ++clients_] {
+    engine->sessions().open(std::make_unique<redis::MemoryStream>(loop, wire), id);
     if (wire->stream != nullptr) wire->stream->deliver();
   });
   return wire;

@@ -17,6 +17,7 @@
 #include "quorate/coordinator/locks/shard_coordinator.h"
 #include "quorate/coordinator/shard_cluster.h"
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/server/node/shard_assembly.h"
 #include "quorate/storage/compression/compressor.h"
 #include "quorate/storage/store/recovery.h"
 
@@ -65,7 +66,8 @@ class SimNode : private coordinator::ActorDirectory {
     std::unique_ptr<runtime::Connector> tls_connector;  // … with TLS
     std::unique_ptr<TlsAcceptor> tls_door;
     std::unique_ptr<coordinator::ShardCluster> cluster;  // … only
-    std::unique_ptr<redis::ShardEngine> engine;
+    std::unique_ptr<server::ShardAssembly> assembly;
+    redis::ShardEngine* engine = nullptr;  // the assembly's
   };
 
   SimNode(SimWorld& world, uint64_t seed, NodeId number = 1);

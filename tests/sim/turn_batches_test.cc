@@ -10,9 +10,9 @@
 #include <string_view>
 #include <vector>
 
+#include "quorate/dispatch/routing/peer_requests.h"
 #include "quorate/dispatch/routing/request_codec.h"
 
-#include "dispatch/routing/peer_requests.h"
 #include "redis/reply_text.h"
 #include "sim/sim_cluster.h"
 

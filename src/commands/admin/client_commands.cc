@@ -12,13 +12,10 @@
 #include "quorate/dispatch/acl/acl_users.h"
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/ask_control.h"
-#include "quorate/dispatch/engine/client_line.h"
 #include "quorate/dispatch/engine/client_names.h"
 #include "quorate/dispatch/engine/shard_engine.h"
-#include "quorate/dispatch/listeners/subscriptions.h"
-#include "quorate/dispatch/listeners/tracking.h"
-#include "quorate/dispatch/routing/multi_transaction.h"
-#include "quorate/dispatch/session/session.h"
+#include "quorate/dispatch/session/client_line.h"
+#include "quorate/dispatch/session/session_table.h"
 #include "quorate/object/counter.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
@@ -37,72 +34,6 @@ ClientType type_of(const ClientState& client) {
   return client.topics != nullptr ? ClientType::subscriber : ClientType::normal;
 }
 
-std::string flags_of(const ShardEngine& engine, const Session& session) {
-  const ClientState& client = session.client();
-  std::string flags;
-  if (client.replicates) flags += 'S';
-  if (client.topics != nullptr) flags += 'P';
-  if (client.transaction != nullptr) flags += 'x';
-  if (client.close_after_reply) flags += 'c';
-  if (client.local_address.starts_with('/')) flags += 'U';
-  if (session.waits() || engine.is_held(session)) flags += 'b';
-  if (client.tracking != nullptr) {
-    flags += 't';
-    if (client.tracking->broken) flags += 'R';
-    if (client.tracking->broadcast) flags += 'B';
-  }
-  if (client.no_evict) flags += 'e';
-  if (client.no_touch) flags += 'T';
-  return flags.empty() ? "N" : flags;
-}
-
-std::string_view user_of(const ClientState& client) {
-  return client.user == nullptr ? "(superuser)" : std::string_view(client.user->name());
-}
-
-// What a stream does not tell (the descriptor) is shown as Redis shows its absence.
-std::string line_of(const ShardEngine& engine, const Session& session, uint64_t now_ms) {
-  const ClientState& client = session.client();
-  const auto seconds_since = [&](uint64_t ms) { return now_ms > ms ? (now_ms - ms) / 1000 : 0; };
-  std::string line;
-  const auto to = std::back_inserter(line);
-  fmt::format_to(to, "id={} addr={} laddr={} fd=-1 name={} age={} idle={} flags={} db={}",
-                 client.id, client.peer_address, client.local_address, client.name,
-                 seconds_since(client.connected_ms), seconds_since(client.last_command_ms),
-                 flags_of(engine, session), engine.databases().shown(client.db));
-  for (const auto& [name, topic] : {std::pair("sub", Topic::channel),
-                                    {"psub", Topic::pattern},
-                                    {"ssub", Topic::shard_channel}}) {
-    fmt::format_to(to, " {}={}", name,
-                   client.topics == nullptr ? 0 : client.topics->of(topic).size());
-  }
-  fmt::format_to(to,
-                 " multi={} watch={} qbuf={} qbuf-free=0 argv-mem={} multi-mem={} rbs=0"
-                 " rbp=0 obl={} oll=0 omem={} tot-mem={}",
-                 client.transaction == nullptr
-                     ? -1
-                     : static_cast<int64_t>(client.transaction->commands.size()),
-                 client.watched.size(), session.input_bytes(), session.argument_bytes(),
-                 session.transaction_bytes(), session.output_bytes(), session.output_bytes(),
-                 session.memory_bytes());
-  fmt::format_to(to, " events=r cmd={} user={} redir={} resp={} lib-name={} lib-ver={}\n",
-                 client.last_command, user_of(client), redirect_of(client), client.protocol,
-                 client.library_name, client.library_version);
-  return line;
-}
-
-}  // namespace
-
-std::string client_line(const ShardEngine& engine, uint64_t client_id) {
-  const auto at = engine.sessions().find(client_id);
-  if (at == engine.sessions().end()) return {};
-  std::string line = line_of(engine, *at->second, at->second->client().last_command_ms);
-  line.pop_back();
-  return line;
-}
-
-namespace {
-
 // Of clients of one type, or of all.
 ClientLines lines_of(ShardEngine& engine, std::optional<ClientType> type) {
   ClientLines lines;
@@ -110,7 +41,7 @@ ClientLines lines_of(ShardEngine& engine, std::optional<ClientType> type) {
   for (const auto& [id, session] : engine.sessions()) {
     if (session->client().is_internal) continue;
     const bool wanted = !type || *type == type_of(session->client());
-    if (wanted) lines.emplace_back(id, line_of(engine, *session, now_ms));
+    if (wanted) lines.emplace_back(id, client_line(engine, *session, now_ms));
   }
   return lines;
 }
@@ -189,7 +120,7 @@ struct Victims {
     return (!id || *id == client.id) && (!type || *type == of) &&
            (address.empty() || address == client.peer_address) &&
            (local_address.empty() || local_address == client.local_address) &&
-           (user.empty() || user == user_of(client));
+           (user.empty() || user == user_name_of(client));
   }
 };
 
@@ -322,9 +253,9 @@ void client_id_command(CommandContext& context) {
 }
 
 void client_info_command(CommandContext& context) {
-  const auto at = context.engine.sessions().find(context.client->id);
-  if (at == context.engine.sessions().end()) return context.reply.null();  // ended during EXEC
-  context.reply.verbatim("txt", line_of(context.engine, *at->second, context.now_ms()));
+  const auto session = context.engine.sessions().find(context.client->id);
+  if (session == nullptr) return context.reply.null();  // ended during EXEC
+  context.reply.verbatim("txt", client_line(context.engine, *session, context.now_ms()));
 }
 
 void client_kill_command(CommandContext& context) {
@@ -390,13 +321,14 @@ void client_pause_command(CommandContext& context) {
   const auto timeout_ms = object::parse_integer(args[2]);
   if (!timeout_ms) return context.reply.error("ERR timeout is not an integer or out of range");
   if (*timeout_ms < 0) return context.reply.error("ERR timeout is negative");
-  do_on_all_shards(context,
-                   [only_writes, until_ms = context.now_ms() + static_cast<uint64_t>(*timeout_ms)](
-                       ShardEngine& engine) { engine.pause_clients(until_ms, only_writes); });
+  do_on_all_shards(
+      context,
+      [only_writes, until_ms = context.now_ms() + static_cast<uint64_t>(*timeout_ms)](
+          ShardEngine& engine) { engine.sessions().pause().begin(until_ms, only_writes); });
 }
 
 void client_unpause_command(CommandContext& context) {
-  do_on_all_shards(context, [](ShardEngine& engine) { engine.unpause_clients(); });
+  do_on_all_shards(context, [](ShardEngine& engine) { engine.sessions().pause().end(); });
 }
 
 // Answers only ON (Session::run_requests).
@@ -439,8 +371,8 @@ void client_unblock_command(CommandContext& context) {
   if (!id) return;
   context.engine.on_every_shard<bool>(
       [id = static_cast<uint64_t>(*id), as_error](ShardEngine& engine) {
-        const auto at = engine.sessions().find(id);
-        return at != engine.sessions().end() && at->second->unblock_client(as_error);
+        const auto session = engine.sessions().find(id);
+        return session != nullptr && session->unblock_client(as_error);
       },
       [finish = std::make_shared<Finish>(context.defer())](const std::vector<bool>& unblocked) {
         const bool any = std::ranges::find(unblocked, true) != unblocked.end();

@@ -13,6 +13,7 @@
 #include "quorate/dispatch/engine/ask_control.h"
 #include "quorate/dispatch/engine/help.h"
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/scripts/command_times.h"
 #include "quorate/dispatch/scripts/script_library.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
@@ -118,6 +119,7 @@ void config_set_command(CommandContext& context) {
 void config_resetstat_command(CommandContext& context) {
   do_on_all_shards(context, [](ShardEngine& engine) {
     engine.reset_statistics();
+    engine.times().reset_statistics();
     engine.scripts().reset_statistics();
   });
 }

@@ -7,7 +7,6 @@
 #include "quorate/dispatch/acl/acl_log.h"
 #include "quorate/dispatch/acl/acl_users.h"
 #include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/client_line.h"
 #include "quorate/dispatch/engine/client_names.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/listeners/subscriptions.h"
@@ -25,11 +24,12 @@ bool authenticate(CommandContext& context, std::string_view name, std::string_vi
   const AclUsers& users = context.engine.users();
   auto user = users.find(name);
   if (user == nullptr || !user->accepts(password)) {
-    log_acl_event(context.engine, {.reason = "auth",
-                                   .context = "toplevel",
-                                   .object = std::string(context.args[0]),
-                                   .user = std::string(name),
-                                   .client = client_line(context.engine, context.client->id)});
+    log_acl_event(context.engine,
+                  {.reason = "auth",
+                   .context = "toplevel",
+                   .object = std::string(context.args[0]),
+                   .user = std::string(name),
+                   .client = context.engine.clients().describe(context.client->id)});
     context.reply.error("WRONGPASS invalid username-password pair or user is disabled.");
     return false;
   }
@@ -87,7 +87,7 @@ void reply_hello(CommandContext& context) {
   reply.bulk("mode");
   reply.bulk(mode_for(context));
   reply.bulk("role");
-  reply.bulk(context.engine.follows() ? "replica" : "master");
+  reply.bulk(context.engine.role().is_replica() ? "replica" : "master");
   reply.bulk("modules");
   reply.array(0);
   if (zone.empty()) return;

@@ -14,7 +14,7 @@
 #include "quorate/dispatch/routing/gathered_request.h"
 #include "quorate/dispatch/scripts/function_libraries.h"
 #include "quorate/dispatch/scripts/script_library.h"
-#include "quorate/dispatch/session/session.h"
+#include "quorate/dispatch/session/session_table.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/psync/master/replication_stream.h"
@@ -106,7 +106,7 @@ void count_client_buffers(const ShardEngine& engine, ShardStats& stats) {
     for (const WatchedKey& key : client.watched) watched.emplace(key.db, key.name);
   }
   stats.watched_keys = watched.size();
-  stats.blocked_clients += engine.held_clients();
+  stats.blocked_clients += engine.sessions().pause().waiting_sessions();
 }
 
 }  // namespace
@@ -157,7 +157,7 @@ ShardStats shard_stats(ShardEngine& engine) {
   stats.tracked_readers = engine.tracking().readers();
   stats.tracked_prefixes = engine.tracking().prefixes();
   stats.writes_refused = !store.write_refusal().empty();
-  stats.following = engine.following();
+  stats.following = engine.role().master_link();
   if (engine.shard() == 0) stats.outgoing = engine.outgoing().stats();
   return stats;
 }
@@ -297,7 +297,7 @@ void gather_node_stats(ShardEngine& engine, KeysOf keys, std::function<void(Node
     done({control.info(), control.memory(), control.cpu(), control.connections(), control.loading(),
           control.dump(), std::move(all), engine.commands(), engine.settings(),
           engine.cluster().view(), readiness_of(engine), engine.loop().clock().wall_ms(),
-          engine.is_cluster(), engine.loading()});
+          engine.is_cluster(), engine.availability().loading()});
   };
   engine.on_every_shard<ShardStats>(
       shard_stats, [&engine, keys, finish = std::move(finish)](std::vector<ShardStats> shards) {

@@ -134,7 +134,7 @@ void role_command(CommandContext& context) {
   const auto& followed = context.engine.cluster().view().followed();
   if (!followed) return reply_as_master(context);
   context.engine.on_every_shard<MasterLinkStats>(
-      [](ShardEngine& engine) { return engine.following(); },
+      [](ShardEngine& engine) { return engine.role().master_link(); },
       [master = *followed, finish = std::make_shared<Finish>(context.defer())](const auto& shards) {
         (*finish)([&](ReplyWriter& reply) {
           reply.array(5);

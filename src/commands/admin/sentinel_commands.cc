@@ -9,9 +9,9 @@
 #include <utility>
 #include <vector>
 
+#include "quorate/commands/admin/sentinel.h"
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/cluster_replies.h"
-#include "quorate/dispatch/engine/sentinel.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/engine/slot_ranges.h"
 #include "quorate/dispatch/listeners/subscriptions.h"
@@ -50,7 +50,7 @@ cluster::NodeAddress address_of(const CommandContext& context, ClusterView::Plac
 }
 
 bool serves(const ShardEngine& engine) {
-  return !engine.loading() && sees_quorum(engine.cluster().view());
+  return !engine.availability().loading() && sees_quorum(engine.cluster().view());
 }
 
 // The first that is well.

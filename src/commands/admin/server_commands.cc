@@ -117,7 +117,7 @@ void dyn_load_command(CommandContext& context) {
   if (file.empty() || file.find('/') != std::string_view::npos) {
     return context.reply.error("ERR a file of the data directory is named without a path");
   }
-  if (context.engine.follows()) return context.reply.error(kReadOnlyReplica);
+  if (context.engine.role().is_replica()) return context.reply.error(kReadOnlyReplica);
   ServerControl& control = context.engine.control();
   control.executor().post([&control, &loop = context.engine.loop(), name = std::string(file),
                            finish = std::make_shared<Finish>(context.defer())] {

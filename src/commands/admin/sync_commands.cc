@@ -8,7 +8,7 @@
 
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/shard_engine.h"
-#include "quorate/dispatch/session/session.h"
+#include "quorate/dispatch/session/session_table.h"
 #include "quorate/object/codec.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/psync/master/replication_stream.h"
@@ -58,8 +58,7 @@ void replconf_command(CommandContext& context) {
 void send_dump(ShardEngine& engine, uint64_t client, Finish& finish, const std::string& head,
                runtime::Result<std::shared_ptr<runtime::File>> dump) {
   const auto bytes = dump ? (*dump)->size() : std::unexpected(dump.error());
-  const auto at = engine.sessions().find(client);
-  const std::shared_ptr<Session> session = at == engine.sessions().end() ? nullptr : at->second;
+  const std::shared_ptr<Session> session = engine.sessions().find(client);
   finish([&](ReplyWriter& reply) {
     if (!bytes) return reply.error("ERR the keys could not be saved: " + bytes.error().message);
     reply.raw(head + "$" + std::to_string(*bytes) + "\r\n");
@@ -68,8 +67,7 @@ void send_dump(ShardEngine& engine, uint64_t client, Finish& finish, const std::
   session->send_from(FilePieces(*std::move(dump), *bytes, [&engine, client](bool whole) {
     if (whole) return;
     engine.loop().post([&engine, client] {
-      const auto still = engine.sessions().find(client);
-      if (still != engine.sessions().end()) std::shared_ptr(still->second)->close();
+      if (const auto still = engine.sessions().find(client)) still->close();
     });
   }));
 }
@@ -111,7 +109,7 @@ void join_stream(CommandContext& context, std::string_view replication_id, uint6
   if (request.ip.starts_with('[')) request.ip = request.ip.substr(1, request.ip.size() - 2);
   admit_replica(home, request, [&home, &client, reader](const std::string& error) {
     if (!error.empty()) return reader.answer("-" + error + "\r\n");
-    if (home.client(client.id) == nullptr) return;  // It has disconnected meanwhile.
+    if (home.clients().state_of(client.id) == nullptr) return;  // It has disconnected meanwhile.
     client.replicates = true;
     client.replies = Replies::none;  // to what it sends from now on
     ShardEngine& first = home.engine(0);

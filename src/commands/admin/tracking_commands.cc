@@ -9,7 +9,7 @@
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/listeners/tracking.h"
-#include "quorate/dispatch/session/session.h"
+#include "quorate/dispatch/session/session_table.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 
@@ -103,8 +103,8 @@ std::string overlap_error(const std::vector<std::string>& prefixes, const Client
 void start_tracking(ShardEngine& engine, uint64_t id, ClientTracking wanted,
                     const std::shared_ptr<Finish>& finish) {
   const auto session = engine.sessions().find(id);
-  if (session == engine.sessions().end()) return;  // it has gone meanwhile
-  engine.tracking().start(session->second->client(), std::move(wanted),
+  if (session == nullptr) return;  // it has gone meanwhile
+  engine.tracking().start(session->client(), std::move(wanted),
                           [finish] { (*finish)([](ReplyWriter& reply) { reply.ok(); }); });
 }
 

@@ -294,7 +294,8 @@ void flushdb_command(CommandContext& context) {
 
 void swapdb_command(CommandContext& context) {
   // What a server does that is no cluster is repeated.
-  if (context.engine.is_cluster() && !context.engine.loading() && !context.engine.follows()) {
+  if (context.engine.is_cluster() && !context.engine.availability().loading() &&
+      !context.engine.role().is_replica()) {
     return context.reply.error("ERR SWAPDB is not allowed in cluster mode");
   }
   std::array<uint16_t, 2> shown{};

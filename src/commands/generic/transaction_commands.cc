@@ -5,6 +5,7 @@
 #include "quorate/dispatch/engine/remote_keys.h"
 #include "quorate/dispatch/engine/reply_limit.h"
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
@@ -80,7 +81,7 @@ void dyn_exec_command(CommandContext& context) {
     if (out.size() - begin > reply_bytes_max(context.engine) && is_refusable_read(*command.spec)) {
       context.reply.error(kReplyTooLarge);
     } else {
-      context.engine.run(command, out, context.client, {});
+      context.engine.runner().run(command, out, context.client, {});
     }
   }
 }

@@ -5,7 +5,6 @@
 
 #include "quorate/dispatch/acl/acl_log.h"
 #include "quorate/dispatch/acl/acl_text.h"
-#include "quorate/dispatch/engine/client_line.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 
 namespace quorate::redis {
@@ -100,7 +99,7 @@ std::string denial_of(ShardEngine& engine, const ClientState& client, const Requ
   log_denial(engine, *denial, spec, request.args,
              {.context = client.transaction == nullptr ? "toplevel" : "multi",
               .user = client.user->name(),
-              .client = client_line(engine, client.id)});
+              .client = engine.clients().describe(client.id)});
   switch (denial->reason) {
     case AclDenial::Reason::key:
       return "NOPERM this user has no permissions to access one of the keys used as arguments";

@@ -1,4 +1,4 @@
-#include "dispatch/listeners/peer_key_waits.h"
+#include "quorate/dispatch/listeners/peer_key_waits.h"
 
 #include <optional>
 #include <string>

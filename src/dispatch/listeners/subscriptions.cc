@@ -120,10 +120,10 @@ void Subscriptions::push(const Audience& audience, Topic topic, std::string_view
                          const Message& message) {
   std::array<OutputBuffer, 2> encoded;  // in RESP2 and RESP3, if anybody needs it
   for (const uint64_t id : audience.here) {
-    const ClientState* const client = engine_.client(id);
+    const ClientState* const client = engine_.clients().state_of(id);
     if (client == nullptr) continue;
     if (topic == Topic::requests) {
-      engine_.push(id, message.text);
+      engine_.clients().push(id, message.text);
       continue;
     }
     const int protocol = client->protocol;
@@ -138,7 +138,7 @@ void Subscriptions::push(const Audience& audience, Topic topic, std::string_view
       writer.bulk(message.channel);
       writer.bulk(message.text);
     }
-    engine_.push(id, bytes.view());
+    engine_.clients().push(id, bytes.view());
   }
 }
 

@@ -32,7 +32,7 @@ void push_invalidation(ShardEngine& engine, const ClientState& client,
     writer.array(names.size());
     for (const std::string_view name : names) writer.bulk(name);
   }
-  engine.push(client.id, message.view());
+  engine.clients().push(client.id, message.view());
 }
 
 }  // namespace
@@ -138,7 +138,7 @@ void Tracking::invalidate(const ChangedKeys& changed) {
 }
 
 const ClientState* Tracking::find(uint64_t client) const {
-  const ClientState* const state = engine_.client(client);
+  const ClientState* const state = engine_.clients().state_of(client);
   return state == nullptr || state->tracking == nullptr ? nullptr : state;
 }
 
@@ -179,7 +179,7 @@ void Tracking::broadcast(const ChangedKeys& changed) {
 void Tracking::invalidate_all() {
   readers_.clear();
   readers_count_ = 0;
-  for (const auto& [id, _] : engine_.sessions()) tell(id, {});
+  for (const uint64_t id : engine_.clients().ids()) tell(id, {});
 }
 
 void Tracking::tell(uint64_t client, Names names) {
@@ -202,7 +202,7 @@ void Tracking::tell(uint64_t client, Names names) {
 }
 
 bool Tracking::tell_instead(uint64_t client, Names names) {
-  const ClientState* const state = engine_.client(client);
+  const ClientState* const state = engine_.clients().state_of(client);
   if (state == nullptr) return false;
   push_invalidation(engine_, *state, names, true);
   return true;
@@ -218,7 +218,7 @@ void Tracking::redirect_broken(uint64_t client) {
   writer.push(2);
   writer.bulk("tracking-redir-broken");
   writer.integer(static_cast<int64_t>(state->tracking->redirect));
-  engine_.push(client, message.view());
+  engine_.clients().push(client, message.view());
 }
 
 }  // namespace quorate::redis

@@ -7,10 +7,10 @@
 #include "quorate/coordinator/shard_cluster.h"
 #include "quorate/dispatch/engine/reply_limit.h"
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/routing/command_runner.h"
+#include "quorate/dispatch/routing/peer_requests.h"
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/storage/store/element_prefetch.h"
-
-#include "dispatch/routing/peer_requests.h"
 
 namespace quorate::redis {
 namespace {
@@ -190,7 +190,7 @@ void BatchRun::run(size_t i, const runtime::Status& status) {
     if (full && is_refusable_read(*request(i).spec)) return reply.error(kReplyTooLarge);
     std::function<Finish()> deferred;
     if (is_script(i) && in_cluster_) deferred = [this, i] { return defer(i); };
-    engine_.run(request(i), replies_, nullptr, std::move(deferred));
+    engine_.runner().run(request(i), replies_, nullptr, std::move(deferred));
   });
 }
 

@@ -7,10 +7,9 @@
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/gathered_request.h"
+#include "quorate/dispatch/routing/peer_requests.h"
+#include "quorate/dispatch/routing/slot_requests.h"
 #include "quorate/protocol/table/command_table.h"
-
-#include "dispatch/routing/peer_requests.h"
-#include "dispatch/routing/slot_requests.h"
 
 namespace quorate::redis {
 namespace {

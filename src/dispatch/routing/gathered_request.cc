@@ -8,9 +8,8 @@
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/listeners/tracking_feed.h"
 #include "quorate/dispatch/routing/cluster_scan.h"
-
-#include "dispatch/routing/peer_requests.h"
-#include "dispatch/routing/slot_requests.h"
+#include "quorate/dispatch/routing/peer_requests.h"
+#include "quorate/dispatch/routing/slot_requests.h"
 
 namespace quorate::redis {
 namespace {

@@ -5,8 +5,7 @@
 
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/request_codec.h"
-
-#include "dispatch/routing/slot_requests.h"
+#include "quorate/dispatch/routing/slot_requests.h"
 
 namespace quorate::redis {
 namespace {

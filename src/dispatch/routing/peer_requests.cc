@@ -1,4 +1,4 @@
-#include "dispatch/routing/peer_requests.h"
+#include "quorate/dispatch/routing/peer_requests.h"
 
 #include <algorithm>
 #include <string>

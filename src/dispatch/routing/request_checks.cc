@@ -77,8 +77,8 @@ bool check_request(const Request& request, const ClientState& client, ShardEngin
     const std::string denial = denial_of(engine, client, request);
     if (!denial.empty()) return refuse(denial);
   }
-  if (!engine.killer().empty() && !spec->has(command_flag::kAllowBusy)) {
-    return refuse(busy_text(engine.killer()));
+  if (!engine.availability().killer().empty() && !spec->has(command_flag::kAllowBusy)) {
+    return refuse(busy_text(engine.availability().killer()));
   }
   if (is_subscriber(client) && client.protocol == 2 && !is_for_subscribers(*spec)) {
     return refuse(
@@ -95,10 +95,11 @@ bool check_request(const Request& request, const ClientState& client, ShardEngin
         "can run it from a local connection, otherwise you need to set this option in the "
         "configuration file, and then restart the server.");
   }
-  if (engine.is_read_only() && spec->has(command_flag::kWrite) && !client.is_internal) {
+  if (engine.role().is_read_only() && spec->has(command_flag::kWrite) && !client.is_internal) {
     return refuse(std::string(kReadOnlyReplica));
   }
-  if (engine.refuses_as_loading(*spec, client.id, client.is_internal && !client.sees_stored)) {
+  if (engine.availability().refuses_as_loading(*spec, client.id,
+                                               client.is_internal && !client.sees_stored)) {
     if (engine.cluster().view().load_interrupted()) {
       return refuse(
           "LOADING a load was interrupted and keys are missing: repeat it with DYN.LOAD, or keep "

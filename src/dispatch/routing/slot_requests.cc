@@ -1,4 +1,4 @@
-#include "dispatch/routing/slot_requests.h"
+#include "quorate/dispatch/routing/slot_requests.h"
 
 #include <memory>
 #include <string>
@@ -6,9 +6,9 @@
 #include <vector>
 
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/routing/command_runner.h"
+#include "quorate/dispatch/routing/peer_requests.h"
 #include "quorate/dispatch/routing/request_copies.h"
-
-#include "dispatch/routing/peer_requests.h"
 
 namespace quorate::redis {
 namespace {
@@ -52,7 +52,7 @@ class SlotsRun : public std::enable_shared_from_this<SlotsRun> {
     Request request = copies_.request(0);
     request.slots = &slots_;
     bool deferred = false;
-    engine_.run(request, part_, nullptr, [self = shared_from_this(), &deferred] {
+    engine_.runner().run(request, part_, nullptr, [self = shared_from_this(), &deferred] {
       deferred = true;
       return Finish([self](const std::function<void(ReplyWriter&)>& write) {
         ReplyWriter reply(self->part_, self->copies_.request(0).protocol);

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "quorate/dispatch/engine/shard_engine.h"
-#include "quorate/dispatch/session/session.h"
+#include "quorate/dispatch/session/session_table.h"
 
 namespace quorate::redis {
 namespace {
@@ -24,16 +24,16 @@ size_t ClientMemory::bytes_max(const ShardEngine& engine) {
 void ClientMemory::evict_if_needed(const ShardEngine& engine) {
   const size_t limit = bytes_max(engine);
   if (bytes_ <= limit) return;
-  std::vector<Session*> candidates;
+  std::vector<ConnectionLimits*> candidates;
   for (const auto& [id, session] : engine.sessions()) {
     session->release_idle_memory();
-    session->count_memory();
-    if (session->counted_bytes_ != 0) candidates.push_back(session.get());
+    session->limits().count_memory();
+    if (session->limits().counted_bytes() != 0) candidates.push_back(&session->limits());
   }
-  std::ranges::make_heap(candidates, {}, &Session::counted_bytes_);
+  std::ranges::make_heap(candidates, {}, &ConnectionLimits::counted_bytes);
   while (bytes_ > limit && !candidates.empty()) {
-    std::ranges::pop_heap(candidates, {}, &Session::counted_bytes_);
-    candidates.back()->disconnect(Session::Limit::client_memory);
+    std::ranges::pop_heap(candidates, {}, &ConnectionLimits::counted_bytes);
+    candidates.back()->disconnect(ConnectionLimits::Limit::client_memory);
     candidates.pop_back();
   }
 }

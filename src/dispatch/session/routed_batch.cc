@@ -7,11 +7,12 @@
 
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/multi_transaction.h"
+#include "quorate/dispatch/routing/peer_requests.h"
 #include "quorate/dispatch/routing/request_codec.h"
 #include "quorate/dispatch/scripts/command_times.h"
+#include "quorate/dispatch/session/session_table.h"
 #include "quorate/object/codec.h"
 
-#include "dispatch/routing/peer_requests.h"
 #include "dispatch/routing/turn_batches.h"
 
 namespace quorate::redis {
@@ -59,13 +60,13 @@ Destination RoutedBatch::destination_of(ShardEngine& engine, const Request& requ
 
 RoutedBatch::RoutedBatch(std::shared_ptr<Session> session, const Destination& to,
                          uint64_t deadline_us, uint64_t pause_us)
-    : home_(session->engine_),
+    : home_(session->engine()),
       session_(std::move(session)),
       to_(to),
       deadline_us_(deadline_us),
       pause_us_(pause_us) {}
 
-void RoutedBatch::add(const Request& request, Session::PendingReply* place,
+void RoutedBatch::add(const Request& request, PendingReply* place,
                       std::shared_ptr<ReplySink> sink) {
   Item& item = items_.emplace_back();
   item.place = place;
@@ -94,9 +95,9 @@ void RoutedBatch::add(const Request& request, Session::PendingReply* place,
 // request get their own. On a lone node no later request for the key waits for this one, so it must
 // not be put off until the end of the turn.
 void RoutedBatch::choose_run(bool has_sink) {
-  auto budget = session_->reply_budget();
+  auto budget = session_->limits().reply_budget();
   if (to_.shard == home_.shard() && home_.clustered() && budget == nullptr && !has_sink) {
-    run_ = session_->turn_batches().open(home_, {});
+    run_ = home_.sessions().turn_batches().open(home_, {});
     group_ = run_->add_group();
     return;
   }
@@ -182,7 +183,7 @@ void RoutedBatch::log_large_reply(const Item& item, size_t bytes) {
   RequestCopies copy;
   if (!copy_request(item, nullptr, copy)) return;
   copy.seal();
-  home_.times().keep(CommandLog::large_reply, copy.request(0), &session_->client_, bytes);
+  home_.times().keep(CommandLog::large_reply, copy.request(0), &session_->client(), bytes);
 }
 
 // The places of the replies were made a round trip ago, and have left the cache since.
@@ -201,7 +202,7 @@ void RoutedBatch::replied(size_t i, std::string_view reply) {
 
 void RoutedBatch::finish(const Item& item, std::string_view reply) {
   const bool refused = reply.starts_with('-') && !reply.starts_with(kMayBeDone);
-  WrittenSlots& written = session_->client_.written;
+  WrittenSlots& written = session_->client().written;
   if (item.changes && !refused && !written.everywhere()) {
     written.note(to_.node, item.slot);
     for (const uint16_t slot : other_slots_) written.note(to_.node, slot);
@@ -212,7 +213,7 @@ void RoutedBatch::finish(const Item& item, std::string_view reply) {
 
 void RoutedBatch::deliver(Session& session, const Item& item, std::string_view reply) {
   if (item.place == nullptr) return item.sink->replied(reply);
-  session.replied({{}, item.hash, item.slot, item.db}, *item.place, reply);
+  session.router().replied({{}, item.hash, item.slot, item.db}, *item.place, reply);
 }
 
 void RoutedBatch::send_refused(const BatchRun* run) {
@@ -250,7 +251,7 @@ bool RoutedBatch::copy_request(const Item& item, const BatchRun* run, RequestCop
 
 void RoutedBatch::send_again(Retry& retry) {
   Session& session = *retry.session;
-  ShardEngine& home = session.engine_;
+  ShardEngine& home = session.engine();
   retry.requests.seal();
   std::vector<std::shared_ptr<RoutedBatch>> batches;
   const bool patient =
@@ -261,7 +262,7 @@ void RoutedBatch::send_again(Retry& retry) {
     const auto to = destination_of(home, request, coordinator::Access::change);
     const Item& item = retry.items[i];
     const bool abandoned =
-        session.over_limit_ || (item.sink != nullptr && item.sink->is_abandoned());
+        session.limits().exceeded() || (item.sink != nullptr && item.sink->is_abandoned());
     if (abandoned || (!patient && to.node && !home.shard_cluster()->seems_healthy(*to.node))) {
       deliver(session, item, kUnreachable);
       continue;

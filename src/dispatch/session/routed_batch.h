@@ -46,7 +46,7 @@ class RoutedBatch {
 
   const Destination& destination() const { return to_; }
   // The reply goes to its place in the session.
-  void add(const Request& request, Session::PendingReply& place) { add(request, &place, nullptr); }
+  void add(const Request& request, PendingReply& place) { add(request, &place, nullptr); }
   void add(const Request& request, std::shared_ptr<ReplySink> sink) {
     add(request, nullptr, std::move(sink));
   }
@@ -56,7 +56,7 @@ class RoutedBatch {
  private:
   // What is needed of a request when its reply comes.
   struct Item {
-    Session::PendingReply* place = nullptr;  // null if there is a sink
+    PendingReply* place = nullptr;  // null if there is a sink
     std::shared_ptr<ReplySink> sink;
     size_t position = 0;  // its index in the run, or its offset in question_
     uint64_t hash = 0;    // of its first key, as slot and db
@@ -75,7 +75,7 @@ class RoutedBatch {
   // A short pipeline of small values fits into the object itself.
   static constexpr size_t kInlineItems = 8, kInlineBytes = 1024;
 
-  void add(const Request& request, Session::PendingReply* place, std::shared_ptr<ReplySink> sink);
+  void add(const Request& request, PendingReply* place, std::shared_ptr<ReplySink> sink);
   void choose_run(bool has_sink);
   static void start_run(std::shared_ptr<RoutedBatch> batch);
   static void ask(std::shared_ptr<RoutedBatch> batch);

@@ -5,6 +5,7 @@
 
 #include "quorate/dispatch/acl/acl_users.h"
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/routing/gathered_request.h"
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/dispatch/scripts/command_times.h"
@@ -132,11 +133,11 @@ bool ScriptRun::run() {
     lua_->put_arguments("KEYS", std::exchange(keys_, LUA_NOREF));
     lua_->put_arguments("ARGV", std::exchange(arguments_, LUA_NOREF));
   }
-  engine_.begin_running();
+  engine_.runner().begin_running();
   if (cluster_lock_ != nullptr) cluster_lock_->begin_prepare(request_.origin);
   const bool ended = lua_->resume(*thread_, *this);
   if (cluster_lock_ != nullptr) cluster_lock_->end_prepare();
-  engine_.end_running(request_);
+  engine_.runner().end_running(request_);
   if (!ended) {
     if (script_->is_function) return false;
     keys_ = lua_->take_arguments("KEYS");
@@ -328,7 +329,7 @@ void ScriptRun::set_busy(bool on) {
   const std::string_view killer = !on ? "" : script_->is_function ? "FUNCTION KILL" : "SCRIPT KILL";
   for (unsigned i = 0; i < engine_.shards(); ++i) {
     ShardEngine& there = engine_.engine(i);
-    there.loop().post([&there, killer] { there.set_busy(killer); });
+    there.loop().post([&there, killer] { there.availability().set_busy(killer); });
   }
 }
 
@@ -413,7 +414,8 @@ const char* ScriptRun::refusal(const CommandSpec* spec) const {
   if (read_only_ && spec->has(command_flag::kWrite | command_flag::kMayReplicate)) {
     return "ERR Write commands are not allowed from read-only scripts.";
   }
-  if (engine_.is_read_only() && !request_.by_internal_client && spec->has(command_flag::kWrite)) {
+  if (engine_.role().is_read_only() && !request_.by_internal_client &&
+      spec->has(command_flag::kWrite)) {
     return kReadOnlyReplica.data();
   }
   return nullptr;
@@ -500,7 +502,7 @@ void ScriptRun::run_call(const CommandSpec& spec) {
   if (engine_.clustered() && is_gathered(spec)) {
     reply_from_cluster(engine_, request, defer());
   } else {
-    engine_.run(request, reply_, &client, std::move(deferred));
+    engine_.runner().run(request, reply_, &client, std::move(deferred));
   }
   calling_ = false;
   db_ = engine_.databases().shown(client.db);

@@ -5,61 +5,63 @@
 #include <spdlog/spdlog.h>
 #include <utility>
 
-#include "quorate/dispatch/acl/acl_log.h"
 #include "quorate/dispatch/acl/acl_users.h"
-#include "quorate/dispatch/engine/client_line.h"
+#include "quorate/dispatch/engine/database_move.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/listeners/subscriptions.h"
 #include "quorate/dispatch/listeners/tracking.h"
+#include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/routing/gathered_request.h"
 #include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/dispatch/routing/sort_script.h"
 #include "quorate/dispatch/scripts/command_times.h"
-#include "quorate/dispatch/session/piece_restore.h"
+#include "quorate/dispatch/session/session_table.h"
 
 #include "dispatch/listeners/monitor.h"
-#include "dispatch/session/routed_batch.h"
+#include "dispatch/session/blocking_pop.h"
+#include "dispatch/session/client_user.h"
+#include "dispatch/session/multi_exec.h"
 #include "dispatch/session/turn_input.h"
 
 namespace quorate::redis {
 namespace {
 
 constexpr size_t kReadBytesMin = 16 * 1024;
-// A connection that is held up stops being read once so much waits to be run.
+// A session that cannot run its input stops reading when this much has accumulated.
 constexpr size_t kBlockedInputBytesMax = 1 << 20;
-// Replies that may be waited for, each with its request: the next one waits for all of them.
+// The number of replies that may be pending. The next request waits until all of them are complete.
 constexpr size_t kPendingMax = 4096;
-// Of input that was waiting, what is run in one turn.
+// The amount of buffered input that is run in one turn.
 constexpr size_t kWaitingBytesPerTurn = 64 * 1024;
-// After so long a turn the rest of what was read waits for the next: others want to be answered.
+// When a turn has lasted this long, the rest of a read is left for the next turn, so that other
+// clients get their replies.
 constexpr uint64_t kLongTurnUs = 4000;
-// A collection that moves to another key takes so much less time than one that is copied.
-constexpr size_t kMovedFaster = 16;
+// An argument of 6 bytes on the wire can take 100 bytes of memory while its request runs.
+constexpr int64_t kRequestArgumentsMax = int64_t{1} << 23;
 
-// Although the client wants no reply.
+// The unused end of a buffer that has just grown is not resident, so a buffer in use counts by its
+// size. An empty one counts by the capacity that it keeps.
+template <class Buffer>
+size_t resident_bytes(const Buffer& buffer) {
+  return buffer.empty() ? buffer.capacity() : buffer.size();
+}
+
+// Returns whether the command gets a reply despite CLIENT REPLY OFF or SKIP.
 bool is_answered_anyway(const CommandSpec* spec, Replies replies) {
   return spec != nullptr &&
          (spec->full_name == "client|reply" || spec->name.ends_with("subscribe") ||
           (spec->full_name == "reset" && replies == Replies::none));
 }
 
-// Whether the user may still subscribe to what a client has.
-bool may_listen(const AclUser& user, const ClientTopics& topics) {
-  const auto allowed = [&](Topic topic, AclSelector::Name kind) {
-    return std::ranges::all_of(topics.of(topic),
-                               [&](const auto& name) { return user.may_listen(name, kind); });
-  };
-  return allowed(Topic::channel, AclSelector::Name::channel) &&
-         allowed(Topic::shard_channel, AclSelector::Name::channel) &&
-         allowed(Topic::pattern, AclSelector::Name::pattern);
-}
-
 }  // namespace
 
 Session::Session(ShardEngine& engine, std::unique_ptr<runtime::Stream> stream, uint64_t client_id,
                  InternalClient internal_client)
-    : engine_(engine), stream_(std::move(stream)) {
+    : engine_(engine),
+      table_(engine.sessions()),
+      runner_(engine.runner()),
+      stream_(std::move(stream)) {
   client_.id = client_id;
   client_.peer_address = stream_->peer_address();
   client_.local_address = stream_->local_address();
@@ -75,31 +77,20 @@ Session::~Session() = default;
 
 void Session::start() {
   update_limits();
-  if (engine_.settings().users_by_certificate) log_in_by_certificate();
+  if (engine_.settings().users_by_certificate)
+    log_in_by_certificate(engine_, client_, stream_->peer_name());
   stream_->start(*this);
-}
-
-// A name that is no user's is logged, and the client stays as one that has not authenticated.
-void Session::log_in_by_certificate() {
-  const std::string name = stream_->peer_name();
-  if (name.empty()) return;
-  auto user = engine_.users().find(name);
-  if (user != nullptr && user->enabled()) return engine_.users().log_in(client_, std::move(user));
-  log_acl_event(engine_, {.reason = "tls-cert",
-                          .context = "toplevel",
-                          .user = name,
-                          .client = client_line(engine_, client_.id)});
 }
 
 void Session::close() {
   if (stream_ != nullptr) stream_->close();
 }
 
-void Session::finish() {
+void Session::drain() {
   if (!on_end()) close();
 }
 
-void Session::follow_user(bool anew) {
+void Session::refresh_user(bool reauthenticate) {
   if (client_.user == nullptr) return;
   const AclUsers& users = engine_.users();
   const auto user = users.find(client_.user->name());
@@ -109,21 +100,72 @@ void Session::follow_user(bool anew) {
     client_.close_after_reply = true;
     return mark_for_flush();
   }
-  client_.authenticated = client_.authenticated && !anew;
+  client_.authenticated = client_.authenticated && !reauthenticate;
   users.follow(client_, user);
   update_limits();
-  if (client_.topics != nullptr && !may_listen(*user, *client_.topics)) return close();
-  if (blocking_pop_ != nullptr) end_denied_taking();
+  if (client_.topics != nullptr && !may_keep_topics(*user, *client_.topics)) return close();
+  if (const auto pop = blocking_pop_) pop->check_permissions();
+}
+
+void Session::swap_databases(const DatabaseMove& move) {
+  if (client_.sees_stored) return;
+  client_.db = move(client_.db);
+  MultiExec(*this).swap_databases(move);
+  if (const auto pop = blocking_pop_) pop->swap_databases(move);
+}
+
+bool Session::unblock_client(bool as_error) {
+  if (!waits()) return false;
+  if (blocking_pop_ == nullptr) {
+    const auto unblock = client_.unblock;  // The call resets the member.
+    unblock(as_error);
+    return true;
+  }
+  const std::shared_ptr<BlockingPop> pop = blocking_pop_;
+  as_error ? pop->fail("-" + std::string(kUnblocked) + "\r\n") : pop->time_out();
+  return true;
+}
+
+void Session::waited_in_vain() {
+  if (!input_ended_) return;
+  assert(!running_);
+  input_ = {};
+  input_end_ = 0;
+}
+
+// ---- memory
+
+size_t Session::transaction_bytes() const {
+  return client_.transaction == nullptr ? 0 : client_.transaction->commands.memory_bytes();
+}
+
+size_t Session::memory_bytes() const {
+  return sizeof(Session) + resident_bytes(input_) + argument_bytes() + transaction_bytes() +
+         resident_bytes(replies_.ready()) + resident_bytes(sending_) + replies_.pending_bytes() +
+         client_.written.memory_bytes();
+}
+
+void Session::release_idle_memory() {
+  replies_.ready().release_idle();
+  if (input_.empty()) input_.shrink_to_fit();
+}
+
+void Session::update_limits() {
+  parser_.limits().authenticated = client_.authenticated;
+  parser_.limits().bulk_bytes_max =
+      client_.is_internal ? INT64_MAX : engine_.settings().bulk_bytes_max;
+  if (!client_.is_internal) parser_.limits().args_max = kRequestArgumentsMax;
+  limits_.update();
 }
 
 // ---- input
 
 std::span<char> Session::read_buffer() {
-  TurnInput& turn = engine_.turn_input();
-  if (gathered_) turn.run();
+  TurnInput& turn = table_.turn_input();
+  if (in_turn_input_) turn.run();
   reading_own_ = input_end_ != 0;
   if (!reading_own_) return turn.read_space();
-  // Not at once what a header promises: memory is for what has come.
+  // The buffer grows with the data that has arrived, not with the length that a header announces.
   const size_t wanted = input_end_ + kReadBytesMin;
   if (input_.size() < wanted) {
     const size_t doubled = std::max(wanted, input_.size() * 2);
@@ -134,23 +176,23 @@ std::span<char> Session::read_buffer() {
 }
 
 void Session::on_read(size_t size) {
-  if (closed_ || ending_ || client_.close_after_reply) return;
+  if (closed_ || input_ended_ || client_.close_after_reply) return;
   if (!client_.is_internal) {
-    engine_.statistics_.input_bytes += size;
-    ++engine_.statistics_.reads;
+    engine_.statistics().input_bytes += size;
+    ++engine_.statistics().reads;
   }
   client_.last_command_ms = engine_.loop().clock().wall_ms();
   if (!reading_own_) {
-    gathered_ = true;
-    return engine_.turn_input().add(*this, size);
+    in_turn_input_ = true;
+    return table_.turn_input().add(*this, size);
   }
   input_end_ += size;
-  process();
+  run_buffered_input();
   end_read();
 }
 
-// Whether the key may be used on this shard now. In a cluster BatchRun fetches what is changed, or
-// read elsewhere.
+// Returns whether the key can be used on this shard now, and so is worth prefetching. In a cluster
+// BatchRun prefetches the keys that are written, or read elsewhere.
 bool Session::may_run_here(const CommandSpec& spec, const object::Key& key) const {
   if (engine_.shards() != 1 && !engine_.store().shape().owns(key.slot)) return false;
   if (!engine_.clustered()) return true;
@@ -183,37 +225,39 @@ size_t Session::parse_requests(std::string_view input, RequestBatch& batch) {
       if (item.at_hand) store.prefetch_slot(key, spec->may_write() ? For::change : For::look_up);
       batch.add_key(item, key);
     }
-    if (indexes.empty()) break;      // it may change how the next ones are read
-    if (input[begin] != '*') break;  // inline: the parser keeps its arguments until it parses again
+    if (indexes.empty()) break;      // It may change how the next ones are parsed.
+    if (input[begin] != '*') break;  // The parser has only one inline request's arguments.
   }
   return at;
 }
 
 size_t Session::run_requests(const RequestBatch& batch, size_t first, size_t end, size_t parsed) {
-  if (over_limit_) return parsed;
+  if (limits_.exceeded()) return parsed;
   size_t done = first == end ? parsed : 0;
   if (engine_.clustered()) engine_.shard_cluster()->admission().requests_came();
-  processing_ = true;
+  running_ = true;
   for (size_t i = first; i < end; ++i) {
     const RequestBatch::Item& item = batch.item(i);
     Request request{item.spec,       batch.args(item), batch.keys(item),
                     client_.db,      client_.protocol, client_.no_touch,
                     client_.quorums, client_.origin,   client_.restricted_as};
     request.may_exceed_memory = request.by_internal_client = client_.is_internal;
-    if (is_monitored(engine_) && !std::exchange(shown_, false)) [[unlikely]]
+    if (is_monitored(engine_) && !std::exchange(shown_to_monitor_, false)) [[unlikely]]
       show_request(engine_, request, client_);
     if (client_.replies != Replies::all) [[unlikely]]
-      muted_ = !is_answered_anyway(request.spec, client_.replies);
+      replies_.set_muted(!is_answered_anyway(request.spec, client_.replies));
     if (item.bad_keys && client_.transaction == nullptr) {
-      // The function of the command says what is wrong with the number of keys.
-      if (check(request, reply_place())) run_here(request, reply_place());
-    } else if (run_request(request) == Next::stop) {
-      shown_ = is_monitored(engine_);
-      muted_ = false;
+      // The command's handler reports what is wrong with the number of keys.
+      if (check(request, replies_.tail())) run_here(request, replies_.tail());
+    } else if (run_request(request) == Dispatch::stop) {
+      shown_to_monitor_ = is_monitored(engine_);
+      replies_.set_muted(false);
       break;
     }
-    if (std::exchange(muted_, false) && client_.replies == Replies::all_but_next) [[unlikely]]
-      client_.replies = Replies::all;
+    if (replies_.muted()) [[unlikely]] {
+      replies_.set_muted(false);
+      if (client_.replies == Replies::all_but_next) client_.replies = Replies::all;
+    }
     const size_t request_bytes = item.input_end - done;
     const auto large = static_cast<uint64_t>(engine_.settings().large_request_bytes);
     if (request_bytes >= large && request.spec != nullptr) [[unlikely]]
@@ -224,90 +268,91 @@ size_t Session::run_requests(const RequestBatch& batch, size_t first, size_t end
       engine_.tracking().sent(client_, request);
     if (blocked_ || client_.close_after_reply) break;
   }
-  processing_ = false;
-  if (over_limit_) discard_output();
+  running_ = false;
+  if (limits_.exceeded()) replies_.discard();
   if (done < parsed || parsed > kWaitingBytesPerTurn) parser_.reset();
   return done;
 }
 
 void Session::finish_read(std::string_view input) {
-  gathered_ = false;
-  input.remove_prefix(take_batches(input, input.size()));
+  in_turn_input_ = false;
+  input.remove_prefix(run_batches(input, input.size()));
   if (!input.empty()) {
     input_.assign(input);
     input_end_ = input_.size();
-    if (late_) drain_pending();
+    if (yielded_) resume_later();
   }
   end_read();
 }
 
 void Session::end_read() {
-  if (limited_ || input_end_ != 0 || client_.transaction != nullptr) enforce_input_limit();
+  if (limits_.enabled() || input_end_ != 0 || client_.transaction != nullptr)
+    limits_.enforce_input_limit(input_end_);
   if (!may_read()) {
-    paused_ = true;
+    reading_paused_ = true;
     stream_->pause_reading();
   }
-  send_forwarded();
+  router_.send_batches();
   mark_for_flush();
 }
 
-// Not while much of what was read waits for its turn: then the client has to wait, too.
+// Reading pauses while much input waits to run, which puts backpressure on the client.
 bool Session::may_read() const {
-  const bool waits = blocked_ || late_ || !pending_.empty();
-  return !ending_ && pending_.size() < kPendingMax &&
+  const bool waits = blocked_ || yielded_ || replies_.has_pending();
+  return !input_ended_ && replies_.pending_count() < kPendingMax &&
          (!waits || input_end_ <= kBlockedInputBytesMax);
 }
 
 bool Session::on_end() {
-  if (gathered_) engine_.turn_input().run();
-  if (closed_ || engine_.is_paused(*this)) return false;
-  ending_ = true;
-  drain_pending();
+  if (in_turn_input_) table_.turn_input().run();
+  if (closed_ || table_.pause().waits_for_client_pause(*this)) return false;
+  input_ended_ = true;
+  resume_later();
   return true;
 }
 
-// All that came has been run, but for a request that is not whole.
-void Session::end_if_idle() {
-  if (unblock_client(false) || blocked_ || late_ || !pending_.empty()) return;
+// Closes the connection once all complete requests have their replies. REQUIRES: input_ended_.
+void Session::close_if_idle() {
+  if (unblock_client(false) || blocked_ || yielded_ || replies_.has_pending()) return;
   client_.close_after_reply = true;
   mark_for_flush();
 }
 
-// Runs what waits in input_.
-void Session::process() {
-  if (processing_ || closed_) return;
+void Session::run_buffered_input() {
+  if (running_ || closed_) return;
   const size_t done =
-      take_batches(std::string_view(input_.data(), input_end_), kWaitingBytesPerTurn);
+      run_batches(std::string_view(input_.data(), input_end_), kWaitingBytesPerTurn);
   if (done == 0) return;
   input_end_ -= done;
   if (input_end_ == 0) {
     input_ = {};
   } else {
     input_.erase(0, done);
-    if (late_) drain_pending();
+    if (yielded_) resume_later();
   }
 }
 
-// Returns how many bytes are done with; takes no batch that would begin behind `enough` of them.
-size_t Session::take_batches(std::string_view input, size_t enough) {
+// Returns the number of bytes consumed. It begins no further batch after `enough` bytes.
+size_t Session::run_batches(std::string_view input, size_t enough) {
   size_t done = 0;
-  late_ = false;
+  yielded_ = false;
   while (done < input.size() && !blocked_ && !client_.close_after_reply) {
-    late_ = done >= enough || (done > 0 && engine_.loop().turn_us() > kLongTurnUs);
-    if (late_) break;
-    const size_t taken = take_batch(input.substr(done));
+    yielded_ = done >= enough || (done > 0 && engine_.loop().turn_us() > kLongTurnUs);
+    if (yielded_) break;
+    const size_t taken = run_batch(input.substr(done));
     if (taken == 0) break;
     done += taken;
   }
   return done;
 }
 
-size_t Session::take_batch(std::string_view input) {
-  TurnInput& turn = engine_.turn_input();
+size_t Session::run_batch(std::string_view input) {
+  TurnInput& turn = table_.turn_input();
   RequestBatch& batch = turn.batch();
   const size_t parsed = parse_requests(input, batch);
   if (batch.size() == 0 && !parser_.error().empty()) {
-    protocol_error(parser_.error());
+    ReplyWriter(replies_.tail(), client_.protocol).error("ERR " + std::string(parser_.error()));
+    client_.close_after_reply = true;
     return input.size();
   }
   turn.prefetch_entries();
@@ -316,92 +361,75 @@ size_t Session::take_batch(std::string_view input) {
   return done;
 }
 
-void Session::protocol_error(std::string_view text) {
-  ReplyWriter(reply_place(), client_.protocol).error("ERR " + std::string(text));
-  client_.close_after_reply = true;
-}
-
 // ---- running
 
-Session::Next Session::run_request(const Request& request) {
+Dispatch Session::run_request(const Request& request) {
   if (client_.transaction != nullptr) [[unlikely]]
-    return run_in_transaction(request);
-  if (!check(request, reply_place())) return Next::go_on;
-  return may_go_on(request.spec->may_write()) ? run_admitted(request) : Next::stop;
+    return MultiExec(*this).run(request);
+  if (!check(request, replies_.tail())) return Dispatch::go_on;
+  return passes_pause(request.spec->may_write()) ? run_admitted(request) : Dispatch::stop;
 }
 
-// False: it waits, and all behind it.
-bool Session::may_go_on(bool writes) {
-  if (!engine_.holds(writes)) [[likely]]
+bool Session::passes_pause(bool writes) {
+  if (!table_.pause().applies_to(writes)) [[likely]]
     return true;
   blocked_ = true;
-  engine_.hold(shared_from_this());
+  table_.pause().add(shared_from_this());
   return false;
 }
 
-Session::Next Session::run_admitted(const Request& request) {
+Dispatch Session::run_admitted(const Request& request) {
   client_.last_command = request.spec->full_name.data();
   if (request.keys.empty()) {
-    if (waits_for_all(request) && !pending_.empty()) return Next::stop;
+    // Only commands about the connection itself may run before earlier replies are complete.
+    if (request.spec->group != "connection" && replies_.has_pending()) return Dispatch::stop;
     if (engine_.clustered() && is_gathered(*request.spec)) [[unlikely]] {
       if (request.spec->has(command_flag::kWrite)) client_.written.note_everywhere();
       reply_from_cluster(engine_, request, defer());
-      return Next::go_on;
+      return Dispatch::go_on;
     }
     if (request.spec->changes_unnamed_keys()) {
-      run_over_shards(request, true);
+      router_.run_over_shards(request, true);
     } else {
-      run_here(request, reply_place());
+      run_here(request, replies_.tail());
     }
-    return Next::go_on;
+    return Dispatch::go_on;
   }
-  if (pending_.size() >= kPendingMax) return Next::stop;
+  if (replies_.pending_count() >= kPendingMax) return Dispatch::stop;
   if (is_sort(*request.spec)) [[unlikely]] {
     if (const SortScript script(request, engine_); script) return run_admitted(script.request());
   }
   if (request.spec->pops_first || request.spec->has(command_flag::kBlocking)) [[unlikely]]
-    return run_taking(request);
+    return BlockingPop::run(*this, request);
   if (engine_.clustered()) [[unlikely]]
-    return run_in_cluster(request);
-  if (request.spec->restores && restores_in_pieces(request)) [[unlikely]]
-    return run_restore(request);
+    return router_.run_in_cluster(request);
+  if (request.spec->restores && restores_.applies_to(request)) [[unlikely]]
+    return restores_.run(request);
   if (request.spec->has(command_flag::kNoMandatoryKeys)) [[unlikely]] {
-    // A script goes where its keys are by itself (script_commands.cc).
-    if (!pending_.empty()) return Next::stop;
-    run_here(request, reply_place());
-    return Next::go_on;
+    // A script moves to the owner of its keys by itself (script_commands.cc).
+    if (replies_.has_pending()) return Dispatch::stop;
+    run_here(request, replies_.tail());
+    return Dispatch::go_on;
   }
   if (engine_.coordinator().ready(request.keys) &&
-      !(request.spec->gives_value && gives_much(request))) [[likely]] {
-    run_here(request, reply_place());
-    return Next::go_on;
+      !(request.spec->gives_value && router_.copies_large_value(request))) [[likely]] {
+    run_here(request, replies_.tail());
+    return Dispatch::go_on;
   }
   if (request.keys.size() == 1 && !request.spec->on_connection_shard) {
     const unsigned shard = engine_.coordinator().shard_of(request.keys[0].slot);
-    send_within(request, shard);
-    return Next::go_on;
+    router_.send_to_shard(request, shard);
+    return Dispatch::go_on;
   }
-  if (!pending_.empty()) return Next::stop;
-  run_over_shards(request);
-  return Next::go_on;
-}
-
-// Of a command that gives a value: whether it would hold up all other clients for long. REQUIRES:
-// its keys are at hand.
-bool Session::gives_much(const Request& request) const {
-  const storage::Entry* const entry = engine_.store().find(request.keys[0]);
-  const size_t at_once = engine_.store().settings().large_collection_bytes *
-                         (request.spec->is_quick ? kMovedFaster : 1);
-  const storage::Collection* const elements = entry == nullptr ? nullptr : entry->collection();
-  return elements != nullptr &&
-         (entry->memory_bytes() > at_once || elements->has_cold_segments()) &&
-         storage::type_of(entry->state()) != storage::ElementType::string;
+  if (replies_.has_pending()) return Dispatch::stop;
+  router_.run_over_shards(request);
+  return Dispatch::go_on;
 }
 
 bool Session::check(const Request& request, OutputBuffer& out) {
   if (request.spec != nullptr && request.spec->arity_fits(request.args.size()) &&
       client_.restricted_as == 0 && !request.spec->has(command_flag::kProtected) &&
-      !engine_.refuses_some() && client_.topics == nullptr) [[likely]] {
+      !engine_.availability().refuses_some() && client_.topics == nullptr) [[likely]] {
     return true;
   }
   if (request.spec == nullptr && is_http(request.args)) {
@@ -414,10 +442,6 @@ bool Session::check(const Request& request, OutputBuffer& out) {
   return check_request(request, client_, engine_, reply);
 }
 
-bool Session::waits_for_all(const Request& request) const {
-  return request.spec->group != "connection";
-}
-
 void Session::run_here(const Request& request, OutputBuffer& out) {
   std::function<Finish()> deferred;
   if (request.keys.empty() || request.spec->has(command_flag::kNoMandatoryKeys)) {
@@ -425,59 +449,170 @@ void Session::run_here(const Request& request, OutputBuffer& out) {
       return counting_errors(defer(reads ? Messages::behind_reply : Messages::at_once));
     };
   }
-  if (limited_) [[unlikely]] {
-    run_within_limits(request, out, std::move(deferred));
+  if (limits_.enabled()) [[unlikely]] {
+    limits_.run_within_limits(request, out, std::move(deferred));
   } else {
-    engine_.run(request, out, &client_, std::move(deferred));
+    runner_.run(request, out, &client_, std::move(deferred));
   }
   const bool writes = request.spec->may_write();
-  if (writes) client_.written.note_everywhere();  // for when there are other nodes
+  if (writes) client_.written.note_everywhere();  // This matters once the node has peers.
   if (writes || engine_.coordinator().syncs_always()) {
     answerable_at_ = engine_.store().journal().end_position();
   }
   if (request.spec->has(command_flag::kNoAuth)) update_limits();
 }
 
-// On a lone node, to the shard of its key, which keeps the order of what comes. What waits for the
-// disk here leaves at once: nothing may overtake it.
-void Session::send_within(const Request& request, unsigned shard) {
-  if (request.spec->may_write()) client_.written.note_everywhere();
-  if (shard == engine_.shard()) {
-    auto batch = std::make_shared<RoutedBatch>(shared_from_this(), Destination{{}, shard}, 0);
-    batch->add(request, new_pending());
-    return RoutedBatch::send(std::move(batch));
+// ---- replies
+
+Finish Session::defer(Messages messages) {
+  blocked_ = true;
+  // Commands about the connection do not wait for earlier replies, so theirs is queued behind them.
+  const bool at_once = !replies_.has_pending() && messages == Messages::at_once;
+  PendingReply* const place = at_once ? nullptr : &replies_.reserve();
+  return [self = shared_from_this(), place,
+          muted = replies_.muted()](const std::function<void(ReplyWriter&)>& write) {
+    OutputBuffer discarded;
+    OutputBuffer& out = muted              ? discarded
+                        : place != nullptr ? place->bytes
+                                           : self->replies_.ready();
+    ReplyWriter reply(out, self->client_.protocol);
+    write(reply);
+    if (place != nullptr) {
+      self->reply_done(*place);
+    } else if (self->limits_.enabled()) {
+      self->limits_.enforce_hard_limits();
+    }
+    self->unblock();
+  };
+}
+
+// Counts the error if the deferred reply is one. CommandRunner counts those of immediate replies.
+Finish Session::counting_errors(Finish finish) {
+  return [self = shared_from_this(), finish = std::make_shared<Finish>(std::move(finish))](
+             const std::function<void(ReplyWriter&)>& write) {
+    (*finish)([&](ReplyWriter& reply) {
+      const size_t begin = reply.buffer().size();
+      write(reply);
+      const std::string_view text = reply.buffer().view().substr(begin);
+      if (text.starts_with('-')) self->engine_.statistics().count_error(text.substr(1));
+    });
+  };
+}
+
+void Session::unblock() {
+  blocked_ = false;
+  if (closed_) return;
+  mark_for_flush();
+  if (!running_) resume_later();
+}
+
+void Session::push(std::string_view message) {
+  if (closed_ || limits_.exceeded()) return;
+  const bool muted = replies_.muted();
+  replies_.set_muted(false);
+  replies_.tail().append(message);
+  replies_.set_muted(muted);
+  limits_.enforce_hard_limits();
+  mark_for_flush();
+}
+
+void Session::reply_done(PendingReply& reply) {
+  if (!replies_.complete(reply)) {
+    if (limits_.enabled()) limits_.enforce_hard_limits();
+    return;
   }
-  routed_[batch_to({{}, shard})]->add(request, new_pending());
-  ++engine_.statistics_.forwarded_commands;
+  if (closed_) return;
+  if (limits_.enabled()) limits_.enforce_hard_limits();
+  mark_for_flush();
+  const bool waited = input_end_ != 0 || reading_paused_ || input_ended_;
+  if (waited && !replies_.has_pending() && !running_) resume_later();
 }
 
-void Session::send_forwarded() {
-  if (routed_.empty()) return;
-  ++flight_turn_;
-  auto batches = std::exchange(routed_, {});
-  for (auto& batch : batches) RoutedBatch::send(std::move(batch));
-  batches.clear();
-  if (routed_.empty()) routed_ = std::move(batches);  // its memory is used again
+// Runs the buffered input and resumes reading. This is posted because the caller may be in the
+// middle of another session's request.
+void Session::resume_later() {
+  if (std::exchange(resume_posted_, true)) return;
+  engine_.loop().post([self = shared_from_this()] {
+    self->resume_posted_ = false;
+    if (self->closed_) return;
+    if (self->input_end_ != 0) self->run_buffered_input();
+    self->router_.send_batches();
+    self->mark_for_flush();
+    if (self->input_ended_) return self->close_if_idle();
+    if (!self->may_read()) return;
+    self->reading_paused_ = false;
+    self->stream_->resume_reading();
+  });
 }
 
-TurnBatches& Session::turn_batches() { return engine_.turn_input().routed(); }
+void Session::mark_for_flush() {
+  if (marked_for_flush_ || closed_) return;
+  if (replies_.ready().empty() && !more_ && !client_.close_after_reply) return;
+  marked_for_flush_ = true;
+  table_.flush_at_turn_end(shared_from_this());
+}
+
+void Session::end_turn() {
+  marked_for_flush_ = false;
+  flush();
+}
+
+void Session::flush() {
+  if (closed_ || limits_.exceeded()) return;
+  if (writing_) return limits_.enforce_output_limit();
+  if (answerable_at_ > engine_.coordinator().answerable()) return mark_for_flush();
+  if (replies_.ready().empty() && more_ && !more_(replies_.ready())) more_ = nullptr;
+  if (!replies_.ready().empty()) {
+    const size_t written = stream_->try_write(replies_.ready().view());
+    client_.last_active_ms = engine_.loop().clock().wall_ms();
+    if (!client_.is_internal) {
+      engine_.statistics().output_bytes += written;
+      ++engine_.statistics().writes;
+    }
+    replies_.ready().consume(written);
+  }
+  if (!replies_.ready().empty()) {
+    engine_.statistics().output_bytes += replies_.ready().size();
+    writing_ = true;
+    sending_ = std::exchange(replies_.ready(), OutputBuffer());
+    stream_->write(sending_.view());
+    return limits_.enforce_output_limit();
+  }
+  if (limits_.counted_bytes() != 0) limits_.count_memory();
+  // Only one piece is sent in each turn, so that other clients are served in between.
+  if (more_) engine_.loop().post([self = shared_from_this()] { self->mark_for_flush(); });
+  if (client_.close_after_reply && !replies_.has_pending() && !blocked_) stream_->close();
+}
+
+void Session::send_from(std::move_only_function<bool(OutputBuffer&)> more) {
+  more_ = std::move(more);
+  mark_for_flush();
+}
+
+void Session::on_drained() {
+  sending_.clear();
+  sending_.release_idle();
+  client_.last_active_ms = engine_.loop().clock().wall_ms();
+  writing_ = false;
+  flush();
+}
 
 void Session::on_closed() {
-  // A turn of two polls may have a read of the first when the connection ends between them.
-  if (gathered_) engine_.turn_input().run();
+  // A turn may poll twice, and the connection may close after a read of the first poll.
+  if (in_turn_input_) table_.turn_input().run();
   closed_ = true;
   const auto self = shared_from_this();
-  engine_.forget_held(*this);
-  drop_taking();
-  if (restore_ != nullptr) std::exchange(restore_, nullptr)->abort();
+  table_.pause().remove(*this);
+  if (const auto pop = std::exchange(blocking_pop_, nullptr)) pop->drop();
+  restores_.abort();
   engine_.subscriptions().remove_all(client_);
   engine_.tracking().stop(client_);
-  routed_.clear();
-  discard_output();
-  count_memory();
+  router_.drop_batches();
+  replies_.discard();
+  limits_.count_memory();
   input_ = {};
   input_end_ = 0;
-  engine_.forget(client_.id);
+  table_.remove(client_.id);
   stream_.reset();
 }
 

@@ -17,8 +17,6 @@
 #include "quorate/storage/store/shard_store.h"
 
 #include "dispatch/engine/request_batch.h"
-#include "dispatch/routing/turn_batches.h"
-#include "dispatch/session/client_memory.h"
 
 namespace quorate::redis {
 
@@ -41,12 +39,6 @@ class TurnInput {
   // elements.
   void prefetch_entries();
 
-  // Requests that were routed to this shard in this turn.
-  TurnBatches& routed() { return routed_; }
-
-  // The memory of the same connections.
-  ClientMemory& client_memory() { return client_memory_; }
-
  private:
   struct Part {
     Session* session;
@@ -62,8 +54,6 @@ class TurnInput {
   storage::ElementPrefetch elements_;
   std::vector<Part> parts_;
   bool running_ = false;
-  ClientMemory client_memory_;
-  TurnBatches routed_;
 };
 
 }  // namespace quorate::redis

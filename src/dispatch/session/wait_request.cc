@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "quorate/dispatch/engine/shard_engine.h"
-#include "quorate/dispatch/session/session.h"
+#include "quorate/dispatch/session/session_table.h"
 
 namespace quorate::redis {
 namespace {
@@ -143,7 +143,7 @@ void WaitRequest::finish(std::optional<unsigned> result) {
   if (over()) return;
   const auto self = shared_from_this();
   deadline_.reset();
-  Session& session = *engine_.sessions().at(client_id_);
+  Session& session = *engine_.sessions().find(client_id_);
   session.client().unblock = nullptr;
   if (static_cast<int64_t>(copies()) < wanted_) session.waited_in_vain();
   std::exchange(ended_, nullptr)(result);

@@ -15,11 +15,11 @@
 #include "quorate/dispatch/engine/remote_keys.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/batch_run.h"
+#include "quorate/dispatch/routing/peer_requests.h"
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/dispatch/transactions/key_lock.h"
 #include "quorate/object/codec.h"
 
-#include "dispatch/routing/peer_requests.h"
 #include "dispatch/transactions/change_applier.h"
 #include "dispatch/transactions/versioned_reads.h"
 
@@ -463,7 +463,7 @@ void TransactionParticipant::end(uint64_t operation) {
     engine_.shard_cluster()->replica_reads().grants().end_announcement(number);
   }
   part->acquires ? unlock_keys(*part) : release(*part);
-  engine_.end_if_finished();
+  engine_.clients().check_drained();
 }
 
 // The node that began it is gone, and cannot remove a key that it has restored in part.

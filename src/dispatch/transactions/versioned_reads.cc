@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/dispatch/routing/request_codec.h"
 #include "quorate/object/codec.h"
@@ -121,7 +122,7 @@ class LocalReads : public std::enable_shared_from_this<LocalReads> {
     request.args = args;
     request.keys = {&key.key, 1};
     buffer_.truncate(0);
-    engine_.run(request, buffer_, nullptr, nullptr);
+    engine_.runner().run(request, buffer_, nullptr, nullptr);
     key.version = current_version(engine_, key.key);
     reply_bytes_ += buffer_.size();
     if (reply_bytes_ > kVersionedReplyBytesMax) return result_.add({ReadOutcome::needs_locks});

@@ -5,7 +5,7 @@
 #include <spdlog/spdlog.h>
 #include <utility>
 
-#include "quorate/dispatch/session/session.h"
+#include "quorate/dispatch/session/session_table.h"
 
 namespace quorate::redis {
 
@@ -24,8 +24,7 @@ void ConnectedReplicas::with_session(uint64_t client, unsigned shard,
                                      std::function<void(Session&)> work) {
   ShardEngine& home = engine_.engine(shard);
   home.loop().post([&home, client, work = std::move(work)] {
-    const auto at = home.sessions().find(client);
-    if (at != home.sessions().end()) work(*std::shared_ptr(at->second));
+    if (const auto session = home.sessions().find(client)) work(*session);
   });
 }
 

@@ -184,7 +184,8 @@ void ReplicationStream::take(unsigned shard, size_t source, const ShardChanges::
   // A flush while the link is down begins a full resynchronisation. Passing it on would leave the
   // replicas with a part of the keys, and would empty a master that is also our replica.
   const auto& master = engine_.cluster().view().followed();
-  if (!batch.flushed.empty() && master && !engine_.following().is_link_up(master->linked)) {
+  if (!batch.flushed.empty() && master &&
+      !engine_.role().master_link().is_link_up(master->linked)) {
     spdlog::warn("The master's keys are loaded anew: replicas of this node are disconnected");
     return end();
   }

@@ -9,6 +9,7 @@
 #include "quorate/dispatch/engine/own_key.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/session/local_client.h"
+#include "quorate/dispatch/session/session_table.h"
 #include "quorate/runtime/tls.h"
 
 #include "psync/replica/left_out_counter.h"
@@ -58,10 +59,10 @@ class FollowerOfMaster final : public Follower,
                                private MasterProtocol::Listener {
  public:
   explicit FollowerOfMaster(Parts parts) : parts_(std::move(parts)) {
-    parts_.engine.set_following(&stats_);
+    parts_.engine.role().set_master_link(&stats_);
   }
   ~FollowerOfMaster() override {
-    parts_.engine.set_following(nullptr);
+    parts_.engine.role().set_master_link(nullptr);
     if (loading_ && keys_ != nullptr) keys_->leave();
     if (feed_ != nullptr) feed_->stop();
   }
@@ -143,8 +144,8 @@ void FollowerOfMaster::set_view(const cluster::ClusterView& view) {
   const bool here = !view.yet_to_join() && view.self_coordinates(own.slot);
   const auto master = here ? view.followed() : std::nullopt;
   if (here && was_followed && !followed_) {
-    parts_.engine.open_session(std::make_unique<OwnKeyRemoval>(parts_.engine),
-                               kClientIdsFrom + clients_++, InternalClient::yes);
+    parts_.engine.sessions().open(std::make_unique<OwnKeyRemoval>(parts_.engine),
+                                  kClientIdsFrom + clients_++, InternalClient::yes);
   }
   if (master.has_value() == master_.has_value() && (!master || master->order == master_->order)) {
     return;
@@ -200,7 +201,7 @@ void FollowerOfMaster::open_feed() {
   };
   auto feed = std::make_unique<StreamFeed>(parts_.engine, master_->order, std::move(handler));
   feed_ = feed.get();
-  parts_.engine.open_session(std::move(feed), kClientIdsFrom + clients_++, InternalClient::yes);
+  parts_.engine.sessions().open(std::move(feed), kClientIdsFrom + clients_++, InternalClient::yes);
 }
 
 // ---- the link

@@ -11,6 +11,7 @@
 #include "quorate/dispatch/engine/own_key.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/session/local_client.h"
+#include "quorate/dispatch/session/session_table.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/runtime/connector.h"
 
@@ -34,8 +35,8 @@ class PositionRead final : public LocalClient {
 
   static void start(ShardEngine& engine, uint64_t order, Done done) {
     constexpr uint64_t kIdsFrom = uint64_t{3} << 61;  // above those of all other clients
-    engine.open_session(std::make_unique<PositionRead>(engine.loop(), order, std::move(done)),
-                        kIdsFrom + (engine.random().next() >> 3), InternalClient::yes);
+    engine.sessions().open(std::make_unique<PositionRead>(engine.loop(), order, std::move(done)),
+                           kIdsFrom + (engine.random().next() >> 3), InternalClient::yes);
   }
 
   PositionRead(runtime::Loop& loop, uint64_t order, Done done)
@@ -106,7 +107,7 @@ void admit_replica(ShardEngine& engine, const SyncRequest& request, const Admiss
     done(is_from_master(request, master, *position) ? kOwnMaster : "");
   };
   engine.on_every_shard<MasterLinkStats>(
-      [](ShardEngine& each) { return each.following(); },
+      [](ShardEngine& each) { return each.role().master_link(); },
       [&engine, failover = request.failover, done, decide, master = *followed](const auto& shards) {
         // A master may close the link before it sends PSYNC FAILOVER.
         if (!failover && !shards[0].is_link_up(master.linked)) return done(kNoMasterLink);

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/session/session_table.h"
 
 namespace quorate::server {
 namespace {
@@ -20,7 +21,8 @@ void Drain::start(const std::vector<std::unique_ptr<ShardThread>>& shards,
   timer_ = loop_.start_timer(kSeconds * 1'000'000, 0, [this] { all_gone(); });
   for (const auto& shard : shards) {
     shard->loop().post([this, &engine = shard->engine()] {
-      loop_.post([this, clients = engine.send_clients_away(kSeconds)] { told(clients); });
+      loop_.post(
+          [this, clients = engine.sessions().send_clients_away(kSeconds)] { told(clients); });
     });
   }
 }
@@ -52,7 +54,7 @@ void Drain::finish(const std::vector<std::unique_ptr<ShardThread>>& shards,
   };
   for (const auto& shard : shards) {
     shard->loop().post([this, finished, &engine = shard->engine()] {
-      engine.finish([this, finished] { loop_.post(finished); });
+      engine.sessions().drain([this, finished] { loop_.post(finished); });
     });
   }
 }

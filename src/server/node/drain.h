@@ -1,5 +1,5 @@
 // Farewell: before a node stops, the clients that follow are sent to other nodes
-// (ShardEngine::send_clients_away), and given time to go. Then the others get their last replies.
+// (SessionTable::send_clients_away), and given time to go. Then the others get their last replies.
 //
 // Thread: the control thread's, but for connection_closed().
 #pragma once

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/session/session_table.h"
 
 namespace quorate::server {
 
@@ -131,7 +132,8 @@ void DumpLoad::start(const Shards& shards, uint64_t client_id,
 void DumpLoad::run(uint64_t client_id, redis::SourceFiles files) {
   const Shards& shards = *shards_;
   for (const auto& shard : shards) {
-    shard->loop().post([&engine = shard->engine(), client_id] { engine.set_loader(client_id); });
+    shard->loop().post(
+        [&engine = shard->engine(), client_id] { engine.availability().set_loader(client_id); });
   }
   ShardThread& first = *shards[0];
   first.loop().post([this, &first, client_id, files = std::move(files)]() mutable {
@@ -142,7 +144,7 @@ void DumpLoad::run(uint64_t client_id, redis::SourceFiles files) {
     handler.ended = [this](runtime::Result<redis::LoadedFiles> result) {
       control_.post([this, result = std::move(result)] { loaded(result); });
     };
-    first.engine().open_session(
+    first.engine().sessions().open(
         redis::make_file_loader(first.engine(), std::move(files), std::move(handler)), client_id,
         redis::InternalClient::yes);
   });

@@ -5,6 +5,7 @@
 
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/session/dump_client.h"
+#include "quorate/dispatch/session/session_table.h"
 #include "quorate/runtime/uv_loop.h"
 
 namespace quorate::server {
@@ -40,7 +41,7 @@ void DumpSave::start(ShardThread& shard, uint64_t client_id, uint64_t changes,
       });
     };
     if (!opened) return done(std::unexpected(opened.error()));
-    shard.engine().open_session(
+    shard.engine().sessions().open(
         redis::make_dump_saver(shard.engine(), *disk_, *std::move(opened), whom, std::move(done)),
         client_id, redis::InternalClient::sees_stored);
   });

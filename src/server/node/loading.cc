@@ -41,7 +41,7 @@ void Loading::serve_clients() {
 
 void Loading::end() {
   for (const auto& shard : shards_) {
-    shard->loop().post([&engine = shard->engine()] { engine.set_loader(0); });
+    shard->loop().post([&engine = shard->engine()] { engine.availability().set_loader(0); });
   }
   began_ms_ = 0;
 }

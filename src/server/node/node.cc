@@ -5,6 +5,7 @@
 
 #include "quorate/cluster/tls_port.h"
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/session/session_table.h"
 #include "quorate/runtime/process.h"
 #include "quorate/server/process/log.h"
 #include "quorate/storage/store/cache_budget.h"
@@ -131,7 +132,8 @@ void NodeImpl::save_and_shutdown(std::move_only_function<void()> refused) {
   const auto pause_writes = [this](uint64_t until_ms) {
     for (auto& shard : shards_) {
       shard->loop().post([&engine = shard->engine(), until_ms] {
-        until_ms == 0 ? engine.unpause_clients() : engine.pause_clients(until_ms, true);
+        until_ms == 0 ? engine.sessions().pause().end()
+                      : engine.sessions().pause().begin(until_ms, true);
       });
     }
   };

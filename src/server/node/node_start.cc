@@ -273,8 +273,8 @@ void NodeImpl::catch_signals() {
 runtime::Status NodeImpl::listen() {
   loading_.begin();
   for (auto& shard : shards_) {
-    shard->engine().begin_recovery();
-    shard->engine().set_cluster(std::make_shared<const redis::ClusterReplies>(cluster_->view()));
+    shard->engine().availability().begin_recovery();
+    shard->assembly().set_cluster(std::make_shared<const redis::ClusterReplies>(cluster_->view()));
   }
   catch_signals();
   if (auto ready = prepare_tls(start_.config); !ready) {
@@ -323,7 +323,7 @@ runtime::Status NodeImpl::recover() {
   for (const std::string& line : recovery_.torn) spdlog::warn("{}", line);
   info_.recovered_keys = recovery_.keys;
   info_.recovery_ms = (clock_->monotonic_us() - began_us) / 1000;
-  for (auto& shard : shards_) shard->engine().end_recovery();
+  for (auto& shard : shards_) shard->engine().availability().end_recovery();
   holds_data_ = anything_written();
   if (recovery_.found_journal) watch_first_checkpoints();
   return {};

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/session/session_table.h"
 #include "quorate/runtime/process.h"
 
 #include "server/node/settings_of.h"
@@ -36,7 +37,7 @@ runtime::Result<std::unique_ptr<ShardThread>> ShardThread::make(
   shard->coordinator_ =
       std::make_unique<coordinator::ShardCoordinator>(*shard->loop_, *shard->store_, actors);
   shard->coordinator_->set_syncs_always(journal_options.policy == storage::SyncPolicy::always);
-  shard->engine_ = std::make_unique<redis::ShardEngine>(
+  shard->assembly_ = std::make_unique<ShardAssembly>(
       redis::ShardEngine::Parts{*shard->loop_, *shard->random_, *shard->coordinator_,
                                 shared.commands, shared.control},
       shape.shard, engine_settings(config));
@@ -46,13 +47,13 @@ runtime::Result<std::unique_ptr<ShardThread>> ShardThread::make(
   }
   if (shape.shard == 0) shard->make_follower(shared, journal_options.directory);
   if (shape.shard == 0 && config.http_port != 0)
-    shard->site_ = redis::HttpSite::make(*shard->engine_);
+    shard->site_ = redis::HttpSite::make(shard->engine());
   return shard;
 }
 
 void ShardThread::make_follower(const Shared& shared, const std::string& directory) {
   follower_ = redis::Follower::make(
-      {*engine_, shared.files, directory,
+      {engine(), shared.files, directory,
        [] { return runtime::make_worker_thread("master-keys", runtime::Priority::background); },
        [this](bool tls) { return connector_to_master(tls); }, shared.tell_link});
 }
@@ -86,7 +87,7 @@ void ShardThread::join_peers(const Shared& shared, const storage::ShardStore::Sh
       coordinator::ShardCluster::Parts{*loop_, connector, *random_, *coordinator_, actors_->table(),
                                        *actors_},
       std::move(settings));
-  engine_->set_shard_cluster(cluster_.get());
+  assembly_->serve_peers(*cluster_);
 }
 
 ShardThread::~ShardThread() {
@@ -96,7 +97,7 @@ ShardThread::~ShardThread() {
   site_.reset();
   follower_.reset();
   master_connector_.reset();
-  engine_.reset();
+  assembly_.reset();
   cluster_.reset();
   coordinator_.reset();
   store_.reset();
@@ -118,10 +119,10 @@ void ShardThread::open_session(runtime::AcceptedSocket socket, unsigned keepaliv
     auto stream = runtime::adopt(*loop_, std::move(socket), keepalive_s);
     if (!stream) {
       spdlog::debug("{}", stream.error().message);
-      engine_->control().connection_closed();
+      engine().control().connection_closed();
       return;
     }
-    engine_->open_session(std::move(*stream), client_id);
+    engine().sessions().open(std::move(*stream), client_id);
   });
 }
 
@@ -142,7 +143,7 @@ void ShardThread::accept_http(runtime::AcceptedSocket socket, redis::HttpSite::G
 
 void ShardThread::set_view(const std::shared_ptr<const redis::ClusterReplies>& view) {
   loop_->post([this, view] {
-    engine_->set_cluster(view);
+    assembly_->set_cluster(view);
     if (cluster_ != nullptr) set_view_of_cluster(view->shared_view());
     if (follower_ != nullptr) follower_->set_view(*view->shared_view());
   });
@@ -165,7 +166,7 @@ void ShardThread::apply(const Config& config, unsigned shards) {
   loop_->post([this, engine = engine_settings(config), store = store_settings(config, shards),
                policy = sync_policy(config), follower = follower_settings(config), tls = config.tls,
                read_leases = config.read_leases] {
-    engine_->apply(engine);
+    assembly_->apply(engine);
     if (cluster_ != nullptr) cluster_->replica_reads().set_enabled(read_leases);
     tls_ = tls;
     if (follower_ != nullptr) follower_->apply(follower);

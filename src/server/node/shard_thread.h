@@ -18,6 +18,7 @@
 #include "quorate/runtime/random.h"
 #include "quorate/runtime/uv_loop.h"
 #include "quorate/server/config/config.h"
+#include "quorate/server/node/shard_assembly.h"
 #include "quorate/storage/compression/compressor.h"
 #include "quorate/storage/store/shard_store.h"
 
@@ -59,7 +60,8 @@ class ShardThread {
   runtime::UvLoop& loop() { return *loop_; }
   storage::ShardStore& store() { return *store_; }
   coordinator::ShardCoordinator& coordinator() { return *coordinator_; }
-  redis::ShardEngine& engine() { return *engine_; }
+  redis::ShardEngine& engine() { return assembly_->engine(); }
+  ShardAssembly& assembly() { return *assembly_; }
   // Also what was removed again was written: replicas may have heard of it.
   bool was_written() const;
 
@@ -97,7 +99,7 @@ class ShardThread {
   std::unique_ptr<storage::ShardStore> store_;
   std::unique_ptr<coordinator::ShardCoordinator> coordinator_;
   std::unique_ptr<coordinator::ShardCluster> cluster_;
-  std::unique_ptr<redis::ShardEngine> engine_;
+  std::unique_ptr<ShardAssembly> assembly_;
   runtime::TlsSettings tls_;
   std::unique_ptr<runtime::Connector> master_connector_;  // over TLS; null: none was needed
   std::unique_ptr<redis::Follower> follower_;             // of the first shard

@@ -1,6 +1,9 @@
-// EngineStatistics: what a ShardEngine counts, for INFO. Thread: the shard's; others get copies.
+// EngineStatistics has the counters of one shard that INFO shows.
+//
+// Thread: the shard's. Other threads get copies.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -17,19 +20,25 @@ struct EngineStatistics {
   uint64_t peer_commands = 0;  // run for other nodes
   uint64_t keyspace_hits = 0, keyspace_misses = 0;
   uint64_t input_bytes = 0, output_bytes = 0;
-  uint64_t reads = 0, writes = 0;  // of connections
+  uint64_t reads = 0, writes = 0;  // on client connections
   uint64_t error_replies = 0;
   uint64_t evicted_clients = 0;  // by maxmemory-clients
   uint64_t query_buffer_disconnections = 0, output_buffer_disconnections = 0;
-  uint64_t siblings_made = 0, siblings_refused = 0;  // DYN.PUTs that left some; beyond siblings-max
-  uint64_t commands_per_s = 0, input_bytes_per_s = 0, output_bytes_per_s = 0;  // of the last second
-  // By CommandSpec::id.
+  // DYN.PUTs that left siblings, and those that were refused because of siblings-max.
+  uint64_t siblings_made = 0, siblings_refused = 0;
+  uint64_t commands_per_s = 0, input_bytes_per_s = 0, output_bytes_per_s = 0;  // in the last second
+  uint64_t sampled_commands = 0, sampled_input_bytes = 0, sampled_output_bytes = 0;  // a second ago
+  // These are indexed by CommandSpec::id.
   std::vector<uint64_t> calls, rejected, failed, took_us;
-  std::map<std::string, uint64_t, std::less<>> errors;  // by their code: ERR, WRONGTYPE
+  std::map<std::string, uint64_t, std::less<>> errors;  // by error code, such as ERR or WRONGTYPE
 
-  // Of a reply, without its sign.
+  // Sets all counters to zero. `command_ids` is CommandTable::id_count().
+  void reset(size_t command_ids);
+  // Computes the rates. It is called once a second.
+  void sample_rates();
+  // `text` is an error reply without the leading '-'.
   void count_error(std::string_view text);
-  // A command has found nothing and will be run again.
+  // Takes back the count of a blocking command that found nothing and will be run again.
   void uncount_call(const CommandSpec& spec) {
     --commands;
     --calls[spec.id];

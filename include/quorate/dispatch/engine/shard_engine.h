@@ -1,9 +1,11 @@
-// ShardEngine: runs commands on one shard, for its own connections and for those of other shards.
+// ShardEngine is the context in which commands run on one shard. A command reaches everything
+// beyond its own keys through it: the event loop, the settings, the view of the cluster, the other
+// shards, the control thread and the shard's services (scripts, subscriptions, sessions and so on).
 //
-// It joins the command table, the shard's coordinator and the connections of one loop, and ends
-// each turn: journal first, then what other shards wait for, then the replies. Everything a command
-// may ask beyond its keys (all shards, the control thread, statistics) is reached through it.
-// Thread: the shard's; on_every_shard() and settings arrive through the loop. See ARCHITECTURE.md.
+// The services are defined above this folder. The engine only lets them find each other: it does
+// not own or call them. server::ShardAssembly constructs and connects them.
+//
+// Thread: the shard's. Another shard's engine may only be used to post to its loop.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>
@@ -14,16 +16,19 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "quorate/coordinator/locks/shard_coordinator.h"
 #include "quorate/coordinator/shard_cluster.h"
+#include "quorate/dispatch/engine/availability.h"
 #include "quorate/dispatch/engine/client_state.h"
 #include "quorate/dispatch/engine/cluster_replies.h"
 #include "quorate/dispatch/engine/command_context.h"
+#include "quorate/dispatch/engine/connected_clients.h"
 #include "quorate/dispatch/engine/engine_settings.h"
 #include "quorate/dispatch/engine/engine_statistics.h"
-#include "quorate/dispatch/engine/master_link_stats.h"
+#include "quorate/dispatch/engine/replication_role.h"
 #include "quorate/dispatch/engine/request.h"
 #include "quorate/dispatch/engine/server_control.h"
 #include "quorate/object/context_token.h"
@@ -39,23 +44,25 @@ class AclLog;
 class AclUsers;
 class ChangeFeeds;
 class ClusterLock;
+class CommandRunner;
 class CommandTimes;
 class FunctionLibraries;
-class RemoteKeys;
-class TransactionParticipant;
 class KeyEvents;
 class KeyWaits;
-class ReplicationStream;
 class PeerKeyWaits;
+class RemoteKeys;
+class ReplicationStream;
 class ScriptLibrary;
 class Session;
+class SessionTable;
 class Subscriptions;
 class Tracking;
 class TrackingFeed;
-class TurnInput;
+class TransactionParticipant;
 
 class ShardEngine {
  public:
+  // All of these must outlive the engine.
   struct Parts {
     runtime::Loop& loop;
     runtime::Random& random;
@@ -63,116 +70,57 @@ class ShardEngine {
     const CommandTable& commands;
     ServerControl& control;
   };
+  struct Services {
+    AclUsers* users = nullptr;
+    AclLog* acl_log = nullptr;
+    CommandTimes* times = nullptr;
+    KeyWaits* key_waits = nullptr;
+    ScriptLibrary* scripts = nullptr;
+    FunctionLibraries* functions = nullptr;
+    Subscriptions* subscriptions = nullptr;
+    KeyEvents* key_events = nullptr;
+    Tracking* tracking = nullptr;
+    TrackingFeed* tracking_feed = nullptr;
+    ChangeFeeds* change_feeds = nullptr;
+    ReplicationStream* outgoing = nullptr;  // null except on shard 0
+    CommandRunner* runner = nullptr;
+    SessionTable* sessions = nullptr;
+    ConnectedClients* clients = nullptr;
+    // These two are null without a shard_cluster().
+    PeerKeyWaits* peer_key_waits = nullptr;
+    TransactionParticipant* participant = nullptr;
+  };
 
   ShardEngine(Parts parts, unsigned shard, EngineSettings settings);
-  ~ShardEngine();
   ShardEngine(const ShardEngine&) = delete;
   ShardEngine& operator=(const ShardEngine&) = delete;
 
-  // All engines of the process, in order of their shards. Before the first connection.
+  // ---- for the owner of the engine
+
+  // The owner fills these in before the first connection.
+  Services& services() { return services_; }
+  // Sets all engines of the process, in the order of their shards, before the first connection.
   void connect(std::vector<ShardEngine*> engines) { engines_ = std::move(engines); }
-
-  // Before the first connection; outlives this.
-  void set_shard_cluster(coordinator::ShardCluster* cluster);
-  coordinator::ShardCluster* shard_cluster() { return shard_cluster_; }
-  // Whether other nodes have a say in what happens here.
-  bool clustered() const { return shard_cluster_ != nullptr && !shard_cluster_->alone(); }
-
-  void open_session(std::unique_ptr<runtime::Stream> stream, uint64_t client_id,
-                    InternalClient internal_client = InternalClient::no);
-  // All but one that waits for the end of the process.
-  void close_sessions();
-  // Takes no more requests. `done` follows when all that came are answered and no operation of
-  // another node holds anything here, or after a second.
-  void finish(runtime::Task done);
-  void end_if_finished();
-  // The node will stop in so many seconds. Tells the clients that follow which other nodes to go
-  // to; returns how many they are.
-  size_t send_clients_away(uint64_t seconds);
-  void apply(const EngineSettings& settings);
-
-  // The cluster as it is from now on. Comes for the first time before the first connection.
-  void set_cluster(std::shared_ptr<const ClusterReplies> cluster);
-  // Whether the client has come to where it looks for a Sentinel.
-  bool is_sentinel_for(const ClientState& client) const;
-  const ClusterReplies& cluster() const { return *cluster_; }
-  // Where databases are stored that clients select.
-  const cluster::DatabaseMap& databases() const { return databases_; }
-  // While a client loads the data of another server others are told so; 0: none does.
-  void set_loader(uint64_t client_id) {
-    loader_ = client_id;
-    note_refusal();
-    keep_keys();
+  // REQUIRES: there is no connection yet, and `cluster` outlives the engine.
+  void set_shard_cluster(coordinator::ShardCluster* cluster) { shard_cluster_ = cluster; }
+  void set_settings(const EngineSettings& settings);
+  // Both return the previous value. The first view is set before the first connection.
+  std::shared_ptr<const ClusterReplies> exchange_cluster(
+      std::shared_ptr<const ClusterReplies> cluster) {
+    return std::exchange(cluster_, std::move(cluster));
   }
-  // Whether the cluster replicates a Redis, and takes no writes of clients.
-  bool follows() const { return follows_; }
-  bool is_read_only() const { return follows_ && settings_.read_only_replica; }
-  // Of the node that follows it, on shard 0; they outlive this.
-  void set_following(const MasterLinkStats* stats) { following_ = stats; }
-  MasterLinkStats following() const {
-    return following_ == nullptr ? MasterLinkStats() : *following_;
+  cluster::DatabaseMap exchange_databases(const cluster::DatabaseMap& databases) {
+    return std::exchange(databases_, databases);
   }
-  // Recovery changes the store between turns, which leave it alone. Then there is no loader until
-  // one is set.
-  void begin_recovery() {
-    recovering_ = true;
-    set_loader(UINT64_MAX);
-  }
-  void end_recovery() { recovering_ = false; }
-  bool loading() const { return yet_to_join_ || fenced_ || loader_ != 0; }
-  // Whether the client is told so instead. A node that has yet to join answers what needs no data.
-  // So does every node during a load, except to the internal client that follows a master.
-  bool refuses_as_loading(const CommandSpec& spec, uint64_t client_id, bool follower) const {
-    if (!loading() || loader_ == client_id) return false;
-    const bool no_data = yet_to_join_ || recovering_ || (fenced_ && !follower);
-    return (loader_ != 0 && !spec.has(command_flag::kLoading)) || (no_data && spec.uses_data());
-  }
-  // A script runs for long: few commands are served. `killer`: the one that ends it; empty: none
-  // does any more.
-  void set_busy(std::string_view killer) {
-    killer_ = killer;
-    note_refusal();
-  }
-  std::string_view killer() const { return killer_; }
-  // Whether some commands are refused that others than their clients could have run.
-  bool refuses_some() const { return refuses_some_; }
-  // Whether clients shall take this for a cluster.
-  bool is_cluster() const { return control_.info().cluster_enabled || !cluster_->view().alone(); }
+  // Sets the key that seals causal contexts. It is the same on all nodes of the cluster.
+  void set_cluster_key(uint64_t key) { context_seal_ = object::ContextSeal(key); }
+  // Writes the changes of this turn to the journal and sends them to the replicas. If the journal
+  // cannot be written, another turn is scheduled in which to retry.
+  void commit_turn();
+  // Destroys the tasks of run_after(), which may refer to the services.
+  void cancel_delayed_tasks();
 
-  // Runs the command at once. REQUIRES: a keyless command, or coordinator().ready(request.keys).
-  void run(const Request& request, OutputBuffer& out, ClientState* client,
-           std::function<Finish()> make_deferred);
-  // Around what calls run() several times: blocked clients and others hear of it all at the end.
-  void begin_running() { ++running_; }
-  void end_running(const Request& request);
-
-  // Calls `work` on every shard's thread and `done` here with the results in order of the shards,
-  // after what each has written may be answered for.
-  template <class Result>
-  void on_every_shard(std::function<Result(ShardEngine&)> work,
-                      std::function<void(std::vector<Result>)> done);
-  // The same for work that ends later: it calls the continuation it is given, on its own shard.
-  template <class Result>
-  using Continuation = std::move_only_function<void(Result)>;
-  template <class Result>
-  void on_every_shard_async(const std::function<void(ShardEngine&, Continuation<Result>)>& work,
-                            std::function<void(std::vector<Result>)> done);
-
-  // CLIENT PAUSE, on this shard. While one lasts another can make it longer and stricter only.
-  void pause_clients(uint64_t until_ms, bool only_writes);
-  void unpause_clients();
-  // Whether it waits for that, or for disks, to go on.
-  bool is_held(const Session& session) const;
-  size_t held_clients() const { return held_sessions_.size(); }
-  // By CLIENT PAUSE, which may last long.
-  bool is_paused(const Session& session) const {
-    return paused_ != Held::nothing && is_held(session);
-  }
-
-  // Calls `task` once, unless the engine ends before.
-  void run_after(uint64_t delay_us, runtime::Task task);
-  // What CONFIG RESETSTAT resets, here.
-  void reset_statistics();
+  // ---- the shard and its node
 
   unsigned shard() const { return shard_; }
   size_t shards() const { return engines_.size(); }
@@ -182,41 +130,55 @@ class ShardEngine {
   runtime::Random& random() { return random_; }
   coordinator::ShardCoordinator& coordinator() { return coordinator_; }
   const coordinator::ShardCoordinator& coordinator() const { return coordinator_; }
-  KeyWaits& key_waits() { return *key_waits_; }
-  KeyEvents& key_events() { return *key_events_; }
-  AclUsers& users() { return *users_; }
-  AclLog& acl_log() { return *acl_log_; }  // of the process: shard 0's
-  ScriptLibrary& scripts() { return *scripts_; }
-  FunctionLibraries& functions() { return *functions_; }
-  Subscriptions& subscriptions() { return *subscriptions_; }
-  Tracking& tracking() { return *tracking_; }
-  TrackingFeed& tracking_feed() { return *tracking_feed_; }
-  // REQUIRES: shard_cluster() is not null.
-  PeerKeyWaits& peer_key_waits() { return *peer_key_waits_; }
-  TransactionParticipant& participant() { return *participant_; }
-  ChangeFeeds& change_feeds() { return *change_feeds_; }
-  // What servers get that replicate this node. REQUIRES: this is shard 0's.
-  ReplicationStream& outgoing() { return *outgoing_; }
-  const ReplicationStream& outgoing() const { return *outgoing_; }
   storage::ShardStore& store() { return coordinator_.store(); }
   const CommandTable& commands() const { return commands_; }
   ServerControl& control() { return control_; }
   const EngineSettings& settings() const { return settings_; }
   EngineStatistics& statistics() { return statistics_; }
-  CommandTimes& times() { return *times_; }
-  // Bytes of replies to requests of other nodes that are not on their way yet; a BatchRun with some
-  // may outlive the engine.
+  // Resets the counters of the engine, the store and the key space (CONFIG RESETSTAT).
+  void reset_statistics();
+  ReplicationRole& role() { return role_; }
+  const ReplicationRole& role() const { return role_; }
+  Availability& availability() { return availability_; }
+  const Availability& availability() const { return availability_; }
+  // Whether the client has connected to `sentinel-port`.
+  bool is_sentinel_for(const ClientState& client) const;
+
+  // Calls `task` once after the delay, unless the engine is destroyed first.
+  void run_after(uint64_t delay_us, runtime::Task task);
+  // Calls `work` on every shard's thread, and then `done` on this one with the results in the order
+  // of the shards. Another shard returns its result only when its writes may be acknowledged.
+  template <class Result>
+  void on_every_shard(std::function<Result(ShardEngine&)> work,
+                      std::function<void(std::vector<Result>)> done);
+  // The same for work that ends later. It must call the continuation on its own shard.
+  template <class Result>
+  using Continuation = std::move_only_function<void(Result)>;
+  template <class Result>
+  void on_every_shard_async(const std::function<void(ShardEngine&, Continuation<Result>)>& work,
+                            std::function<void(std::vector<Result>)> done);
+
+  // ---- the cluster
+
+  // Returns null if this node can never have peers.
+  coordinator::ShardCluster* shard_cluster() { return shard_cluster_; }
+  // Whether the cluster has other nodes than this one.
+  bool clustered() const { return shard_cluster_ != nullptr && !shard_cluster_->alone(); }
+  // Whether the node presents itself to clients as a Redis Cluster.
+  bool is_cluster() const { return control_.info().cluster_enabled || !cluster_->view().alone(); }
+  const ClusterReplies& cluster() const { return *cluster_; }
+  const object::ContextSeal& context_seal() const { return context_seal_; }
+  // Counts the bytes of replies to other nodes that have not been sent yet. The counter is shared
+  // because a BatchRun that has such replies may outlive the engine.
   const std::shared_ptr<size_t>& peer_reply_bytes() const { return peer_reply_bytes_; }
-  // Null if the client has left, or is another shard's.
-  const ClientState* client(uint64_t id) const;
-  // A message that no request asked for. REQUIRES: client(id).
-  void push(uint64_t id, std::string_view message);
-  const boost::unordered_flat_map<uint64_t, std::shared_ptr<Session>>& sessions() const {
-    return sessions_;
-  }
+
+  // ---- keys
+
+  // Maps the database numbers that clients select to those under which keys are stored (SWAPDB).
+  const cluster::DatabaseMap& databases() const { return databases_; }
   uint64_t hash_seed() const { return hash_seed_; }
-  // The i-th key of a command of a client that has selected what is stored as `db`. `indexes`: what
-  // keys_of() found.
+  // Returns the i-th key of a command. `indexes` is the result of keys_of(), and `db` is the stored
+  // number of the selected database.
   object::Key key_at(const CommandSpec& spec, Args args, const KeyIndexes& indexes, size_t i,
                      uint16_t db) const {
     if (i == 1 && spec.second_database != nullptr) [[unlikely]] {
@@ -227,48 +189,32 @@ class ShardEngine {
     }
     return object::Key::of(args[indexes[i]], db, hash_seed_);
   }
-  // What contexts are sealed with, the same on all nodes of the cluster.
-  void set_cluster_key(uint64_t key) { context_seal_ = object::ContextSeal(key); }
-  const object::ContextSeal& context_seal() const { return context_seal_; }
+
+  // ---- services
+
+  CommandRunner& runner() { return *services_.runner; }
+  SessionTable& sessions() { return *services_.sessions; }
+  const SessionTable& sessions() const { return *services_.sessions; }
+  // The sessions again, for code in the folders below them.
+  ConnectedClients& clients() { return *services_.clients; }
+  KeyWaits& key_waits() { return *services_.key_waits; }
+  KeyEvents& key_events() { return *services_.key_events; }
+  AclUsers& users() { return *services_.users; }
+  AclLog& acl_log() { return *services_.acl_log; }  // only that of shard 0 has entries
+  ScriptLibrary& scripts() { return *services_.scripts; }
+  FunctionLibraries& functions() { return *services_.functions; }
+  Subscriptions& subscriptions() { return *services_.subscriptions; }
+  Tracking& tracking() { return *services_.tracking; }
+  TrackingFeed& tracking_feed() { return *services_.tracking_feed; }
+  CommandTimes& times() { return *services_.times; }
+  ChangeFeeds& change_feeds() { return *services_.change_feeds; }
+  // REQUIRES, of both: shard_cluster() is not null.
+  PeerKeyWaits& peer_key_waits() { return *services_.peer_key_waits; }
+  TransactionParticipant& participant() { return *services_.participant; }
+  // The stream for Redis replicas of this node. REQUIRES: this is shard 0.
+  ReplicationStream& outgoing() { return *services_.outgoing; }
 
  private:
-  friend class Session;
-
-  // `anew`: they are those of a cluster that this node did not belong to when its clients came.
-  void take_users(bool anew = false);
-  void take_databases(const cluster::DatabaseMap& databases);
-  void note_refusal() { refuses_some_ = loading() || !killer_.empty() || is_read_only(); }
-  // The Redis that is repeated says itself what expires and what is evicted.
-  void keep_keys() {
-    store().keep_all(follows_ || (loader_ != 0 && !recovering_));
-    store().hide_due(follows_);
-  }
-  void clear(EngineStatistics& statistics) const;
-  void end_turn();
-  void end_turn_of_store();
-  void watch_backlog();
-  void set_backlogged(unsigned shard, bool on);
-  void close_idle_sessions();
-  void look_for_waiters();
-  void follow_waits();
-  void end_waits();
-  void measure_rates();
-  bool refuses(const Request& request, ReplyWriter& reply);
-  void note_request_for_role(const Request& request);
-  void update_role();
-  // A command has changed keys that have listeners.
-  void tell_of_changes(const Request& request);
-  // For sessions.
-  TurnInput& turn_input() { return *turn_input_; }
-  // While a shard's checkpoint lags behind, or clients are paused, a session that comes to such a
-  // command waits with all behind it; others go on.
-  bool holds(bool writes) const { return held_ != Held::nothing && (held_ == Held::all || writes); }
-  void hold(std::shared_ptr<Session> session) { held_sessions_.push_back(std::move(session)); }
-  void forget_held(const Session& session);
-  void update_held();
-  void flush_at_turn_end(const std::shared_ptr<Session>& session);
-  void forget(uint64_t client_id);
-
   runtime::Loop& loop_;
   runtime::Random& random_;
   coordinator::ShardCoordinator& coordinator_;
@@ -283,49 +229,12 @@ class ShardEngine {
   std::shared_ptr<size_t> peer_reply_bytes_ = std::make_shared<size_t>();
   std::shared_ptr<const ClusterReplies> cluster_;
   cluster::DatabaseMap databases_;
-  bool yet_to_join_ = false;  // as it says
-  bool fenced_ = false;       // ClusterView::load()
-  uint64_t loader_ = 0;
-  bool recovering_ = false;
-  bool follows_ = false;
-  // Whether a client may have written here since the cluster last began to follow a master.
-  bool written_ = true;
-  bool role_sees_requests_ = false;  // as a replica, and from a promotion until the first write
-  const MasterLinkStats* following_ = nullptr;
-  std::string_view killer_;
-  bool refuses_some_ = false;  // for one of these
-  uint64_t commands_a_second_ago_ = 0, input_a_second_ago_ = 0, output_a_second_ago_ = 0;
+  ReplicationRole role_{*this};
+  Availability availability_{*this};
   std::vector<ShardEngine*> engines_;
-  std::unique_ptr<AclUsers> users_;
-  std::unique_ptr<AclLog> acl_log_;
-  std::unique_ptr<CommandTimes> times_;
-  std::unique_ptr<TurnInput> turn_input_;
-  std::unique_ptr<KeyWaits> key_waits_;
-  std::unique_ptr<PeerKeyWaits> peer_key_waits_;
-  std::unique_ptr<TransactionParticipant> participant_;
-  std::unique_ptr<ScriptLibrary> scripts_;
-  std::unique_ptr<FunctionLibraries> functions_;
-  std::unique_ptr<Subscriptions> subscriptions_;
-  std::unique_ptr<KeyEvents> key_events_;
-  std::unique_ptr<Tracking> tracking_;
-  std::unique_ptr<TrackingFeed> tracking_feed_;
-  std::unique_ptr<ChangeFeeds> change_feeds_;
-  std::unique_ptr<ReplicationStream> outgoing_;
-  unsigned running_ = 0;  // commands, one within the other
-  boost::unordered_flat_map<uint64_t, std::shared_ptr<Session>> sessions_;
-  std::vector<std::shared_ptr<Session>> to_flush_, flushing_;
-  std::vector<bool> backlogged_;  // by shard
-  enum class Held : uint8_t { nothing, writes, all };
-  Held held_ = Held::nothing, paused_ = Held::nothing;
-  std::unique_ptr<runtime::Timer> pause_end_;
-  uint64_t paused_until_ms_ = 0;
-  std::vector<std::shared_ptr<Session>> held_sessions_;
-  runtime::Task finished_;
-  std::unique_ptr<runtime::Timer> finish_end_;
+  Services services_;
   bool journal_failing_ = false;
-  unsigned seconds_ = 0;
-  std::unique_ptr<runtime::Timer> second_;
-  std::unique_ptr<runtime::Timer> retry_;
+  std::unique_ptr<runtime::Timer> journal_retry_;
   boost::unordered_flat_map<uint64_t, std::unique_ptr<runtime::Timer>> delayed_;
   uint64_t next_delayed_ = 0;
 };

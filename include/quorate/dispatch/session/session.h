@@ -1,27 +1,32 @@
-// Session: one client connection, on its shard.
+// Session is one client connection on its shard. It reads and parses requests, dispatches each to
+// where it can run, and writes the replies in the order of the requests.
 //
-// It takes bytes in and parses every complete request of a read; the shard runs them together with
-// those of its other connections (TurnInput); and it sends replies in the order of the requests. A
-// request that cannot run at once (its key is cold or lives on another shard) leaves a place in the
-// queue of replies and later requests go on around it; a request without one home, or over several
-// keys that are not at hand, waits for all before it and holds up all behind it.
+// All complete requests of a read are parsed at once, and run together with those of the shard's
+// other connections (TurnInput). A request whose key is on disk, on another shard or on another
+// node reserves its position in the ReplyQueue, and later requests go on. A request that has no
+// single owner, or several keys that are not all ready here, waits for all earlier requests and
+// blocks all later ones.
 //
-// Lifetime: shared, because answers from other shards and from the disk may come after the
-// connection has ended. Thread: the shard's.
+// Ownership: shared, because replies from other shards and from the disk may arrive after the
+// connection has closed. Thread: the shard's.
 #pragma once
 
-#include <boost/container/deque.hpp>
-#include <boost/unordered/unordered_flat_map.hpp>
+#include <cstddef>
+#include <cstdint>
 #include <functional>
 #include <memory>
-#include <optional>
+#include <span>
 #include <string>
 #include <string_view>
-#include <vector>
+#include <utility>
 
 #include "quorate/dispatch/engine/client_state.h"
 #include "quorate/dispatch/engine/command_context.h"
 #include "quorate/dispatch/engine/request.h"
+#include "quorate/dispatch/session/connection_limits.h"
+#include "quorate/dispatch/session/reply_queue.h"
+#include "quorate/dispatch/session/request_router.h"
+#include "quorate/dispatch/session/restore_requests.h"
 #include "quorate/object/key.h"
 #include "quorate/protocol/resp/output_buffer.h"
 #include "quorate/protocol/resp/request_parser.h"
@@ -29,16 +34,11 @@
 
 namespace quorate::redis {
 
-class ClientMemory;
+class BlockingPop;
+class CommandRunner;
 class DatabaseMove;
-class PieceRestore;
-class ReplyBudget;
-class RoutedBatch;
-struct Destination;
-class ReplySink;
 class RequestBatch;
-class TurnBatches;
-class TurnInput;
+class SessionTable;
 
 class Session : public runtime::StreamHandler, public std::enable_shared_from_this<Session> {
  public:
@@ -48,35 +48,41 @@ class Session : public runtime::StreamHandler, public std::enable_shared_from_th
 
   void start();
   void close();
-  // Runs nothing more that comes, waits for nothing, and closes once all is answered.
-  void finish();
-  bool is_ending() const { return ending_; }
+  // Accepts no more input, ends any wait for an element, and closes after the last reply.
+  void drain();
+
   ClientState& client() { return client_; }
   const ClientState& client() const { return client_; }
   size_t input_bytes() const { return input_.size(); }
-  size_t output_bytes() const { return out_.size() + in_flight_.size() + pending_bytes_; }
+  size_t output_bytes() const {
+    return replies_.ready().size() + sending_.size() + replies_.pending_bytes();
+  }
   size_t argument_bytes() const { return parser_.argument_bytes(); }
   size_t transaction_bytes() const;
-  // What counts against maxmemory-clients.
+  // Returns the memory that counts against maxmemory-clients.
   size_t memory_bytes() const;
-  // Whether its command waits for an element to take, or for replicas.
+
+  // Whether the client waits in a blocking pop or in WAIT.
   bool waits() const { return blocking_pop_ != nullptr || client_.unblock; }
-  // That command ends with an error or as if its time were over. False if there is none.
+  // Ends that command with an error, or as if it had timed out. Returns false if there is none.
   bool unblock_client(bool as_error);
-  // It has not got what it waited for. If the client has left, what came behind it goes, too.
+  // Reports that such a command has ended without what it waited for. If the client has already
+  // closed its side, the requests behind the command are dropped.
   void waited_in_vain();
-  // SWAPDB: what is shown under the selected number is stored elsewhere now.
-  void follow(const DatabaseMove& move);
-  // Goes on after engine_.hold().
-  void release() { unblock(); }
-  // A message that no request asked for, behind what was answered.
+
+  // Sends a message that is no reply to a request, behind the replies so far.
   void push(std::string_view message);
-  // Behind what was answered the client gets what `more` adds to the buffer, as soon as it has
-  // taken all before; until that returns false.
+  // Streams a large payload behind the replies so far. Whenever all output has been sent, `more`
+  // appends the next piece to the buffer, until it returns false.
   void send_from(std::move_only_function<bool(OutputBuffer&)> more);
-  // Closes the connection if it is over client-output-buffer-limit, and the largest ones of the
-  // shard while they are over maxmemory-clients.
-  void enforce_output_limit();
+
+  // Applies SWAPDB: the selected database is now stored under another number.
+  void swap_databases(const DatabaseMove& move);
+  // Applies a change of the ACL users, and ends what the client may no longer do. With
+  // `reauthenticate` a client whose user has changed loses its authentication.
+  void refresh_user(bool reauthenticate);
+  // Applies the engine's settings and the client's authentication to its limits.
+  void update_limits();
 
   // StreamHandler
   std::span<char> read_buffer() override;
@@ -85,173 +91,100 @@ class Session : public runtime::StreamHandler, public std::enable_shared_from_th
   void on_drained() override;
   void on_closed() override;
 
- private:
-  friend class ClientMemory;
-  friend class ShardEngine;
-  friend class RoutedBatch;
-  friend class TurnInput;
+  // ---- for TurnInput and SessionTable
 
-  // A reply that is not yet in out_: earlier ones are still missing.
-  struct PendingReply {
-    std::string text;          // that came whole; most take no allocation
-    OutputBuffer bytes;        // what follows it, or is being written
-    size_t request_bytes = 0;  // in flight_bytes_
-    size_t counted_bytes = 0;  // in pending_bytes_
-    bool done = false;
-    bool in_flight = false;  // its key is in flights_
-    bool muted = false;      // goes nowhere
-  };
-  using PendingReplies = boost::container::deque<
-      PendingReply, void,
-      boost::container::deque_options_t<boost::container::block_bytes<size_t{8} * 1024>>>;
-
-  // For TurnInput. Parses what is complete, as far as it can be without being run, and starts
-  // fetching all it touches; returns how many bytes that was.
+  // Parses the complete requests into the batch and prefetches their keys. It stops behind a
+  // request that may change how the next ones are parsed. Returns the number of bytes parsed.
   size_t parse_requests(std::string_view input, RequestBatch& batch);
-  // Runs items [first, end) of the batch, which were parsed from the first `parsed` bytes of an
-  // input; returns how many of these are done with.
+  // Runs the items [first, end) of the batch, which were parsed from the first `parsed` bytes of an
+  // input. Returns how many of those bytes are consumed.
   size_t run_requests(const RequestBatch& batch, size_t first, size_t end, size_t parsed);
-  // Runs what of a read is left and can be, and keeps the rest.
+  // Runs as much as possible of the rest of a read, and keeps the remainder.
   void finish_read(std::string_view input);
+  // Sends the replies that are ready. It is called once for each SessionTable::flush_at_turn_end().
+  void end_turn();
 
-  void process();
-  size_t take_batches(std::string_view input, size_t enough);
-  size_t take_batch(std::string_view input);
-  void end_read();
-  enum class Next : uint8_t { go_on, stop };
-  Next run_request(const Request& request);
-  bool may_go_on(bool writes);
-  // After all checks.
-  Next run_admitted(const Request& request);
-  Next run_in_transaction(const Request& request);
-  Next run_transaction(const Request& request);
-  std::string denial_of_queued();
-  void end_transaction(const std::string& error);
-  void run_here(const Request& request, OutputBuffer& out);
+  // ---- for the classes of this folder that run a session's requests
+
+  ShardEngine& engine() { return engine_; }
+  ReplyQueue& replies() { return replies_; }
+  ConnectionLimits& limits() { return limits_; }
+  RequestRouter& router() { return router_; }
+  RestoreRequests& restores() { return restores_; }
+  // Returns null if there is none. A caller copies the pointer before a call that may end the pop.
+  const std::shared_ptr<BlockingPop>& blocking_pop() const { return blocking_pop_; }
+  void set_blocking_pop(std::shared_ptr<BlockingPop> pop) { blocking_pop_ = std::move(pop); }
+  bool is_closed() const { return closed_; }
+  bool is_blocked() const { return blocked_; }
+  // Whether run_requests() is on the stack.
+  bool is_running() const { return running_; }
+
+  // Returns false, and writes the error to `out`, if the client may not run the request.
   bool check(const Request& request, OutputBuffer& out);
-  bool waits_for_all(const Request& request) const;
-  bool gives_much(const Request& request) const;
-  void run_over_shards(const Request& request, bool any_keys = false);
-  void send_within(const Request& request, unsigned shard);
-  void send_forwarded();
-  TurnBatches& turn_batches();
-  void protocol_error(std::string_view text);
-
-  // The users have changed. What the client may no longer do ends.
-  void follow_user(bool anew);
-
-  class BlockingPop;
-  Next run_taking(const Request& request);
-  void drop_taking();
-  void end_denied_taking();
-  // Where its keys are coordinated may have changed.
-  void reroute_blocking_pop();
-  void move_taking(const DatabaseMove& move);
-  // Runs a request wherever its keys are at home. REQUIRES: nothing else is under way;
-  // send_forwarded() follows.
-  void ask(const Request& request, std::shared_ptr<ReplySink> sink);
-
-  // REQUIRES, of both: CommandSpec::restores.
-  bool restores_in_pieces(const Request& request) const;
-  Next run_restore(const Request& request);
-
-  class Place;
-  class PlaceOfAll;
-  class WatchedVersions;
-  bool may_run_here(const CommandSpec& spec, const object::Key& key) const;
-  bool reads_here(const Request& request) const;
-  Next run_in_cluster(const Request& request);
-  Next send_home(const Request& request);
-  void ask_together(const Request& request, std::shared_ptr<ReplySink> sink);
-  Next watch_in_cluster(const Request& request);
-  void send_parts(const Request& request, std::shared_ptr<ReplySink> whole);
-  // The batch for the request's destination, to be added to now. Null: it must wait for what this
-  // connection has under way on its key.
-  RoutedBatch* batch_for(const Request& request);
-  struct Flight;
-  bool joins(Flight& flight, const Request& request);
-  void begin_flight(Flight& flight, const Request& request);
-  // Index in routed_ of the batch that goes there.
-  size_t batch_to(const Destination& to);
-  // The reply of a request that send_home() gave away.
-  void replied(const object::Key& key, PendingReply& place, std::string_view reply);
-  void landed(const object::Key& key);
-
-  OutputBuffer& reply_place();
-  PendingReply& new_pending();
-  void reply_done(PendingReply& reply);
+  // Returns false, and blocks the session, if the command must wait because of ClientPause.
+  bool passes_pause(bool writes);
+  // Runs or routes a request that has passed both.
+  Dispatch run_admitted(const Request& request);
+  // Runs the request on this shard at once. REQUIRES: its keys are ready.
+  void run_here(const Request& request, OutputBuffer& out);
+  // No further request runs between block() and unblock().
+  void block() { blocked_ = true; }
   void unblock();
-  // When to send what is pushed before the reply comes.
+  // Says when to send messages that are pushed before a deferred reply is complete.
   enum class Messages : uint8_t { at_once, behind_reply };
+  // Blocks the session until the returned function is called with the reply of the current request.
+  // That function keeps the session alive.
   Finish defer(Messages messages = Messages::at_once);
-  Finish counting_errors(Finish finish);
-  void drain_pending();
-  bool may_read() const;
-  void end_if_idle();
-  void flush();
-  void mark_for_flush();
-  void log_in_by_certificate();
-
-  enum class Limit : uint8_t { query_buffer, output_buffer, client_memory };
-  void update_limits();
-  // Both return kUnlimitedBytes if the limit does not apply to this client.
-  size_t output_bytes_max() const;
-  size_t memory_bytes_max() const;
-  // Returns null if the client has no limits.
-  std::shared_ptr<ReplyBudget> reply_budget();
-  void run_within_limits(const Request& request, OutputBuffer& out,
-                         std::function<Finish()> deferred);
-  void enforce_input_limit();
-  void enforce_hard_limits();
-  void count_pending(PendingReply& reply);
-  void count_memory();
+  // Completes a reply that was reserved in replies(), and resumes the input that waited for it.
+  void reply_done(PendingReply& reply);
   void release_idle_memory();
-  void disconnect(Limit exceeded);
-  void discard_output();
+
+ private:
+  bool may_run_here(const CommandSpec& spec, const object::Key& key) const;
+  void run_buffered_input();
+  size_t run_batches(std::string_view input, size_t enough);
+  size_t run_batch(std::string_view input);
+  void end_read();
+  bool may_read() const;
+  void resume_later();
+  void close_if_idle();
+
+  Dispatch run_request(const Request& request);
+  Finish counting_errors(Finish finish);
+
+  void mark_for_flush();
+  void flush();
 
   ShardEngine& engine_;
+  SessionTable& table_;
+  CommandRunner& runner_;
   std::unique_ptr<runtime::Stream> stream_;
   ClientState client_;
+
   RequestParser parser_;
-  std::string input_;         // bytes not yet run, with room behind them while a read is under way
-  size_t input_end_ = 0;      // of the bytes in input_
-  bool reading_own_ = false;  // the read under way goes to input_
-  bool gathered_ = false;     // TurnInput holds the last read
-  bool late_ = false;         // what waits can run, in a later turn
-  bool draining_ = false;     // that turn will come
-  bool paused_ = false;       // the stream is not read until drain_pending()
-  bool ending_ = false;       // nothing more will be run that comes
-  OutputBuffer out_, in_flight_;
-  PendingReplies pending_;
-  // In a cluster: where the requests for a key went that are not answered yet.
-  struct Flight {
-    uint64_t turn = 0;
-    size_t batch = 0;  // of the turn's
-    unsigned requests = 0;
-    bool only_reads = false;
-  };
-  boost::unordered_flat_map<uint64_t, Flight> flights_;  // by hash and database of the key
-  std::vector<std::shared_ptr<RoutedBatch>> routed_;     // being filled
-  uint64_t flight_turn_ = 0;
-  std::shared_ptr<BlockingPop> blocking_pop_;  // while it is under way
-  std::shared_ptr<PieceRestore> restore_;  // between the first and the last piece of DYN.RESTORE
-  size_t flight_bytes_ = 0;     // of the arguments of requests of one key that are not answered yet
-  uint64_t answerable_at_ = 0;  // journal position that out_ speaks of
-  uint64_t over_soft_limit_since_us_ = 0;
-  size_t pending_bytes_ = 0;  // of the replies in pending_
-  size_t counted_bytes_ = 0;  // in the shard's ClientMemory
-  std::shared_ptr<ReplyBudget> budget_;
-  bool limited_ = false;     // a hard limit is configured, and is checked after every reply
-  bool over_limit_ = false;  // the connection is being closed for exceeding a limit
-  bool blocked_ = false;     // a deferred or exclusive command is under way, or a write is held up
-  bool processing_ = false;
-  bool shown_ = false;    // the next request, by MONITOR
-  bool muted_ = false;    // the client wants no reply to the request that runs
-  OutputBuffer unheard_;  // takes it
-  bool marked_ = false;   // in the engine's list of sessions to flush
-  bool writing_ = false;  // in_flight_ is on its way
-  std::move_only_function<bool(OutputBuffer&)> more_;  // send_from()
+  std::string input_;              // bytes not yet run, followed by space for the current read
+  size_t input_end_ = 0;           // the end of those bytes
+  bool reading_own_ = false;       // the current read goes to input_, not to TurnInput
+  bool in_turn_input_ = false;     // TurnInput has the last read and has not run it yet
+  bool yielded_ = false;           // input_ could run, but was left for a later turn
+  bool resume_posted_ = false;     // by resume_later()
+  bool reading_paused_ = false;    // until resume_later()
+  bool input_ended_ = false;       // further input is ignored
+  bool blocked_ = false;           // a deferred or exclusive command runs, or the client is paused
+  bool running_ = false;           // see is_running()
+  bool shown_to_monitor_ = false;  // MONITOR has already shown the next request
+  bool marked_for_flush_ = false;
+  bool writing_ = false;  // the stream is writing sending_
   bool closed_ = false;
+
+  ReplyQueue replies_;
+  OutputBuffer sending_;
+  uint64_t answerable_at_ = 0;  // replies wait until the journal is answerable up to here
+  ConnectionLimits limits_{*this, engine_, client_};
+  RequestRouter router_{*this, engine_, client_, replies_};
+  RestoreRequests restores_{*this};
+  std::shared_ptr<BlockingPop> blocking_pop_;
+  std::move_only_function<bool(OutputBuffer&)> more_;  // see send_from()
 };
 
 }  // namespace quorate::redis

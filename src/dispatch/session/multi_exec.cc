@@ -1,6 +1,8 @@
-// Transactions of a connection: queueing what comes between MULTI and EXEC, and carrying it out;
-// and what SWAPDB means to them.
-#include <charconv>
+#include "dispatch/session/multi_exec.h"
+
+#include <algorithm>
+#include <array>
+#include <string_view>
 #include <utility>
 
 #include "quorate/dispatch/acl/acl_users.h"
@@ -9,9 +11,9 @@
 #include "quorate/dispatch/engine/promotion.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/listeners/tracking.h"
+#include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/dispatch/routing/request_checks.h"
-#include "quorate/dispatch/session/session.h"
 
 namespace quorate::redis {
 namespace {
@@ -22,7 +24,7 @@ bool is_queued(const CommandSpec& spec) {
   return std::ranges::find(kImmediate, spec.full_name) == kImmediate.end();
 }
 
-// What an error reply says, as Redis words it within another error.
+// Returns the text of an error reply in the form in which Redis quotes it within another error.
 std::string reason_in(std::string_view error) {
   error = error.substr(1, error.find('\r') - 1);
   if (error.starts_with("ERR ")) error.remove_prefix(4);
@@ -31,29 +33,29 @@ std::string reason_in(std::string_view error) {
 
 }  // namespace
 
-Session::Next Session::run_in_transaction(const Request& request) {
+Dispatch MultiExec::run(const Request& request) {
   Transaction& transaction = *client_.transaction;
   const bool ends = request.spec != nullptr && request.spec->full_name == "exec";
   OutputBuffer refusal;
-  if (!check(request, refusal)) {
+  if (!session_.check(request, refusal)) {
     transaction.failed = true;
     if (ends) {
-      end_transaction("EXECABORT Transaction discarded because of: " + reason_in(refusal.view()));
+      end("EXECABORT Transaction discarded because of: " + reason_in(refusal.view()));
     } else {
-      reply_place().append(refusal.view());
+      session_.replies().tail().append(refusal.view());
     }
-    return Next::go_on;
+    return Dispatch::go_on;
   }
   if (ends) {
-    const Next next = run_transaction(request);
-    if (next == Next::go_on) ++engine_.statistics().calls[request.spec->id];
+    const Dispatch next = exec(request);
+    if (next == Dispatch::go_on) ++engine_.statistics().calls[request.spec->id];
     return next;
   }
-  ReplyWriter reply(reply_place(), client_.protocol);
+  ReplyWriter reply(session_.replies().tail(), client_.protocol);
   if (request.spec->full_name == "watch") {
     reply.error("ERR WATCH inside MULTI is not allowed");
   } else if (!is_queued(*request.spec)) {
-    run_here(request, reply_place());
+    session_.run_here(request, session_.replies().tail());
   } else if (!may_be_queued(*request.spec)) {
     transaction.failed = true;
     reply.error("ERR Command not allowed inside a transaction");
@@ -63,54 +65,55 @@ Session::Next Session::run_in_transaction(const Request& request) {
     transaction.failed = true;
     reply.error(refuse_demotion(client_));
   } else if (request.spec->has(command_flag::kWrite) && !engine_.clustered() &&
-             engine_.refuses(request, reply)) {
+             engine_.runner().refuses_write(request, reply)) {
     transaction.failed = true;
   } else {
     transaction.commands.add(request);
     reply.raw(reply::kQueued);
-    if (request.spec->full_name == "select") {  // for the keys of the next ones
+    if (request.spec->full_name == "select") {  // The keys of later commands depend on it.
       client_.db = selected_database(engine_, client_, request.args[1]).value_or(client_.db);
     }
   }
-  return Next::go_on;
+  return Dispatch::go_on;
 }
 
-Session::Next Session::run_transaction(const Request& request) {
+Dispatch MultiExec::exec(const Request& request) {
   if (client_.transaction->failed) {
-    end_transaction("EXECABORT Transaction discarded because of previous errors.");
-    return Next::go_on;
+    end("EXECABORT Transaction discarded because of previous errors.");
+    return Dispatch::go_on;
   }
   client_.transaction->commands.seal();
   client_.db = client_.transaction->db;
   if (const std::string denial = denial_of_queued(); !denial.empty()) {
-    end_transaction("EXECABORT Transaction discarded because of: " + denial);
-    return Next::go_on;
+    end("EXECABORT Transaction discarded because of: " + denial);
+    return Dispatch::go_on;
   }
   const ExecRequest whole(client_, request, engine_);
-  if (!may_go_on(whole.may_write())) return Next::stop;
-  // Scripts may use any keys. In a cluster those of another database than the first are together,
-  // and those of a script for Redis Cluster have to be.
-  const bool together = engine_.clustered() && (client_.db != 0 || engine_.settings().redirects);
-  const bool roams = whole.runs_script() && !together;
-  if (whole.is_about_all() || roams) {
-    if (!pending_.empty()) return Next::stop;
-    run_over_shards(whole.request(), roams || !engine_.clustered());
-  } else if (run_admitted(whole.request()) == Next::stop) {
-    return Next::stop;
+  if (!session_.passes_pause(whole.may_write())) return Dispatch::stop;
+  // Scripts may use any keys. But in a cluster the keys of every database but the first are stored
+  // together, and a script for Redis Cluster must keep to one slot.
+  const bool colocated = engine_.clustered() && (client_.db != 0 || engine_.settings().redirects);
+  const bool uses_any_keys = whole.runs_script() && !colocated;
+  if (whole.is_about_all() || uses_any_keys) {
+    if (session_.replies().has_pending()) return Dispatch::stop;
+    session_.router().run_over_shards(whole.request(), uses_any_keys || !engine_.clustered());
+  } else if (session_.run_admitted(whole.request()) == Dispatch::stop) {
+    return Dispatch::stop;
   }
   const RequestCopies& commands = client_.transaction->commands;
   for (size_t i = 0; client_.tracking != nullptr && i < commands.size(); ++i) {
     engine_.tracking().remember(client_, commands.request(i));
   }
-  end_transaction({});
-  return Next::go_on;
+  end({});
+  return Dispatch::go_on;
 }
 
-// Permissions may have changed since the commands came.
-std::string Session::denial_of_queued() {
+// Returns the error for the first queued command that may no longer run, or an empty string. The
+// role and the permissions may have changed since the commands were queued.
+std::string MultiExec::denial_of_queued() {
   const RequestCopies& queued = client_.transaction->commands;
   std::string denial;
-  const bool read_only = engine_.is_read_only() && !client_.is_internal;
+  const bool read_only = engine_.role().is_read_only() && !client_.is_internal;
   for (size_t i = 0; read_only && i < queued.size() && denial.empty(); ++i) {
     if (queued.request(i).spec->has(command_flag::kWrite)) denial = kReadOnlyReplica;
   }
@@ -120,9 +123,7 @@ std::string Session::denial_of_queued() {
   return denial;
 }
 
-void Session::follow(const DatabaseMove& move) {
-  if (client_.sees_stored) return;
-  client_.db = move(client_.db);
+void MultiExec::swap_databases(const DatabaseMove& move) {
   for (WatchedKey& key : client_.watched) {
     const uint16_t before = std::exchange(key.db, move(key.db));
     if (key.db == before) continue;
@@ -133,12 +134,11 @@ void Session::follow(const DatabaseMove& move) {
     client_.transaction->commands.follow(move);
     client_.transaction->db = move(client_.transaction->db);
   }
-  if (blocking_pop_ != nullptr) move_taking(move);
 }
 
-void Session::end_transaction(const std::string& error) {
+void MultiExec::end(const std::string& error) {
   if (!error.empty()) {
-    ReplyWriter(reply_place(), client_.protocol).error(error);
+    ReplyWriter(session_.replies().tail(), client_.protocol).error(error);
     engine_.statistics().count_error(error);
     client_.db = client_.transaction->db;
   }

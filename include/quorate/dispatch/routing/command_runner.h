@@ -1,0 +1,66 @@
+// CommandRunner executes a command on the shard that has its keys, whoever sent it: a connection of
+// this shard, another shard, another node or a script.
+//
+// Around the command's handler it refuses writes that the store cannot accept, counts and times the
+// call, and afterwards notifies keyspace subscribers, tracking clients and blocked clients.
+// Thread: the shard's.
+#pragma once
+
+#include <functional>
+
+#include "quorate/dispatch/engine/command_context.h"
+#include "quorate/dispatch/engine/request.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/protocol/resp/output_buffer.h"
+
+namespace quorate::redis {
+
+class CommandRunner {
+ public:
+  // The runner's interface to keyspace notifications (KeyEvents), which are defined above it. It is
+  // not called while nobody listens to keys.
+  class Notifier {
+   public:
+    virtual ~Notifier() = default;
+    // Calls the handler, and publishes the events `keymiss` and `new`.
+    virtual void run_with_absence_events(CommandContext& context) = 0;
+    // Publishes the events for the keys that the command has changed, if there are any.
+    virtual void publish_events(const Request& request) = 0;
+  };
+
+  // REQUIRES: the engine has its times, key waits, subscriptions and tracking feed.
+  CommandRunner(ShardEngine& engine, Notifier& notifier);
+
+  // Sets whether commands run through Notifier::run_with_absence_events().
+  void set_absence_events(bool on) { absence_events_ = on; }
+
+  // Runs the command at once and appends its reply to `out`, unless the command calls
+  // `make_deferred` to reply later. `client` is null if it belongs to another shard or node.
+  // REQUIRES: the command has no keys, or ShardCoordinator::ready(request.keys).
+  void run(const Request& request, OutputBuffer& out, ClientState* client,
+           std::function<Finish()> make_deferred);
+  // These two enclose several calls of run() that are atomic together, as in a script. Blocked
+  // clients, subscribers and tracking clients are then notified only at the end.
+  void begin_running() { ++depth_; }
+  void end_running(const Request& request);
+
+  // Returns true, and writes and counts the error, if the write command must not run: a key is too
+  // long, the disk fails, or the memory is full.
+  bool refuses_write(const Request& request, ReplyWriter& reply);
+
+ private:
+  void notify_listeners(const Request& request);
+
+  // Every command uses these, so they are not looked up through the engine each time.
+  ShardEngine& engine_;
+  storage::ShardStore& store_;
+  coordinator::KeySpace& keys_;
+  CommandTimes& times_;
+  KeyWaits& key_waits_;
+  Subscriptions& subscriptions_;
+  Notifier& notifier_;
+  bool absence_events_ = false;
+  unsigned depth_ = 0;  // of commands that run within each other
+};
+
+}  // namespace quorate::redis

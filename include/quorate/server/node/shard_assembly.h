@@ -1,0 +1,70 @@
+// ShardAssembly constructs, owns and connects everything that serves Redis commands on one shard:
+// the ShardEngine, the sessions, and the services that commands find through the engine.
+//
+// It is the only class that knows all of them. So it defines the order in which they end a turn and
+// in which they receive new settings and views. The server, the simulator and the tests of commands
+// all build their shards with it.
+//
+// Thread: the shard's, once its loop runs. The loop must not run after the assembly is destroyed.
+#pragma once
+
+#include <memory>
+
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/routing/command_runner.h"
+
+namespace quorate::server {
+
+class ShardAssembly final : private redis::CommandRunner::Notifier {
+ public:
+  ShardAssembly(redis::ShardEngine::Parts parts, unsigned shard, redis::EngineSettings settings);
+  ~ShardAssembly() override;
+  ShardAssembly(const ShardAssembly&) = delete;
+  ShardAssembly& operator=(const ShardAssembly&) = delete;
+
+  redis::ShardEngine& engine() { return engine_; }
+
+  // Starts to serve the requests of other nodes.
+  // REQUIRES: there is no connection yet, and `cluster` outlives the assembly.
+  void serve_peers(coordinator::ShardCluster& cluster);
+  // Applies a new view of the cluster. The first view must be set before the first connection.
+  void set_cluster(std::shared_ptr<const redis::ClusterReplies> cluster);
+  void apply(const redis::EngineSettings& settings);
+
+ private:
+  // redis::CommandRunner::Notifier
+  void run_with_absence_events(redis::CommandContext& context) override;
+  void publish_events(const redis::Request& request) override;
+
+  void end_turn();
+  void every_second();
+  void apply_key_event_classes();
+  // `reauthenticate` is for the users of a cluster that the node has only just joined.
+  void apply_users(const cluster::ClusterView* view, bool reauthenticate);
+  void apply_databases(const cluster::DatabaseMap& databases);
+  void reroute_waits();
+
+  // A member may use those before it in its destructor.
+  redis::ShardEngine engine_;
+  std::unique_ptr<redis::AclUsers> users_;
+  std::unique_ptr<redis::AclLog> acl_log_;
+  std::unique_ptr<redis::CommandTimes> times_;
+  std::unique_ptr<redis::KeyWaits> key_waits_;
+  std::unique_ptr<redis::PeerKeyWaits> peer_key_waits_;         // null before serve_peers()
+  std::unique_ptr<redis::TransactionParticipant> participant_;  // null before serve_peers()
+  std::unique_ptr<redis::ScriptLibrary> scripts_;
+  std::unique_ptr<redis::FunctionLibraries> functions_;
+  std::unique_ptr<redis::Subscriptions> subscriptions_;
+  std::unique_ptr<redis::KeyEvents> key_events_;
+  std::unique_ptr<redis::Tracking> tracking_;
+  std::unique_ptr<redis::TrackingFeed> tracking_feed_;
+  std::unique_ptr<redis::ChangeFeeds> change_feeds_;
+  std::unique_ptr<redis::ReplicationStream> outgoing_;  // null except on shard 0
+  std::unique_ptr<redis::CommandRunner> runner_;
+  std::unique_ptr<redis::SessionTable> sessions_;
+  bool has_view_ = false;
+  unsigned seconds_ = 0;
+  std::unique_ptr<runtime::Timer> second_timer_;
+};
+
+}  // namespace quorate::server

@@ -1,0 +1,40 @@
+#include "quorate/dispatch/engine/availability.h"
+
+#include "quorate/dispatch/engine/shard_engine.h"
+
+namespace quorate::redis {
+
+void Availability::update_refusals() {
+  refuses_some_ = loading() || !killer_.empty() || engine_.role().is_read_only();
+}
+
+void Availability::read_view() {
+  const cluster::ClusterView& view = engine_.cluster().view();
+  yet_to_join_ = view.yet_to_join();
+  fenced_ = view.load().has_value();
+}
+
+void Availability::set_loader(uint64_t client_id) {
+  loader_ = client_id;
+  update();
+}
+
+void Availability::begin_recovery() {
+  recovering_ = true;
+  set_loader(UINT64_MAX);  // no client has this id
+}
+
+void Availability::set_busy(std::string_view killer) {
+  killer_ = killer;
+  update_refusals();
+}
+
+// A replica neither expires nor evicts keys, because its master decides that. Nor does a load.
+void Availability::update() {
+  update_refusals();
+  const bool replica = engine_.role().is_replica();
+  engine_.store().keep_all(replica || (loader_ != 0 && !recovering_));
+  engine_.store().hide_due(replica);
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,124 @@
+#include "quorate/dispatch/routing/command_runner.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "quorate/dispatch/engine/remote_keys.h"
+#include "quorate/dispatch/listeners/key_waits.h"
+#include "quorate/dispatch/listeners/subscriptions.h"
+#include "quorate/dispatch/listeners/tracking_feed.h"
+#include "quorate/dispatch/routing/request_checks.h"
+#include "quorate/dispatch/scripts/command_times.h"
+
+namespace quorate::redis {
+
+CommandRunner::CommandRunner(ShardEngine& engine, Notifier& notifier)
+    : engine_(engine),
+      store_(engine.store()),
+      keys_(engine.coordinator().keys()),
+      times_(engine.times()),
+      key_waits_(engine.key_waits()),
+      subscriptions_(engine.subscriptions()),
+      notifier_(notifier) {}
+
+bool CommandRunner::refuses_write(const Request& request, ReplyWriter& reply) {
+  const CommandSpec& spec = *request.spec;
+  // A command that has begun to write must be completed.
+  if (request.remote_keys != nullptr && request.remote_keys->goes_on()) return false;
+  const std::string& reason = store_.write_refusal();
+  const auto too_long = [](const object::Key& key) {
+    return key.name.size() >= storage::Entry::kKeyBytesMax;
+  };
+  std::string error;
+  if (std::ranges::any_of(request.keys, too_long)) {
+    error = "ERR the key is too long";
+  } else if (!reason.empty()) {
+    error = misconf_text(reason);
+  } else if (spec.has(command_flag::kDenyOom) && !request.may_exceed_memory &&
+             store_.out_of_memory()) {
+    error = "OOM command not allowed when used memory > 'maxmemory'.";
+  } else {
+    return false;
+  }
+  reply.error(error);
+  ++engine_.statistics().rejected[spec.id];
+  engine_.statistics().count_error(error);
+  return true;
+}
+
+void CommandRunner::run(const Request& request, OutputBuffer& out, ClientState* client,
+                        std::function<Finish()> make_deferred) {
+  const CommandSpec& spec = *request.spec;
+  EngineStatistics& statistics = engine_.statistics();
+  ReplyWriter reply(out, request.protocol);
+  if (spec.has(command_flag::kWrite) && refuses_write(request, reply)) return;
+  if (!request.by_internal_client) [[likely]] {
+    ++statistics.commands;
+    ++statistics.calls[spec.id];
+  }
+  const size_t reply_begin = out.size();
+  CommandContext context{spec,
+                         request.args,
+                         request.keys,
+                         reply,
+                         keys_,
+                         engine_,
+                         request.db,
+                         client,
+                         request.no_touch,
+                         std::move(make_deferred),
+                         request.slots,
+                         request.remote_keys,
+                         request.origin,
+                         request.restricted_as,
+                         request.hold};
+  const unsigned weight = request.by_internal_client ? 0 : times_.weight(spec, request.args.size());
+  const uint64_t began_us = weight == 0 ? 0 : times_.now_us();
+  ++depth_;
+  store_.forget_expanded();
+  if (engine_.role().observes_requests()) [[unlikely]]
+    engine_.role().observe(request);
+  try {
+    if (absence_events_) [[unlikely]] {
+      notifier_.run_with_absence_events(context);
+    } else {
+      spec.handler(context);
+    }
+  } catch (const storage::UnreadableSegment& error) {
+    out.truncate(reply_begin);
+    reply.error(std::string("ERR the key could not be read from disk: ") + error.what());
+  }
+  if (weight != 0) times_.took(request, client, times_.now_us() - began_us, weight);
+  const size_t reply_bytes = out.size() - reply_begin;
+  if (reply_bytes >= static_cast<uint64_t>(engine_.settings().large_reply_bytes)) [[unlikely]]
+    times_.keep(CommandLog::large_reply, request, client, reply_bytes);
+  if (reply_bytes != 0 && out.data()[reply_begin] == '-') [[unlikely]] {
+    statistics.count_error(out.view().substr(reply_begin + 1));
+    ++statistics.failed[spec.id];
+  }
+  end_running(request);
+}
+
+void CommandRunner::end_running(const Request& request) {
+  --depth_;
+  if (keys_.has_told()) [[unlikely]]
+    notify_listeners(request);
+  if (depth_ != 0) return;
+  if (key_waits_.ready() && !store_.is_preparing()) [[unlikely]]
+    key_waits_.serve();
+  if (subscriptions_.has_messages()) [[unlikely]]
+    subscriptions_.deliver();
+}
+
+void CommandRunner::notify_listeners(const Request& request) {
+  notifier_.publish_events(request);
+  if (depth_ != 0) return;
+  TrackingFeed& feed = engine_.tracking_feed();
+  if (feed.pending()) {
+    store_.is_preparing() ? feed.forget() : feed.command_ended(request.origin);
+  }
+  keys_.forget_told();
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,354 @@
+#include "dispatch/session/blocking_pop.h"
+
+#include <algorithm>
+#include <expected>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "quorate/dispatch/acl/acl_users.h"
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/reply_limit.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/listeners/key_waits.h"
+#include "quorate/dispatch/listeners/peer_key_waits.h"
+#include "quorate/dispatch/listeners/tracking.h"
+#include "quorate/dispatch/session/session.h"
+#include "quorate/dispatch/session/stream_read.h"
+#include "quorate/protocol/resp/reply_sink.h"
+
+#include "dispatch/routing/single_key_pop.h"
+#include "dispatch/session/routed_batch.h"
+
+namespace quorate::redis {
+namespace {
+
+storage::ElementType awaited_type(const CommandSpec& spec) {
+  if (SingleKeyPop::reads_streams(spec)) {  // XREADGROUP is also woken if the key goes.
+    return spec.may_write() ? KeyWaits::kAnyChange : storage::ElementType::stream;
+  }
+  return spec.group == "sorted-set" ? storage::ElementType::sorted_set : storage::ElementType::list;
+}
+
+std::expected<StreamReadOptions, std::string> stream_options(const Request& request) {
+  return parse_stream_read(request.args, request.spec->has(command_flag::kWrite));
+}
+
+// Returns how long the request waits for an element, in ms. 0 means for ever, and no value means
+// that it does not wait.
+std::optional<uint64_t> timeout_of(const Request& request, uint64_t now_ms) {
+  const CommandSpec& spec = *request.spec;
+  if (!spec.has(command_flag::kBlocking)) return std::nullopt;
+  if (SingleKeyPop::reads_streams(spec)) {
+    const auto options = stream_options(request);
+    return options ? options->block_ms : std::nullopt;
+  }
+  const Args args = request.args;
+  // The command's handler refuses an invalid timeout.
+  return parse_timeout(spec.syntax.starts_with("timeout") ? args[1] : args.back(), now_ms)
+      .value_or(0);
+}
+
+}  // namespace
+
+Dispatch BlockingPop::run(Session& session, const Request& request) {
+  ShardEngine& engine = session.engine();
+  if (!request.spec->arity_fits(SingleKeyPop(request, 0).request().args.size())) {
+    // `numkeys` does not fit the arguments. The command's handler replies with the error.
+    Request malformed = request;
+    malformed.keys = {};
+    session.run_here(malformed, session.replies().tail());
+    return Dispatch::go_on;
+  }
+  // Messages for a waiting client are sent at once, so no reply may be pending before them.
+  const bool may_wait = timeout_of(request, engine.loop().clock().wall_ms()).has_value();
+  const bool here = !engine.clustered() && engine.coordinator().ready(request.keys);
+  if (session.replies().has_pending() && (may_wait || !here)) return Dispatch::stop;
+  if (here) {
+    OutputBuffer& out = session.replies().tail();
+    const size_t before = out.size();
+    session.run_here(request, out);
+    const bool ended = !is_null_reply(out.view().substr(before));
+    if (ended || !may_wait) return Dispatch::go_on;
+    out.truncate(before);
+    engine.statistics().uncount_call(*request.spec);
+  }
+  const auto pop = std::make_shared<BlockingPop>(session, request);
+  session.set_blocking_pop(pop);
+  pop->start(here);
+  return Dispatch::go_on;
+}
+
+BlockingPop::BlockingPop(Session& session, const Request& request)
+    : session_(session),
+      engine_(session.engine()),
+      finish_(session.defer()),
+      invalidations_before_(invalidations_of(session.client())) {
+  copies_.add(request);
+  copies_.seal();
+  keys_.resize(request.spec->pops_first ? request.keys.size() : 1);
+  since_ms_ = engine_.loop().clock().wall_ms();
+  timeout_ms_ = timeout_of(request, since_ms_);
+  may_wait_ = timeout_ms_.has_value();
+  if (!reads_streams()) return;
+  const auto options = stream_options(request);
+  for (size_t i = 0; options && !request.spec->may_write() && i < keys_.size(); ++i) {
+    const bool behind_all = request.args[options->first_key + options->keys + i] == "$";
+    if (behind_all) keys_[i].from = kLastStreamId;
+  }
+}
+
+void BlockingPop::start(bool tried) {
+  for (size_t i = 0; i < keys_.size(); ++i) {
+    keys_[i].due = !tried || !keys_[i].from.empty();
+    if (!keys_[i].due) wait_for(i);
+  }
+  if (!trying_) try_next();
+}
+
+void BlockingPop::reroute() {
+  for (size_t i = 0; i < keys_.size(); ++i) {
+    const std::optional<Destination>& at = keys_[i].waits_at;
+    if (!at || at->node || *at == owner_of(i)) continue;
+    stop_waiting(i);
+    wait_for(i);
+  }
+}
+
+void BlockingPop::fail(std::string_view reply) {
+  failure_ = reply;
+  if (!trying_) end(failure_);
+}
+
+void BlockingPop::swap_databases(const DatabaseMove& move) {
+  if (move(request().db) == request().db) return;
+  for (size_t i = 0; i < keys_.size(); ++i) stop_waiting(i);
+  copies_.follow(move);
+  for (KeyState& each : keys_) each.due = each.woken = true;
+  if (!trying_) try_next();
+}
+
+void BlockingPop::time_out() {
+  timeout_ms_.reset();
+  if (trying_) return;
+  if (may_wait_) session_.waited_in_vain();
+  end(request().protocol == 3 ? reply::kNull3 : reply::kNullArray);
+}
+
+void BlockingPop::check_permissions() {
+  if (session_.client().restricted_as == 0) return;
+  const std::string denial = denial_of(engine_, session_.client(), request());
+  if (!denial.empty()) fail("-" + denial + "\r\n");
+}
+
+void BlockingPop::drop() {
+  for (size_t i = 0; i < keys_.size(); ++i) {
+    stop_waiting(i);
+    if (std::exchange(keys_[i].due, false)) pass_on(i);
+  }
+  finish_ = nullptr;
+  timer_ = nullptr;
+}
+
+bool BlockingPop::reads_streams() const { return SingleKeyPop::reads_streams(spec()); }
+
+// The timer starts only when all keys have been tried, so that even a request with a very short
+// timeout gets an element that was already there.
+void BlockingPop::start_timer() {
+  if (*timeout_ms_ == 0 || timer_ != nullptr) return;
+  const uint64_t end_ms = since_ms_ + *timeout_ms_;
+  const uint64_t left_ms = end_ms - std::min(end_ms, engine_.loop().clock().wall_ms());
+  timer_ = engine_.loop().start_timer(left_ms * 1000, 0, [self = weak_from_this()] {
+    const auto pop = self.lock();
+    if (pop == nullptr || pop->finish_ == nullptr) return;
+    pop->time_out();
+  });
+}
+
+void BlockingPop::try_next() {
+  KeyIndexList next;
+  for (size_t i = 0; i < keys_.size() && (next.empty() || reads_streams()); ++i) {
+    if (std::exchange(keys_[i].due, false)) next.push_back(i);
+  }
+  if (next.empty()) {
+    timeout_ms_ ? start_timer() : time_out();
+    return;
+  }
+  trying_ = true;
+  const auto replies = std::make_shared<ReplyParts>(
+      next.size(),
+      [self = shared_from_this(), next](const auto& of) { self->on_replies(next, of); });
+  // What a pop or a consumer group has delivered cannot be refused any more.
+  replies->limit(spec().may_write() ? kUnlimitedBytes : reply_bytes_max(engine_),
+                 session_.limits().reply_budget());
+  for (size_t at = 0; at < next.size(); ++at) {
+    const size_t i = next[at];
+    if (timeout_ms_ && reads_streams() && !keys_[i].waits_at) wait_for(i);
+    session_.router().send(SingleKeyPop(request(), i, keys_[i].from).request(), replies->sink(at));
+  }
+  session_.router().send_batches();
+}
+
+void BlockingPop::on_replies(const KeyIndexList& keys, const std::vector<std::string>& replies) {
+  trying_ = false;
+  if (finish_ == nullptr) return;
+  if (const std::string found = join_replies(keys, replies); !found.empty()) {
+    if (found.starts_with('-')) pass_on(keys[0]);
+    return end(found);
+  }
+  if (!failure_.empty()) return end(failure_);
+  for (const size_t i : keys) {
+    if (timeout_ms_ && !keys_[i].waits_at) wait_for(i);
+  }
+  if (!trying_) try_next();
+}
+
+// Returns one reply with everything that was found, or an empty string if there was nothing.
+std::string BlockingPop::join_replies(const KeyIndexList& keys,
+                                      const std::vector<std::string>& replies) {
+  if (!reads_streams()) return has_nothing(keys[0], replies[0]) ? std::string() : replies[0];
+  StreamReplies streams;
+  for (size_t at = 0; at < keys.size(); ++at) {
+    if (!has_nothing(keys[at], replies[at])) streams.add(replies[at]);
+  }
+  return streams.joined(request());
+}
+
+// Returns whether the reply has no element. If it is the id of a stream's last entry, that id is
+// stored.
+bool BlockingPop::has_nothing(size_t i, std::string_view reply) {
+  // A client that waits for a list keeps waiting if a value of another type takes the key.
+  const bool goes_on =
+      keys_[i].woken && spec().pops_first && awaited_type(spec()) != KeyWaits::kAnyChange;
+  if (goes_on && reply.starts_with("-WRONGTYPE")) return true;
+  if (keys_[i].from != kLastStreamId || !reply.starts_with('+')) return is_null_reply(reply);
+  keys_[i].from = reply.substr(1, reply.find('\r') - 1);
+  return true;
+}
+
+void BlockingPop::on_filled(size_t i) {
+  keys_[i].waits_at.reset();
+  keys_[i].due = keys_[i].woken = true;
+  if (!trying_) try_next();
+}
+
+// BLMPOP and BZMPOP may take many elements.
+KeyWaits::Took BlockingPop::deferred_result() const {
+  const bool many = !reads_streams() && spec().keys[0].find == KeySpec::Find::keynum;
+  return many ? KeyWaits::Took::many : KeyWaits::Took::later;
+}
+
+KeyWaits::Took BlockingPop::pop_here(size_t i) {
+  const SingleKeyPop part(request(), i, keys_[i].from);
+  const bool now =
+      !trying_ && !engine_.clustered() && engine_.coordinator().ready(part.request().keys);
+  if (!now) {
+    on_filled(i);
+    return deferred_result();
+  }
+  OutputBuffer reply;
+  session_.run_here(part.request(), reply);
+  if (has_nothing(i, reply.view())) {
+    engine_.statistics().uncount_call(spec());
+    return KeyWaits::Took::nothing;
+  }
+  end(reply.view());
+  return KeyWaits::Took::elements;
+}
+
+Destination BlockingPop::owner_of(size_t i) const {
+  if (!engine_.clustered()) return {{}, engine_.coordinator().shard_of(key(i).slot)};
+  const SingleKeyPop part(request(), i);
+  return RoutedBatch::destination_of(engine_, part.request(), coordinator::Access::change);
+}
+
+void BlockingPop::wait_for(size_t i) {
+  const Destination at = owner_of(i);
+  keys_[i].waits_at = at;
+  if (!at.node && at.shard == engine_.shard()) {
+    engine_.key_waits().add(key(i), awaited_type(spec()), since_ms_, id(),
+                            [this, i] { return pop_here(i); });
+    // Elements may have arrived meanwhile. They are served later, because the pop must not end
+    // before it has registered the waits for its other keys.
+    if (engine_.key_waits().ready()) {
+      engine_.loop().post([&waits = engine_.key_waits()] { waits.serve(); });
+    }
+    return;
+  }
+  wait_elsewhere(i, at);
+}
+
+// Waits on another shard, or through that shard on another node. What is stored there must not own
+// the pop, which has to be destroyed on its own shard.
+void BlockingPop::wait_elsewhere(size_t i, const Destination& at) {
+  ShardEngine& there = engine_.engine(at.shard);
+  auto notify_origin = [self = weak_from_this(), &origin = engine_, i, at, key = key(i),
+                        name = std::string(key(i).name)](bool filled) {
+    origin.loop().post([self, &origin, i, at, key, name, filled]() mutable {
+      const auto pop = self.lock();
+      key.name = name;
+      if (pop != nullptr && pop->finish_ != nullptr) return pop->on_remote_wait_ended(i, filled);
+      if (filled) wake_next(origin, at, key);
+    });
+  };
+  there.loop().post([&there, at, key = key(i), name = std::string(key(i).name),
+                     type = awaited_type(spec()), since_ms = since_ms_, id = id(),
+                     took = deferred_result(), notify_origin = std::move(notify_origin)]() mutable {
+    key.name = name;
+    if (at.node) {
+      return there.peer_key_waits().wait(*at.node, key, type, since_ms, std::move(notify_origin));
+    }
+    there.key_waits().add(key, type, since_ms, id,
+                          [took, notify_origin = std::move(notify_origin)]() mutable {
+                            notify_origin(true);
+                            return took;
+                          });
+    there.key_waits().serve();
+  });
+}
+
+void BlockingPop::on_remote_wait_ended(size_t i, bool has_element) {
+  has_element || reads_streams() ? on_filled(i) : wait_for(i);
+}
+
+void BlockingPop::wake_next(ShardEngine& origin, const Destination& at, const object::Key& key) {
+  ShardEngine& there = origin.engine(at.shard);
+  there.loop().post([&there, at, key = object::Key(key), name = std::string(key.name)]() mutable {
+    key.name = name;
+    if (at.node) return there.peer_key_waits().wake_next(*at.node, key);
+    there.key_waits().wake(key);
+    there.key_waits().serve();
+  });
+}
+
+// If the pop was woken for an element that it does not take, this wakes the next waiter.
+void BlockingPop::pass_on(size_t i) {
+  if (keys_[i].woken && !reads_streams()) wake_next(engine_, owner_of(i), key(i));
+}
+
+void BlockingPop::stop_waiting(size_t i) {
+  const auto at = std::exchange(keys_[i].waits_at, std::nullopt);
+  if (!at || at->node) return;  // Another node ends the wait by itself.
+  if (at->shard == engine_.shard()) {
+    engine_.key_waits().remove(key(i), id());
+    return;
+  }
+  ShardEngine& there = engine_.engine(at->shard);
+  there.loop().post([&there, key = key(i), name = std::string(key(i).name), id = id()]() mutable {
+    key.name = name;
+    there.key_waits().remove(key, id);
+  });
+}
+
+void BlockingPop::end(std::string_view reply) {
+  const auto self = shared_from_this();  // The session may have the last reference.
+  const std::string text(reply);         // `reply` may view a member.
+  Finish finish = std::move(finish_);
+  drop();
+  session_.set_blocking_pop(nullptr);
+  finish([&](ReplyWriter& writer) { writer.raw(text); });
+  engine_.tracking().replied_late(session_.client(), request(), invalidations_before_);
+}
+
+}  // namespace quorate::redis

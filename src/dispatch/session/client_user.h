@@ -1,0 +1,21 @@
+// The ACL decisions about a connection that are made outside of any command.
+//
+// Thread: the shard's.
+#pragma once
+
+#include <string>
+
+#include "quorate/dispatch/engine/client_state.h"
+
+namespace quorate::redis {
+
+class ShardEngine;
+
+// Logs the client in as the user that its TLS certificate names; an empty name does nothing. If
+// there is no such enabled user, that goes to the ACL log and the client is not logged in.
+void log_in_by_certificate(ShardEngine& engine, ClientState& client, const std::string& name);
+
+// Returns whether the user may still subscribe to all these topics.
+bool may_keep_topics(const AclUser& user, const ClientTopics& topics);
+
+}  // namespace quorate::redis

@@ -1,0 +1,184 @@
+#include "quorate/server/node/shard_assembly.h"
+
+#include <cstdint>
+#include <spdlog/spdlog.h>
+#include <utility>
+
+#include "quorate/commands/admin/sentinel.h"
+#include "quorate/dispatch/acl/acl_log.h"
+#include "quorate/dispatch/acl/acl_users.h"
+#include "quorate/dispatch/engine/database_move.h"
+#include "quorate/dispatch/listeners/key_waits.h"
+#include "quorate/dispatch/listeners/peer_key_waits.h"
+#include "quorate/dispatch/listeners/subscriptions.h"
+#include "quorate/dispatch/listeners/tracking.h"
+#include "quorate/dispatch/listeners/tracking_feed.h"
+#include "quorate/dispatch/notifications/key_events.h"
+#include "quorate/dispatch/routing/node_requests.h"
+#include "quorate/dispatch/routing/peer_requests.h"
+#include "quorate/dispatch/routing/slot_requests.h"
+#include "quorate/dispatch/scripts/command_times.h"
+#include "quorate/dispatch/scripts/function_libraries.h"
+#include "quorate/dispatch/scripts/script_library.h"
+#include "quorate/dispatch/session/session_table.h"
+#include "quorate/dispatch/transactions/transaction_participant.h"
+#include "quorate/psync/master/change_feeds.h"
+#include "quorate/psync/master/change_sources.h"
+#include "quorate/psync/master/replication_stream.h"
+
+namespace quorate::server {
+namespace {
+
+// Constructs a service and registers it with the engine.
+template <class Service, class... Arguments>
+void make_service(std::unique_ptr<Service>& owner, Service*& entry, Arguments&&... arguments) {
+  owner = std::make_unique<Service>(std::forward<Arguments>(arguments)...);
+  entry = owner.get();
+}
+
+}  // namespace
+
+ShardAssembly::ShardAssembly(redis::ShardEngine::Parts parts, unsigned shard,
+                             redis::EngineSettings settings)
+    : engine_(parts, shard, std::move(settings)) {
+  redis::ShardEngine::Services& services = engine_.services();
+  make_service(users_, services.users, parts.commands);
+  make_service(acl_log_, services.acl_log);
+  make_service(times_, services.times, engine_);
+  make_service(key_waits_, services.key_waits, parts.coordinator.keys(), parts.loop);
+  make_service(scripts_, services.scripts, parts.control.info().redis_version, parts.random);
+  make_service(functions_, services.functions, engine_);
+  make_service(subscriptions_, services.subscriptions, engine_);
+  make_service(key_events_, services.key_events, engine_);
+  make_service(tracking_, services.tracking, engine_);
+  make_service(tracking_feed_, services.tracking_feed, engine_);
+  make_service(change_feeds_, services.change_feeds, engine_);
+  if (shard == 0) make_service(outgoing_, services.outgoing, engine_);
+  make_service(runner_, services.runner, engine_, static_cast<Notifier&>(*this));
+  make_service(sessions_, services.sessions, engine_, [this](uint64_t client_id) {
+    redis::ShardEngine& first = engine_.engine(0);
+    first.loop().post([&first, client_id] { first.outgoing().left(client_id); });
+  });
+  services.clients = sessions_.get();
+
+  apply_key_event_classes();
+  times_->apply(engine_.settings());
+  apply_users(nullptr, false);
+  parts.loop.set_turn_end([this] { end_turn(); });
+  constexpr uint64_t kSecondUs = 1'000'000;
+  second_timer_ = parts.loop.start_timer(kSecondUs, kSecondUs, [this] { every_second(); });
+  engine_.store().on_synced([this] { engine_.coordinator().release_committed(); });
+}
+
+ShardAssembly::~ShardAssembly() { engine_.cancel_delayed_tasks(); }
+
+void ShardAssembly::serve_peers(coordinator::ShardCluster& cluster) {
+  engine_.set_shard_cluster(&cluster);
+  cluster::PeerCalls& calls = cluster.calls();
+  redis::serve_peer_requests(engine_, sessions_->turn_batches(), calls);
+  redis::serve_slot_requests(engine_, calls);
+  redis::serve_node_requests(engine_, calls);
+  tracking_feed_->serve(calls);
+  change_feeds_->serve(calls);
+  make_service(peer_key_waits_, engine_.services().peer_key_waits, engine_, calls);
+  make_service(participant_, engine_.services().participant, engine_);
+  participant_->serve(calls);
+  cluster.before_promises([this] { return participant_->before_promises(); });
+}
+
+// ---- views and settings
+
+void ShardAssembly::set_cluster(std::shared_ptr<const redis::ClusterReplies> cluster) {
+  const auto before = engine_.exchange_cluster(std::move(cluster));
+  has_view_ = true;
+  const cluster::ClusterView& view = engine_.cluster().view();
+  if (before != nullptr) redis::tell_of_new_master(engine_, before->view());
+  engine_.availability().read_view();
+  apply_databases(view.databases());
+  // On a replica only the master may remove elements.
+  if (engine_.role().apply_view()) engine_.loop().post([this] { sessions_->fail_blocking_pops(); });
+  engine_.availability().update();
+  functions_->take(view.function_libraries());
+  const bool was_alone = before == nullptr || before->view().alone();
+  apply_users(&view, was_alone && !view.alone());
+  if (outgoing_ != nullptr) outgoing_->cluster_changed();
+  // This is posted because the ShardCluster gets the view only after this call.
+  if (engine_.shard_cluster() != nullptr) engine_.loop().post([this] { reroute_waits(); });
+}
+
+void ShardAssembly::apply(const redis::EngineSettings& settings) {
+  engine_.set_settings(settings);
+  apply_key_event_classes();
+  tracking_->forget_surplus();
+  times_->apply(settings);
+  apply_users(has_view_ ? &engine_.cluster().view() : nullptr, false);
+  for (const auto& [id, session] : *sessions_) session->update_limits();
+}
+
+void ShardAssembly::apply_key_event_classes() {
+  key_events_->apply(engine_.settings().key_event_classes);
+  runner_->set_absence_events(key_events_->follows_absence());
+}
+
+void ShardAssembly::apply_users(const cluster::ClusterView* view, bool reauthenticate) {
+  const auto texts = view == nullptr ? nullptr : view->users();
+  if (users_->take(texts, engine_.settings().password)) sessions_->refresh_users(reauthenticate);
+}
+
+void ShardAssembly::apply_databases(const cluster::DatabaseMap& databases) {
+  if (databases == engine_.databases()) return;
+  if (databases.size() > engine_.settings().databases) {
+    spdlog::critical(
+        "SWAPDB has swapped more databases than there are: no client is served before "
+        "a start with 'databases' at least {}",
+        databases.size());
+    return engine_.availability().refuse_data();
+  }
+  sessions_->run_parsed_requests();  // Their keys were computed with the old map.
+  const redis::DatabaseMove move(engine_.exchange_databases(databases), databases,
+                                 engine_.hash_seed());
+  for (const auto& [id, session] : *sessions_) session->swap_databases(move);
+}
+
+// Moves every wait for a key to the node that coordinates the key under the new view.
+void ShardAssembly::reroute_waits() {
+  const auto& view = engine_.shard_cluster()->view();
+  if (view == nullptr) return;  // The node is still starting.
+  participant_->look();
+  peer_key_waits_->follow(*view);
+  sessions_->reroute_blocking_pops();
+}
+
+// ---- turns
+
+// The replies are sent last, because they acknowledge what the journal has received.
+void ShardAssembly::end_turn() {
+  sessions_->run_turn();
+  tracking_feed_->end_turn();
+  if (!engine_.availability().recovering()) {
+    engine_.commit_turn();
+    sessions_->pause().check_backlog();
+  }
+  sessions_->flush();
+}
+
+void ShardAssembly::every_second() {
+  sessions_->check_timeouts();
+  engine_.statistics().sample_rates();
+  // A key that other nodes filled while this one was down arrives by anti-entropy, which wakes no
+  // blocked client. So all of them retry from time to time.
+  constexpr unsigned kWakeEveryS = 5;
+  if (++seconds_ % kWakeEveryS != 0 || !engine_.clustered() || key_waits_->waiters() == 0) return;
+  key_waits_->wake_all();
+  key_waits_->serve();
+}
+
+void ShardAssembly::run_with_absence_events(redis::CommandContext& context) {
+  key_events_->run(context);
+}
+
+void ShardAssembly::publish_events(const redis::Request& request) {
+  if (key_events_->pending()) key_events_->tell(*request.spec, request.args);
+}
+
+}  // namespace quorate::server

@@ -1,5 +1,7 @@
-// The families of commands: each file that has some ends with their entries and this function.
+// Registers all commands. Each file of generic or admin commands ends with their specs and one of
+// these functions. The commands of the data types come with the table of types.
 #include "quorate/protocol/table/command_table.h"
+#include "quorate/types/all_types.h"
 
 namespace quorate::redis {
 
@@ -21,27 +23,12 @@ void register_server_commands(CommandTable& table);
 void register_siblings_commands(CommandTable& table);
 void register_wait_commands(CommandTable& table);
 void register_info_commands(CommandTable& table);
-void register_bitmap_commands(CommandTable& table);
 void register_dump_commands(CommandTable& table);
 void register_function_commands(CommandTable& table);
 void register_generic_commands(CommandTable& table);
-void register_geo_commands(CommandTable& table);
-void register_hash_commands(CommandTable& table);
-void register_hyperloglog_commands(CommandTable& table);
 void register_keyspace_commands(CommandTable& table);
-void register_lcs_commands(CommandTable& table);
-void register_list_commands(CommandTable& table);
 void register_scan_commands(CommandTable& table);
-void register_set_commands(CommandTable& table);
 void register_sort_commands(CommandTable& table);
-void register_sorted_set_commands(CommandTable& table);
-void register_sorted_set_algebra_commands(CommandTable& table);
-void register_sorted_set_range_commands(CommandTable& table);
-void register_stream_commands(CommandTable& table);
-void register_stream_claim_commands(CommandTable& table);
-void register_stream_group_commands(CommandTable& table);
-void register_stream_info_commands(CommandTable& table);
-void register_string_commands(CommandTable& table);
 void register_transaction_commands(CommandTable& table);
 void register_monitor_commands(CommandTable& table);
 void register_slot_stats_commands(CommandTable& table);
@@ -69,27 +56,13 @@ void register_all_commands(CommandTable& table) {
   register_siblings_commands(table);
   register_wait_commands(table);
   register_info_commands(table);
-  register_bitmap_commands(table);
   register_dump_commands(table);
   register_function_commands(table);
   register_generic_commands(table);
-  register_geo_commands(table);
-  register_hash_commands(table);
-  register_hyperloglog_commands(table);
   register_keyspace_commands(table);
-  register_lcs_commands(table);
-  register_list_commands(table);
   register_scan_commands(table);
-  register_set_commands(table);
   register_sort_commands(table);
-  register_sorted_set_commands(table);
-  register_sorted_set_algebra_commands(table);
-  register_sorted_set_range_commands(table);
-  register_stream_commands(table);
-  register_stream_claim_commands(table);
-  register_stream_group_commands(table);
-  register_stream_info_commands(table);
-  register_string_commands(table);
+  table.add_types(all_types());
   register_transaction_commands(table);
   register_monitor_commands(table);
   register_slot_stats_commands(table);

@@ -41,8 +41,6 @@ FOLDERS = {
     "commands": ("generic", "admin"),
     "server": ("config", "process", "membership", "node"),
 }
-# These files still include modules above their own.
-ASSEMBLY = ("src/psync/import/copied_value.cc",)
 # tests/redis tests the modules from protocol to http, which share a namespace.
 TEST_DIRECTORIES = (*DIRECTLY_BELOW, "redis", "sim", "fuzz", "bench", "history", "layout", "mutants")
 SOURCE_DIRECTORIES = (
@@ -264,8 +262,6 @@ def _resolve(tree, path, name):
 def _direction_fault(path, target):
     own = module_of(path) or _tested_module(path)
     theirs = module_of(target)
-    if path in ASSEMBLY:
-        return None
     if own is None or theirs is None:
         if module_of(path) and theirs is None:
             return f"production code includes {target}"

@@ -24,7 +24,7 @@ struct Change {
   storage::RecordType type = storage::RecordType::put;
   uint16_t slot = 0, db = 0;
   std::string key;
-  std::string element;  // of a string in pieces (coordinator/values/string_ref.h), or its expiry
+  std::string element;  // of a string in pieces (coordinator/values/string_pieces.h), or its expiry
   object::Dot dot;
   uint64_t expiry_ms = 0;
   std::string text;           // of a put: what GET answers, or the piece

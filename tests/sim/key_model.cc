@@ -4,9 +4,9 @@
 #include <cstdlib>
 #include <utility>
 
-#include "quorate/coordinator/values/string_ref.h"
 #include "quorate/object/codec.h"
 #include "quorate/storage/value/collection.h"
+#include "quorate/types/string/string_ref.h"
 
 namespace quorate::sim {
 namespace {
@@ -34,8 +34,8 @@ std::optional<KeyState> after(std::optional<KeyState> before, const Change& chan
   if (removes || storage::Collection::type_of(change.element) != storage::ElementType::piece) {
     std::abort();  // no command of these histories does that
   }
-  const size_t begin = object::get_big_endian<uint32_t>(change.element.data() + 1) *
-                       coordinator::StringRef::kPieceBytes;
+  const size_t begin =
+      object::get_big_endian<uint32_t>(change.element.data() + 1) * redis::StringRef::kPieceBytes;
   before->text.resize(std::max(before->text.size(), begin + change.text.size()));
   before->text.replace(begin, change.text.size(), change.text);
   return before;

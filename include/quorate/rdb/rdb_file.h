@@ -93,14 +93,14 @@ void begin_key(RdbOutput& output, const RdbKey& key);
 class RdbFileWriter {
  public:
   // Overwrites the file, which is empty and outlives this. `early`: in version 9; keys must be
-  // (rdb_keys.h), and there may be no libraries.
+  // (rdb_ops.h), and there may be no libraries.
   explicit RdbFileWriter(runtime::File& file, bool early = false);
 
   // Before all keys: libraries, each with kFunctionsInFile before its code.
   void libraries(std::string_view libraries) { output_.raw(libraries); }
   // Keys of a database, each as begin_key() and its value have made it.
   void keys(uint64_t db, std::string_view keys);
-  // A key in pieces (rdb_keys.h): its head, its pieces, and then either the number of items in all
+  // A key in pieces (rdb_ops.h): its head, its pieces, and then either the number of items in all
   // of them, or drop_pieces(), which removes the key from the file.
   void begin_pieces(uint64_t db, std::string_view head);
   void piece(std::string_view bytes) { output_.raw(bytes); }

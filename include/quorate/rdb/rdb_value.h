@@ -12,7 +12,7 @@
 #include <string_view>
 #include <vector>
 
-#include "quorate/coordinator/values/stream_ref.h"
+#include "quorate/rdb/stream_id.h"
 
 namespace quorate::redis {
 
@@ -68,8 +68,6 @@ constexpr RdbEncoding encoding_in(RdbDialect dialect, uint8_t byte) {
   const bool own = dialect == RdbDialect::valkey && byte >= kOwnEncodingsFrom && byte < kOfValkey;
   return static_cast<RdbEncoding>(own ? byte | kOfValkey : byte);
 }
-
-using coordinator::StreamId;
 
 struct StreamEntry {
   using Names = std::vector<std::string>;

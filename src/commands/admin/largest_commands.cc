@@ -7,7 +7,6 @@
 
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/own_key.h"
-#include "quorate/dispatch/engine/read_key.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
@@ -89,16 +88,16 @@ class LargestSearch : public std::enable_shared_from_this<LargestSearch> {
   size_t budget_ = 0;
 };
 
-void reply_largest(ReplyWriter& reply, const LargeKeys& keys, const cluster::DatabaseMap& map) {
+void reply_largest(ReplyWriter& reply, const LargeKeys& keys, const ShardEngine& engine) {
   reply.array(keys.size());
   for (const LargeKey& key : keys) {
     reply.map(4);
     reply.bulk("key");
     reply.bulk(key.name);
     reply.bulk("db");
-    reply.integer(static_cast<int64_t>(map.shown(key.db)));
+    reply.integer(static_cast<int64_t>(engine.databases().shown(key.db)));
     reply.bulk("type");
-    reply.bulk(type_name(key.type));
+    reply.bulk(engine.commands().types().of(key.type).name);
     reply.bulk("bytes");
     reply.integer(static_cast<int64_t>(key.bytes));
   }
@@ -122,7 +121,7 @@ void dyn_largest_command(CommandContext& context) {
         for (LargeKeys& shard : shards) {
           for (LargeKey& key : shard) keep_largest(all, std::move(key), count);
         }
-        (*finish)([&](ReplyWriter& reply) { reply_largest(reply, all, engine.databases()); });
+        (*finish)([&](ReplyWriter& reply) { reply_largest(reply, all, engine); });
       });
 }
 

@@ -13,9 +13,10 @@
 #include "quorate/psync/master/change_feeds.h"
 #include "quorate/rdb/dump_payload.h"
 #include "quorate/rdb/rdb_file.h"
-#include "quorate/rdb/rdb_keys.h"
+#include "quorate/rdb/rdb_ops.h"
 #include "quorate/rdb/rdb_reader.h"
 #include "quorate/storage/table/eviction.h"
+#include "quorate/types/stream/stream_ref.h"
 
 namespace quorate::redis {
 namespace {
@@ -67,17 +68,15 @@ std::optional<RestoreOptions> restore_options(CommandContext& context, size_t fi
 // which something stands twice.
 class ValueCheck final : public RdbVisitor {
  public:
-  explicit ValueCheck(uint64_t text_bytes_max) : text_bytes_max_(text_bytes_max) {}
+  ValueCheck(const RdbOps& ops, uint64_t text_bytes_max)
+      : text_bytes_max_(text_bytes_max), unique_elements_(ops.unique_elements) {}
 
   bool passed() const { return good_ && parts_ > 0; }
   // Fields or members; 0 for a list or stream.
   size_t names() const { return names_.size(); }
 
-  void type(ValueType type) override { type_ = type; }
   void string(std::string_view text) override { count(text); }
-  void element(std::string_view text) override {
-    type_ == ValueType::set ? name(text) : count(text);
-  }
+  void element(std::string_view text) override { unique_elements_ ? name(text) : count(text); }
   void member(std::string_view text, double) override { name(text); }
   void field(std::string_view text, std::string_view value, uint64_t) override {
     name(text);
@@ -86,7 +85,7 @@ class ValueCheck final : public RdbVisitor {
   void stream(StreamValue&& value) override {
     ++parts_;
     for (const StreamGroup& group : value.groups) {
-      good_ = good_ && group.name.size() <= coordinator::StreamRef::kGroupBytesMax;
+      good_ = good_ && group.name.size() <= StreamRef::kGroupBytesMax;
     }
   }
 
@@ -101,7 +100,7 @@ class ValueCheck final : public RdbVisitor {
   }
 
   uint64_t text_bytes_max_;
-  ValueType type_{};
+  bool unique_elements_;
   uint64_t parts_ = 0;
   bool good_ = true;
   boost::unordered_flat_set<std::string> names_;
@@ -111,7 +110,9 @@ class ValueCheck final : public RdbVisitor {
 std::optional<size_t> check_value(CommandContext& context, const OpenPayload& payload) {
   RdbInput input(payload.value);
   const RdbEncoding encoding = encoding_in(payload.dialect, input.byte());
-  ValueCheck check(static_cast<uint64_t>(context.engine.settings().bulk_bytes_max));
+  const TypeOps* const type = type_with_encoding(context.engine.commands().types(), encoding);
+  if (type == nullptr) return std::nullopt;
+  ValueCheck check(type->rdb, static_cast<uint64_t>(context.engine.settings().bulk_bytes_max));
   if (input.ok()) read_value(input, encoding, check);
   if (!input.ok() || !check.passed()) return std::nullopt;
   return check.names();
@@ -140,9 +141,10 @@ void fill_key(CommandContext& context, const OpenPayload& payload, uint64_t expi
               const RestoreOptions& options) {
   RdbInput input(payload.value);
   const RdbEncoding encoding = encoding_in(payload.dialect, input.byte());
-  KeyFiller filler(context.space, context.keys[0], expiry_ms);
-  read_value(input, encoding, filler);
-  const KeyRef key = filler.finish();
+  const TypeOps* const type = type_with_encoding(context.engine.commands().types(), encoding);
+  if (type == nullptr) return;  // check_value() has refused it.
+  const KeyRef key =
+      read_into_key(type->rdb, input, encoding, context.space, context.keys[0], expiry_ms);
   if (key.exists) set_access(context, key, options);
 }
 
@@ -150,9 +152,10 @@ void dump_command(CommandContext& context) {
   const KeyRef key = read_key(context, 0);
   if (!key.exists) return context.reply.null();
   RdbOutput output;
-  const RdbEncoding encoding = encoding_of(context.space, key);
+  const RdbOps& rdb = type_ops_of(context, key).rdb;
+  const RdbEncoding encoding = rdb.encoding(context.space, key);
   output.encoding(encoding);
-  write_value(output, context.space, key, encoding);
+  rdb.write(output, context.space, key, encoding);
   context.reply.bulk(seal_payload(output.take()));
 }
 
@@ -203,7 +206,8 @@ void dump_piece(CommandContext& context, const KeyRef& key, RdbEncoding encoding
     }
   }
   const WrittenPiece piece =
-      write_piece(body, context.space, key, cursor, 2 * piece_bytes(context.engine));
+      type_ops_of(context, key)
+          .rdb.write_piece(body, context.space, key, cursor, 2 * piece_bytes(context.engine));
   if (!piece.last) {
     next.encoding(cursor.encoding);
     next.fixed64(cursor.position.ms);
@@ -224,22 +228,21 @@ void dyn_dump_command(CommandContext& context) {
   if (!options) return context.reply.error(kSyntaxError);
   const KeyRef key = context.open(0);  // no hit: clients have no part in it
   if (!key.exists) return context.reply.null();
-  const storage::ElementType type = key.type();
-  if (options->cursor && type == storage::ElementType::string) return context.reply.null();
+  const TypeOps& type = type_ops_of(context, key);
+  if (options->cursor && type.tag == storage::ElementType::string) return context.reply.null();
   const bool in_pieces = options->cursor || (options->small && is_large_collection(context, key));
-  const RdbEncoding own =
-      in_pieces ? encoding_of_pieces(context.space, key) : encoding_of(context.space, key);
-  const RdbEncoding encoding = options->early ? early_encoding(own) : own;
+  const RdbEncoding own = in_pieces ? type.rdb.encoding_of_pieces(context.space, key)
+                                    : type.rdb.encoding(context.space, key);
+  const RdbEncoding encoding = options->early ? type.rdb.early_encoding : own;
   if (options->cursor) return dump_piece(context, key, encoding, *options->cursor);
   if (encoding != own) context.engine.change_feeds().note_details(context.keys[0]);
   if (in_pieces) {
-    const bool ordered = type == storage::ElementType::list || type == storage::ElementType::stream;
-    return context.reply.integer(ordered ? static_cast<int64_t>(context.space.version(key) >> 1)
-                                         : 0);
+    return context.reply.integer(
+        type.ordered ? static_cast<int64_t>(context.space.version(key) >> 1) : 0);
   }
   RdbOutput output;
   begin_key(output, file_key(key, encoding));
-  write_value(output, context.space, key, encoding);
+  type.rdb.write(output, context.space, key, encoding);
   context.reply.bulk(output.take());
 }
 
@@ -300,7 +303,7 @@ void add_piece(CommandContext& context, const RestoreOptions& options) {
   }
   const auto type = type_of(encoding);
   if (type == ValueType::string ||
-      (key.exists && type != type_of(encoding_of_pieces(context.space, key)))) {
+      (key.exists && type != type_ops_of(context, key).rdb.value_type)) {
     return context.reply.error(kBadDataFormat);
   }
   if (is_past_expiry(context, value->expiry_ms)) {

@@ -199,7 +199,7 @@ void touch_command(CommandContext& context) {
 
 void type_command(CommandContext& context) {
   const KeyRef key = examine_key(context, 0);
-  context.reply.simple(key.exists ? type_name(key.type()) : "none");
+  context.reply.simple(key.exists ? type_ops_of(context, key).name : "none");
 }
 
 void expire_command(CommandContext& context) { expire(context, kSecondsFromNow); }

@@ -6,9 +6,7 @@
 #include <array>
 #include <string>
 
-#include "quorate/coordinator/values/collection_ref.h"
 #include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/elements.h"
 #include "quorate/dispatch/engine/help.h"
 #include "quorate/dispatch/engine/read_key.h"
 #include "quorate/dispatch/engine/shard_engine.h"
@@ -33,13 +31,6 @@ constexpr std::array<std::string_view, 12> kObjectHelp{
     "    <key>.",
 };
 
-constexpr size_t kEmbeddedBytesMax = 44, kIntegerBytesMax = 20;
-
-std::string_view encoding_of_text(std::string_view text) {
-  if (text.size() <= kIntegerBytesMax && object::parse_integer(text)) return "int";
-  return text.size() <= kEmbeddedBytesMax ? "embstr" : "raw";
-}
-
 // The second argument's key, looked at without a trace. Null is answered if it is absent.
 std::optional<coordinator::KeyRef> examined(CommandContext& context) {
   coordinator::KeyRef key = examine_key(context, 0);
@@ -51,12 +42,7 @@ std::optional<coordinator::KeyRef> examined(CommandContext& context) {
 void object_encoding_command(CommandContext& context) {
   const auto key = examined(context);
   if (!key) return;
-  if (const auto type = key->type(); type != storage::ElementType::string) {
-    return context.reply.bulk(
-        encoding_of(coordinator::CollectionRef(context.space, *key, type), type));
-  }
-  std::string scratch;
-  context.reply.bulk(encoding_of_text(context.space.text(*key, scratch)));
+  context.reply.bulk(type_ops_of(context, *key).object_encoding(context.space, *key));
 }
 
 void object_freq_command(CommandContext& context) {

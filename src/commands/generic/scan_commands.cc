@@ -32,8 +32,8 @@ struct ScanRequest {
   const object::SlotSet* slots = nullptr;
   std::optional<std::string> pattern, type;
 
-  bool wants(std::string_view name, storage::ElementType its_type) const {
-    if (type && !same_name(*type, type_name(its_type))) return false;
+  bool wants(std::string_view name, const TypeTable& types, storage::ElementType its_type) const {
+    if (type && !same_name(*type, types.of(its_type).name)) return false;
     return !pattern || glob_match(*pattern, name);
   }
 };
@@ -76,9 +76,10 @@ void scan_shard(ShardEngine& engine, const ScanRequest& request,
   const uint64_t places = std::min(request.count, UINT64_MAX / kPlacesPerKey) * kPlacesPerKey;
   KeyWalk::start(
       engine, {request.db, request.from, request.count, places, request.slots},
-      [scan, request](Position position, std::string_view name, storage::ElementType type) {
+      [scan, request, types = engine.commands().types()](Position position, std::string_view name,
+                                                         storage::ElementType type) {
         scan->met.push_back(position);
-        if (request.wants(name, type)) scan->wanted.emplace_back(position, name);
+        if (request.wants(name, types, type)) scan->wanted.emplace_back(position, name);
       },
       [scan, finish = std::move(finish)](runtime::Result<Position> reached) mutable {
         scan->reached = std::move(reached);

@@ -9,9 +9,6 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/coordinator/values/hash_ref.h"
-#include "quorate/coordinator/values/list_ref.h"
-#include "quorate/coordinator/values/sorted_set_ref.h"
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/read_key.h"
 #include "quorate/dispatch/engine/reply_limit.h"
@@ -19,6 +16,9 @@
 #include "quorate/dispatch/scripts/script_library.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
+#include "quorate/types/hash/hash_ref.h"
+#include "quorate/types/list/list_ref.h"
+#include "quorate/types/zset/sorted_set_ref.h"
 
 namespace quorate::redis {
 namespace {
@@ -100,8 +100,7 @@ class Patterns {
     if (!ref.exists || ref.type() != type) return std::nullopt;
     std::string scratch;
     if (!of_hash) return std::string(context_.space.text(ref, scratch));
-    const auto field =
-        coordinator::HashRef(context_.space, ref).get(pattern.substr(arrow + 2), scratch);
+    const auto field = HashRef(context_.space, ref).get(pattern.substr(arrow + 2), scratch);
     return field ? Text(*field) : std::nullopt;
   }
 
@@ -121,13 +120,12 @@ std::vector<std::string> elements_to_sort(CommandContext& context, const coordin
     return true;
   };
   if (key.type() == ElementType::list) {
-    coordinator::ListRef(context.space, key).visit_from(0, coordinator::ListRef::Way::on, add);
+    ListRef(context.space, key).visit_from(0, ListRef::Way::on, add);
   } else if (key.type() == ElementType::sorted_set) {
-    const coordinator::SortedSetRef set(context.space, key);
+    const SortedSetRef set(context.space, key);
     const bool back = options.descending && !options.sorts();
     set.visit_from(back ? set.size() - 1 : 0,
-                   back ? coordinator::SortedSetRef::Way::back : coordinator::SortedSetRef::Way::on,
-                   add);
+                   back ? SortedSetRef::Way::back : SortedSetRef::Way::on, add);
   } else {
     coordinator::CollectionRef(context.space, key, ElementType::set).visit(add);
   }
@@ -183,8 +181,8 @@ void cut_to_limit(const SortOptions& options, std::vector<std::string>& elements
 void store_list(CommandContext& context, const std::vector<Text>& values) {
   coordinator::KeyRef key = context.open(1);
   if (key.exists) context.space.remove(key);
-  coordinator::ListRef list(context.space, key);
-  for (const Text& value : values) list.push(coordinator::ListRef::End::back, value.value_or(""));
+  ListRef list(context.space, key);
+  for (const Text& value : values) list.push(ListRef::End::back, value.value_or(""));
   context.reply.integer(static_cast<int64_t>(values.size()));
 }
 

@@ -1,6 +1,5 @@
 // MULTI, EXEC, DISCARD, WATCH and UNWATCH, and DYN.EXEC, which EXEC sends to the keys
 // (multi_transaction.h). Source: Redis 7.2 multi.c.
-#include "quorate/coordinator/values/stream_ref.h"
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/remote_keys.h"
 #include "quorate/dispatch/engine/reply_limit.h"
@@ -15,10 +14,8 @@ namespace {
 
 uint64_t version_of(CommandContext& context, const object::Key& key) {
   const coordinator::KeyRef ref = context.space.open(key, coordinator::KeySpace::Touch::no);
-  const bool is_stream =
-      ref.exists && storage::type_of(ref.entry->state()) == storage::ElementType::stream;
-  return is_stream ? coordinator::StreamRef(context.space, ref).version()
-                   : context.space.version(ref);
+  if (!ref.exists) return context.space.version(ref);
+  return context.engine.commands().types().of(ref).watch_version(context.space, ref);
 }
 
 void multi_command(CommandContext& context) {

@@ -10,11 +10,6 @@ namespace {
 
 constexpr uint64_t kPromiseUs = 250'000;
 
-// Whether a waiter for that type removes the elements that it gets.
-bool consumes_elements(storage::ElementType type) {
-  return type == storage::ElementType::list || type == storage::ElementType::sorted_set;
-}
-
 }  // namespace
 
 void KeyWaits::add(const object::Key& key, storage::ElementType type, uint64_t since_ms,

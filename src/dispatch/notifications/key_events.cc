@@ -117,19 +117,7 @@ std::string_view event_of(const CommandSpec& spec, Args args, bool second) {
 }
 
 char class_of(const CommandSpec& spec) {
-  constexpr std::array<std::pair<std::string_view, char>, 9> kClasses{{{"string", '$'},
-                                                                       {"bitmap", '$'},
-                                                                       {"hyperloglog", '$'},
-                                                                       {"list", 'l'},
-                                                                       {"set", 's'},
-                                                                       {"hash", 'h'},
-                                                                       {"sorted-set", 'z'},
-                                                                       {"geo", 'z'},
-                                                                       {"stream", 't'}}};
-  for (const auto& [group, letter] : kClasses) {
-    if (spec.group == group) return letter;
-  }
-  return 'g';
+  return spec.type != nullptr ? spec.type->event_class : 'g';
 }
 
 bool is_of_any_type(std::string_view event) {

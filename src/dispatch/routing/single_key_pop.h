@@ -40,7 +40,9 @@ class SingleKeyPop {
   SingleKeyPop& operator=(const SingleKeyPop&) = delete;
 
   const Request& request() const { return request_; }
-  static bool reads_streams(const CommandSpec& spec) { return spec.group == "stream"; }
+  static bool reads_streams(const CommandSpec& spec) {
+    return spec.type != nullptr && spec.type->blocking == BlockingKind::read;
+  }
 
  private:
   std::vector<std::string_view> args_;

@@ -25,10 +25,9 @@ namespace quorate::redis {
 namespace {
 
 storage::ElementType awaited_type(const CommandSpec& spec) {
-  if (SingleKeyPop::reads_streams(spec)) {  // XREADGROUP is also woken if the key goes.
-    return spec.may_write() ? KeyWaits::kAnyChange : storage::ElementType::stream;
-  }
-  return spec.group == "sorted-set" ? storage::ElementType::sorted_set : storage::ElementType::list;
+  // XREADGROUP is also woken if the key is removed.
+  if (SingleKeyPop::reads_streams(spec) && spec.may_write()) return KeyWaits::kAnyChange;
+  return spec.type->tag;
 }
 
 std::expected<StreamReadOptions, std::string> stream_options(const Request& request) {

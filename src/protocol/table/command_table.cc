@@ -182,6 +182,18 @@ void CommandTable::add(std::string_view group, Bits category, const CommandSpec&
   }
 }
 
+void CommandTable::add_types(TypeTable types) {
+  types_ = types;
+  for (const TypeOps* const type : types) {
+    for (const CommandFamily& family : type->commands) {
+      for (CommandSpec spec : family.specs()) {
+        spec.type = type;
+        add(family.group, family.acl_category, spec);
+      }
+    }
+  }
+}
+
 void CommandTable::add_to(std::string_view container, Bits category, ConstList<CommandSpec> specs) {
   add_subcommands(const_cast<CommandSpec&>(*find(container)), category, specs);
 }
@@ -194,6 +206,7 @@ void CommandTable::add_subcommands(CommandSpec& container, Bits category,
     assert(copies.size() < kSubcommandsMax);
     CommandSpec& sub = copies.emplace_back(spec);
     sub.container = &container;
+    sub.type = container.type;
     sub.full_name = names_.emplace_back(std::string(container.name) + '|' + std::string(sub.name));
     derive(container.group, category, sub);
   }

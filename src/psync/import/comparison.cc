@@ -16,12 +16,12 @@
 
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/psync/import/import_tool.h"
+#include "quorate/psync/import/reply_parts.h"
 
 #include "psync/import/copied_value.h"
 #include "psync/import/findings.h"
 #include "psync/import/key_pages.h"
 #include "psync/import/libraries.h"
-#include "psync/import/reply_parts.h"
 
 namespace quorate::redis {
 namespace {
@@ -69,16 +69,16 @@ class Suspect {
   std::string error_;
 };
 
-runtime::Result<std::vector<KeySample>> read_samples(Work& work, RemoteServer& server,
-                                                     const KeyPage& page) {
-  auto values = read_values(work, server, page.db, page.keys);
+runtime::Result<std::vector<KeySample>> read_samples(const TypeTable& types, Work& work,
+                                                     RemoteServer& server, const KeyPage& page) {
+  auto values = read_values(types, work, server, page.db, page.keys);
   if (!values) return std::unexpected(values.error());
   std::vector<KeySample> samples;
   samples.reserve(values->size());
   for (CopiedValue& value : *values) {
     KeySample sample{.expiry_ms = value.expiry_ms, .error = std::move(value.error)};
     if (!value.payload.empty()) {
-      sample.digest = digest_of_payload(value.payload).value_or(0);
+      sample.digest = digest_of_payload(types, value.payload).value_or(0);
       if (sample.digest == 0) sample.error = "its value is malformed";
     }
     if (!sample.error.empty()) sample.error = server.url().address() + ": " + sample.error;
@@ -129,9 +129,9 @@ class Comparison {
   }
 
   runtime::Status look(Work& work, Servers& servers, const KeyPage& page) {
-    const auto before = read_samples(work, servers.source, page);
+    const auto before = read_samples(copying_.types, work, servers.source, page);
     if (!before) return std::unexpected(before.error());
-    const auto target = read_samples(work, servers.target, page);
+    const auto target = read_samples(copying_.types, work, servers.target, page);
     if (!target) return std::unexpected(target.error());
     KeyPage unequal{.db = page.db};
     std::vector<size_t> places;
@@ -144,7 +144,7 @@ class Comparison {
       }
     }
     if (places.empty()) return {};
-    const auto after = read_samples(work, servers.source, unequal);
+    const auto after = read_samples(copying_.types, work, servers.source, unequal);
     if (!after) return std::unexpected(after.error());
     for (size_t i = 0; i < places.size(); ++i) {
       const size_t at = places[i];

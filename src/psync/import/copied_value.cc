@@ -2,76 +2,21 @@
 
 #include <algorithm>
 #include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
 #include <utility>
+#include <vector>
 
-#include "quorate/object/key.h"
-#include "quorate/object/score.h"
+#include "quorate/psync/import/reply_parts.h"
 #include "quorate/rdb/dump_payload.h"
+#include "quorate/rdb/rdb_ops.h"
 #include "quorate/rdb/rdb_reader.h"
-#include "quorate/types/string/hyperloglog.h"
-
-#include "psync/import/plain_value.h"
-#include "psync/import/reply_parts.h"
 
 namespace quorate::redis {
 namespace {
-
-// Of a list and a stream the order counts, of the others not.
-class ValueDigest final : public RdbVisitor {
- public:
-  uint64_t value() const { return sum_; }
-
-  void type(ValueType type) override {
-    in_order_ = type == ValueType::list;
-    sum_ = static_cast<uint64_t>(type);
-  }
-  // Of a HyperLogLog only the registers count. Servers differ in when they cache the estimate and
-  // in how they encode runs.
-  void string(std::string_view text) override {
-    if (!hyperloglog::has_header(text) || !hyperloglog::is_intact(text)) return add(hash_of(text));
-    hyperloglog::Registers registers{};
-    hyperloglog::merge(registers, text);
-    add(hash_of({reinterpret_cast<const char*>(registers.data()), registers.size()}, 1));
-  }
-  void element(std::string_view text) override { add(hash_of(text)); }
-  void member(std::string_view text, double score) override {
-    add(hash_of(text, object::score_order(score)));
-  }
-  void field(std::string_view name, std::string_view value, uint64_t expiry_ms) override {
-    add(hash_of(name, hash_of(value, expiry_ms)));
-  }
-  void stream(StreamValue&& value) override {
-    in_order_ = true;
-    for (const StreamEntry& entry : value.entries) {
-      add(entry.id);
-      for (const std::string& name : *entry.names) add(hash_of(name));
-      for (const std::string& text : entry.values) add(hash_of(text));
-    }
-    add(value.last_id);
-    std::ranges::sort(value.groups, {}, &StreamGroup::name);
-    for (const StreamGroup& group : value.groups) {
-      add(hash_of(group.name));
-      add(group.last_delivered);
-      for (const StreamPending& pending : group.pending) {
-        add(pending.id);
-        add(hash_of(group.consumers[pending.consumer].name));
-      }
-    }
-  }
-
- private:
-  void add(uint64_t number) {
-    constexpr uint64_t kOdd = 0x9E37'79B9'7F4A'7C15;
-    sum_ = in_order_ ? (sum_ ^ number) * kOdd + 1 : sum_ + number;
-  }
-  void add(StreamId id) {
-    add(id.ms);
-    add(id.sequence);
-  }
-
-  uint64_t sum_ = 0;
-  bool in_order_ = false;
-};
 
 // Whether Quorate knows the version and the encoding.
 bool is_readable(std::string_view payload) {
@@ -81,24 +26,37 @@ bool is_readable(std::string_view payload) {
   return type_of(encoding_in(opened->dialect, input.byte())).has_value();
 }
 
-}  // namespace
-
-// A seed does not do: neighbouring ones give neighbouring hashes of short texts.
-uint64_t hash_of(std::string_view text, uint64_t number) {
-  constexpr uint64_t kOdd = 0x9E37'79B9'7F4A'7C15;
-  const uint64_t both = object::key_hash(text, 0) + number * kOdd;
-  const uint64_t mixed = (both ^ both >> 32) * kOdd;
-  return mixed ^ mixed >> 32;
+// Reads a value with the commands of its type. The result lacks the key's expiry.
+runtime::Result<CopiedValue> read_plainly(const TypeTable& types, const SendCommand& send,
+                                          std::string_view key) {
+  const std::string_view type_command[] = {"TYPE", key};
+  const auto type_reply = send(type_command);
+  if (!type_reply) return std::unexpected(type_reply.error());
+  const std::string_view name = text_in_reply(*type_reply);
+  if (name.empty()) return failed_value("TYPE", *type_reply);
+  if (name == "none") return CopiedValue{};
+  const TypeOps* const type = types.find([&](const TypeOps& each) { return each.name == name; });
+  if (type == nullptr) return CopiedValue{.error = "the type " + std::string(name) + " is unknown"};
+  const std::vector<std::string_view> command = type->import.read_command(key);
+  const auto reply = send(command);
+  if (!reply) return std::unexpected(reply.error());
+  if (reply->starts_with("-ERR no such key")) return CopiedValue{};
+  if (!reply->starts_with(type->import.reply_type)) return failed_value(command[0], *reply);
+  return type->import.from_reply({key, *reply, send});
 }
 
-std::optional<uint64_t> digest_of_payload(std::string_view payload) {
+}  // namespace
+
+std::optional<uint64_t> digest_of_payload(const TypeTable& types, std::string_view payload) {
   const auto opened = open_payload(payload);
   if (!opened) return std::nullopt;
   RdbInput input(opened->value);
-  ValueDigest digest;
-  read_value(input, encoding_in(opened->dialect, input.byte()), digest);
+  const RdbEncoding encoding = encoding_in(opened->dialect, input.byte());
+  const TypeOps* const type = type_with_encoding(types, encoding);
+  if (type == nullptr) return std::nullopt;
+  const uint64_t digest = type->import.digest(input, encoding);
   if (!input.ok()) return std::nullopt;
-  return std::max<uint64_t>(digest.value(), 1);
+  return std::max<uint64_t>(digest, 1);
 }
 
 bool is_same_expiry(uint64_t one_ms, uint64_t other_ms) {
@@ -106,7 +64,8 @@ bool is_same_expiry(uint64_t one_ms, uint64_t other_ms) {
   return std::max(one_ms, other_ms) - std::min(one_ms, other_ms) <= kExpiryToleranceMs;
 }
 
-runtime::Result<std::vector<CopiedValue>> read_values(Work& work, RemoteServer& server, unsigned db,
+runtime::Result<std::vector<CopiedValue>> read_values(const TypeTable& types, Work& work,
+                                                      RemoteServer& server, unsigned db,
                                                       const std::vector<std::string>& keys) {
   constexpr int64_t kNoSuchKey = -2;
   Questions questions;
@@ -117,6 +76,14 @@ runtime::Result<std::vector<CopiedValue>> read_values(Work& work, RemoteServer& 
   const auto replies = server.ask(work, db, questions);
   if (!replies) return std::unexpected(replies.error());
   const uint64_t now_ms = work.loop().clock().monotonic_us() / 1000;
+  const SendCommand send =
+      [&](std::span<const std::string_view> command) -> runtime::Result<std::string> {
+    Questions single;
+    single.add(command);
+    const auto reply = server.ask(work, db, single);
+    if (!reply) return std::unexpected(reply.error());
+    return std::move((*reply)->text);
+  };
   std::vector<CopiedValue> values(keys.size());
   for (size_t i = 0; i < keys.size(); ++i) {
     const std::string_view dump = (*replies)->each[2 * i], ttl = (*replies)->each[2 * i + 1];
@@ -127,7 +94,7 @@ runtime::Result<std::vector<CopiedValue>> read_values(Work& work, RemoteServer& 
     if (is_readable(text_in_reply(dump))) {
       value.payload = text_in_reply(dump);
     } else {
-      auto plain = read_plainly(work, server, db, keys[i]);
+      auto plain = read_plainly(types, send, keys[i]);
       if (!plain) return std::unexpected(plain.error());
       value = *std::move(plain);
     }

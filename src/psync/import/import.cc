@@ -13,6 +13,7 @@
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/psync/import/import_tool.h"
+#include "quorate/psync/import/reply_parts.h"
 #include "quorate/rdb/dump_payload.h"
 #include "quorate/rdb/rdb_reader.h"
 #include "quorate/rdb/value_pieces.h"
@@ -21,7 +22,6 @@
 #include "psync/import/findings.h"
 #include "psync/import/key_pages.h"
 #include "psync/import/libraries.h"
-#include "psync/import/reply_parts.h"
 
 namespace quorate::redis {
 namespace {
@@ -85,7 +85,7 @@ class Import {
   }
 
   runtime::Status copy(Work& work, Servers& servers, const KeyPage& page) {
-    const auto values = read_values(work, servers.source, page.db, page.keys);
+    const auto values = read_values(copying_.types, work, servers.source, page.db, page.keys);
     if (!values) return std::unexpected(values.error());
     seen_ += page.keys.size();
     Questions writes;
@@ -102,7 +102,8 @@ class Import {
       const uint64_t payload_hash = hash_of(value.payload) | 1;
       const bool same_expiry = is_same_expiry(before.expiry_ms, value.expiry_ms);
       if (before.payload_hash == payload_hash && same_expiry) continue;
-      const uint64_t digest = digest_of_payload(value.payload).value_or(payload_hash);
+      const uint64_t digest =
+          digest_of_payload(copying_.types, value.payload).value_or(payload_hash);
       const Restore restore{page.keys[i],
                             {payload_hash, digest, value.expiry_ms, pass_},
                             before.digest != digest || !same_expiry};

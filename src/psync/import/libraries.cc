@@ -5,8 +5,7 @@
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/protocol/resp/reply_reader.h"
-
-#include "psync/import/reply_parts.h"
+#include "quorate/psync/import/reply_parts.h"
 
 namespace quorate::redis {
 namespace {

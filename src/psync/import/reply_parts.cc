@@ -1,4 +1,4 @@
-#include "psync/import/reply_parts.h"
+#include "quorate/psync/import/reply_parts.h"
 
 #include <cstddef>
 

@@ -9,8 +9,7 @@
 
 #include "quorate/object/key.h"
 #include "quorate/protocol/resp/reply_reader.h"
-
-#include "psync/import/reply_parts.h"
+#include "quorate/psync/import/reply_parts.h"
 
 namespace quorate::redis {
 namespace {

@@ -7,9 +7,8 @@
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/transactions/key_lock.h"
 #include "quorate/psync/master/change_feeds.h"
+#include "quorate/psync/master/replica_ops.h"
 #include "quorate/storage/value/stored_object.h"
-
-#include "psync/master/stream_replication.h"
 
 namespace quorate::redis {
 namespace {
@@ -36,9 +35,8 @@ object::Key key_of(std::string_view id, uint64_t hash_seed) {
   return object::Key::of(id.substr(kDbBytes), static_cast<uint16_t>(high << 8 | low), hash_seed);
 }
 
-// Whether the copy's elements are found by what was done to it before.
-bool is_in_order(ElementType type) {
-  return type == ElementType::list || type == ElementType::stream;
+const TypeOps& type_ops_in(const ShardEngine& engine, ElementType tag) {
+  return engine.commands().types().of(tag);
 }
 
 // Calls write(KeyCommands&) for the batch's commands of that database.
@@ -87,7 +85,8 @@ void ShardChanges::note(const object::Key& key, std::string_view element) {
   Change& change = change_of(key);
   if (change.whole) return;
   Entry* const entry = engine_.store().find(key);
-  const bool ordered = storage::is_visible(entry) && is_in_order(storage::type_of(entry->state()));
+  const bool ordered =
+      storage::is_visible(entry) && type_ops_in(engine_, storage::type_of(entry->state())).ordered;
   if (element.empty() || !storage::is_visible(entry) || (ordered && copying_)) {
     change.whole = true;
     change.elements.clear();
@@ -96,10 +95,10 @@ void ShardChanges::note(const object::Key& key, std::string_view element) {
   const auto at = change.elements.lower_bound(element);
   if (at != change.elements.end() && at->first == element) return;
   change.elements.emplace_hint(at, element, ordered && has(key, *entry, element));
-  if (ordered && is_stream_head(element)) {
-    change.copy_head =
-        coordinator::StreamRef(engine_.coordinator().keys(), {key, entry, true}).head();
-  }
+  if (!ordered) return;
+  const coordinator::KeyRef ref{key, entry, true};
+  type_ops_in(engine_, ref.type())
+      .replica.before_change(change, engine_.coordinator().keys(), ref, element);
 }
 
 ShardChanges::Change& ShardChanges::change_of(const object::Key& key) {
@@ -149,7 +148,9 @@ void ShardChanges::begin_copy() {
   // The new replica has missed the pieces so far.
   if (transfer_) change_of(key_of(transfer_->id, engine_.hash_seed())).whole = true;
   for (auto& [id, change] : changes_) {
-    const auto ordered = [](const auto& of) { return is_in_order(Collection::type_of(of.first)); };
+    const auto ordered = [this](const auto& of) {
+      return type_ops_in(engine_, Collection::type_of(of.first)).ordered;
+    };
     if (!std::ranges::any_of(change.elements, ordered)) continue;
     change.whole = true;
     change.elements.clear();
@@ -222,7 +223,8 @@ void ShardChanges::write(Batch& batch, const std::string& id) {
       changes.whole = true;
     }
     if (postponed_.erase(id) != 0) changes.whole = true;
-    if (must_wait(key, changes) || !write_commands(commands, space, key, changes))
+    if (must_wait(key, changes) ||
+        !write_commands(commands, engine_.commands().types(), space, key, changes))
       postponed_.insert(id);
   });
 }
@@ -246,7 +248,7 @@ void ShardChanges::write_piece(Batch& batch) {
       transfer_ ? transfer_->pieces.can_continue(ref) : is_sent_in_pieces(space, ref);
   if (!ready || changes_.contains(id)) return void(change_of(key));
   if (!transfer_) {
-    transfer_ = Transfer{id, KeyTransfer(ref)};
+    transfer_ = Transfer{id, KeyTransfer(type_ops_in(engine_, ref.type()), ref)};
     postponed_.erase(id);
   }
   add_to_batch(batch, key.db, [&](KeyCommands& commands) {
@@ -257,7 +259,8 @@ void ShardChanges::write_piece(Batch& batch) {
 
 bool ShardChanges::must_wait(const object::Key& key, const KeyChanges& changes) const {
   const Entry* const entry = copying_ && changes.whole ? engine_.store().find(key) : nullptr;
-  return storage::is_visible(entry) && is_in_order(storage::type_of(entry->state())) &&
+  return storage::is_visible(entry) &&
+         type_ops_in(engine_, storage::type_of(entry->state())).ordered &&
          entry->memory_bytes() > kSmallBytesMax;
 }
 

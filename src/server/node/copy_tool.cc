@@ -8,6 +8,7 @@
 #include "quorate/psync/import/import_tool.h"
 #include "quorate/runtime/tls_connector.h"
 #include "quorate/runtime/uv_loop.h"
+#include "quorate/types/all_types.h"
 
 namespace quorate::server {
 namespace {
@@ -66,6 +67,7 @@ runtime::Status run_copy_tool(const CommandLine& command_line) {
   const auto run =
       command_line.action == Action::import_keys ? &redis::import_keys : &redis::compare_keys;
   run({*loop,
+       redis::all_types(),
        {*source, source->tls ? source_tls->get() : plain},
        {*target, target->tls ? target_tls->get() : plain},
        command_line.keys_per_second,

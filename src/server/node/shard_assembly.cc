@@ -45,7 +45,8 @@ ShardAssembly::ShardAssembly(redis::ShardEngine::Parts parts, unsigned shard,
   make_service(users_, services.users, parts.commands);
   make_service(acl_log_, services.acl_log);
   make_service(times_, services.times, engine_);
-  make_service(key_waits_, services.key_waits, parts.coordinator.keys(), parts.loop);
+  make_service(key_waits_, services.key_waits, parts.commands.types(), parts.coordinator.keys(),
+               parts.loop);
   make_service(scripts_, services.scripts, parts.control.info().redis_version, parts.random);
   make_service(functions_, services.functions, engine_);
   make_service(subscriptions_, services.subscriptions, engine_);

@@ -271,7 +271,7 @@ void Collection::set_segments(std::unique_ptr<SegmentDirectory> segments) {
   if (segments != nullptr || rare_ != nullptr) make_rare().segments = std::move(segments);
 }
 
-// The ids of a stream's entries begin with the byte 1 (coordinator/values/stream_ref.h).
+// The ids of a stream's entries begin with the byte 1 (types/stream/stream_ref.h).
 std::optional<object::ElementRange> Collection::backlog_of(ElementType type) {
   if (type == ElementType::list) return object::ElementRange{"L", "M"};
   if (type == ElementType::stream) return object::ElementRange{"S\1", "S\2"};

@@ -28,7 +28,7 @@ constexpr unsigned kNameShift = 3, kOddityBits = 3;
 // These flags mean: the element is a counter; its actor is not the predicted one; its name is the
 // whole id.
 constexpr uint64_t kOddForm = 1, kOddActor = 2, kOddId = 4;
-// The size of most list positions (coordinator/values/list_position.h).
+// The size of most list positions (types/list/list_position.h).
 constexpr size_t kPositionBytes = 6;
 constexpr uint64_t kMiddlePosition = uint64_t{1} << (8 * kPositionBytes - 1);
 

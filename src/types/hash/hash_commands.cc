@@ -5,19 +5,19 @@
 #include <optional>
 #include <string>
 
-#include "quorate/coordinator/values/hash_ref.h"
 #include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/elements.h"
 #include "quorate/dispatch/engine/read_key.h"
 #include "quorate/dispatch/engine/reply_limit.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
+#include "quorate/types/hash/hash_ref.h"
+
+#include "types/hash/hash_type.h"
+#include "types/named_elements.h"
 
 namespace quorate::redis {
 namespace {
-
-using coordinator::HashRef;
 
 void reply_field(CommandContext& context, HashRef& hash, std::string_view field) {
   std::string scratch;
@@ -299,11 +299,9 @@ void hincrbyfloat_command(CommandContext& context) {
   context.reply.bulk(after);
 }
 
-void hrandfield_command(CommandContext& context) {
-  reply_random(context, HashRef::kType, "WITHVALUES");
-}
+void hrandfield_command(CommandContext& context) { reply_random(context, kHashElements); }
 
-void hscan_command(CommandContext& context) { reply_scan(context, HashRef::kType); }
+void hscan_command(CommandContext& context) { reply_scan(context, kHashElements); }
 
 void hexpire_command(CommandContext& context) { expire_fields(context, kSecondsFromNow); }
 void hpexpire_command(CommandContext& context) { expire_fields(context, kMillisecondsFromNow); }
@@ -517,8 +515,6 @@ constexpr CommandSpec kHashCommands[] = {
 
 }  // namespace
 
-void register_hash_commands(CommandTable& table) {
-  table.add("hash", acl_category::kHash, kHashCommands);
-}
+ConstList<CommandSpec> hash_commands() { return kHashCommands; }
 
 }  // namespace quorate::redis

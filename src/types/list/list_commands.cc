@@ -9,16 +9,17 @@
 #include <string_view>
 #include <vector>
 
-#include "quorate/coordinator/values/list_ref.h"
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/read_key.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
+#include "quorate/types/list/list_ref.h"
+
+#include "types/list/list_type.h"
 
 namespace quorate::redis {
 namespace {
 
-using coordinator::ListRef;
 using End = ListRef::End;
 using Way = ListRef::Way;
 
@@ -480,8 +481,6 @@ constexpr CommandSpec kListCommands[] = {
 
 }  // namespace
 
-void register_list_commands(CommandTable& table) {
-  table.add("list", acl_category::kList, kListCommands);
-}
+ConstList<CommandSpec> list_commands() { return kListCommands; }
 
 }  // namespace quorate::redis

@@ -6,17 +6,18 @@
 #include <string_view>
 #include <vector>
 
-#include "quorate/coordinator/values/set_ref.h"
 #include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/elements.h"
 #include "quorate/dispatch/engine/read_key.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
+#include "quorate/types/set/set_ref.h"
+
+#include "types/named_elements.h"
+#include "types/set/set_type.h"
 
 namespace quorate::redis {
 namespace {
 
-using coordinator::SetRef;
 using Members = std::vector<std::string_view>;  // view the sets
 
 // The sets that keys from the i-th on hold, in order; nothing if one holds something else: then the
@@ -184,8 +185,8 @@ void spop_command(CommandContext& context) {
   for (const NamedValue& member : popped) context.reply.bulk(member.name);
 }
 
-void srandmember_command(CommandContext& context) { reply_random(context, SetRef::kType, {}); }
-void sscan_command(CommandContext& context) { reply_scan(context, SetRef::kType); }
+void srandmember_command(CommandContext& context) { reply_random(context, kSetElements); }
+void sscan_command(CommandContext& context) { reply_scan(context, kSetElements); }
 
 void sinter_command(CommandContext& context) { reply_combined(context, intersect_all); }
 void sunion_command(CommandContext& context) { reply_combined(context, set_union); }
@@ -312,8 +313,6 @@ constexpr CommandSpec kSetCommands[] = {
 
 }  // namespace
 
-void register_set_commands(CommandTable& table) {
-  table.add("set", acl_category::kSet, kSetCommands);
-}
+ConstList<CommandSpec> set_commands() { return kSetCommands; }
 
 }  // namespace quorate::redis

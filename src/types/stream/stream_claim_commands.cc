@@ -6,22 +6,18 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/coordinator/values/stream_ref.h"
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/read_key.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
+#include "quorate/types/stream/stream_ref.h"
 
 #include "types/stream/stream_group.h"
 #include "types/stream/stream_options.h"
+#include "types/stream/stream_type.h"
 
 namespace quorate::redis {
 namespace {
-
-using coordinator::StreamDelivery;
-using coordinator::StreamGroupState;
-using coordinator::StreamId;
-using coordinator::StreamRef;
 
 struct Claim {
   std::string_view group, consumer;
@@ -317,8 +313,6 @@ constexpr CommandSpec kStreamClaimCommands[] = {
 
 }  // namespace
 
-void register_stream_claim_commands(CommandTable& table) {
-  table.add("stream", acl_category::kStream, kStreamClaimCommands);
-}
+ConstList<CommandSpec> stream_claim_commands() { return kStreamClaimCommands; }
 
 }  // namespace quorate::redis

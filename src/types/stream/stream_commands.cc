@@ -5,7 +5,6 @@
 #include <string>
 #include <vector>
 
-#include "quorate/coordinator/values/stream_ref.h"
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/read_key.h"
 #include "quorate/dispatch/engine/reply_limit.h"
@@ -15,15 +14,13 @@
 #include "quorate/object/codec.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
+#include "quorate/types/stream/stream_ref.h"
 
 #include "types/stream/stream_options.h"
+#include "types/stream/stream_type.h"
 
 namespace quorate::redis {
 namespace {
-
-using coordinator::StreamHead;
-using coordinator::StreamId;
-using coordinator::StreamRef;
 
 constexpr std::string_view kExhausted =
     "ERR The stream has exhausted the last possible ID, unable to add more items";
@@ -368,8 +365,6 @@ constexpr CommandSpec kStreamCommands[] = {
 
 }  // namespace
 
-void register_stream_commands(CommandTable& table) {
-  table.add("stream", acl_category::kStream, kStreamCommands);
-}
+ConstList<CommandSpec> stream_commands() { return kStreamCommands; }
 
 }  // namespace quorate::redis

@@ -5,7 +5,7 @@
 #include <string>
 #include <string_view>
 
-#include "quorate/coordinator/values/stream_ref.h"
+#include "quorate/types/stream/stream_ref.h"
 
 namespace quorate::redis {
 
@@ -15,10 +15,10 @@ inline std::string no_group(std::string_view key, std::string_view group) {
 }
 
 // Notes that the consumer was heard of; makes it if there is none.
-inline void note_consumer(coordinator::StreamRef& stream, std::string_view group,
-                          std::string_view name, uint64_t now_ms, bool reads) {
-  const std::optional<coordinator::StreamConsumerState> known = stream.consumer(group, name);
-  coordinator::StreamConsumerState state = known.value_or(coordinator::StreamConsumerState());
+inline void note_consumer(StreamRef& stream, std::string_view group, std::string_view name,
+                          uint64_t now_ms, bool reads) {
+  const std::optional<StreamConsumerState> known = stream.consumer(group, name);
+  StreamConsumerState state = known.value_or(StreamConsumerState());
   state.seen_ms = now_ms;
   if (reads) state.active_ms = now_ms;
   stream.set_consumer(group, name, state);

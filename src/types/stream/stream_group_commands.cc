@@ -7,27 +7,21 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/coordinator/values/stream_ref.h"
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/help.h"
 #include "quorate/dispatch/engine/read_key.h"
 #include "quorate/dispatch/session/stream_read.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
+#include "quorate/types/stream/stream_ref.h"
 
 #include "types/stream/stream_group.h"
 #include "types/stream/stream_lag.h"
 #include "types/stream/stream_options.h"
+#include "types/stream/stream_type.h"
 
 namespace quorate::redis {
 namespace {
-
-using coordinator::StreamConsumerState;
-using coordinator::StreamDelivery;
-using coordinator::StreamGroupState;
-using coordinator::StreamHead;
-using coordinator::StreamId;
-using coordinator::StreamRef;
 
 constexpr std::array<std::string_view, 14> kGroupHelp{
     "CREATE <key> <groupname> <id|$> [option]",
@@ -391,8 +385,6 @@ constexpr CommandSpec kStreamGroupCommands[] = {
 
 }  // namespace
 
-void register_stream_group_commands(CommandTable& table) {
-  table.add("stream", acl_category::kStream, kStreamGroupCommands);
-}
+ConstList<CommandSpec> stream_group_commands() { return kStreamGroupCommands; }
 
 }  // namespace quorate::redis

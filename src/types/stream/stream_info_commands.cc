@@ -8,25 +8,20 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/coordinator/values/stream_ref.h"
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/help.h"
 #include "quorate/dispatch/engine/read_key.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
+#include "quorate/types/stream/stream_ref.h"
 
 #include "types/stream/stream_lag.h"
 #include "types/stream/stream_options.h"
+#include "types/stream/stream_type.h"
 
 namespace quorate::redis {
 namespace {
 
-using coordinator::StreamConsumerState;
-using coordinator::StreamDelivery;
-using coordinator::StreamGroupState;
-using coordinator::StreamHead;
-using coordinator::StreamId;
-using coordinator::StreamRef;
 using Way = StreamRef::Way;
 
 constexpr uint64_t kEntriesShown = 10;
@@ -315,8 +310,6 @@ constexpr CommandSpec kStreamInfoCommands[] = {
 
 }  // namespace
 
-void register_stream_info_commands(CommandTable& table) {
-  table.add("stream", acl_category::kStream, kStreamInfoCommands);
-}
+ConstList<CommandSpec> stream_info_commands() { return kStreamInfoCommands; }
 
 }  // namespace quorate::redis

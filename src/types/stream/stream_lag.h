@@ -4,29 +4,26 @@
 // Thread: the shard's. Source: the documentation of XINFO GROUPS.
 #pragma once
 
-#include "quorate/coordinator/values/stream_ref.h"
+#include "quorate/types/stream/stream_ref.h"
 
 namespace quorate::redis {
 
 // Whether an entry behind that id may have been removed.
-inline bool has_removed_since(const coordinator::StreamRef& stream,
-                              const coordinator::StreamHead& head, coordinator::StreamId id) {
-  return stream.length() > 0 && head.max_deleted_id != coordinator::StreamId{} &&
-         id <= head.max_deleted_id;
+inline bool has_removed_since(const StreamRef& stream, const StreamHead& head, StreamId id) {
+  return stream.length() > 0 && head.max_deleted_id != StreamId{} && id <= head.max_deleted_id;
 }
 
 // StreamGroupState::kUnknown if nobody can tell.
-inline uint64_t entries_up_to(const coordinator::StreamRef& stream,
-                              const coordinator::StreamHead& head, coordinator::StreamId id) {
-  constexpr uint64_t kUnknown = coordinator::StreamGroupState::kUnknown;
+inline uint64_t entries_up_to(const StreamRef& stream, const StreamHead& head, StreamId id) {
+  constexpr uint64_t kUnknown = StreamGroupState::kUnknown;
   const uint64_t length = stream.length();
   if (head.entries_added == 0) return 0;
   if (length == 0 && id <= head.last_id) return head.entries_added;
-  if (id != coordinator::StreamId{} && id < head.max_deleted_id) return kUnknown;
+  if (id != StreamId{} && id < head.max_deleted_id) return kUnknown;
   if (id == head.last_id) return head.entries_added;
   if (id > head.last_id) return kUnknown;
-  const coordinator::StreamId first = stream.first_id().value_or(coordinator::StreamId{});
-  const bool whole = head.max_deleted_id == coordinator::StreamId{} || head.max_deleted_id < first;
+  const StreamId first = stream.first_id().value_or(StreamId{});
+  const bool whole = head.max_deleted_id == StreamId{} || head.max_deleted_id < first;
   if (!whole || id > first) return kUnknown;
   return head.entries_added - length + (id == first ? 1 : 0);
 }

@@ -14,9 +14,6 @@
 namespace quorate::redis {
 namespace {
 
-using coordinator::StreamId;
-using coordinator::StreamRef;
-
 // How many entries a trim that may leave some removes at most, in nodes.
 constexpr uint64_t kRoughNodes = 100;
 constexpr uint64_t kRoughLimitMax = 1'000'000, kRoughLimitMin = 10'000;  // with and without nodes

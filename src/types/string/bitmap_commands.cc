@@ -5,21 +5,21 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/coordinator/values/string_ref.h"
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/read_key.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/object/counter.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
+#include "quorate/types/string/string_ref.h"
 
 #include "types/string/bit_string.h"
+#include "types/string/string_type.h"
 
 namespace quorate::redis {
 namespace {
 
 using coordinator::KeyRef;
-using coordinator::StringRef;
 
 // "#3" is the third field of so many bits; 0: there are no fields. Empty: the error is written.
 std::optional<uint64_t> offset_argument(CommandContext& context, size_t index,
@@ -462,8 +462,6 @@ constexpr CommandSpec kBitmapCommands[] = {
 
 }  // namespace
 
-void register_bitmap_commands(CommandTable& table) {
-  table.add("bitmap", acl_category::kBitmap, kBitmapCommands);
-}
+ConstList<CommandSpec> bitmap_commands() { return kBitmapCommands; }
 
 }  // namespace quorate::redis

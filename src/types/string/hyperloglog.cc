@@ -1,4 +1,4 @@
-#include "quorate/types/string/hyperloglog.h"
+#include "types/string/hyperloglog.h"
 
 #include <algorithm>
 #include <bit>

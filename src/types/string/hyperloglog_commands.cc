@@ -7,7 +7,9 @@
 #include "quorate/dispatch/engine/read_key.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
-#include "quorate/types/string/hyperloglog.h"
+
+#include "types/string/hyperloglog.h"
+#include "types/string/string_type.h"
 
 namespace quorate::redis {
 namespace {
@@ -173,8 +175,6 @@ constexpr CommandSpec kHyperloglogCommands[] = {
 
 }  // namespace
 
-void register_hyperloglog_commands(CommandTable& table) {
-  table.add("hyperloglog", acl_category::kHyperLogLog, kHyperloglogCommands);
-}
+ConstList<CommandSpec> hyperloglog_commands() { return kHyperloglogCommands; }
 
 }  // namespace quorate::redis

@@ -9,6 +9,8 @@
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 
+#include "types/string/string_type.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -162,8 +164,6 @@ constexpr CommandSpec kLcsCommands[] = {
 
 }  // namespace
 
-void register_lcs_commands(CommandTable& table) {
-  table.add("string", acl_category::kString, kLcsCommands);
-}
+ConstList<CommandSpec> lcs_commands() { return kLcsCommands; }
 
 }  // namespace quorate::redis

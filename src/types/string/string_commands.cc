@@ -4,7 +4,6 @@
 #include <limits>
 #include <string>
 
-#include "quorate/coordinator/values/string_ref.h"
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/index_range.h"
 #include "quorate/dispatch/engine/read_key.h"
@@ -13,12 +12,14 @@
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
+#include "quorate/types/string/string_ref.h"
+
+#include "types/string/string_type.h"
 
 namespace quorate::redis {
 namespace {
 
 using coordinator::KeyRef;
-using coordinator::StringRef;
 
 void reply_value(CommandContext& context, const KeyRef& key) {
   if (!key.exists) return context.reply.null();
@@ -538,8 +539,6 @@ constexpr CommandSpec kStringCommands[] = {
 
 }  // namespace
 
-void register_string_commands(CommandTable& table) {
-  table.add("string", acl_category::kString, kStringCommands);
-}
+ConstList<CommandSpec> string_commands() { return kStringCommands; }
 
 }  // namespace quorate::redis

@@ -10,20 +10,19 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/coordinator/values/sorted_set_ref.h"
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/read_key.h"
 #include "quorate/object/score.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
+#include "quorate/types/zset/sorted_set_ref.h"
 
 #include "types/zset/geohash.h"
 #include "types/zset/sorted_set_range.h"
+#include "types/zset/sorted_set_type.h"
 
 namespace quorate::redis {
 namespace {
-
-using coordinator::SortedSetRef;
 
 std::optional<Place> place_argument(CommandContext& context, size_t at) {
   const auto longitude = score_argument(context, at);
@@ -523,8 +522,6 @@ constexpr CommandSpec kGeoCommands[] = {
 
 }  // namespace
 
-void register_geo_commands(CommandTable& table) {
-  table.add("geo", acl_category::kGeo, kGeoCommands);
-}
+ConstList<CommandSpec> geo_commands() { return kGeoCommands; }
 
 }  // namespace quorate::redis

@@ -9,13 +9,14 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/coordinator/values/sorted_set_ref.h"
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/read_key.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
+#include "quorate/types/zset/sorted_set_ref.h"
 
 #include "types/zset/sorted_set_range.h"
+#include "types/zset/sorted_set_type.h"
 
 namespace quorate::redis {
 namespace {
@@ -303,13 +304,11 @@ void store_sorted_set(CommandContext& context,
                       const std::vector<std::pair<std::string, double>>& members, size_t i) {
   coordinator::KeyRef key = context.open(i);
   if (key.exists) context.space.remove(key);
-  coordinator::SortedSetRef stored(context.space, key);
+  SortedSetRef stored(context.space, key);
   for (const auto& [member, score] : members) stored.set(member, score);
   context.reply.integer(static_cast<int64_t>(members.size()));
 }
 
-void register_sorted_set_algebra_commands(CommandTable& table) {
-  table.add("sorted-set", acl_category::kSortedSet, kSortedSetAlgebraCommands);
-}
+ConstList<CommandSpec> sorted_set_algebra_commands() { return kSortedSetAlgebraCommands; }
 
 }  // namespace quorate::redis

@@ -9,19 +9,19 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/coordinator/values/sorted_set_ref.h"
 #include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/elements.h"
 #include "quorate/dispatch/engine/read_key.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
+#include "quorate/types/zset/sorted_set_ref.h"
 
+#include "types/named_elements.h"
 #include "types/zset/sorted_set_range.h"
+#include "types/zset/sorted_set_type.h"
 
 namespace quorate::redis {
 namespace {
 
-using coordinator::SortedSetRef;
 using Way = SortedSetRef::Way;
 
 // Nothing if the error is written.
@@ -235,10 +235,8 @@ void bzmpop_command(CommandContext& context) {
   if (timeout_argument(context, 1)) pop_first_sorted_set(context, 2);
 }
 
-void zrandmember_command(CommandContext& context) {
-  reply_random(context, SortedSetRef::kType, "WITHSCORES");
-}
-void zscan_command(CommandContext& context) { reply_scan(context, SortedSetRef::kType); }
+void zrandmember_command(CommandContext& context) { reply_random(context, kSortedSetElements); }
+void zscan_command(CommandContext& context) { reply_scan(context, kSortedSetElements); }
 
 // ---- the table's entries
 
@@ -384,8 +382,6 @@ void add_members(CommandContext& context, const AddOptions& options,
   last.what == Added::What::nothing ? context.reply.null() : context.reply.double_(last.score);
 }
 
-void register_sorted_set_commands(CommandTable& table) {
-  table.add("sorted-set", acl_category::kSortedSet, kSortedSetCommands);
-}
+ConstList<CommandSpec> sorted_set_commands() { return kSortedSetCommands; }
 
 }  // namespace quorate::redis

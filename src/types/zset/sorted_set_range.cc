@@ -12,8 +12,6 @@
 namespace quorate::redis {
 namespace {
 
-using coordinator::SortedSetRef;
-
 // As strtod() reads it, but no blank before it and nothing behind it.
 std::optional<double> parse_double(std::string_view text) {
   double value = 0;

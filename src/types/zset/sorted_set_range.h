@@ -10,9 +10,9 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/coordinator/values/sorted_set_ref.h"
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/command_context.h"
+#include "quorate/types/zset/sorted_set_ref.h"
 
 namespace quorate::redis {
 
@@ -39,7 +39,7 @@ class SortedSetRange {
                                              size_t last, bool reversed = false);
 
   // The ranks that it covers in the set.
-  RankRange in(const coordinator::SortedSetRef& set) const;
+  RankRange in(const SortedSetRef& set) const;
 
  private:
   By by_ = By::rank;

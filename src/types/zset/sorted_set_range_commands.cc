@@ -5,19 +5,19 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/coordinator/values/sorted_set_ref.h"
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/read_key.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
+#include "quorate/types/zset/sorted_set_ref.h"
 
 #include "types/zset/sorted_set_range.h"
+#include "types/zset/sorted_set_type.h"
 
 namespace quorate::redis {
 namespace {
 namespace {
 
-using coordinator::SortedSetRef;
 using Way = SortedSetRef::Way;
 using By = SortedSetRange::By;
 
@@ -264,8 +264,6 @@ constexpr CommandSpec kSortedSetRangeCommands[] = {
 
 }  // namespace
 
-void register_sorted_set_range_commands(CommandTable& table) {
-  table.add("sorted-set", acl_category::kSortedSet, kSortedSetRangeCommands);
-}
+ConstList<CommandSpec> sorted_set_range_commands() { return kSortedSetRangeCommands; }
 
 }  // namespace quorate::redis

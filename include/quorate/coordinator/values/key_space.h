@@ -78,7 +78,7 @@ class KeySpace {
   }
   std::string_view text(const storage::EntryState& state, std::string& scratch) const;
 
-  // Of a string in pieces (string_ref.h).
+  // Of a string in pieces (string_pieces.h).
   uint64_t size_of_pieces(const storage::Collection& pieces) const;
   std::string_view join_pieces(const storage::Collection& pieces, uint64_t from, uint64_t bytes,
                                std::string& joined) const;

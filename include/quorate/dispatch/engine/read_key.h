@@ -12,6 +12,7 @@
 #include "quorate/coordinator/values/key_space.h"
 #include "quorate/dispatch/engine/command_context.h"
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/protocol/table/command_table.h"
 
 namespace quorate::redis {
 
@@ -32,8 +33,10 @@ inline coordinator::KeyRef examine_key(CommandContext& context, size_t i) {
   return counted(context, context.space.open(context.keys[i], Touch::no));
 }
 
-// As TYPE answers it.
-std::string_view type_name(storage::ElementType type);
+// Returns the TypeOps of a key. REQUIRES: the key exists.
+inline const TypeOps& type_ops_of(const CommandContext& context, const coordinator::KeyRef& key) {
+  return context.engine.commands().types().of(key);
+}
 
 // Whether the key does not exist or is of that type; else the error is written.
 inline bool is_of(CommandContext& context, const coordinator::KeyRef& key,
@@ -60,7 +63,7 @@ inline std::string_view text_of(CommandContext& context, const coordinator::KeyR
   return key.exists ? context.space.text(key, scratch) : std::string_view();
 }
 
-// The i-th declared key as a hash (coordinator::HashRef), a set, a sorted set or a list; to be
+// The i-th declared key as a hash (HashRef), a set, a sorted set or a list; to be
 // read, or only to be changed.
 template <class Ref>
 std::optional<Ref> ref_to(CommandContext& context, const coordinator::KeyRef& key) {

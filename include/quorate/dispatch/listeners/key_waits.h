@@ -21,6 +21,7 @@
 #include <vector>
 
 #include "quorate/coordinator/values/key_space.h"
+#include "quorate/protocol/table/type_ops.h"
 #include "quorate/runtime/loop.h"
 
 namespace quorate::redis {
@@ -38,7 +39,8 @@ class KeyWaits final : private coordinator::KeyListener {
   // Instead of a type: whoever waits for that is woken by whatever becomes of the key.
   static constexpr auto kAnyChange = storage::ElementType::string;
 
-  KeyWaits(coordinator::KeySpace& space, runtime::Loop& loop) : space_(space), loop_(loop) {}
+  KeyWaits(TypeTable types, coordinator::KeySpace& space, runtime::Loop& loop)
+      : types_(types), space_(space), loop_(loop) {}
 
   // Among those who wait for a key the one with the lowest `since_ms` is first. `id` is new for the
   // key. If the key has elements already, the waiter is woken by the next serve(); not so for a
@@ -102,12 +104,16 @@ class KeyWaits final : private coordinator::KeyListener {
   void serve(const Name& name);
   // Returns the key's type if it exists, and updates `elements`.
   std::optional<storage::ElementType> measure(const Name& name, Waited& waited);
-  static Queue::const_iterator next_waiter(const Waited& waited,
-                                           std::optional<storage::ElementType> type,
-                                           std::optional<Order> after);
+  Queue::const_iterator next_waiter(const Waited& waited, std::optional<storage::ElementType> type,
+                                    std::optional<Order> after);
   void promise(const Name& name, Waited& waited);
   void expire_promises();
+  // Whether a waiter for that type removes the elements that it gets.
+  bool consumes_elements(storage::ElementType type) const {
+    return types_.of(type).blocking == BlockingKind::pop;
+  }
 
+  const TypeTable types_;
   coordinator::KeySpace& space_;
   runtime::Loop& loop_;
   Keys waited_;

@@ -20,6 +20,7 @@ namespace quorate::redis {
 
 class CommandContext;
 struct CommandSpec;
+struct TypeOps;
 using CommandHandler = void (*)(CommandContext&);
 
 // A view of a constant array. As std::span, but its elements may be of a type still incomplete, so
@@ -239,6 +240,7 @@ struct CommandSpec : CommandOptions {
 
   // Set by the table.
   std::string_view group = {};
+  const TypeOps* type = nullptr;           // The data type that the command belongs to, if any.
   std::string_view full_name = {};         // "config|get"
   const CommandSpec* container = nullptr;  // of a subcommand
   uint16_t id = 0;             // dense, from 0, subcommands included: an index for counters

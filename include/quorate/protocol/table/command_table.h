@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "quorate/protocol/table/command.h"
+#include "quorate/protocol/table/type_ops.h"
 
 namespace quorate::redis {
 
@@ -31,6 +32,10 @@ class CommandTable {
   void add(std::string_view group, Bits category, ConstList<CommandSpec> specs) {
     for (const CommandSpec& spec : specs) add(group, category, spec);
   }
+
+  // Adds the commands of all data types, and keeps the table of types. REQUIRES: it is called once.
+  void add_types(TypeTable types);
+  const TypeTable& types() const { return types_; }
 
   // Adds more subcommands to a command that has some.
   void add_to(std::string_view container, Bits category, ConstList<CommandSpec> specs);
@@ -89,6 +94,7 @@ class CommandTable {
   void insert(const CommandSpec& spec);
   void rebuild(unsigned bits);
 
+  TypeTable types_;
   std::deque<CommandSpec> commands_;
   std::map<const CommandSpec*, std::vector<CommandSpec>> subcommands_;
   std::deque<std::string> names_;  // "config|get"

@@ -8,6 +8,7 @@
 #include <functional>
 #include <string>
 
+#include "quorate/protocol/table/type_ops.h"
 #include "quorate/psync/import/server_url.h"
 #include "quorate/runtime/connector.h"
 #include "quorate/runtime/error.h"
@@ -22,6 +23,7 @@ struct ServerAccess {
 
 struct Copying {
   runtime::Loop& loop;
+  TypeTable types;
   ServerAccess source, target;
   uint64_t keys_per_second = 50'000;  // at least 1
   std::function<void(const std::string& line)> say;

@@ -13,21 +13,21 @@
 #include <string>
 
 #include "quorate/coordinator/values/key_space.h"
-#include "quorate/coordinator/values/stream_ref.h"
 #include "quorate/psync/master/key_commands.h"
+#include "quorate/psync/master/replica_ops.h"
 
 namespace quorate::redis {
 
 class KeyTransfer {
  public:
   // REQUIRES: the key is a collection, and the first piece is written before it changes.
-  explicit KeyTransfer(const coordinator::KeyRef& key);
+  KeyTransfer(const TypeOps& type, const coordinator::KeyRef& key);
 
   // Whether the key still exists and has the same type.
   bool can_continue(const coordinator::KeyRef& key) const {
-    return key.exists && key.type() == type_;
+    return key.exists && key.type() == type_->tag;
   }
-  // False: nothing is written, and the transfer must be cancelled.
+  // Returns false, and writes nothing, if the transfer must be cancelled.
   [[nodiscard]] bool write_changes(KeyCommands& to, coordinator::KeySpace& space,
                                    const coordinator::KeyRef& key, const KeyChanges& changes) const;
   // Returns true after the last piece. REQUIRES: can_continue(), all changes so far were written,
@@ -37,19 +37,10 @@ class KeyTransfer {
   void cancel(KeyCommands& to) const { to.add({"UNLINK", temporary_}); }
 
  private:
-  // Both return true after the last element.
-  bool write_elements(KeyCommands& to, coordinator::KeySpace& space, const coordinator::KeyRef& key,
-                      size_t bytes);
-  bool write_named_elements(KeyCommands& to, coordinator::KeySpace& space,
-                            const coordinator::KeyRef& key, size_t bytes);
-
   std::string temporary_;
-  storage::ElementType type_;
+  const TypeOps* type_;
   bool started_ = false;
-  // The cursor of a list, of a stream, and of the other types.
-  std::string next_position_;
-  coordinator::StreamId next_entry_;
-  uint64_t next_hash_ = 0;
+  TransferCursor cursor_;
 };
 
 }  // namespace quorate::redis

@@ -12,7 +12,7 @@
 // set also has an index by score, ranks(), which is derived from the elements and never stored.
 //
 // A long string that is modified in part is also a collection, whose elements are pieces of the
-// string (coordinator/values/string_ref.h).
+// string (coordinator/values/string_pieces.h).
 //
 // A removed element leaves no tombstone, because the key's causal context includes the slot clock.
 // The part of the context that is ahead of that clock is in seen(). Only the totals of a removed
@@ -54,8 +54,8 @@ enum class ElementType : char {
   hash = 'h',        // a field
   set = 's',         // a member, without a value
   sorted_set = 'z',  // a member; its value is the score (object/score.h)
-  list = 'L',        // a position (coordinator/values/list_ref.h); ordered
-  stream = 'S',      // an entry or metadata (coordinator/values/stream_ref.h); ordered
+  list = 'L',        // a position (types/list/list_ref.h); ordered
+  stream = 'S',      // an entry or metadata (types/stream/stream_ref.h); ordered
 };
 
 // Returns the type that clients see for a key with elements of this type.

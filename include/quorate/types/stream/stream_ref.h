@@ -1,0 +1,194 @@
+// StreamRef: a stream as its commands see it.
+//
+// The names of its elements begin with what they are, so that they lie in this order:
+//
+//   head      what the stream knows of itself; a stream without entries still has it
+//   entry     id; its value are fields and values in turn, each sized
+//   group     size and name of a consumer group, then
+//     state     what it has delivered
+//     consumer  name
+//     pending   id of an entry that was delivered and not acknowledged
+//
+// Thread: the shard's. Times: Unix ms.
+#pragma once
+
+#include <compare>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "quorate/coordinator/values/collection_ref.h"
+#include "quorate/rdb/stream_id.h"
+
+namespace quorate::redis {
+
+struct StreamHead {
+  StreamId last_id;
+  StreamId max_deleted_id;
+  uint64_t entries_added = 0;
+};
+
+struct StreamGroupState {
+  static constexpr uint64_t kUnknown = UINT64_MAX;
+  StreamId last_delivered;
+  uint64_t entries_read = kUnknown;
+};
+
+struct StreamConsumerState {
+  uint64_t seen_ms = 0;    // it last tried to read
+  uint64_t active_ms = 0;  // it last read something; 0: never
+};
+
+struct StreamDelivery {
+  uint64_t delivered_ms = 0;
+  uint64_t deliveries = 0;
+  std::string consumer;
+};
+
+class StreamRef : public coordinator::CollectionRef {
+ public:
+  static constexpr storage::ElementType kType = storage::ElementType::stream;
+  using Way = storage::ElementTree::Way;
+
+  // REQUIRES: the key does not exist, or is a stream.
+  StreamRef(coordinator::KeySpace& space, const coordinator::KeyRef& key)
+      : CollectionRef(space, key, kType) {}
+
+  StreamHead head();
+  void set_head(const StreamHead& head);
+  size_t length() const;
+  // Another number after each change of the entries or of the expiry; groups are no part of it.
+  // REQUIRES: the stream exists.
+  uint64_t version();
+  // How many entries come before that id.
+  size_t rank(StreamId id) const;
+
+  // `fields`: encoded. REQUIRES: it is none of the stream's ids.
+  void add(StreamId id, std::string_view fields);
+  // Whether it was there.
+  bool erase(StreamId id) { return remove(entry_name(id)); }
+  // So many entries. REQUIRES: there are as many.
+  void remove_first(size_t count) {
+    space_.remove_run(key_, rank_of(std::string(1, kEntry)), count);
+  }
+  bool contains(StreamId id) const { return exists() && place_from(entry_name(id)).found; }
+  // The fields of an entry. Views `scratch` or the stream.
+  std::optional<std::string_view> fields(StreamId id, std::string& scratch) {
+    return get(entry_name(id), scratch);
+  }
+
+  // Calls visit(id, fields) for the entries between the two, both included, in order or back, until
+  // it returns false. `fields` views the stream.
+  template <class Visit>
+  void visit_entries(StreamId from, StreamId to, Way way, Visit&& visit) const {
+    walk(entry_name(from), entry_name(to), way,
+         [&](std::string_view name, std::string_view value) { return visit(id_in(name), value); });
+  }
+  std::optional<StreamId> first_id() const;
+
+  // What an element is, by its name; views that.
+  struct Part {
+    enum class Kind : uint8_t { head, entry, group, consumer, delivery };
+    Kind kind{};
+    StreamId id = {};  // of an entry or a delivery
+    std::string_view group = {}, consumer = {};
+  };
+  static Part part_of(std::string_view name);
+
+  // ---- consumer groups
+  // What is noted here is told to no listener by itself, or each reader would wake itself and all
+  // others.
+  void tell() { space_.tell(key_.key); }
+  static constexpr size_t kGroupBytesMax = UINT16_MAX;  // of a name
+  std::optional<StreamGroupState> group(std::string_view name);
+  void set_group(std::string_view name, const StreamGroupState& state);
+  void remove_group(std::string_view name);
+  // Calls visit(name, state) for each until it returns false.
+  template <class Visit>
+  void visit_groups(Visit&& visit) const {
+    for (std::string from(1, kGroup);;) {
+      std::optional<std::string> group;
+      StreamGroupState state;
+      walk(from, std::string(1, kEnd), Way::on, [&](std::string_view name, std::string_view value) {
+        group = group_in(name);
+        state = state_in(value);
+        return false;
+      });
+      if (!group || !visit(*group, state)) return;
+      from = group_name(*group, kBehind);
+    }
+  }
+
+  std::optional<StreamConsumerState> consumer(std::string_view group, std::string_view name);
+  void set_consumer(std::string_view group, std::string_view name,
+                    const StreamConsumerState& state);
+  void remove_consumer(std::string_view group, std::string_view name) {
+    remove(group_name(group, kConsumer, name));
+  }
+  template <class Visit>
+  void visit_consumers(std::string_view group, Visit&& visit) const {
+    const size_t head = group_name(group, kConsumer).size();
+    walk(group_name(group, kConsumer), group_name(group, kPending), Way::on,
+         [&](std::string_view name, std::string_view value) {
+           return visit(name.substr(head), consumer_in(value));
+         });
+  }
+
+  std::optional<StreamDelivery> delivery(std::string_view group, StreamId id);
+  void set_delivery(std::string_view group, StreamId id, const StreamDelivery& delivery);
+  // Whether it was there.
+  bool remove_delivery(std::string_view group, StreamId id);
+  size_t count_deliveries(std::string_view group) const;
+  // Calls visit(id, delivery) for those between the two, both included, until it returns false.
+  template <class Visit>
+  void visit_deliveries(std::string_view group, StreamId from, StreamId to, Visit&& visit) const {
+    walk(group_name(group, kPending, id_bytes(from)), group_name(group, kPending, id_bytes(to)),
+         Way::on, [&](std::string_view name, std::string_view value) {
+           return visit(id_in(name), delivery_in(value));
+         });
+  }
+
+ private:
+  static constexpr char kHead = 0, kEntry = 1, kGroup = 2, kEnd = 3;
+  // Parts of a group.
+  static constexpr char kState = 0, kConsumer = 1, kPending = 2, kBehind = 3;
+
+  static std::string id_bytes(StreamId id);
+  static std::string entry_name(StreamId id) { return std::string(1, kEntry) + id_bytes(id); }
+  static std::string group_name(std::string_view group, char part, std::string_view rest = {});
+  // What such names and values say.
+  static StreamId id_in(std::string_view name);
+  static std::string_view group_in(std::string_view name);
+  static StreamGroupState state_in(std::string_view value);
+  static StreamConsumerState consumer_in(std::string_view value);
+  static StreamDelivery delivery_in(std::string_view value);
+
+  // The first element whose name is not below; its place may be behind the last one of a leaf.
+  storage::ElementPlace place_from(std::string_view name) const;
+  size_t rank_of(std::string_view name) const;
+
+  // Calls visit(name, value) for the elements between two names, both included.
+  template <class Visit>
+  void walk(std::string_view from, std::string_view to, Way way, Visit&& visit) const {
+    if (!exists()) return;
+    const storage::ElementTree& tree = elements().tree();
+    const bool on = way == Way::on;
+    storage::ElementPlace place = place_from(on ? from : to);
+    const bool at_one = place.index < place.leaf->size();
+    if (on ? !at_one : !(at_one && name_of(place.element()) == to)) {
+      if (on) --place.index;
+      if (!tree.move(place, way)) return;
+    }
+    std::string scratch;
+    do {
+      const storage::ElementView element = place.element();
+      if (!elements().is_shown(element)) return;
+      const std::string_view name = name_of(element);
+      if (on ? name > to : name < from) return;
+      if (!visit(name, space_.text(element.state, scratch))) return;
+    } while (tree.move(place, way));
+  }
+};
+
+}  // namespace quorate::redis

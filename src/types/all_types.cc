@@ -1,0 +1,19 @@
+#include "quorate/types/all_types.h"
+
+#include "types/hash/hash_type.h"
+#include "types/list/list_type.h"
+#include "types/set/set_type.h"
+#include "types/stream/stream_type.h"
+#include "types/string/string_type.h"
+#include "types/zset/sorted_set_type.h"
+
+namespace quorate::redis {
+
+TypeTable all_types() {
+  static constexpr const TypeOps* kTypes[] = {
+      &kStringType, &kHashType, &kSetType, &kListType, &kSortedSetType, &kStreamType,
+  };
+  return TypeTable(kTypes);
+}
+
+}  // namespace quorate::redis

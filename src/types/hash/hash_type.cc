@@ -1,0 +1,45 @@
+#include "types/hash/hash_type.h"
+
+#include <string_view>
+
+#include "quorate/types/hash/hash_ref.h"
+
+namespace quorate::redis {
+namespace {
+
+using coordinator::KeyRef;
+using coordinator::KeySpace;
+
+constexpr CommandFamily kHashFamilies[] = {
+    {"hash", acl_category::kHash, hash_commands},
+};
+
+std::string_view hash_object_encoding(KeySpace& space, const KeyRef& key) {
+  return fits_listpack(HashRef(space, key)) ? "listpack" : "hashtable";
+}
+
+}  // namespace
+
+constinit const TypeOps kHashType{
+    .tag = HashRef::kType,
+    .name = "hash",
+    .event_class = 'h',
+    .commands = kHashFamilies,
+    .blocking = BlockingKind::none,
+    .ordered = false,
+    .object_encoding = hash_object_encoding,
+    .watch_version = version_of_whole_key,
+    .rdb = kHashRdb,
+    .replica = kHashReplica,
+    .import = kHashImport,
+};
+
+constinit const NamedElements kHashElements{
+    .type = kHashType,
+    .with_values_option = "WITHVALUES",
+    .accepts_novalues = true,
+    .reply_value = reply_bulk_value,
+    .visit_in_order = visit_in_stored_order,
+};
+
+}  // namespace quorate::redis

@@ -1,0 +1,72 @@
+// Converts between lists and RDB values.
+#include <cstddef>
+#include <cstdint>
+#include <string_view>
+
+#include "quorate/rdb/rdb_ops.h"
+#include "quorate/rdb/rdb_reader.h"
+#include "quorate/types/list/list_ref.h"
+
+#include "types/list/list_type.h"
+
+namespace quorate::redis {
+namespace {
+
+using coordinator::KeyRef;
+using coordinator::KeySpace;
+
+void write_list_value(RdbOutput& output, KeySpace& space, const KeyRef& key,
+                      RdbEncoding /*encoding*/) {
+  const ListRef list(space, key);
+  output.length(list.size());
+  list.visit_from(0, ListRef::Way::on, [&](std::string_view value) {
+    output.text(value);
+    return true;
+  });
+}
+
+WrittenPiece write_list_piece(RdbOutput& output, KeySpace& space, const KeyRef& key,
+                              PieceCursor& cursor, size_t bytes) {
+  const ListRef list(space, key);
+  uint64_t& index = cursor.position.ms;
+  uint64_t items = 0;
+  if (index < list.size()) {
+    list.visit_from(index, ListRef::Way::on, [&](std::string_view value) {
+      output.text(value);
+      return output.size() + ++items * kDumpedElementBytes < bytes;
+    });
+  }
+  index += items;
+  return {.items = items, .last = index >= list.size()};
+}
+
+// Adds the value that it visits to a key.
+class ListFiller final : public RdbVisitor {
+ public:
+  ListFiller(KeySpace& space, const KeyRef& key) : list_(space, key) {}
+  void element(std::string_view text) override { list_.push(ListRef::End::back, text); }
+
+ private:
+  ListRef list_;
+};
+
+void read_list_value(RdbInput& input, RdbEncoding encoding, KeySpace& space, const KeyRef& key,
+                     uint64_t /*expiry_ms*/) {
+  ListFiller filler(space, key);
+  read_value(input, encoding, filler);
+}
+
+}  // namespace
+
+constinit const RdbOps kListRdb{
+    .value_type = ValueType::list,
+    .unique_elements = false,
+    .encoding = fixed_encoding<RdbEncoding::list>,
+    .encoding_of_pieces = fixed_encoding<RdbEncoding::list>,
+    .early_encoding = RdbEncoding::list,
+    .write = write_list_value,
+    .write_piece = write_list_piece,
+    .read = read_list_value,
+};
+
+}  // namespace quorate::redis

@@ -1,0 +1,45 @@
+#include "types/list/list_type.h"
+
+#include <cstddef>
+#include <cstdint>
+#include <string_view>
+
+#include "quorate/types/list/list_ref.h"
+
+namespace quorate::redis {
+namespace {
+
+using coordinator::KeyRef;
+using coordinator::KeySpace;
+
+constexpr CommandFamily kListFamilies[] = {
+    {"list", acl_category::kList, list_commands},
+};
+
+std::string_view list_object_encoding(KeySpace& space, const KeyRef& key) {
+  constexpr size_t kListpackBytesMax = 8192;
+  size_t bytes = 0;
+  ListRef(space, key).visit([&](std::string_view, std::string_view value, uint64_t) {
+    bytes += value.size();
+    return bytes <= kListpackBytesMax;
+  });
+  return bytes <= kListpackBytesMax ? "listpack" : "quicklist";
+}
+
+}  // namespace
+
+constinit const TypeOps kListType{
+    .tag = ListRef::kType,
+    .name = "list",
+    .event_class = 'l',
+    .commands = kListFamilies,
+    .blocking = BlockingKind::pop,
+    .ordered = true,
+    .object_encoding = list_object_encoding,
+    .watch_version = version_of_whole_key,
+    .rdb = kListRdb,
+    .replica = kListReplica,
+    .import = kListImport,
+};
+
+}  // namespace quorate::redis

@@ -1,0 +1,65 @@
+// Converts between sets and RDB values.
+#include <cstddef>
+#include <cstdint>
+#include <string_view>
+
+#include "quorate/rdb/rdb_ops.h"
+#include "quorate/rdb/rdb_reader.h"
+#include "quorate/types/set/set_ref.h"
+
+#include "types/set/set_type.h"
+
+namespace quorate::redis {
+namespace {
+
+using coordinator::KeyRef;
+using coordinator::KeySpace;
+
+void write_set_value(RdbOutput& output, KeySpace& space, const KeyRef& key,
+                     RdbEncoding /*encoding*/) {
+  const SetRef set(space, key);
+  output.length(set.size());
+  set.visit([&](std::string_view member, std::string_view, uint64_t) {
+    output.text(member);
+    return true;
+  });
+}
+
+WrittenPiece write_set_piece(RdbOutput& output, KeySpace& space, const KeyRef& key,
+                             PieceCursor& cursor, size_t bytes) {
+  const auto write_member = [&](std::string_view member, const storage::EntryState&) {
+    output.text(member);
+  };
+  return write_hashed_piece(output, space, key, cursor, bytes, write_member);
+}
+
+// Adds the value that it visits to a key.
+class SetFiller final : public RdbVisitor {
+ public:
+  SetFiller(KeySpace& space, const KeyRef& key) : set_(space, key) {}
+  void element(std::string_view text) override { set_.add(text); }
+
+ private:
+  SetRef set_;
+};
+
+void read_set_value(RdbInput& input, RdbEncoding encoding, KeySpace& space, const KeyRef& key,
+                    uint64_t /*expiry_ms*/) {
+  SetFiller filler(space, key);
+  read_value(input, encoding, filler);
+}
+
+}  // namespace
+
+constinit const RdbOps kSetRdb{
+    .value_type = ValueType::set,
+    .unique_elements = true,
+    .encoding = fixed_encoding<RdbEncoding::set>,
+    .encoding_of_pieces = fixed_encoding<RdbEncoding::set>,
+    .early_encoding = RdbEncoding::set,
+    .write = write_set_value,
+    .write_piece = write_set_piece,
+    .read = read_set_value,
+};
+
+}  // namespace quorate::redis

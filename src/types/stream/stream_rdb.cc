@@ -1,0 +1,135 @@
+// Converts between streams and RDB values.
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "quorate/object/codec.h"
+#include "quorate/rdb/rdb_ops.h"
+#include "quorate/rdb/rdb_stream.h"
+#include "quorate/types/stream/stream_ref.h"
+
+#include "types/stream/stream_type.h"
+
+namespace quorate::redis {
+namespace {
+
+using coordinator::KeyRef;
+using coordinator::KeySpace;
+
+// Returns the entries from that id on, until they add up to `bytes_max` bytes.
+std::vector<StreamEntry> entries_of(const StreamRef& stream, StreamId from, size_t bytes_max) {
+  std::vector<StreamEntry> entries;
+  size_t bytes = 0;
+  stream.visit_entries(from, StreamId::last(), StreamRef::Way::on,
+                       [&](StreamId id, std::string_view fields) {
+                         auto names = std::make_shared<StreamEntry::Names>();
+                         StreamEntry entry;
+                         entry.id = id;
+                         for (object::ByteReader in(fields); in.ok() && in.remaining() > 0;) {
+                           names->emplace_back(in.sized());
+                           entry.values.emplace_back(in.sized());
+                         }
+                         entry.names = std::move(names);
+                         entries.push_back(std::move(entry));
+                         bytes += kDumpedElementBytes + fields.size();
+                         return bytes < bytes_max;
+                       });
+  return entries;
+}
+
+StreamGroup group_of(const StreamRef& stream, const std::string& name,
+                     const StreamGroupState& state) {
+  StreamGroup group{name, state.last_delivered, state.entries_read};
+  stream.visit_consumers(name, [&](std::string_view consumer, const auto& seen) {
+    group.consumers.push_back({std::string(consumer), seen.seen_ms, seen.active_ms});
+    return true;
+  });
+  stream.visit_deliveries(name, {}, StreamId::last(), [&](StreamId id, const auto& delivery) {
+    const auto owner = std::ranges::find(group.consumers, delivery.consumer, &StreamConsumer::name);
+    const auto index = static_cast<size_t>(owner - group.consumers.begin());
+    if (owner == group.consumers.end()) group.consumers.push_back({delivery.consumer, 0, 0});
+    group.pending.push_back({id, delivery.delivered_ms, delivery.deliveries, index});
+    return true;
+  });
+  return group;
+}
+
+StreamValue value_of(StreamRef stream, std::vector<StreamEntry> entries) {
+  const StreamHead head = stream.head();
+  StreamValue value{std::move(entries), head.last_id, head.max_deleted_id, head.entries_added, {}};
+  stream.visit_groups([&](const std::string& name, const StreamGroupState& state) {
+    value.groups.push_back(group_of(stream, name, state));
+    return true;
+  });
+  return value;
+}
+
+void write_stream_value(RdbOutput& output, KeySpace& space, const KeyRef& key,
+                        RdbEncoding encoding) {
+  const StreamRef stream(space, key);
+  write_stream(output, value_of(stream, entries_of(stream, {}, SIZE_MAX)), encoding);
+}
+
+WrittenPiece write_stream_piece(RdbOutput& output, KeySpace& space, const KeyRef& key,
+                                PieceCursor& cursor, size_t bytes) {
+  const StreamRef stream(space, key);
+  const std::vector<StreamEntry> entries = entries_of(stream, cursor.position, bytes);
+  const auto next = entries.empty() ? std::nullopt : entries.back().id.next();
+  const WrittenPiece piece{.items = write_listpacks(output, entries), .last = !next};
+  if (next) {
+    cursor.position = *next;
+  } else {
+    write_stream_end(output, value_of(stream, {}), stream.length(),
+                     stream.first_id().value_or(StreamId{}), cursor.encoding);
+  }
+  return piece;
+}
+
+void read_stream_value(RdbInput& input, RdbEncoding encoding, KeySpace& space, const KeyRef& key,
+                       uint64_t /*expiry_ms*/) {
+  const StreamValue value = read_stream(input, encoding);
+  if (!input.ok()) return;
+  StreamRef stream(space, key);
+  stream.set_head({value.last_id, value.max_deleted_id, value.entries_added});
+  for (const StreamEntry& entry : value.entries) {
+    std::string fields;
+    object::ByteWriter out(fields);
+    for (size_t i = 0; i < entry.values.size(); ++i) {
+      out.sized((*entry.names)[i]);
+      out.sized(entry.values[i]);
+    }
+    stream.add(entry.id, fields);
+  }
+  for (const StreamGroup& group : value.groups) {
+    stream.set_group(group.name, {group.last_delivered, group.entries_read});
+    for (const StreamConsumer& consumer : group.consumers) {
+      stream.set_consumer(group.name, consumer.name, {consumer.seen_ms, consumer.active_ms});
+    }
+    for (const StreamPending& pending : group.pending) {
+      stream.set_delivery(
+          group.name, pending.id,
+          {pending.delivered_ms, pending.deliveries, group.consumers[pending.consumer].name});
+    }
+  }
+}
+
+}  // namespace
+
+constinit const RdbOps kStreamRdb{
+    .value_type = ValueType::stream,
+    .unique_elements = false,
+    .encoding = fixed_encoding<RdbEncoding::stream_2>,
+    .encoding_of_pieces = fixed_encoding<RdbEncoding::stream_2>,
+    .early_encoding = RdbEncoding::stream_1,
+    .write = write_stream_value,
+    .write_piece = write_stream_piece,
+    .read = read_stream_value,
+};
+
+}  // namespace quorate::redis

@@ -1,0 +1,46 @@
+#include "types/stream/stream_type.h"
+
+#include <cstdint>
+#include <string_view>
+
+#include "quorate/types/stream/stream_ref.h"
+
+namespace quorate::redis {
+namespace {
+
+using coordinator::KeyRef;
+using coordinator::KeySpace;
+
+constexpr CommandFamily kStreamFamilies[] = {
+    {"stream", acl_category::kStream, stream_commands},
+    {"stream", acl_category::kStream, stream_claim_commands},
+    {"stream", acl_category::kStream, stream_group_commands},
+    {"stream", acl_category::kStream, stream_info_commands},
+};
+
+// Changes to consumer groups do not make a WATCH fail.
+uint64_t stream_watch_version(KeySpace& space, const KeyRef& key) {
+  return StreamRef(space, key).version();
+}
+
+std::string_view stream_object_encoding(KeySpace& /*space*/, const KeyRef& /*key*/) {
+  return "stream";
+}
+
+}  // namespace
+
+constinit const TypeOps kStreamType{
+    .tag = StreamRef::kType,
+    .name = "stream",
+    .event_class = 't',
+    .commands = kStreamFamilies,
+    .blocking = BlockingKind::read,
+    .ordered = true,
+    .object_encoding = stream_object_encoding,
+    .watch_version = stream_watch_version,
+    .rdb = kStreamRdb,
+    .replica = kStreamReplica,
+    .import = kStreamImport,
+};
+
+}  // namespace quorate::redis

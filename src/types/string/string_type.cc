@@ -1,0 +1,47 @@
+#include "types/string/string_type.h"
+
+#include <cstddef>
+#include <string>
+#include <string_view>
+
+#include "quorate/object/counter.h"
+#include "quorate/types/string/string_ref.h"
+
+namespace quorate::redis {
+namespace {
+
+using coordinator::KeyRef;
+using coordinator::KeySpace;
+
+constexpr CommandFamily kStringFamilies[] = {
+    {"string", acl_category::kString, string_commands},
+    {"string", acl_category::kString, lcs_commands},
+    {"bitmap", acl_category::kBitmap, bitmap_commands},
+    {"hyperloglog", acl_category::kHyperLogLog, hyperloglog_commands},
+};
+
+std::string_view string_object_encoding(KeySpace& space, const KeyRef& key) {
+  constexpr size_t kEmbeddedBytesMax = 44, kIntegerBytesMax = 20;
+  std::string scratch;
+  const std::string_view text = space.text(key, scratch);
+  if (text.size() <= kIntegerBytesMax && object::parse_integer(text)) return "int";
+  return text.size() <= kEmbeddedBytesMax ? "embstr" : "raw";
+}
+
+}  // namespace
+
+constinit const TypeOps kStringType{
+    .tag = StringRef::kType,
+    .name = "string",
+    .event_class = '$',
+    .commands = kStringFamilies,
+    .blocking = BlockingKind::none,
+    .ordered = false,
+    .object_encoding = string_object_encoding,
+    .watch_version = version_of_whole_key,
+    .rdb = kStringRdb,
+    .replica = kStringReplica,
+    .import = kStringImport,
+};
+
+}  // namespace quorate::redis

@@ -1,0 +1,70 @@
+// Converts between sorted sets and RDB values.
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "quorate/object/score.h"
+#include "quorate/rdb/rdb_ops.h"
+#include "quorate/rdb/rdb_reader.h"
+#include "quorate/types/zset/sorted_set_ref.h"
+
+#include "types/zset/sorted_set_type.h"
+
+namespace quorate::redis {
+namespace {
+
+using coordinator::KeyRef;
+using coordinator::KeySpace;
+
+void write_sorted_set_value(RdbOutput& output, KeySpace& space, const KeyRef& key,
+                            RdbEncoding /*encoding*/) {
+  const SortedSetRef set(space, key);
+  output.length(set.size());
+  set.visit([&](std::string_view member, std::string_view score, uint64_t) {
+    output.text(member);
+    output.binary_double(object::score_of(score));
+    return true;
+  });
+}
+
+WrittenPiece write_sorted_set_piece(RdbOutput& output, KeySpace& space, const KeyRef& key,
+                                    PieceCursor& cursor, size_t bytes) {
+  std::string scratch;
+  const auto write_member = [&](std::string_view member, const storage::EntryState& state) {
+    output.text(member);
+    output.binary_double(object::score_of(space.text(state, scratch)));
+  };
+  return write_hashed_piece(output, space, key, cursor, bytes, write_member);
+}
+
+// Adds the value that it visits to a key.
+class SortedSetFiller final : public RdbVisitor {
+ public:
+  SortedSetFiller(KeySpace& space, const KeyRef& key) : sorted_set_(space, key) {}
+  void member(std::string_view text, double score) override { sorted_set_.set(text, score); }
+
+ private:
+  SortedSetRef sorted_set_;
+};
+
+void read_sorted_set_value(RdbInput& input, RdbEncoding encoding, KeySpace& space,
+                           const KeyRef& key, uint64_t /*expiry_ms*/) {
+  SortedSetFiller filler(space, key);
+  read_value(input, encoding, filler);
+}
+
+}  // namespace
+
+constinit const RdbOps kSortedSetRdb{
+    .value_type = ValueType::sorted_set,
+    .unique_elements = true,
+    .encoding = fixed_encoding<RdbEncoding::sorted_set>,
+    .encoding_of_pieces = fixed_encoding<RdbEncoding::sorted_set>,
+    .early_encoding = RdbEncoding::sorted_set,
+    .write = write_sorted_set_value,
+    .write_piece = write_sorted_set_piece,
+    .read = read_sorted_set_value,
+};
+
+}  // namespace quorate::redis

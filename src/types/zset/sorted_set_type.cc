@@ -1,0 +1,61 @@
+#include "types/zset/sorted_set_type.h"
+
+#include <string_view>
+
+#include "quorate/object/score.h"
+#include "quorate/types/zset/sorted_set_ref.h"
+
+namespace quorate::redis {
+namespace {
+
+using coordinator::KeyRef;
+using coordinator::KeySpace;
+
+constexpr CommandFamily kSortedSetFamilies[] = {
+    {"sorted-set", acl_category::kSortedSet, sorted_set_commands},
+    {"sorted-set", acl_category::kSortedSet, sorted_set_algebra_commands},
+    {"sorted-set", acl_category::kSortedSet, sorted_set_range_commands},
+    {"geo", acl_category::kGeo, geo_commands},
+};
+
+void reply_score_text(ReplyWriter& reply, std::string_view score) {
+  reply.resp3() ? reply.double_(object::score_of(score)) : reply.bulk(score);
+}
+
+void visit_by_score(KeySpace& space, const KeyRef& key, const VisitNamed& visit) {
+  SortedSetRef(space, key).visit_from(0, SortedSetRef::Way::on, [&](auto member, double score) {
+    char text[object::kDoubleBytesMax];
+    visit(member, std::string_view(text, object::format_double(score, text)));
+    return true;
+  });
+}
+
+std::string_view sorted_set_object_encoding(KeySpace& space, const KeyRef& key) {
+  return fits_listpack(SortedSetRef(space, key)) ? "listpack" : "skiplist";
+}
+
+}  // namespace
+
+constinit const TypeOps kSortedSetType{
+    .tag = SortedSetRef::kType,
+    .name = "zset",
+    .event_class = 'z',
+    .commands = kSortedSetFamilies,
+    .blocking = BlockingKind::pop,
+    .ordered = false,
+    .object_encoding = sorted_set_object_encoding,
+    .watch_version = version_of_whole_key,
+    .rdb = kSortedSetRdb,
+    .replica = kSortedSetReplica,
+    .import = kSortedSetImport,
+};
+
+constinit const NamedElements kSortedSetElements{
+    .type = kSortedSetType,
+    .with_values_option = "WITHSCORES",
+    .accepts_novalues = false,
+    .reply_value = reply_score_text,
+    .visit_in_order = visit_by_score,
+};
+
+}  // namespace quorate::redis

@@ -34,7 +34,7 @@ runtime::Result<std::optional<AofCommand>> AofReader::next() {
   }
 }
 
-// Lines with '#' at their begin, as "#TS:1671600000". Returns whether anything follows.
+// Skips lines that begin with '#', such as "#TS:1671600000". Returns whether anything follows.
 bool AofReader::skip_annotations() {
   while (at_ < bytes_.size() && bytes_[at_] == '#') {
     const size_t line_end = bytes_.find('\n', at_);

@@ -11,7 +11,7 @@ static_assert(std::endian::native == std::endian::little, "words are read as lit
 
 constexpr uint64_t kPolynomial = 0x95ac9329ac4bc9b5;  // bit-reflected
 
-// tables[k][b]: what byte b, followed by k zero bytes, leaves in the register.
+// Slicing-by-8: tables[k][b] is the CRC of the byte b followed by k zero bytes.
 constexpr std::array<std::array<uint64_t, 256>, 8> make_tables() {
   std::array<std::array<uint64_t, 256>, 8> tables{};
   for (uint64_t byte = 0; byte < 256; ++byte) {

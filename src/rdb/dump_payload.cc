@@ -11,7 +11,8 @@ namespace {
 
 constexpr size_t kVersionBytes = 2, kChecksumBytes = 8;
 
-// The first one with this encoding: so older releases of Redis take what they can read.
+// Returns the oldest RDB version that has this encoding, so that older releases of Redis accept
+// every value that they can read.
 uint16_t version_of(RdbEncoding encoding) {
   switch (encoding) {
     case RdbEncoding::hash_expiring:

@@ -12,13 +12,14 @@ namespace {
 
 constexpr size_t kHeadBytes = 9;  // the dialect's name and the version in decimal
 constexpr std::string_view kRedis = "REDIS", kValkey = "VALKEY";
-// Written: the newest that Redis 7.0 reads. Redis 7.4 finds fields that expire in it, too.
+// Quorate writes version 10, the newest that Redis 7.0 reads. Redis 7.4 also accepts hashes with
+// expiring fields in such a file.
 constexpr std::string_view kHead = "REDIS0010", kEarlyHead = "REDIS0009";
 constexpr int kChecksumSince = 5;
 
-// What stands where the encoding of a key would.
-constexpr uint8_t kNoEviction = 241, kHashTemplate = 242, kKeyFacts = 243;  // of Redis
-constexpr uint8_t kSlotImport = 243;                                        // of Valkey
+// Opcodes, which appear in the place of a key's encoding byte.
+constexpr uint8_t kNoEviction = 241, kHashTemplate = 242, kKeyMetadata = 243;  // of Redis
+constexpr uint8_t kSlotImport = 243;                                           // of Valkey
 constexpr uint8_t kSlotInfo = 244;
 constexpr uint8_t kModuleData = 247;
 constexpr uint8_t kIdle = 248;
@@ -46,7 +47,7 @@ bool RdbFileReader::begins(runtime::File& file) {
   return head.starts_with(kRedis) || head == kValkey;
 }
 
-void RdbFileReader::read_head() {
+void RdbFileReader::read_header() {
   const std::string_view head = input_.raw(kHeadBytes);
   if (!input_.ok()) return;
   const bool valkey = head.starts_with(kValkey);
@@ -64,24 +65,24 @@ void RdbFileReader::read_head() {
 }
 
 runtime::Result<std::optional<RdbKey>> RdbFileReader::next() {
-  if (version_ == 0) read_head();
+  if (version_ == 0) read_header();
   if (unread_) {
-    ValueSkipper nobody;
-    if (const auto skipped = read_value(nobody); !skipped) return std::unexpected(skipped.error());
+    ValueSkipper skipper;
+    if (const auto skipped = read_value(skipper); !skipped) return std::unexpected(skipped.error());
   }
   RdbKey key;
   bool found = false;
-  while (input_.ok() && !at_end_ && !found) found = read_part(input_.byte(), key);
+  while (input_.ok() && !at_end_ && !found) found = read_opcode(input_.byte(), key);
   if (!input_.ok()) return std::unexpected(input_.error());
   if (!found) return std::nullopt;
   return key;
 }
 
-// Returns whether it was a key that can be read.
-bool RdbFileReader::read_part(uint8_t part, RdbKey& key) {
+// Reads what follows an opcode or encoding byte. Returns whether it is a key with a readable value.
+bool RdbFileReader::read_opcode(uint8_t part, RdbKey& key) {
   switch (part) {
     case kFileEnd:
-      check_sum();
+      verify_checksum();
       return false;
     case kDatabase:
       db_ = input_.length();
@@ -106,27 +107,27 @@ bool RdbFileReader::read_part(uint8_t part, RdbKey& key) {
       for (int i = 0; i < 3; ++i) input_.length();
       return false;
     case kAux:
-      read_fact();
+      read_aux_field();
       return false;
     case kFunctionsInFile:
       libraries_.emplace_back(input_.string(scratch_));
       return false;
     case kModuleData:
-      for (int i = 0; i < 3; ++i) input_.length();  // the module, and when it wants the data
+      for (int i = 0; i < 3; ++i) input_.length();  // The module's id, and when it loads the data.
       skip_module_data(input_);
       return false;
     default:
       if (part < kOfValkey) {
         read_key(part, key);
       } else {
-        skip_own_part(part);
+        skip_dialect_opcode(part);
       }
       return unread_.has_value();
   }
 }
 
-// What only one of the dialects has, and Quorate does not need.
-void RdbFileReader::skip_own_part(uint8_t part) {
+// Skips an opcode that only one dialect has and that Quorate does not need.
+void RdbFileReader::skip_dialect_opcode(uint8_t part) {
   const bool valkey = dialect_ == RdbDialect::valkey;
   if (valkey && part == kSlotImport) {
     input_.string(scratch_);
@@ -134,10 +135,10 @@ void RdbFileReader::skip_own_part(uint8_t part) {
       input_.length();
       input_.length();
     }
-  } else if (!valkey && part == kKeyFacts) {
-    constexpr uint64_t kFactBytes = 4;
-    for (uint64_t left = input_.count(kFactBytes); left > 0; --left) {
-      input_.raw(kFactBytes);
+  } else if (!valkey && part == kKeyMetadata) {
+    constexpr uint64_t kClassBytes = 4;
+    for (uint64_t left = input_.count(kClassBytes); left > 0; --left) {
+      input_.raw(kClassBytes);
       skip_module_data(input_);
     }
   } else if (!valkey && part == kHashTemplate) {
@@ -149,7 +150,7 @@ void RdbFileReader::skip_own_part(uint8_t part) {
   }
 }
 
-void RdbFileReader::read_fact() {
+void RdbFileReader::read_aux_field() {
   const std::string name(input_.string(scratch_));
   const std::string_view value = input_.string(scratch_);
   uint64_t number = 0;
@@ -183,12 +184,12 @@ runtime::Status RdbFileReader::read_value(RdbVisitor& visitor) {
   return {};
 }
 
-void RdbFileReader::check_sum() {
+void RdbFileReader::verify_checksum() {
   at_end_ = true;
   if (version_ < kChecksumSince) return;
   const uint64_t computed = input_.checksum();
   const uint64_t stored = input_.fixed64();
-  // Zero: Redis was told to write none (rdbchecksum no).
+  // A stored checksum of zero means that checksums were disabled (rdbchecksum no).
   if (input_.ok() && stored != 0 && stored != computed) input_.reject("the checksum is wrong");
 }
 

@@ -13,10 +13,10 @@ namespace {
 
 constexpr size_t kInputPieceBytes = 64 * 1024;
 
-// The first byte of a length: its upper two bits, or all of it.
+// The first byte of a length selects its form, by its upper two bits or by its whole value.
 constexpr uint8_t kShort = 0, kMiddle = 1, kSpecial = 3;
 constexpr uint8_t kLength32 = 0x80, kLength64 = 0x81;
-// The lower bits of a special one.
+// For kSpecial, the lower bits select the form of a string.
 constexpr uint8_t kInteger8 = 0, kInteger16 = 1, kInteger32 = 2, kLzf = 3;
 
 }  // namespace
@@ -37,7 +37,7 @@ uint64_t RdbInput::checksum() {
   return sum_;
 }
 
-// Has at least `size` bytes in memory; false if there are none: the input is malformed then.
+// Buffers at least `size` bytes. If the input has fewer, it fails and returns false.
 bool RdbInput::refill(uint64_t size) {
   if (size > remaining()) {
     reject("the input ends too early");
@@ -71,7 +71,7 @@ std::string_view RdbInput::raw(uint64_t size) {
 
 double RdbInput::binary_double() { return std::bit_cast<double>(fixed64()); }
 
-uint64_t RdbInput::length_behind(uint8_t first) {
+uint64_t RdbInput::length_after(uint8_t first) {
   if (first >> 6 == kShort) return first;
   if (first >> 6 == kMiddle) return (first & 0x3fu) << 8 | byte();
   if (first == kLength32) return big_endian(raw(4));
@@ -80,7 +80,7 @@ uint64_t RdbInput::length_behind(uint8_t first) {
   return 0;
 }
 
-uint64_t RdbInput::length() { return length_behind(byte()); }
+uint64_t RdbInput::length() { return length_after(byte()); }
 
 uint64_t RdbInput::count(uint64_t item_bytes) {
   const uint64_t items = length();
@@ -91,7 +91,7 @@ uint64_t RdbInput::count(uint64_t item_bytes) {
 
 std::string_view RdbInput::string(std::string& scratch) {
   const uint8_t first = byte();
-  if (first >> 6 != kSpecial) return raw(length_behind(first));
+  if (first >> 6 != kSpecial) return raw(length_after(first));
   switch (first & 0x3f) {
     case kInteger8:
       return integer(1, scratch);

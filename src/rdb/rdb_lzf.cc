@@ -5,11 +5,11 @@
 namespace quorate::redis {
 namespace {
 
-constexpr uint8_t kLiteralsMax = 32;      // a smaller byte says how many literals follow, less one
-constexpr size_t kLongCopy = 7;           // of the length's three bits: another byte says more
-constexpr uint64_t kGrowthMax = 264 / 3;  // three bytes copy 264 at most
+constexpr uint8_t kLiteralsMax = 32;      // A lower control byte is the number of literals minus 1.
+constexpr size_t kLongCopy = 7;           // With this length, another length byte follows.
+constexpr uint64_t kGrowthMax = 264 / 3;  // Three input bytes produce at most 264.
 
-// The source may reach into what is being written: then that repeats.
+// The source may overlap the destination, in which case the bytes repeat.
 void copy_back(char* to, size_t distance, size_t size) {
   while (size > distance) {
     std::memcpy(to, to - distance, distance);

@@ -43,7 +43,7 @@ void RdbOutput::text(std::string_view text) {
   raw(text);
 }
 
-// Whether it is one.
+// Writes the text in integer form, or returns false if it is not a 32-bit integer.
 bool RdbOutput::short_integer(std::string_view text) {
   const auto value = object::parse_integer(text);
   if (!value || *value != static_cast<int32_t>(*value)) return false;
@@ -88,7 +88,8 @@ RdbOutput::Mark RdbOutput::open_length() {
   return at;
 }
 
-// The CRC is linear: changing zeros to these bytes adds the CRC of a file that has only zeros else.
+// The CRC is linear: replacing the zeros with these bytes changes it by the CRC of a file that
+// consists of these bytes and otherwise of zeros.
 void RdbOutput::set_length(const Mark& at, uint64_t value) {
   flush();
   std::string bytes;

@@ -10,7 +10,7 @@ namespace quorate::redis {
 namespace {
 
 constexpr uint8_t kPackedEnd = 0xff;
-constexpr uint64_t kCountUnknown = 0xffff;  // of a ziplist or listpack: too many for the head
+constexpr uint64_t kCountUnknown = 0xffff;  // The count does not fit in the header.
 constexpr uint8_t kLongLength = 0xfe;       // four bytes follow
 constexpr uint64_t kZipmapCountUnknown = 0xfe;
 constexpr size_t kZiplistHead = 10, kListpackHead = 6, kIntsetHead = 8;
@@ -20,9 +20,9 @@ std::string_view text_of(int64_t value, PackedReader::Digits& digits) {
   return {digits.data(), static_cast<size_t>(end - digits.data())};
 }
 
-// What stands behind an element of a listpack: its size, for who reads backwards; seven bits a
-// byte, the highest first, and all but the first byte are marked. Redis takes a byte more than
-// needed for the last size that a number of bytes could hold, except for one byte.
+// Encodes the size that follows each listpack element and serves for reading backwards. Each byte
+// holds seven bits, the highest first, and all bytes but the first have their top bit set. For the
+// largest size that fits in two or more bytes, Redis uses one byte more than necessary.
 std::string_view backward_size(uint64_t size, std::array<char, 5>& bytes) {
   size_t count = size < 128 ? 1 : 2;
   for (uint64_t most = (1 << 14) - 1; count > 1 && count < bytes.size() && size >= most; ++count) {

@@ -15,7 +15,7 @@ namespace {
 // The fewest bytes that an element takes.
 constexpr uint64_t kTextBytes = 1, kDoubleBytes = 8;
 
-// Nothing if it is no number.
+// Returns nothing if the text is not a number.
 std::optional<double> parse_score(std::string_view text) {
   double score = 0;
   const char* const end = text.data() + text.size();
@@ -42,7 +42,7 @@ class ValueReader {
 
  private:
   std::string_view text() { return input_.string(scratch_); }
-  // Lasts while other texts are read.
+  // Like text(), but the result stays valid while other texts are read.
   std::string_view name() { return name_ = text(); }
   double ascii_score();
   void deliver(ValueType type, PackedForm form, std::string_view bytes);
@@ -87,7 +87,7 @@ void ValueReader::fields() {
   }
 }
 
-// Each field has its expiry before it: 0, or from `first_ms` on, which counts as 1.
+// Each field is preceded by its expiry: 0 for none, otherwise the offset from `first_ms` plus 1.
 void ValueReader::expiring_fields(bool relative) {
   const uint64_t first_ms = relative ? input_.fixed64() : 1;
   for (uint64_t left = input_.count(1 + 2 * kTextBytes); left > 0 && input_.ok(); --left) {
@@ -97,16 +97,16 @@ void ValueReader::expiring_fields(bool relative) {
   }
 }
 
-// As Valkey has them; -1: the field lasts.
+// Reads Valkey's encoding, in which the expiry follows each field and -1 means none.
 void ValueReader::fields_before_expiry() {
-  constexpr uint64_t kExpiryBytes = 8, kLasts = UINT64_MAX;
+  constexpr uint64_t kExpiryBytes = 8, kNoExpiry = UINT64_MAX;
   std::string value;
   for (uint64_t left = input_.count(2 * kTextBytes + kExpiryBytes); left > 0 && input_.ok();
        --left) {
     const std::string_view field = name();
     value = text();
     const uint64_t expiry_ms = input_.fixed64();
-    visitor_.field(field, value, expiry_ms == kLasts ? 0 : expiry_ms);
+    visitor_.field(field, value, expiry_ms == kNoExpiry ? 0 : expiry_ms);
   }
 }
 
@@ -254,7 +254,7 @@ void read_value(RdbInput& input, RdbEncoding encoding, RdbVisitor& visitor) {
       return reader.expiring_fields(true);
     case RdbEncoding::hash_expiring_listpack:
       input.fixed64();
-      [[fallthrough]];  // the earliest
+      [[fallthrough]];  // The earliest expiry is not needed.
     case RdbEncoding::hash_expiring_listpack_early:
       return reader.packed_expiring_fields();
     case RdbEncoding::hash_expiring_valkey:

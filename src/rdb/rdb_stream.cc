@@ -11,7 +11,7 @@ namespace {
 
 using Names = StreamEntry::Names;
 
-// The fewest bytes that each takes.
+// The minimum size of each of these items.
 constexpr uint64_t kListpackBytes = 2, kGroupBytes = 5, kConsumerBytes = 10;
 constexpr uint64_t kIdBytes = 16, kPendingBytes = kIdBytes + 9;
 
@@ -27,14 +27,14 @@ StreamId two_lengths(RdbInput& input) {
 // An entry's flags.
 constexpr int64_t kDeleted = 1, kSameNames = 2;
 
-// The entries of one listpack, whose ids follow `first`. It begins with how many there are and with
-// the fields of the first, which others then need not repeat.
+// Reads the entries of one listpack, whose ids are relative to `first`. The listpack begins with
+// the number of entries and the field names of the first entry, which the others need not repeat.
 class EntriesReader {
  public:
   EntriesReader(StreamId first, std::string_view bytes)
       : first_(first), in_(PackedForm::listpack, bytes) {}
 
-  // Whether they are well-formed.
+  // Returns whether the entries are well-formed.
   bool read_into(std::vector<StreamEntry>& entries) {
     const int64_t live = in_.next_integer();
     const int64_t deleted = in_.next_integer();
@@ -56,7 +56,7 @@ class EntriesReader {
  private:
   std::string text() { return std::string(in_.next(digits_)); }
 
-  // Returns whether it is still in the stream.
+  // Returns false if the entry is marked as deleted.
   bool read_entry(StreamEntry& entry) {
     const int64_t flags = in_.next_integer();
     entry.id.ms = first_.ms + static_cast<uint64_t>(in_.next_integer());
@@ -72,7 +72,7 @@ class EntriesReader {
       }
       entry.names = names;
     }
-    in_.next_integer();  // the number of elements, for who reads backwards
+    in_.next_integer();  // The element count is only needed for reading backwards.
     return (flags & kDeleted) == 0;
   }
 
@@ -82,7 +82,7 @@ class EntriesReader {
   std::shared_ptr<const Names> names_;
 };
 
-// Of all entries of a stream, including those that a visitor has taken.
+// Describes all entries of a stream, including those that a visitor has removed.
 struct EntryRange {
   uint64_t count = 0;
   StreamId first = {}, last = {};
@@ -112,7 +112,8 @@ EntryRange read_entries(RdbInput& input, std::vector<StreamEntry>& entries, RdbV
   return all;
 }
 
-// How many entries a group has read, which stream_1 does not say. `rest` are the last of `all`.
+// Derives how many entries a group has read, which stream_1 does not store. `rest` holds the last
+// entries of `all`.
 uint64_t count_read(const EntryRange& all, const std::vector<StreamEntry>& rest, StreamId id) {
   if (id < all.first) return 0;
   if (id >= all.last) return all.count;
@@ -133,8 +134,8 @@ void read_pending(RdbInput& input, StreamGroup& group) {
   }
 }
 
-// Pending entries that a consumer has given back (XNACK). They go to one without a name, from which
-// others can claim them.
+// Reads the pending entries that consumers have released with XNACK. They are assigned to a
+// consumer with an empty name, from which others can claim them.
 void read_released(RdbInput& input, StreamGroup& group) {
   const uint64_t released = input.count(kIdBytes);
   for (uint64_t left = released; left > 0; --left) input.raw(kIdBytes);
@@ -168,7 +169,7 @@ void read_consumers(RdbInput& input, RdbEncoding encoding, StreamGroup& group) {
   }
 }
 
-// Which entries were added for which producers, so that none is added twice.
+// Skips the state with which Redis recognizes entries that a producer adds twice.
 void skip_producers(RdbInput& input) {
   constexpr uint64_t kEntryBytes = 3, kProducerBytes = 2;
   std::string scratch;
@@ -190,7 +191,7 @@ void skip_producers(RdbInput& input) {
 StreamValue read_stream(RdbInput& input, RdbEncoding encoding, RdbVisitor* visitor) {
   StreamValue stream;
   const EntryRange all = read_entries(input, stream.entries, visitor);
-  input.length();  // of the entries: Redis 7.0 had a way to save another number than there are
+  input.length();  // The entry count is ignored, because Redis 7.0 could save a wrong one.
   stream.last_id = two_lengths(input);
   stream.entries_added = all.count;
   if (encoding != RdbEncoding::stream_1) {
@@ -246,7 +247,7 @@ void put_entry(ListpackWriter& listpack, StreamId first, const Names& first_name
   listpack.integer(same ? fields + 3 : 2 * fields + 4);
 }
 
-// How many of `entries` go into one listpack.
+// Returns how many of `entries` go into the next listpack.
 size_t listpack_share(std::span<const StreamEntry> entries) {
   size_t bytes = 0, share = 0;
   while (share < std::min(entries.size(), kListpackEntriesMax) && bytes < kListpackBytesMax) {

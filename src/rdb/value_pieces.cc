@@ -82,7 +82,7 @@ ValuePiece ValuePieces::take_piece() {
           .empty = empty};
 }
 
-// A full piece leaves only when another element follows, so the last piece is never empty.
+// A full piece is returned only when another element follows, so the last piece is never empty.
 void ValuePieces::add_element(size_t bytes) {
   if (elements_ != 0 && weight_ >= piece_bytes_) fiber_.leave();
   ++elements_;
@@ -157,7 +157,7 @@ void ValuePieces::stream(StreamValue&& value) {
 void ValuePieces::yield_group(StreamValue& head, const StreamGroup& group) {
   const StreamGroup bare{group.name, group.last_delivered, group.entries_read};
   StreamGroup part = bare;
-  std::map<size_t, size_t> places;  // of consumers: from that in `group` to that in `part`
+  std::map<size_t, size_t> places;  // Maps a consumer's index in `group` to its index in `part`.
   const auto yield = [&] {
     head.groups = {std::exchange(part, bare)};
     yield_stream(head);

@@ -33,7 +33,7 @@ std::optional<CollectionRef> read_collection(CommandContext& context, ElementTyp
   return CollectionRef(context.space, key, type);
 }
 
-// Live elements; their number is known only when all have been met.
+// Returns all live elements. Their number is known only after visiting them all.
 std::vector<NamedValue> all_elements(const CollectionRef& collection) {
   std::vector<NamedValue> elements;
   elements.reserve(collection.size());
@@ -44,7 +44,7 @@ std::vector<NamedValue> all_elements(const CollectionRef& collection) {
   return elements;
 }
 
-// Each as likely as another; nothing if that one has expired.
+// Picks an element uniformly at random. Returns nothing if that one has expired.
 std::optional<NamedValue> random_element(CommandContext& context, const CollectionRef& collection) {
   const storage::Collection& elements = collection.elements();
   const auto element = elements.tree().at(context.engine.random().below(elements.tree().size()));
@@ -123,7 +123,7 @@ struct ScanOptions {
   bool with_values = true;
 };
 
-// Nothing if the error is written.
+// Returns nothing after writing an error reply.
 std::optional<ScanOptions> scan_options(CommandContext& context, const NamedElements& kind) {
   const Args args = context.args;
   ScanOptions options{.with_values = !kind.with_values_option.empty()};
@@ -174,7 +174,7 @@ std::vector<NamedValue> random_elements(CommandContext& context, const Collectio
   std::vector<NamedValue> found;
   if (count < collection.size() / 3) {
     boost::unordered_flat_set<std::string> seen;
-    for (uint64_t tries = 4 * count; found.size() < count && tries > 0; --tries) {
+    for (uint64_t attempts = 4 * count; found.size() < count && attempts > 0; --attempts) {
       auto element = random_element(context, collection);
       if (element && seen.insert(element->name).second) found.push_back(*std::move(element));
     }
@@ -188,7 +188,7 @@ std::vector<NamedValue> random_elements(CommandContext& context, const Collectio
   return found;
 }
 
-// How often a reply may repeat elements: one that nobody can take must not use up the memory.
+// Limits the elements in a reply that may repeat them, so that it cannot exhaust memory.
 constexpr int64_t kRepeatedMax = int64_t{1} << 24;
 constexpr std::string_view kOutOfRange = "ERR value is out of range";
 
@@ -245,17 +245,17 @@ void reply_scan(CommandContext& context, const NamedElements& kind) {
     const auto options = scan_options(context, kind);
     if (!options) return;
     with_values = options->with_values;
-    const auto take = [&](std::string_view name, std::string_view value) {
+    const auto collect = [&](std::string_view name, std::string_view value) {
       if (options->pattern != "*" && !glob_match(options->pattern, name)) return;
       found.push_back({std::string(name), std::string(value)});
     };
     const std::string_view encoding = kind.type.object_encoding(context.space, key);
     if (encoding == "listpack" || encoding == "intset") {
-      kind.visit_in_order(context.space, key, take);
+      kind.visit_in_order(context.space, key, collect);
     } else {
       const uint64_t hash_seed = context.engine.hash_seed();
       next = collection.scan(is_cursor_of(*cursor, hash_seed) ? place_in(*cursor) : 0,
-                             static_cast<uint64_t>(options->count), take);
+                             static_cast<uint64_t>(options->count), collect);
       if (next != 0) next = cursor_at(next, hash_seed);
     }
   }

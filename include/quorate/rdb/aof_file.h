@@ -1,4 +1,4 @@
-// AofReader: the commands of an append-only file of Redis, one after the other.
+// AofReader reads the commands of a Redis append-only file (AOF) in order.
 //
 //   AofReader reader(file, 0, size);
 //   while (true) {
@@ -7,9 +7,9 @@
 //   }
 //   if (reader.cut_off_bytes() != 0) …          // the last write was cut off
 //
-// Errors: what is no command is one; after it the reader gives that error again. Memory: a piece of
-// the file, or its largest command. Thread: one at a time; the file is read where the call is made.
-// Source: Redis 7.2 aof.c.
+// Errors: anything that is not a command is an error, and every later call returns that error
+// again. Memory: one chunk of the file, or its largest command. Thread: one at a time; file I/O
+// blocks the calling thread. Source: Redis 7.2 aof.c.
 #pragma once
 
 #include <cstdint>
@@ -23,21 +23,22 @@
 
 namespace quorate::redis {
 
-// Valid until the next one is read.
+// The views are valid until the next command is read.
 struct AofCommand {
   Args words;
-  std::string_view encoded;  // as clients send it
+  std::string_view encoded;  // The command in RESP.
 };
 
 class AofReader {
  public:
-  // REQUIRES: the file outlives this, and has `end` bytes. `begin`: behind an RDB at its head.
+  // `begin` is the offset after the RDB preamble, if there is one. REQUIRES: the file outlives this
+  // object and is `end` bytes long.
   AofReader(runtime::File& file, uint64_t begin, uint64_t end);
 
   runtime::Result<std::optional<AofCommand>> next();
-  // Of the last command, if it is not whole.
+  // The size of the last command if it is truncated, otherwise 0.
   uint64_t cut_off_bytes() const { return cut_off_bytes_; }
-  // Of the file, behind the last command.
+  // The file offset after the last command that was returned.
   uint64_t position() const { return offset_ - (bytes_.size() - at_); }
 
  private:
@@ -46,9 +47,9 @@ class AofReader {
   std::unexpected<runtime::Error> malformed(std::string_view reason) const;
 
   runtime::File& file_;
-  uint64_t offset_, end_;  // of what comes behind bytes_
+  uint64_t offset_, end_;  // The part of the file that has not been read into `bytes_` yet.
   std::string bytes_;
-  size_t at_ = 0;  // the next command in them
+  size_t at_ = 0;  // The offset of the next command in `bytes_`.
   RequestParser parser_;
   uint64_t cut_off_bytes_ = 0;
 };

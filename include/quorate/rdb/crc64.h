@@ -7,7 +7,7 @@
 
 namespace quorate::redis {
 
-// The checksum of what `crc` was computed over, followed by `bytes`; 0 begins a new one.
+// Extends the checksum `crc` by `bytes`. A new checksum starts from 0.
 uint64_t crc64(uint64_t crc, std::string_view bytes);
 
 }  // namespace quorate::redis

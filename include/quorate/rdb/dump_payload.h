@@ -1,5 +1,5 @@
-// What DUMP answers and RESTORE takes: a value, the RDB version that it needs, and a checksum.
-// Thread: any. Source: Redis 7.2 cluster.c.
+// A DUMP payload is what DUMP returns and RESTORE accepts: a value, the RDB version that is needed
+// to read it, and a checksum. Thread: any. Source: Redis 7.2 cluster.c.
 #pragma once
 
 #include <cstdint>
@@ -11,18 +11,20 @@
 
 namespace quorate::redis {
 
-// Of a value with its encoding first, or of libraries of functions (FUNCTION DUMP).
+// Appends the version and the checksum to a value that begins with its encoding byte, or to
+// function libraries (FUNCTION DUMP).
 std::string seal_payload(std::string value);
 
 struct OpenPayload {
-  std::string_view value;  // its encoding first, as this dialect has it
+  std::string_view value;  // It begins with the encoding byte of this dialect.
   RdbDialect dialect;
 };
 
-// Nothing: the checksum is wrong, or the version is one that Quorate does not know.
+// Returns nothing if the checksum is wrong or Quorate does not know the version.
 std::optional<OpenPayload> open_payload(std::string_view payload);
 
-// The same in steps, for a large payload: `sum` is the crc64() of its summed_part().
+// For a large payload the caller can compute the checksum in steps: `sum` is the crc64() of
+// summed_part().
 std::string_view summed_part(std::string_view payload);
 std::optional<OpenPayload> open_payload(std::string_view payload, uint64_t sum);
 

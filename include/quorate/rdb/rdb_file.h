@@ -1,5 +1,5 @@
-// Whole RDB files, as Redis keeps them in dump.rdb, key by key: neither the file nor a plain
-// collection in it is ever in memory as a whole.
+// Reads and writes RDB files, such as Redis's dump.rdb, key by key. Neither the file nor a
+// collection in a plain encoding is ever completely in memory.
 //
 //   RdbFileReader reader(file, size);
 //   while (true) {
@@ -8,9 +8,9 @@
 //     const auto read = reader.read_value(visitor);
 //   }
 //
-// Errors: after one the reader gives that error again. The checksum is compared at the end: keys
-// before it may come from a damaged file. Thread: one at a time; files are read and written where
-// the call is made. Times: Unix ms. Source: rdb.c of Redis 7.4 and Valkey 9.
+// Errors: once the reader has failed, every call returns the same error. The checksum is verified
+// at the end, so earlier keys may come from a damaged file. Thread: one at a time; file I/O blocks
+// the calling thread. Times: Unix ms. Source: rdb.c of Redis 7.4 and Valkey 9.
 #pragma once
 
 #include <cstdint>
@@ -28,7 +28,7 @@
 
 namespace quorate::redis {
 
-// What stands before the code of a library of functions.
+// The opcode that precedes the code of a function library.
 inline constexpr uint8_t kFunctionsInFile = 245;
 
 struct RdbKey {
@@ -36,49 +36,51 @@ struct RdbKey {
   std::string name = {};
   RdbEncoding encoding{};
   uint64_t expiry_ms = 0;  // 0: none
-  // At most one of them, by the eviction policy of the Redis that wrote the file.
+  // At most one of these is set, depending on the eviction policy of the server that wrote the
+  // file.
   std::optional<uint64_t> idle_s = {};
   std::optional<uint8_t> frequency = {};
 };
 
 class RdbFileReader {
  public:
-  // What is in the file but no key that could be read.
+  // Counts the keys in the file that Quorate cannot read.
   struct Skipped {
     uint64_t module_keys = 0;
   };
 
-  // REQUIRES: the file outlives this, and has `file_bytes`.
+  // REQUIRES: the file outlives this object and is `file_bytes` long.
   RdbFileReader(runtime::File& file, uint64_t file_bytes) : input_(file, file_bytes) {}
-  // Whether the file begins as one.
+  // Whether the file begins with the magic string of an RDB file.
   static bool begins(runtime::File& file);
 
-  // The next key, whose value read_value() then gives; if that is not called the value is skipped.
+  // Returns the next key, or nothing at the end. Its value is skipped unless read_value() is
+  // called.
   runtime::Result<std::optional<RdbKey>> next();
   runtime::Status read_value(RdbVisitor& visitor);
   uint64_t bytes_left() const { return input_.remaining(); }
-  // When the keys were read, as the file says it before the first one.
+  // The time at which the file was created (its "ctime" field), if it precedes the first key.
   std::optional<uint64_t> moment_s() const { return moment_s_; }
   // The database that is selected where the replication stream continues after this file. A replica
   // passes its master's stream on unchanged, so no SELECT repeats it. Valid after the first next().
   uint64_t stream_db() const { return stream_db_; }
   const Skipped& skipped() const { return skipped_; }
-  // The code of the libraries of functions that came since the last call.
+  // Returns the code of the function libraries that were read since the last call.
   std::vector<std::string> take_libraries() { return std::exchange(libraries_, {}); }
 
  private:
-  void read_head();
-  bool read_part(uint8_t part, RdbKey& key);
-  void skip_own_part(uint8_t part);
+  void read_header();
+  bool read_opcode(uint8_t part, RdbKey& key);
+  void skip_dialect_opcode(uint8_t part);
   void read_key(uint8_t encoding, RdbKey& key);
-  void read_fact();
-  void check_sum();
+  void read_aux_field();
+  void verify_checksum();
 
   RdbInput input_;
-  int version_ = 0;  // 0: the head was not read yet
+  int version_ = 0;  // 0 until the header has been read.
   RdbDialect dialect_{};
   uint64_t db_ = 0;
-  std::optional<RdbEncoding> unread_;  // the value of the last key
+  std::optional<RdbEncoding> unread_;  // Set while the value of the last key has not been read.
   bool at_end_ = false;
   std::optional<uint64_t> moment_s_;
   uint64_t stream_db_ = 0;
@@ -87,32 +89,32 @@ class RdbFileReader {
   std::string scratch_;
 };
 
-// Begins a key as it stands in a file. What follows its encoding must be written next.
+// Writes the part of a file's key that precedes the value. The value must be written next.
 void begin_key(RdbOutput& output, const RdbKey& key);
 
 class RdbFileWriter {
  public:
-  // Overwrites the file, which is empty and outlives this. `early`: in version 9; keys must be
-  // (rdb_ops.h), and there may be no libraries.
+  // REQUIRES: the file is empty and outlives this object. With `early` the file has RDB version 9:
+  // its keys must use RdbOps::early_encoding (rdb_ops.h), and it must have no function libraries.
   explicit RdbFileWriter(runtime::File& file, bool early = false);
 
-  // Before all keys: libraries, each with kFunctionsInFile before its code.
+  // Writes function libraries, each preceded by kFunctionsInFile. REQUIRES: no key was written yet.
   void libraries(std::string_view libraries) { output_.raw(libraries); }
-  // Keys of a database, each as begin_key() and its value have made it.
+  // Writes keys of one database, each consisting of the output of begin_key() and its value.
   void keys(uint64_t db, std::string_view keys);
-  // A key in pieces (rdb_ops.h): its head, its pieces, and then either the number of items in all
-  // of them, or drop_pieces(), which removes the key from the file.
+  // Writes a key in pieces (rdb_ops.h): its head, its pieces, and then either end_pieces() with the
+  // number of items in all pieces, or drop_pieces(), which removes the key from the file.
   void begin_pieces(uint64_t db, std::string_view head);
   void piece(std::string_view bytes) { output_.raw(bytes); }
   void end_pieces(uint64_t items) { output_.set_length(length_, items); }
   void drop_pieces() { output_.rewind(key_); }
-  // Writes the end. The file is not synced.
+  // Writes the end marker and the checksum. The file is not synced.
   runtime::Status finish();
 
  private:
   RdbOutput output_;
   std::optional<uint64_t> db_;
-  RdbOutput::Mark key_, length_;  // of the key in pieces
+  RdbOutput::Mark key_, length_;  // Positions within the key that is being written in pieces.
 };
 
 }  // namespace quorate::redis

@@ -1,11 +1,11 @@
-// RdbInput: serialised values as bytes in memory or in a file of any size, and what every value is
-// made of: numbers, lengths and strings.
+// RdbInput reads the primitives of the RDB format (numbers, lengths and strings) from memory or
+// from a file of any size.
 //
-// Fails once and for good, as object::ByteReader: after the first bad read every read gives zero or
-// an empty view, ok() is false and error() says where and why; loops over a decoded count must stop
-// then. Nothing is read beyond the input and no length is trusted for an allocation. Views that are
-// returned last until the next read. Thread: one at a time; a file is read where the call is made.
-// Source: Redis 7.4 rdb.c.
+// Errors are sticky, like those of object::ByteReader: after the first bad read every read returns
+// zero or an empty view, ok() is false, and error() says where and why. A loop over a decoded count
+// must stop then. Nothing is read beyond the input, and no length is trusted for an allocation. A
+// returned view is valid until the next read. Thread: one at a time; file I/O blocks the calling
+// thread. Source: Redis 7.4 rdb.c.
 #pragma once
 
 #include <cstdint>
@@ -21,7 +21,7 @@ namespace quorate::redis {
 class RdbInput {
  public:
   explicit RdbInput(std::string_view bytes) : rest_(bytes), summed_to_(bytes.data()) {}
-  // The first `file_bytes` of a file, which is held in pieces only.
+  // Reads the first `file_bytes` of a file, one chunk at a time.
   RdbInput(runtime::File& file, uint64_t file_bytes) : file_(&file), file_bytes_(file_bytes) {}
   RdbInput(const RdbInput&) = delete;
   RdbInput& operator=(const RdbInput&) = delete;
@@ -29,7 +29,7 @@ class RdbInput {
   [[nodiscard]] bool ok() const { return ok_; }
   // REQUIRES: !ok().
   const runtime::Error& error() const { return error_; }
-  // Marks the input malformed: for what the caller finds wrong in a well-formed value.
+  // Marks the input as malformed, for errors that only the caller can detect.
   void reject(std::string_view reason);
   uint64_t remaining() const { return rest_.size() + (file_bytes_ - file_offset_); }
 
@@ -42,10 +42,10 @@ class RdbInput {
   double binary_double();
   std::string_view raw(uint64_t size);
   uint64_t length();
-  // A number of items that take at least `item_bytes` each: more than the input can hold is
-  // malformed.
+  // Reads a number of items that take at least `item_bytes` each. It fails if the rest of the input
+  // is too short for them.
   uint64_t count(uint64_t item_bytes);
-  // A string in any of its forms; views the input or `scratch`.
+  // Reads a string in any of its forms. The result views the input or `scratch`.
   std::string_view string(std::string& scratch);
 
   // The CRC-64 of all that was read.
@@ -53,14 +53,14 @@ class RdbInput {
 
  private:
   bool refill(uint64_t size);
-  uint64_t length_behind(uint8_t first);
+  uint64_t length_after(uint8_t first);
   std::string_view integer(size_t bytes, std::string& scratch);
   std::string_view unpacked(std::string& scratch);
 
   std::string_view rest_;  // in memory and not yet read
   runtime::File* file_ = nullptr;
   uint64_t file_bytes_ = 0;
-  uint64_t file_offset_ = 0;  // behind rest_
+  uint64_t file_offset_ = 0;  // The file offset at which `rest_` ends.
   uint64_t consumed_ = 0;
   std::string piece_;
   uint64_t sum_ = 0;

@@ -1,6 +1,6 @@
-// RdbOutput: writes serialised values to memory, or to a file of any size in pieces.
+// RdbOutput writes RDB values to memory, or to a file of any size through a bounded buffer.
 //
-// A value is its RdbEncoding and what belongs to it, for instance
+// A value is its RdbEncoding followed by its contents, for example:
 //
 //   output.encoding(RdbEncoding::set);
 //   output.length(set.size());
@@ -14,10 +14,10 @@
 //   hash_expiring  fixed64 (the earliest expiry), length, for each field: length (0, or its expiry
 //                  less the earliest plus 1), text, text
 //   stream_2       write_stream()
-// Redis 7.0 reads all but hash_expiring, for which it must be 7.4.
+// Redis 7.0 reads all of these except hash_expiring, which needs Redis 7.4.
 //
-// Errors: that of the file, at finish(); after one nothing is written. Thread: one at a time; the
-// file is written where the call is made. Source: Redis 7.4 rdb.c.
+// Errors: finish() returns the first file error, after which nothing more is written. Thread: one
+// at a time; file I/O blocks the calling thread. Source: Redis 7.4 rdb.c.
 #pragma once
 
 #include <cstdint>
@@ -34,7 +34,7 @@ namespace quorate::redis {
 class RdbOutput {
  public:
   RdbOutput() = default;
-  // From the file's beginning on.
+  // Writes from the beginning of the file.
   explicit RdbOutput(runtime::File& file) : file_(&file) {}
 
   void encoding(RdbEncoding encoding) { byte(static_cast<uint8_t>(encoding)); }
@@ -43,15 +43,15 @@ class RdbOutput {
   void fixed64(uint64_t value);
   void binary_double(double value);
   void raw(std::string_view bytes);
-  // As a string, of which Redis reads any length; decimal integers get their short form.
+  // Writes an RDB string. A small decimal integer is written in its integer form.
   void text(std::string_view text);
 
   // The CRC-64 of all that was written.
   uint64_t checksum();
-  // Of an output to memory.
+  // These two are only for output to memory.
   size_t size() const { return bytes_.size(); }
   std::string take() { return std::move(bytes_); }
-  // Of one to a file: writes what is left. The file is not synced.
+  // Flushes the buffer to the file, but does not sync it.
   runtime::Status finish();
 
   // A position in a file.
@@ -72,7 +72,7 @@ class RdbOutput {
   runtime::File* file_ = nullptr;
   uint64_t file_offset_ = 0;
   std::string bytes_;
-  size_t summed_bytes_ = 0;  // of bytes_
+  size_t summed_bytes_ = 0;  // How much of `bytes_` is included in `sum_`.
   uint64_t sum_ = 0;
   runtime::Status status_;
 };

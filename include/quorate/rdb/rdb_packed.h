@@ -1,9 +1,9 @@
-// The small collections that Redis keeps, and serialises, as one run of bytes: ziplist, listpack,
-// zipmap and intset.
+// Reads and writes the compact formats in which Redis stores and serializes small collections:
+// ziplist, listpack, zipmap and intset.
 //
-// PackedReader gives their elements in order; those of a hash are fields and values in turns. It
-// fails once and for good, as object::ByteReader: after the first malformed element every read
-// gives nothing, and ok() is false. Thread: any. Source: Redis 7.2 ziplist.c, listpack.c,
+// PackedReader returns the elements in order; in a hash, fields and values alternate. Its errors
+// are sticky, like those of object::ByteReader: after the first malformed element every read
+// returns an empty result, and ok() is false. Thread: any. Source: Redis 7.2 ziplist.c, listpack.c,
 // intset.c; 2.4 zipmap.c.
 #pragma once
 
@@ -27,11 +27,11 @@ class PackedReader {
 
   [[nodiscard]] bool ok() const { return in_.ok(); }
   void reject() { in_.reject(); }
-  // Whether another element follows. At the end, ok() says whether the whole is well-formed.
+  // Whether another element follows. At the end, ok() says whether the collection was well-formed.
   bool more();
-  // Views the collection, or `digits` for an element that is kept as a number.
+  // The result views the collection, or `digits` if the element is stored as a number.
   std::string_view next(Digits& digits);
-  // Rejects what is no integer.
+  // Fails if the element is not an integer.
   int64_t next_integer();
 
  private:
@@ -44,18 +44,18 @@ class PackedReader {
   PackedForm form_;
   object::ByteReader in_{std::string_view()};  // the elements
   uint64_t taken_ = 0;
-  std::optional<uint64_t> announced_;  // elements, if the head says it
-  uint64_t previous_bytes_ = 0;        // of a ziplist: what the element before took
-  size_t integer_bytes_ = 0;           // of an intset
+  std::optional<uint64_t> announced_;  // The number of elements, if the header gives it.
+  uint64_t previous_bytes_ = 0;        // The size of a ziplist's previous element.
+  size_t integer_bytes_ = 0;           // The size of each element of an intset.
 };
 
-// Makes a listpack.
+// Builds a listpack.
 class ListpackWriter {
  public:
   void text(std::string_view text);
   void integer(int64_t value);
   size_t bytes() const { return elements_.size(); }
-  // The whole; the writer begins anew.
+  // Returns the complete listpack and resets the writer.
   std::string take();
 
  private:

@@ -1,8 +1,8 @@
-// Reading one value of Redis or Valkey in any encoding that Quorate knows.
+// Parses one RDB value of Redis or Valkey, in any encoding that Quorate knows.
 //
-// Errors: input.ok() turns false if the value is malformed; the visitor may have got parts of it
-// then. Memory stays within a constant factor of the input, or of its piece that is being read.
-// Thread: any. Source: Redis 7.4 rdb.c.
+// Errors: input.ok() becomes false if the value is malformed; the visitor may have received parts
+// of it by then. Memory use is bounded by a constant factor of the input, or of the part of a file
+// that is being read. Thread: any. Source: Redis 7.4 rdb.c.
 #pragma once
 
 #include <optional>
@@ -13,16 +13,16 @@
 
 namespace quorate::redis {
 
-// Nothing: values of this encoding cannot be read, as those of modules.
+// Returns nothing for an encoding that Quorate cannot read, such as that of a module's value.
 std::optional<ValueType> type_of(RdbEncoding encoding);
 
-// What a value is that cannot be read, and who writes it, for an error.
+// Describes an unreadable encoding and the server that writes it, for an error message.
 std::string name_of_unknown(RdbEncoding encoding);
 
-// Reads what follows the byte that says the encoding.
+// Reads what follows the encoding byte.
 void read_value(RdbInput& input, RdbEncoding encoding, RdbVisitor& visitor);
 
-// What follows the byte that says RdbEncoding::module, or comes from a module apart from any key.
+// Skip a value of RdbEncoding::module, and the data that a module has saved outside of any key.
 void skip_module_value(RdbInput& input);
 void skip_module_data(RdbInput& input);
 

@@ -1,5 +1,5 @@
-// Streams as RDB serialises them: listpacks of entries, then what the stream and its groups know.
-// Thread: any. Source: Redis 7.2 rdb.c, t_stream.c.
+// Reads and writes the RDB encodings of streams: listpacks of entries, followed by the metadata of
+// the stream and its consumer groups. Thread: any. Source: Redis 7.2 rdb.c, t_stream.c.
 #pragma once
 
 #include <cstdint>
@@ -11,16 +11,16 @@
 
 namespace quorate::redis {
 
-// What follows the byte that says `encoding`, one of those of streams. input.ok() is false if
-// it is malformed. The result lacks the entries that `visitor` has taken meanwhile.
+// Reads what follows the encoding byte. If it is malformed, input.ok() becomes false. The result
+// lacks the entries that `visitor` has removed meanwhile. REQUIRES: `encoding` is one for streams.
 StreamValue read_stream(RdbInput& input, RdbEncoding encoding, RdbVisitor* visitor = nullptr);
 
-// The same for stream_1, stream_2 or stream_3.
+// Writes what follows the encoding byte. REQUIRES: `encoding` is stream_1, stream_2 or stream_3.
 void write_stream(RdbOutput& output, const StreamValue& stream,
                   RdbEncoding encoding = RdbEncoding::stream_2);
 
-// A stream in pieces is the number of all its listpacks, these, and its end. The first returns how
-// many listpacks it wrote; the second ignores `stream.entries`.
+// A stream that is written in pieces consists of the number of listpacks, the listpacks, and its
+// end. write_listpacks() returns how many it wrote. write_stream_end() ignores `stream.entries`.
 uint64_t write_listpacks(RdbOutput& output, std::span<const StreamEntry> entries);
 void write_stream_end(RdbOutput& output, const StreamValue& stream, uint64_t length,
                       StreamId first_id, RdbEncoding encoding);

@@ -1,5 +1,5 @@
-// The values of Redis as RDB serialises them, whatever their encoding: RdbVisitor gets one as it is
-// read, so that a large collection exists once.
+// Defines the value types and encodings of Redis's RDB format, and RdbVisitor, which receives a
+// value part by part while it is parsed. A large collection therefore never exists twice in memory.
 //
 // Thread: any. Times: Unix ms. Source: Redis 7.4 rdb.h, rdb.c.
 #pragma once
@@ -16,10 +16,10 @@
 
 namespace quorate::redis {
 
-// Redis and Valkey number encodings from 22 on, and opcodes below 244, each in their own way.
+// Redis and Valkey give different meanings to the encodings from 22 on and the opcodes below 244.
 enum class RdbDialect : uint8_t { redis, valkey };
 
-// That of a version of the format. Nothing: Quorate does not know the version.
+// Returns the dialect of an RDB version, or nothing if Quorate does not know the version.
 constexpr std::optional<RdbDialect> dialect_of(int version) {
   constexpr int kRedisMax = 17, kValkeyMin = 80, kValkeyMax = 81;  // Redis 8.12, Valkey 9.0 and 9.2
   if (version >= 1 && version <= kRedisMax) return RdbDialect::redis;
@@ -29,7 +29,7 @@ constexpr std::optional<RdbDialect> dialect_of(int version) {
 
 enum class ValueType : uint8_t { string, list, set, sorted_set, hash, stream };
 
-// The byte before a value, as encoding_in() has it. Quorate writes those marked with w.
+// The byte that precedes a value, as encoding_in() returns it. Quorate writes those marked with w.
 enum class RdbEncoding : uint8_t {
   string = 0,            // w
   list = 1,              // w
@@ -49,20 +49,20 @@ enum class RdbEncoding : uint8_t {
   hash_listpack = 16,
   sorted_set_listpack = 17,
   list_listpacks = 18,
-  stream_2 = 19,  // w; knows its first entry, the last removed one and the number ever added
+  stream_2 = 19,  // w; adds the first id, the highest deleted id and the count of additions
   set_listpack = 20,
-  stream_3 = 21,                      // knows when consumers were active
-  hash_expiring_early = 22,           // fields may expire; of release candidates of Redis 7.4
+  stream_3 = 21,                      // adds the time at which each consumer was last active
+  hash_expiring_early = 22,           // fields may expire; from release candidates of Redis 7.4
   hash_expiring_listpack_early = 23,  // the same
   hash_expiring = 24,                 // w
   hash_expiring_listpack = 25,
-  stream_4 = 26,                // knows which entries were added twice (Redis 8.6)
-  stream_5 = 27,                // and which pending ones belong to no consumer (Redis 8.8)
-  hash_expiring_valkey = 0x96,  // 22 there
+  stream_4 = 26,                // adds the state for idempotent XADD (Redis 8.6)
+  stream_5 = 27,                // adds pending entries without a consumer (Redis 8.8)
+  hash_expiring_valkey = 0x96,  // Valkey's encoding 22
 };
 
-constexpr uint8_t kOwnEncodingsFrom = 22;  // of each dialect
-constexpr uint8_t kOfValkey = 0x80;        // is added to these
+constexpr uint8_t kOwnEncodingsFrom = 22;  // The dialects differ from this encoding on.
+constexpr uint8_t kOfValkey = 0x80;        // This bit marks Valkey's own encodings.
 
 constexpr RdbEncoding encoding_in(RdbDialect dialect, uint8_t byte) {
   const bool own = dialect == RdbDialect::valkey && byte >= kOwnEncodingsFrom && byte < kOfValkey;
@@ -74,14 +74,14 @@ struct StreamEntry {
 
   StreamId id;
   std::shared_ptr<const Names> names =
-      {};                           // of the fields; neighbours with the same names share them
+      {};                           // The field names, shared by neighbors that have the same ones.
   std::vector<std::string> values;  // one for each name
 };
 
 struct StreamConsumer {
   std::string name;
-  uint64_t seen_ms = 0;    // it last tried to read
-  uint64_t active_ms = 0;  // it last read something
+  uint64_t seen_ms = 0;    // when it last tried to read
+  uint64_t active_ms = 0;  // when it last received an entry
 };
 
 // An entry that was delivered and not acknowledged.
@@ -110,8 +110,8 @@ struct StreamValue {
   std::vector<StreamGroup> groups;
 };
 
-// Gets type() once, then the value's parts in order. Views last until the call returns. Until the
-// reader says that all was well the value may turn out to be malformed.
+// Receives type() once, and then the parts of the value in order. A view is valid until the call
+// returns. The value may still turn out to be malformed until the reader has reported success.
 class RdbVisitor {
  public:
   virtual ~RdbVisitor() = default;
@@ -121,8 +121,8 @@ class RdbVisitor {
   virtual void element(std::string_view) {}  // of a list or a set
   virtual void member(std::string_view, double /*score*/) {}
   virtual void field(std::string_view, std::string_view /*value*/, uint64_t /*expiry_ms*/) {}
-  // The entries of a stream that were read so far. The visitor may take all of them away, and
-  // stream() then gets only the rest.
+  // Receives the entries of a stream that have been read so far. The visitor may remove all of them
+  // from the vector, and stream() then receives only the rest.
   virtual void stream_entries(std::vector<StreamEntry>&) {}
   virtual void stream(StreamValue&&) {}
 };

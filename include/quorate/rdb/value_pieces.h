@@ -1,4 +1,4 @@
-// ValuePieces: divides a serialised value into pieces of bounded size while it is being read.
+// ValuePieces divides an RDB value into pieces of bounded size while it is being read.
 //
 // Each piece is a DUMP payload of the value's type with some of its elements, in their order.
 // DYN.RESTORE adds them to a key one after the other. Once a hash has had a field that expires, all
@@ -66,7 +66,7 @@ class ValuePieces final : private RdbVisitor {
   size_t piece_bytes_ = 0;
   bool first_ = true;
   RdbEncoding encoding_{};
-  // Of the piece that is being made.
+  // The piece that is being built.
   RdbOutput body_;
   uint64_t elements_ = 0;
   size_t weight_ = 0;

@@ -17,8 +17,9 @@ using storage::Form;
 
 // A larger collection is written element by element, not as one journal record.
 constexpr size_t kRecordedWholeBytes = 64u << 20;
-// Another new key with the same remainder of its hash makes a transaction fail needlessly.
-constexpr size_t kRemainders = 65'536;
+// The number of buckets in `created_`. Creating another key in the same bucket makes a WATCH of a
+// missing key fail needlessly.
+constexpr size_t kCreatedBuckets = 65'536;
 
 }  // namespace
 
@@ -34,7 +35,8 @@ KeyRef KeySpace::open(const object::Key& key, Touch touch) {
     if (ref.entry->form() == Form::collection) refresh(ref, store_.expire_some(key, ref.entry));
     return ref;
   }
-  // With a full disk an expired key stays, unseen: its removal could not be recorded.
+  // While the disk is full, an expired key stays hidden in the table, because its removal could not
+  // be written to the journal.
   if (store_.write_refusal().empty() && store_.expire_if_due(key, ref.entry)) {
     ref.entry = store_.find(key);
   }
@@ -42,8 +44,9 @@ KeyRef KeySpace::open(const object::Key& key, Touch touch) {
 }
 
 uint64_t KeySpace::version_of_absent(const object::Key& key) {
-  // Numbers of another node, which may have coordinated the key before, are others.
-  if (created_.empty()) created_.assign(kRemainders, static_cast<uint32_t>(now_ms()));
+  // Starting from the time makes the numbers differ from those of another node, which may have
+  // coordinated the key before.
+  if (created_.empty()) created_.assign(kCreatedBuckets, static_cast<uint32_t>(now_ms()));
   return std::max<uint32_t>(2, created_[place_of(key)]);
 }
 
@@ -151,7 +154,7 @@ void KeySpace::rename(KeyRef& from, KeyRef& to) {
 
 object::Object KeySpace::object(const KeyRef& ref) const {
   if (!ref.exists) return {};
-  if (ref.in_pieces()) {  // for who asks, they are one value
+  if (ref.in_pieces()) {  // Clients see the pieces as one value.
     std::string scratch;
     return object::write_string({}, ref.entry->dot(), ref.entry->hlc(),
                                 object::Blob::make(text(ref, scratch)), ref.expiry_ms())
@@ -173,8 +176,9 @@ object::CausalContext KeySpace::seen(const KeyRef& ref) const {
   return seen;
 }
 
-// Who has not seen all of a string in pieces has not seen the value that it is.
-void KeySpace::make_whole(KeyRef& ref, const object::CausalContext& seen) {
+// Joins a string in pieces into one version unless `seen` covers all pieces, because a client that
+// has missed a piece has not seen the current value.
+void KeySpace::join_unless_seen(KeyRef& ref, const object::CausalContext& seen) {
   if (!ref.exists || !ref.in_pieces() || seen.covers(this->seen(ref))) return;
   std::string whole;
   (void)text(ref, whole);
@@ -183,7 +187,7 @@ void KeySpace::make_whole(KeyRef& ref, const object::CausalContext& seen) {
 
 void KeySpace::put_beside(KeyRef& ref, std::string_view payload, uint64_t expiry_ms,
                           const object::CausalContext& seen) {
-  make_whole(ref, seen);
+  join_unless_seen(ref, seen);
   note_if_new(ref);
   ref.entry = store_.put_beside(ref.key, ref.entry, {Form::raw, expiry_ms, payload}, seen);
   ref.exists = ref.entry->live_at(due_ms());
@@ -191,7 +195,7 @@ void KeySpace::put_beside(KeyRef& ref, std::string_view payload, uint64_t expiry
 }
 
 void KeySpace::remove_seen(KeyRef& ref, const object::CausalContext& seen) {
-  make_whole(ref, seen);
+  join_unless_seen(ref, seen);
   ref.entry = store_.remove_seen(ref.key, ref.entry, seen);
   ref.exists = ref.entry != nullptr && ref.entry->live_at(due_ms());
   tell(ref.key);
@@ -201,10 +205,10 @@ KeySpace::Sum KeySpace::increment(KeyRef& ref, int64_t amount, std::string_view 
   if (element.empty() && ref.exists && ref.in_pieces()) {
     return std::unexpected(object::CounterError::not_an_integer);
   }
-  make_way(ref);
-  if (!element.empty()) drop_if_due(ref, element);
+  remove_if_expired(ref);
+  if (!element.empty()) remove_element_if_expired(ref, element);
   if (store_.replicated()) {
-    // Each actor has a total of its own, which object::increment() keeps.
+    // The counter is a CRDT with one total for each actor, which object::increment() maintains.
     const auto after = store_.increment(ref.key, ref.entry, amount, element);
     if (!after) return after;
     refresh(ref, store_.find(ref.key));
@@ -223,8 +227,8 @@ KeySpace::Sum KeySpace::increment(KeyRef& ref, int64_t amount, std::string_view 
   if (__builtin_add_overflow(after, amount, &after)) {
     return std::unexpected(object::CounterError::overflow);
   }
-  // Every replica has every dot while the node is alone, so contributions fold into one total; a
-  // value that a client wrote stays the text that it is.
+  // Without other replicas there are no concurrent increments, so one total is enough. A value that
+  // a client wrote as text remains text.
   const bool counts = !before || before->form == Form::counter;
   const storage::SmallTotal total{after};
   std::array<char, 24> digits{};
@@ -247,7 +251,7 @@ void KeySpace::refresh(KeyRef& ref, storage::Entry* entry) const {
 }
 
 const storage::Collection& KeySpace::elements(const KeyRef& ref) const {
-  if (const storage::Collection* const held = ref.entry->collection()) return *held;
+  if (const storage::Collection* const stored = ref.entry->collection()) return *stored;
   if (ref.unpacked == nullptr) ref.unpacked = store_.unpack(state(ref).payload);
   return *ref.unpacked;
 }
@@ -257,16 +261,17 @@ size_t KeySpace::size(const KeyRef& ref) const {
                         : elements(ref).size();
 }
 
-// An expired collection that could not be removed must not come back with its next element.
-void KeySpace::make_way(KeyRef& ref) {
+// Removes an expired collection that is still in the table, so that adding an element does not
+// revive the others.
+void KeySpace::remove_if_expired(KeyRef& ref) {
   note_if_new(ref);
   if (ref.exists || !storage::is_visible(ref.entry)) return;
   store_.remove(ref.key, ref.entry);
   ref.entry = store_.find(ref.key);
 }
 
-// An element whose time has come counts no longer.
-void KeySpace::drop_if_due(KeyRef& ref, std::string_view id) {
+// Removes the element if it has expired.
+void KeySpace::remove_element_if_expired(KeyRef& ref, std::string_view id) {
   const storage::Collection* const elements = ref.exists ? ref.entry->collection() : nullptr;
   if (elements == nullptr || elements->next_expiry_ms() > due_ms()) return;
   const auto state = elements->find(id);
@@ -290,7 +295,7 @@ void KeySpace::put_element(KeyRef& ref, std::string_view id, std::string_view pa
 
 void KeySpace::note_element(KeyRef& ref, std::string_view id, std::string_view payload,
                             uint64_t expiry_ms) {
-  make_way(ref);
+  remove_if_expired(ref);
   refresh(ref, store_.put_element(ref.key, ref.entry, id, {Form::raw, expiry_ms, payload}));
 }
 
@@ -321,7 +326,7 @@ void KeySpace::keep_elements(KeyRef& ref, const std::vector<std::string>& ids) {
 
 void KeySpace::remove_run(KeyRef& ref, size_t first, size_t count) {
   std::vector<std::string> ids;
-  const auto take = [&](size_t from, size_t to) {
+  const auto collect = [&](size_t from, size_t to) {
     if (from == to) return;
     const storage::ElementTree& tree = elements(ref).tree();
     storage::ElementPlace place = tree.place_at(from);
@@ -330,16 +335,16 @@ void KeySpace::remove_run(KeyRef& ref, size_t first, size_t count) {
     } while (++from < to && tree.move(place, storage::ElementTree::Way::on));
   };
   if (keeps_rest(ref, count)) {
-    take(0, first);
-    take(first + count, elements(ref).tree().size());
+    collect(0, first);
+    collect(first + count, elements(ref).tree().size());
     return keep_elements(ref, ids);
   }
-  // In portions, so that a backlog on disk passes through memory. In each the last goes first,
-  // because a block moves what stands behind.
+  // Elements are removed in portions, so that a backlog on disk is never in memory all at once.
+  // Each portion is removed back to front, because a block shifts the elements after a removed one.
   constexpr size_t kPortion = 1024;
   for (size_t left = count; left > 0; left -= ids.size()) {
     ids.clear();
-    take(first, first + std::min(left, kPortion));
+    collect(first, first + std::min(left, kPortion));
     for (const std::string& id : ids | std::views::reverse) remove_element(ref, id);
   }
 }

@@ -27,8 +27,8 @@ std::vector<SlotChanges> decode_changes(object::ByteReader& in) {
 
 void PreparedChanges::used(const object::Key& key) {
   const auto at = keys_.find(key.hash + key.db);
-  if (at == keys_.end() || std::exchange(at->second.trial, trials_) == trials_) return;
-  OfKey& of = at->second;
+  if (at == keys_.end() || std::exchange(at->second.step, steps_) == steps_) return;
+  KeyState& of = at->second;
   if (of.kept != nullptr) return lend_kept(key, std::move(of.kept));
   of.applied += of.changes.size();
   resume_work_ += of.changes.size();
@@ -46,24 +46,25 @@ void PreparedChanges::used(const object::Key& key) {
 }
 
 void PreparedChanges::lend_kept(const object::Key& key, storage::OwnedEntry entry) {
-  OfSlot& slot = slots_[key.slot];
-  if (std::exchange(slot.trial, trials_) == trials_) return store_.lend(key, std::move(entry), {});
+  SlotState& slot = slots_[key.slot];
+  if (std::exchange(slot.step, steps_) == steps_) return store_.lend(key, std::move(entry), {});
   resume_work_ += slot.dots.runs().size();
   store_.lend(key, std::move(entry), slot.dots);
 }
 
 void PreparedChanges::changed(const object::Change& change) {
   const uint64_t hash = object::key_hash(change.key, store_.shape().hash_seed);
-  OfKey& key = keys_[hash + change.db];
+  KeyState& key = keys_[hash + change.db];
   key.changes.push_back(changes_.size());
-  key.trial = trials_;
+  key.step = steps_;
   changes_.emplace_back(change);
 }
 
 void PreparedChanges::given_back(const object::Key& key, storage::OwnedEntry entry) {
   const auto at = keys_.find(key.hash + key.db);
-  if (at == keys_.end() || at->second.trial != trials_) return;  // it has none of the changes
-  OfKey& of = at->second;
+  // The entry has none of the changes.
+  if (at == keys_.end() || at->second.step != steps_) return;
+  KeyState& of = at->second;
   of.kept = std::move(entry);
   newly_kept_.insert(newly_kept_.end(), of.changes.begin(), of.changes.end());
   of.changes.clear();
@@ -71,7 +72,8 @@ void PreparedChanges::given_back(const object::Key& key, storage::OwnedEntry ent
 
 void PreparedChanges::end() {
   store_.end_prepare();
-  std::ranges::sort(newly_kept_);  // in this order each dot extends a run, or follows the last
+  // In this order, each dot extends the last run or starts a new one.
+  std::ranges::sort(newly_kept_);
   std::map<uint16_t, object::CausalContext> by_slot;
   for (const size_t i : newly_kept_) {
     const object::Change& change = changes_[i].change;

@@ -7,12 +7,12 @@ namespace quorate::redis {
 namespace {
 
 struct Span {
-  int64_t first = 0;  // 0: the call has none of these keys
+  int64_t first = 0;  // 0 if the request has none of these keys.
   int64_t last = 0;
   int64_t step = 1;
 };
 
-// The argument behind the keyword, or 0 if it is not there.
+// Returns the index of the argument after the keyword, or 0 if the keyword is missing.
 int64_t find_keyword(const KeySpec& spec, Args args) {
   const int64_t count = static_cast<int64_t>(args.size());
   const bool forward = spec.start_from > 0;
@@ -23,7 +23,7 @@ int64_t find_keyword(const KeySpec& spec, Args args) {
   return 0;
 }
 
-// The keys that follow their own number. False: there is no number.
+// Finds keys that are preceded by their count. Returns false if the count is invalid.
 bool find_counted(const KeySpec& spec, Args args, int64_t begin, Span& span) {
   const int64_t at = begin + spec.key_num_index;
   if (at >= static_cast<int64_t>(args.size())) return false;

@@ -147,7 +147,7 @@ void write_info(const CommandSpec* spec, ReplyWriter& reply) {
   for (const CommandSpec& sub : spec->subcommands) write_info(&sub, reply);
 }
 
-// A field of a map, present only when it says something.
+// A field of a map reply. It is omitted if its value is empty.
 struct Field {
   std::string_view name;
   std::string_view value;
@@ -169,7 +169,7 @@ void write_fields(std::initializer_list<Field> fields, ReplyWriter& reply) {
 constexpr NamedBit kDocFlagNames[] = {{doc_flag::kDeprecated, "deprecated"},
                                       {doc_flag::kSyscmd, "syscmd"}};
 
-// Arguments that are keys stand in the order of the key specs; `key_spec` is the next one.
+// Key arguments appear in the order of the key specs. `key_spec` is the index of the next spec.
 void write_arguments(const std::vector<CommandArgument>& arguments, int64_t& key_spec,
                      ReplyWriter& reply) {
   reply.array(arguments.size());
@@ -250,7 +250,7 @@ void write_docs(const CommandSpec& spec, ReplyWriter& reply) {
   }
 }
 
-// What COMMAND LIST lets through.
+// The FILTERBY option of COMMAND LIST.
 struct Filter {
   enum class Kind : uint8_t { all, module, category, pattern };
   Kind kind = Kind::all;
@@ -272,7 +272,7 @@ struct Filter {
   }
 };
 
-// False: a syntax error.
+// Returns false on a syntax error.
 bool parse_filter(Args args, Filter& filter) {
   if (args.size() == kFirstName) return true;
   if (args.size() != kFirstName + 3 || !same_name(args[kFirstName], "FILTERBY")) return false;

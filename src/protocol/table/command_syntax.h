@@ -1,11 +1,12 @@
-// CommandSyntax: the arguments of a command, written in one line and read when COMMAND DOCS asks.
+// Parses CommandSpec::syntax, which describes a command's arguments in one line, for COMMAND DOCS.
+// The notation is:
 //
-//   value             a string; `key` is the key
-//   count:integer     of another type: integer, double, pattern, unix-time, string
-//   EX=seconds        behind a word of its own
-//   NX                a word alone, in capitals
+//   value             a string argument; the name `key` makes it a key
+//   count:integer     an argument of another type: integer, double, pattern, unix-time, string
+//   EX=seconds        an argument after a token
+//   NX                a token alone, in capitals
 //   condition<NX|XX>  one of several; block(a b): several together
-//   …? …* …+          optional; may be repeated; with its word each time
+//   …? …* …+          optional; may be repeated; repeated with its token
 //   …@6.2.0           since that version
 //   name/text         shown with another text
 #pragma once
@@ -23,7 +24,7 @@ struct CommandArgument {
   std::vector<CommandArgument> arguments;  // of a oneof or block
 };
 
-// What it returns views `syntax`.
+// The result views `syntax`.
 std::vector<CommandArgument> parse_syntax(std::string_view syntax);
 
 }  // namespace quorate::redis

@@ -28,7 +28,8 @@ bool match_class(std::string_view pattern, size_t& at, char c, bool nocase) {
       ++at;
       break;
     } else if (left >= 3 && pattern[at + 1] == '-') {
-      // The bounds are put in order before they are folded: signed bytes, as Redis's plain chars.
+      // The bounds are ordered before their case is folded. They compare as signed bytes, as in
+      // Redis.
       char low = pattern[at];
       char high = pattern[at + 2];
       if (static_cast<signed char>(low) > static_cast<signed char>(high)) std::swap(low, high);
@@ -61,8 +62,8 @@ bool glob_match(std::string_view pattern, std::string_view text, bool nocase) {
   constexpr size_t kNone = std::string_view::npos;
   size_t at = 0;         // in the pattern
   size_t seen = 0;       // of the text
-  size_t star = kNone;   // behind the last '*' met
-  size_t star_seen = 0;  // where the text that this '*' does not cover begins
+  size_t star = kNone;   // The pattern position after the last '*'.
+  size_t star_seen = 0;  // The text position after what this '*' covers.
   while (seen < text.size()) {
     if (at < pattern.size() && pattern[at] == '*') {
       star = ++at;

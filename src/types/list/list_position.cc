@@ -9,9 +9,9 @@ namespace quorate::redis {
 namespace {
 
 constexpr size_t kDigitBytes = 6;
-constexpr uint64_t kDigits = uint64_t{1} << (8 * kDigitBytes);  // how many there are
+constexpr uint64_t kDigits = uint64_t{1} << (8 * kDigitBytes);  // The number of distinct digits.
 
-// The i-th digit; nothing behind the last.
+// Returns the i-th digit, or nothing if the position is shorter.
 std::optional<uint64_t> digit_at(std::string_view position, size_t i) {
   if ((i + 1) * kDigitBytes > position.size()) return std::nullopt;
   std::array<char, sizeof(uint64_t)> bytes{};
@@ -29,8 +29,8 @@ void add_digit(std::string& position, uint64_t digit) {
 
 std::string position_between(std::string_view low, std::string_view high, uint64_t mark) {
   std::string position;
-  bool bounded = !high.empty();  // else any digit is below what comes
-  // No position ends in 0: there is always room before it.
+  bool bounded = !high.empty();  // Whether `high` limits the next digit.
+  // No position ends in the digit 0, so there is always a free position before it.
   for (size_t i = 0;; ++i) {
     const auto above = digit_at(low, i);
     const uint64_t below = bounded ? digit_at(high, i).value_or(0) : kDigits;

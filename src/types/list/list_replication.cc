@@ -1,6 +1,8 @@
-// Commands name elements of a list by their index. That of the copy is known at each step: the copy
-// is the list here, with the elements that are still to be removed there, and without those that
-// are still to be added.
+// Builds the commands that send lists to Redis replicas.
+//
+// Redis commands address list elements by index, so ListWriter computes each element's index in the
+// replica's copy. At every step, the copy equals the local list plus the elements that are still to
+// be removed, minus those that are still to be added.
 #include <algorithm>
 #include <optional>
 #include <string>
@@ -19,7 +21,8 @@ namespace {
 using coordinator::KeyRef;
 using coordinator::KeySpace;
 
-// What no element of a list is: it marks one that is removed, or before which another is added.
+// A value that no real element is assumed to have. It marks an element that LREM then removes, or
+// before which LINSERT inserts.
 constexpr std::string_view kMark = "__quorate:mark:5f0c1b7e9a3d4628";
 
 // The rank of the list's first element. Elements of another type may stand before it.
@@ -40,7 +43,7 @@ class ListWriter {
         until_(until) {}
 
   void write(const KeyChanges& changes) {
-    sort_out(changes);
+    classify(changes);
     remove();
     for (const Changed& each : changed_) set(each.index, value_at(each.rank));
     add();
@@ -48,11 +51,11 @@ class ListWriter {
 
  private:
   struct Changed {
-    size_t rank;   // here, or where it was
-    size_t index;  // in the copy without what is removed and added
+    size_t rank;   // The index in the local list.
+    size_t index;  // The index in the copy, after removals and before additions.
   };
 
-  void sort_out(const KeyChanges& changes) {
+  void classify(const KeyChanges& changes) {
     for (const auto& [id, had] : changes.elements) {
       if (id == storage::Collection::kExpiryId || (until_ && id >= *until_)) continue;
       const storage::ElementPlace place = tree_.place_of(id);
@@ -70,7 +73,7 @@ class ListWriter {
     length_ = size - added_.size() + removed_.size();
   }
 
-  // `removed_`: where they are in the copy, in order.
+  // `removed_` holds indexes in the copy, in ascending order.
   void remove() {
     size_t at_front = 0, at_back = 0;
     while (at_front < removed_.size() && removed_[at_front] == at_front) ++at_front;
@@ -94,7 +97,7 @@ class ListWriter {
     for (size_t i = at_front; i-- > 0;) to_.add({"LPUSH", name_, value_at(added_[i])});
     length_ += at_front;
     for (size_t i = at_front; i < added_.size(); ++i) {
-      const size_t index = added_[i];  // all before it are there
+      const size_t index = added_[i];  // The copy already has all elements before it.
       if (index == length_) {
         to_.add({"RPUSH", name_, value_at(index)});
       } else {
@@ -104,14 +107,14 @@ class ListWriter {
     }
   }
 
-  // The element here that comes first behind this one and those that are added directly behind it.
+  // Returns the local rank of the first element after added_[i] that the copy already has.
   size_t next_of_copy(size_t i) const {
     size_t rank = added_[i] + 1;
     while (++i < added_.size() && added_[i] == rank) ++rank;
     return rank;
   }
 
-  // `next`: the rank here of the element that the copy has there now.
+  // `next` is the local rank of the element that the copy now has at `index`.
   void insert(size_t index, size_t next) {
     set(index, kMark);
     to_.add({"LINSERT", name_, "BEFORE", kMark, value_at(index)});
@@ -132,7 +135,7 @@ class ListWriter {
   const std::optional<std::string_view> until_;
   std::vector<size_t> removed_, added_;  // indexes
   std::vector<Changed> changed_;
-  size_t length_ = 0;  // of the copy now
+  size_t length_ = 0;  // The current length of the copy.
   std::string scratch_;
 };
 

@@ -1,4 +1,4 @@
-// What commands on consumer groups have in common. Thread: the shard's.
+// The code that the commands on consumer groups share. Thread: the shard's.
 #pragma once
 
 #include <cstdint>
@@ -14,7 +14,8 @@ inline std::string no_group(std::string_view key, std::string_view group) {
          "'";
 }
 
-// Notes that the consumer was heard of; makes it if there is none.
+// Updates the consumer's seen time and, with `reads`, its active time. It creates a missing
+// consumer.
 inline void note_consumer(StreamRef& stream, std::string_view group, std::string_view name,
                           uint64_t now_ms, bool reads) {
   const std::optional<StreamConsumerState> known = stream.consumer(group, name);

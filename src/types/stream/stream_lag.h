@@ -1,5 +1,5 @@
-// How many entries a stream ever had up to one of its ids: exact, or unknown where some were
-// removed.
+// Computes how many entries were ever added to a stream up to an id, from which the lag of a
+// consumer group follows. The number can be unknown if entries were deleted.
 //
 // Thread: the shard's. Source: the documentation of XINFO GROUPS.
 #pragma once
@@ -8,12 +8,12 @@
 
 namespace quorate::redis {
 
-// Whether an entry behind that id may have been removed.
+// Whether an entry from that id on may have been deleted.
 inline bool has_removed_since(const StreamRef& stream, const StreamHead& head, StreamId id) {
   return stream.length() > 0 && head.max_deleted_id != StreamId{} && id <= head.max_deleted_id;
 }
 
-// StreamGroupState::kUnknown if nobody can tell.
+// Returns StreamGroupState::kUnknown if the number cannot be determined.
 inline uint64_t entries_up_to(const StreamRef& stream, const StreamHead& head, StreamId id) {
   constexpr uint64_t kUnknown = StreamGroupState::kUnknown;
   const uint64_t length = stream.length();

@@ -14,9 +14,10 @@
 namespace quorate::redis {
 namespace {
 
-// How many entries a trim that may leave some removes at most, in nodes.
+// The default LIMIT of a trim with "~", in nodes.
 constexpr uint64_t kRoughNodes = 100;
-constexpr uint64_t kRoughLimitMax = 1'000'000, kRoughLimitMin = 10'000;  // with and without nodes
+// The highest default, and the default without a node size.
+constexpr uint64_t kRoughLimitMax = 1'000'000, kRoughLimitMin = 10'000;
 
 bool parse_part(std::string_view text, uint64_t& part) {
   const char* const end = text.data() + text.size();
@@ -31,7 +32,7 @@ std::optional<int64_t> not_negative(CommandContext& context, size_t index, std::
   return std::nullopt;
 }
 
-// One end of a range; `beyond`: where an excluded one begins.
+// Parses one end of a range, and converts an exclusive bound to an inclusive one.
 std::optional<StreamId> range_end(CommandContext& context, size_t index, bool is_from) {
   std::string_view text = context.args[index];
   const bool excluded = text.size() > 1 && text.front() == '(';
@@ -151,15 +152,15 @@ std::optional<TrimOptions> trim_options(CommandContext& context, bool adds) {
 
 namespace {
 
-// Of entries like this one, how many Redis has in a node: a listpack that begins with the names of
-// the fields.
+// Returns how many entries like this one Redis holds in a node, which is a listpack that begins
+// with the field names.
 uint64_t node_entries(std::string_view fields, const EngineSettings& settings) {
   constexpr uint64_t kFrameBytes = 7, kNodeBytesMax = uint64_t{1} << 30;
   ListpackWriter names, entry;
   uint64_t text_bytes = 0;
   for (int i = 0; i < 4; ++i) {
-    names.integer(0);  // how many there are, were removed, and have fields; the end of these
-    entry.integer(0);  // flags, the id, and how long it is
+    names.integer(0);  // The counts of live entries, deleted entries and fields, and a terminator.
+    entry.integer(0);  // The flags, both parts of the id, and the element count.
   }
   object::ByteReader in(fields);
   for (bool is_name = true; in.remaining() > 0 && in.ok(); is_name = !is_name) {
@@ -170,13 +171,13 @@ uint64_t node_entries(std::string_view fields, const EngineSettings& settings) {
   const uint64_t given = settings.stream_node_bytes_max;
   const uint64_t bytes_max = given == 0 ? kNodeBytesMax : std::min(given, kNodeBytesMax);
   const uint64_t first = kFrameBytes + names.bytes() + text_bytes;
-  const uint64_t room = bytes_max - std::min(bytes_max, first);
-  const uint64_t fit = room == 0 ? 1 : 1 + (room - 1) / entry.bytes();
+  const uint64_t free_bytes = bytes_max - std::min(bytes_max, first);
+  const uint64_t fit = free_bytes == 0 ? 1 : 1 + (free_bytes - 1) / entry.bytes();
   const uint64_t most = settings.stream_node_entries_max;
   return most == 0 ? fit : std::min(fit, most);
 }
 
-// Of so many entries that may go, those in whole nodes. REQUIRES: there are some.
+// Returns how many of the oldest `excess` entries lie in whole nodes. REQUIRES: excess > 0.
 uint64_t in_whole_nodes(StreamRef& stream, uint64_t excess, const EngineSettings& settings) {
   const uint64_t length = stream.length();
   if (excess == length) return excess;

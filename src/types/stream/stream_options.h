@@ -1,7 +1,7 @@
-// What commands on streams have in common: ids and entries as text, and trimming.
+// The code that the stream commands share: parsing ids, replying with entries, and trimming.
 //
-// Functions that return an optional have written the error when it is empty. Thread: the shard's.
-// Source: Redis 7.2 t_stream.c.
+// A function that takes a CommandContext and returns an optional has written an error reply if the
+// result is empty. Thread: the shard's. Source: Redis 7.2 t_stream.c.
 #pragma once
 
 #include <cstdint>
@@ -19,33 +19,34 @@ namespace quorate::redis {
 inline constexpr std::string_view kBadStreamId =
     "ERR Invalid stream ID specified as stream command argument";
 
-// "ms" or "ms-sequence". Nothing if it is no id.
+// Parses "ms" or "ms-sequence". Returns nothing if the text is not an id.
 std::optional<StreamId> parse_stream_id(std::string_view text, uint64_t sequence_unless_given = 0);
 std::optional<StreamId> stream_id_argument(CommandContext& context, size_t index);
 
-// The ends of a range of entries, both included: "-" and "+", and "(id" for one that is not.
+// An inclusive range of entries. In a command, "-" and "+" are the lowest and highest ids, and
+// "(id" is an exclusive bound.
 struct StreamRange {
   StreamId from, to;
 };
 std::optional<StreamRange> stream_range_arguments(CommandContext& context, size_t from, size_t to);
 
-// [id, [field, value, …]]
+// Writes [id, [field, value, …]].
 void reply_entry(ReplyWriter& reply, StreamId id, std::string_view fields);
 
 struct TrimOptions {
   enum class By : uint8_t { nothing, length, id };
   By by = By::nothing;
-  bool roughly = false;  // as much as costs little
+  bool roughly = false;  // The option "~": only whole nodes are removed.
   uint64_t length = 0;
   StreamId id;
-  uint64_t limit = 0;  // of entries to be removed; 0: none
+  uint64_t limit = 0;  // The most entries that are removed, or 0 for no limit.
   bool makes_stream = true;
-  size_t end = 0;  // the first argument behind them
+  size_t end = 0;  // The index of the first argument after the options.
 };
-// From the third argument on. XADD's end at its id.
+// Parses the options from the third argument on. With `adds` (XADD), they end at the entry's id.
 std::optional<TrimOptions> trim_options(CommandContext& context, bool adds);
-// Returns how many entries it removed. Where it may leave some, those go that Redis would have in
-// whole nodes, if all entries were as large as the first.
+// Returns how many entries it removed. With "~" it removes those that Redis would hold in whole
+// nodes (listpacks) if all entries were as large as the first.
 uint64_t trim(StreamRef& stream, const TrimOptions& options, const EngineSettings& settings);
 
 }  // namespace quorate::redis

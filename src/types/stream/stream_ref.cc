@@ -73,7 +73,7 @@ size_t StreamRef::rank_of(std::string_view name) const {
 
 // ---- entries
 
-// Each new entry changes the head, and each that goes the length.
+// Adding an entry changes the head, and removing one changes the length.
 uint64_t StreamRef::version() {
   const auto head = find(std::string_view(&kHead, 1));
   return (head ? space_.actors().digest(head->dot) : 0) + length() + key_.expiry_ms();

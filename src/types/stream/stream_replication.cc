@@ -33,7 +33,7 @@ class StreamWriter {
   // XCLAIM needs the entry, so entries are removed after the deliveries are written.
   bool write(const KeyChanges& changes) {
     const auto* const old_head = std::any_cast<StreamHead>(&changes.replica_state);
-    if (!sort_out(changes) || !can_add(old_head)) return false;
+    if (!classify(changes) || !can_add(old_head)) return false;
     if (old_head != nullptr) copy_head_ = *old_head;
     for (const StreamId id : added_) add_entry(id);
     for (const auto& [id, had] : changes.elements) {
@@ -81,7 +81,7 @@ class StreamWriter {
   }
 
  private:
-  // Nothing for what is no part of the copy.
+  // Returns nothing for an element that does not belong to the copy.
   std::optional<StreamRef::Part> part_of(std::string_view id) const {
     if (id == storage::Collection::kExpiryId) return std::nullopt;
     const StreamRef::Part part = StreamRef::part_of(id.substr(1));
@@ -90,9 +90,9 @@ class StreamWriter {
     return part;
   }
 
-  // Entries come before deliveries. False if a delivery has changed whose entry left the copy
-  // earlier.
-  bool sort_out(const KeyChanges& changes) {
+  // Collects the added and removed entries, which precede the deliveries in `changes`. Returns
+  // false if a delivery has changed whose entry was removed from the copy earlier.
+  bool classify(const KeyChanges& changes) {
     std::set<StreamId> skipped;
     for (const auto& [id, had] : changes.elements) {
       const auto part = part_of(id);
@@ -111,7 +111,7 @@ class StreamWriter {
     return true;
   }
 
-  // Redis adds entries at the end only. Merging may bring earlier ones.
+  // Redis can only append entries, but a merge may insert earlier ones here.
   bool can_add(const StreamHead* old_head) {
     if (added_.empty()) return true;
     if (until_) return false;
@@ -177,15 +177,15 @@ class StreamWriter {
   void add_entry(StreamId id) {
     std::string scratch;
     const std::string text = stream_id_text(id);
-    std::vector<std::string_view> words{"XADD", name_, text};
+    std::vector<std::string_view> arguments{"XADD", name_, text};
     if (const auto fields = stream_.fields(id, scratch)) {
       for (object::ByteReader in(*fields); in.ok() && in.remaining() > 0;) {
-        words.push_back(in.sized());
+        arguments.push_back(in.sized());
       }
     } else {
-      words.insert(words.end(), {"removed", "1"});
+      arguments.insert(arguments.end(), {"removed", "1"});
     }
-    to_.add(words);
+    to_.add(arguments);
     copy_head_.last_id = id;
     ++copy_head_.entries_added;
   }
@@ -212,7 +212,7 @@ class StreamWriter {
 
   void write_group_part(const StreamRef::Part& part, bool had) {
     if (part.kind == Kind::group) return write_group(part.group, had);
-    if (part.group.empty() || !stream_.group(part.group)) return;  // they have gone with it
+    if (part.group.empty() || !stream_.group(part.group)) return;  // The group was destroyed.
     if (part.kind == Kind::consumer) write_consumer(part.group, part.consumer, had);
     if (part.kind == Kind::delivery) write_delivery(part.group, part.id, had);
   }
@@ -262,7 +262,7 @@ class StreamWriter {
   std::optional<StreamId> until_;
   std::set<StreamId> removed_, added_;  // A placeholder is in both.
   StreamHead copy_head_;                // after the commands written so far
-  bool skipped_ = false;                // some entries have come and gone
+  bool skipped_ = false;                // Some entries were added and removed again.
 };
 
 // Writes what RDB version 9 omits: how many entries were ever added, and how many of them each

@@ -14,7 +14,7 @@ uint64_t word_at(std::string_view bytes, size_t at) {
   return word;
 }
 
-// The byte without the bits that are not in the range.
+// Clears the bits of the byte at offset `at` that are outside the range.
 uint8_t within(IndexRange bits, size_t at, uint8_t byte) {
   const auto first = static_cast<uint64_t>(bits.first);
   const auto last = static_cast<uint64_t>(bits.last);

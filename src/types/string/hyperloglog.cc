@@ -16,15 +16,15 @@ constexpr size_t kEncodingAt = 4;
 constexpr size_t kEstimateAt = 8;
 constexpr char kDense = 0;
 constexpr char kSparse = 1;
-constexpr char kOutOfDate = '\x80';  // the last byte of the estimate
+constexpr char kOutOfDate = '\x80';  // The flag in the last byte of the cached estimate.
 
 constexpr unsigned kIndexBits = 14;
-constexpr unsigned kRankBits = 64 - kIndexBits;  // of a hash
+constexpr unsigned kRankBits = 64 - kIndexBits;  // The bits of a hash that determine the rank.
 constexpr uint8_t kRankMax = kRankBits + 1;
 
 // Four registers share three bytes.
 constexpr size_t kDenseBytes = kHeaderBytes + kRegisters / 4 * 3;
-// As hll-sparse-max-bytes of Redis is by default.
+// This is the default of Redis's hll-sparse-max-bytes.
 constexpr size_t kSparseBytesMax = 3000;
 constexpr uint8_t kSparseRankMax = 32;
 constexpr size_t kShortZerosMax = 64;
@@ -94,7 +94,7 @@ void set_dense_rank(std::string& value, size_t index, uint8_t rank) {
 struct Run {
   uint8_t rank;
   size_t size;
-  size_t bytes;  // of the run itself
+  size_t bytes;  // The size of the run's encoding.
 };
 
 // REQUIRES: `at` is in the value.
@@ -124,7 +124,7 @@ void visit_runs(std::string_view value, Visit&& visit) {
   }
 }
 
-// Puts registers together to runs as long as possible.
+// Builds the sparse encoding, with runs that are as long as possible.
 class SparseWriter {
  public:
   void add(uint8_t rank, size_t size) {
@@ -133,7 +133,7 @@ class SparseWriter {
     rank_ = rank;
     size_ += size;
   }
-  // Nothing if the registers do not fit.
+  // Returns nothing if the registers do not fit in the sparse encoding.
   std::optional<std::string> finish() {
     flush();
     if (!fits_ || value_.size() > kSparseBytesMax) return std::nullopt;
@@ -178,7 +178,7 @@ std::optional<std::string> with_dense(std::string_view value, const Places& plac
 }
 
 std::optional<std::string> with_sparse(std::string_view value, Places& places) {
-  // Of several for one register the highest comes first, and the others change nothing.
+  // For each register the highest rank comes first, so the others change nothing.
   std::ranges::sort(places, [](const Place& a, const Place& b) {
     return a.index != b.index ? a.index < b.index : a.rank > b.rank;
   });
@@ -210,7 +210,7 @@ std::optional<std::string> with_sparse(std::string_view value, Places& places) {
 
 using Histogram = std::array<uint32_t, 64>;  // registers by rank
 
-// Of the share of registers that are 0.
+// Ertl's sigma function, applied to the fraction of registers that are 0.
 double sigma(double share) {
   if (share == 1) return std::numeric_limits<double>::infinity();
   double sum = share;
@@ -222,7 +222,7 @@ double sigma(double share) {
   return sum;
 }
 
-// Of the share of registers that are not at the highest rank.
+// Ertl's tau function, applied to the fraction of registers below the highest rank.
 double tau(double share) {
   if (share == 0 || share == 1) return 0;
   double sum = 1 - share;

@@ -38,7 +38,7 @@ void StringRef::write(uint64_t from, std::string_view part) {
 }
 
 void StringRef::write_pieces(uint64_t from, std::string_view part) {
-  do {  // also once for nothing, which is a change all the same
+  do {  // An empty part also counts as a change.
     const uint64_t offset = from % kPieceBytes;
     const size_t taken = std::min(part.size(), kPieceBytes - offset);
     const coordinator::PieceId id(from / kPieceBytes);

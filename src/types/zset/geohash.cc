@@ -13,12 +13,13 @@ constexpr double kRadiansPerDegree = std::numbers::pi / 180;
 constexpr unsigned kAxisBits = 26;
 constexpr uint32_t kAxisCells = 1u << kAxisBits;
 
-// Wider than a cell: what rounding may take from the edge of an area.
+// This margin is wider than a cell, so that rounding cannot lose a place at the edge of an area.
 constexpr double kMarginDegrees = 1e-5;
-// More cells fit an area better, and each may be a look-up in the set.
+// More cells fit an area more closely, but each may cost a lookup in the set.
 constexpr uint64_t kCoverCellsMax = 16;
 
-// The number of the cell from -limit on. The limit itself is in one behind the last, as in Redis.
+// Returns the number of the cell, counted from -limit. As in Redis, +limit itself falls into a cell
+// after the last one.
 uint32_t cell_at(double degrees, double limit) {
   return static_cast<uint32_t>((degrees + limit) / (2 * limit) * kAxisCells);
 }
@@ -58,18 +59,18 @@ uint64_t interleave(uint32_t longitude, uint32_t latitude) {
   return spread(longitude) << 1 | spread(latitude);
 }
 
-// Along a meridian.
+// Returns the distance along a meridian.
 double latitude_distance_m(const Place& a, const Place& b) {
   return kEarthRadiusM * std::abs(b.latitude * kRadiansPerDegree - a.latitude * kRadiansPerDegree);
 }
 
-// Cells from `west` to `east` and from `south` to `north`, these included.
+// The cells from `west` to `east` and from `south` to `north`, inclusive.
 struct CellBox {
   uint32_t west, east, south, north;
 };
 
 void add_ranges(const CellBox& box, std::vector<GeohashRange>& ranges) {
-  // Cells that are 2^shift as wide and as high.
+  // The box is covered with coarser cells, which are 2^shift times as wide and as high.
   unsigned shift = 0;
   const auto count = [&shift](uint32_t first, uint32_t last) {
     return uint64_t{(last >> shift) - (first >> shift)} + 1;
@@ -96,17 +97,19 @@ std::vector<GeohashRange> joined(std::vector<GeohashRange> ranges) {
   return whole;
 }
 
-// How far to the east and west an area reaches that reaches so far to the north and south.
+// Returns how many degrees the area extends to the east and west, given its extent to the north and
+// south.
 double half_width_degrees(const GeoArea& area, double half_height) {
-  const double height = std::abs(area.center.latitude) + half_height;  // of the end near a pole
-  double reach = 0;                                                    // a sine
+  // The latitude of the edge nearer to a pole.
+  const double height = std::abs(area.center.latitude) + half_height;
+  double reach = 0;  // a sine
   if (area.shape == GeoArea::Shape::circle) {
     if (height >= 90) return kLongitudeMax;
     reach = std::sin(half_height * kRadiansPerDegree) /
             std::cos(area.center.latitude * kRadiansPerDegree);
     return std::asin(std::min(reach, 1.0)) / kRadiansPerDegree;
   }
-  // Degrees of longitude are the shortest at that end.
+  // A degree of longitude is shortest at that edge.
   const double angle = area.half_width_m / kEarthRadiusM / 2;
   if (angle >= std::numbers::pi / 2) return kLongitudeMax;
   reach = std::sin(angle) / std::cos(std::min(height, kLatitudeMax) * kRadiansPerDegree);
@@ -124,7 +127,7 @@ uint64_t geohash_of(const Place& place) {
 }
 
 Place place_of(double score) {
-  // Scores that are no geohash give what they give in Redis.
+  // A score that is not a geohash yields the same place as in Redis.
   constexpr double kWordEnd = 0x1p64;
   uint64_t hash = 0;
   if (score < 0) {
@@ -146,7 +149,7 @@ std::string geohash_text(const Place& place) {
     left -= kLetterBits;
     text += kLetters[hash >> left & 31];
   }
-  return text + '0';  // the two bits that are left say too little for a letter
+  return text + '0';  // The remaining two bits are too few for a character.
 }
 
 double distance_m(const Place& a, const Place& b) {
@@ -163,7 +166,7 @@ double distance_m(const Place& a, const Place& b) {
 }
 
 std::optional<double> GeoArea::distance_to(const Place& place) const {
-  // Cheap, and enough for many places around the area.
+  // This check is cheap and rejects many places near the area.
   if (latitude_distance_m(center, place) > half_height_m) return std::nullopt;
   if (shape == Shape::box) {
     const Place beside{center.longitude, place.latitude};
@@ -194,7 +197,7 @@ std::vector<GeohashRange> GeoArea::ranges() const {
     add(-kLongitudeMax, kLongitudeMax);
   } else {
     add(std::max(west, -kLongitudeMax), std::min(east, kLongitudeMax));
-    // What is beyond the date line.
+    // These add the parts beyond the date line.
     if (west < -kLongitudeMax) add(west + 2 * kLongitudeMax, kLongitudeMax);
     if (east > kLongitudeMax) add(-kLongitudeMax, east - 2 * kLongitudeMax);
   }

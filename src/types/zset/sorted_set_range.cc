@@ -12,7 +12,7 @@
 namespace quorate::redis {
 namespace {
 
-// As strtod() reads it, but no blank before it and nothing behind it.
+// Parses like strtod(), but refuses leading whitespace and trailing characters.
 std::optional<double> parse_double(std::string_view text) {
   double value = 0;
   const char* const end = text.data() + text.size();
@@ -49,8 +49,8 @@ size_t rank_of(const SortedSetRef& set, const ScoreBound& bound, bool behind_equ
   return set.rank(object::score_order(bound.score) + (behind_equal ? 1 : 0));
 }
 
-// Members of one score sort by their bytes. Of several scores Redis answers what a search finds
-// that takes them for sorted.
+// Members with the same score are sorted by their bytes. If the scores differ, the result is what a
+// binary search finds that assumes sorted members, as in Redis.
 size_t rank_of(const SortedSetRef& set, const MemberBound& bound, bool behind_equal) {
   if (bound.kind == MemberBound::Kind::lowest) return 0;
   if (bound.kind == MemberBound::Kind::highest) return set.size();

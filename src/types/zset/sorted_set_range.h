@@ -1,5 +1,5 @@
-// Ranges of a sorted set as commands name them: by rank, by score, by member. And what else the
-// commands on sorted sets share: adding members, storing a result.
+// The code that the sorted set commands share: parsing ranges by rank, score or member, replying
+// with scores, adding members, and storing a result.
 //
 // Source: Redis 7.2 t_zset.c. Thread: the shard's.
 #pragma once
@@ -16,7 +16,7 @@
 
 namespace quorate::redis {
 
-// What a range begins or ends with.
+// The bounds of a range.
 struct ScoreBound {
   double score = 0;
   bool excluded = false;
@@ -28,17 +28,17 @@ struct MemberBound {
   bool excluded = false;
 };
 
-// A range of two arguments. Each constructor-like function writes the error if it gives nothing.
+// A range that is given by two arguments of a command.
 class SortedSetRange {
  public:
   enum class By : uint8_t { rank, score, member };
 
-  // `first` and `last` are indexes of arguments. Ranks count from the other end if `reversed`; it
-  // does not change what else the arguments mean.
+  // Returns nothing after writing an error reply. `first` and `last` are indexes of arguments. With
+  // `reversed`, ranks count from the highest score; ranges by score or member are unaffected.
   static std::optional<SortedSetRange> parse(CommandContext& context, By by, size_t first,
                                              size_t last, bool reversed = false);
 
-  // The ranks that it covers in the set.
+  // Returns the ranks that the range covers in the set.
   RankRange in(const SortedSetRef& set) const;
 
  private:
@@ -49,15 +49,15 @@ class SortedSetRange {
   MemberBound lowest_member_, highest_member_;
 };
 
-// A score as ZADD takes it; the error is written.
+// Parses a score as ZADD does. Returns nothing after writing the error reply.
 std::optional<double> score_argument(CommandContext& context, size_t index,
                                      std::string_view error = "ERR value is not a valid float");
 
-// Members with their scores: one after the other or, in RESP3, as pairs.
+// Writes members and their scores, as a flat array or, in RESP3, as an array of pairs.
 class ScoredReply {
  public:
   enum class Pairs : uint8_t { as_protocol, always };
-  // Writes the head of `count` members.
+  // Writes the array header for `count` members.
   ScoredReply(ReplyWriter& reply, size_t count, bool with_scores, Pairs pairs = Pairs::as_protocol);
   void add(std::string_view member, double score);
 
@@ -71,17 +71,18 @@ struct AddOptions {
   bool greater = false, less = false;
   bool changed = false;  // CH: changed members count, too
   bool increment = false;
-  size_t end = 2;  // the first argument that is none
+  size_t end = 2;  // The index of the first argument that is not an option.
 
-  // Takes NX, XX and CH, which GEOADD has, too, or all that ZADD has, from `end` on.
+  // Parses options from `end` on: NX, XX and CH for GEOADD, or all options of ZADD.
   enum class Of : uint8_t { geoadd, zadd };
   void take(Args args, Of command);
 };
-// Adds them to the first declared key and writes the reply.
+// Adds the members to the command's first key and writes the reply.
 void add_members(CommandContext& context, const AddOptions& options,
                  const std::vector<std::pair<std::string_view, double>>& members);
 
-// The i-th declared key becomes a sorted set of these, whatever it was; answers how many they are.
+// Replaces the command's i-th key with a sorted set of these members, and replies with their
+// number.
 void store_sorted_set(CommandContext& context,
                       const std::vector<std::pair<std::string, double>>& members, size_t i = 0);
 

@@ -1,7 +1,8 @@
-// CollectionRef: what the typed references to collections have in common. Each names its elements
-// in its own way: fields, members, positions.
+// CollectionRef is the base class of the typed references in types/, through which commands read
+// and change a collection. It addresses elements by name. What a name means depends on the type: a
+// field, a member or a position.
 //
-// An element whose time has come is not there. Thread: the shard's.
+// Expired elements are treated as absent. Thread: the shard's.
 #pragma once
 
 #include <boost/container/small_vector.hpp>
@@ -21,28 +22,28 @@ class CollectionRef {
       : space_(space), key_(key), id_(1, static_cast<char>(type)) {}
 
   bool exists() const { return key_.exists; }
-  // Elements; those whose time has come may be among them.
+  // The number of elements, which may include expired ones.
   size_t size() const { return key_.exists ? space_.size(key_) : 0; }
   const storage::Collection& elements() const { return space_.elements(key_); }
 
   bool has(std::string_view name) { return find(name).has_value(); }
-  // Views `scratch` or the collection, until it changes.
+  // The result views `scratch` or the collection, and is valid until the collection changes.
   std::optional<std::string_view> get(std::string_view name, std::string& scratch) {
     const auto state = find(name);
     if (!state) return std::nullopt;
     return space_.text(*state, scratch);
   }
-  // Whether it was there.
+  // Returns whether the element existed.
   bool remove(std::string_view name) {
     if (!has(name)) return false;
     space_.remove_element(key_, id_of(name));
     return true;
   }
-  // The whole key. REQUIRES: it exists.
+  // Removes the whole key. REQUIRES: it exists.
   void clear() { space_.remove(key_); }
 
-  // Calls visit(name, value, expiry_ms) for each element, in an order that stays the same while the
-  // collection does, until it returns false.
+  // Calls visit(name, value, expiry_ms) for each element until it returns false. The order is
+  // stable while the collection does not change.
   template <class Visit>
   void visit(Visit&& visit) const {
     if (!key_.exists) return;
@@ -52,8 +53,8 @@ class CollectionRef {
              visit(name_of(element), space_.text(element.state, scratch), element.state.expiry_ms);
     });
   }
-  // Calls visit(name, value) in the order of hashes, of which a place has the first bits, from
-  // there on, until so many were met. Returns the next place, 0 at the end.
+  // Calls visit(name, value) for about `count` elements in the order of their hashes, starting at
+  // `place`, which is the top kPlaceBits bits of a hash. Returns the next place, or 0 at the end.
   static constexpr unsigned kPlaceBits = 39;
   template <class Visit>
   uint64_t scan(uint64_t place, uint64_t count, Visit&& visit) const {
@@ -86,7 +87,7 @@ class CollectionRef {
   std::optional<storage::EntryState> find(std::string_view name) {
     return space_.element(key_, id_of(name));
   }
-  // Valid until the next call.
+  // Returns the element id for a name. It is valid until the next call.
   std::string_view id_of(std::string_view name) {
     id_.resize(1);
     id_.insert(id_.end(), name.begin(), name.end());

@@ -1,9 +1,11 @@
-// KeySpace: what a command function sees of the data.
+// KeySpace is the interface through which command handlers read and change the keys of a shard. It
+// hides expired keys and tombstones, resolves siblings to one value, and notifies listeners.
 //
-// A command works on the keys it declared, on the shard that owns them.
+// A command works on the keys that it has declared, on the shard that owns them.
 //
-// A KeyRef is valid until the next change through the KeySpace. Keys are resident: what runs a
-// command has loaded them before. Thread: the shard's. Time: Unix ms of the turn.
+// A KeyRef is valid until the next change through the KeySpace. REQUIRES: the keys are in memory;
+// the code that runs a command loads them first. Thread: the shard's. Time: Unix ms, constant
+// during a turn.
 #pragma once
 
 #include <cstdint>
@@ -25,12 +27,12 @@ namespace quorate::coordinator {
 
 struct KeyRef {
   object::Key key;
-  storage::Entry* entry = nullptr;  // null when absent; may be a tombstone
-  bool exists = false;              // visible now
-  // Of a packed entry, once it was asked for (KeySpace::elements).
+  storage::Entry* entry = nullptr;  // Null if there is no entry. It may be a tombstone.
+  bool exists = false;              // Whether clients see the key now.
+  // Caches the elements of a packed entry once KeySpace::elements() has unpacked them.
   mutable std::shared_ptr<const storage::Collection> unpacked = nullptr;
 
-  // Of a key that exists.
+  // REQUIRES, for these three: the key exists.
   storage::ElementType type() const { return storage::type_of(entry->state()); }
   bool in_pieces() const {
     const storage::Collection* const elements = entry->collection();
@@ -39,13 +41,13 @@ struct KeyRef {
   uint64_t expiry_ms() const { return entry->expiry_ms(); }
 };
 
-// Hears of keys that have changed.
+// Is notified of keys that have changed.
 class KeyListener {
  public:
   virtual ~KeyListener() = default;
-  // Before the command that did it has ended. Must not use the KeySpace.
+  // Runs during the command that changed the key. It must not use the KeySpace.
   virtual void changed(const object::Key& key) = 0;
-  // Outside of any command, or in the middle of one.
+  // Reports expiry and eviction. It may run between commands or in the middle of one.
   virtual void lost(const object::Key& /*key*/, storage::ShardStore::Loss /*loss*/) {}
 };
 
@@ -55,30 +57,32 @@ class KeySpace {
       : store_(store), actors_(actors) {}
 
   enum class Touch : uint8_t { yes, no };
-  // Looks the key up; removes it first if its time has come.
+  // Looks the key up, and removes it first if it has expired.
   KeyRef open(const object::Key& key, Touch touch = Touch::yes);
 
-  // Another number after each change of what the key shows, the same on every node. That of a key
-  // that does not exist is at most kAbsentMax, and another one here once the key has come and gone.
+  // Returns a number that changes whenever the key's visible value does, and that is the same on
+  // every node. For a key that does not exist the number is at most kAbsentMax, is local to this
+  // node, and changes when the key is created and removed again.
   static constexpr uint64_t kAbsentMax = UINT32_MAX;
   uint64_t version(const KeyRef& ref) {
     if (!ref.exists) return version_of_absent(ref.key);
     const storage::Entry& entry = *ref.entry;
-    // An element that has come and gone leaves the others as they were.
+    // The digest alone would miss an element that was added and removed again.
     const bool of_elements = entry.form() == storage::Form::collection;
     return store_.digest_of(entry) + (of_elements ? actors_.digest(entry.dot()) : 0);
   }
 
-  // Of a key that exists; never compressed. Lasts until the key changes or the command ends.
+  // Returns the uncompressed state, which is valid until the key changes or the command ends.
+  // REQUIRES: the key exists.
   storage::EntryState state(const KeyRef& ref) const { return store_.read(ref.key, *ref.entry); }
 
-  // The string that a key which exists, or a state, stands for. May use `scratch`.
+  // Returns the string value of an existing key or of a state. The result may view `scratch`.
   std::string_view text(const KeyRef& ref, std::string& scratch) const {
     return text(state(ref), scratch);
   }
   std::string_view text(const storage::EntryState& state, std::string& scratch) const;
 
-  // Of a string in pieces (string_pieces.h).
+  // These two read a string that is stored in pieces (string_pieces.h).
   uint64_t size_of_pieces(const storage::Collection& pieces) const;
   std::string_view join_pieces(const storage::Collection& pieces, uint64_t from, uint64_t bytes,
                                std::string& joined) const;
@@ -89,14 +93,15 @@ class KeySpace {
   // REQUIRES: ref.exists.
   void remove(KeyRef& ref);
   void set_expiry(KeyRef& ref, uint64_t expiry_ms);
-  // Adds to the integer that the key or, with an id, an element of its collection stands for, or to
-  // 0.
+  // Adds to the integer value of the key or, if an id is given, of that element. A missing value
+  // counts as 0.
   using Sum = std::expected<int64_t, object::CounterError>;
   Sum increment(KeyRef& ref, int64_t amount, std::string_view element = {});
 
   // ---- elements of collections (ShardStore::put_element)
-  // Of a key that exists and is a collection, until it changes. What it costs to unpack a small one
-  // is saved by callers that only visit() it or ask for an element().
+  //
+  // Returns the elements, which are valid until the key changes. This unpacks a small collection,
+  // which visit() and element() avoid. REQUIRES: the key exists and is a collection.
   const storage::Collection& elements(const KeyRef& ref) const;
   size_t size(const KeyRef& ref) const;
   template <class Visit>
@@ -104,21 +109,23 @@ class KeySpace {
     if (is_packed(ref)) return storage::PackedCollection(state(ref).payload).visit(visit);
     elements(ref).visit(visit);
   }
-  // Nothing if there is none, or if its time has come. Views the collection.
+  // Returns nothing if the element does not exist or has expired. The result views the collection.
   std::optional<storage::EntryState> element(const KeyRef& ref, std::string_view id) const;
   void put_element(KeyRef& ref, std::string_view id, std::string_view payload, uint64_t expiry_ms);
   void remove_element(KeyRef& ref, std::string_view id);
-  // Removes so many elements of an ordered collection, from the n-th on, but not all.
+  // Removes `count` elements of an ordered collection, from the rank `first` on. REQUIRES: at least
+  // one element remains.
   void remove_run(KeyRef& ref, size_t first, size_t count);
-  // Whether it takes less time to write what is left, as one change, than to remove so many.
+  // Whether writing the remaining elements as one change is faster than removing `gone` elements.
   bool keeps_rest(const KeyRef& ref, size_t gone) const;
-  // Removes all elements but these, which are there. REQUIRES: keeps_rest().
+  // Removes all elements except these. REQUIRES: they exist, and keeps_rest() is true.
   void keep_elements(KeyRef& ref, const std::vector<std::string>& ids);
-  // As put_element() and remove_element(), without a word to listeners: what is noted beside a
-  // value changes nothing for them.
+  // Like put_element() and remove_element(), but listeners are not notified. These are for changes
+  // that leave the visible value as it is, such as the metadata of a stream.
   void note_element(KeyRef& ref, std::string_view id, std::string_view payload, uint64_t expiry_ms);
   void forget_element(KeyRef& ref, std::string_view id);
-  // While there are replicas a number that no other change of the key has, anywhere; else 0.
+  // If the store is replicated, returns a number for the key's next change that no other change of
+  // it has on any node. Otherwise returns 0.
   uint64_t mark_of_next(const KeyRef& ref) const {
     if (!store_.replicated()) return 0;
     return actors_.digest(store_.clocks().next(ref.key.slot));
@@ -130,17 +137,18 @@ class KeySpace {
   void rename(KeyRef& from, KeyRef& to);
 
   // ---- siblings
-  // The key with all its versions, at rest (object.h), as far as a client may see it.
+  // Returns the key with all versions that a client may see, in the form that object.h calls "at
+  // rest".
   object::Object object(const KeyRef& ref) const;
-  // What was seen here of the key, as far as it matters: the dots of its versions, of its last
-  // change, and what its slot clock does not say. A write on top of it supersedes all that the
-  // key shows.
+  // Returns the key's causal context on this node: the dots of its versions and of its last change,
+  // and the dots that it has seen beyond its slot clock. A write with this context supersedes all
+  // of the key's versions.
   object::CausalContext seen(const KeyRef& ref) const;
-  // As put() and remove(), but versions that `seen` does not cover stay as siblings.
+  // Like put() and remove(), but versions that `seen` does not cover remain as siblings.
   void put_beside(KeyRef& ref, std::string_view payload, uint64_t expiry_ms,
                   const object::CausalContext& seen);
   void remove_seen(KeyRef& ref, const object::CausalContext& seen);
-  // How often a value was read or shown that had siblings.
+  // How often a value with siblings was read.
   uint64_t siblings_seen() const { return siblings_seen_; }
   void reset_statistics() { siblings_seen_ = 0; }
   const object::ActorTable& actors() const { return actors_; }
@@ -150,15 +158,16 @@ class KeySpace {
   void tell(const object::Key& key) {
     if (listeners_.empty()) [[likely]]
       return;
-    has_told_ = true;
+    has_notified_ = true;
     for (KeyListener* const listener : listeners_) listener->changed(key);
   }
-  // Whether a listener has heard of a change since the last forget_told().
-  bool has_told() const { return has_told_; }
-  void forget_told() { has_told_ = false; }
+  // Whether listeners were notified of a change since this flag was last cleared.
+  bool has_told() const { return has_notified_; }
+  void forget_told() { has_notified_ = false; }
 
   uint64_t now_ms() const { return store_.now_ms(); }
-  uint64_t due_ms() const { return store_.due_ms(); }  // what expires then or before is gone
+  // Whatever expires at or before this time is gone.
+  uint64_t due_ms() const { return store_.due_ms(); }
   storage::ShardStore& store() { return store_; }
 
  private:
@@ -167,22 +176,22 @@ class KeySpace {
   }
   uint64_t version_of_absent(const object::Key& key);
   size_t place_of(const object::Key& key) const { return (key.hash + key.db) % created_.size(); }
-  // To be called before something is written to the key.
+  // Must be called before every write to the key.
   void note_if_new(const KeyRef& ref) {
     if (!ref.exists && !created_.empty()) [[unlikely]]
       ++created_[place_of(ref.key)];
   }
   void refresh(KeyRef& ref, storage::Entry* entry) const;
-  void make_way(KeyRef& ref);
-  void make_whole(KeyRef& ref, const object::CausalContext& seen);
-  void drop_if_due(KeyRef& ref, std::string_view id);
+  void remove_if_expired(KeyRef& ref);
+  void join_unless_seen(KeyRef& ref, const object::CausalContext& seen);
+  void remove_element_if_expired(KeyRef& ref, std::string_view id);
 
   storage::ShardStore& store_;
   const object::ActorTable& actors_;
   std::vector<KeyListener*> listeners_;
-  bool has_told_ = false;
-  // How many keys were made, by their hash, from the first question for the version of one
-  // that does not exist.
+  bool has_notified_ = false;
+  // Counts the created keys by hash bucket. It is allocated when the version of a missing key is
+  // first requested.
   std::vector<uint32_t> created_;
   mutable uint64_t siblings_seen_ = 0;
 };

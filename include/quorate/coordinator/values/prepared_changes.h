@@ -1,16 +1,17 @@
-// PreparedChanges: what an operation over several nodes has changed on this shard so far, which no
-// other client sees before it is decided (docs/internals/cluster.md, "Whole operations").
+// PreparedChanges holds the changes that a distributed transaction has made on this shard in the
+// prepare phase of two-phase commit. No other client sees them before the transaction commits
+// (docs/cluster.md, "Whole operations").
 //
-//   begin()   the keys are as the operation has left them
-//   …         its commands run
-//   end()     the keys are as they are for all others
+//   begin()   makes the keys appear as the transaction has left them
+//   …         the transaction's commands run
+//   end()     restores the keys that all other clients see
 //
-// A script has a trial for each of its time slices, and for each call to another node. So the work
-// to resume a key must not grow with the number of its changes: the entry that a trial has made is
-// kept for the next one. Only a collection that was changed in place has its changes replayed,
-// until that has cost more than a copy, which is then kept.
+// A script has one such prepare step for each of its time slices and for each call to another node.
+// The work to resume a key must therefore not grow with the number of its changes, so the entry
+// that one step has built is kept for the next. Only a collection that was changed in place has its
+// changes replayed, until that has cost more than a copy, which is then kept.
 //
-// Thread: the shard's; begin() and end() in one turn.
+// Thread: the shard's. begin() and end() must be called in the same turn.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>
@@ -26,8 +27,8 @@
 
 namespace quorate::coordinator {
 
-// Changes of one slot, as a batch (object/change.h). They are kept apart because each slot may come
-// to have another coordinator.
+// The changes of one slot, encoded as a batch (object/change.h). Slots are kept apart because each
+// may move to another coordinator.
 //
 //   changes = slots varint, (slot varint, batch sized) …
 struct SlotChanges {
@@ -35,7 +36,7 @@ struct SlotChanges {
   std::string batch;
 };
 void encode_changes(std::span<const SlotChanges> changes, object::ByteWriter& out);
-// `in` fails if they are malformed.
+// Malformed input makes `in` fail.
 std::vector<SlotChanges> decode_changes(object::ByteReader& in);
 
 class PreparedChanges final : private storage::PrepareObserver {
@@ -43,33 +44,33 @@ class PreparedChanges final : private storage::PrepareObserver {
   PreparedChanges(storage::ShardStore& store, const object::ActorTable& actors)
       : store_(store), actors_(actors) {}
 
-  // REQUIRES: the operation alone may change the keys that it uses.
+  // REQUIRES: the transaction holds the locks for the keys that it uses.
   void begin() {
-    ++trials_;
+    ++steps_;
     store_.begin_prepare(*this);
   }
   void end();
   bool empty() const { return changes_.empty(); }
-  // Those that came since it was called last.
+  // Returns the changes that were made since the last call.
   std::vector<SlotChanges> take_new();
-  // They were made.
+  // Discards the changes, once they have been applied.
   void clear();
-  // What resuming keys has cost in all trials: changes replayed, elements copied, and runs of dots
-  // added to slot clocks.
+  // The total cost of resuming keys: changes replayed, elements copied, and runs of dots added to
+  // slot clocks.
   uint64_t resume_work() const { return resume_work_; }
 
  private:
-  struct OfKey {
-    std::vector<size_t> changes;  // places of those that `kept` lacks
-    uint64_t trial = 0;           // that used it last
-    uint64_t applied = 0;         // changes, in all trials
+  struct KeyState {
+    std::vector<size_t> changes;  // The indexes of the changes that `kept` lacks.
+    uint64_t step = 0;            // The last prepare step that used the key.
+    uint64_t applied = 0;         // The changes that were replayed in all steps.
     storage::OwnedEntry kept = nullptr;
   };
-  // The dots of all kept entries of a slot. Those of one key alone would have a gap wherever
-  // another key was changed.
-  struct OfSlot {
+  // The dots of all kept entries of a slot. They are stored per slot because the dots of a single
+  // key would have a gap wherever another key was changed.
+  struct SlotState {
     object::CausalContext dots;
-    uint64_t trial = 0;  // that added them to the slot clock last
+    uint64_t step = 0;  // The last prepare step that added the dots to the slot clock.
   };
 
   void lend_kept(const object::Key& key, storage::OwnedEntry entry);
@@ -80,11 +81,11 @@ class PreparedChanges final : private storage::PrepareObserver {
   storage::ShardStore& store_;
   const object::ActorTable& actors_;
   std::deque<object::KeptChange> changes_;
-  boost::unordered_flat_map<uint64_t, OfKey> keys_;  // by their hash and database
-  boost::unordered_flat_map<uint16_t, OfSlot> slots_;
-  std::vector<size_t> newly_kept_;  // places of changes, while a trial ends
-  uint64_t trials_ = 0, resume_work_ = 0;
-  size_t taken_ = 0;  // of the changes
+  boost::unordered_flat_map<uint64_t, KeyState> keys_;  // by their hash and database
+  boost::unordered_flat_map<uint16_t, SlotState> slots_;
+  std::vector<size_t> newly_kept_;  // Indexes of changes; used only during end().
+  uint64_t steps_ = 0, resume_work_ = 0;
+  size_t taken_ = 0;  // How many of the changes take_new() has returned.
 };
 
 }  // namespace quorate::coordinator

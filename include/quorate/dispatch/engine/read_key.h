@@ -1,8 +1,9 @@
-// Looking a key up for a command that reads it: counted as a hit or a miss, as Redis counts.
+// Helpers with which command handlers look up their keys, check the type, and count keyspace hits
+// and misses as Redis does.
 //
-// Commands that look a key up only to change it use CommandContext::open() and open_as(). Each
-// command on a value of one type gets its key from a function here that answers WRONGTYPE if the
-// key holds another; then it returns nothing. Thread: the shard's.
+// The read_* functions count a hit or a miss. The open_* functions, for commands that only change
+// the key, do not. A function that returns an optional has written a WRONGTYPE error if the result
+// is empty. Thread: the shard's.
 #pragma once
 
 #include <optional>
@@ -22,12 +23,12 @@ inline coordinator::KeyRef counted(CommandContext& context, const coordinator::K
   return key;
 }
 
-// The i-th declared key.
+// Looks up the command's i-th key.
 inline coordinator::KeyRef read_key(CommandContext& context, size_t i) {
   return counted(context, context.open(i));
 }
 
-// The same for a question about the key, which is no use of it.
+// Like read_key(), but it does not count as an access for eviction.
 inline coordinator::KeyRef examine_key(CommandContext& context, size_t i) {
   using Touch = coordinator::KeySpace::Touch;
   return counted(context, context.space.open(context.keys[i], Touch::no));
@@ -38,7 +39,7 @@ inline const TypeOps& type_ops_of(const CommandContext& context, const coordinat
   return context.engine.commands().types().of(key);
 }
 
-// Whether the key does not exist or is of that type; else the error is written.
+// Returns true if the key does not exist or has that type. Otherwise it writes a WRONGTYPE error.
 inline bool is_of(CommandContext& context, const coordinator::KeyRef& key,
                   storage::ElementType type) {
   if (!key.exists || key.type() == type) [[likely]]
@@ -57,14 +58,13 @@ inline std::optional<coordinator::KeyRef> open_string(CommandContext& context, s
   return is_of(context, key, storage::ElementType::string) ? std::optional(key) : std::nullopt;
 }
 
-// What the string holds: nothing if the key does not exist. May use `scratch`.
+// Returns the string, which is empty if the key does not exist. The result may view `scratch`.
 inline std::string_view text_of(CommandContext& context, const coordinator::KeyRef& key,
                                 std::string& scratch) {
   return key.exists ? context.space.text(key, scratch) : std::string_view();
 }
 
-// The i-th declared key as a hash (HashRef), a set, a sorted set or a list; to be
-// read, or only to be changed.
+// These return a key as a typed reference, such as HashRef.
 template <class Ref>
 std::optional<Ref> ref_to(CommandContext& context, const coordinator::KeyRef& key) {
   if (!is_of(context, key, Ref::kType)) return std::nullopt;

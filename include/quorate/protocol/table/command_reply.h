@@ -1,8 +1,9 @@
-// The COMMAND command's replies, from the command table: what clients read to learn a server's
-// commands, in exactly Redis 7.2's structure for RESP2 and RESP3.
+// Builds the replies to COMMAND and its subcommands from the command table. They have exactly the
+// structure of Redis 7.2's, in RESP2 and RESP3.
 //
-// `args` is the whole request ("COMMAND", "INFO", "get", ...) whose arity was checked. The order of
-// commands, free in Redis, is that of registration. Thread: any; the table is constant.
+// `args` is the whole request ("COMMAND", "INFO", "get", ...), and its arity has been checked.
+// Commands are listed in the order of their registration; Redis leaves the order unspecified.
+// Thread: any; the table is constant.
 #pragma once
 
 #include "quorate/protocol/resp/reply_writer.h"
@@ -14,9 +15,9 @@ namespace quorate::redis {
 void reply_command(const CommandTable& table, Args args, ReplyWriter& reply);
 // COMMAND COUNT
 void reply_command_count(const CommandTable& table, Args args, ReplyWriter& reply);
-// COMMAND INFO [name ...]; null for a name that is no command
+// COMMAND INFO [name ...]. An unknown name yields null.
 void reply_command_info(const CommandTable& table, Args args, ReplyWriter& reply);
-// COMMAND DOCS [name ...]; leaves out names that are no commands
+// COMMAND DOCS [name ...]. Unknown names are omitted.
 void reply_command_docs(const CommandTable& table, Args args, ReplyWriter& reply);
 // COMMAND LIST [FILTERBY <MODULE name | ACLCAT category | PATTERN pattern>]
 void reply_command_list(const CommandTable& table, Args args, ReplyWriter& reply);

@@ -1,12 +1,13 @@
-// Glob patterns as KEYS, SCAN MATCH, CONFIG GET, PSUBSCRIBE and ACL rules understand them.
+// Matches the glob patterns of KEYS, SCAN MATCH, CONFIG GET, PSUBSCRIBE and ACL rules.
 //
-// `*` any bytes, `?` one byte, `[abc]` `[a-z]` `[^a]` one byte of (or not of) a class, `\x` the
-// byte x. Bytes, not characters of an encoding; nocase folds ASCII. The semantics, odd corners
-// included (an unterminated class ends with the pattern; an empty text matches only an empty
-// pattern), are those of Redis 7.2's stringmatchlen (util.c).
+// `*` matches any bytes, `?` one byte, `[abc]`, `[a-z]` and `[^a]` one byte in or outside a class,
+// and `\x` the byte x. Matching works on bytes, not on characters; `nocase` ignores the case of
+// ASCII letters. The semantics are those of Redis 7.2's stringmatchlen (util.c), including its
+// corner cases: an unterminated class ends with the pattern, and an empty text matches only an
+// empty pattern.
 //
-// Time: at most pattern size x text size, because only the last `*` is ever tried again; no
-// recursion, no allocation. Pure function, any thread.
+// Time: at most the size of the pattern times the size of the text, because it backtracks only to
+// the last `*`. It neither recurses nor allocates. Thread: any.
 #pragma once
 
 #include <string_view>

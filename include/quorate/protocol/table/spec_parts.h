@@ -1,5 +1,5 @@
-// What the specs of several commands have in common: where their keys are and what happens to them,
-// the argument `key`, and the tips for clients that route to several nodes.
+// Constants that several CommandSpecs share: key specs, documentation, and the command tips for
+// clients that route requests to several nodes.
 #pragma once
 
 #include <string_view>
@@ -11,7 +11,7 @@ namespace quorate::redis {
 // One key, the first argument.
 inline constexpr KeySpec kKeyExamined[] = {{.flags = key_flag::kRo}};
 inline constexpr KeySpec kKeyRead[] = {{.flags = key_flag::kRo | key_flag::kAccess}};
-// The second argument, behind a subcommand.
+// The key is the second argument, after a subcommand.
 inline constexpr KeySpec kKeyOfSubcommand[] = {{.flags = key_flag::kRo, .index = 2}};
 inline constexpr KeySpec kKeyOverwritten[] = {{.flags = key_flag::kOw | key_flag::kUpdate}};
 inline constexpr KeySpec kKeyInserted[] = {{.flags = key_flag::kOw | key_flag::kInsert}};
@@ -24,7 +24,7 @@ inline constexpr KeySpec kKeyTaken[] = {
     {.flags = key_flag::kRw | key_flag::kAccess | key_flag::kDelete}};
 inline constexpr KeySpec kKeyDeletedFrom[] = {{.flags = key_flag::kRw | key_flag::kDelete}};
 
-// The first key gives an element to the second.
+// An element moves from the first key to the second.
 inline constexpr KeySpec kKeysMoved[] = {
     {.flags = key_flag::kRw | key_flag::kAccess | key_flag::kDelete},
     {.flags = key_flag::kRw | key_flag::kInsert, .index = 2}};
@@ -45,7 +45,7 @@ inline constexpr KeySpec kKeysOverwritten[] = {
 inline constexpr KeySpec kKeysWaitedFor[] = {
     {.flags = key_flag::kRw | key_flag::kAccess | key_flag::kDelete, .last_key = -2}};
 
-// The keys stand behind their number, which is the first argument, or the second behind a timeout.
+// The keys follow their count, which is the first argument or, after a timeout, the second.
 inline constexpr KeySpec kCountedKeysRead[] = {
     {.flags = key_flag::kRo | key_flag::kAccess, .find = KeySpec::Find::keynum}};
 inline constexpr KeySpec kCountedKeysTaken[] = {

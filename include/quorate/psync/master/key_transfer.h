@@ -1,4 +1,4 @@
-// KeyTransfer: sends a large collection to a replica in pieces, while clients go on changing it.
+// KeyTransfer sends a large collection to a replica in pieces, while clients go on changing it.
 //
 // The pieces build a temporary key, which replaces the replica's key after the last one. The
 // temporary key holds the elements before a cursor. Changes to those are sent as ordinary changes,

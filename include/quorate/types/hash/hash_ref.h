@@ -1,4 +1,5 @@
-// HashRef: a hash as its commands see it. Thread: the shard's.
+// HashRef is the typed reference through which commands read and change a hash. Thread: the
+// shard's.
 #pragma once
 
 #include "quorate/coordinator/values/collection_ref.h"
@@ -12,20 +13,20 @@ class HashRef : public coordinator::CollectionRef {
   HashRef(coordinator::KeySpace& space, const coordinator::KeyRef& key)
       : CollectionRef(space, key, kType) {}
 
-  // 0: it has none. Nothing: there is no such field.
+  // Returns 0 if the field does not expire, and nothing if it does not exist.
   std::optional<uint64_t> expiry_ms(std::string_view field) {
     const auto state = find(field);
     if (!state) return std::nullopt;
     return state->expiry_ms;
   }
 
-  // Whether the field is new. REQUIRES: `value` views nothing of the hash.
+  // Returns whether the field is new. REQUIRES: `value` does not view the hash.
   bool set(std::string_view field, std::string_view value, uint64_t expiry_ms = 0) {
     const bool fresh = !has(field);
     space_.put_element(key_, id_of(field), value, expiry_ms);
     return fresh;
   }
-  // The same value with another expiry. REQUIRES: has(field).
+  // Changes only the expiry of the field. REQUIRES: has(field).
   void set_expiry(std::string_view field, uint64_t expiry_ms) {
     std::string scratch;
     const std::string value(*get(field, scratch));

@@ -1,10 +1,11 @@
-// Positions of list elements: strings whose bytes sort as the elements stand.
+// A position names a list element. It is a byte string, and positions sort in the order of their
+// elements (fractional indexing, as in sequence CRDTs).
 //
-// A position is a sequence of 48-bit digits, big-endian, that never changes. An element pushed at
-// an end takes the next number; one inserted between two neighbours takes a number between theirs
-// or, where none is left, theirs and a further digit. While there are replicas each position ends
-// in a digit of its own, its mark: so two nodes that insert at one place without knowledge of each
-// other make two elements, in the same order everywhere. Thread: pure functions.
+// A position is a sequence of big-endian 48-bit digits and never changes. An element that is pushed
+// at an end gets the next number. An element that is inserted between two neighbors gets a number
+// between theirs or, if none is free, an additional digit. If the store is replicated, each
+// position ends in a unique digit, its mark. Two nodes that concurrently insert at the same place
+// therefore create two elements, which have the same order on every replica. Thread: any.
 #pragma once
 
 #include <cstdint>
@@ -13,8 +14,9 @@
 
 namespace quorate::redis {
 
-// Behind `low` and before `high`; empty: there is no neighbour on that side. `mark`: 0, or a number
-// that no other change has. REQUIRES: low < high if there are both.
+// Returns a position after `low` and before `high`. An empty argument means that there is no
+// neighbor on that side. `mark` is 0, or a number that no other change has. REQUIRES: low < high if
+// both are given.
 [[nodiscard]] std::string position_between(std::string_view low, std::string_view high,
                                            uint64_t mark);
 

@@ -1,7 +1,7 @@
-// ListRef: a list as its commands see it.
+// ListRef is the typed reference through which commands read and change a list.
 //
-// Its elements are named by their positions (list_position.h) and found by their index. Thread: the
-// shard's.
+// Elements are stored under their positions (list_position.h), and this class addresses them by
+// index. Thread: the shard's.
 #pragma once
 
 #include <algorithm>
@@ -22,13 +22,13 @@ class ListRef : public coordinator::CollectionRef {
   ListRef(coordinator::KeySpace& space, const coordinator::KeyRef& key)
       : CollectionRef(space, key, kType) {}
 
-  // REQUIRES, here and below: there is an element of that index.
+  // REQUIRES, here and below: an element with that index exists.
   std::string_view value_at(size_t index, std::string& scratch) const {
     return space_.text(tree().at(rank_of(index)).state, scratch);
   }
-  // Where the list begins, or ends, if it is not empty.
+  // Returns the index of the first or last element. REQUIRES: the list is not empty.
   size_t index_of(End end) const { return end == End::front ? 0 : size() - 1; }
-  // Calls visit(value) from that index on, or back, until it returns false.
+  // Calls visit(value) from that index on, forwards or backwards, until it returns false.
   template <class Visit>
   void visit_from(size_t index, Way way, Visit&& visit) const {
     std::string scratch;
@@ -39,7 +39,7 @@ class ListRef : public coordinator::CollectionRef {
     } while (tree().move(place, way));
   }
 
-  // The same for a search, which keeps no value: what is on disk stays there.
+  // Like visit_from(), but cold segments are not kept in memory. `visit` must not keep the value.
   template <class Visit>
   void search_from(size_t index, Way way, Visit&& visit) const {
     std::string scratch;
@@ -63,9 +63,9 @@ class ListRef : public coordinator::CollectionRef {
     }
   }
 
-  // REQUIRES, of all that change the list: `value` views nothing of it.
+  // REQUIRES, for every method that writes a value: `value` does not view the list.
   void push(End end, std::string_view value) { insert(end == End::front ? 0 : size(), value); }
-  // So that it has that index. REQUIRES: index <= size().
+  // Inserts the value so that it has that index. REQUIRES: index <= size().
   void insert(size_t index, std::string_view value) {
     const std::string_view low = index == 0 ? std::string_view() : position_at(index - 1);
     const std::string_view high = index == size() ? std::string_view() : position_at(index);
@@ -85,7 +85,7 @@ class ListRef : public coordinator::CollectionRef {
  private:
   const storage::ElementTree& tree() const { return elements().tree(); }
   std::string_view position_at(size_t index) const { return name_of(tree().at(rank_of(index))); }
-  // Before it may stand what replicas have merged: pieces of a string.
+  // After a merge of concurrent writes, pieces of a string may precede the list's elements.
   size_t rank_of(size_t index) const {
     static constexpr char kFirst = static_cast<char>(kType);
     return index + (elements().shadows() == 0 ? 0 : tree().rank_of(tree().place_of({&kFirst, 1})));

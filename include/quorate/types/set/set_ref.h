@@ -1,4 +1,4 @@
-// SetRef: a set as its commands see it. Thread: the shard's.
+// SetRef is the typed reference through which commands read and change a set. Thread: the shard's.
 #pragma once
 
 #include "quorate/coordinator/values/collection_ref.h"
@@ -12,8 +12,8 @@ class SetRef : public coordinator::CollectionRef {
   SetRef(coordinator::KeySpace& space, const coordinator::KeyRef& key)
       : CollectionRef(space, key, kType) {}
 
-  // Whether the member is new. One that is there is added again while there are replicas: so it
-  // outlives a removal that did not know of this.
+  // Returns whether the member is new. If the store is replicated, an existing member is written
+  // again, so that it survives a concurrent removal (the set is an add-wins CRDT).
   bool add(std::string_view member) {
     const bool fresh = !has(member);
     if (fresh) {

@@ -1,13 +1,14 @@
-// StreamRef: a stream as its commands see it.
+// StreamRef is the typed reference through which commands read and change a stream.
 //
-// The names of its elements begin with what they are, so that they lie in this order:
+// Entries and metadata are all elements of one collection. The first byte of an element's name is
+// its kind, so that they sort in this order:
 //
-//   head      what the stream knows of itself; a stream without entries still has it
-//   entry     id; its value are fields and values in turn, each sized
-//   group     size and name of a consumer group, then
-//     state     what it has delivered
-//     consumer  name
-//     pending   id of an entry that was delivered and not acknowledged
+//   head      the last id and the counts; it keeps a stream without entries in existence
+//   entry     the id; the value holds field names and values, each prefixed with its size
+//   group     the size and name of a consumer group, followed by one of:
+//     state     nothing; the value holds the last delivered id and the count of entries read
+//     consumer  its name
+//     pending   the id of an entry that was delivered and not acknowledged
 //
 // Thread: the shard's. Times: Unix ms.
 #pragma once
@@ -36,8 +37,8 @@ struct StreamGroupState {
 };
 
 struct StreamConsumerState {
-  uint64_t seen_ms = 0;    // it last tried to read
-  uint64_t active_ms = 0;  // it last read something; 0: never
+  uint64_t seen_ms = 0;    // when it last tried to read
+  uint64_t active_ms = 0;  // when it last received an entry, or 0
 };
 
 struct StreamDelivery {
@@ -58,28 +59,29 @@ class StreamRef : public coordinator::CollectionRef {
   StreamHead head();
   void set_head(const StreamHead& head);
   size_t length() const;
-  // Another number after each change of the entries or of the expiry; groups are no part of it.
-  // REQUIRES: the stream exists.
+  // Returns a number that changes with the entries and the expiry, but not with the consumer
+  // groups. REQUIRES: the stream exists.
   uint64_t version();
   // How many entries come before that id.
   size_t rank(StreamId id) const;
 
-  // `fields`: encoded. REQUIRES: it is none of the stream's ids.
+  // `fields` holds alternating names and values, each prefixed with its size. REQUIRES: the stream
+  // has no entry with this id.
   void add(StreamId id, std::string_view fields);
-  // Whether it was there.
+  // Returns whether it existed.
   bool erase(StreamId id) { return remove(entry_name(id)); }
-  // So many entries. REQUIRES: there are as many.
+  // Removes the oldest `count` entries. REQUIRES: there are that many.
   void remove_first(size_t count) {
     space_.remove_run(key_, rank_of(std::string(1, kEntry)), count);
   }
   bool contains(StreamId id) const { return exists() && place_from(entry_name(id)).found; }
-  // The fields of an entry. Views `scratch` or the stream.
+  // Returns the fields of an entry. The result views `scratch` or the stream.
   std::optional<std::string_view> fields(StreamId id, std::string& scratch) {
     return get(entry_name(id), scratch);
   }
 
-  // Calls visit(id, fields) for the entries between the two, both included, in order or back, until
-  // it returns false. `fields` views the stream.
+  // Calls visit(id, fields) for the entries from `from` to `to` inclusive, forwards or backwards,
+  // until it returns false. `fields` views the stream.
   template <class Visit>
   void visit_entries(StreamId from, StreamId to, Way way, Visit&& visit) const {
     walk(entry_name(from), entry_name(to), way,
@@ -87,7 +89,7 @@ class StreamRef : public coordinator::CollectionRef {
   }
   std::optional<StreamId> first_id() const;
 
-  // What an element is, by its name; views that.
+  // The parsed name of an element. It views that name.
   struct Part {
     enum class Kind : uint8_t { head, entry, group, consumer, delivery };
     Kind kind{};
@@ -97,14 +99,15 @@ class StreamRef : public coordinator::CollectionRef {
   static Part part_of(std::string_view name);
 
   // ---- consumer groups
-  // What is noted here is told to no listener by itself, or each reader would wake itself and all
-  // others.
+  //
+  // Changes to consumer groups do not notify listeners by themselves, because each blocked
+  // XREADGROUP would then wake itself and all others. A command calls this where it is needed.
   void tell() { space_.tell(key_.key); }
   static constexpr size_t kGroupBytesMax = UINT16_MAX;  // of a name
   std::optional<StreamGroupState> group(std::string_view name);
   void set_group(std::string_view name, const StreamGroupState& state);
   void remove_group(std::string_view name);
-  // Calls visit(name, state) for each until it returns false.
+  // Calls visit(name, state) for each group until it returns false.
   template <class Visit>
   void visit_groups(Visit&& visit) const {
     for (std::string from(1, kGroup);;) {
@@ -137,10 +140,11 @@ class StreamRef : public coordinator::CollectionRef {
 
   std::optional<StreamDelivery> delivery(std::string_view group, StreamId id);
   void set_delivery(std::string_view group, StreamId id, const StreamDelivery& delivery);
-  // Whether it was there.
+  // Returns whether it existed.
   bool remove_delivery(std::string_view group, StreamId id);
   size_t count_deliveries(std::string_view group) const;
-  // Calls visit(id, delivery) for those between the two, both included, until it returns false.
+  // Calls visit(id, delivery) for the pending entries from `from` to `to` inclusive, until it
+  // returns false.
   template <class Visit>
   void visit_deliveries(std::string_view group, StreamId from, StreamId to, Visit&& visit) const {
     walk(group_name(group, kPending, id_bytes(from)), group_name(group, kPending, id_bytes(to)),
@@ -157,14 +161,14 @@ class StreamRef : public coordinator::CollectionRef {
   static std::string id_bytes(StreamId id);
   static std::string entry_name(StreamId id) { return std::string(1, kEntry) + id_bytes(id); }
   static std::string group_name(std::string_view group, char part, std::string_view rest = {});
-  // What such names and values say.
+  // These parse the names and values of elements.
   static StreamId id_in(std::string_view name);
   static std::string_view group_in(std::string_view name);
   static StreamGroupState state_in(std::string_view value);
   static StreamConsumerState consumer_in(std::string_view value);
   static StreamDelivery delivery_in(std::string_view value);
 
-  // The first element whose name is not below; its place may be behind the last one of a leaf.
+  // Returns the lower bound of the name. The place may be one past the last element of a leaf.
   storage::ElementPlace place_from(std::string_view name) const;
   size_t rank_of(std::string_view name) const;
 

@@ -1,9 +1,7 @@
-// StringRef: a string as the commands see it that read or change a part of it.
+// StringRef is the typed reference through which commands read or change a part of a string.
 //
-// One that has grown long and is changed in part is kept in pieces, the elements of a collection,
-// so that a change costs no more than its piece, here, in the journal and in other replicas. A
-// piece is named by its number. What no piece holds, up to the end of the last one, is zeros.
-// Thread: the shard's.
+// A partial write converts a long string to pieces (coordinator/values/string_pieces.h), so that
+// each later change costs only the pieces that it touches. Thread: the shard's.
 #pragma once
 
 #include <cstdint>
@@ -19,16 +17,17 @@ class StringRef {
  public:
   static constexpr storage::ElementType kType = storage::ElementType::string;
   static constexpr uint64_t kPieceBytes = coordinator::kStringPieceBytes;
-  static constexpr uint64_t kWholeBytesMax = 4096;  // longer ones are put into pieces
+  static constexpr uint64_t kWholeBytesMax = 4096;  // A partial write divides longer strings.
 
   // REQUIRES: the key does not exist, or is a string.
   StringRef(coordinator::KeySpace& space, const coordinator::KeyRef& key)
       : space_(space), key_(key) {}
 
   uint64_t size() const;
-  // At most `bytes` from there on, fewer at the end. Views the value or `scratch`.
+  // Returns up to `bytes` bytes from the offset `from`. The result views the value or `scratch`.
   std::string_view read(uint64_t from, uint64_t bytes, std::string& scratch) const;
-  // Zeros fill what lies between the end and `from`. REQUIRES: `part` views nothing of the value.
+  // A gap between the end and `from` is filled with zeros. REQUIRES: `part` does not view the
+  // value.
   void write(uint64_t from, std::string_view part);
 
  private:

@@ -1,4 +1,5 @@
-// SortedSetRef: a sorted set as its commands see it. Thread: the shard's.
+// SortedSetRef is the typed reference through which commands read and change a sorted set. Thread:
+// the shard's.
 #pragma once
 
 #include <cmath>
@@ -27,13 +28,13 @@ class SortedSetRef : public coordinator::CollectionRef {
     if (!state) return std::nullopt;
     return storage::score_of(*state, space_.actors());
   }
-  // REQUIRES, of all that change the set: `member` views nothing of it.
-  // `is_news`: the member has had another score, or none.
-  void set(std::string_view member, double score, bool is_news = true) {
+  // `changes_score` says that the member is new or had another score; only then are listeners
+  // notified. REQUIRES, for every method that changes the set: `member` does not view the set.
+  void set(std::string_view member, double score, bool changes_score = true) {
     char text[object::kDoubleBytesMax];
     const std::string_view payload{text, object::format_double(score, text)};
-    is_news ? space_.put_element(key_, id_of(member), payload, 0)
-            : space_.note_element(key_, id_of(member), payload, 0);
+    changes_score ? space_.put_element(key_, id_of(member), payload, 0)
+                  : space_.note_element(key_, id_of(member), payload, 0);
     ranks_ = nullptr;
   }
   bool remove(std::string_view member) {
@@ -41,10 +42,10 @@ class SortedSetRef : public coordinator::CollectionRef {
     ranks_ = nullptr;
     return removed;
   }
-  // So many members from that rank on, but not all.
+  // Removes `count` members from that rank on. REQUIRES: at least one member remains.
   void remove_run(size_t rank, size_t count) {
     std::vector<std::string> ids;
-    const auto take = [&](size_t from, size_t number) {
+    const auto collect = [&](size_t from, size_t number) {
       if (number == 0) return;
       visit_from(from, Way::on, [&](std::string_view member, double) {
         ids.emplace_back(id_of(member));
@@ -52,24 +53,24 @@ class SortedSetRef : public coordinator::CollectionRef {
       });
     };
     if (space_.keeps_rest(key_, count)) {
-      take(0, rank);
-      take(rank + count, size() - rank - count);
+      collect(0, rank);
+      collect(rank + count, size() - rank - count);
       space_.keep_elements(key_, ids);
     } else {
-      take(rank, count);
+      collect(rank, count);
       for (const std::string& id : ids) space_.remove_element(key_, id);
     }
     ranks_ = nullptr;
   }
-  // The new score. While there are replicas, whole numbers add up with what others add. REQUIRES:
-  // the sum is a number; `before` is score(member).
+  // Returns the new score. If the store is replicated, integer increments are counters, so that
+  // concurrent ones add up. REQUIRES: the sum is not NaN, and `before` is score(member).
   double increment(std::string_view member, double amount, std::optional<double> before) {
     ranks_ = nullptr;
     const double start = before.value_or(0), sum = start + amount;
     const bool whole = std::trunc(amount) == amount && std::trunc(start) == start &&
                        std::abs(start) < kWholeMax && std::abs(sum) < kWholeMax;
     if (whole && space_.store().replicated()) {
-      // Large sums are rounded, and the next one starts from there.
+      // A large sum is rounded to a double, and the next increment starts from the rounded value.
       const int64_t step = static_cast<int64_t>(sum) - static_cast<int64_t>(start);
       if (const auto added = space_.increment(key_, step, id_of(member))) {
         return static_cast<double>(*added);
@@ -79,7 +80,7 @@ class SortedSetRef : public coordinator::CollectionRef {
     return sum;
   }
 
-  // How many elements come before a score and member; `order`: object::score_order().
+  // Returns how many elements precede a score and member. `order` is from object::score_order().
   size_t rank(uint64_t order, std::string_view member = {}) const {
     if (!key_.exists) return 0;
     const auto id = storage::Collection::rank_id(order, member);
@@ -89,8 +90,8 @@ class SortedSetRef : public coordinator::CollectionRef {
   std::string_view member_at(size_t rank) const {
     return ranks().at(rank).id.substr(storage::Collection::kRankHeadBytes);
   }
-  // Calls visit(member, score) from that rank on, or back, until it returns false. REQUIRES:
-  // rank < size().
+  // Calls visit(member, score) from that rank on, forwards or backwards, until it returns false.
+  // REQUIRES: rank < size().
   template <class Visit>
   void visit_from(size_t rank, Way way, Visit&& visit) const {
     storage::ElementPlace place = ranks().place_at(rank);
@@ -110,7 +111,7 @@ class SortedSetRef : public coordinator::CollectionRef {
     return *ranks_;
   }
 
-  mutable std::unique_ptr<storage::ElementTree> ranks_;  // until the set changes
+  mutable std::unique_ptr<storage::ElementTree> ranks_;  // Cached until the set changes.
 };
 
 }  // namespace quorate::redis

@@ -13,9 +13,9 @@ namespace {
 
 constexpr size_t kShownArgsMax = 32, kShownArgBytesMax = 128;
 constexpr size_t kSpikesMax = 160;
-// Of all shards: the higher an id the later its command ended.
+// All shards share this counter, so a higher ID means that the command ended later.
 std::atomic<uint64_t> next_id = 0;
-constexpr int64_t kSampledUs = 1000;  // what a command that is not always timed takes at most
+constexpr int64_t kSampledUs = 1000;  // A sampled command is assumed to take at most this long.
 
 std::string shown(std::string_view arg) {
   if (arg.size() <= kShownArgBytesMax) return std::string(arg);
@@ -23,7 +23,7 @@ std::string shown(std::string_view arg) {
          std::to_string(arg.size() - kShownArgBytesMax) + " more bytes)";
 }
 
-// The arguments as a person reads them.
+// Returns the arguments for display: truncated, and with credentials redacted.
 std::vector<std::string> shown_args(const CommandSpec& spec, Args args) {
   std::vector<std::string> all;
   const size_t size = std::min(args.size(), kShownArgsMax);

@@ -27,11 +27,11 @@ bool is_name(std::string_view name) {
   });
 }
 
-// What the first line of a library says: "#!lua name=mylib".
+// Parses the library's name from its first line, such as "#!lua name=mylib".
 runtime::Result<std::string> library_name(const std::string& code) {
   constexpr std::string_view kName = "name=";
   if (!code.starts_with("#!")) return runtime::fail("ERR Missing library metadata");
-  RequestParser line;  // Redis splits both in the same way
+  RequestParser line;  // Redis splits this line like an inline request.
   if (line.parse(std::string_view(code).substr(0, code.find('\n') + 1)) != ParseStatus::complete) {
     return runtime::fail("ERR Invalid library metadata");
   }
@@ -58,7 +58,7 @@ runtime::Result<std::string> library_name(const std::string& code) {
   return *name;
 }
 
-// A library that is being loaded calls nothing, and may not take long.
+// The ScriptServer that is used while a library loads. It runs no commands and enforces a timeout.
 class Loading final : public ScriptServer {
  public:
   Loading(const CommandTimes& times, uint64_t patience_us)
@@ -97,7 +97,7 @@ runtime::Result<std::shared_ptr<const FunctionLibrary>> FunctionLibraries::run(
     std::string name, const std::string& code, uint64_t patience_us) const {
   const std::shared_ptr<LuaState>& lua = engine_.scripts().lua();
   Loading loading(engine_.times(), patience_us);
-  // The line end of the first line stays, so that lines keep their numbers.
+  // The newline of the first line is kept, so that line numbers in errors are correct.
   auto registered = lua->load_library(std::string_view(code).substr(code.find('\n')), loading);
   if (!registered) return std::unexpected(registered.error());
   if (registered->empty()) return runtime::fail("ERR No functions registered");
@@ -137,7 +137,7 @@ void FunctionLibraries::take(const std::shared_ptr<const cluster::SharedTexts>& 
     std::shared_ptr<const FunctionLibrary>& library = libraries_[name];
     library = std::move(known[name]);
     if (library == nullptr || library->code != code) {
-      // It was found good before: here it may take its time.
+      // FUNCTION LOAD has already validated the library, so its short timeout does not apply.
       auto loaded = run(name, code, UINT32_MAX);
       if (!loaded) spdlog::warn("Functions of '{}': {}", name, loaded.error().message);
       library = loaded ? *std::move(loaded)

@@ -1,6 +1,6 @@
-// Functions of Lua that do something else here: code comes as text only, scripts find the text of
-// an error of redis.call() where pcall() has caught it, and random numbers are each interpreter's
-// own.
+// This file replaces some of Lua's standard functions. load() and loadstring() accept only source
+// text. pcall() returns the message of a redis.call() error instead of the error table. Each
+// interpreter has its own random number generator.
 #include <cmath>
 #include <random>
 #include <utility>
@@ -12,14 +12,14 @@ namespace {
 
 // ---- loading
 
-// Code, as lua_load() reads it.
+// The input of lua_load().
 struct Source {
   std::string_view text = {};
-  bool asks = false;  // the reader function at the first place gives the text
+  bool asks = false;  // If true, the reader function at stack index 1 supplies the text.
   bool begun = false;
 };
 
-// All that the reader function gives. It stays on the stack.
+// Returns all text that the reader function supplies. The text stays on the Lua stack.
 std::string_view read_code(lua_State* lua) {
   LuaText code(lua);
   while (code.view().size() <= kCodeBytesMax) {
@@ -35,15 +35,16 @@ std::string_view read_code(lua_State* lua) {
   return code.view();
 }
 
-// lua_load() looks at the first byte before it starts the parser, and the whole text is read then.
-// So no script runs, and can start the collector, while the parser does (CVE-2025-49844).
+// lua_load() peeks at the first byte before it starts the parser, and the whole text is read at
+// that point. So no script code runs, and can start the garbage collector, during parsing
+// (CVE-2025-49844).
 const char* read_piece(lua_State* lua, void* of, size_t* size) {
   Source& source = *static_cast<Source*>(of);
   if (!std::exchange(source.begun, true)) {
     if (source.asks) source.text = read_code(lua);
     if (source.text.size() > kCodeBytesMax) luaL_error(lua, "the code is longer than 128 MiB");
-    // Nothing checks precompiled code, so it could do anything. With a space in front it is a text
-    // that is no Lua.
+    // Lua does not verify precompiled bytecode, so it could do anything. A leading space makes Lua
+    // treat it as source text, which fails to parse.
     if (source.text.starts_with(LUA_SIGNATURE[0])) {
       *size = 1;
       return " ";
@@ -53,7 +54,7 @@ const char* read_piece(lua_State* lua, void* of, size_t* size) {
   return std::exchange(source.text, {}).data();
 }
 
-// The function; or nil, and the error.
+// Returns the compiled function to Lua, or nil and the error.
 int loaded(lua_State* lua, int status) {
   if (status == 0) return 1;
   lua_pushnil(lua);
@@ -74,7 +75,7 @@ int loadstring(lua_State* lua) {
   return loaded(lua, load_text(lua, lua_text(lua, 1), luaL_optstring(lua, 2, text)));
 }
 
-// ---- catching
+// ---- protected calls
 
 int protected_call(lua_State* lua) {
   luaL_checkany(lua, 1);
@@ -88,7 +89,8 @@ int protected_call(lua_State* lua) {
   return lua_gettop(lua);
 }
 
-// Of a script that has to end nothing more runs: no hook would look at it here.
+// Calls the message handler of xpcall(), unless the script is being terminated: no hook could
+// interrupt the handler then.
 int handle(lua_State* lua) {
   if (lua_gethookmask(lua) == kEndsAnyway) return 1;
   lua_pushvalue(lua, lua_upvalueindex(1));

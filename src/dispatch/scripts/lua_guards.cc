@@ -1,5 +1,6 @@
-// Checks in front of those functions of Lua and bitop that some arguments would crash, or keep busy
-// for minutes, or that could change what other scripts see (docs/using/scripts.md, "The sandbox").
+// This file wraps functions of Lua and bitop in checks. Without them, certain arguments would crash
+// the server, keep it busy for minutes, or change what other scripts see (docs/using/scripts.md,
+// "The sandbox").
 #include <bit>
 #include <cstdint>
 #include <new>
@@ -20,7 +21,7 @@ int run_original(lua_State* lua, int upvalue = 1) {
 
 // ---- base library and bitop
 
-// Lua's own counts the results in an int (CVE-2025-46817).
+// Lua's own unpack() counts the results in an int, which can overflow (CVE-2025-46817).
 int guard_unpack(lua_State* lua) {
   luaL_checktype(lua, 1, LUA_TTABLE);
   const int64_t first = luaL_optint(lua, 2, 1);
@@ -93,7 +94,7 @@ int less_with_work(lua_State* lua) {
   return 1;
 }
 
-// Without an order function no hook runs, however long the sort takes.
+// A sort without a comparison function runs no hook, so a large one gets a function that polls.
 int guard_sort(lua_State* lua) {
   constexpr size_t kUninterruptedElementsMax = 20'000;
   check_span(lua, 1);
@@ -129,7 +130,7 @@ int guard_create(lua_State* lua) {
   return run_original(lua);
 }
 
-// Upvalues: the coroutine, where Lua's function expects it, and that function.
+// The upvalues are the coroutine, at the index where Lua's function expects it, and that function.
 int resume_wrapped(lua_State* lua) {
   reserve_arguments(lua, lua_tothread(lua, lua_upvalueindex(1)));
   return run_original(lua, 2);
@@ -155,7 +156,8 @@ constexpr LuaGuard kLuaGuards[] = {
     {"table", "sort", &guard_sort},         {"coroutine", "create", &guard_create},
     {"coroutine", "resume", &guard_resume}, {"coroutine", "wrap", &guard_wrap}};
 
-// Lua makes these strings outside any protected call. While they exist that allocates nothing.
+// Lua creates these strings outside any protected call. Keeping them interned means that this does
+// not allocate.
 constexpr const char* kUnprotectedMessages[] = {"C stack overflow", "error in error handling",
                                                 "cannot resume non-suspended coroutine"};
 

@@ -49,10 +49,12 @@ void LuaHeap::collect() {
   } while (bytes_ + limit_bytes_ / 512 < before);
   lua_gc(lua_, LUA_GCSETSTEPMUL, kIncrementalSteps);
   under_pressure_ = false;
-  runtime::release_free_memory();  // or the next such script would take as much again
+  // Otherwise the next large script would add as much to the process again.
+  runtime::release_free_memory();
 }
 
-// Halfway to the limit, but not so soon that a full heap is collected all the time.
+// Returns the heap size that triggers the next collection. It is halfway to the limit, but far
+// enough away that a full heap is not collected constantly.
 size_t LuaHeap::next_collection() const {
   const size_t room = limit_bytes_ - std::min(bytes_, limit_bytes_);
   return bytes_ + std::max(room / 2, limit_bytes_ / 16);

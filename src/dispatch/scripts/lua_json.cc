@@ -1,8 +1,9 @@
-// cjson: Debian's, behind checks of size.
+// The cjson library of scripts is Debian's lua-cjson, wrapped in size checks.
 //
-// cjson counts bytes in an int, and writes beyond its buffer or ends the process when they are too
-// many (CVE-2022-24834). Its buffers lie outside Lua's heap and leak if an allocation is refused
-// there. So the size of a result is estimated first, and cjson then runs without the memory limit.
+// cjson counts bytes in an int. If there are too many, it overruns its buffer or ends the process
+// (CVE-2022-24834). Its buffers lie outside Lua's heap, and leak if Lua's allocator refuses a
+// request. So the size of a result is estimated first, and cjson then runs without the memory
+// limit.
 #include <algorithm>
 #include <cstdint>
 
@@ -18,9 +19,9 @@ namespace quorate::redis {
 namespace {
 
 constexpr uint64_t kJsonBytesMax = 1u << 30;
-constexpr uint64_t kEscapedBytes = 6;  // of one: \u0000
-constexpr uint64_t kOtherBytes = 32;   // of a number, or of what stands around a value
-constexpr uint64_t kAbsentBytes = 5;   // of an element that an array lacks: null and a comma
+constexpr uint64_t kEscapedBytes = 6;  // for one escaped byte: \u0000
+constexpr uint64_t kOtherBytes = 32;   // for a number, or the punctuation around a value
+constexpr uint64_t kAbsentBytes = 5;   // for a hole in an array: null and a comma
 constexpr int kJsonDepthMax = 1000;
 // Up to this size a result needs no close estimate.
 constexpr uint64_t kSmallJsonBytes = 1u << 20;
@@ -36,12 +37,12 @@ uint64_t escaped_json_bytes(std::string_view text) {
   return bytes;
 }
 
-// An upper bound for the text of a value. It stops counting beyond kJsonBytesMax.
+// Computes an upper bound for the size of a value's JSON text. It stops beyond kJsonBytesMax.
 struct JsonSize {
   uint64_t (*of_string)(std::string_view) = nullptr;
   uint64_t bytes = 0;
 
-  // Adds the value at the top.
+  // Adds the value at the top of the stack.
   void add(lua_State* lua, int depth) {
     bytes += kOtherBytes;
     if (lua_type(lua, -1) == LUA_TSTRING) bytes += of_string(lua_text(lua, -1));
@@ -62,7 +63,7 @@ struct JsonSize {
   }
 };
 
-// About what the values in a text take in Lua's heap.
+// Estimates how much of Lua's heap the decoded values of `text` need.
 uint64_t decoded_json_bytes(std::string_view text) {
   constexpr uint64_t kTableBytes = 64, kFieldBytes = 48, kElementBytes = 32;
   uint64_t bytes = text.size();
@@ -73,7 +74,8 @@ uint64_t decoded_json_bytes(std::string_view text) {
   return bytes;
 }
 
-// The upvalues of encode and decode are cjson's settings, where it expects them, and its function.
+// encode and decode have two upvalues: cjson's settings, at the index where cjson expects them, and
+// cjson's own function.
 constexpr int kCjsonFunction = lua_upvalueindex(2);
 
 // Lets cjson raise its error about the arguments, with the name that the script has called.
@@ -123,8 +125,9 @@ void wrap_cjson(lua_State* lua, const char* name, lua_CFunction wrapper) {
   lua_setfield(lua, -2, name);
 }
 
-// A kept buffer would stay as large as the longest text, outside the heap. Scripts get the setting
-// of a second instance, which encodes nothing.
+// Turns off encode_keep_buffer, because a kept buffer would stay as large as the longest text,
+// outside the heap. A script that calls encode_keep_buffer() configures a second cjson instance,
+// which never encodes anything.
 void keep_no_json_buffer(lua_State* lua) {
   constexpr const char* kSetting = "encode_keep_buffer";
   lua_getfield(lua, -1, kSetting);

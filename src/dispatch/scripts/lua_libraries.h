@@ -1,9 +1,9 @@
-// The libraries that scripts find beside Lua's own: cjson, cmsgpack and struct; and what Lua's own
-// functions do otherwise here.
+// This header declares the extra libraries that scripts can use (cjson, cmsgpack and struct), the
+// replacements for some of Lua's own functions, and the helpers that they share.
 //
-// Each open…() pushes the table of one library. Errors are raised as Lua's. Thread: the
-// interpreter's. Sources: the MessagePack specification; the documentation of lua-cmsgpack 0.4 and
-// of the struct library of Redis 7.2.
+// Each open_…() function pushes the table of one library. Errors are raised as Lua errors. Thread:
+// the interpreter's. Sources: the MessagePack specification; the documentation of lua-cmsgpack 0.4
+// and of the struct library of Redis 7.2.
 #pragma once
 
 #include <algorithm>
@@ -14,32 +14,33 @@
 
 namespace quorate::redis {
 
-// Places of Lua's stack that a library takes for each table within others.
+// The number of Lua stack slots that a library needs for each level of nested tables.
 inline constexpr int kTablePlaces = 4;
 
 int open_json(lua_State* lua);
 int open_message_pack(lua_State* lua);
 int open_struct(lua_State* lua);
 
-// Replaces functions of Lua (lua_base.cc). `seed`: of math.random().
+// Replaces some of Lua's standard functions (lua_base.cc). `seed` seeds math.random().
 void replace_base(lua_State* lua, uint64_t seed);
 // Replaces the functions that match patterns, and string.rep (lua_strings.cc).
 void replace_strings(lua_State* lua);
 // Puts checks in front of other functions of Lua and bitop (lua_guards.cc).
 void install_guards(lua_State* lua);
-// The field of the registry with the table whose keys are the tables that no script may change.
+// The registry field that stores the set of read-only tables.
 inline constexpr const char* kReadonlyTables = "quorate.readonly";
-// The lexer counts the length of a long bracket in an int (CVE-2025-46819).
+// The maximum size of source code. Lua's lexer counts the length of a long bracket in an int
+// (CVE-2025-46819).
 inline constexpr size_t kCodeBytesMax = size_t{128} << 20;
-// As luaL_loadbuffer(), but takes neither precompiled code nor more than kCodeBytesMax.
+// Like luaL_loadbuffer(), but rejects precompiled code and more than kCodeBytesMax bytes.
 int load_text(lua_State* lua, std::string_view text, const char* name);
-// The mask of the hook of a script that has to end, whatever it catches.
+// The hook mask of a script that is being terminated, even if it catches the error.
 inline constexpr int kEndsAnyway = LUA_MASKLINE;
-// Does what the instruction hook does: lets the server serve others if the script has run for long,
-// and raises an error if the script has to end. Other scripts may run before it returns.
+// Does what the instruction hook does. It lets the server serve other clients if the script has run
+// for long, and raises an error if the script must end. Other scripts may run before it returns.
 void poll_server(lua_State* lua);
 
-// The string or number at that place, which stays there.
+// Returns the string or number at stack index `at` as text, without popping it.
 inline std::string_view lua_text(lua_State* lua, int at) {
   size_t size = 0;
   const char* const text = lua_tolstring(lua, at, &size);
@@ -50,7 +51,7 @@ inline void push_text(lua_State* lua, std::string_view text) {
   lua_pushlstring(lua, text.data(), text.size());
 }
 
-// Sets the field of the table at the top.
+// Sets a field of the table at the top of the stack.
 inline void set_text(lua_State* lua, const char* field, std::string_view text) {
   push_text(lua, text);
   lua_setfield(lua, -2, field);
@@ -76,11 +77,12 @@ class LuaWork {
   size_t steps_ = 0;
 };
 
-// A string that a library builds. It lives in Lua's heap, so the memory limit applies to it and an
-// error leaves nothing behind. Appending may raise an error, and polls the server.
+// LuaText is a string builder for library functions. Its buffer is in Lua's heap, so the memory
+// limit applies to it and an error leaks nothing. Appending polls the server and may raise an
+// error.
 class LuaText {
  public:
-  // Pushes one value, which must stay at its place while this is used.
+  // Pushes one value, which must stay at its stack index while this object is in use.
   explicit LuaText(lua_State* lua)
       : lua_(lua),
         data_(static_cast<char*>(lua_newuserdata(lua, kFirstBytes))),

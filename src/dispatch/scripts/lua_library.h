@@ -1,9 +1,10 @@
-// What every Lua interpreter runs behind the sandbox (lua_sandbox.h), for libraries of functions.
+// kLuaLibrary is the Lua code that supports function libraries. Every interpreter runs it once,
+// after the sandbox (lua_sandbox.h).
 //
-// Functions find the same globals as scripts, without KEYS and ARGV; while FUNCTION LOAD runs their
-// library it finds nothing but redis, with what registers them. Returns the function that runs a
-// library and the one that ends that, whatever came of it, and returns what was registered.
-// Source: Redis 7.2 function_lua.c.
+// Functions see the same globals as scripts, without KEYS and ARGV. While FUNCTION LOAD runs a
+// library, the only global is a reduced `redis` table with register_function(). The code returns
+// two functions. The first runs a library. The second ends the load, whether it succeeded or not,
+// and returns the registered functions. Source: Redis 7.2 function_lua.c.
 #pragma once
 
 #include <string_view>

@@ -1,4 +1,4 @@
-// cmsgpack: values of Lua in the MessagePack format.
+// The cmsgpack library of scripts encodes and decodes Lua values in the MessagePack format.
 #include <bit>
 #include <cmath>
 #include <cstdint>
@@ -11,9 +11,9 @@
 namespace quorate::redis {
 namespace {
 
-// Tables within tables beyond which nil is written.
+// Tables that are nested more deeply than this are encoded as nil.
 constexpr int kDepthMax = 16;
-// Tables within tables that are read. Each takes some of the C stack.
+// The maximum nesting depth when decoding. Each level uses some of the C stack.
 constexpr int kUnpackDepthMax = 1000;
 
 constexpr uint8_t kNil = 0xc0, kFalse = 0xc2, kTrue = 0xc3;
@@ -22,7 +22,7 @@ constexpr uint8_t kFloat = 0xca, kDouble = 0xcb;
 constexpr uint8_t kUnsigned8 = 0xcc, kUnsigned64 = 0xcf, kSigned8 = 0xd0, kSigned64 = 0xd3;
 constexpr uint8_t kText8 = 0xd9, kText16 = 0xda, kText32 = 0xdb;
 constexpr uint8_t kArray16 = 0xdc, kArray32 = 0xdd, kMap16 = 0xde, kMap32 = 0xdf;
-// With the value in their lower bits.
+// These types store the size or the value in the low bits of the type byte.
 constexpr uint8_t kShortMap = 0x80, kShortArray = 0x90, kShortText = 0xa0, kNegative = 0xe0;
 
 // ---- packing
@@ -34,7 +34,7 @@ void put(LuaText& out, uint8_t type, uint64_t value, size_t bytes) {
   }
 }
 
-// A length behind the smallest type that has room for it; type8 is 0 if there is none of one byte.
+// Writes a length with the smallest type that fits it. `type8` is 0 if there is no one-byte form.
 void put_length(LuaText& out, size_t length, uint8_t type8, uint8_t type16) {
   if (type8 != 0 && length <= UINT8_MAX) return put(out, type8, length, 1);
   if (length <= UINT16_MAX) return put(out, type16, length, 2);
@@ -78,7 +78,7 @@ void pack_text(LuaText& out, std::string_view text) {
   out.append(text);
 }
 
-// The number of elements if the keys are 1, 2, …; the number of entries otherwise.
+// A table is an array if its keys are 1, 2, …, and otherwise a map. `size` counts its entries.
 struct Shape {
   bool is_array = true;
   size_t size = 0;
@@ -120,7 +120,7 @@ void pack_table(lua_State* lua, LuaText& out, int depth) {
   }
 }
 
-// Takes the value from the stack.
+// Encodes the value at the top of the stack and pops it.
 void pack_value(lua_State* lua, LuaText& out, int depth) {
   const int type = lua_type(lua, -1);
   if (type == LUA_TSTRING) {
@@ -151,12 +151,12 @@ int pack(lua_State* lua) {
 
 // ---- unpacking
 
-// Gives nothing but zeros once something was wrong.
+// The input of the decoder. After a fault, reads return zeros and empty strings.
 struct Input {
   enum class Fault : uint8_t { none, missing, bad };
   std::string_view rest;
   Fault fault = Fault::none;
-  int depth = 0;  // of the value that is being read
+  int depth = 0;  // nesting depth of the value that is being read
 
   std::string_view take(uint64_t size) {
     if (size > rest.size()) {
@@ -192,7 +192,7 @@ void unpack_map(lua_State* lua, Input& in, uint64_t size) {
     unpack_element(lua, in);
     unpack_element(lua, in);
     if (in.fault != Input::Fault::none) return lua_pop(lua, 2);
-    lua_rawset(lua, -3);  // which refuses nil and NaN
+    lua_rawset(lua, -3);  // This raises an error for a nil or NaN key.
   }
 }
 
@@ -205,7 +205,7 @@ void unpack_long_form(lua_State* lua, Input& in, uint8_t type) {
   if (type >= kUnsigned8 && type < kUnsigned64) {
     return lua_pushnumber(lua, static_cast<double>(in.number(size_t{1} << (type - kUnsigned8))));
   }
-  if (type >= kUnsigned64 && type <= kSigned64) {  // the first as if it had a sign, as Redis
+  if (type >= kUnsigned64 && type <= kSigned64) {  // As in Redis, a uint64 is decoded as signed.
     const size_t bytes = type == kUnsigned64 ? 8 : size_t{1} << (type - kSigned8);
     return push_signed(lua, in.number(bytes), bytes);
   }
@@ -240,7 +240,7 @@ void unpack_long_form(lua_State* lua, Input& in, uint8_t type) {
   }
 }
 
-// Pushes one value in any case.
+// Always pushes exactly one value, even after a fault.
 void unpack_value(lua_State* lua, Input& in) {
   luaL_checkstack(lua, kTablePlaces, "too many tables within tables");
   const std::string_view first = in.take(1);
@@ -254,8 +254,8 @@ void unpack_value(lua_State* lua, Input& in) {
   unpack_long_form(lua, in, type);
 }
 
-// Pushes up to `most` values behind `offset`, and first where the next one begins, or -1. If both
-// are 0 it pushes all values alone.
+// Decodes up to `most` values from `offset`. Pushes the offset of the next value (-1 at the end),
+// then the values. If `most` and `offset` are both 0, it pushes all values and no offset.
 int unpack_some(lua_State* lua, int64_t most, int64_t offset) {
   size_t size = 0;
   const char* const text = luaL_checklstring(lua, 1, &size);

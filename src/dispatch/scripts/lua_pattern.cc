@@ -53,7 +53,7 @@ bool in_set(unsigned char byte, const char* open, const char* close) {
   return complement;
 }
 
-// Whether the item is something else than a character class.
+// Whether the item is anything other than a character class.
 bool is_special_item(const char* item) {
   if (*item == '%') return item[1] == 'b' || item[1] == 'f' || (item[1] >= '0' && item[1] <= '9');
   return *item == '(' || *item == ')' || (*item == '$' && item[1] == 0);
@@ -95,7 +95,7 @@ size_t LuaPattern::match_rest(size_t at, const char* item) {
   return at;
 }
 
-// As match_rest(), but a failure leaves the captures as they were.
+// Like match_rest(), but a failure leaves the captures unchanged.
 size_t LuaPattern::try_rest(size_t at, const char* item) {
   if (++choices_ > kChoicesMax) luaL_error(lua_, "pattern too complex");
   const Captured before = captured_;
@@ -121,7 +121,7 @@ size_t LuaPattern::match_shortest(size_t at, Class repeated) {
   }
 }
 
-// Matches one item that takes no quantifier, and moves `item` behind it.
+// Matches one item that takes no quantifier, and advances `item` past it.
 size_t LuaPattern::match_special(size_t at, const char*& item) {
   work_.add(1);
   const char first = *item++;
@@ -146,7 +146,8 @@ size_t LuaPattern::match_special(size_t at, const char*& item) {
   if (*item != '[') luaL_error(lua_, "missing '[' after '%%f' in pattern");
   const Class set = read_class(item);
   item = set.end;
-  const auto is_member = [&](size_t place) {  // a zero byte stands before and behind the subject
+  // The subject is treated as if a zero byte preceded and followed it.
+  const auto is_member = [&](size_t place) {
     return in_set(place < subject_.size() ? byte_at(&subject_[place]) : 0, set.begin, set.end - 1);
   };
   return is_member(at) && !is_member(at == 0 ? subject_.size() : at - 1) ? at : kNoMatch;

@@ -19,17 +19,18 @@ namespace quorate::redis {
 class LuaPattern {
  public:
   static constexpr size_t kNoMatch = std::string_view::npos;
-  // Items with *, +, - or ? that one match may have to backtrack to.
+  // The maximum number of backtracking points (items with *, +, - or ?) in one match.
   static constexpr int kChoicesMax = 2000;
 
-  // REQUIRES: both strings stay on Lua's stack. `pattern` has no anchor (^) in front.
+  // REQUIRES: both strings stay on Lua's stack, and `pattern` has no leading anchor (^).
   LuaPattern(lua_State* lua, std::string_view subject, const char* pattern)
       : lua_(lua), subject_(subject), pattern_(pattern), work_(lua) {}
 
-  // The end of the match that begins at offset `begin`, or kNoMatch.
+  // Returns the end of the match that begins at offset `begin`, or kNoMatch.
   size_t match_at(size_t begin);
 
-  // The rest is about the last match. Without captures, the whole match counts as the first.
+  // The following methods describe the last match. If the pattern has no captures, the whole match
+  // counts as the first capture.
   std::string_view matched() const { return matched_; }
   bool has_captures() const { return captured_.count != 0; }
   void push_capture(size_t index) const;
@@ -37,7 +38,7 @@ class LuaPattern {
   int push_captures() const;
 
  private:
-  // The size of a capture of a position: ().
+  // Capture::size has this value for a position capture, "()".
   static constexpr size_t kPosition = SIZE_MAX;
   struct Capture {
     size_t begin = 0, size = 0;
@@ -47,7 +48,7 @@ class LuaPattern {
     const char* begin = nullptr;
     const char* end = nullptr;
   };
-  // What backtracking has to restore.
+  // The state that backtracking has to restore.
   struct Captured {
     size_t count = 0;
     uint32_t open = 0;  // one bit for each capture

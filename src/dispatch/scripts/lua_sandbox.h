@@ -1,9 +1,9 @@
-// What every Lua interpreter runs once, before any script: it makes the globals that scripts see,
-// which are Redis's, and which no script can change.
+// kLuaSandbox is the Lua code that every interpreter runs once, before any script. It builds the
+// read-only globals that scripts see, which are the same as in Redis.
 //
-// Gets a table of native functions (lua_state.cc). Returns the globals, the table behind them,
-// where KEYS and ARGV go, the function that describes errors, and what lua_library.h makes
-// libraries with. Source: Redis 7.2 script_lua.c.
+// Its argument is a table of native functions (lua_state.cc). It returns the read-only view of the
+// globals, the underlying table (where KEYS and ARGV are set), the error handler, and the helpers
+// that lua_library.h needs. Source: Redis 7.2 script_lua.c.
 #pragma once
 
 #include <string_view>
@@ -15,7 +15,7 @@ local native = ...
 local error, getinfo, next, rawget, rawset, setmetatable, getmetatable, tostring, type =
   error, debug.getinfo, next, rawget, rawset, setmetatable, getmetatable, tostring, type
 
--- A view of a table through which nothing can be changed. The table itself is never given away.
+-- readonly() returns a read-only view of a table. Scripts never get the table itself.
 local inner_of = setmetatable(native.readonly, {__mode = 'k'})
 local readonly_text = 'Attempt to modify a readonly table'
 local function refuse() error(readonly_text, 2) end
@@ -50,7 +50,7 @@ for name in ('bit coroutine math string table'):gmatch('%S+') do globals[name] =
 for name, library in next, native.libraries do globals[name] = readonly(library) end
 getmetatable('').__metatable = no_metatable
 
--- An error is a table that says what went wrong and where, in the script's own text.
+-- The error handler returns a table with the message and its position in the user's script.
 local function describe(problem)
   if type(problem) ~= 'table' then problem = {err = 'ERR ' .. tostring(problem)} end
   for level = 2, 20 do

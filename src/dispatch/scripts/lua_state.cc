@@ -20,11 +20,11 @@ namespace quorate::redis {
 namespace {
 
 constexpr int kInstructionsPerLook = 1000;
-// Of C. Lua allows 200 calls from C within each other, and some of them keep 9 KB. The innermost
-// may match a pattern or read nested JSON.
+// The size of a script's C stack. Lua allows 200 nested C calls, and some of them use 9 KB. The
+// innermost one may match a pattern or parse nested JSON.
 constexpr size_t kStackBytes = size_t{8} << 20;
 constexpr size_t kIdleMax = 16;
-const char kStateKey = 0;  // its address
+const char kStateKey = 0;  // Its address is the registry key of the LuaState.
 
 LuaState& state_of(lua_State* lua) {
   lua_pushlightuserdata(lua, const_cast<char*>(&kStateKey));
@@ -60,7 +60,7 @@ int call(lua_State* lua) {
   return 1;
 }
 
-// Pushes the table; whether the only argument is a text, as it must be.
+// Pushes the reply table. Returns false, and sets `err`, unless the only argument is a string.
 bool begin_reply(lua_State* lua) {
   const bool good = lua_gettop(lua) == 1 && lua_type(lua, 1) == LUA_TSTRING;
   lua_createtable(lua, 0, 1);
@@ -68,7 +68,7 @@ bool begin_reply(lua_State* lua) {
   return good;
 }
 
-// One word is no code.
+// A message of a single word has no error code, so it gets the prefix "ERR".
 int error_reply(lua_State* lua) {
   if (!begin_reply(lua)) return 1;
   std::string_view text = lua_text(lua, 1);
@@ -130,7 +130,7 @@ int check_permission(lua_State* lua) {
   return error == nullptr ? 1 : raise(lua, error);
 }
 
-// Every change reaches the other replicas, whatever a script asks for.
+// Stubs for functions that have no effect. Every change is replicated, whatever a script requests.
 int answer_true(lua_State* lua) {
   lua_pushboolean(lua, 1);
   return 1;
@@ -220,7 +220,7 @@ void push_natives(lua_State* lua, const std::string& version) {
   lua_setfield(lua, -2, "readonly");
 }
 
-// ---- scripts that run long
+// ---- long-running scripts
 
 void look_at(lua_State* lua, lua_Debug* /*place*/) { poll_server(lua); }
 
@@ -229,7 +229,7 @@ void look_at(lua_State* lua, lua_Debug* /*place*/) { poll_server(lua); }
 void poll_server(lua_State* lua) {
   const char* const why = state_of(lua).server().look();
   if (why == nullptr) return;
-  // A script that catches this meets it again in its next line.
+  // If the script catches this error, the hook raises it again on the next line.
   lua_sethook(lua, &look_at, kEndsAnyway, 0);
   raise(lua, why);
 }
@@ -284,7 +284,8 @@ runtime::Result<int> LuaState::compile_chunk(std::string_view text, const char* 
   return runtime::fail(std::move(problem));
 }
 
-// What a script has left must not make the next one fail. It may have put it into its arguments.
+// Frees memory after heavy use, so that one script's leftovers do not make the next one fail. KEYS
+// and ARGV are reset because the script may have stored data in them.
 void LuaState::relieve_heap() {
   if (!heap_.under_pressure()) return;
   for (const char* const name : {"KEYS", "ARGV"}) set_arguments(name, {});
@@ -338,7 +339,7 @@ std::vector<LuaState::Function> LuaState::take_functions() {
 
 // ---- threads
 
-// What went wrong is described where it did (lua_sandbox.h).
+// The error handler at stack index 1 records where an error was raised (lua_sandbox.h).
 LuaState::Thread::Thread(lua_State* parent)
     : lua(lua_newthread(parent)),
       reference(luaL_ref(parent, LUA_REGISTRYINDEX)),

@@ -1,6 +1,5 @@
-// The functions of Lua's string library that are replaced: those that match patterns, which use
-// LuaPattern, and string.rep, which checks the size of its result before it begins. Source: the Lua
-// 5.1 Reference Manual, 5.4.
+// This file replaces part of Lua's string library. The pattern-matching functions use LuaPattern,
+// and string.rep checks the size of its result first. Source: the Lua 5.1 Reference Manual, 5.4.
 #include <algorithm>
 #include <cstdint>
 #include <cstring>
@@ -70,7 +69,7 @@ int search_string(lua_State* lua) {
   return 1;
 }
 
-// Upvalues: the subject, the pattern, and the offset at which the search goes on.
+// The upvalues are the subject, the pattern, and the offset at which the search continues.
 int next_match(lua_State* lua) {
   const std::string_view subject = lua_text(lua, lua_upvalueindex(1));
   LuaPattern pattern(lua, subject, lua_tostring(lua, lua_upvalueindex(2)));
@@ -94,7 +93,7 @@ int iterate_matches(lua_State* lua) {
   return 1;
 }
 
-constexpr int kReplacement = 3;  // the argument of string.gsub
+constexpr int kReplacement = 3;  // the stack index of string.gsub's replacement argument
 
 // A % at the end of the template escapes the zero byte behind it, as in Lua.
 void append_template(lua_State* lua, const LuaPattern& pattern, LuaText& out) {

@@ -1,8 +1,9 @@
-// struct: numbers and strings in the layout of C structures.
+// The struct library of scripts packs and unpacks numbers and strings in the layout of C
+// structures.
 //
-// A format is a row of options: > < (byte order), !n (alignment), x (a byte of padding), b h l i[n]
-// T (integers; unsigned in capitals), f d (floating point), s (text that ends with a zero), c[n]
-// (text of n bytes; c0: of as many as the number before says).
+// A format is a sequence of options: > < (byte order), !n (alignment), x (a byte of padding), b h l
+// i[n] T (integers; capitals are unsigned), f d (floating point), s (a zero-terminated string),
+// c[n] (a string of n bytes; with c0 the preceding number gives the length).
 #include <algorithm>
 #include <bit>
 #include <cctype>
@@ -28,8 +29,8 @@ struct Format {
 
 struct StructOption {
   char name = 0;
-  size_t bytes = 0;    // 0: it is up to the value
-  size_t padding = 0;  // before it
+  size_t bytes = 0;    // 0 if the size depends on the value
+  size_t padding = 0;  // bytes before the value
 };
 
 size_t read_number(lua_State* lua, Format& format, size_t unless_given) {
@@ -76,7 +77,7 @@ size_t bytes_of(lua_State* lua, Format& format, char name) {
   }
 }
 
-// Whether it only says how to read the next ones.
+// Applies an option that only affects later options. Returns false if `name` is not one of those.
 bool apply_control(lua_State* lua, Format& format, char name) {
   switch (name) {
     case ' ':
@@ -96,7 +97,8 @@ bool apply_control(lua_State* lua, Format& format, char name) {
   }
 }
 
-// The next value of the format; its name is 0 at the end. `at`: how many bytes stand before it.
+// Returns the next option that stands for data; its name is 0 at the end of the format. `at` is the
+// offset in the data, which determines the padding.
 StructOption next_option(lua_State* lua, Format& format, size_t at) {
   while (*format.next != 0) {
     StructOption option{.name = *format.next++};
@@ -106,7 +108,8 @@ StructOption next_option(lua_State* lua, Format& format, size_t at) {
     if (!known) luaL_error(lua, "invalid format option '%c'", option.name);
     const size_t bound = std::min(option.bytes, format.alignment);
     if (option.name != 'c' && bound != 0) {
-      option.padding = (bound - (at & (bound - 1))) & (bound - 1);  // also of 3 bytes, as Redis
+      // As in Redis, this formula is also used for sizes such as 3 that are not powers of two.
+      option.padding = (bound - (at & (bound - 1))) & (bound - 1);
     }
     return option;
   }
@@ -172,7 +175,7 @@ int pack_struct(lua_State* lua) {
 
 // ---- unpacking
 
-// Of integers longer than eight bytes, their lowest eight.
+// Returns only the low eight bytes of a longer integer.
 uint64_t read_bits(std::string_view bytes, bool little) {
   const size_t own = std::min(bytes.size(), sizeof(uint64_t));
   return little ? little_endian(bytes.substr(0, own))
@@ -187,9 +190,9 @@ void push_integer(lua_State* lua, std::string_view bytes, bool little, bool is_s
                  static_cast<double>(static_cast<int64_t>(bits << unused_bits) >> unused_bits));
 }
 
-constexpr int kArguments = 2;  // below what was unpacked
+constexpr int kArguments = 2;  // the stack slots below the unpacked values
 
-// The size of text whose option does not say it.
+// Returns the length of a string whose option has no fixed size (s or c0).
 size_t text_size(lua_State* lua, char option, std::string_view rest) {
   if (option == 's') {
     const size_t end = rest.find('\0');

@@ -11,7 +11,7 @@
 namespace quorate::redis {
 namespace {
 
-// Places of Lua's stack that a value and the way to it take.
+// The number of Lua stack slots that converting one value needs.
 constexpr int kPlaces = 8;
 
 // ---- replies as values
@@ -42,7 +42,7 @@ void push_array(lua_State* lua, std::string_view& bytes, int64_t elements) {
   }
 }
 
-// {map = {…}} or {set = {…}}: what RESP3 tells apart from an array.
+// Pushes a RESP3 map or set as {map = {…}} or {set = {…}}, to distinguish it from an array.
 void push_wrapped(lua_State* lua, std::string_view& bytes, int64_t elements, bool is_map) {
   lua_createtable(lua, 0, 1);
   lua_createtable(lua, 0, static_cast<int>(elements));
@@ -87,8 +87,8 @@ struct LuaReply {
   ReplyWriter& reply;
   bool resp3 = false;
   size_t limit_bytes = 0;
-  bool keeps = true;         // false: the reply is only measured
-  size_t counted_bytes = 0;  // besides those in the buffer
+  bool keeps = true;         // If false, the reply is only measured.
+  size_t counted_bytes = 0;  // in addition to the bytes in the buffer
 
   void count_value() {
     constexpr size_t kValueBytes = 32;  // bounds the time for many short values
@@ -102,8 +102,8 @@ struct LuaReply {
 
 void write_value(lua_State* lua, LuaReply& out);
 
-// Pushes a field of the table at the top, by no metatable's help; false, with nothing pushed, if it
-// is of another type.
+// Pushes a field of the table at the top of the stack, bypassing metatables. Returns false and
+// pushes nothing if the field does not have the given type.
 bool push_own(lua_State* lua, const char* field, int type) {
   lua_pushstring(lua, field);
   lua_rawget(lua, -2);
@@ -126,7 +126,7 @@ int64_t integer_of(double number) {
   return fits ? static_cast<int64_t>(number) : std::numeric_limits<int64_t>::min();
 }
 
-// The entries of the table at the top.
+// Counts the entries of the table at the top of the stack.
 size_t count_entries(lua_State* lua) {
   size_t entries = 0;
   for (lua_pushnil(lua); lua_next(lua, -2) != 0; lua_pop(lua, 1)) ++entries;
@@ -164,7 +164,7 @@ void write_verbatim(lua_State* lua, ReplyWriter& reply) {
   lua_pop(lua, has_format ? 3 : 2);
 }
 
-// Up to the first nil.
+// Writes the elements up to the first nil.
 void write_array(lua_State* lua, LuaReply& out) {
   int elements = 0;
   for (bool more = true; more; lua_pop(lua, 1)) {
@@ -255,7 +255,7 @@ void push_reply(lua_State* lua, std::string_view& bytes) {
   push_array(lua, bytes, size);
 }
 
-// A large reply is measured before it is kept, so that a refusal takes little memory.
+// A large reply is measured before it is stored, so that rejecting it takes little memory.
 bool write_result(lua_State* lua, ReplyWriter& reply, bool resp3, size_t limit_bytes) {
   constexpr size_t kUnmeasuredBytesMax = size_t{16} << 20;
   const auto write = [&](size_t most_bytes, bool keeps) {

@@ -1,4 +1,4 @@
-// Replies as values of Lua, and values of Lua as replies, by Redis's rules.
+// These functions convert RESP replies to Lua values and back, by Redis's rules.
 //
 // Thread: the interpreter's. Source: the documentation "Redis Lua API reference", Data type
 // conversion.
@@ -12,13 +12,14 @@
 
 namespace quorate::redis {
 
-// Pushes the first reply in `bytes`, which a command here has written, and removes it there. May
-// raise an error of Lua.
+// Pushes the first reply in `bytes` as a Lua value, and removes it from `bytes`. The reply must
+// have been written by one of Quorate's commands. May raise a Lua error.
 void push_reply(lua_State* lua, std::string_view& bytes);
 
-// Writes the value at the top of the stack. `resp3`: as the script chose by redis.setresp(). Tables
-// can refer to one value many times, so a small heap can hold an enormous reply: if it is beyond
-// `limit_bytes`, with 32 bytes added for each value, nothing is written and the result is false.
+// Writes the value at the top of the stack as a reply. `resp3` is the script's choice by
+// redis.setresp(). Tables can refer to one value many times, so a small heap can produce an
+// enormous reply. If the reply, plus 32 bytes for each value, exceeds `limit_bytes`, nothing is
+// written and the result is false.
 // REQUIRES: the buffer of `reply` is empty.
 bool write_result(lua_State* lua, ReplyWriter& reply, bool resp3, size_t limit_bytes);
 

@@ -8,10 +8,10 @@
 namespace quorate::redis {
 namespace {
 
-// What the first line of a script may say: "#!lua flags=no-writes".
+// The optional first line of a script, such as "#!lua flags=no-writes".
 struct Shebang {
   std::optional<Bits> flags = {};
-  size_t size = 0;  // of the line
+  size_t size = 0;  // length of the line
 };
 
 runtime::Result<Bits> parse_flags(std::string_view names) {
@@ -86,7 +86,7 @@ runtime::Result<std::shared_ptr<Script>> ScriptLibrary::add(std::string_view tex
   }
   const auto shebang = parse_shebang(text);
   if (!shebang) return std::unexpected(shebang.error());
-  // Its line end stays, so that lines keep their numbers.
+  // The newline of the shebang is kept, so that line numbers in errors are correct.
   const auto function = lua()->compile(text.substr(shebang->size));
   if (!function) {
     return runtime::fail("ERR Error compiling script (new function): " + function.error().message);

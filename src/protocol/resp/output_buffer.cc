@@ -33,7 +33,8 @@ OutputBuffer::~OutputBuffer() { std::free(data_); }
 void OutputBuffer::make_room(size_t bytes) {
   const size_t used = size();
   const size_t needed = used + bytes;
-  // Moving less than half of the allocation to its front is paid for by the bytes that left.
+  // If at most half of the allocation is in use, move the content to the front instead of growing.
+  // The cost is amortised over the bytes that were consumed.
   if (begin_ > 0 && needed <= capacity_ && used <= capacity_ / 2) {
     std::memmove(data_, data_ + begin_, used);
     begin_ = 0;
@@ -60,7 +61,8 @@ void OutputBuffer::resize(size_t capacity) {
   capacity_ = capacity;
 }
 
-// The buffer is empty. A large one that stays mostly unused is cut to what the last drains needed.
+// Called when a large buffer becomes empty. If it has stayed mostly unused, it shrinks to its
+// recent peak size.
 void OutputBuffer::note_drain() {
   if (end_ > capacity_ / 4) {
     small_drains_ = 0;

@@ -8,8 +8,8 @@
 namespace quorate::redis {
 namespace {
 
-constexpr size_t kArgsKept = 1024;          // a larger argument array is given back
-constexpr size_t kScratchKept = 64 * 1024;  // likewise the storage of inline arguments
+constexpr size_t kArgsKept = 1024;          // A larger argument array is freed.
+constexpr size_t kScratchKept = 64 * 1024;  // Larger storage for inline arguments is freed.
 constexpr int64_t kUnauthenticatedArgsMax = 10;
 constexpr int64_t kUnauthenticatedBulkBytesMax = 16384;
 constexpr size_t kSmallestArgBytes = 6;  // "$0\r\n\r\n"
@@ -17,7 +17,7 @@ constexpr size_t kLineEndBytes = 2;
 
 bool is_digit(char c) { return c >= '0' && c <= '9'; }
 
-// The blanks of C's isspace in the "C" locale.
+// Matches C's isspace in the "C" locale.
 bool is_space(char c) { return c == ' ' || (c >= '\t' && c <= '\r'); }
 
 int hex_value(char c) {
@@ -27,7 +27,7 @@ int hex_value(char c) {
   return -1;
 }
 
-// As Redis's string2ll: decimal, no plus sign, no leading zeros, no blanks, no overflow.
+// Parses like Redis's string2ll: decimal, with no plus sign, leading zeros, spaces or overflow.
 bool parse_integer(std::string_view text, int64_t& value) {
   const bool negative = !text.empty() && text[0] == '-';
   const std::string_view digits = negative ? text.substr(1) : text;
@@ -39,7 +39,7 @@ bool parse_integer(std::string_view text, int64_t& value) {
 
 uint32_t digit_value(char c) { return static_cast<uint8_t>(c - '0'); }
 
-// short_number() for numbers of more than three digits or next to the end of the input.
+// The slow path of short_number(), for more than three digits or near the end of the input.
 [[gnu::noinline]] const char* longer_number(const char* at, const char* end, uint32_t& value) {
   constexpr ptrdiff_t kDigitsMax = 9;
   if (end - at < 2 || (*at == '0' && at[1] != '\r')) return nullptr;
@@ -53,9 +53,9 @@ uint32_t digit_value(char c) { return static_cast<uint8_t>(c - '0'); }
   return digit + kLineEndBytes;
 }
 
-// Reads "<digits>\r\n" of one to nine digits without a leading zero. Returns the byte behind it, or
-// null when the text is anything else or does not end before `end`: the careful parser decides
-// then.
+// Reads "<digits>\r\n" with one to nine digits and no leading zero, and returns the position after
+// it. Returns null if the text is anything else or does not end before `end`; the caller then falls
+// back to the incremental parser.
 inline const char* short_number(const char* at, const char* end, uint32_t& value) {
   if (end - at < 5) [[unlikely]] {
     return longer_number(at, end, value);
@@ -79,7 +79,7 @@ inline const char* short_number(const char* at, const char* end, uint32_t& value
   return longer_number(at, end, value);
 }
 
-// What a backslash and `c` mean between double quotes.
+// Returns the character that a backslash followed by `c` stands for between double quotes.
 char unescaped(char c) {
   switch (c) {
     case 'n':
@@ -126,8 +126,8 @@ ParseStatus RequestParser::parse(std::string_view input) {
   return resume(input);
 }
 
-// The hot path: a complete, well-formed array with short headers. Gives up on everything else, and
-// changes nothing then but args_ entries that nobody looks at.
+// The fast path, which parses a complete, well-formed array with short headers. For any other input
+// it returns false and has changed only unused entries of args_.
 bool RequestParser::parse_whole(std::string_view input) {
   const char* at = input.data();
   const char* const end = at + input.size();
@@ -174,12 +174,12 @@ ParseStatus RequestParser::resume(std::string_view input) {
       case Stage::failed:
         return ParseStatus::error;
     }
-    // A stage that is over leaves `incomplete` and the next stage behind.
+    // A finished stage returns `incomplete` and advances stage_, so the loop continues.
     if (status != ParseStatus::incomplete || stage_ == before) return status;
   }
 }
 
-// Finds the header line that starts at position_: `line` is its text without the line end.
+// Finds the header line that starts at position_, and sets `line` to it without the line end.
 ParseStatus RequestParser::find_header_end(std::string_view input, const char* too_big,
                                            std::string_view& line) {
   const size_t window = std::min(input.size(), position_ + limits_.inline_bytes_max + 1);
@@ -232,8 +232,8 @@ ParseStatus RequestParser::take_length(std::string_view input) {
   return ParseStatus::incomplete;
 }
 
-// Takes the payload under way and, because most of a large request's time goes here, hands over to
-// the next length line without a look back.
+// Records the current payload and advances to the next length line. The payload's bytes, which are
+// most of a large request, are not scanned.
 ParseStatus RequestParser::take_payload(std::string_view input) {
   const size_t bytes = static_cast<size_t>(bulk_bytes_);
   if (input.size() - position_ < bytes + kLineEndBytes) return ParseStatus::incomplete;
@@ -267,7 +267,7 @@ size_t RequestParser::needed() const {
   const size_t later_args = static_cast<size_t>(args_left_ - 1) * kSmallestArgBytes;
   if (stage_ == Stage::payload)
     return position_ + static_cast<size_t>(bulk_bytes_) + kLineEndBytes + later_args;
-  // The line under way ends behind what was scanned of it; an empty payload may follow.
+  // The current line ends after the part that was scanned, and its payload may be empty.
   const size_t line_end = std::max(scanned_, position_ + 2) + kLineEndBytes;
   return line_end + kLineEndBytes + later_args;
 }
@@ -285,17 +285,17 @@ ParseStatus RequestParser::take_inline(std::string_view input) {
   const size_t end = static_cast<size_t>(static_cast<const char*>(found) - input.data());
   std::string_view line = input.substr(0, end);
   if (line.ends_with('\r')) line.remove_suffix(1);
-  // Redis splits a C string: what follows a NUL is not seen.
+  // Redis splits a C string, so it ignores everything after a NUL.
   if (!split_inline(line.substr(0, line.find('\0'))))
     return fail("Protocol error: unbalanced quotes in request");
   return finish(end + 1);
 }
 
-// Splits an inline request as Redis's sdssplitargs does. False: unbalanced quotes.
+// Splits an inline request as Redis's sdssplitargs does. Returns false for unbalanced quotes.
 bool RequestParser::split_inline(std::string_view line) {
   const auto ends_token = [](char c) { return c == ' ' || c == '\n' || c == '\r' || c == '\t'; };
   unquoted_.clear();
-  unquoted_.reserve(line.size());  // never outgrown, so that views into it stay
+  unquoted_.reserve(line.size());  // It never reallocates, so views into it stay valid.
   size_t at = 0;
   while (true) {
     while (at < line.size() && is_space(line[at])) ++at;
@@ -313,7 +313,8 @@ bool RequestParser::split_inline(std::string_view line) {
   }
 }
 
-// Appends the quoted text at `at` to unquoted_. False: no closing quote, or no blank behind it.
+// Appends the quoted text at `at` to unquoted_. Returns false if the closing quote is missing, or
+// is followed by something other than whitespace.
 bool RequestParser::append_quoted(std::string_view line, size_t& at) {
   const char quote = line[at++];
   while (at < line.size()) {
@@ -344,7 +345,7 @@ void RequestParser::append_arg(std::string_view arg) {
   args_[arg_count_++] = arg;
 }
 
-// One huge request must not pin its bookkeeping to the connection for ever.
+// Frees oversized storage, so that one huge request does not inflate the connection forever.
 void RequestParser::trim_storage() {
   if (args_.size() > kArgsKept) std::vector<std::string_view>(16).swap(args_);
   if (pieces_.capacity() > kArgsKept) std::vector<Piece>().swap(pieces_);

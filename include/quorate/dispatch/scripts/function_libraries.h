@@ -1,8 +1,9 @@
-// FunctionLibraries: the libraries of functions that a shard knows (FUNCTION LOAD), compiled.
+// FunctionLibraries keeps a shard's compiled function libraries (FUNCTION LOAD).
 //
-// They are settings of the cluster (cluster/shared_texts.h): every view of the cluster brings
-// them, so a shard has them before its first client. Thread: the shard's. Source: Redis 7.2
-// functions.c.
+// The source code of the libraries is a cluster-wide setting (cluster/shared_texts.h). Every
+// cluster view carries it, so a shard has the libraries before it serves its first client.
+//
+// Thread: the shard's. Source: Redis 7.2 functions.c.
 #pragma once
 
 #include <map>
@@ -28,7 +29,7 @@ struct FunctionLibrary {
   };
 
   std::string name, code;
-  std::vector<Function> functions;  // in the order of their names
+  std::vector<Function> functions;  // sorted by name
 };
 
 class FunctionLibraries {
@@ -37,19 +38,21 @@ class FunctionLibraries {
 
   explicit FunctionLibraries(ShardEngine& engine) : engine_(engine) {}
 
-  // Runs the code of a library, which says what functions there are; it is not kept. The error is
-  // the text of a reply. `replace`: it may have the name of one that is known.
+  // load() runs the code of a library, which registers its functions, and returns the library
+  // without installing it. An error is the text of an error reply. With Replace::yes the library
+  // may have the name of an installed one.
   enum class Replace : uint8_t { no, yes };
   runtime::Result<std::shared_ptr<const FunctionLibrary>> load(const std::string& code,
                                                                Replace replace) const;
-  // A function of the library that another one has, too, which is not to be `replaced`; or nothing.
+  // Returns the name of a function of `library` that an installed library also defines, if there is
+  // one. The libraries named in `replaced` are ignored.
   std::optional<std::string> taken_name(const FunctionLibrary& library,
                                         const std::set<std::string>& replaced) const;
 
-  // From now on there are these.
+  // Replaces the installed libraries with `libraries`, and compiles those that have changed.
   void take(const std::shared_ptr<const cluster::SharedTexts>& libraries);
   const ByName& all() const { return libraries_; }
-  // Null if there is none. In any case of its letters.
+  // Looks up a function, ignoring case. Returns null if there is none.
   std::shared_ptr<Script> find(std::string_view function) const;
   size_t functions() const { return functions_.size(); }
 
@@ -61,7 +64,8 @@ class FunctionLibraries {
   ShardEngine& engine_;
   std::shared_ptr<const cluster::SharedTexts> taken_;
   ByName libraries_;
-  std::map<std::string, std::shared_ptr<Script>, std::less<>> functions_;  // in lower case
+  // The keys are function names in lower case.
+  std::map<std::string, std::shared_ptr<Script>, std::less<>> functions_;
 };
 
 }  // namespace quorate::redis

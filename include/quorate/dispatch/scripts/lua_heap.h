@@ -1,9 +1,9 @@
-// LuaHeap: the allocator of one Lua interpreter, which enforces its memory limit.
+// LuaHeap is the allocator of one Lua interpreter, and enforces its memory limit.
 //
 // A refused allocation raises Lua's "not enough memory". Outside a protected call that would end
 // the process, so the limit is enforced only around protected calls. Lua 5.1 does not collect
-// garbage when an allocation fails, so the heap makes the collector finish its cycle several times
-// on the way to the limit. Thread: the interpreter's. Sizes are bytes.
+// garbage when an allocation fails, so the heap forces several full collection cycles as it
+// approaches the limit. Thread: the interpreter's. Sizes are in bytes.
 #pragma once
 
 #include <cstddef>
@@ -16,7 +16,8 @@ class LuaHeap {
  public:
   static constexpr size_t kDefaultLimitBytes = size_t{512} << 20;
 
-  // Becomes the allocator of `lua`. REQUIRES: it comes from luaL_newstate() and is closed first.
+  // Becomes the allocator of `lua`.
+  // REQUIRES: `lua` comes from luaL_newstate() and is closed before the heap is destroyed.
   explicit LuaHeap(lua_State* lua);
   LuaHeap(const LuaHeap&) = delete;
   LuaHeap& operator=(const LuaHeap&) = delete;
@@ -29,7 +30,7 @@ class LuaHeap {
   // Returns whether the limit was enforced before.
   bool set_enforced(bool on) { return std::exchange(enforced_, on); }
 
-  // Raises "not enough memory" in `lua` unless `bytes` more fit, if need be after a collection.
+  // Raises "not enough memory" in `lua` unless `bytes` more fit. Collects garbage first if needed.
   void require(lua_State* lua, size_t bytes);
 
   // Whether the heap has come near its limit since the last call of collect().

@@ -1,9 +1,9 @@
-// ScriptLibrary: the scripts that a shard knows, by the SHA1 of their text.
+// ScriptLibrary is a shard's script cache, indexed by the SHA1 of each script's text.
 //
-// Every shard of every node knows every script that was loaded or has run: whoever is asked for it
-// by its digest has it, and it runs where its keys are. Those of SCRIPT LOAD are kept in memory
-// until SCRIPT FLUSH or the end of the process; of those that only EVAL has brought, the 500 that
-// were used last, as in Redis 7.4. Thread: the shard's.
+// Every script that was loaded or has run is sent to every shard of every node. So EVALSHA works on
+// any node, and a script can run where its keys are. Scripts from SCRIPT LOAD stay in memory until
+// SCRIPT FLUSH or the end of the process. Of the scripts that came only from EVAL, the 500 most
+// recently used are kept, as in Redis 7.4. Thread: the shard's.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>
@@ -24,7 +24,7 @@ namespace quorate::redis {
 
 class ScriptRun;
 
-// What a script says of itself, in its first line or when it is registered as a function.
+// The flags that a script declares in its shebang line, or a function when it is registered.
 namespace script_flag {
 inline constexpr Bits kNoWrites = 1u << 0;
 inline constexpr Bits kAllowOom = 1u << 1;
@@ -39,7 +39,7 @@ inline constexpr NamedBit kScriptFlags[] = {
     {script_flag::kNoCluster, "no-cluster"},
     {script_flag::kAllowCrossSlotKeys, "allow-cross-slot-keys"}};
 
-// One of EVAL, or a function of a library.
+// A compiled EVAL script or library function.
 struct Script {
   Script(std::shared_ptr<LuaState> interpreter, int its_function)
       : lua(std::move(interpreter)), function(its_function) {}
@@ -48,17 +48,18 @@ struct Script {
   Script& operator=(const Script&) = delete;
 
   const std::shared_ptr<LuaState> lua;
-  const int function;  // there
-  std::string name;    // of EVAL's the SHA1 of the text: 40 hex digits, in lower case
-  std::string text;    // of EVAL's
+  const int function;  // a reference in the registry of `lua`
+  // The name of a function, or the SHA1 of an EVAL script's text as 40 lower-case hex digits.
+  std::string name;
+  std::string text;  // only for an EVAL script
   bool is_function = false;
-  std::optional<Bits> flags;  // nothing: it has no first line that could say
-  // Which keys it has used so far. If others than those that it declares, and what lives with them,
-  // it holds more than these from the beginning.
+  std::optional<Bits> flags;  // unset if the script has no shebang line
+  // Which keys the script has used so far. `any` means that it has used keys other than its
+  // declared keys and those stored together with them; later runs then lock more from the start.
   enum class Reach : uint8_t { unknown, declared, any };
   Reach reach = Reach::unknown;
-  // ScriptLibrary's, of a script that may be evicted: its place in the LRU list, and how many such
-  // scripts had been added when all shards last heard of it.
+  // ScriptLibrary maintains these for an evictable script: its position in the LRU list, and how
+  // many evictable scripts had been added when it was last sent to all shards.
   std::optional<std::list<Script*>::iterator> lru_place;
   std::optional<uint64_t> shared_at;
 
@@ -70,22 +71,22 @@ class ScriptLibrary {
   enum class Keep : uint8_t { until_evicted, until_flushed };
   static constexpr size_t kEvictableMax = 500;
 
-  // REQUIRES: `random` outlives it.
+  // REQUIRES: `random` outlives the library.
   ScriptLibrary(std::string redis_version, runtime::Random& random)
       : redis_version_(std::move(redis_version)), random_(random) {}
 
   static std::string digest_of(std::string_view text);
 
-  // Null if there is none. In any case of its letters.
+  // Looks up a script by its digest, ignoring case. Returns null if there is none.
   std::shared_ptr<Script> find(std::string_view digest) const;
-  // The error is the text of a reply.
+  // Compiles and caches a script, unless it is cached. An error is the text of an error reply.
   runtime::Result<std::shared_ptr<Script>> add(std::string_view text, Keep keep);
-  // Takes in what another shard found good.
+  // Adds a script that another shard has compiled successfully.
   void learn(std::string_view text, Keep keep);
-  // Notes a call of the script, which is in the library. Returns whether all other shards have to
-  // learn it now: it is new, or they might evict it because they do not see its calls.
+  // Records a call of a cached script. Returns whether it must now be sent to all other shards,
+  // because it is new or because they do not see its calls and might evict it.
   bool note_call(Script& script);
-  // Scripts that are running go on.
+  // Empties the cache. Running scripts continue.
   void clear();
 
   size_t size() const { return scripts_.size(); }
@@ -93,12 +94,12 @@ class ScriptLibrary {
   void reset_statistics() { evicted_ = 0; }
   size_t text_bytes() const { return text_bytes_; }
   size_t memory_bytes() const { return lua_ == nullptr ? 0 : lua_->heap().bytes(); }
-  // Made when the first script comes.
+  // Returns the interpreter, which is created on first use.
   const std::shared_ptr<LuaState>& lua();
-  // Whom the commands see that a script calls.
+  // Returns the pseudo-client under which the commands of scripts run.
   ClientState& client() { return client_; }
 
-  // The script on this shard that runs for longer than busy-reply-threshold, or null.
+  // Returns the script on this shard that has run for longer than busy-reply-threshold, or null.
   std::shared_ptr<ScriptRun> busy() const { return busy_.lock(); }
   void set_busy(const std::shared_ptr<ScriptRun>& run) { busy_ = run; }
 

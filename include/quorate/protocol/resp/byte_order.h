@@ -1,5 +1,5 @@
-// Integers of one to eight bytes as RDB and its packed collections hold them: mostly the lowest
-// byte first.
+// These functions read and write integers of one to eight bytes, as RDB files and their packed
+// collections store them. Most of those are little-endian.
 #pragma once
 
 #include <cstddef>
@@ -17,13 +17,13 @@ constexpr uint64_t little_endian(std::string_view bytes) {
   return value;
 }
 
-// The same with a sign. REQUIRES: bytes is not empty.
+// Reads a two's complement integer. REQUIRES: `bytes` is not empty.
 constexpr int64_t signed_little_endian(std::string_view bytes) {
   const size_t unused_bits = 64 - 8 * bytes.size();
   return static_cast<int64_t>(little_endian(bytes) << unused_bits) >> unused_bits;
 }
 
-// The lowest `bytes` bytes.
+// Appends the `bytes` least significant bytes of `value`.
 inline void append_little_endian(std::string& to, uint64_t value, size_t bytes) {
   for (size_t i = 0; i < bytes; ++i) to.push_back(static_cast<char>(value >> (8 * i)));
 }

@@ -1,4 +1,5 @@
-// Commands as clients send them. Thread: values.
+// append_command() encodes a command as a client sends it: a RESP array of bulk strings. Thread:
+// any.
 #pragma once
 
 #include <initializer_list>

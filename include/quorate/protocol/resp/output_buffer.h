@@ -1,14 +1,14 @@
-// The bytes on their way to one connection: replies are appended at the end, the socket takes them
-// from the front.
+// OutputBuffer stores the unsent bytes of one connection. Replies are appended at the end, and the
+// socket consumes them from the front.
 //
-// One contiguous allocation whose size is a power of two (a jemalloc size class), so that the whole
-// of a loop turn's replies leaves in one write. It grows geometrically and keeps what a busy
-// connection uses; it shrinks when it has been drained kDrainsBeforeShrink times in a row without
-// using a quarter of it, and to nothing when release_idle() finds it empty.
+// The buffer is one contiguous allocation whose size is a power of two (a jemalloc size class), so
+// that all replies of a turn are sent with one write. It grows geometrically and keeps the capacity
+// that a busy connection uses. It shrinks after it has been emptied kDrainsBeforeShrink times in a
+// row without having been more than a quarter full. release_idle() frees an empty buffer.
 //
 // Invariant: begin_ <= end_ <= capacity_, and begin_ == end_ == 0 when empty. Pointers and views
-// into the buffer are valid until the next call that is not const. Sizes are bytes. Running out of
-// memory throws std::bad_alloc, as every container here. Thread: its connection's.
+// into the buffer are valid until the next non-const call. Sizes are in bytes. Running out of
+// memory throws std::bad_alloc, as in every other container. Thread: the connection's.
 #pragma once
 
 #include <cassert>
@@ -23,7 +23,8 @@ namespace quorate::redis {
 class OutputBuffer {
  public:
   static constexpr size_t kSmallestBytes = 512;
-  static constexpr size_t kKeptBytes = 16 * 1024;  // never shrunk below this while in use
+  // The buffer does not shrink below this while in use.
+  static constexpr size_t kKeptBytes = 16 * 1024;
   static constexpr uint32_t kDrainsBeforeShrink = 32;
 
   OutputBuffer() = default;
@@ -33,8 +34,8 @@ class OutputBuffer {
   OutputBuffer& operator=(OutputBuffer&& other) noexcept;
   ~OutputBuffer();
 
-  // Room for at least `bytes` behind the end; commit() says how much of it was written.
-  // REQUIRES: not called inside write_within().
+  // Returns space for at least `bytes` after the end. Call commit() with the number of bytes
+  // written. REQUIRES: not called inside write_within().
   char* reserve(size_t bytes) {
     if (capacity_ - end_ < bytes) [[unlikely]] {
       make_room(bytes);
@@ -74,10 +75,10 @@ class OutputBuffer {
   bool empty() const { return begin_ == end_; }
   std::string_view view() const { return {data_ + begin_, end_ - begin_}; }
 
-  // What the connection costs in memory, whatever is in it.
+  // Returns the allocated size, which is what the buffer costs in memory.
   size_t capacity() const { return capacity_; }
 
-  // Drops the first `bytes`, which the socket has taken. REQUIRES: bytes <= size().
+  // Drops the first `bytes` after the socket has accepted them. REQUIRES: bytes <= size().
   void consume(size_t bytes) {
     assert(bytes <= size());
     begin_ += bytes;
@@ -85,7 +86,7 @@ class OutputBuffer {
   }
   void clear() { consume(size()); }
 
-  // Cuts what was appended after the buffer had `bytes`: a reply is taken back.
+  // Shortens the content to `bytes`, which discards a reply that was appended after that point.
   // REQUIRES: bytes <= size().
   void truncate(size_t bytes) {
     assert(bytes <= size());
@@ -93,7 +94,7 @@ class OutputBuffer {
     if (bytes == 0) begin_ = end_ = 0;
   }
 
-  // For a timer: gives the memory of an idle connection back.
+  // Frees the allocation if the buffer is empty. A timer calls this for idle connections.
   void release_idle();
 
  private:

@@ -1,6 +1,7 @@
-// Reading replies that this program has written: where one ends, and what simple ones say.
+// These helpers parse RESP replies that Quorate itself has written. They find the end of a reply
+// and decode the simple reply types.
 //
-// Thread: values.
+// Thread: any; there is no shared state.
 #pragma once
 
 #include <charconv>
@@ -10,18 +11,18 @@
 
 namespace quorate::redis {
 
-// Size of the first reply in `bytes`; 0 if it is not complete. One whose arrays lie too deep within
-// each other to be a reply is all that is there.
+// Returns the size of the first reply in `bytes`, or 0 if it is incomplete. If aggregates are
+// nested too deeply for a valid reply, the rest of the input counts as part of that reply.
 size_t reply_bytes(std::string_view bytes, unsigned depth = 0);
 
 inline bool is_error(std::string_view reply) { return reply.starts_with('-'); }
-// REQUIRES: is_error().
+// Returns the text of an error reply. REQUIRES: is_error(reply).
 inline std::string_view reason_of(std::string_view reply) {
   return reply.substr(1, reply.find('\r') - 1);
 }
 
-// Takes replies of a few forms from the front of some bytes. The first that is another one fails it
-// for good.
+// ReplyReader consumes numbers and bulk strings from the front of its input. After the first
+// element of an unexpected form, ok() stays false.
 class ReplyReader {
  public:
   explicit ReplyReader(std::string_view bytes) : rest_(bytes) {}
@@ -30,7 +31,7 @@ class ReplyReader {
   bool finished() const { return ok_ && rest_.empty(); }
   std::string_view rest() const { return rest_; }
 
-  // A number from 0 on, as ReplyWriter writes it behind `type`.
+  // Reads a line with the type byte `type` and a non-negative number, as ReplyWriter writes it.
   uint64_t number(char type) {
     const size_t end = rest_.find("\r\n");
     if (end == std::string_view::npos || rest_[0] != type) return reject();

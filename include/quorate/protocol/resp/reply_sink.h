@@ -1,7 +1,7 @@
-// Where replies go that do not come from the connection's own turn.
+// ReplySink receives the reply to a request that does not run directly on its connection.
 //
-// ReplyParts gathers the replies to the parts of one request, whichever comes first, and hands them
-// on together. Thread: the connection's shard.
+// ReplyParts implements scatter-gather: it collects the replies to the parts of one request, which
+// arrive in any order, and passes them on together. Thread: the connection's shard.
 #pragma once
 
 #include <functional>
@@ -15,7 +15,7 @@
 
 namespace quorate::redis {
 
-// Where the reply of a request goes, once.
+// The destination of one request's reply. replied() is called once.
 class ReplySink {
  public:
   virtual ~ReplySink() = default;
@@ -30,7 +30,7 @@ class ReplyParts : public std::enable_shared_from_this<ReplyParts> {
  public:
   using Whole = std::move_only_function<void(const std::vector<std::string>& replies)>;
 
-  // `whole` is called with the last reply. REQUIRES: parts > 0.
+  // `whole` is called when the last reply has arrived. REQUIRES: parts > 0.
   ReplyParts(size_t parts, Whole whole)
       : replies_(parts), missing_(parts), whole_(std::move(whole)) {}
 

@@ -1,10 +1,11 @@
-// Writes replies in RESP2 or RESP3 to the end of an OutputBuffer.
+// ReplyWriter appends replies in RESP2 or RESP3 to an OutputBuffer.
 //
-// One call writes one element; an aggregate's header announces how many elements follow, and the
-// caller writes exactly that many (for map() two per entry). What RESP2 cannot say is written as
-// Redis 7.2 writes it there: null as an empty bulk, doubles as bulks, maps and sets as arrays.
+// One call writes one element. An aggregate's header announces how many elements follow, and the
+// caller must write exactly that many (two per entry for map()). Types that RESP2 lacks are written
+// as Redis 7.2 writes them: null as a null bulk string, doubles as bulk strings, and maps and sets
+// as arrays.
 //
-// A value object of two words, made where it is needed. Thread: the buffer's.
+// A writer is a cheap value that does not own its buffer. Thread: the buffer's.
 // Source: the RESP3 specification; networking.c of Redis 7.2 for the RESP2 forms.
 #pragma once
 
@@ -33,13 +34,13 @@ inline constexpr std::string_view kNull3 = "_\r\n";
 
 class ReplyWriter {
  public:
-  // protocol: 2 or 3, as HELLO chose.
+  // `protocol` is 2 or 3, as negotiated by HELLO.
   ReplyWriter(OutputBuffer& out, int protocol) : out_(&out), resp3_(protocol >= 3) {}
 
   bool resp3() const { return resp3_; }
   OutputBuffer& buffer() { return *out_; }
 
-  // Bytes that are a whole reply already.
+  // Appends a reply that is already encoded.
   void raw(std::string_view encoded) { out_->append(encoded); }
 
   void ok() { raw(reply::kOk); }
@@ -47,7 +48,7 @@ class ReplyWriter {
   // REQUIRES: no line end in `text`.
   void simple(std::string_view text) { line('+', text); }
 
-  // `text` begins with the error's code ("ERR ..."). Line ends in it become blanks.
+  // `text` begins with the error code ("ERR ..."). Line ends in it are replaced with spaces.
   void error(std::string_view text);
 
   void integer(int64_t value) {
@@ -75,7 +76,7 @@ class ReplyWriter {
     out_->commit(static_cast<size_t>(to - begin));
   }
 
-  // A bulk that holds a decimal integer.
+  // Writes the integer in decimal as a bulk string.
   void bulk_integer(int64_t value) {
     char digits[24];
     const char* const end = std::to_chars(digits, digits + sizeof(digits), value).ptr;
@@ -102,7 +103,7 @@ class ReplyWriter {
 
   void double_(double value);  // NOLINT(readability-identifier-naming): `double` is a keyword
 
-  // `digits`: a decimal integer of any size.
+  // `digits` is a decimal integer of any size.
   void big_number(std::string_view digits) {
     if (resp3_) {
       line('(', digits);
@@ -111,13 +112,13 @@ class ReplyWriter {
     }
   }
 
-  // `ext`: the three letters that say what `text` is ("txt", "mkd").
+  // Writes a verbatim string. `ext` is the three-letter format of `text` ("txt", "mkd").
   void verbatim(std::string_view ext, std::string_view text);
 
  private:
   static constexpr size_t kHeaderBytesMax = 1 + 20 + 2;
 
-  // Writes "<type><value>\r\n"; `to` has kHeaderBytesMax bytes.
+  // Writes "<type><value>\r\n" and returns its end. `to` must have space for kHeaderBytesMax bytes.
   static char* put_header(char* to, char type, int64_t value) {
     *to++ = type;
     if (static_cast<uint64_t>(value) < 10) {

@@ -1,18 +1,19 @@
-// Turns the bytes of one client connection into requests: RESP arrays of bulk strings, and inline
-// commands as redis-cli's telnet users type them.
+// RequestParser parses the input of one client connection into requests: RESP arrays of bulk
+// strings, and inline commands as typed over telnet.
 //
-// Zero copy: args() are views into the caller's input. Only inline arguments with quotes are
-// rewritten, into storage of the parser, valid until the next parse(). Incremental: after
-// `incomplete` the caller passes the same bytes again with more behind them (at the same or another
-// address); nothing is scanned twice, so that a request that arrives byte by byte costs linear
-// time.
+// Parsing is zero-copy: args() are views into the caller's input. Only inline arguments with quotes
+// are copied, into storage of the parser that is valid until the next parse(). Parsing is also
+// incremental: after `incomplete` the caller passes the same bytes again with more appended, at the
+// same or another address. Nothing is scanned twice, so a request that arrives byte by byte costs
+// linear time.
 //
-// The limits, the leniency (the byte after '\r' and the two after a payload are not looked at) and
-// the error texts are Redis 7.2's (networking.c). Unlike Redis, an answer never depends on how the
-// bytes were cut: a header line counts as too long when it has no '\r' in its first
-// inline_bytes_max + 1 bytes, whatever came behind.
+// The limits, the leniency (the byte after '\r' and the two bytes after a payload are not checked)
+// and the error texts are those of Redis 7.2 (networking.c). Unlike in Redis, the result never
+// depends on how the input was split into reads: a header line is too long if it has no '\r' in its
+// first inline_bytes_max + 1 bytes, whatever follows them.
 //
-// Thread: one connection's. No allocation once the argument array has grown to its usual size.
+// Thread: the connection's. The parser does not allocate once the argument array has grown to its
+// usual size.
 #pragma once
 
 #include <cstddef>
@@ -33,7 +34,8 @@ struct RequestLimits {
   size_t inline_bytes_max = 64 * 1024;           // an inline request, or a header line
   int64_t args_max = INT32_MAX;                  // arguments of one request
   int64_t bulk_bytes_max = 512LL * 1024 * 1024;  // proto-max-bulk-len
-  bool authenticated = true;                     // false: 10 arguments of 16384 bytes, as Redis
+  // If false, at most 10 arguments of 16384 bytes are allowed, as in Redis.
+  bool authenticated = true;
 };
 
 class RequestParser {
@@ -42,13 +44,12 @@ class RequestParser {
 
   RequestParser();
 
-  // Parses one request that starts at the first byte of `input`.
-  // complete: args() and consumed() are set. A request may have no arguments (an empty line, "*0"):
-  //   the caller skips it. The next parse() starts a new request.
-  // incomplete: nothing was consumed; needed() is set.
-  // error: error() is what Redis answers (without "-ERR " and line end); every further parse()
-  // gives
-  //   it again until reset().
+  // Parses one request that starts at the first byte of `input`. The result is one of:
+  // - complete: args() and consumed() are set. A request may have no arguments (an empty line, or
+  //   "*0"); the caller skips it. The next parse() starts a new request.
+  // - incomplete: nothing was consumed, and needed() is set.
+  // - error: error() is the text that Redis replies, without "-ERR " and the line end. Every
+  //   further parse() fails in the same way until reset().
   ParseStatus parse(std::string_view input);
 
   // The arguments of the completed request, the command's name first.
@@ -57,7 +58,7 @@ class RequestParser {
   // How many bytes of the input the completed request took.
   size_t consumed() const { return consumed_; }
 
-  // After `incomplete`: the whole request has at least this many bytes; 0 if unknown.
+  // After `incomplete`, returns a lower bound for the size of the whole request, or 0 if unknown.
   size_t needed() const;
 
   // The memory that the arguments of an incomplete request take, in addition to the input.
@@ -67,15 +68,16 @@ class RequestParser {
 
   std::string_view error() const { return error_; }
 
-  // Forgets a request begun, and any error, and frees the storage of a large request.
+  // Discards a partial request and any error, and frees the storage of a large request.
   void reset();
 
-  // May be changed between requests.
+  // The limits may be changed between requests.
   Limits& limits() { return limits_; }
 
  private:
   enum class Stage : uint8_t { start, inline_line, count_line, length_line, payload, failed };
-  struct Piece {  // of the input, by offset: the input may move
+  // An argument as a range of the input. It is an offset because the input may move.
+  struct Piece {
     size_t offset;
     size_t bytes;
   };
@@ -97,16 +99,16 @@ class RequestParser {
 
   Limits limits_;
   std::vector<std::string_view>
-      args_;  // the first arg_count_ are the request's; never shorter than 16
+      args_;  // The first arg_count_ entries are valid. The size is at least 16.
   size_t arg_count_ = 0;
   size_t consumed_ = 0;
 
-  // The request that is under way.
+  // The state of a partly parsed request.
   Stage stage_ = Stage::start;
-  size_t position_ = 0;     // first byte of the line or payload under way
+  size_t position_ = 0;     // first byte of the current line or payload
   size_t scanned_ = 0;      // no line end in [position_, scanned_)
   int64_t args_left_ = 0;   // payloads still to come
-  int64_t bulk_bytes_ = 0;  // size of the payload under way
+  int64_t bulk_bytes_ = 0;  // size of the current payload
   std::vector<Piece> pieces_;
   std::string unquoted_;  // inline arguments that had quotes
   std::string error_;

@@ -7,6 +7,7 @@ import tempfile
 
 import compat_case
 import replication_case
+from waiting import wait_until
 
 KEYS = 20000
 
@@ -19,7 +20,7 @@ class AllKeys(replication_case.ReplicationCase):
             connection.pipeline([("SET", f"key:{number}", "v" * 100) for number in range(KEYS)])
             for size in (2, 3):
                 cluster.join()
-                self.wait_for("a new member", lambda: len(connection.call("DYN.MEMBERS")) == size)
+                wait_until("a new member", lambda: len(connection.call("DYN.MEMBERS")) == size)
         return cluster
 
     def test_dbsize_scan_and_keys(self):
@@ -38,7 +39,7 @@ class AllKeys(replication_case.ReplicationCase):
         with first.connect() as connection, replica.connect() as copy:
             copy.call("REPLICAOF", first.host, first.port)
             self.assertEqual(connection.call("SAVE"), b"OK")
-            self.wait_for("the copy", lambda: replication_case.info(copy)["master_link_status"] == "up")
+            wait_until("the copy", lambda: replication_case.info(copy)["master_link_status"] == "up")
             self.assertEqual(copy.call("DBSIZE"), KEYS)
         directory = self.enterContext(tempfile.TemporaryDirectory())
         shutil.copy(os.path.join(first.directory, "dump.rdb"), directory)
@@ -49,12 +50,12 @@ class AllKeys(replication_case.ReplicationCase):
         cluster = self.joining()
         newcomer = cluster.nodes[2]
         with newcomer.connect() as connection:
-            self.wait_for("it has joined", lambda: len(connection.call("DYN.MEMBERS")) == 3)
-            self.wait_for("it is ready", lambda: replication_case.info(connection, "all")["readiness"] == "ready")
+            wait_until("it has joined", lambda: len(connection.call("DYN.MEMBERS")) == 3)
+            wait_until("it is ready", lambda: replication_case.info(connection, "all")["readiness"] == "ready")
             for node in cluster.nodes[:2]:
                 node.kill()
             connection.call("DYN.QUORUM", "R", 1)
-            self.wait_for("the others are missed", lambda: isinstance(connection.call("DBSIZE"), int))
+            wait_until("the others are missed", lambda: isinstance(connection.call("DBSIZE"), int))
             self.assertEqual(connection.call("DBSIZE"), KEYS)
 
 

@@ -6,7 +6,6 @@ import json
 import pathlib
 import random
 import sys
-import time
 import unittest
 
 import cluster as cluster_module
@@ -15,6 +14,7 @@ import server as server_module
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "replies"))
 import random_test  # noqa: E402
+from waiting import wait_until
 
 SESSIONS = 3000
 WITHIN_S = 30
@@ -50,14 +50,11 @@ def nodes_of(server):
 
 def wait_for(server, field, holds):
     """Until that is true of the field of INFO on every node."""
-    deadline = time.monotonic() + WITHIN_S
-    while True:
-        figures = [int(node.info("memory")[field]) for node in nodes_of(server)]
-        if all(map(holds, figures)):
-            return
-        if time.monotonic() > deadline:
-            raise AssertionError(f"{field} is still {figures}")
-        time.sleep(0.002)
+
+    def figures():
+        return [int(node.info("memory")[field]) for node in nodes_of(server)]
+
+    wait_until(field, lambda: all(map(holds, figures())), WITHIN_S, 0.002, figures)
 
 
 def rest(server):
@@ -66,8 +63,7 @@ def rest(server):
         before = node.checkpoints_completed()
         with node.connect() as connection:
             connection.call("BGREWRITEAOF")
-        while node.checkpoints_completed() == before:
-            time.sleep(0.002)
+        wait_until("a checkpoint", lambda: node.checkpoints_completed() != before, WITHIN_S, 0.002)
     wait_for(server, "compression_waiting_values", lambda values: values == 0)
 
 

@@ -7,12 +7,12 @@ import pathlib
 import subprocess
 import tempfile
 import threading
-import time
 
 import authority as authority_module
 import compat_case
 import server as server_module
 from replication_case import Load, ReplicationCase, contents_of
+from waiting import wait_until
 
 SLOTS = 16384
 LIBRARY = "#!lua name=library\nredis.register_function('one', function() return 1 end)"
@@ -101,7 +101,7 @@ class Copying(ReplicationCase):
             members = call(node, "CLUSTER", "NODES").count(b"master")
             return members == len(nodes) and b"cluster_state:ok" in call(node, "CLUSTER", "INFO")
 
-        self.wait_for("the cluster", lambda: all(map(is_formed, nodes)))
+        wait_until("the cluster", lambda: all(map(is_formed, nodes)))
         return nodes
 
     def fill_cluster(self, nodes, keys):
@@ -113,8 +113,8 @@ class Copying(ReplicationCase):
             return contents_of(connection)
 
     def fill(self, server):
-        with Load(server):
-            time.sleep(1)
+        with Load(server) as load:
+            load.wait_for_writes(300)
 
     def test_everything_arrives(self):
         source = self.redis()
@@ -138,7 +138,7 @@ class Copying(ReplicationCase):
                 [compat_case.binary(), "--import", url(source), url(target), "--rate", "10000"],
                 stdout=subprocess.PIPE,
             ) as tool:
-                time.sleep(1.7)
+                wait_until("half of the keys are copied", lambda: call(target, "DBSIZE") >= 10000)
                 connection.pipeline([("APPEND", f"k{i}", "more") for i in range(0, 20000, 40)])
                 connection.pipeline([("DEL", f"k{i}") for i in range(1, 20000, 40)])
                 said = tool.communicate()[0].decode()
@@ -324,7 +324,7 @@ class Copying(ReplicationCase):
         target = self.node()
         command = [compat_case.binary(), "--import", url(node), url(target), "--rate", "1000"]
         with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as tool:
-            self.wait_for("the first key", lambda: call(target, "DBSIZE") > 0)
+            wait_until("the first key", lambda: call(target, "DBSIZE") > 0)
             self.assertEqual(call(node, "CLUSTER", "DELSLOTS", 0), b"OK")
             said = tool.communicate()[0]
         self.assertEqual(tool.returncode, 1, said)
@@ -365,12 +365,13 @@ class Copying(ReplicationCase):
 
     def test_while_both_are_written_to(self):
         """What the replica does not have yet is no difference."""
-        source, target = self.redis(), self.node()
+        source, target = self.redis(options=[("repl-diskless-sync-delay", 0)]), self.node()
         with source.connect() as connection:
             connection.pipeline([("SET", f"k{i}", i) for i in range(2000)])
         with target.connect() as connection:
             connection.call("REPLICAOF", "127.0.0.1", source.port)
-            time.sleep(7)
+            wait_until("linked", lambda: target.info("replication")["master_link_status"] == "up")
+            wait_until("all keys are loaded", lambda: connection.call("DBSIZE") == 2000)
         with Load(source, workers=1, pause_s=0.002):
             status, said = self.run_tool("--compare", url(source), url(target))
         self.assertEqual(status, 0, said)

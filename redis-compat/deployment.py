@@ -6,7 +6,6 @@ CPU time is that of all its processes.
 
 import argparse
 import contextlib
-import time
 from collections.abc import Callable, Sequence
 
 import cluster as cluster_module
@@ -15,6 +14,7 @@ import server as server_module
 import wire
 from server import Server
 from slow_links import SlowLinks
+from waiting import wait_until
 
 Options = Sequence[tuple[str, object]]
 HEALTHY_WITHIN_S = 120
@@ -45,11 +45,7 @@ class Deployment:
             return False
 
     def wait_until_healthy(self) -> None:
-        deadline = time.monotonic() + HEALTHY_WITHIN_S
-        while not self.healthy():
-            if time.monotonic() > deadline:
-                raise server_module.ServerFailed(f"not all nodes are healthy:\n{self.nodes[-1].log_tail()}")
-            time.sleep(0.1)
+        wait_until("all nodes are healthy", self.healthy, HEALTHY_WITHIN_S, 0.1, self.nodes[-1].log_tail)
 
     def _sees_all_alive(self, node: Server) -> bool:
         with node.connect(timeout_s=5) as connection:

@@ -15,6 +15,7 @@ import compat_case
 import moving_test
 import server as server_module
 from replication_case import EQUAL_WITHIN_S, Load, ReplicationCase, contents_of, info
+from waiting import wait_until
 
 PASSWORD = "it's a secret"
 # Between a client's writes. Three nodes on a busy machine repeat fewer than one Redis takes.
@@ -39,22 +40,20 @@ class Follow(ReplicationCase):
     def contents(self, server):
         """Once its keys are there."""
         with server.connect() as connection:
-            self.wait_for(
-                "loaded", lambda: not str(connection.call("GET", "none")).startswith("LOADING")
-            )
+            wait_until("loaded", lambda: not str(connection.call("GET", "none")).startswith("LOADING"))
             return contents_of(connection)
 
     def wait_for_stream(self, master):
         """Before, changes do not move the master's offset, and WAIT does not wait for them."""
         with master.connect() as connection:
-            self.wait_for("a replica", lambda: "state=online" in str(info(connection)))
+            wait_until("a replica", lambda: "state=online" in str(info(connection)))
 
     def wait_on_each_node(self, replica, database, key):
         """Until the key is shown in that database: nodes hear of SWAPDB by gossip."""
         for node in getattr(replica, "nodes", [replica]):
             with node.connect() as reader:
                 reader.call("SELECT", database)
-                self.wait_for(key, lambda of=reader: of.call("EXISTS", key) == 1)
+                wait_until(key, lambda of=reader: of.call("EXISTS", key) == 1)
 
     def assert_follows(self, master, replica):
         """The replica comes to have what the master has, which nobody changes any more."""
@@ -72,9 +71,10 @@ class Follow(ReplicationCase):
     def check_under_load(self, replica, pause_s=0.0):
         """Changes come before, while and after all keys are sent, and through broken links."""
         master = self.master()
-        with Load(master, pause_s=pause_s):
-            time.sleep(0.3)
+        with Load(master, pause_s=pause_s) as load:
+            load.wait_for_writes()
             self.follow(replica, master.port)
+            # The load has a fixed length: on a busy machine a cluster catches up only after it ends.
             time.sleep(1.5)
             with master.connect() as connection:
                 for _ in range(4):
@@ -109,8 +109,7 @@ class Follow(ReplicationCase):
             connection.call("DEBUG", "POPULATE", 300_000)
         self.follow(node, master.port)
         with node.connect() as connection:
-            while not str(connection.call("GET", "none")).startswith("LOADING"):
-                time.sleep(0.001)
+            wait_until("loading", lambda: str(connection.call("GET", "none")).startswith("LOADING"), pause_s=0.001)
         node.stop()
         master.stop()
         node.start()
@@ -122,17 +121,17 @@ class Follow(ReplicationCase):
         self.follow(nodes, master.port)
         with Load(master, pause_s=CLUSTER_PAUSE_S):
             for _ in range(2):
-                self.wait_for("a follower", lambda: len(self.followers(nodes)) == 1)
+                wait_until("a follower", lambda: len(self.followers(nodes)) == 1)
                 follower = self.followers(nodes)[0]
                 follower.kill()
-                time.sleep(3)
+                wait_until("another follower", lambda: self.followers(nodes))
                 follower.start()
         self.assert_follows(master, nodes)
 
     def followers(self, nodes):
         """Those that the master's stream comes to."""
         found = []
-        for node in nodes.nodes:
+        for node in filter(server_module.Server.running, nodes.nodes):
             with node.connect() as connection:
                 facts = info(connection)
             if facts.get("slave_repl_offset", "0") != "0" and facts["master_link_status"] == "up":
@@ -193,10 +192,10 @@ class Follow(ReplicationCase):
         with node.connect() as connection:
             connection.call("SET", "own", "stays")
             self.follow(node, master.port)
-            self.wait_for("refused", lambda: "NOAUTH" in node.log())
+            wait_until("refused", lambda: "NOAUTH" in node.log())
             self.assertEqual(connection.call("GET", "own"), b"stays")
             connection.call("CONFIG", "SET", "masterauth", "wrong")
-            self.wait_for("refused", lambda: "WRONGPASS" in node.log())
+            wait_until("refused", lambda: "WRONGPASS" in node.log())
             connection.call("CONFIG", "SET", "masterauth", PASSWORD)
         self.assert_follows(master, node)
         self.assertNotIn(PASSWORD, node.log())
@@ -242,16 +241,16 @@ class Follow(ReplicationCase):
         master, node = self.master(), self.node()
         self.follow(node, master.port)
         with master.connect() as connection, node.connect() as reader:
-            self.wait_for("linked", lambda: info(reader).get("master_link_status") == "up")
+            wait_until("linked", lambda: info(reader).get("master_link_status") == "up")
             connection.call("DEBUG", "SET-ACTIVE-EXPIRE", 0)
             connection.call("SET", "short", 1, "PX", 200)
             connection.call("SET", "mark", 1)
-            self.wait_for("mark", lambda: reader.call("GET", "mark") == b"1")
+            wait_until("mark", lambda: reader.call("GET", "mark") == b"1")
             time.sleep(0.4)
             self.assertIsNone(reader.call("GET", "short"))
             self.assertEqual(reader.call("DBSIZE"), 2)  # it is still there, unseen
             self.assertIsNone(connection.call("GET", "short"))
-            self.wait_for("removed", lambda: reader.call("DBSIZE") == 1)
+            wait_until("removed", lambda: reader.call("DBSIZE") == 1)
 
     def test_databases_are_swapped_and_flushed(self):
         for replica in (self.node(), self.cluster()):
@@ -288,7 +287,7 @@ class Follow(ReplicationCase):
         """Waits until every node shows these fields in INFO replication."""
         for node in getattr(replica, "nodes", [replica]):
             with node.connect() as connection:
-                self.wait_for(expected, lambda of=connection: expected.items() <= info(of).items())
+                wait_until(expected, lambda of=connection: expected.items() <= info(of).items())
 
     def test_a_replica_is_followed_in_the_database_that_its_master_has_selected(self):
         master, middle, node = self.master(), self.master(), self.node()
@@ -316,7 +315,7 @@ class Follow(ReplicationCase):
                 connection.call("XADD", "s", "MAXLEN", "~", 9, "LIMIT", 9, "*", "is", "applied")
                 self.wait_for_info(replica, left_out_commands="3", master_refused_commands="3")
                 self.assertEqual(connection.call("FAILOVER"), b"OK")
-                self.wait_for("aborted", lambda of=connection: info(of)["master_failover_state"] == "no-failover")
+                wait_until("aborted", lambda of=connection: info(of)["master_failover_state"] == "no-failover")
                 self.assertEqual((info(connection)["role"], connection.call("GET", "j")), ("master", b"012"))
             with replica.connect() as connection:
                 self.assertEqual(connection.call("REPLICAOF", "NO", "ONE"), b"OK")
@@ -354,7 +353,7 @@ class Follow(ReplicationCase):
         self.wait_for_info(old, role="slave", master_link_status="up")
         with old.connect() as there, new.connect() as here:
             self.assertEqual(here.call("INCR", "k1"), 2)
-            self.wait_for("the write", lambda: there.call("GET", "k1") == b"2")
+            wait_until("the write", lambda: there.call("GET", "k1") == b"2")
             self.assertEqual((there.call("DBSIZE"), here.call("DBSIZE")), (21, 21))
 
     def test_any_node_refuses_psync_without_a_link_and_honours_failover(self):
@@ -386,7 +385,7 @@ class Follow(ReplicationCase):
                 connection.call("REPLICAOF", host, master.port)
                 self.assert_follows(master, node)
                 self.follow(master, node.port)
-                self.wait_for("refused", lambda of=master: "NOMASTERLINK" in of.log())
+                wait_until("refused", lambda of=master: "NOMASTERLINK" in of.log())
                 self.assertEqual(connection.call("REPLICAOF", "NO", "ONE"), b"OK")
             self.assert_old_master_replicates(master, node)
 
@@ -399,7 +398,7 @@ class Follow(ReplicationCase):
         with second.connect() as connection, last.connect() as reader:
             connection.call("SET", "second", 1)
             self.follow(node, second.port)
-            self.wait_for("the new keys", lambda: reader.call("KEYS", "*") == [b"second"])
+            wait_until("the new keys", lambda: reader.call("KEYS", "*") == [b"second"])
             self.assertNotIn("cmdstat_flushdb", info(reader, "commandstats"))
 
     def test_a_sentinel_is_told_not_to_promote_unless_a_priority_is_set(self):
@@ -422,7 +421,7 @@ class Follow(ReplicationCase):
         for node in nodes.nodes:
             with node.connect() as sentinel, node.connect() as client:
                 sentinel.call("CLIENT", "SETNAME", "sentinel-0123abcd-cmd")
-                self.wait_for("refused", lambda of=sentinel: "is refused" in str(of.pipeline(probe)[1]))
+                wait_until("refused", lambda of=sentinel: "is refused" in str(of.pipeline(probe)[1]))
                 replies = sentinel.pipeline([*probe[:2], ("CLIENT", "KILL", "TYPE", "normal"), ("EXEC",)])
                 self.assertRegex(str(replies[-1]), "EXECABORT")
                 self.assertEqual(client.call("GET", "order"), b"paid")

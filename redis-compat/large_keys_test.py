@@ -7,6 +7,7 @@ import threading
 
 import compat_case
 from replication_case import ReplicationCase, info
+from waiting import wait_until
 
 ELEMENTS = 6000
 KEYS = ("list", "set", "hash", "zset", "stream")
@@ -54,7 +55,7 @@ class LargeKeys(ReplicationCase):
     def follow(self, replica, master):
         with replica.connect() as connection:
             connection.call("REPLICAOF", "127.0.0.1", master.port)
-            self.wait_for("linked", lambda: info(connection).get("master_link_status") == "up")
+            wait_until("linked", lambda: info(connection).get("master_link_status") == "up")
 
     def test_a_cluster_follows_saves_loads_and_is_followed(self):
         nodes = self.cluster().nodes
@@ -62,7 +63,7 @@ class LargeKeys(ReplicationCase):
         self.follow(nodes[0], self.source)
         self.assert_has_all(nodes[1])
         call(nodes[0], "REPLICAOF", "NO", "ONE")
-        self.wait_for("promoted", lambda: call(nodes[2], "ROLE")[0] == b"master")
+        wait_until("promoted", lambda: call(nodes[2], "ROLE")[0] == b"master")
         self.assertEqual(call(nodes[2], "SAVE"), b"OK")
         self.assertEqual(call(nodes[2], "DEL", "list"), 1)
         self.assertEqual(call(nodes[2], "DYN.LOAD", "dump.rdb"), b"OK")
@@ -103,11 +104,11 @@ class LargeKeys(ReplicationCase):
             # A queue that did not change during the copy is sent again because it is renamed.
             for key in ("list", "stream"):
                 call(master, "EVAL", RENAME_AND_BACK, 2, key, f"{{{key}}}aside")
-            self.wait_for("both queues are replaced", lambda: calls("rename") >= 2)
+            wait_until("both queues are replaced", lambda: calls("rename") >= 2)
         finally:
             ended.set()
             worker.join()
-        self.wait_for("equal", lambda: contents(replica) == contents(master))
+        wait_until("equal", lambda: contents(replica) == contents(master))
         self.assertEqual(calls("restore"), 0)
         self.assertEqual(replica.info("errorstats"), {})
         self.assertEqual(master.info("stats")["sync_full"], "1")
@@ -136,7 +137,7 @@ class LargeKeys(ReplicationCase):
             groups = call(replica, "XINFO", "GROUPS", "stream")
             return bool(groups) and call(replica, "XPENDING", "stream", "group")[0] == 5000
 
-        self.wait_for("replicated", has_all)
+        wait_until("replicated", has_all)
         self.assert_has_all(replica)
         self.assertEqual(replica.info("errorstats"), {})
 
@@ -148,15 +149,15 @@ class LargeKeys(ReplicationCase):
             replica = self.start("redis-server")
             self.follow(replica, node)
             reader.send("SYNC")
-            self.wait_for("copied", lambda: "wait_bgsave" not in info(connection).get("slave1", "wait_bgsave"))
+            wait_until("copied", lambda: "wait_bgsave" not in info(connection).get("slave1", "wait_bgsave"))
             connection.call("RENAME", "list", "moved")
-            self.wait_for("begun", lambda: call(replica, "KEYS", "*{moved}") != [])
+            wait_until("begun", lambda: call(replica, "KEYS", "*{moved}") != [])
             # Each of these is another batch, which would otherwise carry one of the 240 pieces.
             for number in range(300):
                 connection.call("SET", "mark", number)
-                self.wait_for("sent", lambda mark=b"%d" % number: call(replica, "GET", "mark") == mark)
+                wait_until("sent", lambda mark=b"%d" % number: call(replica, "GET", "mark") == mark)
             self.assertEqual(call(replica, "EXISTS", "moved"), 0)
-        self.wait_for("complete", lambda: call(replica, "LLEN", "moved") == 480)
+        wait_until("complete", lambda: call(replica, "LLEN", "moved") == 480)
 
     def test_restore_through_any_node(self):
         nodes = self.cluster().nodes
@@ -172,7 +173,7 @@ class LargeKeys(ReplicationCase):
         node = self.node()
         self.follow(node, self.source)
         call(self.source, "RESTORE", "set", 0, call(self.source, "DUMP", "list"), "REPLACE")
-        self.wait_for("replicated", lambda: call(node, "TYPE", "set") == b"list")
+        wait_until("replicated", lambda: call(node, "TYPE", "set") == b"list")
         self.assert_has_all(node)
 
     def test_the_coordinator_removes_the_pieces_of_a_node_that_fails(self):
@@ -190,7 +191,7 @@ class LargeKeys(ReplicationCase):
         with nodes[0].connect() as connection:
             self.assertEqual(connection.call("DYN.RESTORE", key, 0, piece, "FIRST"), b"OK")
             nodes[0].kill()
-        self.wait_for("unlocked", lambda: isinstance(call(nodes[1], "LLEN", key), int))
+        wait_until("unlocked", lambda: isinstance(call(nodes[1], "LLEN", key), int))
         self.assertEqual(call(nodes[2], "LLEN", key), 0)
 
     def test_import_copies_what_no_request_could_hold(self):

@@ -12,6 +12,7 @@ import unittest
 
 import compat_case
 import server as server_module
+from waiting import wait_until
 
 KEYS, MEMBERS = 200, 12
 LOAD_S = 0.4
@@ -138,8 +139,7 @@ class KilledRedis(unittest.TestCase):
         shutil.copytree(folder, copy)
         redis = self.redis(str(copy), options)
         with redis.connect() as connection:
-            while redis.info("persistence")["loading"] != "0":
-                time.sleep(0.01)
+            wait_until("loaded", lambda: redis.info("persistence")["loading"] == "0")
             expected = contents(connection)
         redis.close()
         self.assertGreater(len(expected), KEYS)
@@ -151,8 +151,7 @@ class KilledRedis(unittest.TestCase):
             )
             self.addCleanup(node.close)
             connection = self.enterContext(node.start().connect())
-            while str(connection.call("GET", "none")).startswith("LOADING"):
-                time.sleep(0.01)
+            wait_until("loaded", lambda: not str(connection.call("GET", "none")).startswith("LOADING"))
             found = contents(connection)
             self.assertEqual(found.keys(), expected.keys())
             for key, value in expected.items():
@@ -211,9 +210,8 @@ class Choice(unittest.TestCase):
 
     def stock(self, node: server_module.Server) -> bytes:
         with node.connect() as connection:
-            while str(reply := connection.call("GET", "stock")).startswith("LOADING"):
-                time.sleep(0.01)
-            return reply
+            wait_until("loaded", lambda: not str(connection.call("GET", "stock")).startswith("LOADING"))
+            return connection.call("GET", "stock")
 
     def test_the_configuration_decides(self):
         self.assertEqual(self.stock(self.started(("appendonly", "no"))), b"old")

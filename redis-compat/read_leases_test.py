@@ -5,6 +5,7 @@ import signal
 
 import compat_case
 import replication_case
+from waiting import wait_until
 
 SLOTS = 16384
 KEYS = [f"key:{number}" for number in range(60)]
@@ -35,7 +36,7 @@ class ReadLeases(replication_case.ReplicationCase):
             self.read_all(connection)
             return counter(connection, "read_lease_slots") + counter(connection, "coordinated_slots") == SLOTS
 
-        self.wait_for("leases on all slots", holds_all)
+        wait_until("leases on all slots", holds_all)
 
     def test_reads_are_local_and_current(self):
         for threads in (1, 2):
@@ -51,7 +52,7 @@ class ReadLeases(replication_case.ReplicationCase):
                     self.read_all(connection)
                 return sum(map(remote_reads, connections)) == before
 
-            self.wait_for("reads that need no other node", all_reads_are_local)
+            wait_until("reads that need no other node", all_reads_are_local)
 
     def test_a_holder_that_was_stopped_or_killed_returns_nothing_stale(self):
         cluster, (writer, _, holder) = self.connect_all(threads=1)
@@ -63,7 +64,7 @@ class ReadLeases(replication_case.ReplicationCase):
         node = cluster.nodes[2]
         node.process.send_signal(signal.SIGSTOP)
         try:
-            self.wait_for("writes without the holder", lambda: write(1))
+            wait_until("writes without the holder", lambda: write(1))
             for key in KEYS:
                 holder.send("HGET", key, "field")
         finally:
@@ -72,7 +73,7 @@ class ReadLeases(replication_case.ReplicationCase):
         self.await_leases(holder)
 
         node.kill()
-        self.wait_for("writes without the holder", lambda: write(2))
+        wait_until("writes without the holder", lambda: write(2))
         node.start()
         with node.connect() as restarted:
             self.await_leases(restarted)

@@ -14,6 +14,7 @@ import compat_case
 import moving_test
 import wire
 from replication_case import EQUAL_WITHIN_S, Load, ReplicationCase, contents_of, info
+from waiting import wait_until
 
 replica_binary = "redis-server"
 
@@ -35,28 +36,34 @@ class Replicas(ReplicationCase):
 
     def assert_replicated(self, master, replica):
         """The replica comes to have what the master has, which nobody changes any more."""
-        self.wait_for("linked", lambda: self.linked(replica))
+        wait_until("linked", lambda: self.linked(replica))
         expected = self.contents(master)
         self.assertGreater(len(expected), 10)
-        deadline = time.monotonic() + EQUAL_WITHIN_S
-        found = None
-        while found != expected and time.monotonic() < deadline:
-            time.sleep(0.1)
+        found = {}
+
+        def is_equal():
+            nonlocal found
             with contextlib.suppress(IndexError, TypeError):  # a key has gone while it was read
                 found = self.contents(replica)
-        self.assertEqual(found.keys(), expected.keys())
-        for key, value in expected.items():
-            self.assertEqual(found[key], value, key)
+            return found == expected
+
+        def differences():
+            keys = [key for key in expected.keys() | found.keys() if found.get(key) != expected.get(key)]
+            return "\n".join(f"{key}: {found.get(key)} instead of {expected.get(key)}" for key in keys[:5])
+
+        wait_until("the replica equals the master", is_equal, EQUAL_WITHIN_S, 0.1, differences)
 
     def check_under_load(self, master):
         """Changes come before, while and after all keys are sent, and through broken links."""
-        with Load(master):
-            time.sleep(0.3)
+        with Load(master) as load:
+            load.wait_for_writes()
             replica = self.replica_of(master)
-            self.wait_for("linked", lambda: self.linked(replica))
+            wait_until("linked", lambda: self.linked(replica))
             with wire.Connection(master.port) as connection:
-                for _ in range(4):
-                    time.sleep(1)
+                for kills in range(4):
+                    wait_until("resumed", lambda n=kills: int(info(connection, "stats")["sync_partial_ok"]) >= n)
+                    wait_until("linked", lambda: self.linked(replica))
+                    load.wait_for_writes()
                     connection.call("CLIENT", "KILL", "TYPE", "replica")
         self.assert_replicated(master, replica)
         with wire.Connection(master.port) as connection:
@@ -102,33 +109,33 @@ class Replicas(ReplicationCase):
         with old.connect() as there, node.connect() as here:
             there.pipeline([("SET", f"k{i}", i) for i in range(20)])
             here.call("REPLICAOF", "127.0.0.1", old.port)
-            self.wait_for("linked", lambda: self.linked(node))
-            self.wait_for("keys", lambda: here.call("DBSIZE") == 20)
+            wait_until("linked", lambda: self.linked(node))
+            wait_until("keys", lambda: here.call("DBSIZE") == 20)
             here.call("REPLICAOF", "NO", "ONE")
             self.assertEqual(here.call("INCR", "k1"), 2)
             there.call("REPLICAOF", "127.0.0.1", node.port)
             self.assert_replicated(node, old)
             self.assertEqual(here.call("INCR", "k1"), 3)
-            self.wait_for("change", lambda: there.call("GET", "k1") == b"3")
+            wait_until("change", lambda: there.call("GET", "k1") == b"3")
             there.call("REPLICAOF", "NO", "ONE")
             self.assertEqual(there.call("INCR", "k1"), 4)
 
     def test_a_cluster_whose_nodes_hold_a_part_each(self):
         """One of them leads its readers to all keys; when another one dies they get these anew."""
         nodes = self.cluster(5)
-        with Load(nodes):
-            time.sleep(0.3)
+        with Load(nodes) as load:
+            load.wait_for_writes()
             replica = self.replica_of(nodes)
-            self.wait_for("linked", lambda: self.linked(replica))
-            time.sleep(2)
+            wait_until("linked", lambda: self.linked(replica))
+            load.wait_for_writes(200)
         self.assert_replicated(nodes, replica)
         with nodes.connect() as connection:
             connection.call("FLUSHALL")
             connection.pipeline([("RPUSH", f"l{i}", i) for i in range(20)])
         self.assert_replicated(nodes, replica)
         nodes.nodes[4].kill()
-        time.sleep(2)
         with wire.Connection(nodes.port) as connection:
+            wait_until("a second full sync", lambda: int(info(connection, "stats")["sync_full"]) >= 2)
             connection.pipeline([("RPUSH", f"l{i}", "more") for i in range(20)])
             facts = info(connection, "stats")
         nodes.nodes[4].start()
@@ -167,7 +174,7 @@ class Replicas(ReplicationCase):
                 connection.pipeline([("XADD", "stream", f"{i + 1}-1", "f", i) for i in numbers])
             connection.call("XGROUP", "CREATE", "stream", "group", 0)
             replica = self.replica_of(master)
-            self.wait_for("linked", lambda: self.linked(replica))
+            wait_until("linked", lambda: self.linked(replica))
             time.sleep(0.5)
             before = int(info(connection)["master_repl_offset"])
             for i in range(1, 200):
@@ -205,7 +212,7 @@ class Replicas(ReplicationCase):
             connection.pipeline([("SET", f"k{i}", i) for i in range(20)])
             connection.call("SET", "short", 1, "PX", 300)
             self.assert_replicated(master, replica)
-            self.wait_for("removed", lambda: reader.call("DBSIZE") == 20)
+            wait_until("removed", lambda: reader.call("DBSIZE") == 20)
 
     def test_a_replica_that_does_not_read_harms_no_client(self):
         master = self.node(options=[("client-output-buffer-limit", "replica 4mb 0 0")])
@@ -218,7 +225,7 @@ class Replicas(ReplicationCase):
                 connection.call("SET", f"k{i}", "v" * 10000)
                 longest = max(longest, time.monotonic() - began)
             self.assertLess(longest, 0.5)
-            self.wait_for("closed", lambda: "reads too slowly" in master.log())
+            wait_until("closed", lambda: "reads too slowly" in master.log())
             self.assertEqual(info(connection)["connected_slaves"], "0")
 
     def test_the_password_counts(self):

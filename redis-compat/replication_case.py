@@ -1,4 +1,4 @@
-"""What tests of replication share: clients that write all the time, what a server has, and waiting."""
+"""What replication tests share: clients that write continuously, and reading a server's contents."""
 
 import contextlib
 import random
@@ -10,6 +10,7 @@ import cluster as cluster_module
 import compat_case
 import moving_test
 import server as server_module
+from waiting import wait_until
 
 EQUAL_WITHIN_S = 30
 WORKERS = 3
@@ -39,6 +40,7 @@ class Load:
         self._master = master
         self._pause_s = pause_s
         self._ended = threading.Event()
+        self._rounds = [0] * workers
         self._threads = [threading.Thread(target=self._work, args=(i,)) for i in range(workers)]
 
     def _work(self, seed):
@@ -49,7 +51,13 @@ class Load:
                     for command in moving_test.some_commands(rng):
                         connection.call(*command)
                     connection.call("INCR", f"count{seed}")
+                    self._rounds[seed] += 1
                     time.sleep(self._pause_s)
+
+    def wait_for_writes(self, rounds=100):
+        """Waits until each client has sent that many more rounds of commands."""
+        before = list(self._rounds)
+        wait_until("more writes", lambda: all(now >= then + rounds for now, then in zip(self._rounds, before)))
 
     def __enter__(self):
         for thread in self._threads:
@@ -76,9 +84,3 @@ class ReplicationCase(unittest.TestCase):
         nodes = cluster_module.Cluster(compat_case.binary(), size, **arguments)
         self.addCleanup(nodes.close)
         return nodes.start()
-
-    def wait_for(self, what, condition, within_s=EQUAL_WITHIN_S):
-        deadline = time.monotonic() + within_s
-        while not condition():
-            self.assertLess(time.monotonic(), deadline, what)
-            time.sleep(0.02)

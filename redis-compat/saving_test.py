@@ -14,6 +14,7 @@ import cluster
 import compat_case
 import server as server_module
 import wire
+from waiting import wait_until
 
 KEYS = 500
 WITHIN_S = 20
@@ -53,10 +54,7 @@ class Saving(unittest.TestCase):
         self.assertFalse(dump.exists())
         self.assertEqual(server.info("persistence")["rdb_changes_since_last_save"], "2")
         connection.call("SET", "c", 3)
-        deadline = time.monotonic() + WITHIN_S
-        while connection.call("LASTSAVE") == began:
-            self.assertLess(time.monotonic(), deadline)
-            time.sleep(0.05)
+        wait_until("a save", lambda: connection.call("LASTSAVE") != began, WITHIN_S)
         self.assertEqual(self.load(dump).call("MGET", "a", "b", "c"), [b"1", b"2", b"3"])
         info = server.info("persistence")
         self.assertEqual(info["rdb_changes_since_last_save"], "0")
@@ -80,7 +78,7 @@ class Saving(unittest.TestCase):
 
             writer = threading.Thread(target=write)
             writer.start()
-            time.sleep(0.5)
+            wait_until("some writes", lambda: len(acknowledged) >= 500, WITHIN_S)
             stop(connection, server)
             self.assertEqual(server.process.wait(WITHIN_S), 0)
             writer.join()
@@ -184,9 +182,7 @@ class Saving(unittest.TestCase):
         for end in (server.kill, server.stop):
             connection.call("SET", "old", "key")
             connection.send_raw(wire.encode("DYN.LOAD", "big.rdb"))
-            deadline = time.monotonic() + WITHIN_S
-            while not mark.exists():
-                self.assertLess(time.monotonic(), deadline)
+            wait_until("the load has begun", mark.exists, WITHIN_S, pause_s=0)
             end()
             self.assertTrue(mark.exists())
             connection = self.enterContext(server.start().connect())
@@ -201,14 +197,11 @@ class Saving(unittest.TestCase):
         for connection in connections:
             self.check_restored(connection)
 
-    def wait_until(self, holds):
-        deadline = time.monotonic() + WITHIN_S
-        while not holds():
-            self.assertLess(time.monotonic(), deadline)
-            time.sleep(0.005)
+    def wait_for_readiness(self, node, readiness):
+        wait_until(readiness, lambda: node.info("progress")["readiness"] == readiness, WITHIN_S, 0.005)
 
     def check_interrupted(self, node):
-        self.wait_until(lambda: node.info("progress")["readiness"] == "load_interrupted")
+        self.wait_for_readiness(node, "load_interrupted")
         with node.connect() as connection:
             for command in (["GET", "a"], ["SET", "a", 2], ["DBSIZE"]):
                 self.assertIn("LOADING a load was interrupted", connection.call(*command))
@@ -245,7 +238,7 @@ class Saving(unittest.TestCase):
         with first.connect() as connection:
             connection.send_raw(wire.encode("DYN.LOAD", "big.rdb"))
             for node in (second, third):
-                self.wait_until(lambda node=node: node.info("progress")["readiness"] == "loading")
+                self.wait_for_readiness(node, "loading")
             first.kill()
         self.check_interrupted(second)
         third.kill()

@@ -15,6 +15,7 @@ import unittest
 import compat_case
 import server as server_module
 import wire
+from waiting import wait_until
 
 KEYS = 300_000
 WITHIN_S = 30
@@ -61,13 +62,12 @@ PROGRESS = (
 
 def when_it_answers(port):
     """A connection, as soon as there can be one."""
-    deadline = time.monotonic() + WITHIN_S
-    while True:
-        try:
+
+    def connect():
+        with contextlib.suppress(ConnectionRefusedError):
             return wire.Connection(port)
-        except ConnectionRefusedError:
-            if time.monotonic() > deadline:
-                raise
+
+    return wait_until("a connection", connect, WITHIN_S, pause_s=0)
 
 
 def ask(connection, requests):
@@ -125,8 +125,7 @@ class Loading(unittest.TestCase):
         self.assertLessEqual(set(PROGRESS), set(info_there))
         self.assertLessEqual(set(PROGRESS), set(info_here))
         with wire.Connection(port) as connection:
-            while str(connection.call("PING")).startswith("LOADING"):
-                time.sleep(0.01)
+            wait_until("loaded", lambda: not str(connection.call("PING")).startswith("LOADING"))
             self.assertEqual(connection.call("DBSIZE"), KEYS)
             info = fields(connection.call("INFO", "persistence"))
             self.assertEqual(info["loading"], "0")
@@ -170,8 +169,7 @@ class Loading(unittest.TestCase):
                 reply, info = ask(connection, (("PING",), ("INFO", "persistence")))
                 self.assertEqual(reply, "LOADING Redis is loading the dataset in memory")
                 self.assertEqual(fields(info)["loading"], "1")
-                while str(connection.call("PING")).startswith("LOADING"):
-                    time.sleep(0.01)
+                wait_until("loaded", lambda: not str(connection.call("PING")).startswith("LOADING"))
                 self.assertEqual(connection.call("DBSIZE"), KEYS)
 
 
@@ -202,8 +200,7 @@ class Daemon(unittest.TestCase):
         process_id = int((self.directory / "pid").read_text())
         self.addCleanup(self.end, process_id)
         with wire.Connection(self.port) as connection:
-            while str(connection.call("PING")).startswith("LOADING"):
-                time.sleep(0.01)
+            wait_until("loaded", lambda: not str(connection.call("PING")).startswith("LOADING"))
             self.assertIn(b"process_id:%d\r\n" % process_id, connection.call("INFO", "server"))
         self.assertEqual(os.getsid(process_id), process_id)
         self.assertIn("Ready to accept connections", (self.directory / "log").read_text())
@@ -245,8 +242,7 @@ class Descriptors(unittest.TestCase):
         self.addCleanup(process.wait)
         self.addCleanup(process.kill)
         with when_it_answers(port) as connection:
-            while connection.call("PING") != b"PONG":
-                time.sleep(0.01)
+            wait_until("PONG", lambda: connection.call("PING") == b"PONG")
             refusal = connection.call("CONFIG", "SET", "maxclients", self.LIMIT)
             return process, port, (int(connection.call("CONFIG", "GET", "maxclients")[1]), refusal)
 

@@ -13,13 +13,13 @@ import socket
 import ssl
 import subprocess
 import tempfile
-import time
 import unittest
 
 import authority
 import cluster
 import compat_case
 import server as server_module
+from waiting import wait_until
 
 HERE = pathlib.Path(__file__).resolve().parent
 MONITORING = HERE.parent / "conf" / "monitoring"
@@ -65,7 +65,7 @@ def metrics(node):
 
 def findings(node):
     """The headlines that the page makes of the node's metrics."""
-    page = (HERE.parent / "src" / "redis" / "watching" / "page").as_uri()
+    page = (HERE.parent / "src" / "http" / "page").as_uri()
     script = f"""import {{ readFileSync }} from 'node:fs';
         import {{ Interval, Metrics }} from '{page}/figures.mjs';
         import {{ findings }} from '{page}/findings.mjs';
@@ -73,14 +73,6 @@ def findings(node):
         for (const [, what] of findings(new Interval(now, now), [now], [])) console.log(what);"""
     command = ["node", "--input-type=module", "--eval", script]
     return subprocess.check_output(command, input=get(node, "/metrics")[1], text=True).splitlines()
-
-
-def wait_until(holds):
-    deadline = time.monotonic() + WITHIN_S
-    while not (found := holds()):
-        assert time.monotonic() < deadline, "it did not happen"
-        time.sleep(0.02)
-    return found
 
 
 def promtool(*arguments, text=None):
@@ -98,10 +90,10 @@ class Metrics(unittest.TestCase):
             client.pipeline([("SET", f"k{i}", "v" * 1000) for i in range(50)])
             client.pipeline([("GET", f"k{i}") for i in range(70)])
             client.pipeline([("SET", "gone", 1, "PX", 1), ("SELECT", 3), ("SET", "a", 1, "EX", 999), ("SET", "b", 1)])
-            wait_until(lambda: metrics(node)["redis_expired_keys_total"])
+            wait_until("a key has expired", lambda: metrics(node)["redis_expired_keys_total"])
             now = metrics(node)
             waiter.send("BLPOP", "nothing", 0)
-            wait_until(lambda: metrics(node)["redis_blocked_clients"] == 1)
+            wait_until("a client is blocked", lambda: metrics(node)["redis_blocked_clients"] == 1)
         expected = {
             "redis_up": 1,
             "redis_connected_clients": 2,
@@ -138,7 +130,7 @@ class Metrics(unittest.TestCase):
                 # Values that do not shrink.
                 client.pipeline([("SET", f"k{i}", os.urandom(10_000)) for i in range(2000)])
                 other.call("REPLICAOF", master.host, master.port)
-                wait_until(lambda: metrics(replica).get("redis_master_link_up"))
+                wait_until("linked", lambda: metrics(replica).get("redis_master_link_up"))
                 self.assertIn(metrics(replica)["redis_master_last_io_seconds_ago"], range(11))
                 now = metrics(master)
         self.assertEqual(now["redis_connected_slaves"], 1)
@@ -151,10 +143,10 @@ class Metrics(unittest.TestCase):
         master = server_module.Server("redis-server", config_file=config)
         with master, lone_node() as replica, master.connect() as client, replica.connect() as other:
             other.call("REPLICAOF", master.host, master.port)
-            wait_until(lambda: metrics(replica).get("redis_master_link_up"))
+            wait_until("linked", lambda: metrics(replica).get("redis_master_link_up"))
             self.assertEqual(findings(replica), ["All is well."])
             client.call("JSON.APPEND", "k", "v")
-            wait_until(lambda: metrics(replica)["quorate_left_out_commands"] == 1)
+            wait_until("a command is left out", lambda: metrics(replica)["quorate_left_out_commands"] == 1)
             other.call("REPLICAOF", "NO", "ONE")
             self.assertEqual(findings(replica), ["Data of another server was left out (commands: 1, keys: 0)."])
 
@@ -184,24 +176,24 @@ class Health(unittest.TestCase):
     def test_follows_a_cluster_through_failures_and_restarts(self):
         with three_nodes() as nodes:
             first, second, third = nodes.nodes
-            wait_until(lambda: all(get(node, "/readyz") == (200, "yes\n") for node in nodes.nodes))
+            wait_until("all are ready", lambda: all(get(node, "/readyz") == (200, "yes\n") for node in nodes.nodes))
             third.kill()
-            wait_until(lambda: metrics(first)["quorate_members_healthy"] == 2)
+            wait_until("two healthy members", lambda: metrics(first)["quorate_members_healthy"] == 2)
             unwell = [of for of, value in metrics(first).items() if of.startswith("quorate_peer_healthy") and not value]
             self.assertRegex("".join(unwell), f'^[^,]*,address="{third.host}:{third.port}"}}$')
             self.assertEqual(get(first, "/readyz")[0], 200)
             second.process.send_signal(signal.SIGSTOP)
-            wait_until(lambda: get(first, "/readyz") == (503, "no\n"))
+            wait_until("not ready", lambda: get(first, "/readyz") == (503, "no\n"))
             self.assertEqual(get(first, "/healthz"), (200, "yes\n"))
             self.assertEqual(metrics(first)["quorate_slots_without_quorum"], 16384)
             second.process.send_signal(signal.SIGCONT)
             third.start()
-            wait_until(lambda: all(get(node, "/readyz")[0] == 200 for node in nodes.nodes))
+            wait_until("all are ready", lambda: all(get(node, "/readyz")[0] == 200 for node in nodes.nodes))
 
     def test_is_no_until_a_node_has_joined(self):
         node = lone_node(options=[("cluster-seeds", f"127.0.0.1:{server_module.free_port()}")])
         with contextlib.closing(node), node.launch():
-            wait_until(lambda: "Listening for HTTP" in node.log())
+            wait_until("listening", lambda: "Listening for HTTP" in node.log())
             self.assertEqual((get(node, "/healthz")[0], get(node, "/readyz")[0]), (200, 503))
             self.assertIn('readiness="joining"', get(node, "/metrics")[1])
 

@@ -14,6 +14,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 import cluster
 import compat_case
 import server as server_module
+from waiting import wait_until
 
 WORKERS = 4
 CAUGHT_UP_WITHIN_S = 30
@@ -56,6 +57,11 @@ class Application:
             self.longest_pause_s = max(self.longest_pause_s, now - last)
             last = now
 
+    def wait_for_writes(self):
+        """Waits until each worker has had 200 more writes acknowledged."""
+        before = list(self.acknowledged)
+        wait_until("more writes", lambda: all(now >= then + 200 for now, then in zip(self.acknowledged, before)))
+
     def __enter__(self):
         for thread in self._threads:
             thread.start()
@@ -74,22 +80,18 @@ class ChangingOver(unittest.TestCase):
         master.start()
         old, new = redis.Redis(port=master.port), redis.Redis(port=replica.port)
         with Application(master.port) as application:
-            time.sleep(0.5)
+            application.wait_for_writes()
             new.replicaof("127.0.0.1", master.port)
-            deadline = time.monotonic() + CAUGHT_UP_WITHIN_S
-            while fields(new).get("master_link_status") != "up":
-                self.assertLess(time.monotonic(), deadline)
-                time.sleep(0.05)
-            time.sleep(0.5)
+            wait_until("linked", lambda: fields(new).get("master_link_status") == "up", CAUGHT_UP_WITHIN_S)
+            time.sleep(0.5)  # The replica works off the writes that were buffered during the full sync.
             application.longest_pause_s = 0
             # The steps of the page.
             old.execute_command("CLIENT", "PAUSE", 10000, "WRITE")
-            while not has_everything(old):
-                self.assertLess(time.monotonic(), deadline)
+            wait_until("the replica has every write", lambda: has_everything(old), CAUGHT_UP_WITHIN_S, pause_s=0)
             new.replicaof("NO", "ONE")
             application.port = replica.port
             old.execute_command("CLIENT", "KILL", "TYPE", "normal")
-            time.sleep(1.5)
+            application.wait_for_writes()
         found = [int(new.get(f"counter{number}")) for number in range(WORKERS)]
         self.assertEqual(found, application.acknowledged)
         self.assertLess(application.longest_pause_s, 1)

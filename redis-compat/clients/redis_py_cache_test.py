@@ -10,12 +10,12 @@ import pathlib
 import shutil
 import subprocess
 import sys
-import time
 from collections.abc import Callable
 from typing import Any
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
 import compat_case
+from waiting import wait_until
 
 SKIPPED = 77
 INVALIDATED_WITHIN_S = 30
@@ -53,9 +53,7 @@ class ClientSideCache(compat_case.ServerCase):
         self.addCleanup(self.writer.close)
 
     def assert_becomes(self, read: Callable[[], object], expected: object) -> None:
-        deadline = time.monotonic() + INVALIDATED_WITHIN_S
-        while read() != expected and time.monotonic() < deadline:
-            time.sleep(0.01)
+        wait_until(repr(expected), lambda: read() == expected, INVALIDATED_WITHIN_S, details=read)
         self.assertEqual(read(), expected)
 
     def test_a_repeated_read_does_not_reach_the_server(self) -> None:

@@ -19,6 +19,7 @@ import compat_case
 import replication_case
 import server as server_module
 import wire
+from waiting import wait_until
 
 FILES = ("tls-cert-file", "tls-key-file", "tls-ca-cert-file")
 
@@ -151,10 +152,8 @@ class Tls(compat_case.ServerCase):
             return {node[1] for shard in connection.call("CLUSTER", "SLOTS") for node in shard[2:]}
 
         with self.connect() as over_tls, nodes[0].connect() as plain:
-            deadline = time.monotonic() + 10
-            while ports(over_tls) != set(self.ports.values()):
-                self.assertLess(time.monotonic(), deadline, ports(over_tls))
-                time.sleep(0.05)
+            expected = set(self.ports.values())
+            wait_until("the TLS ports", lambda: ports(over_tls) == expected, 10, details=lambda: ports(over_tls))
             self.assertEqual(ports(plain), {node.port for node in nodes})
             line = over_tls.call("CLUSTER", "NODES").decode().splitlines()[0]
             self.assertIn(int(line.split()[1].partition("@")[0].partition(":")[2]), self.ports.values())
@@ -293,11 +292,11 @@ class OutgoingConnections(replication_case.ReplicationCase):
         with master.connect() as there, replica.connect() as here:
             there.call("SET", "key", "value")
             here.call("REPLICAOF", "127.0.0.1", port)
-            self.wait_for("the refusal", lambda: "cannot be followed" in replica.log())
+            wait_until("the refusal", lambda: "cannot be followed" in replica.log())
             self.assertRegex(replica.log(), "cannot be followed.*certificate")
             settings = [word for pair in self.client_files for word in pair]
             self.assertEqual(here.call("CONFIG", "SET", *settings), b"OK")
-            self.wait_for("the key", lambda: here.call("GET", "key") == b"value")
+            wait_until("the key", lambda: here.call("GET", "key") == b"value")
 
     def test_nodes_show_the_client_certificate(self) -> None:
         nodes = self.cluster(options=[("tls-cluster", "yes"), *self.files, *self.client_files])

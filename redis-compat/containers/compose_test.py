@@ -11,6 +11,7 @@ import yaml
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 import runtime
 import wire
+from waiting import wait_until
 
 PASSWORD = 'a "b" \\ #c $d'
 
@@ -31,8 +32,8 @@ class Project:
             volume = self._runtime.volume(service["volumes"][0].removesuffix(":/data"))
             command = ["quorate-entrypoint", *service["command"]]
             self._processes[name] = self._runtime.run(name, command, variables, volume)
-        runtime.wait_until(lambda: all(map(self.is_healthy, self._processes)), "all are healthy")
-        runtime.wait_until(lambda: all(map(self._sees_all, self._processes)), "all see each other")
+        wait_until("all are healthy", lambda: all(map(self.is_healthy, self._processes)), runtime.WITHIN_S, 0.1)
+        wait_until("all see each other", lambda: all(map(self._sees_all, self._processes)), runtime.WITHIN_S, 0.1)
         assert not any(b"#c" in pathlib.Path(f"/proc/{of.pid}/cmdline").read_bytes() for of in self._processes.values())
 
     def kill(self, *names):
@@ -66,7 +67,7 @@ def main():
         for lost, other in zip(names, names[1:] + names):
             project.kill(lost)
             write = ("MSET", f"without {lost}", 1, "last", lost)
-            runtime.wait_until(lambda: project.call(other, *write) == b"OK", "a write")
+            wait_until("a write", lambda: project.call(other, *write) == b"OK", runtime.WITHIN_S, 0.1)
             project.up(lost)
         project.kill(*names)
         project.up(*reversed(names))

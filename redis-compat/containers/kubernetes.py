@@ -14,6 +14,7 @@ import time
 import helm
 import runtime
 import server as server_module
+from waiting import wait_until
 
 NAME = "shop-quorate"
 DOMAIN = f"{NAME}-nodes.default.svc.cluster.local"
@@ -144,4 +145,4 @@ class Release:
         self.wait_until_ready()
 
     def wait_until_ready(self):
-        runtime.wait_until(lambda: all(pod.serves() for pod in self.pods), "all pods are ready")
+        wait_until("all pods are ready", lambda: all(pod.serves() for pod in self.pods), runtime.WITHIN_S, 0.1)

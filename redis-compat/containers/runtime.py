@@ -9,7 +9,6 @@ import shutil
 import subprocess
 import sys
 import tempfile
-import time
 
 import network
 
@@ -26,16 +25,6 @@ def enter():
     elif network.enter():
         return
     sys.exit(network.SKIPPED)
-
-
-def wait_until(holds, what):
-    """Returns after how many seconds."""
-    begin = time.monotonic()
-    while not holds():
-        if time.monotonic() > begin + WITHIN_S:
-            raise TimeoutError(f"in vain: {what}")
-        time.sleep(0.1)
-    return time.monotonic() - begin
 
 
 class Runtime:

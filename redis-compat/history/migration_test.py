@@ -19,6 +19,7 @@ import cluster
 import moving_test
 import server as server_module
 from replication_case import info
+from waiting import wait_until
 
 CUTS = 10
 BETWEEN_CUTS_S = 2
@@ -173,10 +174,7 @@ def is_linked(replica):
 def wait_until_linked(replica):
     """Returns after how many seconds."""
     begin = time.monotonic()
-    while not is_linked(replica):
-        if time.monotonic() > begin + WITHIN_S:
-            raise server_module.ServerFailed(f"it follows no more:\n{replica.log_tail()}")
-        time.sleep(0.05)
+    wait_until("the replica is linked", lambda: is_linked(replica), WITHIN_S, details=replica.log_tail)
     return time.monotonic() - begin
 
 

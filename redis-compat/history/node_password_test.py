@@ -5,27 +5,21 @@ members stay members when it changes."""
 import argparse
 import pathlib
 import sys
-import time
-from typing import Callable
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 import cluster
 import server as server_module
+from waiting import wait_until
 
 FIRST, SECOND = "the first password", "another password"
 OPEN = [("protected-mode", "no")]
+REFUSAL = "needs the requirepass of the cluster"
+WITHIN_S = 15
 
 
 def meet(node: server_module.Server, other: server_module.Server) -> None:
     port = dict(other.options)["cluster-port"]
     assert cluster.meet(node, other, port) == b"OK"
-
-
-def wait_until(so: Callable[[], bool], node: server_module.Server) -> None:
-    deadline = time.monotonic() + 15
-    while not so():
-        assert time.monotonic() < deadline, node.log_tail()
-        time.sleep(0.05)
 
 
 def check_kept_out(binary: str, nodes: cluster.Cluster, password: str | None) -> None:
@@ -36,7 +30,7 @@ def check_kept_out(binary: str, nodes: cluster.Cluster, password: str | None) ->
         with server_module.Server(binary, options=options, password=password) as stranger:
             caller, called = (stranger, member) if from_outside else (member, stranger)
             meet(caller, called)
-            wait_until(lambda: "needs the requirepass of the cluster" in caller.log(), caller)
+            wait_until("a refusal", lambda: REFUSAL in caller.log(), WITHIN_S, details=caller.log_tail)
             with stranger.connect() as connection:
                 assert connection.call("GET", "key") is None
     assert nodes.agreed()
@@ -77,7 +71,12 @@ def main() -> int:
         with server_module.Server(arguments.server, options=options, password=SECOND) as joining:
             meet(joining, nodes.nodes[0])
             with joining.connect() as connection:
-                wait_until(lambda: connection.call("GET", "key") == b"value", joining)
+                wait_until(
+                    "the new node serves the key",
+                    lambda: connection.call("GET", "key") == b"value",
+                    WITHIN_S,
+                    details=joining.log_tail,
+                )
         print("a node with the new password has joined")
         for node in nodes.nodes:
             assert FIRST not in node.log() and SECOND not in node.log()

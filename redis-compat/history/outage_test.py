@@ -16,6 +16,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 import compat_case
 import replication_case
 import wire
+from waiting import wait_until
 
 CLIENTS = 9
 KEYS = 20
@@ -46,7 +47,7 @@ class Outage(replication_case.ReplicationCase):
                 replies[:] = connection.pipeline([("MULTI",), *reads, ("EXEC",)])[-1:]
                 return isinstance(replies[0], list)
 
-            self.wait_for("the keys can be read", succeeds)
+            wait_until("the keys can be read", succeeds)
         return sum(replies[0][:KEYS], []), sum(replies[0][KEYS:], [])
 
     def run_rounds(self, signals, **arguments):
@@ -63,7 +64,7 @@ class Outage(replication_case.ReplicationCase):
             wanted = len(acknowledged) + TRANSACTIONS_PER_ROUND
             for client in clients:
                 client.start()
-            self.wait_for("transactions are acknowledged", lambda: len(acknowledged) >= wanted)
+            wait_until("transactions are acknowledged", lambda: len(acknowledged) >= wanted)
             for node in cluster.nodes:
                 node.process.send_signal(how)
             for node in cluster.nodes:

@@ -23,6 +23,7 @@ sys.path.insert(0, str(ROOT / "redis-compat"))
 import cluster
 import server as server_module
 import wire
+from waiting import wait_until
 
 CLIENTS = 6
 PASSWORD = "of the clients"
@@ -181,11 +182,10 @@ def check_outside(released, nodes):
     with server_module.Server(released, options=options, password=PASSWORD) as stranger:
         member = nodes.nodes[0]
         cluster.meet(stranger, member, dict(member.options)["cluster-port"])
-        deadline = time.monotonic() + PATIENCE_S
-        while "cannot prove that it knows the password" not in member.log():
-            if time.monotonic() > deadline:
-                return ["a node that proves nothing was not refused"]
-            time.sleep(0.05)
+        try:
+            wait_until("a refusal", lambda: "cannot prove that it knows the password" in member.log(), PATIENCE_S)
+        except AssertionError:
+            return ["a node that proves nothing was not refused"]
     return []
 
 

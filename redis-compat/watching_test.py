@@ -144,7 +144,7 @@ class Metrics(unittest.TestCase):
         with master, lone_node() as replica, master.connect() as client, replica.connect() as other:
             other.call("REPLICAOF", master.host, master.port)
             wait_until("linked", lambda: metrics(replica).get("redis_master_link_up"))
-            self.assertEqual(findings(replica), ["All is well."])
+            self.assertEqual(findings(replica), ["No problems found."])
             client.call("JSON.APPEND", "k", "v")
             wait_until("a command is left out", lambda: metrics(replica)["quorate_left_out_commands"] == 1)
             other.call("REPLICAOF", "NO", "ONE")

@@ -1,7 +1,8 @@
-// HttpExchange: one connection of the HTTP listener, which carries one request and its response.
+// An HttpExchange is one HTTP connection, which carries one request and its response.
 //
-// A request that cannot be read is answered here. The connection ends after the response, or after
-// kTimeoutUs. Thread: that of the loop.
+// It responds to malformed requests and unsupported methods itself, and passes the others to its
+// handler. It closes the connection after the response, or kTimeoutUs after it was accepted.
+// Thread: the loop's thread.
 #pragma once
 
 #include <array>
@@ -29,8 +30,10 @@ class HttpExchange final : private runtime::StreamHandler {
   static constexpr uint64_t kTimeoutUs = 10'000'000;
 
   struct Handler {
-    std::function<void(const HttpRequest&)> asked;  // once at most, of a GET or HEAD
-    std::function<void()> closed;                   // last; may destroy the exchange
+    // Called at most once, for a GET or HEAD request.
+    std::function<void(const HttpRequest&)> on_request;
+    // Called last. It may destroy the exchange.
+    std::function<void()> on_closed;
   };
 
   HttpExchange(runtime::Loop& loop, std::unique_ptr<runtime::Stream> stream, Handler handler);
@@ -43,7 +46,7 @@ class HttpExchange final : private runtime::StreamHandler {
   // runtime::StreamHandler
   std::span<char> read_buffer() override { return chunk_; }
   void on_read(size_t size) override;
-  bool on_end() override { return asked_; }
+  bool on_end() override { return has_request_; }
   void on_drained() override { close(); }
   void on_closed() override;
 
@@ -52,7 +55,7 @@ class HttpExchange final : private runtime::StreamHandler {
   const std::unique_ptr<runtime::Timer> deadline_;
   std::array<char, 4096> chunk_{};
   std::string in_, out_;
-  bool asked_ = false, wants_body_ = true, closing_ = false;
+  bool has_request_ = false, wants_body_ = true, closing_ = false;
 };
 
 }  // namespace quorate::redis

@@ -11,15 +11,15 @@
 namespace quorate::redis {
 namespace {
 
-// What stands before the first `separator`; `rest` keeps what is behind it.
-std::string_view take_until(std::string_view& rest, char separator) {
+// Returns the text before the first `separator`, and leaves the text after it in `rest`.
+std::string_view split_off(std::string_view& rest, char separator) {
   const size_t end = std::min(rest.find(separator), rest.size());
-  const std::string_view taken = rest.substr(0, end);
+  const std::string_view first = rest.substr(0, end);
   rest.remove_prefix(std::min(end + 1, rest.size()));
-  return taken;
+  return first;
 }
 
-std::optional<std::string> query_decoded(std::string_view text) {
+std::optional<std::string> percent_decode(std::string_view text) {
   std::string decoded;
   for (size_t i = 0; i < text.size(); ++i) {
     if (text[i] != '%') {
@@ -36,15 +36,15 @@ std::optional<std::string> query_decoded(std::string_view text) {
   return decoded;
 }
 
-std::optional<HttpRequest::Credentials> credentials_in(std::string_view authorization) {
+std::optional<HttpRequest::Credentials> parse_credentials(std::string_view authorization) {
   namespace base64 = boost::beast::detail::base64;
-  const std::string_view scheme = take_until(authorization, ' ');
+  const std::string_view scheme = split_off(authorization, ' ');
   if (same_name(scheme, "Bearer")) return {{"", std::string(authorization)}};
   if (!same_name(scheme, "Basic")) return std::nullopt;
   std::string pair(authorization.size(), '\0');
   pair.resize(base64::decode(pair.data(), authorization.data(), authorization.size()).first);
   std::string_view password = pair;
-  const std::string_view user = take_until(password, ':');
+  const std::string_view user = split_off(password, ':');
   return {{std::string(user), std::string(password)}};
 }
 
@@ -71,13 +71,13 @@ std::expected<HttpRequest, HttpFault> parse_http_request(std::string_view bytes)
   HttpRequest request;
   request.method = head.method_string();
   request.host = without_port(head[http::field::host]);
-  request.credentials = credentials_in(head[http::field::authorization]);
+  request.credentials = parse_credentials(head[http::field::authorization]);
   std::string_view query = head.target();
-  request.path = take_until(query, '?');
+  request.path = split_off(query, '?');
   while (!query.empty()) {
-    std::string_view pair = take_until(query, '&');
-    const auto name = query_decoded(take_until(pair, '='));
-    const auto value = query_decoded(pair);
+    std::string_view pair = split_off(query, '&');
+    const auto name = percent_decode(split_off(pair, '='));
+    const auto value = percent_decode(pair);
     if (!name || !value) return std::unexpected(HttpFault::malformed);
     request.query[*name] = *value;
   }

@@ -1,7 +1,7 @@
-// HttpRequest: what the HTTP listener needs to know of a request. Boost.Beast parses it.
+// An HttpRequest holds the parts of an HTTP request that the server uses. Boost.Beast parses it.
 //
-// Parsing trusts nothing. Thread: pure functions. Sources: RFC 9112; RFC 7617 and RFC 6750 for
-// credentials.
+// The input is untrusted. Thread: any; the functions are pure. Sources: RFC 9112; RFC 7617 (Basic)
+// and RFC 6750 (Bearer) for credentials.
 #pragma once
 
 #include <cstddef>
@@ -18,7 +18,7 @@ inline constexpr size_t kHttpHeadBytesMax = 16 * 1024;
 
 struct HttpRequest {
   struct Credentials {
-    std::string user;  // empty: the default user
+    std::string user;  // Empty for the default user.
     std::string password;
   };
 
@@ -31,7 +31,7 @@ struct HttpRequest {
 
 enum class HttpFault : uint8_t { incomplete, malformed, too_large };
 
-// The request with whose head the bytes begin. A body is not looked at.
+// Parses the request line and the headers at the start of `bytes`. A body is ignored.
 std::expected<HttpRequest, HttpFault> parse_http_request(std::string_view bytes);
 
 }  // namespace quorate::redis

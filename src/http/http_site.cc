@@ -28,7 +28,8 @@ namespace {
 constexpr size_t kExchangesMax = 128;
 constexpr std::string_view kJsonType = "application/json";
 
-// A path that answers with what a command does, to users who may run that command.
+// A path that runs a command and responds with its reply as JSON. The user must be allowed to run
+// that command.
 struct CommandPath {
   std::string_view path, command;
   bool takes_key = false;
@@ -45,7 +46,8 @@ std::string_view content_type(std::string_view name) {
   return name.ends_with(".css") ? "text/css; charset=utf-8" : "text/javascript; charset=utf-8";
 }
 
-// Under any other name a foreign site could make a browser read the page for it (DNS rebinding).
+// Under any other host name, another website could read the page through a visitor's browser (DNS
+// rebinding).
 bool is_address_or_localhost(std::string_view host) {
   const bool is_address =
       host.starts_with('[') || host.find_first_not_of("0123456789.") == std::string_view::npos;
@@ -62,7 +64,7 @@ class Site final : public HttpSite {
 
  private:
   using User = std::shared_ptr<const AclUser>;
-  // What a command needs until it has answered.
+  // The state that must stay alive until a command has replied.
   struct Call {
     std::string key;
     std::vector<std::string_view> args;
@@ -71,8 +73,8 @@ class Site final : public HttpSite {
   };
 
   void serve(uint64_t id, const HttpRequest& request, Guards guards);
-  std::expected<User, HttpResponse> user_of(const runtime::Stream& stream,
-                                            const HttpRequest& request, Guards guards);
+  std::expected<User, HttpResponse> authenticate(const runtime::Stream& stream,
+                                                 const HttpRequest& request, Guards guards);
   bool may_run(uint64_t id, const AclUser& user, Args args);
   void serve_metrics(uint64_t id);
   void serve_command(uint64_t id, const HttpRequest& request, const CommandPath& path,
@@ -82,14 +84,15 @@ class Site final : public HttpSite {
   void sample();
 
   ShardEngine& engine_;
-  std::map<uint64_t, HttpExchange> exchanges_;  // the oldest first
+  std::map<uint64_t, HttpExchange> exchanges_;  // Ids increase, so the oldest is first.
   uint64_t accepted_ = 0;
   MetricHistory history_;
   bool is_sampling_ = false;
   const std::unique_ptr<runtime::Timer> sampling_;
 };
 
-// Connections that say nothing must not keep a health check out: the oldest one goes.
+// At the connection limit the oldest connection is closed, so that idle connections cannot lock out
+// health checks.
 void Site::accept(std::unique_ptr<runtime::Stream> stream, Guards guards) {
   if (exchanges_.size() >= kExchangesMax) {
     std::next(exchanges_.rbegin(), kExchangesMax - 1)->second.close();
@@ -109,10 +112,10 @@ void Site::respond(uint64_t id, const HttpResponse& response) {
 void Site::serve(uint64_t id, const HttpRequest& request, Guards guards) {
   const std::string_view path = request.path;
   if (path == "/healthz" || path == "/readyz") {
-    const bool yes = path == "/healthz" || readiness_of(engine_) == kReady;
-    return respond(id, yes ? HttpResponse{200, "yes\n"} : HttpResponse{503, "no\n"});
+    const bool ok = path == "/healthz" || readiness_of(engine_) == kReady;
+    return respond(id, ok ? HttpResponse{200, "yes\n"} : HttpResponse{503, "no\n"});
   }
-  const auto user = user_of(exchanges_.at(id).stream(), request, guards);
+  const auto user = authenticate(exchanges_.at(id).stream(), request, guards);
   if (!user) return respond(id, user.error());
   if (path == "/metrics" || path == "/api/history") {
     constexpr std::string_view kInfo[] = {"info"};
@@ -128,16 +131,17 @@ void Site::serve(uint64_t id, const HttpRequest& request, Guards guards) {
   respond(id, {200, std::string(file), content_type(name)});
 }
 
-std::expected<Site::User, HttpResponse> Site::user_of(const runtime::Stream& stream,
-                                                      const HttpRequest& request, Guards guards) {
+std::expected<Site::User, HttpResponse> Site::authenticate(const runtime::Stream& stream,
+                                                           const HttpRequest& request,
+                                                           Guards guards) {
   const auto refuse = [](unsigned status, std::string why) {
     return std::unexpected(HttpResponse{status, std::move(why)});
   };
   if (guards.needs_tls && !stream.is_encrypted()) {
     return refuse(403, "This node has TLS: use https:// at this port.\n");
   }
-  const User& anybody = engine_.users().default_user();
-  const bool is_open = anybody->needs_no_password();
+  const User& default_user = engine_.users().default_user();
+  const bool is_open = default_user->needs_no_password();
   if (is_open && guards.protected_mode && !guards.is_local) {
     return refuse(403, "Protected mode: without a password only this machine is served.\n");
   }
@@ -146,21 +150,22 @@ std::expected<Site::User, HttpResponse> Site::user_of(const runtime::Stream& str
                   "Without a password the page is served only under localhost or an IP address.\n");
   }
   if (!request.credentials) {
-    if (is_open && anybody->enabled()) return anybody;
+    if (is_open && default_user->enabled()) return default_user;
     return refuse(401, "A password is needed.\n");
   }
   const auto& [name, password] = *request.credentials;
-  User user = name.empty() ? anybody : engine_.users().find(name);
+  User user = name.empty() ? default_user : engine_.users().find(name);
   if (user != nullptr && user->accepts(password)) return user;
   log_acl_event(engine_, {.reason = "auth",
                           .context = "toplevel",
                           .object = "HTTP",
-                          .user = name.empty() ? anybody->name() : name,
+                          .user = name.empty() ? default_user->name() : name,
                           .client = "addr=" + stream.peer_address()});
   return refuse(401, "The user or the password is wrong.\n");
 }
 
-// False: the refusal is sent. A command that rename-command has hidden stays hidden.
+// Checks the user's permission, and responds with 403 if it is missing. A command that
+// rename-command has hidden is refused too.
 bool Site::may_run(uint64_t id, const AclUser& user, Args args) {
   std::string_view name = args[0];
   const CommandSpec* const spec = engine_.commands().find_for_client(args, name);
@@ -212,7 +217,7 @@ void Site::run(uint64_t id, const std::shared_ptr<Call>& call) {
   if (engine_.availability().loading() && !request.spec->has(command_flag::kLoading)) {
     return respond(id, {503, "The node is loading its keys.\n"});
   }
-  const auto answer = [this, id, call] {
+  const auto respond_with_reply = [this, id, call] {
     const std::string_view reply = call->reply.view();
     respond(id, is_error(reply) ? HttpResponse{503, std::string(reason_of(reply)) + "\n"}
                                 : HttpResponse{200, json_of_reply(reply), kJsonType});
@@ -220,13 +225,13 @@ void Site::run(uint64_t id, const std::shared_ptr<Call>& call) {
   bool deferred = false;
   engine_.runner().run(request, call->reply, &call->client, [&] {
     deferred = true;
-    return Finish([call, answer](const std::function<void(ReplyWriter&)>& write) {
+    return Finish([call, respond_with_reply](const std::function<void(ReplyWriter&)>& write) {
       ReplyWriter writer(call->reply, call->client.protocol);
       write(writer);
-      answer();
+      respond_with_reply();
     });
   });
-  if (!deferred) answer();
+  if (!deferred) respond_with_reply();
 }
 
 }  // namespace

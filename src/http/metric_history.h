@@ -1,6 +1,7 @@
-// MetricHistory: some metrics of the last hour, so that the page has charts when it is opened.
+// MetricHistory keeps the last hour's samples of a few metrics, so that the status page can draw
+// its charts as soon as it is opened.
 //
-// It is in memory only. Thread: any one. Units: Unix ms.
+// The samples are in memory only. Times are Unix milliseconds. It is not thread-safe.
 #pragma once
 
 #include <array>
@@ -18,7 +19,7 @@ class MetricHistory {
   static constexpr uint64_t kIntervalUs = 10'000'000;
 
   void add(uint64_t now_ms, const InfoFields& fields);
-  // An array of objects, the oldest first: "time", and each metric under its name.
+  // Returns an array of samples, oldest first. Each is an object with "time" and the metrics.
   std::string json() const;
 
  private:

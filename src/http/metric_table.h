@@ -1,4 +1,5 @@
-// Which field of INFO each metric shows.
+// The metric table lists every Prometheus metric and the INFO field from which it gets its value.
+// The table is constant, so any thread may read it.
 #pragma once
 
 #include <span>
@@ -6,14 +7,15 @@
 
 namespace quorate::redis {
 
-// It is a counter if its name ends in _total, else a gauge.
+// A metric is a counter if its name ends in _total, and otherwise a gauge.
 struct Metric {
   std::string_view name;
-  // "used_memory", or "cmdstat_*": then there is a series for each such field, and what stands for
-  // the star is the value of `label`.
+  // The INFO field, such as "used_memory". A pattern such as "cmdstat_*" gives one series for each
+  // matching field, and the text that the star matches becomes the value of `label`.
   std::string_view field;
   std::string_view help;
-  std::string_view part = {};  // of a field with several: "calls" of "calls=1,usec=2"
+  // Selects one value of a field that has several, such as "calls" in "calls=1,usec=2".
+  std::string_view part = {};
   double scale = 1;
   std::string_view label = {};
 };

@@ -17,7 +17,7 @@ std::string_view field_value(const InfoFields& fields, std::string_view name) {
   return at == fields.end() ? std::string_view() : at->value;
 }
 
-// Of "calls=1,usec=2"; empty if there is no such part.
+// Returns the named part of a value such as "calls=1,usec=2", or an empty view if it is missing.
 std::string_view part_of(std::string_view value, std::string_view name) {
   for (size_t at = 0; at < value.size();) {
     const size_t end = std::min(value.find(',', at), value.size());
@@ -39,13 +39,14 @@ double value_of(const Metric& metric, const InfoField& field) {
   return number * metric.scale;
 }
 
-bool shows(const Metric& metric, const InfoField& field) {
+bool matches_field(const Metric& metric, const InfoField& field) {
   if (metric.label.empty()) return field.name == metric.field;
   return field.name.starts_with(metric.field.substr(0, metric.field.size() - 1)) &&
          !part_of(field.value, metric.part).empty();
 }
 
-// Scripts choose the first words of their errors, and a scrape fails on one byte that is no UTF-8.
+// Percent-encodes a label value. Scripts choose their own error codes, which become labels, and a
+// single byte of invalid UTF-8 would fail the whole scrape.
 std::string label_value(std::string_view text) {
   std::string value;
   for (const char byte : text) {
@@ -57,7 +58,7 @@ std::string label_value(std::string_view text) {
 
 std::string labels_of(const Metric& metric, const InfoField& field) {
   if (metric.label.empty()) return {};
-  // redis_exporter says db="db0".
+  // The prefix "db" stays in the label, because redis_exporter writes db="db0".
   const size_t prefix = metric.field.ends_with("_*") ? metric.field.size() - 1 : 0;
   const std::string_view address = part_of(field.value, "address");
   return fmt::format("{{{}=\"{}\"{}}}", metric.label, label_value(field.name.substr(prefix)),
@@ -70,9 +71,9 @@ void append_family(std::string& text, std::string_view name, std::string_view he
 }
 
 void append_identity(std::string& text, const InfoFields& fields) {
-  append_family(text, "redis_up", "1, since the node answers.");
+  append_family(text, "redis_up", "Always 1: the node is up.");
   text += "redis_up 1\n";
-  append_family(text, "redis_instance_info", "What the node is, in labels.");
+  append_family(text, "redis_instance_info", "The node's version, role and settings, as labels.");
   text += "redis_instance_info{";
   for (const std::string_view name : {"redis_version", "quorate_version", "redis_mode", "role",
                                       "node_id", "tcp_port", "maxmemory_policy", "readiness"}) {
@@ -90,13 +91,13 @@ std::string metrics_text(const InfoFields& fields) {
   for (const Metric& metric : all_metrics()) {
     const size_t before = text.size();
     for (const InfoField& field : fields) {
-      if (!shows(metric, field)) continue;
+      if (!matches_field(metric, field)) continue;
       if (text.size() == before) append_family(text, metric.name, metric.help);
       fmt::format_to(std::back_inserter(text), "{}{} {:.15g}\n", metric.name,
                      labels_of(metric, field), value_of(metric, field));
     }
     if (metric.label != "db" || !field_value(fields, "db0").empty()) continue;
-    // INFO leaves an empty database out, and a graph should fall to 0.
+    // INFO omits an empty database, but its graph should drop to 0 rather than end.
     if (text.size() == before) append_family(text, metric.name, metric.help);
     fmt::format_to(std::back_inserter(text), "{}{{db=\"db0\"}} 0\n", metric.name);
   }
@@ -107,7 +108,8 @@ double metric_sum(const InfoFields& fields, std::string_view name) {
   double sum = 0;
   for (const Metric& metric : all_metrics()) {
     if (metric.name != name) continue;
-    for (const InfoField& field : fields) sum += shows(metric, field) ? value_of(metric, field) : 0;
+    for (const InfoField& field : fields)
+      sum += matches_field(metric, field) ? value_of(metric, field) : 0;
   }
   return sum;
 }

@@ -1,7 +1,7 @@
-// Metrics: the fields of INFO in the text format of Prometheus.
+// These functions render the fields of INFO as metrics in Prometheus's text format.
 //
-// Series that redis_exporter has carry its names, the others begin with quorate_. Thread: pure
-// functions. Source: Prometheus, "Exposition formats", version 0.0.4.
+// Metrics that redis_exporter also has use its names, and the others begin with quorate_. Thread:
+// any; the functions are pure. Source: Prometheus, "Exposition formats", version 0.0.4.
 #pragma once
 
 #include <string>
@@ -12,7 +12,7 @@
 namespace quorate::redis {
 
 std::string metrics_text(const InfoFields& fields);
-// Of all series of that name together.
+// Returns the sum of all series of the metric with that name.
 double metric_sum(const InfoFields& fields, std::string_view name);
 
 }  // namespace quorate::redis

@@ -23,7 +23,7 @@ void append_json_string(std::string& json, std::string_view text) {
   json += '"';
 }
 
-// Takes the first reply from `rest`.
+// Converts the first reply in `rest` and removes it from there. Returns false if it is malformed.
 bool append_json(std::string& json, std::string_view& rest, unsigned depth) {
   const size_t end = rest.find("\r\n");
   if (end == std::string_view::npos || end == 0 || depth > kJsonDepthMax) return false;

@@ -1,4 +1,4 @@
-// A command's reply as JSON, for the page. Thread: pure functions.
+// This converts a command's reply to JSON for the status page. Thread: any; the function is pure.
 #pragma once
 
 #include <string>
@@ -6,8 +6,9 @@
 
 namespace quorate::redis {
 
-// Of a reply in RESP3 that this node or another member has written: maps become objects, integers
-// numbers, what cannot be read null, and all else strings. Bytes above 127 stay as they are.
+// Converts a RESP3 reply that this node or another member has written. Maps become objects, arrays
+// and sets become arrays, integers become numbers, null stays null, and everything else becomes a
+// string. Bytes above 127 are not escaped. The result for a malformed reply is "null".
 std::string json_of_reply(std::string_view reply);
 
 }  // namespace quorate::redis

@@ -1,8 +1,8 @@
-// HttpSite: what a node serves at `http-port`: health checks, metrics and a page
-// (docs/operating/monitoring.md).
+// HttpSite is the HTTP server at `http-port`. It serves health checks, Prometheus metrics and the
+// status page (docs/operating/monitoring.md).
 //
-// It only reads. All but the health checks is as protected as the port for clients: by the users
-// and their permissions, by protected mode, and by TLS. Thread: that of the engine.
+// No request changes any data. Everything except the health checks has the same protection as the
+// client port: ACL users, protected mode and TLS. Thread: the engine's shard thread.
 #pragma once
 
 #include <memory>
@@ -15,17 +15,18 @@ class ShardEngine;
 
 class HttpSite {
  public:
-  // What the configuration says of a connection.
+  // The settings and the peer's location, which decide whether a connection may be served.
   struct Guards {
     bool needs_tls = false;
     bool protected_mode = true;
-    bool is_local = false;  // it comes from this machine
+    bool is_local = false;  // The peer is on this machine.
   };
 
-  // REQUIRES: the engine outlives it, and has no turn afterwards.
+  // REQUIRES: the engine outlives the site, and runs no turn after the site is destroyed.
   static std::unique_ptr<HttpSite> make(ShardEngine& engine);
   virtual ~HttpSite() = default;
 
+  // Takes ownership of a new connection, serves one request on it and closes it.
   virtual void accept(std::unique_ptr<runtime::Stream> stream, Guards guards) = 0;
 };
 

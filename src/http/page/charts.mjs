@@ -1,16 +1,16 @@
-// The ring and the charts of the last hour, drawn by Chart.js.
+// Draws the ring and the charts of the last hour with Chart.js.
 import { Interval, bytes, count, duration } from './figures.mjs';
 
-// Okabe and Ito's, which people with weak colour vision tell apart.
+// Okabe and Ito's palette, which colour-blind people can tell apart.
 const COLOURS = ['#0072b2', '#e69f00', '#009e73', '#cc79a7', '#56b4e9', '#d55e00', '#f0e442'];
-const UNWELL = '#8886';
-const MIB = 1024 * 1024; // so that the ticks are round
+const UNHEALTHY = '#8886';
+const MIB = 1024 * 1024; // Memory is plotted in MiB, so that the ticks are round numbers.
 
-const seen = []; // the ids of members, so that each keeps its colour
+const seen = []; // Member ids in order of appearance, so that each member keeps its colour.
 
 export function colourOf(member) {
   if (!seen.includes(member.id)) seen.push(member.id);
-  return ['alive', 'returning'].includes(member.liveness) ? COLOURS[seen.indexOf(member.id) % COLOURS.length] : UNWELL;
+  return ['alive', 'returning'].includes(member.liveness) ? COLOURS[seen.indexOf(member.id) % COLOURS.length] : UNHEALTHY;
 }
 
 function draw(id, type, data, options) {
@@ -23,18 +23,18 @@ function draw(id, type, data, options) {
   chart.update();
 }
 
-// A circle for each copy, the preferred one outside.
+// Draws one circle for each position in the preference list, the first one outermost.
 export function drawRing(ring, members) {
   const colours = new Map(members.map((member) => [member.id, colourOf(member)]));
   const datasets = Array.from({ length: ring.n }, (_, copy) => ({
     data: ring.ranges.map(([first, last]) => last - first + 1),
-    backgroundColor: ring.ranges.map(([, , ids]) => colours.get(ids[copy]) ?? UNWELL),
+    backgroundColor: ring.ranges.map(([, , ids]) => colours.get(ids[copy]) ?? UNHEALTHY),
     borderWidth: 0,
   }));
   draw('ring', 'doughnut', { datasets }, { cutout: '45%', events: [] });
 }
 
-// `lines`: by its name, the value of each in an interval.
+// `lines` maps each line's label to a function that returns its value for an interval.
 function drawLines(id, intervals, format, lines) {
   const datasets = Object.entries(lines).map(([label, value], i) => ({
     label,
@@ -64,16 +64,16 @@ export function drawHistory(samples) {
   const readings = samples.map((sample) => ({ time: sample.time, sum: (name) => sample[name] }));
   const intervals = readings.slice(1).map((now, i) => new Interval(readings[i], now));
   drawLines('load', intervals, count, {
-    'run here': (of) => of.commandRate(),
-    'sent to other nodes': (of) => of.rate('quorate_forwarded_commands_total'),
+    'executed here': (of) => of.commandRate(),
+    'forwarded to other nodes': (of) => of.rate('quorate_forwarded_commands_total'),
   });
   drawLines('latency', intervals, duration, {
-    'running': (of) => of.runTime(),
-    'copying a write': (of) => of.quorumWait('write'),
-    'reading a quorum': (of) => of.quorumWait('read'),
+    'execution': (of) => of.runTime(),
+    'write quorum': (of) => of.quorumWait('write'),
+    'read quorum': (of) => of.quorumWait('read'),
   });
   drawLines('memory', intervals, (mib) => bytes(mib * MIB), {
     'allocated': ({ now }) => now.sum('redis_memory_used_bytes') / MIB,
-    'held by the process': ({ now }) => now.sum('redis_memory_used_rss_bytes') / MIB,
+    'resident': ({ now }) => now.sum('redis_memory_used_rss_bytes') / MIB,
   });
 }

@@ -1,4 +1,4 @@
-// Reading /metrics, and writing figures for people.
+// Parses /metrics, and formats numbers for display.
 
 export class Metrics {
   constructor(text) {
@@ -14,14 +14,14 @@ export class Metrics {
     return this.series.filter((of) => of.name === name);
   }
 
-  // Of the series that have these labels.
+  // Returns the sum of the metric's series that have these labels.
   sum(name, labels = {}) {
     const fits = (of) => Object.entries(labels).every(([label, value]) => of.labels[label] === value);
     return this.all(name).filter(fits).reduce((sum, of) => sum + of.value, 0);
   }
 }
 
-// What counters have done between two readings.
+// Computes how counters have changed between two readings.
 export class Interval {
   constructor(before, now) {
     this.before = before;
@@ -36,7 +36,7 @@ export class Interval {
     return this.now.time > this.before.time ? this.increase(name, labels) * 1000 / (this.now.time - this.before.time) : 0;
   }
 
-  // Null if nothing was counted.
+  // Returns null if `count` did not increase.
   mean(total, count) {
     return this.increase(count) === 0 ? null : this.increase(total) / this.increase(count);
   }
@@ -49,7 +49,7 @@ export class Interval {
     return this.mean('redis_commands_duration_seconds_total', 'redis_commands_processed_total');
   }
 
-  // `what`: 'read' or 'write'.
+  // `what` is 'read' or 'write'.
   quorumWait(what) {
     return this.mean(`quorate_quorum_${what}_wait_seconds_total`, `quorate_quorum_${what}_waits_total`);
   }
@@ -71,7 +71,7 @@ export function duration(seconds) {
   return seconds === 0 ? '0 s' : `${unit > 1 ? Math.round(seconds / unit) : rounded(seconds / unit)} ${name}`;
 }
 
-// Without the date if it is today's.
+// Formats a time, and omits the date if it is today.
 export const moment = (ms) => new Date(ms).toLocaleString('sv').replace(`${new Date().toLocaleDateString('sv')} `, '');
 
 export const addressOf = (member) => member.ip ? `${member.ip}:${member.port}` : `port ${member.port}`;

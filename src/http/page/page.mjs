@@ -1,18 +1,18 @@
-// Asks the node again and again, and shows what it says. Texts become text nodes, never markup:
-// clients choose the names of keys and their own.
+// Polls the node and renders the status page. Strings always become text nodes, never markup,
+// because clients choose key names and client names.
 import { colourOf, drawHistory, drawRing } from './charts.mjs';
 import { Interval, Metrics, addressOf, bytes, count, duration, moment } from './figures.mjs';
 import { findings } from './findings.mjs';
 
-const STATE_MS = 2000, DETAILS_MS = 10000, PATIENCE_MS = 8000;
-const READINGS = 6; // rates are those of the last ten seconds
+const STATE_MS = 2000, DETAILS_MS = 10000, TIMEOUT_MS = 8000;
+const READINGS = 6; // Rates are computed over these readings, which span ten seconds.
 const ROWS = 10, NAME_LENGTH = 200, SLOTS = 16384;
 const WORK = {
-  loading: 'loads its keys',
-  following: 'receives the keys of the followed server',
-  moving: 'takes over slots',
-  catching_up: 'catches up',
-  repair: 'compares slots',
+  loading: 'is loading its keys',
+  following: 'is receiving a full sync from the master',
+  moving: 'is taking over slots',
+  catching_up: 'is catching up',
+  repair: 'is repairing slots',
 };
 
 const readings = [];
@@ -43,17 +43,17 @@ function table(titles, rows, none) {
     element('tbody', '', ...rows.map((row) => element('tr', '', ...row.map(cell)))));
 }
 
-async function ask(path) {
-  // An address with a password in it may not be fetched from; the browser remembers the password.
-  const response = await fetch(new URL(path, location.origin + location.pathname), { signal: AbortSignal.timeout(PATIENCE_MS) });
+async function request(path) {
+  // fetch() rejects a URL that contains credentials, so they are left out. The browser still sends them.
+  const response = await fetch(new URL(path, location.origin + location.pathname), { signal: AbortSignal.timeout(TIMEOUT_MS) });
   if (!response.ok) throw new Error(await response.text());
   return path.startsWith('api/') ? response.json() : new Metrics(await response.text());
 }
 
-// What cannot be had is said in its place.
+// Fills an element with the rendered response, or with the error message if the request fails.
 async function fill(id, path, make) {
   try {
-    show(id, ...[await make(await ask(path))].flat());
+    show(id, ...[await make(await request(path))].flat());
   } catch (error) {
     show(id, element('p', 'warning', error.message));
   }
@@ -75,29 +75,29 @@ function showFigures(interval) {
   const reads = hits + interval.increase('redis_keyspace_misses_total');
   const limit = now.sum('redis_memory_max_bytes');
   show('figures', ...Object.entries({
-    'Nodes that are well': `${now.sum('quorate_members_healthy')} of ${now.sum('quorate_members')}`,
+    'Healthy nodes': `${now.sum('quorate_members_healthy')} of ${now.sum('quorate_members')}`,
     'Keys': count(now.sum('redis_db_keys')),
-    'Commands a second': count(interval.commandRate()),
-    'Reads that hit': reads ? `${Math.round(hits * 100 / reads)} %` : '–',
-    'Wait for copies': duration(interval.quorumWait('write')),
+    'Commands per second': count(interval.commandRate()),
+    'Hit rate': reads ? `${Math.round(hits * 100 / reads)} %` : '–',
+    'Write quorum wait': duration(interval.quorumWait('write')),
     'Memory': bytes(now.sum('redis_memory_used_bytes')) + (limit ? ` of ${bytes(limit)}` : ''),
     'Clients': count(now.sum('redis_connected_clients')),
   }).map(([title, value]) => element('div', '', element('dt', '', title), element('dd', '', value))));
 }
 
-function waitingFor(member, now) {
+function replicationLag(member, now) {
   const peer = { peer: member.id };
   const queued = now.sum('quorate_peer_unacknowledged_bytes', peer);
-  if (now.sum('quorate_peer_behind', peer) > 0) return 'too much: it has to catch up';
+  if (now.sum('quorate_peer_behind', peer) > 0) return 'too far behind: it must catch up';
   return queued ? `${bytes(queued)}, for ${duration(now.sum('quorate_peer_lag_seconds', peer))}` : '–';
 }
 
 function nodesTable(ring, now) {
   drawRing(ring, members);
-  show('ring-caption', `Colours show which nodes hold each range of keys. Reads need ${ring.r} of ${ring.n} copies, writes ${ring.w}.`);
+  show('ring-caption', `Colours show which nodes hold each range of keys. Reads need ${ring.r} of ${ring.n} replicas, writes ${ring.w}.`);
   const share = (id) => ring.ranges.reduce((sum, [first, last, ids]) => sum + (ids.includes(id) ? last - first + 1 : 0), 0);
   const severity = { alive: 'good', returning: 'warning' };
-  return table(['Node', 'Health', 'Stage', 'Zone', 'Holds', 'Waiting here for it'], members.map((member) => {
+  return table(['Node', 'Health', 'Status', 'Zone', 'Holds', 'Lag behind this node'], members.map((member) => {
     const swatch = element('span', 'swatch');
     swatch.style.background = colourOf(member);
     return [
@@ -106,7 +106,7 @@ function nodesTable(ring, now) {
       element('span', member.status === 'normal' ? '' : 'warning', member.status),
       member.zone || '–',
       `${Math.round(share(member.id) * 100 / SLOTS)} % of the keys`,
-      waitingFor(member, now),
+      replicationLag(member, now),
     ];
   }), 'This user may not see the members.');
 }
@@ -118,30 +118,30 @@ function workBar(node, work) {
   if (work.all) Object.assign(bar, { max: work.all, value: work.done });
   const mover = members.find((of) => of.status !== 'normal' && (of.id === node || !isJoining(of)));
   const purpose = work.name === 'moving' && mover
-    ? isJoining(mover) ? ' to join' : ` from ${addressOf(mover)}, which leaves` : '';
+    ? isJoining(mover) ? ' to join' : ` from ${addressOf(mover)}, which is leaving` : '';
   return element('label', '',
     element('strong', '', `Node ${nodeName(node)} ${WORK[work.name] ?? work.name}${purpose}`,
       left === null ? '.' : `: about ${duration(left)} left.`),
     ` ${amount(work.done)}${work.all ? ` of ${amount(work.all)}` : ''}${work.unit === 'bytes' ? '' : ` ${work.unit}`}`, bar);
 }
 
-// Without work to show, members that come or go still deserve a word.
+// Returns the progress bars. If no slots are moving, it also says why joining or leaving members wait.
 function workBars(nodes) {
   const bars = nodes.flatMap(({ node, work }) => work.map((of) => workBar(node, of)));
   if (nodes.some(({ work }) => work.some((of) => of.name === 'moving'))) return bars;
-  const away = members.filter((of) => ['suspected', 'dead'].includes(of.liveness)).map(addressOf).join(' and ');
+  const down = members.filter((of) => ['suspected', 'dead'].includes(of.liveness)).map(addressOf).join(' and ');
   const waiting = members.filter((of) => of.status !== 'normal').map((member) => element('p', 'warning',
-    `Node ${addressOf(member)} ${isJoining(member) ? 'joins' : 'leaves'}: ` +
-    (away ? `that stands still until ${away} is back, or forgotten.` : 'it waits for its turn.')));
+    `Node ${addressOf(member)} ${isJoining(member) ? 'is joining' : 'is leaving'}: ` +
+    (down ? `this is blocked until ${down} is back or has been removed.` : 'it is waiting to start.')));
   return [...bars, ...waiting];
 }
 
 async function showState() {
   let now;
   try {
-    [now, members] = await Promise.all([ask('metrics'), ask('api/members').catch(() => [])]);
+    [now, members] = await Promise.all([request('metrics'), request('api/members').catch(() => [])]);
   } catch (error) {
-    return showFindings([['bad', 'This node does not answer; what stands below is old.', error.message]]);
+    return showFindings([['bad', 'This node is not responding; the data below is stale.', error.message]]);
   }
   members.sort((a, b) => a.id.localeCompare(b.id));
   if (readings.push(now) > READINGS) readings.shift();
@@ -156,7 +156,7 @@ async function showState() {
 function slowestTable(log) {
   const rows = log.sort((a, b) => b[2] - a[2]).slice(0, ROWS)
     .map(([, seconds, us, args]) => [duration(us / 1e6), name(args.join(' ')), moment(seconds * 1000)]);
-  return table(['Took', 'Command', 'When'], rows, 'No command took longer than slowlog-log-slower-than.');
+  return table(['Duration', 'Command', 'When'], rows, 'No command took longer than slowlog-log-slower-than.');
 }
 
 function largestTable(keys) {
@@ -174,8 +174,8 @@ function clientsTable(list) {
   return [table(['Address', 'Name', 'Last command', 'Idle', 'Memory'], rows, 'No client is connected.'), element('p', 'faint', more)];
 }
 
-function whyTable(accounts) {
-  return table(['Node', 'Role', 'Has', 'Changed by', 'When'], accounts.map((of) => [
+function whyTable(replicas) {
+  return table(['Node', 'Role', 'State', 'Changed by', 'When'], replicas.map((of) => [
     nodeName(of.node), of.role, of.values > 1 ? `${of.values} siblings` : of.state,
     of['changed-by'] ? nodeName(of['changed-by']) : '–', of['changed-ms'] ? moment(of['changed-ms']) : '–',
   ]));
@@ -184,22 +184,22 @@ function whyTable(accounts) {
 function showDetails() {
   return Promise.allSettled([
     fill('slowest', 'api/slowlog', slowestTable),
-    ask('api/history').then(drawHistory),
+    request('api/history').then(drawHistory),
   ]);
 }
 
-// A page that is not looked at costs the node nothing.
+// Repeats a task while the page is visible, so that a hidden tab costs the node nothing.
 async function repeat(task, ms) {
   if (document.hidden) await new Promise((seen) => document.addEventListener('visibilitychange', seen, { once: true }));
   await task();
   setTimeout(repeat, ms, task, ms);
 }
 
-// What costs the node more the more it has is asked for once, and then by a button.
+// These requests get more expensive as the node grows, so they run once and then only on a click.
 for (const [id, make] of [['largest', largestTable], ['clients', clientsTable]]) {
-  const look = () => fill(id, `api/${id}`, make);
-  document.querySelector(`#${id} + button`).addEventListener('click', look);
-  look();
+  const refresh = () => fill(id, `api/${id}`, make);
+  document.querySelector(`#${id} + button`).addEventListener('click', refresh);
+  refresh();
 }
 document.getElementById('ask').addEventListener('submit', (event) => {
   event.preventDefault();

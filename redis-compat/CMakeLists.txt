@@ -61,6 +61,8 @@ function(compat_client_test name timeout_s)
   compat_test(${name} ${timeout_s} server.py -- ${ARGN})
 endfunction()
 
+compat_test(manual 60 manual_test.py)
+compat_test(dyn_commands_page 60 dyn_commands.py)
 compat_test(resp3 120 clients/resp3_test.py)
 compat_test(kill 300 history/kill_test.py --rounds 6)
 compat_test(stop 300 history/stop_test.py)

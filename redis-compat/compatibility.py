@@ -73,15 +73,17 @@ def page(ours, theirs, version):
     lines = [
         "# Compatibility",
         "",
-        "Written by `redis-compat/compatibility.py` from the command table; a test keeps it so.",
+        "`redis-compat/compatibility.py --write` generates this page from the command table.",
+        "Do not edit it by hand.",
         "",
-        f"{done} of the {total} commands of Redis {version} are here, with all their options:"
-        " what is listed as here",
-        "answers as Redis 7.4 does (`redis-compat/replies` compares), what is missing is answered"
-        " as an unknown command,",
-        "what is refused with an error that says why it has no meaning here.",
+        f"Quorate supports {done} of the {total} commands of Redis {version}, with all their options.",
+        "A supported command replies as in Redis 7.4, which `redis-compat/replies` tests.",
+        "A missing command is reported as unknown.",
+        "A refused command returns an error that says why it has no meaning in Quorate.",
+        "See also the [differences from Redis](../docs/reference/differences.md)",
+        "and the [DYN.* commands](../docs/reference/commands.md).",
         "",
-        f"| group | here | beyond Redis {version} | missing | refused |",
+        f"| group | supported | beyond Redis {version} | missing | refused |",
         "| --- | --- | --- | --- | --- |",
     ]
     for group in sorted(groups):

@@ -59,6 +59,12 @@ def code_of(text):
     return without(text, "comment", "string", "character")
 
 
+def comment_lines(text):
+    """The numbers of the lines that hold a comment and nothing else."""
+    pairs = zip(text.split("\n"), without(text, "comment").split("\n"))
+    return {number for number, (line, code) in enumerate(pairs, start=1) if line.strip() and not code.strip()}
+
+
 def includes_of(text):
     code = code_of(text).split("\n")
     found = []

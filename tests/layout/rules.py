@@ -4,6 +4,8 @@ Each rule takes a Tree and yields Violations. `ALL` lists them; check.py runs th
 repository and rules_test.py shows each of them a small tree that breaks it.
 """
 
+import ast
+import contextlib
 import os
 import re
 from dataclasses import dataclass
@@ -59,6 +61,7 @@ CODE_ENDINGS = (".h", ".cc", ".py", ".js", ".mjs", ".sh", ".cmake", "CMakeLists.
 CPP_ENDINGS = (".h", ".cc")
 FOREIGN_CPP_ENDINGS = (".c", ".cpp", ".cxx", ".hpp", ".hh", ".hxx", ".ipp")
 
+# Lines that hold only a comment do not count towards these two limits. Blank lines do.
 MAX_FILE_LINES = 600
 MAX_FUNCTION_LINES = 70
 
@@ -332,10 +335,32 @@ def system_calls(tree):
 # --- how long things are ------------------------------------------------------
 
 
+def _docstring_lines(text):
+    found = set()
+    for node in ast.walk(ast.parse(text)):
+        if isinstance(node, (ast.Module, ast.ClassDef, ast.FunctionDef)) and ast.get_docstring(node):
+            found.update(range(node.body[0].lineno, node.body[0].end_lineno + 1))
+    return found
+
+
+def _comment_lines(path, text):
+    """The numbers of the lines that hold only a comment, in the language of the file."""
+    if path.endswith(CPP_ENDINGS):
+        return cpp_source.comment_lines(text)
+    comment = re.compile(r"\s*//" if path.endswith((".js", ".mjs")) else r"\s*#(?!!)")
+    found = {number for number, line in enumerate(text.split("\n"), start=1) if comment.match(line)}
+    if path.endswith(".py") or re.match(r"#!.*python", text):
+        with contextlib.suppress(SyntaxError):
+            found |= _docstring_lines(text)
+    return found
+
+
 def file_length(tree):
     for path, text in tree.code():
         lines = text.count("\n") + (not text.endswith("\n"))
-        code = lines - sum(line.lstrip().startswith("//") for line in text.splitlines())
+        if lines <= MAX_FILE_LINES:
+            continue
+        code = lines - len(_comment_lines(path, text))
         if code > MAX_FILE_LINES:
             yield Violation(
                 path, lines, f"{code} lines of code, at most {MAX_FILE_LINES}: split it by idea"
@@ -350,11 +375,15 @@ def function_length(tree):
             yield Violation(path, 1, f"cannot be measured: {fault}")
             continue
         for function in functions:
-            if function.length > MAX_FUNCTION_LINES:
+            if function.length <= MAX_FUNCTION_LINES:
+                continue
+            lines = set(range(function.line, function.line + function.length))
+            code = len(lines - cpp_source.comment_lines(text))
+            if code > MAX_FUNCTION_LINES:
                 yield Violation(
                     path,
                     function.line,
-                    f"{function.name} has {function.length} lines, at most {MAX_FUNCTION_LINES}",
+                    f"{function.name} has {code} lines of code, at most {MAX_FUNCTION_LINES}",
                 )
 
 

@@ -293,7 +293,26 @@ class Lengths(RuleTest):
             with self.subTest(path):
                 self.assert_breaks(rules.file_length, path, lines(601), 601)
                 self.assert_keeps(rules.file_length, path, lines(600))
-                self.assert_keeps(rules.file_length, path, lines(600) + "// A comment.\n")
+
+    def test_comments_do_not_count_in_a_file(self):
+        for path, comment in (
+            ("src/dispatch/a.cc", "  // A comment.\n/* And\n another. */\n"),
+            ("src/http/page/a.mjs", "// A comment.\n"),
+            ("redis-compat/a.py", '"""A\ndocstring."""\n# A comment.\n'),
+            ("cmake/A.cmake", "# A comment.\n"),
+        ):
+            with self.subTest(path):
+                self.assert_keeps(rules.file_length, path, comment + lines(600, "f()"))
+                self.assert_breaks(rules.file_length, path, comment + lines(601, "f()"), 601 + comment.count("\n"))
+
+    def test_directives_and_code_with_a_comment_count(self):
+        for line in ("#include <map>", "int x;  // A comment."):
+            self.assert_breaks(rules.file_length, "src/dispatch/a.cc", lines(601, line), 601)
+
+    def test_comments_do_not_count_in_a_function(self):
+        begin = "void f() {\n" + lines(30, "  // A comment.")
+        self.assert_keeps(rules.function_length, "src/dispatch/a.cc", begin + lines(68) + "}\n")
+        self.assert_breaks(rules.function_length, "src/dispatch/a.cc", begin + lines(69) + "}\n")
 
     def test_a_script_without_an_ending(self):
         self.assert_breaks(rules.file_length, "scripts/run", "#!/bin/sh\n" + lines(600, ":"), 601)

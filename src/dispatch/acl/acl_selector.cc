@@ -8,8 +8,8 @@
 namespace quorate::redis {
 namespace {
 
-// Users' rules name them, although they are not here.
-constexpr std::array<std::string_view, 10> kOfRedisAlone = {
+// Redis commands that ACL rules may name even if they are not in the command table.
+constexpr std::array<std::string_view, 10> kRedisOnlyCommands = {
     "failover",   "migrate", "module|load", "module|loadex", "module|unload",
     "pfselftest", "psync",   "replconf",    "script|debug",  "sync"};
 
@@ -119,7 +119,7 @@ runtime::Status AclSelector::change_commands(std::string_view name, bool allowed
     }
   } else if (const CommandSpec* const spec = commands.find_full(name)) {
     set_command(*spec, allowed);
-  } else if (std::ranges::none_of(kOfRedisAlone, is_name)) {
+  } else if (std::ranges::none_of(kRedisOnlyCommands, is_name)) {
     if (!allowed) return runtime::fail(kUnknownCommand);
     if (auto status = allow_first_argument(name, commands); !status) return status;
   }
@@ -127,7 +127,7 @@ runtime::Status AclSelector::change_commands(std::string_view name, bool allowed
   return {};
 }
 
-// "select|0": a command with this first argument alone.
+// Handles a rule such as "+select|0", which allows a command only with that first argument.
 runtime::Status AclSelector::allow_first_argument(std::string_view name,
                                                   const CommandTable& commands) {
   const size_t bar = std::min(name.find('|'), name.size());
@@ -161,7 +161,7 @@ void AclSelector::set_command(const CommandSpec& spec, bool allowed) {
   for (const CommandSpec& part : spec.subcommands) set_command(part, allowed);
 }
 
-// Rules stay in their order, as far as later ones leave them a meaning.
+// Records a rule for commands_text(). Rules keep their order, and overridden ones are dropped.
 void AclSelector::note_rule(std::string_view name, bool allows) {
   std::string lower(name);
   for (char& c : lower) {
@@ -179,7 +179,7 @@ void AclSelector::note_rule(std::string_view name, bool allows) {
 std::optional<AclDenial> AclSelector::denial(const CommandSpec& spec, Args args) const {
   if (!allows_command(spec, args)) return AclDenial{};
   KeyReferences
-      keys;  // none if the arguments do not say which: the command's function answers that
+      keys;  // This stays empty if the arguments are malformed; the command then reports the error.
   if (!all_keys_) std::ignore = find_keys(spec, args, keys);
   for (const auto& [index, flags] : keys) {
     if (!allows_key(args[index], flags)) return AclDenial{AclDenial::Reason::key, index};

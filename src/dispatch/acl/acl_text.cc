@@ -63,7 +63,7 @@ std::string default_rules(std::string_view password) {
 
 std::optional<std::string> full_password(const cluster::SharedTexts& users,
                                          std::string_view requirepass) {
-  std::vector<std::string> rules;  // the default user's first
+  std::vector<std::string> rules;  // The default user's rules come first.
   const auto user = users.find(kDefaultUser);
   rules.push_back(user == users.end() ? default_rules(requirepass) : user->second);
   for (const auto& [name, of] : users) rules.push_back(of);

@@ -19,7 +19,7 @@ uint64_t number_of(std::string_view name) {
   return std::max<uint64_t>(number, 1);
 }
 
-// Rules in parentheses are one, however many arguments they came in.
+// Joins a selector in parentheses into one rule, even if it spans several arguments.
 runtime::Result<std::vector<std::string>> joined(Args rules) {
   std::vector<std::string> whole;
   for (size_t i = 0; i < rules.size(); ++i) {
@@ -78,7 +78,8 @@ runtime::Status AclUser::apply(std::string_view rule, const CommandTable& comman
   } else if (std::string_view("><#!").find(rule.front()) != std::string_view::npos) {
     return change_passwords(rule);
   } else if (!same_name(rule, "sanitize-payload") && !same_name(rule, "skip-sanitize-payload")) {
-    return selectors_.front().apply(rule, commands);  // payloads are always looked through
+    // The two sanitize rules are ignored, because RESTORE payloads are always validated.
+    return selectors_.front().apply(rule, commands);
   }
   return {};
 }
@@ -127,7 +128,8 @@ bool AclUser::accepts(std::string_view password) const {
 
 std::optional<AclDenial> AclUser::denial(const CommandSpec& spec, Args args) const {
   AclDenial worst;
-  // Nodes send these for commands that were looked at; a client could hide any command in them.
+  // Nodes use these to forward commands that have passed the ACL check. They are denied here,
+  // because a client could wrap any command in them.
   if (spec.full_name == "dyn.exec" || spec.full_name == "dyn.guest") return worst;
   for (const AclSelector& selector : selectors_) {
     const auto denial = selector.denial(spec, args);

@@ -34,12 +34,12 @@ void log_denial(ShardEngine& engine, const AclDenial& denial, const CommandSpec&
 
 bool AclUsers::take(std::shared_ptr<const cluster::SharedTexts> texts,
                     const std::string& password) {
-  if (default_ != nullptr && texts == taken_ && password == password_) return false;
-  taken_ = std::move(texts);
+  if (default_ != nullptr && texts == texts_ && password == password_) return false;
+  texts_ = std::move(texts);
   password_ = password;
   const ByName known = std::exchange(users_, {});
-  if (taken_ != nullptr) {
-    for (const auto& [name, rules] : *taken_) add(name, rules, known);
+  if (texts_ != nullptr) {
+    for (const auto& [name, rules] : *texts_) add(name, rules, known);
   }
   if (!users_.contains(kDefaultUser)) {
     add(std::string(kDefaultUser), default_rules(password), known);
@@ -50,7 +50,7 @@ bool AclUsers::take(std::shared_ptr<const cluster::SharedTexts> texts,
   return true;
 }
 
-// Who has not changed stays the same object.
+// A user whose rules have not changed keeps its object.
 void AclUsers::add(const std::string& name, const std::string& rules, const ByName& known) {
   const auto before = known.find(name);
   if (before != known.end() && before->second->text() == rules) {
@@ -58,7 +58,7 @@ void AclUsers::add(const std::string& name, const std::string& rules, const ByNa
     return;
   }
   auto user = user_of(name, rules, commands_);
-  // Of another release: who is not understood may do nothing.
+  // The rules may come from another release. A user whose rules do not parse is disabled.
   if (!user) spdlog::warn("The user '{}' is off: {}", name, user.error().message);
   users_.emplace(name,
                  std::make_shared<const AclUser>(user ? *std::move(user) : AclUser(name, false)));

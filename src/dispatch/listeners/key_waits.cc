@@ -21,7 +21,7 @@ void KeyWaits::add(const object::Key& key, storage::ElementType type, uint64_t s
   waited.queue.emplace(place, Waiter{id, std::move(wake)});
   waited.by_id.emplace(id, place);
   if (waiters_++ == 0) space_.tell_of_changes(*this);
-  // Who waits for a stream looks at it after this, and takes nothing that another one misses.
+  // A stream's waiter checks the key itself after this call, and its read consumes nothing.
   if (consumes_elements(type) && space_.store().find(key) != nullptr) mark({key.db, key.name});
 }
 
@@ -56,7 +56,7 @@ void KeyWaits::changed(const object::Key& key) {
   mark(at->first);
 }
 
-// In the middle of anything, or of nothing.
+// This may be called in the middle of a command or outside any, so serving is posted as a task.
 void KeyWaits::lost(const object::Key& key, storage::ShardStore::Loss /*loss*/) {
   changed(key);
   if (ready()) loop_.post([this] { serve(); });
@@ -76,7 +76,7 @@ void KeyWaits::wake_all() {
 
 void KeyWaits::serve() {
   if (std::exchange(serving_, true)) return;
-  while (!changed_.empty()) {  // those who take may fill other keys
+  while (!changed_.empty()) {  // A woken waiter may push to other keys.
     for (const Name& name : std::exchange(changed_, {})) serve(name);
   }
   serving_ = false;
@@ -90,7 +90,7 @@ std::optional<storage::ElementType> KeyWaits::measure(const Name& name, Waited& 
   return ref.exists ? std::optional(ref.type()) : std::nullopt;
 }
 
-// Returns the first waiter behind `after` for whom a key of that type has something.
+// Returns the first waiter after `after` that a key of this type can satisfy.
 KeyWaits::Queue::const_iterator KeyWaits::next_waiter(const Waited& waited,
                                                       std::optional<storage::ElementType> type,
                                                       std::optional<Order> after) {
@@ -114,8 +114,8 @@ void KeyWaits::serve(const Name& name) {
     const size_t before = waited.elements;
     const auto type = measure(name, waited);
     if (std::exchange(waited.modified, false) && !last && waited.elements <= before) {
-      // Each element that was popped fulfils a promise. If the size is unchanged, a pop and a push
-      // have hidden each other, and no promise is trusted any more.
+      // Each popped element fulfils one promise. If the size is unchanged, a pop and a push may
+      // have cancelled each other out, so all promises are dropped.
       const size_t popped = before - waited.elements;
       waited.promised -= popped == 0 ? waited.promised : std::min(popped, waited.promised);
     }

@@ -1,7 +1,7 @@
-// MONITOR: clients that see every request of every client of this node.
+// MONITOR streams every request of this node's clients to the clients that have run it.
 //
-// They are subscribers of one topic. While there are none it costs a request one look. Thread: the
-// shard's. Source: Redis 7.2 replicationFeedMonitors.
+// Monitoring clients are subscribers of Topic::requests. While there are none, the cost per request
+// is one check. Thread: the shard's. Source: Redis 7.2 replicationFeedMonitors.
 #pragma once
 
 #include "quorate/dispatch/engine/client_state.h"
@@ -14,7 +14,7 @@ inline bool is_monitored(ShardEngine& engine) {
   return engine.subscriptions().names(Topic::requests) != 0;
 }
 
-// Of a client, or of a script: then `client` is ScriptLibrary::client().
+// Publishes a request to the monitors. For a script's command, `client` is ScriptLibrary::client().
 void show_request(ShardEngine& engine, const Request& request, const ClientState& client);
 
 }  // namespace quorate::redis

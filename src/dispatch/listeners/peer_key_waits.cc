@@ -14,11 +14,11 @@ namespace {
 
 constexpr uint64_t kResponseTimeoutUs = 1'000'000;
 constexpr uint64_t kWaitUs = 5'000'000;
-constexpr uint64_t kAskAgainAfterFailureUs = 100'000;
+constexpr uint64_t kRetryAfterFailureUs = 100'000;
 
 }  // namespace
 
-struct PeerKeyWaits::Question {
+struct PeerKeyWaits::WaitRequest {
   Kind kind = Kind::wait;
   uint64_t id = 0;
   storage::ElementType type = storage::ElementType::list;
@@ -36,19 +36,19 @@ struct PeerKeyWaits::Question {
     out.raw(key.name);
     return bytes;
   }
-  // Nothing if it is malformed. Views the bytes.
-  static std::optional<Question> decode(std::string_view bytes, const ShardEngine& engine) {
+  // Returns nullopt for a malformed request. The key's name is a view into `bytes`.
+  static std::optional<WaitRequest> decode(std::string_view bytes, const ShardEngine& engine) {
     object::ByteReader in(bytes);
-    Question question;
-    question.kind = static_cast<Kind>(in.byte());
-    question.id = in.varint();
-    question.type = static_cast<storage::ElementType>(in.byte());
+    WaitRequest request;
+    request.kind = static_cast<Kind>(in.byte());
+    request.id = in.varint();
+    request.type = static_cast<storage::ElementType>(in.byte());
     const uint64_t db = in.varint();
-    question.since_ms = in.varint();
+    request.since_ms = in.varint();
     const std::string_view name = in.raw(in.remaining());
     if (!in.ok() || db >= engine.settings().databases) return std::nullopt;
-    question.key = object::Key::of(name, static_cast<uint16_t>(db), engine.hash_seed());
-    return question;
+    request.key = object::Key::of(name, static_cast<uint16_t>(db), engine.hash_seed());
+    return request;
   }
 };
 
@@ -57,17 +57,17 @@ PeerKeyWaits::PeerKeyWaits(ShardEngine& engine, cluster::PeerCalls& calls)
   calls.serve(
       cluster::PeerService::key_wait,
       [this](const object::NodeId& from, std::string_view bytes, cluster::PeerCalls::Reply reply) {
-        const auto question = Question::decode(bytes, engine_);
-        if (!question || !engine_.store().shape().owns(question->key.slot)) return;
-        reply(serve(from, *question) ? "\x01" : std::string_view("\x00", 1));
+        const auto request = WaitRequest::decode(bytes, engine_);
+        if (!request || !engine_.store().shape().owns(request->key.slot)) return;
+        reply(serve(from, *request) ? "\x01" : std::string_view("\x00", 1));
       });
 }
 
-void PeerKeyWaits::ask(const object::NodeId& node, const Question& question, Done taken_in) {
-  calls_.call(node, cluster::PeerService::key_wait, question.encode(),
+void PeerKeyWaits::send(const object::NodeId& node, const WaitRequest& request, Done accepted) {
+  calls_.call(node, cluster::PeerService::key_wait, request.encode(),
               cluster::CallTimeout::while_healthy(kResponseTimeoutUs),
-              [taken_in = std::move(taken_in)](cluster::PeerCalls::Response answer) mutable {
-                taken_in(answer && *answer == "\x01");
+              [accepted = std::move(accepted)](cluster::PeerCalls::Response response) mutable {
+                accepted(response && *response == "\x01");
               });
 }
 
@@ -75,14 +75,14 @@ void PeerKeyWaits::wait(const object::NodeId& node, const object::Key& key,
                         storage::ElementType type, uint64_t since_ms, Done done) {
   const uint64_t id = next_id_++;
   waits_.emplace(id, Wait{node, key.slot, std::move(done)});
-  ask(node, {Kind::wait, id, type, since_ms, key}, [this, id](bool taken_in) {
-    if (!taken_in) engine_.run_after(kAskAgainAfterFailureUs, [this, id] { end(id, false); });
+  send(node, {Kind::wait, id, type, since_ms, key}, [this, id](bool accepted) {
+    if (!accepted) engine_.run_after(kRetryAfterFailureUs, [this, id] { end(id, false); });
   });
   engine_.run_after(kWaitUs, [this, id] { end(id, false); });
 }
 
 void PeerKeyWaits::wake_next(const object::NodeId& node, const object::Key& key) {
-  ask(node, {.kind = Kind::wake_next, .key = key}, [](bool) {});
+  send(node, {.kind = Kind::wake_next, .key = key}, [](bool) {});
 }
 
 void PeerKeyWaits::follow(const cluster::ClusterView& view) {
@@ -104,32 +104,32 @@ bool PeerKeyWaits::end(uint64_t id, bool filled) {
   return true;
 }
 
-// Whether the asker may rely on it.
-bool PeerKeyWaits::serve(const object::NodeId& from, const Question& question) {
-  if (question.kind == Kind::filled) return end(question.id, true);
-  if (question.kind == Kind::wait) {
-    keep(from, question);
+// Handles a request from another node, and returns whether it was accepted.
+bool PeerKeyWaits::serve(const object::NodeId& from, const WaitRequest& request) {
+  if (request.kind == Kind::filled) return end(request.id, true);
+  if (request.kind == Kind::wait) {
+    add_waiter(from, request);
   } else {
-    engine_.key_waits().wake(question.key);
+    engine_.key_waits().wake(request.key);
   }
   engine_.key_waits().serve();
   return true;
 }
 
-void PeerKeyWaits::keep(const object::NodeId& from, const Question& question) {
-  const auto kept = std::make_shared<std::pair<Question, std::string>>(question, question.key.name);
+void PeerKeyWaits::add_waiter(const object::NodeId& from, const WaitRequest& request) {
+  const auto kept =
+      std::make_shared<std::pair<WaitRequest, std::string>>(request, request.key.name);
   kept->first.kind = Kind::filled;
   kept->first.key.name = kept->second;
   KeyWaits& waits = engine_.key_waits();
-  waits.add(question.key, question.type, question.since_ms, question.id,
-            [this, from, kept, &waits] {
-              ask(from, kept->first, [kept, &waits](bool taken_in) {
-                if (taken_in) return;
-                waits.wake(kept->first.key);
-                waits.serve();
-              });
-              return KeyWaits::Took::later;
-            });
+  waits.add(request.key, request.type, request.since_ms, request.id, [this, from, kept, &waits] {
+    send(from, kept->first, [kept, &waits](bool accepted) {
+      if (accepted) return;
+      waits.wake(kept->first.key);
+      waits.serve();
+    });
+    return KeyWaits::Took::later;
+  });
   engine_.run_after(kWaitUs, [kept, &waits] { waits.remove(kept->first.key, kept->first.id); });
 }
 

@@ -14,7 +14,7 @@ void Subscriptions::add(ClientState& client, Topic topic, std::string_view name)
   if (!client.topics->names[static_cast<size_t>(topic)].emplace(name).second) return;
   count(topic, name, engine_.shard(), 1);
   index_[static_cast<size_t>(topic)].find(name)->second.here.push_back(client.id);
-  tell_others(topic, name, 1);
+  notify_other_shards(topic, name, 1);
 }
 
 void Subscriptions::remove(ClientState& client, Topic topic, std::string_view name) {
@@ -22,12 +22,12 @@ void Subscriptions::remove(ClientState& client, Topic topic, std::string_view na
   auto& names = client.topics->names[static_cast<size_t>(topic)];
   const auto at = names.find(name);
   if (at == names.end()) return;
-  const std::string kept(name);  // which may be the set's own
+  const std::string kept(name);  // `name` may point into the element that is erased.
   names.erase(at);
   if (client.topics->empty()) client.topics = nullptr;
   std::erase(index_[static_cast<size_t>(topic)].find(kept)->second.here, client.id);
   count(topic, kept, engine_.shard(), -1);
-  tell_others(topic, kept, -1);
+  notify_other_shards(topic, kept, -1);
 }
 
 void Subscriptions::remove_all(ClientState& client) {
@@ -48,7 +48,7 @@ void Subscriptions::count(Topic topic, std::string_view name, unsigned shard, in
   if (std::ranges::all_of(clients, [](uint32_t of) { return of == 0; })) index.erase(at);
 }
 
-void Subscriptions::tell_others(Topic topic, std::string_view name, int change) {
+void Subscriptions::notify_other_shards(Topic topic, std::string_view name, int change) {
   for (unsigned i = 0; i < engine_.shards(); ++i) {
     ShardEngine& there = engine_.engine(i);
     if (&there == &engine_) continue;
@@ -118,7 +118,8 @@ void Subscriptions::deliver(const Message& message) {
 
 void Subscriptions::push(const Audience& audience, Topic topic, std::string_view pattern,
                          const Message& message) {
-  std::array<OutputBuffer, 2> encoded;  // in RESP2 and RESP3, if anybody needs it
+  // The message is encoded on demand, once for RESP2 and once for RESP3.
+  std::array<OutputBuffer, 2> encoded;
   for (const uint64_t id : audience.here) {
     const ClientState* const client = engine_.clients().state_of(id);
     if (client == nullptr) continue;

@@ -11,7 +11,7 @@ namespace {
 
 constexpr std::string_view kInvalidationChannel = "__redis__:invalidate";
 
-// `redirected`: to a client that may have subscribed to the channel instead of speaking RESP3.
+// `redirected` means that `client` is a redirect target, which may use RESP2 if it is a subscriber.
 void push_invalidation(ShardEngine& engine, const ClientState& client,
                        std::span<const std::string_view> names, bool redirected) {
   OutputBuffer message;
@@ -45,8 +45,10 @@ void Tracking::start(ClientState& client, ClientTracking wanted, TrackingFeed::D
   client.origin = wanted.no_loop ? engine_.random().next() : 0;
   client.tracking = std::make_shared<ClientTracking>(std::move(wanted));
   engine_.on_every_shard_async<bool>(
-      [home = engine_.shard()](ShardEngine& each, ShardEngine::Continuation<bool> told) {
-        each.tracking_feed().add_shard(home, [told = std::move(told)]() mutable { told(true); });
+      [client_shard = engine_.shard()](ShardEngine& each,
+                                       ShardEngine::Continuation<bool> subscribed) {
+        each.tracking_feed().add_shard(
+            client_shard, [subscribed = std::move(subscribed)]() mutable { subscribed(true); });
       },
       [done = std::make_shared<TrackingFeed::Done>(std::move(done))](const auto&) { (*done)(); });
 }
@@ -68,13 +70,14 @@ void Tracking::stop(ClientState& client) {
     if (&there == &engine_) {
       there.tracking_feed().remove_shard(i);
     } else {
-      there.loop().post(
-          [&there, home = engine_.shard()] { there.tracking_feed().remove_shard(home); });
+      there.loop().post([&there, client_shard = engine_.shard()] {
+        there.tracking_feed().remove_shard(client_shard);
+      });
     }
   }
 }
 
-// ---- what they read
+// ---- recording reads
 
 void Tracking::sent(ClientState& client, const Request& request) {
   if (client.transaction != nullptr || request.spec == nullptr) return;
@@ -87,7 +90,7 @@ void Tracking::remember(const ClientState& client, const Request& request) {
   const ClientTracking& tracking = *client.tracking;
   const CommandSpec& spec = *request.spec;
   if (spec.may_write() && engine_.clustered()) invalidate_own(client, request);
-  // What a script reads is known where it runs: it counts as a reader of all its keys.
+  // Only the shard that runs a script knows what it reads, so all its declared keys count as read.
   const bool reads = spec.has(command_flag::kReadonly | command_flag::kNoMandatoryKeys);
   const bool wanted = tracking.opt_in ? tracking.caching : !(tracking.opt_out && tracking.caching);
   if (!reads || !wanted || tracking.broadcast) return;
@@ -102,11 +105,12 @@ void Tracking::remember(const ClientState& client, const Request& request) {
 void Tracking::replied_late(const ClientState& client, const Request& request,
                             uint64_t invalidations_before) {
   if (request.spec->may_write() || invalidations_of(client) == invalidations_before) return;
-  for (const object::Key& key : request.keys) tell(client.id, {&key.name, 1});
+  for (const object::Key& key : request.keys) send_invalidation(client.id, {&key.name, 1});
 }
 
-// In a cluster the change may be heard of after the reply to who made it. So it is told already
-// now, behind the reply: by then the client has what it has read before in its cache.
+// In a cluster the feed may report a change after the writer has received its reply. So the
+// writer's own invalidation is queued now, right after that reply. By then the client has cached
+// its earlier reads.
 void Tracking::invalidate_own(const ClientState& client, const Request& request) {
   if (client.origin != 0) return;  // NOLOOP
   for (const object::Key& key : request.keys) {
@@ -114,11 +118,11 @@ void Tracking::invalidate_own(const ClientState& client, const Request& request)
     if (at == readers_.end() || at->second.erase(client.id) == 0) continue;
     --readers_count_;
     if (at->second.empty()) readers_.erase(at);
-    tell(client.id, {&key.name, 1});
+    send_invalidation(client.id, {&key.name, 1});
   }
 }
 
-// Any of them, so that no order has to be kept.
+// Keys are chosen at random, so that no order has to be maintained.
 void Tracking::forget_surplus() {
   const uint64_t keys_max = engine_.settings().tracked_keys_max;
   while (keys_max != 0 && readers_.size() > keys_max) {
@@ -152,10 +156,10 @@ void Tracking::invalidate(std::string_view name, uint64_t origin) {
     const ClientState* const client = find(id);
     if (client == nullptr || client->tracking->broadcast) continue;
     if (origin == 0 || client->origin != origin) {
-      tell(id, {&name, 1});
+      send_invalidation(id, {&name, 1});
       continue;
     }
-    // It has not been told, so it must hear of the next change by others.
+    // NOLOOP suppressed this invalidation, so the client stays registered for changes by others.
     readers_[std::string(name)].insert(id);
     ++readers_count_;
   }
@@ -171,7 +175,7 @@ void Tracking::broadcast(const ChangedKeys& changed) {
     for (const uint64_t id : clients) {
       const ClientState* const client = find(id);
       const bool own = changed.origin != 0 && client != nullptr && client->origin == changed.origin;
-      if (!own) tell(id, names);
+      if (!own) send_invalidation(id, names);
     }
   }
 }
@@ -179,10 +183,10 @@ void Tracking::broadcast(const ChangedKeys& changed) {
 void Tracking::invalidate_all() {
   readers_.clear();
   readers_count_ = 0;
-  for (const uint64_t id : engine_.clients().ids()) tell(id, {});
+  for (const uint64_t id : engine_.clients().ids()) send_invalidation(id, {});
 }
 
-void Tracking::tell(uint64_t client, Names names) {
+void Tracking::send_invalidation(uint64_t client, Names names) {
   const ClientState* const state = find(client);
   if (state == nullptr) return;
   ++state->tracking->invalidations;
@@ -190,18 +194,18 @@ void Tracking::tell(uint64_t client, Names names) {
   if (to == 0) return push_invalidation(engine_, *state, names, false);
   ShardEngine& there = engine_.engine(state->tracking->redirect_home);
   if (&there == &engine_) {
-    if (!tell_instead(to, names)) redirect_broken(client);
+    if (!send_redirected(to, names)) redirect_broken(client);
     return;
   }
-  there.loop().post([&there, &home = engine_, client, to,
+  there.loop().post([&there, &source = engine_, client, to,
                      kept = std::vector<std::string>(names.begin(), names.end())] {
     const std::vector<std::string_view> views(kept.begin(), kept.end());
-    if (there.tracking().tell_instead(to, views)) return;
-    home.loop().post([&home, client] { home.tracking().redirect_broken(client); });
+    if (there.tracking().send_redirected(to, views)) return;
+    source.loop().post([&source, client] { source.tracking().redirect_broken(client); });
   });
 }
 
-bool Tracking::tell_instead(uint64_t client, Names names) {
+bool Tracking::send_redirected(uint64_t client, Names names) {
   const ClientState* const state = engine_.clients().state_of(client);
   if (state == nullptr) return false;
   push_invalidation(engine_, *state, names, true);

@@ -13,9 +13,10 @@ namespace quorate::redis {
 namespace {
 
 constexpr uint64_t kRenewalUs = 1'000'000;
-constexpr uint64_t kForgottenUs = 5'000'000;  // a node that has not asked again for so long
-constexpr uint64_t kFeedAnswerUs = 1'000'000;
-// Of names in a message to another node; instead of more it is told that all keys are invalid.
+// A subscription expires if it is not renewed for this long.
+constexpr uint64_t kSubscriptionUs = 5'000'000;
+constexpr uint64_t kFeedTimeoutUs = 1'000'000;
+// The maximum size of the key names in one message. Beyond it, the message invalidates all keys.
 constexpr size_t kNamesBytesMax = size_t{256} << 10;
 
 std::string encode(const ChangedKeys& keys) {
@@ -40,7 +41,7 @@ std::optional<ChangedKeys> decode(std::string_view message) {
   return keys;
 }
 
-// A question to each node.
+// One round of subscription requests to all other nodes.
 struct Round {
   TrackingFeed::Done done;
   size_t missing = 1;
@@ -52,17 +53,17 @@ struct Round {
 
 }  // namespace
 
-// ---- who wants to know
+// ---- local subscribers
 
 void TrackingFeed::add_shard(unsigned shard, Done done) {
   const bool anew = !has_shards_;
   shards_.resize(engine_.shards());
   shards_[shard] = has_shards_ = true;
   listen();
-  ask_nodes(anew, std::move(done));
+  subscribe_to_nodes(anew, std::move(done));
   if (renewal_ != nullptr || engine_.shard_cluster() == nullptr) return;
-  renewal_ =
-      engine_.loop().start_timer(kRenewalUs, kRenewalUs, [this] { ask_nodes(false, nullptr); });
+  renewal_ = engine_.loop().start_timer(kRenewalUs, kRenewalUs,
+                                        [this] { subscribe_to_nodes(false, nullptr); });
 }
 
 void TrackingFeed::remove_shard(unsigned shard) {
@@ -101,22 +102,22 @@ void TrackingFeed::add(std::vector<std::string> names, uint64_t origin) {
   }
 }
 
-void TrackingFeed::tell_turn() {
+void TrackingFeed::publish_turn() {
   for (ChangedKeys& keys : std::exchange(turn_, {})) {
-    tell(std::make_shared<ChangedKeys>(std::move(keys)));
+    publish(std::make_shared<ChangedKeys>(std::move(keys)));
   }
 }
 
-// On a lone node the shards have it before the client is answered that made the change.
-void TrackingFeed::tell(const Shared& keys) {
-  if (!engine_.clustered()) return tell_shards(keys);
+// On a lone node, the changes are posted to the shards before the writer gets its reply.
+void TrackingFeed::publish(const Shared& keys) {
+  if (!engine_.clustered()) return send_to_shards(keys);
   engine_.coordinator().after_turn(engine_.loop(), [this, keys] {
-    tell_shards(keys);
-    tell_nodes(*keys);
+    send_to_shards(keys);
+    send_to_nodes(*keys);
   });
 }
 
-void TrackingFeed::tell_shards(const Shared& keys) {
+void TrackingFeed::send_to_shards(const Shared& keys) {
   for (unsigned shard = 0; shard < shards_.size(); ++shard) {
     if (!shards_[shard]) continue;
     ShardEngine& there = engine_.engine(shard);
@@ -128,49 +129,51 @@ void TrackingFeed::tell_shards(const Shared& keys) {
 
 void TrackingFeed::serve(cluster::PeerCalls& calls) {
   calls.serve(cluster::PeerService::tracking,
-              [this](const object::NodeId& from, std::string_view question,
+              [this](const object::NodeId& from, std::string_view request,
                      cluster::PeerCalls::Reply reply) {
-                std::string answer;
-                if (question.empty()) {
-                  object::ByteWriter(answer).fixed64(number_for(from));
+                std::string response;
+                if (request.empty()) {
+                  object::ByteWriter(response).fixed64(renew_subscription(from));
                 } else {
-                  auto keys = decode(question);
+                  auto keys = decode(request);
                   if (!keys) return;
-                  tell_shards(std::make_shared<ChangedKeys>(std::move(*keys)));
+                  send_to_shards(std::make_shared<ChangedKeys>(std::move(*keys)));
                 }
-                reply(answer);
+                reply(response);
               });
 }
 
-uint64_t TrackingFeed::number_for(const object::NodeId& id) {
+uint64_t TrackingFeed::renew_subscription(const object::NodeId& id) {
   Node& node = nodes_[id];
   if (node.until_us < now_us()) node.number = engine_.random().next();
-  node.until_us = now_us() + kForgottenUs;
+  node.until_us = now_us() + kSubscriptionUs;
   listen();
   return node.number;
 }
 
-void TrackingFeed::tell_nodes(const ChangedKeys& keys) {
+void TrackingFeed::send_to_nodes(const ChangedKeys& keys) {
   const uint64_t now = now_us();
   boost::unordered::erase_if(nodes_, [now](const auto& of) { return of.second.until_us < now; });
   listen();
   const std::string message = encode(keys);
-  const auto nodes = nodes_;  // one that cannot be reached is forgotten at once
-  for (const auto& [id, node] : nodes) tell_node(id, node.number, message);
+  // This is a copy, because a failed call may erase its node immediately.
+  const auto nodes = nodes_;
+  for (const auto& [id, node] : nodes) send_to_node(id, node.number, message);
 }
 
-void TrackingFeed::tell_node(const object::NodeId& id, uint64_t number, std::string_view message) {
+void TrackingFeed::send_to_node(const object::NodeId& id, uint64_t number,
+                                std::string_view message) {
   engine_.shard_cluster()->calls().call(
       id, cluster::PeerService::tracking, message,
-      cluster::CallTimeout::while_healthy(kFeedAnswerUs),
-      [this, id, number](const cluster::PeerCalls::Response& answer) {
+      cluster::CallTimeout::while_healthy(kFeedTimeoutUs),
+      [this, id, number](const cluster::PeerCalls::Response& response) {
         const auto at = nodes_.find(id);
-        if (!answer && at != nodes_.end() && at->second.number == number) nodes_.erase(at);
+        if (!response && at != nodes_.end() && at->second.number == number) nodes_.erase(at);
       });
 }
 
-// `anew`: no client here has tracked a key yet, so none can have missed a change.
-void TrackingFeed::ask_nodes(bool anew, Done done) {
+// `anew` means that no local client has tracked a key yet, so none can have missed a change.
+void TrackingFeed::subscribe_to_nodes(bool anew, Done done) {
   const auto round = std::make_shared<Round>(std::move(done));
   if (!engine_.clustered()) return round->one_ended();
   coordinator::ShardCluster& cluster = *engine_.shard_cluster();
@@ -179,22 +182,22 @@ void TrackingFeed::ask_nodes(bool anew, Done done) {
     if (node.id == view->self_id()) continue;
     ++round->missing;
     cluster.calls().call(node.id, cluster::PeerService::tracking, {},
-                         cluster::CallTimeout::while_healthy(kFeedAnswerUs),
-                         [this, round, id = node.id, anew](cluster::PeerCalls::Response answer) {
-                           object::ByteReader in(answer ? *answer : std::string_view());
+                         cluster::CallTimeout::while_healthy(kFeedTimeoutUs),
+                         [this, round, id = node.id, anew](cluster::PeerCalls::Response response) {
+                           object::ByteReader in(response ? *response : std::string_view());
                            const uint64_t number = in.fixed64();
-                           if (in.finished()) answered(id, number, anew);
+                           if (in.finished()) on_subscribed(id, number, anew);
                            round->one_ended();
                          });
   }
   round->one_ended();
 }
 
-void TrackingFeed::answered(const object::NodeId& id, uint64_t number, bool anew) {
+void TrackingFeed::on_subscribed(const object::NodeId& id, uint64_t number, bool anew) {
   if (!has_shards_) return;
   const auto [at, first] = numbers_.try_emplace(id, number);
   const bool missed = first ? !anew : std::exchange(at->second, number) != number;
-  if (missed) tell_shards(std::make_shared<ChangedKeys>(ChangedKeys{.all = true}));
+  if (missed) send_to_shards(std::make_shared<ChangedKeys>(ChangedKeys{.all = true}));
 }
 
 }  // namespace quorate::redis

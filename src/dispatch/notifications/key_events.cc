@@ -17,12 +17,12 @@ constexpr std::string_view kAllClasses = "g$lshzxet";
 
 struct EventName {
   std::string_view command, event;
-  std::string_view of_second = {};  // if the command changes two keys
+  std::string_view second_event = {};  // the event for the second key, if it differs
 };
 
 constexpr std::string_view kNewConsumer = "xgroup-createconsumer";
 
-// Of the commands whose event is not their own name.
+// The commands whose event name differs from the command name.
 constexpr std::array<EventName, 54> kEventNames{{
     {"bitfield", "setbit"},
     {"bitop", "set"},
@@ -80,14 +80,14 @@ constexpr std::array<EventName, 54> kEventNames{{
     {"zincrby", "zincr"},
 }};
 
-// Which way the elements go that LMOVE and its kin take or add.
-std::string_view end_of(std::string_view word, bool takes) {
+// Returns the event for the LEFT or RIGHT argument of LMOVE or BLMOVE: a pop or a push.
+std::string_view end_of(std::string_view word, bool pops) {
   const bool left = same_name(word, "LEFT");
-  if (takes) return left ? "lpop" : "rpop";
+  if (pops) return left ? "lpop" : "rpop";
   return left ? "lpush" : "rpush";
 }
 
-// Whether a word stands among the options in front of a command's values.
+// Whether `name` is among the options that precede a command's values.
 bool has_option(Args args, std::string_view name) {
   const auto is_value = [](std::string_view word) {
     return word.find_first_not_of("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz") !=
@@ -112,8 +112,8 @@ std::string_view event_of(const CommandSpec& spec, Args args, bool second) {
     const bool least = std::ranges::any_of(args, [](auto word) { return same_name(word, "MIN"); });
     return least ? "zpopmin" : "zpopmax";
   }
-  return second && known != kEventNames.end() && !known->of_second.empty() ? known->of_second
-                                                                           : event;
+  return second && known != kEventNames.end() && !known->second_event.empty() ? known->second_event
+                                                                              : event;
 }
 
 char class_of(const CommandSpec& spec) {
@@ -134,9 +134,9 @@ bool is_removal(std::string_view event) {
 void KeyEvents::apply(const std::string& classes) {
   const bool before = !classes_.empty();
   classes_ = classes;
-  if (tells('A')) classes_ += kAllClasses;
-  if (!tells('K') && !tells('E')) classes_.clear();
-  follows_absence_ = tells('n') || tells('m');
+  if (is_enabled('A')) classes_ += kAllClasses;
+  if (!is_enabled('K') && !is_enabled('E')) classes_.clear();
+  follows_absence_ = is_enabled('n') || is_enabled('m');
   if (before == !classes_.empty()) return;
   coordinator::KeySpace& keys = engine_.coordinator().keys();
   before ? keys.stop_telling(*this) : keys.tell_of_changes(*this);
@@ -153,7 +153,7 @@ void KeyEvents::run(CommandContext& context) {
     if (!context.is_away(i) && !exists(key)) absent.push_back({key, std::string(key.name)});
   }
   spec.handler(context);
-  // OBJECT and WATCH look at a key without reading it.
+  // OBJECT and WATCH inspect a key without reading it, so they cause no key miss.
   const bool reads = spec.has(command_flag::kReadonly) && spec.container == nullptr &&
                      spec.full_name != "dyn.version";
   for (Changed& of : absent) {
@@ -167,7 +167,7 @@ void KeyEvents::run(CommandContext& context) {
 }
 
 void KeyEvents::changed(const object::Key& key) {
-  // A command is done with one key before it goes on to the next.
+  // A command finishes one key before the next, so only the last entry can be a duplicate.
   const Changed* const last = changed_.empty() ? nullptr : &changed_.back();
   if (last != nullptr && last->key.db == key.db && last->name == key.name) return;
   changed_.push_back({key, std::string(key.name)});
@@ -177,7 +177,7 @@ void KeyEvents::changed(const object::Key& key) {
 void KeyEvents::tell(const CommandSpec& spec, Args args) {
   std::vector<Changed> changed = std::exchange(changed_, {});
   if (spec.full_name == "dyn.restore" && !same_name(args[4], "LAST")) return;
-  // RENAME and MOVE make the new key first, and tell of the old one first.
+  // RENAME and MOVE create the new key first, but the old key's event must come first.
   if (event_of(spec, args, true).ends_with("_to")) std::ranges::reverse(changed);
   for (const Changed& of : changed) {
     const uint16_t db = engine_.databases().shown(of.key.db);
@@ -208,7 +208,7 @@ void KeyEvents::tell(const CommandSpec& spec, Args args) {
 void KeyEvents::lost(const object::Key& key, storage::ShardStore::Loss loss) {
   using Loss = storage::ShardStore::Loss;
   const char event_class = loss == Loss::expired ? 'x' : loss == Loss::evicted ? 'e' : 'h';
-  if (!tells(event_class)) return;
+  if (!is_enabled(event_class)) return;
   tell({key, std::string(key.name)},
        loss == Loss::expired   ? "expired"
        : loss == Loss::evicted ? "evicted"
@@ -218,15 +218,16 @@ void KeyEvents::lost(const object::Key& key, storage::ShardStore::Loss loss) {
 }
 
 void KeyEvents::tell(const Changed& of, std::string_view event, char event_class) {
-  if (!tells(event_class)) return;
+  if (!is_enabled(event_class)) return;
   const std::string db = std::to_string(engine_.databases().shown(of.key.db));
-  if (tells('K')) publish("__keyspace@" + db + "__:" + of.name, event);
-  if (tells('E')) publish("__keyevent@" + db + "__:" + std::string(event), of.name);
+  if (is_enabled('K')) publish("__keyspace@" + db + "__:" + of.name, event);
+  if (is_enabled('E')) publish("__keyevent@" + db + "__:" + std::string(event), of.name);
 }
 
 void KeyEvents::publish(const std::string& channel, std::string_view message) {
   engine_.subscriptions().publish(Topic::channel, channel, message);
-  if (engine_.settings().redirects) return;  // who listens listens everywhere
+  // With redirects, clients subscribe on every node themselves.
+  if (engine_.settings().redirects) return;
   const std::string_view request[] = {"publish", channel, message};
   tell_other_nodes(engine_, request);
 }

@@ -15,7 +15,7 @@ std::string moving_target(const cluster::ClusterView& view, const ClientState& c
     const std::string& ip = node.address.ip;
     const uint16_t port = node.port_for(client.encrypted);
     const bool serves = node.status == cluster::MemberStatus::normal && node.healthy();
-    // Libraries take what stands before the first colon for the host.
+    // Client libraries read the host up to the first colon, so IPv6 addresses do not work.
     const bool can_be_read = !ip.empty() && ip.find(':') == std::string::npos;
     const bool speaks = !client.encrypted || node.tls_port != 0;
     if (place == view.self() || !serves || !can_be_read || !speaks) continue;
@@ -29,7 +29,7 @@ std::string moving_message(uint64_t seconds, const std::string& target) {
   ReplyWriter writer(message, 3);
   writer.push(4);
   writer.bulk("MOVING");
-  writer.integer(1);  // the first and last such message
+  writer.integer(1);  // The sequence number; a connection gets only one such message.
   writer.integer(static_cast<int64_t>(seconds));
   writer.bulk(target);
   return std::string(message.view());

@@ -1,6 +1,8 @@
-// MOVING: where the clients of a node go that is about to end (CLIENT MAINT_NOTIFICATIONS).
+// These functions build the MOVING push message, which tells clients where to reconnect when their
+// node is about to stop (CLIENT MAINT_NOTIFICATIONS).
 //
-// Thread: pure functions. Source: what redis-py 7 and node-redis 5 and 6 do with the message.
+// Thread: any; the functions are pure. Source: how redis-py 7 and node-redis 5 and 6 handle the
+// message.
 #pragma once
 
 #include <cstdint>
@@ -11,10 +13,11 @@
 
 namespace quorate::redis {
 
-// The address of a node that serves, as the client's library can follow it; empty if there is none.
+// Returns the address of another healthy node that the client's library can connect to, or an empty
+// string if there is none.
 std::string moving_target(const cluster::ClusterView& view, const ClientState& client);
 
-// What the client is told. `seconds`: until its connection ends.
+// Returns the encoded message. `seconds` is the time until the connection is closed.
 std::string moving_message(uint64_t seconds, const std::string& target);
 
 }  // namespace quorate::redis

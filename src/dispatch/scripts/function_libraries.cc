@@ -61,8 +61,8 @@ runtime::Result<std::string> library_name(const std::string& code) {
 // The ScriptServer that is used while a library loads. It runs no commands and enforces a timeout.
 class Loading final : public ScriptServer {
  public:
-  Loading(const CommandTimes& times, uint64_t patience_us)
-      : times_(times), until_us_(times.now_us() + patience_us) {}
+  Loading(const CommandTimes& times, uint64_t timeout_us)
+      : times_(times), until_us_(times.now_us() + timeout_us) {}
 
   void call(lua_State* lua) override { lua_pushnil(lua); }
   void set_protocol(int /*protocol*/) override {}
@@ -94,9 +94,9 @@ runtime::Result<std::shared_ptr<const FunctionLibrary>> FunctionLibraries::load(
 }
 
 runtime::Result<std::shared_ptr<const FunctionLibrary>> FunctionLibraries::run(
-    std::string name, const std::string& code, uint64_t patience_us) const {
+    std::string name, const std::string& code, uint64_t timeout_us) const {
   const std::shared_ptr<LuaState>& lua = engine_.scripts().lua();
-  Loading loading(engine_.times(), patience_us);
+  Loading loading(engine_.times(), timeout_us);
   // The newline of the first line is kept, so that line numbers in errors are correct.
   auto registered = lua->load_library(std::string_view(code).substr(code.find('\n')), loading);
   if (!registered) return std::unexpected(registered.error());
@@ -129,8 +129,8 @@ std::optional<std::string> FunctionLibraries::taken_name(
 }
 
 void FunctionLibraries::take(const std::shared_ptr<const cluster::SharedTexts>& libraries) {
-  if (libraries == taken_) return;
-  taken_ = libraries;
+  if (libraries == sources_) return;
+  sources_ = libraries;
   ByName known = std::exchange(libraries_, {});
   functions_.clear();
   for (const auto& [name, code] : *libraries) {

@@ -15,7 +15,7 @@ namespace {
 // The input of lua_load().
 struct Source {
   std::string_view text = {};
-  bool asks = false;  // If true, the reader function at stack index 1 supplies the text.
+  bool from_reader = false;  // If true, the reader function at stack index 1 supplies the text.
   bool begun = false;
 };
 
@@ -41,7 +41,7 @@ std::string_view read_code(lua_State* lua) {
 const char* read_piece(lua_State* lua, void* of, size_t* size) {
   Source& source = *static_cast<Source*>(of);
   if (!std::exchange(source.begun, true)) {
-    if (source.asks) source.text = read_code(lua);
+    if (source.from_reader) source.text = read_code(lua);
     if (source.text.size() > kCodeBytesMax) luaL_error(lua, "the code is longer than 128 MiB");
     // Lua does not verify precompiled bytecode, so it could do anything. A leading space makes Lua
     // treat it as source text, which fails to parse.
@@ -66,7 +66,7 @@ int load(lua_State* lua) {
   luaL_checktype(lua, 1, LUA_TFUNCTION);
   const char* const name = luaL_optstring(lua, 2, "=(load)");
   lua_settop(lua, 2);
-  Source source{.asks = true};
+  Source source{.from_reader = true};
   return loaded(lua, lua_load(lua, &read_piece, &source, name));
 }
 

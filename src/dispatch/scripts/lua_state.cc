@@ -19,7 +19,7 @@ extern "C" {
 namespace quorate::redis {
 namespace {
 
-constexpr int kInstructionsPerLook = 1000;
+constexpr int kInstructionsPerPoll = 1000;
 // The size of a script's C stack. Lua allows 200 nested C calls, and some of them use 9 KB. The
 // innermost one may match a pattern or parse nested JSON.
 constexpr size_t kStackBytes = size_t{8} << 20;
@@ -131,12 +131,12 @@ int check_permission(lua_State* lua) {
 }
 
 // Stubs for functions that have no effect. Every change is replicated, whatever a script requests.
-int answer_true(lua_State* lua) {
+int return_true(lua_State* lua) {
   lua_pushboolean(lua, 1);
   return 1;
 }
 
-int answer_nothing(lua_State* /*lua*/) { return 0; }
+int return_nothing(lua_State* /*lua*/) { return 0; }
 
 constexpr luaL_Reg kRedisFunctions[] = {{"call", &call},
                                         {"pcall", &call_safely},
@@ -146,10 +146,10 @@ constexpr luaL_Reg kRedisFunctions[] = {{"call", &call},
                                         {"log", &log_message},
                                         {"setresp", &set_protocol},
                                         {"acl_check_cmd", &check_permission},
-                                        {"replicate_commands", &answer_true},
-                                        {"set_repl", &answer_nothing},
-                                        {"breakpoint", &answer_nothing},
-                                        {"debug", &answer_nothing}};
+                                        {"replicate_commands", &return_true},
+                                        {"set_repl", &return_nothing},
+                                        {"breakpoint", &return_nothing},
+                                        {"debug", &return_nothing}};
 
 struct Number {
   const char* name;
@@ -222,7 +222,7 @@ void push_natives(lua_State* lua, const std::string& version) {
 
 // ---- long-running scripts
 
-void look_at(lua_State* lua, lua_Debug* /*place*/) { poll_server(lua); }
+void poll_hook(lua_State* lua, lua_Debug* /*place*/) { poll_server(lua); }
 
 }  // namespace
 
@@ -230,7 +230,7 @@ void poll_server(lua_State* lua) {
   const char* const why = state_of(lua).server().look();
   if (why == nullptr) return;
   // If the script catches this error, the hook raises it again on the next line.
-  lua_sethook(lua, &look_at, kEndsAnyway, 0);
+  lua_sethook(lua, &poll_hook, kEndsAnyway, 0);
   raise(lua, why);
 }
 
@@ -353,7 +353,7 @@ std::unique_ptr<LuaState::Thread> LuaState::begin(int function) {
     thread = std::move(idle_.back());
     idle_.pop_back();
   }
-  lua_sethook(thread->lua, &look_at, LUA_MASKCOUNT, kInstructionsPerLook);
+  lua_sethook(thread->lua, &poll_hook, LUA_MASKCOUNT, kInstructionsPerPoll);
   lua_rawgeti(thread->lua, LUA_REGISTRYINDEX, describe_);
   lua_rawgeti(thread->lua, LUA_REGISTRYINDEX, function);
   return thread;

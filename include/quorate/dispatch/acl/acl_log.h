@@ -1,7 +1,8 @@
-// AclLog: what ACL has denied lately (ACL LOG), in the whole process: shard 0 keeps it.
+// AclLog keeps the recent ACL denials of the whole process (ACL LOG). Shard 0 owns it.
 //
-// An event that has just happened before is counted there. Thread: the shard's. Times: Unix ms.
-// Source: Redis 7.2 acl.c.
+// An event that repeats one from the last minute increments that entry's count.
+//
+// Thread: shard 0's. Times are Unix milliseconds. Source: Redis 7.2 acl.c.
 #pragma once
 
 #include <cstdint>
@@ -16,7 +17,7 @@ class ShardEngine;
 struct AclEvent {
   std::string reason = {};   // "command", "key", "channel", "auth", "tls-cert"
   std::string context = {};  // "toplevel", "multi", "lua"
-  std::string object = {};   // what it was about
+  std::string object = {};   // the command, key or channel that was denied
   std::string user = {};
   std::string client = {};  // as in CLIENT LIST
 };
@@ -28,7 +29,7 @@ class AclLog {
     uint64_t id = 0, count = 1;
     uint64_t created_ms = 0, updated_ms = 0;
   };
-  using Entries = std::deque<Entry>;  // the latest first
+  using Entries = std::deque<Entry>;  // newest entry first
 
   void add(AclEvent event, uint64_t now_ms, uint64_t entries_max);
   void clear() { entries_.clear(); }
@@ -39,7 +40,7 @@ class AclLog {
   uint64_t next_id_ = 0;
 };
 
-// From any shard.
+// Adds an event to the log of shard 0. May be called on any shard.
 void log_acl_event(ShardEngine& engine, AclEvent event);
 
 }  // namespace quorate::redis

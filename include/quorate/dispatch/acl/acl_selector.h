@@ -1,7 +1,9 @@
-// AclSelector: a set of permissions: which commands, on which keys and channels.
+// AclSelector is one set of ACL permissions: which commands may run, on which keys and channels.
 //
-// It is made from rules as ACL SETUSER takes them; text() are rules that make an equal one.
-// Thread: one at a time. Errors: the reason that ACL SETUSER answers. Source: Redis 7.0 acl.c.
+// It is built from rules in the syntax of ACL SETUSER, and text() returns rules that rebuild it. An
+// error is the reason that ACL SETUSER reports.
+//
+// Thread: one at a time. Source: Redis 7.0 acl.c.
 #pragma once
 
 #include <compare>
@@ -16,15 +18,11 @@
 
 namespace quorate::redis {
 
-// Why a command may not run.
+// The reason why a command is denied. If several selectors deny it, the greatest value is reported.
 struct AclDenial {
-  enum class Reason : uint8_t {
-    command,
-    key,
-    channel
-  };  // of several selectors the last one counts
+  enum class Reason : uint8_t { command, key, channel };
   Reason reason = Reason::command;
-  size_t argument = 0;  // the key or channel
+  size_t argument = 0;  // index of the denied key or channel
 
   auto operator<=>(const AclDenial&) const = default;
 };
@@ -41,11 +39,11 @@ class AclSelector {
     return future_commands_ && command_rules_.empty() && all_keys_ && all_channels_;
   }
   std::optional<AclDenial> denial(const CommandSpec& spec, Args args) const;
-  // A pattern must be allowed as it is.
+  // A subscription pattern must equal an allowed pattern literally.
   bool allows_channel(std::string_view name, Name kind) const;
   bool reads_every_key() const;
 
-  // As ACL GETUSER shows them.
+  // These return the rules as ACL GETUSER shows them.
   std::string commands_text() const;
   std::string keys_text() const;
   std::string channels_text() const;
@@ -77,9 +75,9 @@ class AclSelector {
   bool allows_command(const CommandSpec& spec, Args args) const;
   bool allows_key(std::string_view key, Bits flags) const;
 
-  std::vector<bool> allowed_;               // by CommandSpec::id; what is missing is not
-  bool future_commands_ = false;            // also those of later releases
-  std::vector<CommandRule> command_rules_;  // since all commands were allowed, or none
+  std::vector<bool> allowed_;     // Indexed by CommandSpec::id. IDs beyond the end are denied.
+  bool future_commands_ = false;  // Whether commands of later releases are allowed (+@all).
+  std::vector<CommandRule> command_rules_;  // the rules since the last +@all or -@all
   std::vector<FirstArgument> first_arguments_;
   bool all_keys_ = false, all_channels_ = false;
   std::vector<KeyPattern> keys_;

@@ -1,9 +1,11 @@
-// AclUser: who may log in, and what that user may do.
+// AclUser is one ACL user: its passwords and its permissions.
 //
-// A user is made from rules as ACL SETUSER takes them; text() are rules that make an equal one. It
-// has a selector of its own, and may have further ones: a command may run if one of them alone
-// allows it. Invariants: constant once clients use it. Thread: then any. Errors: what ACL SETUSER
-// answers behind "ERR ". Source: Redis 7.0 acl.c.
+// It is built from rules in the syntax of ACL SETUSER, and text() returns rules that rebuild it. A
+// user has a root selector and may have more. A command may run if any single selector allows it.
+// An error is the text of ACL SETUSER's reply after "ERR ".
+//
+// A user is immutable once clients use it, and any thread may then read it.
+// Source: Redis 7.0 acl.c.
 #pragma once
 
 #include <cstdint>
@@ -22,14 +24,14 @@ inline constexpr std::string_view kDefaultUser = "default";
 
 class AclUser {
  public:
-  // Who is new cannot log in, and may do nothing. `all_channels`: but listen to all channels.
+  // A new user is disabled and has no permissions, except for all channels if `all_channels`.
   AclUser(std::string name, bool all_channels);
 
-  // With an error the user is to be thrown away.
+  // Applies the rules in order. After an error the user is partly changed and must be discarded.
   runtime::Status apply(Args rules, const CommandTable& commands);
 
   const std::string& name() const { return name_; }
-  // The same on all nodes; never 0.
+  // Returns a hash of the name, which is the same on all nodes and never 0.
   uint64_t number() const { return number_; }
   bool enabled() const { return enabled_; }
   bool needs_no_password() const { return no_password_; }
@@ -38,13 +40,14 @@ class AclUser {
 
   bool may_do_all() const { return selectors_.front().allows_all(); }
   std::optional<AclDenial> denial(const CommandSpec& spec, Args args) const;
-  // That a SORT looks at keys which no argument names and the user may not read; else empty.
+  // Returns the error for a SORT whose BY or GET could read keys that the user may not read.
+  // Returns an empty string for any other request.
   std::string_view sort_denial(const CommandSpec& spec, Args args) const;
   bool may_listen(std::string_view name, AclSelector::Name kind) const;
 
-  // The first one is the user's own.
+  // The first selector is the root selector.
   const std::vector<AclSelector>& selectors() const { return selectors_; }
-  // As ACL LIST shows them, without the name.
+  // Returns the rules as ACL LIST shows them, without the name.
   std::string text() const;
 
  private:
@@ -54,15 +57,15 @@ class AclUser {
 
   std::string name_;
   uint64_t number_;
-  bool all_channels_;  // of what begins anew
+  bool all_channels_;  // the default for new selectors and for `reset`
   bool enabled_ = false, no_password_ = false;
   std::vector<std::string> passwords_;
   std::vector<AclSelector> selectors_;
 };
 
-// The rules in a text, one by one.
+// Splits a text into rules at whitespace.
 std::vector<std::string_view> rules_in(std::string_view text);
-// The user whom text() has described.
+// Rebuilds a user from the result of text().
 runtime::Result<AclUser> user_of(const std::string& name, std::string_view rules,
                                  const CommandTable& commands);
 

@@ -1,8 +1,10 @@
-// AclUsers: the users that a shard knows, and what its clients may do as them.
+// AclUsers is a shard's table of ACL users, and assigns users to its clients.
 //
-// They are settings of the cluster (cluster/shared_texts.h): every view of the cluster brings them,
-// so a shard has them before its first client. A client of a user who may do everything is not
-// looked at again (ClientState::restricted_as). Thread: the shard's. Source: Redis 7.0 acl.c.
+// The users are a cluster-wide setting (cluster/shared_texts.h). Every cluster view carries them,
+// so a shard has them before it serves its first client. Requests of a user with all permissions
+// skip the ACL check (ClientState::restricted_as).
+//
+// Thread: the shard's. Source: Redis 7.0 acl.c.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>
@@ -27,36 +29,38 @@ class AclUsers {
 
   explicit AclUsers(const CommandTable& commands) : commands_(commands) {}
 
-  // From now on there are these. Without rules of his own the default user may do everything, with
-  // the password of requirepass. False: nothing has changed.
+  // Replaces the users with `texts`. If they have no rules for the default user, it gets all
+  // permissions and `password`, the value of requirepass. Returns false if nothing has changed.
   bool take(std::shared_ptr<const cluster::SharedTexts> texts, const std::string& password);
   const ByName& all() const { return users_; }
-  // Null if there is none.
+  // These return null if there is no such user.
   std::shared_ptr<const AclUser> find(std::string_view name) const;
   std::shared_ptr<const AclUser> find(uint64_t number) const;
   const std::shared_ptr<const AclUser>& default_user() const { return default_; }
 
-  // A client who has said nothing of himself yet.
+  // Assigns the default user to a client that has not authenticated yet.
   void begin(ClientState& client) const;
-  // The client has shown that he is that user.
+  // Marks the client as authenticated as `user`.
   void log_in(ClientState& client, std::shared_ptr<const AclUser> user) const;
-  // The same user with other rules.
+  // Points the client at a new version of its user, after the rules have changed.
   void follow(ClientState& client, std::shared_ptr<const AclUser> user) const;
 
  private:
   void add(const std::string& name, const std::string& rules, const ByName& known);
 
   const CommandTable& commands_;
-  std::shared_ptr<const cluster::SharedTexts> taken_;  // null: none yet
+  std::shared_ptr<const cluster::SharedTexts> texts_;  // null until users have been set
   std::string password_;
   ByName users_;
   boost::unordered_flat_map<uint64_t, std::shared_ptr<const AclUser>> by_number_;
   std::shared_ptr<const AclUser> default_;
 };
 
-// What a client is told who may not run a request; empty: it may. Such a denial is logged.
+// Returns the error reply if the client may not run the request, and adds the denial to ACL LOG
+// (except for SORT's BY and GET). Returns an empty string if the request is allowed.
 std::string denial_of(ShardEngine& engine, const ClientState& client, const Request& request);
-// The same of a command that a script calls, for the user who has called the script.
+// Like denial_of(), for a command that a script calls. `restricted_as` identifies the script's
+// user.
 std::string_view denial_in_script(ShardEngine& engine, uint64_t restricted_as,
                                   const CommandSpec& spec, Args args);
 

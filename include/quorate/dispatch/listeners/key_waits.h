@@ -1,10 +1,12 @@
-// KeyWaits: who waits for keys of this shard to have elements, in the order in which they came.
+// KeyWaits queues the clients that are blocked on this shard's keys (BLPOP, XREAD and others), in
+// order of arrival.
 //
-// When a command has ended that filled such a key, as many waiters are woken as there are elements.
-// A waiter of another shard or node pops later; until then one element is promised to it, and wakes
-// nobody else. Promises expire, because such a waiter may never come. The cost of waking or
-// removing a waiter is logarithmic in their number. While nobody waits, it costs a command nothing.
-// Thread: the shard's.
+// After a command has added elements to such a key, as many waiters are woken as there are
+// elements. A waiter on another shard or node pops later. Until then one element is promised to it,
+// so that this element wakes no other waiter. Promises expire, because such a waiter may never pop.
+//
+// Waking or removing a waiter takes logarithmic time in the number of waiters. While there are
+// none, commands pay nothing. Thread: the shard's.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>
@@ -30,26 +32,26 @@ class KeyWaits final : private coordinator::KeyListener {
  public:
   // What a waiter did when it was woken.
   enum class Took : uint8_t {
-    elements,  // some, at once
-    nothing,   // it waits on
-    later,     // it comes for one, or wakes the next; it waits no longer
-    many,      // as `later`, and perhaps for all there are: the next waits until it has come
+    elements,  // It popped elements immediately.
+    nothing,   // It popped nothing and keeps waiting.
+    later,     // It leaves the queue, and later pops one element or wakes the next waiter.
+    many,      // Like `later`, but it may pop all elements, so no other waiter is woken yet.
   };
   using Wake = std::function<Took()>;
-  // Instead of a type: whoever waits for that is woken by whatever becomes of the key.
+  // A waiter that passes this as its type is woken by any change of the key.
   static constexpr auto kAnyChange = storage::ElementType::string;
 
   KeyWaits(TypeTable types, coordinator::KeySpace& space, runtime::Loop& loop)
       : types_(types), space_(space), loop_(loop) {}
 
-  // Among those who wait for a key the one with the lowest `since_ms` is first. `id` is new for the
-  // key. If the key has elements already, the waiter is woken by the next serve(); not so for a
-  // stream and for any change: it is to be looked at behind this.
+  // Adds a waiter. The waiter with the lowest `since_ms` is served first, and `id` must be unique
+  // for the key. If the key already has elements, the next serve() wakes the waiter. This does not
+  // apply to streams or kAnyChange, for which the caller must check the key after this call.
   void add(const object::Key& key, storage::ElementType type, uint64_t since_ms, uint64_t id,
            Wake wake);
-  // Whether it still waited.
+  // Removes a waiter. Returns whether it was still waiting.
   bool remove(const object::Key& key, uint64_t id);
-  // A waiter that was woken takes nothing: the next serve() wakes another in its place.
+  // Reports that a woken waiter will not pop, so the next serve() wakes another in its place.
   void wake(const object::Key& key);
   void wake_all();
 
@@ -61,7 +63,7 @@ class KeyWaits final : private coordinator::KeyListener {
  private:
   using Name = std::pair<uint16_t, std::string>;
   using NameView = std::pair<uint16_t, std::string_view>;
-  // Of either, so that a change of a key nobody waits for copies nothing.
+  // The hash is transparent, so looking up a changed key does not copy its name.
   struct NameHash {
     using is_transparent = void;
     size_t operator()(const NameView& of) const {
@@ -76,9 +78,9 @@ class KeyWaits final : private coordinator::KeyListener {
     uint64_t id = 0;
     Wake wake;
   };
-  // The time since when a waiter waits, and its number here.
+  // The time at which the waiter began to wait, and a sequence number that breaks ties.
   using Order = std::pair<uint64_t, uint64_t>;
-  // Waiters are grouped by type, so that all of a type that the key lacks are skipped at once.
+  // Waiters are grouped by type, so that all waiters for other types than the key's are skipped.
   struct Place {
     storage::ElementType type{};
     Order order;
@@ -86,12 +88,12 @@ class KeyWaits final : private coordinator::KeyListener {
   };
   using Queue = std::map<Place, Waiter>;
   struct Waited {
-    object::Key key;  // without its name
+    object::Key key;  // The name is left empty; it is in the map's key.
     Queue queue;
     std::set<std::pair<uint64_t, Place>> by_id;
-    size_t promised = 0;    // elements for waiters that were woken and have yet to pop
-    size_t elements = 0;    // that the key had when it was last served
-    bool modified = false;  // since then
+    size_t promised = 0;    // elements reserved for woken waiters that have not popped yet
+    size_t elements = 0;    // the key's size when it was last served
+    bool modified = false;  // whether the key has changed since then
   };
   using Keys = boost::unordered_flat_map<Name, Waited, NameHash, NameEqual>;
 
@@ -117,7 +119,7 @@ class KeyWaits final : private coordinator::KeyListener {
   coordinator::KeySpace& space_;
   runtime::Loop& loop_;
   Keys waited_;
-  std::vector<Name> promising_;  // keys whose promises the timer ends
+  std::vector<Name> promising_;  // keys whose promises expire when the timer fires
   std::unique_ptr<runtime::Timer> promise_timer_;
   std::vector<Name> changed_;
   size_t waiters_ = 0;

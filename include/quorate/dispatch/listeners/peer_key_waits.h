@@ -1,12 +1,12 @@
-// PeerKeyWaits: waiting for keys that another node coordinates (key_waits.h).
+// PeerKeyWaits lets a client block on a key that another node coordinates (see key_waits.h).
 //
-//   question = kind u8, id varint, type u8, db varint, since varint, name
-//   answer   = whether it was taken in u8
+//   request  = kind u8, id varint, type u8, db varint, since varint, name
+//   response = accepted u8
 //
-// The asker names a key and an id; when the key has an element for it, the other node names that id
-// in a question of its own, and wakes the next who waits if it gets no answer or is told that
-// nobody has the id any more. A wait ends by itself after some seconds: the asker waits again,
-// where the key is at home then. Thread: the shard's.
+// The waiting node sends a `wait` request with the key and an ID. When the key has an element for
+// this waiter, the coordinator sends a `filled` request with that ID. If it gets no response, or
+// the ID is no longer known, it wakes its next waiter. A wait expires after a few seconds, and the
+// waiting node then registers again with the key's current coordinator. Thread: the shard's.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>
@@ -26,23 +26,23 @@ class PeerKeyWaits {
  public:
   using Done = std::move_only_function<void(bool filled)>;
 
-  // Serves the questions of other nodes. REQUIRES: both outlive it.
+  // Registers the service for other nodes. REQUIRES: `engine` and `calls` outlive this object.
   PeerKeyWaits(ShardEngine& engine, cluster::PeerCalls& calls);
 
-  // Of keys of this shard, which the node coordinates.
+  // In both calls, `key` belongs to this shard's slots and `node` is its coordinator.
   void wait(const object::NodeId& node, const object::Key& key, storage::ElementType type,
             uint64_t since_ms, Done done);
   void wake_next(const object::NodeId& node, const object::Key& key);
-  // Ends the waits at nodes that do not coordinate the key any more.
+  // Ends the waits at nodes that no longer coordinate their key.
   void follow(const cluster::ClusterView& view);
 
  private:
   enum class Kind : uint8_t { wait, wake_next, filled };
-  struct Question;
+  struct WaitRequest;
 
-  void ask(const object::NodeId& node, const Question& question, Done taken_in);
-  bool serve(const object::NodeId& from, const Question& question);
-  void keep(const object::NodeId& from, const Question& question);
+  void send(const object::NodeId& node, const WaitRequest& request, Done accepted);
+  bool serve(const object::NodeId& from, const WaitRequest& request);
+  void add_waiter(const object::NodeId& from, const WaitRequest& request);
   bool end(uint64_t id, bool filled);
 
   ShardEngine& engine_;
@@ -52,7 +52,7 @@ class PeerKeyWaits {
     uint16_t slot = 0;
     Done done;
   };
-  boost::unordered_flat_map<uint64_t, Wait> waits_;  // of this node at others, by id
+  boost::unordered_flat_map<uint64_t, Wait> waits_;  // this node's waits at other nodes, by ID
   uint64_t next_id_;
 };
 

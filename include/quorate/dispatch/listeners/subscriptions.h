@@ -1,9 +1,11 @@
-// Subscriptions: who listens to which channels, and what is published.
+// Subscriptions implements Pub/Sub for one shard: it tracks subscribers and delivers messages.
 //
-// Every shard knows how many clients of each shard of the process have subscribed to what: the
-// shard that has a message asks nobody, and sends it only to shards that want it. Other nodes get
-// every message (node_requests.h). A message reaches its clients behind the reply to the command
-// that published it. Thread: the shard's. Source: Redis 7.2 pubsub.c.
+// Every shard knows how many clients of each shard of the process subscribe to each name. So the
+// publishing shard needs no round trip, and sends a message only to shards with subscribers. Other
+// nodes receive every message (node_requests.h). On the publishing shard, a message is delivered
+// after the reply to the command that published it.
+//
+// Thread: the shard's. Source: Redis 7.2 pubsub.c.
 #pragma once
 
 #include <algorithm>
@@ -22,12 +24,12 @@ namespace quorate::redis {
 
 class ShardEngine;
 
-// What a client can subscribe to; the names of each are apart from the others'.
+// The kinds of subscription. Each kind has its own namespace.
 enum class Topic : uint8_t {
   channel,
   pattern,
   shard_channel,
-  requests,  // MONITOR: of this node; one channel without a name
+  requests,  // MONITOR: a single unnamed channel with this node's requests
 };
 inline constexpr size_t kTopics = 4;
 
@@ -38,7 +40,7 @@ struct ClientTopics {
   const std::set<std::string, std::less<>>& of(Topic topic) const {
     return names[static_cast<size_t>(topic)];
   }
-  // As the replies to SUBSCRIBE count.
+  // Returns the count that replies to SUBSCRIBE report. Channels and patterns count together.
   size_t count(Topic topic) const {
     if (topic != Topic::channel && topic != Topic::pattern) return of(topic).size();
     return of(Topic::channel).size() + of(Topic::pattern).size();
@@ -48,7 +50,7 @@ struct ClientTopics {
   }
 };
 
-// Whether it reads messages: MONITOR alone is none.
+// Whether the client is in Pub/Sub mode. MONITOR alone does not count.
 inline bool is_subscriber(const ClientState& client) {
   return client.topics != nullptr && (client.topics->count(Topic::channel) != 0 ||
                                       !client.topics->of(Topic::shard_channel).empty());
@@ -58,27 +60,27 @@ class Subscriptions {
  public:
   explicit Subscriptions(ShardEngine& engine) : engine_(engine) {}
 
-  // For a client of this shard.
+  // REQUIRES for these three: `client` belongs to this shard.
   void add(ClientState& client, Topic topic, std::string_view name);
   void remove(ClientState& client, Topic topic, std::string_view name);
   void remove_all(ClientState& client);
 
-  // Sends a message to all subscribers of the process; returns how many they are. REQUIRES: not a
-  // pattern.
+  // Sends a message to all subscribers in the process, and returns their number.
+  // REQUIRES: `topic` is not Topic::pattern.
   size_t publish(Topic topic, std::string_view channel, std::string_view message);
   bool has_messages() const { return !messages_.empty(); }
-  // Gives the messages to the clients here. REQUIRES: no command runs.
+  // Delivers the queued messages to this shard's clients. REQUIRES: no command is running.
   void deliver();
 
-  // Of the process.
+  // These three cover the whole process.
   size_t subscribers(Topic topic, std::string_view name) const;
   size_t names(Topic topic) const { return index(topic).size(); }
   void visit(Topic topic, const std::function<void(std::string_view name)>& visitor) const;
 
  private:
   struct Audience {
-    std::vector<uint32_t> clients;  // by shard
-    std::vector<uint64_t> here;     // their ids
+    std::vector<uint32_t> clients;  // the number of subscribers on each shard
+    std::vector<uint64_t> here;     // the IDs of the subscribers on this shard
   };
   struct Hash {
     using is_transparent = void;
@@ -92,7 +94,7 @@ class Subscriptions {
 
   const Index& index(Topic topic) const { return index_[static_cast<size_t>(topic)]; }
   void count(Topic topic, std::string_view name, unsigned shard, int change);
-  void tell_others(Topic topic, std::string_view name, int change);
+  void notify_other_shards(Topic topic, std::string_view name, int change);
   void deliver(const Message& message);
   void push(const Audience& audience, Topic topic, std::string_view pattern,
             const Message& message);

@@ -1,10 +1,10 @@
-// Tracking: which clients of this shard cache which keys, and telling them that a key is no longer
-// what they have read (CLIENT TRACKING).
+// Tracking implements client-side caching (CLIENT TRACKING). It records which clients of this shard
+// cache which keys, and sends them an invalidation when such a key changes.
 //
-// A key is remembered when the request that reads it has been sent, wherever the key lives. What
-// changes comes from the feed of every shard (tracking_feed.h). An invalidation stands behind all
-// replies that are still to come, so a client never caches what is stale. The key is forgotten
-// then, until the client reads it again. Thread: the shard's. Source: Redis 7.2 tracking.c.
+// A key is recorded when the request that reads it is dispatched, wherever the key is stored.
+// Changes arrive from the TrackingFeed of every shard (tracking_feed.h). An invalidation is queued
+// after all outstanding replies, so a client never keeps a stale value. The key is then forgotten
+// until the client reads it again. Thread: the shard's. Source: Redis 7.2 tracking.c.
 #pragma once
 
 #include <boost/container/flat_set.hpp>
@@ -25,20 +25,20 @@ namespace quorate::redis {
 
 class ShardEngine;
 
-// What a client has asked for with CLIENT TRACKING ON.
+// A client's options from CLIENT TRACKING ON, and its tracking state.
 struct ClientTracking {
-  bool broadcast = false;  // BCAST: of all keys with one of the prefixes, read or not
+  bool broadcast = false;  // BCAST: invalidate all keys with one of the prefixes, read or not
   bool opt_in = false, opt_out = false;
-  bool caching = false;  // CLIENT CACHING: the next request is the exception
+  bool caching = false;  // CLIENT CACHING: the next request is exempt from OPTIN or OPTOUT
   bool no_loop = false;
-  bool broken = false;         // the client that it redirects to has gone
-  uint64_t redirect = 0;       // the client that is told instead; 0: this one
-  unsigned redirect_home = 0;  // its shard
+  bool broken = false;         // The redirect target has disconnected.
+  uint64_t redirect = 0;       // ID of the client that receives the invalidations; 0 for this one
+  unsigned redirect_home = 0;  // the shard of that client
   uint64_t invalidations = 0;  // messages sent so far
   std::set<std::string, std::less<>> prefixes;
 };
 
-// The client that is told instead of this one, as CLIENT GETREDIR answers; -1 without tracking.
+// Returns the reply to CLIENT GETREDIR: the redirect target, or -1 if tracking is off.
 inline int64_t redirect_of(const ClientState& client) {
   return client.tracking == nullptr ? -1 : static_cast<int64_t>(client.tracking->redirect);
 }
@@ -51,23 +51,24 @@ class Tracking {
  public:
   explicit Tracking(ShardEngine& engine) : engine_(engine) {}
 
-  // For a client of this shard. `done` is called here when every change will be heard of.
+  // Turns tracking on for a client of this shard. `done` is called on this shard once all feeds
+  // report their changes to it.
   void start(ClientState& client, ClientTracking wanted, TrackingFeed::Done done);
   void stop(ClientState& client);
 
-  // A tracking client's request has been sent.
+  // Records the keys of a tracking client's request, after the request has been dispatched.
   void sent(ClientState& client, const Request& request);
-  // The same for each command of a transaction. REQUIRES: the reply to EXEC has its place in the
-  // client's output, because this may send invalidations, which must follow that reply.
+  // Does the same for one command of a transaction. REQUIRES: the reply to EXEC has its place in
+  // the client's output, because this may send invalidations, which must follow that reply.
   void remember(const ClientState& client, const Request& request);
-  // A blocking command has been answered. Invalidations do not wait for such a reply, so if the
-  // client was sent any since it had `invalidations_before`, the keys of a read are invalidated
-  // now.
+  // Called after the reply to a blocking command. Invalidations do not wait for such a reply and
+  // may have overtaken it. So if the client's count differs from `invalidations_before`, the keys
+  // of a read are invalidated now.
   void replied_late(const ClientState& client, const Request& request,
                     uint64_t invalidations_before);
 
   void invalidate(const ChangedKeys& changed);
-  // Forgets keys beyond tracking-table-max-keys.
+  // Invalidates keys until the table is within tracking-table-max-keys.
   void forget_surplus();
 
   size_t clients() const { return clients_; }
@@ -87,17 +88,18 @@ class Tracking {
   void invalidate(std::string_view name, uint64_t origin);
   void broadcast(const ChangedKeys& changed);
   void invalidate_all();
-  // Without names: all keys are invalid.
-  void tell(uint64_t client, Names names);
-  // False if the client has gone.
-  bool tell_instead(uint64_t client, Names names);
+  // Sends an invalidation to the client or its redirect target. Empty `names` means all keys.
+  void send_invalidation(uint64_t client, Names names);
+  // Sends an invalidation to a redirect target. Returns false if it has disconnected.
+  bool send_redirected(uint64_t client, Names names);
   void redirect_broken(uint64_t client);
-  // Null if it has gone or tracks nothing.
+  // Returns null if the client has disconnected or has tracking off.
   const ClientState* find(uint64_t client) const;
 
   ShardEngine& engine_;
   size_t clients_ = 0;
-  // By the key's name, whatever its database. A client that stops is left in it.
+  // The clients that have read each key name, in any database. A client that turns tracking off is
+  // not removed from it.
   std::unordered_map<std::string, Ids, Hash, std::equal_to<>> readers_;
   size_t readers_count_ = 0;
   std::map<std::string, Ids, std::less<>> prefixes_;

@@ -1,17 +1,19 @@
-// TrackingFeed: tells the shards and nodes that have tracking clients which keys change here.
+// TrackingFeed reports this shard's key changes to the shards and nodes that have tracking clients
+// (tracking.h).
 //
-// A change is told when whoever reads the key will see it: at the end of the turn, in a cluster
-// once it has its copies. While no client tracks keys, nothing listens and it costs nothing.
+// A change is reported once any reader of the key would see it: at the end of the turn, and in a
+// cluster once it has been replicated. While no client tracks keys, the feed does not listen for
+// changes and costs nothing.
 //
-// Other nodes. The feed of a shard asks the same shard of every other node, each second while a
-// client of its process tracks keys, to tell it of changes:
+// While a client of this process tracks keys, each feed subscribes to the same shard of every other
+// node, and renews the subscription every second:
 //
-//   question = empty                          answer = number fixed64
-//   question = all u8, origin fixed64, names  answer = empty
+//   subscribe:   request = empty                          response = number fixed64
+//   invalidate:  request = all u8, origin fixed64, names  response = empty
 //
-// A node that could not tell another of a change forgets it, as one that starts anew has. The next
-// question is then answered with a new number, and says that changes may have been missed: all keys
-// are invalid. Thread: the shard's.
+// A node drops a subscription if it fails to deliver a change, and loses all of them when it
+// restarts. The next renewal then returns a new number. From this the subscriber learns that it may
+// have missed changes, and invalidates all keys. Thread: the shard's.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>
@@ -29,10 +31,10 @@
 
 namespace quorate::redis {
 
-// Keys of any database: clients are told names alone.
+// Changed keys of any database. Invalidations carry only key names.
 struct ChangedKeys {
   std::vector<std::string> names = {};
-  bool all = false;     // instead of the names
+  bool all = false;     // If true, all keys have changed and `names` is unused.
   uint64_t origin = 0;  // Request::origin of the command that has changed them
 };
 
@@ -42,34 +44,33 @@ class TrackingFeed final : private coordinator::KeyListener {
 
   explicit TrackingFeed(ShardEngine& engine) : engine_(engine) {}
 
-  // Serves the questions of other nodes. REQUIRES: `calls` outlives it.
+  // Registers the service for other nodes. REQUIRES: `calls` outlives this object.
   void serve(cluster::PeerCalls& calls);
 
-  // Clients of that shard of the process track keys. `done` is called when every node that can be
-  // reached tells this one of changes.
+  // Registers a shard of this process that has tracking clients. `done` is called once this feed
+  // has subscribed to every reachable node.
   void add_shard(unsigned shard, Done done);
   void remove_shard(unsigned shard);
 
-  // Whether the command that runs has changed keys; when it has ended, command_ended() tells of
-  // them.
+  // Whether the running command has changed keys. command_ended() queues them for reporting.
   bool pending() const { return !changed_.empty(); }
   void command_ended(uint64_t origin);
-  // It was only tried, and is told of once it is made.
+  // Discards the changes of a command that was only prepared. They are reported when applied.
   void forget() { changed_.clear(); }
-  // Of a change that no command makes here. `origin`: of who asked for it, if that is known.
+  // Reports a change that no local command makes. `origin` identifies the writer, if known.
   void note(const object::Key& key, uint64_t origin = 0) {
     if (listening_) add({std::string(key.name)}, origin);
   }
-  // The whole cluster has flushed databases.
+  // Reports a cluster-wide flush, which invalidates all keys.
   void flushed();
-  // Tells of everything in this turn, at its end.
+  // Sends all changes of this turn.
   void end_turn() {
     if (!turn_.empty()) [[unlikely]]
-      tell_turn();
+      publish_turn();
   }
 
  private:
-  // Another node that has tracking clients.
+  // The subscription of another node that has tracking clients.
   struct Node {
     uint64_t number = 0;
     uint64_t until_us = 0;
@@ -82,25 +83,25 @@ class TrackingFeed final : private coordinator::KeyListener {
 
   void listen();
   void add(std::vector<std::string> names, uint64_t origin);
-  void tell_turn();
-  void tell(const Shared& keys);
-  void tell_nodes(const ChangedKeys& keys);
-  void tell_node(const object::NodeId& id, uint64_t number, std::string_view message);
-  void ask_nodes(bool anew, Done done);
-  void answered(const object::NodeId& id, uint64_t number, bool anew);
-  uint64_t number_for(const object::NodeId& id);
-  // Tells the shards of this process.
-  void tell_shards(const Shared& keys);
+  void publish_turn();
+  void publish(const Shared& keys);
+  void send_to_nodes(const ChangedKeys& keys);
+  void send_to_node(const object::NodeId& id, uint64_t number, std::string_view message);
+  void subscribe_to_nodes(bool anew, Done done);
+  void on_subscribed(const object::NodeId& id, uint64_t number, bool anew);
+  uint64_t renew_subscription(const object::NodeId& id);
+  // Passes the keys to the shards of this process that have tracking clients.
+  void send_to_shards(const Shared& keys);
   uint64_t now_us() const { return engine_.loop().clock().monotonic_us(); }
 
   ShardEngine& engine_;
-  std::vector<bool> shards_;  // of the process, that have tracking clients
+  std::vector<bool> shards_;  // whether each shard of the process has tracking clients
   bool has_shards_ = false;
   bool listening_ = false;
-  std::vector<std::string> changed_;  // by the command that runs
+  std::vector<std::string> changed_;  // keys that the running command has changed
   std::vector<ChangedKeys> turn_;
   boost::unordered_flat_map<object::NodeId, Node, cluster::NodeIdHash> nodes_;
-  // The numbers that other nodes have given this one.
+  // The number of this feed's subscription at each other node.
   boost::unordered_flat_map<object::NodeId, uint64_t, cluster::NodeIdHash> numbers_;
   std::unique_ptr<runtime::Timer> renewal_;
 };

@@ -1,9 +1,11 @@
-// KeyEvents: subscribers are told what becomes of keys (notify-keyspace-events).
+// KeyEvents publishes keyspace notifications (notify-keyspace-events).
 //
-// A command's changes are gathered while it runs and told when it has ended, each as the event that
-// Redis has for the command. In a cluster the node that changes a key tells all others, so that a
-// subscriber of any node hears of every key. While the directive is empty nobody listens, and it
-// costs nothing. Thread: the shard's. Source: Redis 7.2 notify.c.
+// The changes of a command are collected while it runs and published when it ends, under the event
+// names that Redis uses for that command. In a cluster, the node that changes a key sends the event
+// to all other nodes, so a subscriber on any node receives the events of all keys. While the
+// directive is empty, this class does not listen for changes and costs nothing.
+//
+// Thread: the shard's. Source: Redis 7.2 notify.c.
 #pragma once
 
 #include <string>
@@ -23,25 +25,25 @@ class KeyEvents final : private coordinator::KeyListener {
  public:
   explicit KeyEvents(ShardEngine& engine) : engine_(engine) {}
 
-  // The classes of events, as the directive has them.
+  // Sets the enabled event classes from the value of the directive.
   void apply(const std::string& classes);
 
-  // Whether somebody listens for keys that are not there (classes n and m): then run() runs the
-  // command.
+  // Whether the classes n (new key) or m (key miss) are enabled. If so, commands must go through
+  // run(), which first checks which of their keys exist.
   bool follows_absence() const { return follows_absence_; }
   void run(CommandContext& context);
 
   bool pending() const { return !changed_.empty(); }
-  // The command that runs has a second event for the key that it has just changed.
+  // Adds a second event for the key that the running command has just changed.
   void also(std::string_view event) {
     if (pending()) changed_.back().also = event;
   }
-  // The command that has made the changes has ended.
+  // Publishes the events of the command that has just ended.
   void tell(const CommandSpec& spec, Args args);
 
  private:
   struct Changed {
-    object::Key key;  // without its name
+    object::Key key;  // Its name is stored in `name`.
     std::string name;
     std::string_view also = {};
   };
@@ -52,10 +54,12 @@ class KeyEvents final : private coordinator::KeyListener {
 
   void tell(const Changed& of, std::string_view event, char event_class);
   void publish(const std::string& channel, std::string_view message);
-  bool tells(char event_class) const { return classes_.find(event_class) != std::string::npos; }
+  bool is_enabled(char event_class) const {
+    return classes_.find(event_class) != std::string::npos;
+  }
 
   ShardEngine& engine_;
-  std::string classes_;  // each by its own letter
+  std::string classes_;  // one letter for each enabled class, with "A" expanded
   bool follows_absence_ = false;
   std::vector<Changed> changed_;
 };

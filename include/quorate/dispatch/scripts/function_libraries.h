@@ -59,10 +59,10 @@ class FunctionLibraries {
  private:
   runtime::Result<std::shared_ptr<const FunctionLibrary>> run(std::string name,
                                                               const std::string& code,
-                                                              uint64_t patience_us) const;
+                                                              uint64_t timeout_us) const;
 
   ShardEngine& engine_;
-  std::shared_ptr<const cluster::SharedTexts> taken_;
+  std::shared_ptr<const cluster::SharedTexts> sources_;
   ByName libraries_;
   // The keys are function names in lower case.
   std::map<std::string, std::shared_ptr<Script>, std::less<>> functions_;

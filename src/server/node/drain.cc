@@ -21,18 +21,19 @@ void Drain::start(const std::vector<std::unique_ptr<ShardThread>>& shards,
   timer_ = loop_.start_timer(kSeconds * 1'000'000, 0, [this] { all_gone(); });
   for (const auto& shard : shards) {
     shard->loop().post([this, &engine = shard->engine()] {
-      loop_.post(
-          [this, clients = engine.sessions().send_clients_away(kSeconds)] { told(clients); });
+      loop_.post([this, clients = engine.sessions().send_clients_away(kSeconds)] {
+        shard_notified(clients);
+      });
     });
   }
 }
 
-void Drain::told(size_t clients) {
-  told_ += clients;
+void Drain::shard_notified(size_t clients) {
+  notified_ += clients;
   if (--shards_missing_ != 0 || !ended_) return;
-  const auto others = static_cast<int64_t>(connected_.load()) - static_cast<int64_t>(told_);
+  const auto others = static_cast<int64_t>(connected_.load()) - static_cast<int64_t>(notified_);
   staying_ = std::max<int64_t>(0, others);
-  if (told_ == 0 || static_cast<int64_t>(connected_.load()) <= staying_) all_gone();
+  if (notified_ == 0 || static_cast<int64_t>(connected_.load()) <= staying_) all_gone();
 }
 
 void Drain::all_gone() {
@@ -45,7 +46,8 @@ void Drain::end() {
   timer_ = nullptr;
 }
 
-// Clients of one shard may need all others for their last replies.
+// `ended` waits for all shards, because the clients of one may need the others for their last
+// replies.
 void Drain::finish(const std::vector<std::unique_ptr<ShardThread>>& shards,
                    std::function<void()> ended) {
   const auto missing = std::make_shared<size_t>(shards.size());

@@ -1,7 +1,8 @@
-// Farewell: before a node stops, the clients that follow are sent to other nodes
-// (SessionTable::send_clients_away), and given time to go. Then the others get their last replies.
+// Drain ends the client connections of a node that stops. First the clients that understand MOVING
+// are sent to other nodes (SessionTable::send_clients_away()) and get time to leave. Then the
+// remaining clients get their last replies.
 //
-// Thread: the control thread's, but for connection_closed().
+// Thread: the control thread, except for connection_closed().
 #pragma once
 
 #include <atomic>
@@ -18,16 +19,17 @@ namespace quorate::server {
 
 class Drain {
  public:
-  // `connected`: how many clients there are.
+  // `connected` is the node's counter of client connections.
   Drain(runtime::Loop& loop, const std::atomic<uint64_t>& connected)
       : loop_(loop), connected_(connected) {}
 
-  // Calls `ended` once, when they have gone or their time is over, unless end() comes before.
+  // Sends MOVING. Calls `ended` once, when those clients have left or their time is up, unless
+  // end() is called first.
   void start(const std::vector<std::unique_ptr<ShardThread>>& shards, std::function<void()> ended);
   void end();
-  // The shards answer what has come and end what is under way, and take nothing more.
+  // Makes all shards reply to the requests that they have received and accept no more.
   void finish(const std::vector<std::unique_ptr<ShardThread>>& shards, std::function<void()> ended);
-  // From any thread.
+  // May be called from any thread.
   void connection_closed() {
     if (static_cast<int64_t>(connected_.load()) > staying_.load()) [[likely]]
       return;
@@ -35,13 +37,13 @@ class Drain {
   }
 
  private:
-  void told(size_t clients);
+  void shard_notified(size_t clients);
   void all_gone();
 
   runtime::Loop& loop_;
   const std::atomic<uint64_t>& connected_;
-  std::atomic<int64_t> staying_{-1};  // clients that do not follow, while others go
-  size_t shards_missing_ = 0, told_ = 0;
+  std::atomic<int64_t> staying_{-1};  // the clients without MOVING; -1 if none are awaited
+  size_t shards_missing_ = 0, notified_ = 0;
   std::function<void()> ended_;
   std::unique_ptr<runtime::Timer> timer_;
 };

@@ -17,7 +17,7 @@ runtime::Result<bool> DumpLoad::is_due(const Config& config, bool empty, bool jo
   auto found = find_redis_files(files_, directory_, config);
   if (!found) return std::unexpected(found.error());
   found_ = *std::move(found);
-  if (begun) look_for_backup();
+  if (begun) find_marked_backup();
   if (begun && found_.paths.empty()) {
     return runtime::fail("the keys of a Redis in '" + directory_ +
                          "' were loaded in part, and its files are gone: restore them, or start "
@@ -41,8 +41,9 @@ runtime::Status DumpLoad::forget_begun() {
   return removed ? files_.sync_directory(directory_) : removed;
 }
 
-// That DYN.LOAD has begun to load: no Redis has left it.
-void DumpLoad::look_for_backup() {
+// The marker may name a backup that DYN.LOAD began to load, rather than a file that a Redis has
+// left.
+void DumpLoad::find_marked_backup() {
   const std::string named = runtime::read_file(files_, mark()).value_or("");
   const size_t slash = named.rfind('/');
   if (slash == std::string::npos) return;
@@ -53,8 +54,8 @@ void DumpLoad::look_for_backup() {
   found_.paths = {path};
 }
 
-// A backup that was put back, or a Redis that has run here since.
-void DumpLoad::look_for_newer(const Config& config, uint64_t stopped_ms) const {
+// Such files come from a restored backup, or from a Redis that has run in this directory since.
+void DumpLoad::warn_of_newer_files(const Config& config, uint64_t stopped_ms) const {
   const auto found = find_redis_files(files_, directory_, config);
   if (!found || found->paths.empty() || stopped_ms == 0) return;
   const std::string& last = found->paths.back();
@@ -104,9 +105,9 @@ void DumpLoad::replace(const std::string& name, const Shards& shards, uint64_t c
 }
 
 void DumpLoad::replace_by_checked(uint64_t client_id) {
-  if (leaves_) return;
+  if (stopping_) return;
   start(*shards_, client_id, [this, ended = std::move(ended_)](runtime::Status status) mutable {
-    if (!status && leaves_) return;  // the file and its mark stay for the next start
+    if (!status && stopping_) return;  // The file and its marker stay for the next start.
     // Another start must not undo what clients write from now on.
     if (!status && marks_) std::ignore = files_.remove(mark());
     ended(std::move(status));
@@ -124,7 +125,7 @@ void DumpLoad::start(const Shards& shards, uint64_t client_id,
   const std::string& last = found_.paths.back();
   fence_.raise(last.substr(last.rfind('/') + 1),
                [this, client_id, files = *std::move(files)](const runtime::Status& raised) mutable {
-                 if (leaves_) return;
+                 if (stopping_) return;
                  raised ? run(client_id, std::move(files)) : finish(raised);
                });
 }
@@ -159,7 +160,7 @@ void DumpLoad::loaded(const runtime::Result<redis::LoadedFiles>& result) {
   sync();
 }
 
-// Before the mark goes, and before anybody changes a key.
+// The keys must be durable before the marker is removed and before any client changes one.
 void DumpLoad::sync() {
   missing_ = shards_->size();
   const auto done = [this] {

@@ -1,9 +1,11 @@
-// DumpLoad: an empty node takes over what a Redis or Valkey has left in its data directory, another
-// one a backup in place of its own keys, when DYN.LOAD says so.
+// DumpLoad loads RDB and AOF files. An empty node loads what a Redis or Valkey has left in its data
+// directory, and DYN.LOAD replaces all keys by those of a backup.
 //
-// Until all is there, and on disk, clients are told -LOADING. A mark in the directory names the
-// file of a load that has begun: if a lone node ends meanwhile the next start begins anew. The
-// LoadFence covers the other members, and a load that fails. Thread: control.
+// Clients get -LOADING until all keys are loaded and durable. A marker file in the directory names
+// the file of an unfinished load, so that a single node that ends meanwhile repeats the load at its
+// next start. The LoadFence covers the other members of a cluster, and a load that fails.
+//
+// Thread: the control thread.
 #pragma once
 
 #include <functional>
@@ -34,27 +36,29 @@ class DumpLoad {
         files_(files),
         directory_(std::move(directory)) {}
 
-  // Whether there is something to load, for a node that holds nothing or has begun. The error: a
-  // load has begun, and its files are gone, or what there is cannot be read.
+  // Returns whether there is something to load, which requires an empty node or an unfinished load.
+  // It fails if the files of an unfinished load are gone, or if the files cannot be read.
   runtime::Result<bool> is_due(const Config& config, bool empty, bool joins);
-  // A member does not begin anew by itself: the operator may have repeated the load elsewhere.
+  // Removes the marker. A member of a cluster does not repeat a load by itself, because the
+  // operator may have repeated it on another node.
   runtime::Status forget_begun();
   // Warns if a node that holds data finds files that are newer than its last clean stop.
-  void look_for_newer(const Config& config, uint64_t stopped_ms) const;
-  // Begins a load, as that client. REQUIRES: is_due(); the shards run, and outlive this.
+  void warn_of_newer_files(const Config& config, uint64_t stopped_ms) const;
+  // Begins a load as the internal client with that id. REQUIRES: is_due(), and the shards run and
+  // outlive this.
   void start(const Shards& shards, uint64_t client_id,
              std::move_only_function<void(runtime::Status)> ended);
-  // The same for the dump of that name, in place of all keys that there are, of the whole cluster.
-  // Nothing goes for a file that cannot be read to its end.
+  // The same for the dump with that name, which replaces all keys of the whole cluster. Nothing is
+  // removed unless the file can be read to its end.
   void replace(const std::string& name, const Shards& shards, uint64_t client_id, bool alone,
                std::move_only_function<void(runtime::Status)> ended);
-  // The node ends: a load that does not, begins anew at the next start.
-  void leave() { leaves_ = true; }
+  // Reports that the node stops. A load that does not complete is repeated at the next start.
+  void leave() { stopping_ = true; }
 
  private:
   std::string mark() const { return directory_ + "/dump-load"; }
   runtime::Result<redis::SourceFiles> open();
-  void look_for_backup();
+  void find_marked_backup();
   runtime::Result<std::vector<std::string>> check(unsigned databases) const;
   void replace_by_checked(uint64_t client_id);
   void run(uint64_t client_id, redis::SourceFiles files);
@@ -70,11 +74,11 @@ class DumpLoad {
   std::string directory_;
   RedisFiles found_;
   const Shards* shards_ = nullptr;
-  size_t missing_ = 0;  // of the shards' journals
+  size_t missing_ = 0;  // journals that are not synced yet
   bool replaces_ = false;
-  bool leaves_ = false;
-  bool marks_ = true;                        // in a cluster the next start could not begin anew
-  std::unique_ptr<runtime::Executor> disk_;  // while the file is looked at
+  bool stopping_ = false;
+  bool marks_ = true;                        // false in a cluster, where no load is repeated
+  std::unique_ptr<runtime::Executor> disk_;  // null unless the file is being checked
   std::move_only_function<void(runtime::Status)> ended_;
 };
 

@@ -34,7 +34,7 @@ void DumpSave::start(ShardThread& shard, uint64_t client_id, uint64_t changes,
   disk_ = runtime::make_worker_thread("dump", runtime::Priority::background);
   shard.loop().post([this, &shard, client_id, whom, opened = open()]() mutable {
     auto done = [this](runtime::Status status) {
-      control_.post([this, status = std::move(status)] {  // which ends that thread, too
+      control_.post([this, status = std::move(status)] {  // finish() joins the disk thread.
         disk_->post([this, status] {
           control_.post([this, done = status ? publish() : status] { finish(done); });
         });

@@ -1,8 +1,10 @@
-// DumpSave: SAVE and BGSAVE write all keys to a dump.rdb in the data directory, which Redis loads.
+// DumpSave writes all keys to one RDB file in the data directory, which Redis can load.
 //
-// It is a client of a shard (dispatch/session/dump_client.h) and holds nobody up: each key is saved
-// as it is at its moment. The file is there when it is whole; until then it has another name.
-// Thread: control; facts() any.
+// It works as an internal client of a shard (dispatch/session/dump_client.h) and blocks nobody, so
+// the file is no point-in-time snapshot: each key is saved as it is when it is read. The file gets
+// its final name only when it is complete.
+//
+// Thread: the control thread; stats() may be called from any.
 #pragma once
 
 #include <atomic>
@@ -24,11 +26,11 @@ class DumpSave {
 
   DumpSave(runtime::Loop& control, runtime::FileSystem& files) : control_(control), files_(files) {}
 
-  // REQUIRES: none is under way; the shard runs, and outlives this. `changes`: how many there were
-  // until now.
+  // `changes` is the number of changes so far. REQUIRES: no save is under way, and the shard runs
+  // and outlives this.
   void start(ShardThread& shard, uint64_t client_id, uint64_t changes, const std::string& directory,
              const std::string& name, redis::DumpFor whom, Ended ended);
-  // What there was until now needs no save: it came from one.
+  // Treats that many changes as saved.
   void forget_changes(uint64_t changes) { changes_saved_ = changes; }
   redis::DumpStats stats(uint64_t changes) const;
 
@@ -42,8 +44,8 @@ class DumpSave {
   runtime::FileSystem& files_;
   std::string directory_, path_;
   Ended ended_;
-  uint64_t changes_before_ = 0;              // the one that is under way
-  std::unique_ptr<runtime::Executor> disk_;  // while it is under way
+  uint64_t changes_before_ = 0;              // at the start of the current save
+  std::unique_ptr<runtime::Executor> disk_;  // null between saves
   std::atomic<bool> failed_{false};
   std::atomic<uint64_t> changes_saved_{0}, began_ms_{0}, saved_ms_{0}, saves_{0}, last_ms_{0};
 };

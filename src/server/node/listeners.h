@@ -1,9 +1,11 @@
-// Listeners: where a node can be reached, by clients and by other nodes.
+// Listeners owns the listening sockets of a node, for clients and for other nodes.
 //
-// Clients come in at `port`, `tls-port` and `sentinel-port` of every address of `bind` (one with a
-// '-' before it may be missing) and at `unixsocket`; other nodes at the cluster port of the same
-// addresses. A node that was never asked to be in a cluster serves without that port if it is not
-// to be had. Errors: open() says what cannot be listened on. Thread: that of the loop.
+// Clients connect to `port`, `tls-port` and `sentinel-port` on every address of `bind`, and to
+// `unixsocket`. An address with a leading '-' may be unavailable. Other nodes connect to the
+// cluster port on the same addresses. A node that was never configured for a cluster runs without
+// that port if it cannot get it.
+//
+// Errors: the open functions say what cannot be listened on. Thread: the loop's.
 #pragma once
 
 #include <cstdint>
@@ -26,11 +28,13 @@ class Listeners {
 
   runtime::Status open_for_clients(const Config& config, const Accept& accept,
                                    const Accept& accept_at_sentinel);
-  // After those for clients, and closed with them. A port that is taken only makes a warning.
+  // REQUIRES: open_for_clients() was called. The HTTP port is closed with those for clients. If it
+  // is in use, that only causes a warning.
   void open_for_http(const Config& config, const Accept& accept);
-  // At another port than before, or at none. An error changes nothing.
+  // Moves the TLS listeners to the configured port, or closes them if it is 0. An error changes
+  // nothing.
   runtime::Status open_for_tls(const Config& config, const Accept& accept);
-  // `wanted`: the node is in a cluster, or is to be.
+  // `wanted` says that the node is a member of a cluster, which makes a failure an error.
   runtime::Status open_for_nodes(const Config& config, bool wanted, const Accept& accept);
   void close() {
     listeners_.clear();
@@ -49,7 +53,7 @@ class Listeners {
   runtime::UvLoop& loop_;
   Open listeners_, with_tls_;
   uint16_t tls_port_ = 0;
-  std::ptrdiff_t for_clients_ = 0;  // the first ones
+  std::ptrdiff_t for_clients_ = 0;  // so many at the start of listeners_ are for clients
 };
 
 }  // namespace quorate::server

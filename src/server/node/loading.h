@@ -1,8 +1,9 @@
-// Loading: what clients and INFO are told while all keys are loaded.
+// Loading tracks the progress of a load for INFO and the log. Clients get -LOADING until end().
 //
-// At the start it begins before the node listens and ends when all keys are there, whatever loads
-// them: recovery from the journal, then perhaps a file of Redis. Meanwhile clients are told
-// LOADING. Thread: control; reach() that of the loader, facts() any.
+// At startup a load begins before the node listens. It covers the recovery from the journal and
+// then perhaps the files of a Redis. DYN.LOAD begins another one.
+//
+// Thread: the control thread. reach() is called on the loader's thread, and stats() on any.
 #pragma once
 
 #include <atomic>
@@ -19,14 +20,14 @@ namespace quorate::server {
 
 class Loading {
  public:
-  // Both outlive this. The shards come later.
+  // Both arguments must outlive this. `shards` may be filled later.
   Loading(runtime::UvLoop& control, const std::vector<std::unique_ptr<ShardThread>>& shards)
       : control_(control), shards_(shards) {}
 
   void begin();
   void reach(uint64_t loaded_bytes, uint64_t all_bytes);
-  // Recovery needs this thread and all shards: now and then it lets them serve clients, as Redis
-  // does. REQUIRES: the shards' threads do not run.
+  // Recovery occupies this thread and all shards. It calls this from time to time so that clients
+  // get replies, as they do from Redis. REQUIRES: the shards' threads do not run.
   void serve_clients();
   void end();
   void loaded_from_rdb(uint64_t keys) { rdb_keys_ = keys; }

@@ -1,4 +1,5 @@
 #include <algorithm>
+#include <csignal>
 #include <cstdlib>
 #include <spdlog/spdlog.h>
 #include <utility>
@@ -17,17 +18,274 @@
 namespace quorate::server {
 namespace {
 
-constexpr uint64_t kSaveCheckUs = 1'000'000;
 // Fresh pages are expensive, so freed ones are kept as long as in Redis. A cache must stay close to
 // `maxmemory`, and in ten seconds the buffers of a busy node leave 20 MiB behind.
 constexpr int64_t kFreedPagesMs = 10'000, kFreedPagesOfCacheMs = 1'000;
-constexpr std::string_view kCopyFile = "replica.rdb";
-constexpr const char* kKeysAreMissing = "a load is under way or was interrupted";
+constexpr unsigned kPeerKeepAliveS = 60;
+constexpr const char* kRedisVersion = "7.4.0";
 
 }  // namespace
 
+// ---- starting
+
+runtime::Status NodeImpl::open() {
+  for (const std::string& warning : start_.warnings) spdlog::warn("{}", warning);
+  for (auto step : {&NodeImpl::open_directory, &NodeImpl::prepare_node_tls, &NodeImpl::open_shards,
+                    &NodeImpl::open_cluster, &NodeImpl::listen, &NodeImpl::recover,
+                    &NodeImpl::find_dump, &NodeImpl::listen_for_nodes}) {
+    const auto status = (this->*step)();
+    if (status) continue;
+    // The journals of this incarnation are empty. They are removed so that they do not pile up when
+    // a supervisor retries.
+    const uint64_t incarnation = shards_.empty() ? 0 : data_.identity().starts;
+    const auto removed =
+        storage::remove_journals(*files_, data_.path(), incarnation, incarnation + 1);
+    if (!removed) spdlog::warn("{}", removed.error().message);
+    return status;
+  }
+  return {};
+}
+
+runtime::Status NodeImpl::open_directory() { return data_.open(start_.config, *random_); }
+
+runtime::Status NodeImpl::prepare_node_tls() {
+  const Config& config = start_.config;
+  if (config.tls_cluster == TlsCluster::no) return {};
+  if (config.tls.cert_file.empty()) {
+    spdlog::warn("Nodes talk to each other in plain text: there is no tls-cert-file");
+    return {};
+  }
+  runtime::TlsSettings settings = config.tls;
+  settings.peers = runtime::TlsPeers::yes;
+  auto files = runtime::TlsFiles::open(std::move(settings));
+  if (!files) return runtime::fail("Failed to configure TLS: " + files.error().message);
+  const bool or_plain = config.tls_cluster == TlsCluster::prefer;
+  node_tls_ = std::make_shared<NodeTls>(std::move(*files), or_plain);
+  tls_connector_ = connector_over(node_tls_, *loop_);
+  return {};
+}
+
+runtime::Status NodeImpl::open_shards() {
+  const Config& config = start_.config;
+  const unsigned threads = shard_threads(config, runtime::core_count());
+  if (auto started = workers_.start(data_.rows(), config.cold_read_threads); !started)
+    return started;
+
+  info_.version = start_.version;
+  info_.redis_version = kRedisVersion;
+  info_.node_id = object::node_id_text(data_.identity().node);
+  info_.run_id = cluster::random_hex(*random_, 20);
+  info_.executable = runtime::executable_path();
+  info_.config_file = start_.config_file;
+  info_.data_directory = data_.path();
+  info_.started_ms = clock_->wall_ms();
+  info_.process_id = runtime::process_id();
+  info_.tcp_port = client_port(config);
+  info_.cluster_enabled = config.cluster_enabled;
+  info_.threads = threads;
+
+  actors_ = std::make_unique<ActorRegistry>(*loop_, workers_.sync_thread(), *files_,
+                                            data_.path("node.identity"), data_.identity());
+  ShardThread::Shared shared{*files_,
+                             data_.rows(),
+                             workers_.cold_reader(),
+                             workers_.sync_thread(),
+                             workers_.checkpoint_thread(),
+                             workers_.compressor(),
+                             *actors_,
+                             commands_,
+                             *this};
+  shared.peers = data_links_settings(config, data_.identity());
+  shared.node_tls = node_tls_;
+  shared.transferred = [this](unsigned shard, uint64_t ring) {
+    loop_->post([this, shard, ring] { cluster_->transferred(shard, ring); });
+  };
+  shared.doubted = [this](const object::NodeId& node) {
+    loop_->post([this, node] { cluster_->doubt(node); });
+  };
+  shared.liveness = [this](unsigned shard, cluster::Liveness own) {
+    loop_->post([this, shard, own] { cluster_->set_liveness(shard, own); });
+  };
+  shared.publish_master_link = [this](bool linked) {
+    loop_->post([this, linked] { publish_master_link(linked); });
+  };
+  const object::ActorId actor = *data_.identity().actors.find(data_.identity().actor());
+  for (unsigned i = 0; i < threads; ++i) {
+    const storage::Journal::Options journal{
+        data_.path(), data_.identity().starts,           i,
+        threads,      config.journal_segment_size_bytes, sync_policy(config)};
+    const storage::ShardStore::Shape shape{i, threads, config.databases, actor,
+                                           data_.identity().hash_seed};
+    auto shard = ShardThread::make(shared, journal, shape, config);
+    if (!shard) return std::unexpected(shard.error());
+    shards_.push_back(std::move(*shard));
+  }
+  std::vector<coordinator::ShardCoordinator*> coordinators;
+  std::vector<redis::ShardEngine*> engines;
+  for (auto& shard : shards_) {
+    coordinators.push_back(&shard->coordinator());
+    engines.push_back(&shard->engine());
+  }
+  for (auto& shard : shards_) {
+    shard->coordinator().connect(coordinators);
+    shard->engine().connect(engines);
+    shard->engine().set_cluster_key(data_.identity().cluster_key);
+  }
+  apply(config);
+  return {};
+}
+
+runtime::Status NodeImpl::open_cluster() {
+  const Config& config = start_.config;
+  ClusterControlSettings settings = cluster_settings(config);
+  settings.node = data_.identity().node;
+  settings.epoch = data_.identity().epoch;
+  settings.life = data_.identity().starts;
+  settings.cluster_key = data_.identity().cluster_key;
+  settings.file = data_.path("members");
+  settings.machine = runtime::host_name();
+  settings.shards = static_cast<uint16_t>(shards_.size());
+  auto users = first_users(config_, commands_);
+  if (!users) return std::unexpected(users.error());
+  settings.users = *std::move(users);
+  runtime::Connector& connector = tls_connector_ != nullptr ? *tls_connector_ : *loop_;
+  auto control = ClusterControl::make(
+      {*loop_, connector, *random_, *files_, workers_.sync_thread(), *this}, std::move(settings));
+  if (!control) return std::unexpected(control.error());
+  cluster_ = std::move(*control);
+  load_fence_ = std::make_unique<LoadFence>(*loop_, *cluster_, data_.identity().node);
+  loop_->set_turn_end([this] { cluster_->end_turn(); });
+  peer_acceptor_ = std::make_unique<PeerAcceptor>(
+      *loop_, node_tls_,
+      PeerAcceptor::Ways{[this](runtime::AcceptedSocket socket) {
+                           auto stream = runtime::adopt(*loop_, std::move(socket), kPeerKeepAliveS);
+                           if (stream) cluster_->accept(std::move(*stream));
+                         },
+                         [this](const cluster::LaneRequest& lane, runtime::AcceptedSocket socket) {
+                           shards_[lane.index % shards_.size()]->accept_peer(
+                               lane.lane, std::move(socket), kPeerKeepAliveS);
+                         }});
+  return {};
+}
+
+void NodeImpl::catch_signals() {
+  for (const int signal : {SIGTERM, SIGINT}) {
+    auto caught = loop_->on_signal(signal, [this, signal] {
+      spdlog::info("Received {}, stopping", signal == SIGTERM ? "SIGTERM" : "SIGINT");
+      const bool again = std::exchange(signalled_, true);
+      if (again || !running_ || !saves_at_end()) return stop();
+      save_and_shutdown([this] { stop(); });
+    });
+    if (!caught) spdlog::warn("{}", caught.error().message);
+  }
+  for (const int ignored : {SIGPIPE, SIGHUP}) ::signal(ignored, SIG_IGN);
+}
+
+// From now on clients can connect, and get -LOADING.
+runtime::Status NodeImpl::listen() {
+  loading_.begin();
+  for (auto& shard : shards_) {
+    shard->engine().availability().begin_recovery();
+    shard->assembly().set_cluster(std::make_shared<const redis::ClusterReplies>(cluster_->view()));
+  }
+  catch_signals();
+  return clients_.listen(start_.config);
+}
+
+runtime::Status NodeImpl::recover() {
+  info_.startup_bytes = runtime::process_memory().allocated;
+  std::vector<storage::ShardStore*> stores;
+  stores.reserve(shards_.size());
+  for (auto& shard : shards_) stores.push_back(&shard->store());
+  const uint64_t began_us = clock_->monotonic_us();
+  const auto progress = [&](uint64_t done, uint64_t all) {
+    loading_.reach(done, all);
+    loading_.serve_clients();
+  };
+  const auto fetch = [this](std::vector<storage::RowKey> keys) {
+    std::vector<storage::ColdResult> rows;
+    runtime::run_and_wait([&](runtime::Executor& caller) {
+      workers_.cold_reader().read(
+          std::move(keys), caller,
+          [&](std::vector<storage::ColdResult> found) { rows = std::move(found); });
+    });
+    return rows;
+  };
+  auto report = storage::recover({*files_, data_.path(), data_.rows(), fetch, stores,
+                                  data_.identity().starts, start_.config.repair_journal, progress});
+  if (!report) return std::unexpected(std::move(report.error()));
+  recovery_ = std::move(*report);
+  for (const std::string& line : recovery_.torn) spdlog::warn("{}", line);
+  info_.recovered_keys = recovery_.keys;
+  info_.recovery_ms = (clock_->monotonic_us() - began_us) / 1000;
+  for (auto& shard : shards_) shard->engine().availability().end_recovery();
+  holds_data_ = anything_written();
+  if (recovery_.found_journal) watch_first_checkpoints();
+  return {};
+}
+
+// REQUIRES: the shards' threads do not run.
+bool NodeImpl::anything_written() const {
+  return std::ranges::any_of(shards_, [](const auto& shard) { return shard->was_written(); });
+}
+
+// The journals of earlier incarnations are needed until every shard has checkpointed their content.
+void NodeImpl::watch_first_checkpoints() {
+  first_checkpoints_missing_ = shards_.size();
+  for (auto& shard : shards_) {
+    shard->store().checkpoint([this] {
+      loop_->post([this] {
+        if (--first_checkpoints_missing_ != 0) return;
+        workers_.sync_thread().post([files = files_.get(), directory = data_.path(),
+                                     incarnation = data_.identity().starts] {
+          auto removed = storage::remove_journals(*files, directory, 0, incarnation);
+          if (!removed) spdlog::warn("Old journals stay: {}", removed.error().message);
+        });
+      });
+    });
+  }
+}
+
+runtime::Status NodeImpl::find_dump() {
+  const bool joins = cluster_->members().size() > 1 || !start_.config.cluster_seeds.empty();
+  dump_load_ = std::make_unique<DumpLoad>(*loop_, loading_, *load_fence_, *files_, data_.path());
+  const cluster::MemberList& members = cluster_->members();
+  const bool fenced_member =
+      members.size() > 1 && members.setting(cluster::kLoadSetting) != nullptr;
+  const bool nothing_loaded = joins && !holds_data_ && !cluster_->view()->load();
+  if (fenced_member || nothing_loaded) {
+    if (auto forgotten = dump_load_->forget_begun(); !forgotten) return forgotten;
+  }
+  const auto due = dump_load_->is_due(start_.config, !holds_data_, joins);
+  if (!due) return std::unexpected(due.error());
+  if (!*due && holds_data_) dump_load_->warn_of_newer_files(start_.config, data_.stopped_ms());
+  if (!*due) dump_load_ = nullptr;
+  return {};
+}
+
+runtime::Status NodeImpl::listen_for_nodes() {
+  const bool wanted = cluster_->members().size() > 1;
+  return listeners_.open_for_nodes(start_.config, wanted, [this](int fd) { accept_node(fd); });
+}
+
+runtime::Result<std::unique_ptr<Node>> Node::start(Start start) {
+  // The path is made absolute, because CONFIG GET dir must not depend on the working directory.
+  std::string& directory = start.config.dir;
+  while (directory.starts_with("./")) directory.erase(0, 2);
+  if (directory == ".") directory.clear();
+  if (!directory.starts_with('/')) directory = runtime::current_directory() + "/" + directory;
+  while (directory.size() > 1 && directory.ends_with('/')) directory.pop_back();
+  auto fewer = limit_clients(start.config, runtime::allow_open_files());
+  if (fewer) start.warnings.push_back(*std::move(fewer));
+  auto node = std::make_unique<NodeImpl>(std::move(start));
+  if (auto opened = node->open(); !opened) return std::unexpected(opened.error());
+  return node;
+}
+
+// ---- loads and saves
+
 void NodeImpl::load_found_dump() {
-  dump_load_->start(shards_, next_client_++, [this](runtime::Status status) {
+  dump_load_->start(shards_, clients_.next_client_id(), [this](runtime::Status status) {
     if (stopping_) return;
     if (status) return loaded();
     spdlog::critical("{}", status.error().message);
@@ -41,9 +299,9 @@ void NodeImpl::load_dump(const std::string& name,
   if (loading().began_ms != 0) return ended(runtime::fail("Keys are being loaded already"));
   if (dump().began_ms != 0) return ended(runtime::fail("Background save already in progress"));
   loading_.begin();
-  dump_load_ = std::make_unique<DumpLoad>(*loop_, loading_, *load_fence_, *files_, directory_);
+  dump_load_ = std::make_unique<DumpLoad>(*loop_, loading_, *load_fence_, *files_, data_.path());
   const bool alone = cluster_->members().size() == 1;
-  dump_load_->replace(name, shards_, next_client_++, alone,
+  dump_load_->replace(name, shards_, clients_.next_client_id(), alone,
                       [this, ended = std::move(ended)](runtime::Status status) mutable {
                         if (!status) spdlog::error("{}", status.error().message);
                         loading_.end();
@@ -51,81 +309,17 @@ void NodeImpl::load_dump(const std::string& name,
                       });
 }
 
-bool NodeImpl::save_dump(std::move_only_function<void(runtime::Status)> ended) {
-  if (dump().began_ms != 0 || stopping_) return false;
-  if (keys_are_missing()) {
-    spdlog::warn("The keys are not saved: {}", kKeysAreMissing);
-    ended(runtime::fail(kKeysAreMissing));
-    return true;
-  }
-  save_tried_ms_ = clock_->wall_ms();
-  dump_save_.start(*shards_[0], next_client_++, changes(), directory_,
-                   config_.current()->dbfilename, redis::DumpFor::tool,
-                   [this, ended = std::move(ended)](runtime::Status status) mutable {
-                     ended(std::move(status));
-                     for (runtime::Task& task : std::exchange(after_save_, {})) task();
-                   });
-  return true;
-}
-
-void NodeImpl::make_dump(redis::DumpFor whom, DumpMade made) {
-  if (stopping_) return made(runtime::fail("the node is stopping"));
-  if (keys_are_missing()) return made(runtime::fail(kKeysAreMissing));
-  if (copy_save_.stats(0).began_ms != 0) {  // it may lack what the client has written
-    copies_wanted_.emplace_back(
-        [this, whom, made = std::move(made)]() mutable { make_dump(whom, std::move(made)); });
-    return;
-  }
-  copy_save_.start(*shards_[0], next_client_++, 0, directory_, std::string(kCopyFile), whom,
-                   [this, made = std::move(made)](const runtime::Status& status) mutable {
-                     made(status ? take_copy() : std::unexpected(status.error()));
-                     if (copies_wanted_.empty()) return;
-                     runtime::Task next = std::move(copies_wanted_.front());
-                     copies_wanted_.pop_front();
-                     next();
-                   });
-}
-
-// Its room is free again when the last reader has closed it.
-runtime::Result<std::shared_ptr<runtime::File>> NodeImpl::take_copy() {
-  const std::string name = path(std::string(kCopyFile));
-  auto copy = files_->open(name, runtime::OpenMode::read_only);
-  if (const auto removed = files_->remove(name); !removed) return std::unexpected(removed.error());
-  return copy;
-}
-
-uint64_t NodeImpl::changes() const {
-  uint64_t all = 0;
-  for (const auto& shard : shards_) all += shard->store().changes();
-  return all;
-}
-
-// As Redis's serverCron does.
-void NodeImpl::save_if_due() {
-  constexpr uint64_t kRetryMs = 5000;
-  const redis::DumpStats last = dump();
-  const uint64_t now_ms = clock_->wall_ms();
-  const bool failed = last.failed && now_ms < save_tried_ms_ + kRetryMs;
-  if (last.began_ms != 0 || failed || keys_are_missing()) return;
-  const uint64_t since_ms = now_ms - std::max(last.saved_ms, info_.started_ms);
-  for (const SavePoint& point : config_.current()->save) {
-    if (last.changes < point.changes || since_ms < point.after_s * 1000ull) continue;
-    spdlog::info("{} changes in {} seconds. Saving...", point.changes, point.after_s);
-    save_dump([](const runtime::Status&) {});
-    return;
-  }
-}
-
-// In a cluster the others have the keys, and go on with them.
+// A member of a cluster does not save, because the other nodes have the keys and keep changing
+// them.
 bool NodeImpl::saves_at_end() const {
   return !config_.current()->save.empty() && cluster_->members().size() == 1;
 }
 
-// A client that writes from now on is not answered: the file has all that was.
+// Writes are paused during the save, so the file has every write that was acknowledged.
 void NodeImpl::save_and_shutdown(std::move_only_function<void()> refused) {
-  if (keys_are_missing()) return stop();  // a file with some keys would replace that with all
+  if (keys_are_missing()) return stop();  // A partial dump must not replace a complete one.
   if (dump().began_ms != 0) {
-    after_save_.emplace_back(
+    dumps_.after_save(
         [this, refused = std::move(refused)]() mutable { save_and_shutdown(std::move(refused)); });
     return;
   }
@@ -147,34 +341,37 @@ void NodeImpl::save_and_shutdown(std::move_only_function<void()> refused) {
       });
 }
 
+// ---- the cluster
+
 void NodeImpl::view_changed(std::shared_ptr<const cluster::ClusterView> view) {
   config_.note_users(*view->users());
   actors_->expect(*view);
   auto replies = std::make_shared<const redis::ClusterReplies>(std::move(view));
-  tell_proof();
+  publish_proof();
   for (auto& shard : shards_) shard->set_view(replies);
   loop_->post([this] {
-    tell_tls_port();
+    publish_tls_port();
     load_fence_->view_changed();
   });
 }
 
-// What is not accepted yet is tried again with the next view.
-void NodeImpl::tell_tls_port() {
-  if (!running_) return;  // the node may have been removed, and does not know it yet
+// If the change is refused, it is retried with the next view.
+void NodeImpl::publish_tls_port() {
+  if (!running_) return;  // The node may have been removed without knowing it yet.
   const cluster::ClusterView* const view = cluster_->view().get();
   const uint16_t port = announced_tls_port(*config_.current());
-  if (view == nullptr || view->self() == cluster::ClusterView::kNobody || tells_tls_port_) return;
+  if (view == nullptr || view->self() == cluster::ClusterView::kNobody || publishing_tls_port_)
+    return;
   if (view->member(view->self()).tls_port == port) return;
-  tells_tls_port_ = true;
+  publishing_tls_port_ = true;
   cluster_->change_settings(
-      [self = identity_.node, port](const cluster::MemberList& members) {
+      [self = data_.identity().node, port](const cluster::MemberList& members) {
         return cluster::tls_port_settings(members, self, port);
       },
-      [this](const runtime::Status&) { tells_tls_port_ = false; });
+      [this](const runtime::Status&) { publishing_tls_port_ = false; });
 }
 
-void NodeImpl::tell_proof() {
+void NodeImpl::publish_proof() {
   const cluster::PeerProof proof = cluster_->proof();
   if (proof == std::exchange(proof_, proof)) return;
   for (auto& shard : shards_) shard->set_proof(proof);
@@ -182,29 +379,29 @@ void NodeImpl::tell_proof() {
 
 void NodeImpl::look_for_data(runtime::Task done) {
   if (holds_data_) return done();
-  const uint64_t id = ++looks_begun_;
-  looks_[id] = {shards_.size(), std::move(done)};
+  const uint64_t id = ++data_checks_begun_;
+  data_checks_[id] = {shards_.size(), std::move(done)};
   for (auto& shard : shards_) {
     shard->loop().post([this, id, &shard = *shard] {
-      loop_->post([this, id, written = shard.was_written()] { shard_looked(id, written); });
+      loop_->post([this, id, written = shard.was_written()] { shard_checked(id, written); });
     });
   }
 }
 
-void NodeImpl::shard_looked(uint64_t id, bool written) {
+void NodeImpl::shard_checked(uint64_t id, bool written) {
   holds_data_ = holds_data_ || written;
-  const auto at = looks_.find(id);
-  if (at == looks_.end() || --at->second.missing != 0) return;
+  const auto at = data_checks_.find(id);
+  if (at == data_checks_.end() || --at->second.missing != 0) return;
   runtime::Task done = std::move(at->second.done);
-  looks_.erase(at);
+  data_checks_.erase(at);
   done();
 }
 
-// What is written between the look and now is merged like all that a cluster wrote apart.
+// Writes between the check for data and this call are merged like writes during a partition.
 bool NodeImpl::adopt_cluster_key(uint64_t key, bool anybodys) {
   if (holds_data_ && !anybodys) return false;
-  identity_.cluster_key = key;
-  // Nothing that is stored under it may be there before.
+  data_.identity().cluster_key = key;
+  // The key must be on disk before anything that is sealed with it.
   if (auto saved = actors_->save_now(); !saved) spdlog::warn("{}", saved.error().message);
   for (auto& shard : shards_) {
     shard->loop().post([&engine = shard->engine(), key] { engine.set_cluster_key(key); });
@@ -212,10 +409,13 @@ bool NodeImpl::adopt_cluster_key(uint64_t key, bool anybodys) {
   return true;
 }
 
+// ---- running
+
 void NodeImpl::show_banner() const {
   spdlog::info("Quorate {} (answers as Redis {}), pid {}, node {} epoch {}", start_.version,
-               kRedisVersion, info_.process_id, info_.node_id.substr(0, 12), identity_.epoch);
-  spdlog::info("Data in '{}', {} shard thread{}", directory_, info_.threads,
+               kRedisVersion, info_.process_id, info_.node_id.substr(0, 12),
+               data_.identity().epoch);
+  spdlog::info("Data in '{}', {} shard thread{}", data_.path(), info_.threads,
                info_.threads == 1 ? "" : "s");
   spdlog::info("Recovered {} keys in {} ms ({} journal records)", info_.recovered_keys,
                info_.recovery_ms, recovery_.records);
@@ -231,14 +431,14 @@ void NodeImpl::show_banner() const {
 }
 
 void NodeImpl::loaded() {
-  dump_save_.forget_changes(changes());
+  dumps_.forget_changes();
   loading_.end();
-  follow_configured();
+  apply_replicaof();
   spdlog::info("Ready to accept connections");
   runtime::tell_supervisor("READY=1");
 }
 
-void NodeImpl::tell_link(bool linked) {
+void NodeImpl::publish_master_link(bool linked) {
   const auto& view = cluster_->view();
   if (view == nullptr || !view->followed() || view->followed()->linked == linked) return;
   cluster_->change_settings(
@@ -248,7 +448,7 @@ void NodeImpl::tell_link(bool linked) {
       [](const runtime::Status&) {});
 }
 
-void NodeImpl::follow_configured() {
+void NodeImpl::apply_replicaof() {
   const std::string& wanted = start_.config.replicaof;
   const size_t space = wanted.find(' ');
   if (space == std::string::npos) return;
@@ -281,94 +481,30 @@ bool NodeImpl::run() {
   loop_->run();
   for (auto& shard : shards_) {
     shard->join();
-    // Its dots would be issued again, were anything lost that came after the shard's last sync.
+    // If a write after the shard's last sync were lost, a clean start would issue its dots again.
     clean_ = clean_ && shard->durable();
   }
   if (clean_) {
-    identity_.clean = true;
+    data_.identity().clean = true;
     auto saved = actors_->save_now();
     if (!saved) spdlog::warn("{}", saved.error().message);
     clean_ = saved.has_value();
   }
-  remove_traces();
+  remove_runtime_files();
   spdlog::info(clean_ ? "Stopped cleanly, bye bye..." : "Stopped, but not cleanly");
   return clean_;
 }
 
-void NodeImpl::remove_traces() {
+void NodeImpl::remove_runtime_files() {
   for (const std::string& file : {start_.config.pidfile, start_.config.unixsocket}) {
     if (!file.empty() && !files_->remove(file)) spdlog::debug("'{}' stays", file);
   }
 }
 
-bool NodeImpl::admit(int descriptor, bool by_tls) {
-  received_.fetch_add(1, std::memory_order_relaxed);
-  if (const auto refusal = refusal_of_client(*config_.current(), connected_, descriptor)) {
-    rejected_.fetch_add(1, std::memory_order_relaxed);
-    runtime::refuse_socket(descriptor, by_tls ? std::string_view() : *refusal);
-    return false;
-  }
-  connected_.fetch_add(1, std::memory_order_relaxed);
-  return true;
-}
-
-void NodeImpl::accept(int descriptor) {
-  if (admit(descriptor, false)) open_session({descriptor, nullptr});
-}
-
-const runtime::TlsContext& NodeImpl::tls_context() {
-  return tls_files_->context([](const runtime::Error& error) {
-    spdlog::warn("New TLS files cannot be used, the old ones stay: {}", error.message);
-  });
-}
-
-// Health checks come in plain text also where all else needs TLS.
-void NodeImpl::accept_http(int descriptor) {
-  if (is_scarce(*config_.current(), descriptor)) return runtime::refuse_socket(descriptor, {});
-  const redis::HttpSite::Guards guards{tls_files_.has_value(), config_.current()->protected_mode,
-                                       runtime::is_local_socket(descriptor)};
-  if (!tls_files_) return shards_[0]->accept_http({descriptor, nullptr}, guards);
-  tls_acceptor_->take_any(descriptor, tls_context(), TlsAcceptor::Counted::no,
-                          [this, guards](runtime::Result<runtime::AcceptedSocket> socket) {
-                            if (socket) shards_[0]->accept_http(std::move(*socket), guards);
-                          });
-}
-
-void NodeImpl::accept_tls(int descriptor, bool or_plain) {
-  if (!admit(descriptor, !or_plain)) return;
-  auto open = [this](runtime::Result<runtime::AcceptedSocket> socket) {
-    if (!socket) {
-      spdlog::debug("Error accepting a client connection: {}", socket.error().message);
-      return connection_closed();
-    }
-    loop_->post([this, socket = std::move(*socket)]() mutable { open_session(std::move(socket)); });
-  };
-  if (!or_plain) return tls_acceptor_->take(descriptor, tls_context(), open);
-  tls_acceptor_->take_any(descriptor, tls_context(), TlsAcceptor::Counted::yes, open);
-}
-
-void NodeImpl::open_session(runtime::AcceptedSocket socket) {
-  shards_[next_shard_]->open_session(std::move(socket), config_.current()->tcp_keepalive_s,
-                                     next_client_++);
-  next_shard_ = (next_shard_ + 1) % shards_.size();
-}
-
-runtime::Status NodeImpl::prepare_tls(const Config& config) {
-  std::optional<runtime::TlsFiles> files;
-  if (config.tls_port != 0) {
-    auto found = runtime::TlsFiles::open(config.tls);
-    if (!found) return std::unexpected(found.error());
-    files = std::move(*found);
-    if (tls_acceptor_ == nullptr) tls_acceptor_ = std::make_unique<TlsAcceptor>();
-  }
-  auto open = listeners_.open_for_tls(config, [this](int socket) { accept_tls(socket); });
-  if (open) tls_files_ = std::move(files);
-  return open;
-}
-
 void NodeImpl::accept_node(int descriptor) {
   const bool open = cluster_->proof().open();
-  if (may_connect_node(*config_.current(), descriptor, open)) return acceptor_->take(descriptor);
+  if (may_connect_node(*config_.current(), descriptor, open))
+    return peer_acceptor_->take(descriptor);
   constexpr const char* kReason =
       "Protected mode: nodes of other machines are refused while there is neither a password nor a "
       "cluster-secret";
@@ -378,21 +514,17 @@ void NodeImpl::accept_node(int descriptor) {
 
 void NodeImpl::apply(const Config& config) {
   set_log_level(config.loglevel);
-  max_clients_ = config.maxclients;
+  clients_.set_max_clients(config.maxclients);
   memory_limit_ = config.maxmemory_bytes;
   policy_ = config.maxmemory_policy;
   const bool is_cache = storage::is_cache(store_settings(config, 1));
   runtime::keep_freed_pages_for(is_cache ? kFreedPagesOfCacheMs : kFreedPagesMs);
-  if (config.save.empty()) {
-    save_points_ = nullptr;
-  } else if (save_points_ == nullptr) {
-    save_points_ = loop_->start_timer(kSaveCheckUs, kSaveCheckUs, [this] { save_if_due(); });
-  }
+  dumps_.apply(config);
   for (auto& shard : shards_) shard->apply(config, static_cast<unsigned>(shards_.size()));
-  loop_->post([this] {  // by then the configuration is the current one
+  loop_->post([this] {  // By then `config` is the current configuration.
     cluster_->note_proofs();
-    tell_proof();
-    tell_tls_port();
+    publish_proof();
+    publish_tls_port();
   });
 }
 
@@ -405,8 +537,10 @@ redis::MemoryStats NodeImpl::memory() const {
           memory.mapped,    memory_limit_.load(), policy_name(policy_.load())};
 }
 
+// ---- stopping
+
 void NodeImpl::left() {
-  const auto marked = runtime::replace_file(*files_, path(kLeftFile), info_.node_id + "\n");
+  const auto marked = data_.mark_left();
   if (!marked) spdlog::warn("{}", marked.error().message);
   stop();
 }
@@ -419,7 +553,7 @@ void NodeImpl::shutdown() {
 void NodeImpl::stop() {
   if (!running_) {
     spdlog::info("Stopped while it recovered: the next start begins anew");
-    remove_traces();
+    remove_runtime_files();
     std::_Exit(EXIT_SUCCESS);
   }
   if (std::exchange(leaving_, true) || cluster_->members().size() == 1) return stop_now();
@@ -429,11 +563,12 @@ void NodeImpl::stop() {
 
 void NodeImpl::stop_now() {
   if (std::exchange(stopping_, true)) return;
+  dumps_.stop();
   if (dump_load_ != nullptr) dump_load_->leave();
   drain_.end();
   listeners_.close();
-  acceptor_.reset();
-  looks_.clear();
+  peer_acceptor_.reset();
+  data_checks_.clear();
   drain_.finish(shards_, [this] {
     for (auto& shard : shards_) {
       shard->stop([this](bool clean) { loop_->post([this, clean] { shard_stopped(clean); }); });
@@ -445,10 +580,11 @@ void NodeImpl::shard_stopped(bool clean) {
   clean_ = clean_ && clean;
   if (--shards_running_ != 0) return;
   if (cluster_->members().size() == 1) return loop_->stop();
-  // All is answered. Others need not find out by themselves that nothing more will be.
-  constexpr uint64_t kLastWordsUs = 10'000;
+  // All requests have their replies. The node announces its stop, so that the others need not wait
+  // for the failure detector.
+  constexpr uint64_t kStepDownUs = 10'000;
   cluster_->step_down();
-  last_words_ = loop_->start_timer(kLastWordsUs, 0, [this] { loop_->stop(); });
+  step_down_timer_ = loop_->start_timer(kStepDownUs, 0, [this] { loop_->stop(); });
 }
 
 }  // namespace quorate::server

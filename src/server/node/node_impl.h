@@ -1,13 +1,11 @@
-// The node's implementation: node_start.cc opens it, node.cc runs it.
-//
-// Thread: control, but for what ServerControl allows from any.
+// NodeImpl implements Node. It starts and stops the parts of a node in order, passes views and
+// settings from the control thread to the shards, and is the ServerControl through which commands
+// reach the process. Thread: the control thread, except where ServerControl allows any thread.
 #pragma once
 
 #include <atomic>
-#include <deque>
 #include <map>
 #include <memory>
-#include <optional>
 #include <string>
 #include <vector>
 
@@ -20,20 +18,18 @@
 
 #include "server/membership/load_fence.h"
 #include "server/membership/peer_acceptor.h"
+#include "server/node/client_acceptor.h"
+#include "server/node/data_directory.h"
 #include "server/node/drain.h"
 #include "server/node/dump_load.h"
-#include "server/node/dump_save.h"
+#include "server/node/dump_scheduler.h"
 #include "server/node/listeners.h"
 #include "server/node/loading.h"
 #include "server/node/shard_thread.h"
-#include "server/node/tls_acceptor.h"
+#include "server/node/storage_threads.h"
 #include "server/process/log_limiter.h"
 
 namespace quorate::server {
-
-inline constexpr const char* kRedisVersion = "7.4.0";
-// In the directory of a node that has ended by DYN.LEAVE: other nodes have all that is there.
-inline constexpr const char* kLeftFile = "left";
 
 class NodeImpl final : public Node, public redis::ServerControl, private ClusterHost {
  public:
@@ -42,6 +38,7 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
         clock_(runtime::make_system_clock()),
         random_(runtime::make_system_random()),
         files_(runtime::make_posix_file_system()),
+        data_(*files_, start_.config.dir),
         loop_(runtime::UvLoop::make()),
         config_(start_.config, *files_, start_.config_file, [this](const auto& to) { apply(*to); }),
         log_limiter_(*loop_),
@@ -52,17 +49,13 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
 
   ~NodeImpl() override {
     listeners_.close();
-    acceptor_.reset();
-    tls_acceptor_.reset();
+    peer_acceptor_.reset();
+    clients_.stop_handshakes();
     for (auto& shard : shards_) shard->loop().stop();
     for (auto& shard : shards_) shard->join();
-    // What the workers still do may post to shards; what shards hold may use the workers: threads
-    // end first.
-    cold_pool_.clear();
-    if (compressor_ != nullptr) compressor_->stop();
-    compress_thread_.reset();
-    checkpoint_thread_.reset();
-    sync_thread_.reset();
+    // The workers may still post to the shards, and what the shards own may use the workers. So all
+    // threads end before anything is destroyed.
+    workers_.stop();
     shards_.clear();
   }
 
@@ -79,20 +72,22 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
     const auto cpu = runtime::process_cpu();
     return {cpu.system_s, cpu.user_s};
   }
-  redis::ConnectionStats connections() const override {
-    return {connected_.load(), received_.load(), rejected_.load(), max_clients_.load()};
-  }
+  redis::ConnectionStats connections() const override { return clients_.stats(); }
   void shutdown() override;
   redis::LoadingStats loading() const override { return loading_.stats(); }
-  redis::DumpStats dump() const override { return dump_save_.stats(changes()); }
+  redis::DumpStats dump() const override { return dumps_.stats(); }
   bool saves_at_end() const override;
   void save_and_shutdown(std::move_only_function<void()> refused) override;
-  bool save_dump(std::move_only_function<void(runtime::Status)> ended) override;
-  void make_dump(redis::DumpFor whom, DumpMade made) override;
+  bool save_dump(std::move_only_function<void(runtime::Status)> ended) override {
+    return dumps_.save(std::move(ended));
+  }
+  void make_dump(redis::DumpFor whom, DumpMade made) override {
+    dumps_.make_copy(whom, std::move(made));
+  }
   void load_dump(const std::string& name,
                  std::move_only_function<void(runtime::Status)> ended) override;
   void connection_closed() override {
-    connected_.fetch_sub(1, std::memory_order_relaxed);
+    clients_.count_closed();
     drain_.connection_closed();
   }
 
@@ -105,111 +100,77 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   std::string requirepass() const override { return config_.current()->requirepass; }
 
  private:
-  std::string path(const std::string& name) const { return directory_ + "/" + name; }
-  // To the shards, if it has changed.
-  void tell_proof();
-  // To all nodes.
-  void tell_tls_port();
+  // Passes the credentials for peer connections to the shards, if they have changed.
+  void publish_proof();
+  // Announces this node's TLS port to all nodes.
+  void publish_tls_port();
   runtime::Status open_directory();
-  runtime::Status open_rows();
-  runtime::Status open_identity();
-  runtime::Status take_over_earlier_data();
-  runtime::Status start_workers();
   runtime::Status open_shards();
   runtime::Status open_cluster();
   runtime::Status listen();
   runtime::Status recover();
-  runtime::Status look_for_dump();
+  runtime::Status find_dump();
   runtime::Status listen_for_nodes();
   void load_found_dump();
-  // Whether a load, on any node, has left only some of the keys so far.
+  // Whether a load on any node is under way or was interrupted.
   bool keys_are_missing() const { return loading().began_ms != 0 || cluster_->view()->load(); }
   bool anything_written() const;
-  void shard_looked(uint64_t id, bool written);
+  void shard_checked(uint64_t id, bool written);
   void watch_first_checkpoints();
   void show_banner() const;
   void catch_signals();
-  uint64_t changes() const;
-  runtime::Result<std::shared_ptr<runtime::File>> take_copy();
-  void save_if_due();
   void loaded();
-  // As `replicaof` says, if there is nothing that this would replace.
-  void follow_configured();
-  // To all nodes: whether the stream of the followed master comes.
-  void tell_link(bool linked);
-  // Whether there is room for the client; else it was refused.
-  bool admit(int descriptor, bool by_tls);
-  void accept(int descriptor);
-  // `or_plain`: or whatever else speaks first.
-  void accept_tls(int descriptor, bool or_plain = false);
-  void accept_http(int descriptor);
-  // With the files as they are now. REQUIRES: tls_files_.
-  const runtime::TlsContext& tls_context();
-  void open_session(runtime::AcceptedSocket socket);
+  // Applies the directive `replicaof`, unless that would replace existing keys.
+  void apply_replicaof();
+  // Announces to all nodes whether the link to the master is up.
+  void publish_master_link(bool linked);
   runtime::Status prepare_node_tls();
-  // Reads certificates, and listens where the configuration says.
-  runtime::Status prepare_tls(const Config& config);
   void accept_node(int descriptor);
   void apply(const Config& config);
-  // Lets clients that follow go to other nodes first, unless asked a second time.
+  // Drains the clients that can move to other nodes, then stops. A second call stops at once.
   void stop();
   void stop_now();
   void shard_stopped(bool clean);
-  void remove_traces();
+  void remove_runtime_files();
 
   Start start_;
-  std::string directory_;
   std::unique_ptr<runtime::Clock> clock_;
   std::unique_ptr<runtime::Random> random_;
   std::unique_ptr<runtime::FileSystem> files_;
-  std::unique_ptr<runtime::FileLock> lock_;
+  DataDirectory data_;
   std::unique_ptr<runtime::UvLoop> loop_;
   redis::CommandTable commands_;
-  cluster::NodeIdentity identity_;
-  bool identity_found_ = false;
-  uint64_t stopped_ms_ = 0;  // the last time, if that was a clean stop
   ConfigStore config_;
   LogLimiter log_limiter_;
-  std::shared_ptr<NodeTls> node_tls_;                  // null: nodes talk in plain text
-  std::unique_ptr<runtime::Connector> tls_connector_;  // to them; null: the loop's own
+  std::shared_ptr<NodeTls> node_tls_;                  // null if peers use plain text
+  std::unique_ptr<runtime::Connector> tls_connector_;  // to peers; null without TLS
   std::unique_ptr<ClusterControl> cluster_;
   std::unique_ptr<LoadFence> load_fence_;
   redis::ServerInfo info_;
-  std::unique_ptr<storage::RowStore> rows_;
-  std::unique_ptr<storage::ColdReader> cold_reader_;
-  std::unique_ptr<runtime::Executor> sync_thread_, checkpoint_thread_, compress_thread_;
-  std::unique_ptr<storage::Compressor> compressor_;
-  std::vector<std::unique_ptr<runtime::Executor>> cold_pool_;
+  StorageThreads workers_;
   std::unique_ptr<ActorRegistry> actors_;
   std::vector<std::unique_ptr<ShardThread>> shards_;
   Listeners listeners_;
-  std::optional<runtime::TlsFiles> tls_files_;  // nothing: no client comes by TLS
-  std::unique_ptr<TlsAcceptor> tls_acceptor_;
-  std::unique_ptr<PeerAcceptor> acceptor_;
-  cluster::PeerProof proof_;     // that the shards have
-  bool tells_tls_port_ = false;  // and waits for that
-  struct Look {                  // for data, by all shards
+  ClientAcceptor clients_{*loop_, config_, listeners_, shards_, *this};
+  std::unique_ptr<PeerAcceptor> peer_acceptor_;
+  cluster::PeerProof proof_;          // as the shards last got it
+  bool publishing_tls_port_ = false;  // the announcement is under way
+  struct DataCheck {                  // a check of all shards for data
     size_t missing = 0;
     runtime::Task done;
   };
-  std::map<uint64_t, Look> looks_;
-  uint64_t looks_begun_ = 0;
+  std::map<uint64_t, DataCheck> data_checks_;
+  uint64_t data_checks_begun_ = 0;
   bool holds_data_ = false;
   Loading loading_{*loop_, shards_};
-  std::unique_ptr<DumpLoad> dump_load_;  // null: there is none to load
-  DumpSave dump_save_{*loop_, *files_};
-  DumpSave copy_save_{*loop_, *files_};  // for replicas, and tools that read all keys
-  std::deque<runtime::Task> copies_wanted_;
-  std::unique_ptr<runtime::Timer> save_points_;  // null: there are none
-  std::unique_ptr<runtime::Timer> last_words_;   // are on their way
-  uint64_t save_tried_ms_ = 0;
-  std::vector<runtime::Task> after_save_;
+  std::unique_ptr<DumpLoad> dump_load_;  // null if there is nothing to load
+  DumpScheduler dumps_{{*loop_, *clock_, *files_, config_, info_, shards_, clients_, data_.path(),
+                        [this] { return keys_are_missing(); }}};
+  std::unique_ptr<runtime::Timer> step_down_timer_;  // delays the end of the loop
   storage::RecoveryReport recovery_;
-  size_t next_shard_ = 0, shards_running_ = 0, first_checkpoints_missing_ = 0;
-  uint64_t next_client_ = 1;
-  bool running_ = false, told_to_stop_ = false, leaving_ = false, stopping_ = false, clean_ = true;
-  std::atomic<uint64_t> connected_{0}, received_{0}, rejected_{0}, max_clients_{0};
-  Drain drain_{*loop_, connected_};
+  size_t shards_running_ = 0, first_checkpoints_missing_ = 0;
+  bool running_ = false, signalled_ = false, leaving_ = false, stopping_ = false, clean_ = true;
+  Drain drain_{*loop_, clients_.connected()};
   std::atomic<uint64_t> memory_limit_{0};
   mutable std::atomic<uint64_t> memory_peak_{0};
   std::atomic<MaxmemoryPolicy> policy_{MaxmemoryPolicy::noeviction};

@@ -27,7 +27,7 @@ struct AofPlace {
   std::string single;  // of Redis 6 and before
 };
 
-// Empty: there are none.
+// Returns an empty list if there are no append-only files.
 runtime::Result<std::vector<std::string>> find_append_only(runtime::FileSystem& files,
                                                            const AofPlace& place) {
   std::vector<std::string> names;
@@ -49,7 +49,7 @@ runtime::Result<std::vector<std::string>> find_append_only(runtime::FileSystem& 
 
 constexpr uint64_t kMsPerS = 1000;
 
-// When its keys were read, which it says itself. A later write is not in it.
+// Returns the time that the dump states as its creation time. It has no later write.
 uint64_t dump_moment_s(runtime::FileSystem& files, const std::string& path) {
   const auto file = files.open(path, runtime::OpenMode::read_only);
   if (file) {

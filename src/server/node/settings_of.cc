@@ -29,8 +29,8 @@ constexpr std::array<PolicyName, 8> kPolicies{{
     {MaxmemoryPolicy::noeviction, "noeviction"},
 }};
 
-// The address of this machine that it listens on, if that is one and not all: rather one that
-// others can reach.
+// Returns a specific address from `bind`, if there is one. It prefers one that other machines can
+// reach.
 std::string bound_ip(const Config& config) {
   const auto is_local = [](std::string_view ip) { return ip.starts_with("127.") || ip == "::1"; };
   std::string found;

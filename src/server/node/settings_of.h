@@ -1,4 +1,4 @@
-// What the rooms below take from the configuration. Pure functions.
+// These functions derive the settings of the lower modules from the configuration. Thread: any.
 #pragma once
 
 #include <optional>
@@ -24,18 +24,20 @@ storage::StoreSettings store_settings(const Config& config, unsigned shards);
 storage::SyncPolicy sync_policy(const Config& config);
 std::string policy_name(MaxmemoryPolicy policy);
 
-// The port on which this node listens for others; 0: none.
+// Returns the port on which this node listens for other nodes, or 0 for none.
 uint16_t peer_port(const Config& config);
-// Where clients with TLS reach this node; 0: nowhere.
+// Returns the port at which TLS clients reach this node, or 0 for none.
 uint16_t announced_tls_port(const Config& config);
-// The port that others are told of: that without TLS, if there is one.
+// Returns the client port that is announced to others: the one without TLS, if there is one.
 uint16_t client_port(const Config& config);
-// Without what only the node itself knows.
+// The caller adds the fields that come from the node's identity and its machine.
 ClusterControlSettings cluster_settings(const Config& config);
-// Those that a cluster of one begins with: the configuration's, or those of its aclfile.
+// Returns the ACL users with which a new cluster begins: those of the configuration or of
+// `aclfile`.
 runtime::Result<cluster::SharedTexts> first_users(const ConfigStore& config,
                                                   const redis::CommandTable& commands);
-// Of the shards' links to other nodes; lane and index are the shard's.
+// Returns the settings for the shards' links to other nodes. Each shard sets its own lane and
+// index.
 cluster::PeerLinksSettings data_links_settings(const Config& config,
                                                const cluster::NodeIdentity& identity);
 

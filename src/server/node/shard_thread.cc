@@ -13,7 +13,7 @@
 namespace quorate::server {
 namespace {
 
-// A disk that does not take the last sync must not keep the process from ending.
+// A disk that never completes the last sync must not keep the process from ending.
 constexpr uint64_t kStopDeadlineUs = 10'000'000;
 
 }  // namespace
@@ -55,10 +55,10 @@ void ShardThread::make_follower(const Shared& shared, const std::string& directo
   follower_ = redis::Follower::make(
       {engine(), shared.files, directory,
        [] { return runtime::make_worker_thread("master-keys", runtime::Priority::background); },
-       [this](bool tls) { return connector_to_master(tls); }, shared.tell_link});
+       [this](bool tls) { return connector_to_master(tls); }, shared.publish_master_link});
 }
 
-// With the certificates as they are now.
+// Reads the certificates anew for each TLS connection.
 runtime::Result<runtime::Connector*> ShardThread::connector_to_master(bool tls) {
   if (!tls) return loop_.get();
   runtime::TlsSettings settings = tls_;
@@ -92,7 +92,7 @@ void ShardThread::join_peers(const Shared& shared, const storage::ShardStore::Sh
 
 ShardThread::~ShardThread() {
   join();
-  // Sockets and timers close through the loop: it goes last.
+  // Sockets and timers close through the loop, so it is destroyed last.
   stop_deadline_.reset();
   site_.reset();
   follower_.reset();
@@ -187,10 +187,10 @@ void ShardThread::stop(std::function<void(bool clean)> ended) {
     stop_deadline_ = loop_->start_timer(kStopDeadlineUs, 0, [end] { end(false); });
     if (cluster_ == nullptr) return end_when_durable(end);
     cluster_->leave([this, end] {
-      // What other nodes have asked for is answered, in this turn and the next.
+      // The requests of other nodes get their responses in this turn and the next.
       coordinator_->after_turn(*loop_, [this, end] {
         loop_->post([this, end] {
-          cluster_->part();  // else there is always more to make durable
+          cluster_->part();  // Otherwise there would always be more to make durable.
           end_when_durable(end);
         });
       });
@@ -198,7 +198,7 @@ void ShardThread::stop(std::function<void(bool clean)> ended) {
   });
 }
 
-// Operations over several shards and expiry go on meanwhile, so this may take several syncs.
+// Distributed transactions and expiry go on meanwhile, so this may take several syncs.
 void ShardThread::end_when_durable(std::function<void(bool clean)> end) {
   store_->when_synced(store_->journal().end_position(), [this, end = std::move(end)]() mutable {
     const bool refused = !store_->write_refusal().empty();

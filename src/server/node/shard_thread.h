@@ -1,7 +1,8 @@
-// ShardThread: everything one shard owns, and the thread it runs on.
+// ShardThread owns everything that belongs to one shard (its loop, store, coordinator and
+// ShardAssembly) and the thread on which it runs.
 //
-// Built and recovered on the control thread; from run() on, only its own thread touches it, others
-// post to loop(). Thread: as said.
+// Thread: it is built and recovered on the control thread. After run() only its own thread touches
+// its parts, and other threads post to loop().
 #pragma once
 
 #include <memory>
@@ -29,7 +30,7 @@ namespace quorate::server {
 
 class ShardThread {
  public:
-  struct Shared {  // by all shards
+  struct Shared {  // what all shards share
     runtime::FileSystem& files;
     storage::RowStore& rows;
     storage::ColdReader& cold_reader;
@@ -40,15 +41,16 @@ class ShardThread {
     const redis::CommandTable& commands;
     redis::ServerControl& control;
     std::shared_ptr<std::atomic<uint64_t>> node_bytes = std::make_shared<std::atomic<uint64_t>>();
-    std::optional<cluster::PeerLinksSettings> peers = {};  // nothing: this node is always alone
-    std::shared_ptr<NodeTls> node_tls = {};                // null: nodes talk in plain text
-    // On the shard's thread: it is done with the stage of joining under that ring.
+    std::optional<cluster::PeerLinksSettings> peers = {};  // no value: it never has peers
+    std::shared_ptr<NodeTls> node_tls = {};                // null: peers use plain text
+    // The callbacks run on the shard's thread. This one reports that the shard has completed the
+    // current stage of joining under that ring.
     std::function<void(unsigned shard, uint64_t ring_digest)> transferred = {};
-    // On the shard's thread: that node does not answer it.
+    // Reports that the node does not respond to the shard.
     std::function<void(const object::NodeId& node)> doubted = {};
-    // On the first shard's thread: whether the stream of a master comes.
-    std::function<void(bool linked)> tell_link = {};
-    // On the shard's thread: it has caught up, can store nothing, or can again.
+    // Reports whether the link to the master is up. Only shard 0 calls it.
+    std::function<void(bool linked)> publish_master_link = {};
+    // Reports that the shard has caught up, cannot store writes, or can store them again.
     std::function<void(unsigned shard, cluster::Liveness own)> liveness = {};
   };
 
@@ -62,24 +64,27 @@ class ShardThread {
   coordinator::ShardCoordinator& coordinator() { return *coordinator_; }
   redis::ShardEngine& engine() { return assembly_->engine(); }
   ShardAssembly& assembly() { return *assembly_; }
-  // Also what was removed again was written: replicas may have heard of it.
+  // Returns whether any key was ever written. Deleted keys count, because replicas may know of
+  // them.
   bool was_written() const;
 
   void run();
-  // From another thread: takes over a connection.
+  // The following functions are called from another thread, and post to the shard. This one takes
+  // over a client's connection.
   void open_session(runtime::AcceptedSocket socket, unsigned keepalive_s, uint64_t client_id);
-  // From another thread: takes over a connection that another node made for this shard.
+  // Takes over a connection that another node has made to this shard.
   void accept_peer(cluster::PeerLane lane, runtime::AcceptedSocket socket, unsigned keepalive_s);
-  // From another thread, of the first shard. REQUIRES: there is an http-port.
+  // REQUIRES: this is shard 0, and there is an http-port.
   void accept_http(runtime::AcceptedSocket socket, redis::HttpSite::Guards guards);
   void set_view(const std::shared_ptr<const redis::ClusterReplies>& view);
   void set_proof(const cluster::PeerProof& proof);
   void apply(const Config& config, unsigned shards);
-  // Makes the journal durable, then ends the thread. Clients have left (Farewell). `ended(clean)`
-  // is called on the shard's thread as the last thing.
+  // Makes the journal durable and then ends the thread. `ended(clean)` is the last thing that runs
+  // on the shard's thread. REQUIRES: the clients have left (Drain).
   void stop(std::function<void(bool clean)> ended);
   void join();
-  // After join(): whether the disk has everything, what came after stop() included.
+  // Returns whether all writes are on disk, including those after stop(). REQUIRES: join() has
+  // returned, or this is the shard's thread.
   bool durable() const;
 
  private:
@@ -93,7 +98,7 @@ class ShardThread {
 
   unsigned shard_;
   std::unique_ptr<runtime::UvLoop> loop_;
-  std::unique_ptr<runtime::Connector> tls_connector_;  // to other nodes; null: the loop's own
+  std::unique_ptr<runtime::Connector> tls_connector_;  // to peers; null without TLS
   std::unique_ptr<runtime::Random> random_;
   std::unique_ptr<ShardActors> actors_;
   std::unique_ptr<storage::ShardStore> store_;
@@ -101,9 +106,9 @@ class ShardThread {
   std::unique_ptr<coordinator::ShardCluster> cluster_;
   std::unique_ptr<ShardAssembly> assembly_;
   runtime::TlsSettings tls_;
-  std::unique_ptr<runtime::Connector> master_connector_;  // over TLS; null: none was needed
-  std::unique_ptr<redis::Follower> follower_;             // of the first shard
-  std::unique_ptr<redis::HttpSite> site_;                 // likewise, if there is an http-port
+  std::unique_ptr<runtime::Connector> master_connector_;  // null until TLS is needed
+  std::unique_ptr<redis::Follower> follower_;             // only on shard 0
+  std::unique_ptr<redis::HttpSite> site_;                 // only on shard 0, with an http-port
   std::unique_ptr<runtime::Timer> stop_deadline_;
   bool stopping_ = false;
   std::thread thread_;

@@ -1,8 +1,8 @@
-// TlsAcceptor: shakes hands with clients that come by TLS, on a thread of its own: a handshake
-// takes as long as hundreds of commands.
+// TlsAcceptor performs the TLS handshakes of clients on its own thread, because a handshake takes
+// as long as hundreds of commands.
 //
-// Thread: that of its owner, but both take… from any. What they were given is called on the door's
-// thread, or never if the door is closed before.
+// Thread: its owner's, but take() and take_any() may be called from any. Their callbacks run on the
+// acceptor's thread, or never if the acceptor is destroyed first.
 #pragma once
 
 #include <cstdint>
@@ -19,7 +19,7 @@ namespace quorate::server {
 
 class TlsAcceptor {
  public:
-  // As long as Redis's own clients are patient.
+  // The timeout of a handshake, which is that of Redis's own clients.
   static constexpr uint64_t kTimeoutUs = 10'000'000;
 
   TlsAcceptor();
@@ -29,12 +29,14 @@ class TlsAcceptor {
 
   // Takes ownership of the socket.
   void take(int descriptor, const runtime::TlsContext& context, runtime::HandshakeHandler done);
-  // The same at a port for both: a connection that begins in plain text is let in so. Only the last
-  // kUncountedMax of those that no other limit counts may wait here; older ones are closed.
+  // The same for a port that serves both: a connection that begins in plain text is accepted
+  // without TLS. Of the connections that no other limit counts, only the last kUncountedMax may
+  // wait here, and older ones are closed.
   enum class Counted : uint8_t { yes, no };
   void take_any(int descriptor, const runtime::TlsContext& context, Counted counted,
                 runtime::HandshakeHandler done);
-  static constexpr uint64_t kSilenceUs = 60'000'000;  // after which a connection is closed
+  static constexpr uint64_t kSilenceUs =
+      60'000'000;  // A connection that is silent for so long is closed.
   static constexpr size_t kUncountedMax = 128;
 
  private:
@@ -44,7 +46,7 @@ class TlsAcceptor {
   const std::unique_ptr<runtime::UvLoop> loop_;
   std::map<uint64_t, std::unique_ptr<runtime::PendingHandshake>> under_way_;
   std::map<uint64_t, std::unique_ptr<runtime::PendingPeek>> silent_;
-  std::deque<uint64_t> uncounted_;  // the oldest first; some have ended
+  std::deque<uint64_t> uncounted_;  // oldest first; includes some that have ended
   uint64_t begun_ = 0;
   std::thread thread_;
 };

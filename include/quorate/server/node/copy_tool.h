@@ -1,5 +1,5 @@
-// quorate-server --import and --compare: a client of another server and of a running Quorate.
-// Thread: the caller's, until all is done.
+// The entry point of `quorate-server --import` and `--compare`, which act as a client of another
+// server and of a running Quorate. Thread: the caller's, which is blocked until the end.
 #pragma once
 
 #include "quorate/runtime/error.h"
@@ -7,7 +7,7 @@
 
 namespace quorate::server {
 
-// Says on standard output how far it is. REQUIRES: the action is one of these.
+// Prints its progress on standard output. REQUIRES: the action is one of those two.
 [[nodiscard]] runtime::Status run_copy_tool(const CommandLine& command_line);
 
 }  // namespace quorate::server

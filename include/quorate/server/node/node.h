@@ -1,10 +1,12 @@
-// Node: one Quorate server, wired together from its configuration.
+// Node is one Quorate server, built from its configuration.
 //
-// start() locks the data directory, takes a new life (cluster::NodeIdentity), recovers, starts the
-// shard threads and listens; run() is the control thread: it accepts connections and hands them to
-// the shards in turn, gossips with other nodes, answers for the process, applies CONFIG SET, and
-// ends on SIGTERM, SIGINT or SHUTDOWN: connections close, journals are synced, the clean-stop mark
-// is written. Errors: start() fails with one clear line; nothing is served then. Thread: the one
+// start() locks the data directory, begins a new incarnation (cluster::NodeIdentity), listens and
+// recovers. run() starts the shard threads and becomes the control thread, which accepts
+// connections, hands them to the shards, gossips with other nodes, serves commands about the whole
+// process and applies CONFIG SET. On SIGTERM, SIGINT or SHUTDOWN it closes the connections, syncs
+// the journals and records a clean stop.
+//
+// Errors: start() fails with one line for the operator, and then nothing is served. Thread: the one
 // that calls run().
 #pragma once
 

@@ -1,0 +1,123 @@
+#include "server/node/data_directory.h"
+
+#include <cerrno>
+#include <optional>
+#include <spdlog/spdlog.h>
+#include <string_view>
+
+#include "quorate/cluster/member_list.h"
+#include "quorate/runtime/process.h"
+#include "quorate/storage/store/spread_databases.h"
+
+namespace quorate::server {
+namespace {
+
+constexpr std::string_view kStoreIdRecord = "store-id";
+// This file marks the directory of a node that has ended by DYN.LEAVE. Other nodes have all its
+// data.
+constexpr const char* kLeftFile = "left";
+
+}  // namespace
+
+runtime::Status DataDirectory::open(const Config& config, runtime::Random& random) {
+  if (auto locked = lock(config); !locked) return locked;
+  if (auto opened = open_rows(); !opened) return opened;
+  if (auto opened = open_identity(config, random); !opened) return opened;
+  return migrate_spread_databases(config);
+}
+
+runtime::Status DataDirectory::mark_left() {
+  return runtime::replace_file(files_, path(kLeftFile),
+                               object::node_id_text(identity_.node) + "\n");
+}
+
+runtime::Status DataDirectory::lock(const Config& config) {
+  if (auto made = files_.make_directory(directory_); !made) {
+    return runtime::fail("Can't use the data directory: " + made.error().message);
+  }
+  auto locked = files_.lock(path("quorate.lock"));
+  if (!locked) {
+    if (locked.error().code == EWOULDBLOCK) {
+      return runtime::fail("Another instance is using the data directory '" + directory_ + "'");
+    }
+    return runtime::fail("Can't lock the data directory: " + locked.error().message);
+  }
+  lock_ = std::move(*locked);
+  // From now on the node may accept writes that no other node has.
+  if (files_.exists(path(kLeftFile))) {
+    if (auto removed = files_.remove(path(kLeftFile)); !removed) return removed;
+    if (auto synced = files_.sync_directory(directory_); !synced) return synced;
+  }
+  if (const std::string& file = config.pidfile; !file.empty()) {
+    auto written = runtime::replace_file(files_, file, fmt::format("{}\n", runtime::process_id()));
+    // The stock redis.conf names a pidfile that only root may write.
+    if (!written) spdlog::warn("No pidfile: {}", written.error().message);
+  }
+  return {};
+}
+
+runtime::Status DataDirectory::open_rows() {
+  storage::RowStore::Options options;
+  options.directory = path("rows");
+  if (auto made = files_.make_directory(options.directory); !made) return made;
+  auto rows = storage::RowStore::open(options);
+  if (!rows) return std::unexpected(rows.error());
+  rows_ = std::move(*rows);
+  return {};
+}
+
+runtime::Status DataDirectory::open_identity(const Config& config, runtime::Random& random) {
+  auto loaded = cluster::load_identity(files_, path("node.identity"));
+  if (!loaded) return std::unexpected(loaded.error());
+  std::optional<std::string> store_id;
+  {
+    auto reading = rows_->begin_read();
+    if (!reading) return std::unexpected(reading.error());
+    auto record = (*reading)->get_meta(kStoreIdRecord);
+    if (!record) return std::unexpected(record.error());
+    store_id = std::move(*record);
+  }
+  if (!loaded->has_value() && store_id) {
+    return runtime::fail(
+        "the data directory '" + directory_ +
+        "' has data but no node.identity, which gives it meaning: restore that file "
+        "or start with an empty directory");
+  }
+  const bool identity_found = loaded->has_value();
+  identity_ = identity_found ? std::move(**loaded) : cluster::NodeIdentity::make(random);
+  if (identity_.clean) stopped_ms_ = files_.modified_ms(path("node.identity")).value_or(0);
+  const bool store_known = !identity_found || store_id == identity_.store_id;
+  if (!store_known) spdlog::warn("The row store is not this node's last one: taking a new epoch");
+  const auto spread = storage::has_spread_databases(files_, directory_);
+  if (!spread) return std::unexpected(spread.error());
+  const bool unclean = !identity_.clean;
+  const auto members = cluster::load_members(files_, path("members"));
+  if (!members) return std::unexpected(members.error());
+  const bool member = (*members && (*members)->size() > 1) || !config.cluster_seeds.empty();
+  if (identity_found && member) {
+    identity_.begin_member_incarnation(random);
+    if (unclean) spdlog::info("The last stop was not a clean one");
+  } else if (identity_.begin_incarnation(store_known && !*spread) && store_known && unclean) {
+    spdlog::info("The last stop was not a clean one: taking epoch {}", identity_.epoch);
+  }
+  if (auto saved = cluster::save_identity(files_, path("node.identity"), identity_); !saved) {
+    return saved;
+  }
+  if (store_id == identity_.store_id) return {};
+  auto writing = rows_->begin_write();
+  if (!writing) return std::unexpected(writing.error());
+  if (auto put = (*writing)->put_meta(kStoreIdRecord, identity_.store_id); !put) return put;
+  return (*writing)->commit();
+}
+
+runtime::Status DataDirectory::migrate_spread_databases(const Config& config) {
+  const auto spread = storage::has_spread_databases(files_, directory_);
+  if (!spread || !*spread) return spread ? runtime::Status() : std::unexpected(spread.error());
+  const storage::ShardStore::Shape shape{
+      0, 1, config.databases, *identity_.actors.find(identity_.actor()), identity_.hash_seed};
+  return storage::gather_spread_databases({files_, directory_, *rows_, identity_.actors, shape,
+                                           config.maxmemory_bytes, identity_.starts,
+                                           config.repair_journal});
+}
+
+}  // namespace quorate::server

@@ -1,0 +1,36 @@
+#include "server/node/storage_threads.h"
+
+#include <string>
+#include <utility>
+
+#include "quorate/runtime/process.h"
+#include "quorate/runtime/uv_loop.h"
+
+namespace quorate::server {
+
+runtime::Status StorageThreads::start(storage::RowStore& rows, unsigned cold_read_threads) {
+  sync_thread_ = runtime::make_worker_thread("journal-sync");
+  checkpoint_thread_ = runtime::make_worker_thread("checkpoint", runtime::Priority::background);
+  std::vector<runtime::Executor*> pool;
+  // Clients and replication wait for these threads, so they must not starve on a busy machine.
+  for (unsigned i = 0; i < cold_read_threads; ++i) {
+    cold_pool_.push_back(runtime::make_worker_thread("cold-read-" + std::to_string(i)));
+    pool.push_back(cold_pool_.back().get());
+  }
+  cold_reader_ = std::make_unique<storage::ColdReader>(rows, pool, &runtime::pause_this_thread);
+  compress_thread_ = runtime::make_worker_thread("compress", runtime::Priority::background);
+  auto compressor = storage::Compressor::open(rows, *compress_thread_, *checkpoint_thread_);
+  if (!compressor) return std::unexpected(compressor.error());
+  compressor_ = std::move(*compressor);
+  return {};
+}
+
+void StorageThreads::stop() {
+  cold_pool_.clear();
+  if (compressor_ != nullptr) compressor_->stop();
+  compress_thread_.reset();
+  checkpoint_thread_.reset();
+  sync_thread_.reset();
+}
+
+}  // namespace quorate::server

@@ -68,8 +68,8 @@ void BatchRun::start() {
   if (std::ranges::any_of(groups_, &GroupState::ran_at_once)) await_commit(kNone);
 }
 
-void BatchRun::start_held(runtime::Executor& receiver, runtime::Task ended) {
-  run_held();
+void BatchRun::start_locked(runtime::Executor& receiver, runtime::Task ended) {
+  run_locked();
   engine_.coordinator().after_turn(receiver,
                                    [self = shared_from_this(), ended = std::move(ended)]() mutable {
                                      self->charge_.set(0);
@@ -77,7 +77,7 @@ void BatchRun::start_held(runtime::Executor& receiver, runtime::Task ended) {
                                    });
 }
 
-void BatchRun::run_held() {
+void BatchRun::run_locked() {
   seal();
   parts_ = size();
   for (size_t i = 0; i < size(); ++i) run(i, load_here(request(i)));

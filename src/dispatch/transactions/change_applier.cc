@@ -11,11 +11,11 @@
 
 namespace quorate::redis {
 
-void ChangeApplier::prepare(std::move_only_function<void(runtime::Status)> prepared) {
-  std::vector<object::Actor> actors;  // each once
+void ChangeApplier::decode(std::move_only_function<void(runtime::Status)> decoded) {
+  std::vector<object::Actor> actors;  // without duplicates
   for (const coordinator::SlotChanges& of : slots_) {
     const auto reader = object::ChangeReader::open(of.batch);
-    if (!reader) return prepared(std::unexpected(reader.error()));
+    if (!reader) return decoded(std::unexpected(reader.error()));
     for (const object::Actor& actor : reader->actors()) {
       const auto known = std::ranges::find(actors, actor);
       actors_.push_back(static_cast<size_t>(known - actors.begin()));
@@ -24,12 +24,12 @@ void ChangeApplier::prepare(std::move_only_function<void(runtime::Status)> prepa
   }
   engine_.shard_cluster()->replicator().intern(
       std::move(actors),
-      [self = shared_from_this(), prepared = std::move(prepared)](const auto& handles) mutable {
-        prepared(handles ? self->decode(*handles) : std::unexpected(handles.error()));
+      [self = shared_from_this(), decoded = std::move(decoded)](const auto& handles) mutable {
+        decoded(handles ? self->decode_batches(*handles) : std::unexpected(handles.error()));
       });
 }
 
-runtime::Status ChangeApplier::decode(std::span<const object::ActorId> handles) {
+runtime::Status ChangeApplier::decode_batches(std::span<const object::ActorId> handles) {
   const storage::ShardStore::Shape& shape = engine_.store().shape();
   std::vector<object::ActorId> all;
   all.reserve(actors_.size());
@@ -64,20 +64,20 @@ std::vector<uint16_t> ChangeApplier::slots() const {
   return slots;
 }
 
-void ChangeApplier::apply_here() {
+void ChangeApplier::apply_as_replica() {
   storage::ShardStore& store = engine_.store();
   if (!store.write_refusal().empty()) return;
   for (const object::KeptChange& of : changes_) {
     const uint64_t position = store.journal().end_position();
-    if (!store.apply(of.change)) return;  // make() will say why
+    if (!store.apply(of.change)) return;  // commit() reports the error
     if (store.journal().end_position() == position) continue;
     engine_.shard_cluster()->replica_reads().merged(of.change.slot);
   }
 }
 
-runtime::Status ChangeApplier::make(uint64_t origin) {
+runtime::Status ChangeApplier::commit(uint64_t origin) {
   for (const object::KeptChange& of : changes_) {
-    if (auto made = engine_.store().apply_prepared(of.change); !made) return made;
+    if (auto applied = engine_.store().apply_prepared(of.change); !applied) return applied;
   }
   for (const object::Key& key : keys_) {
     engine_.key_waits().wake(key);

@@ -1,7 +1,8 @@
-// ChangeApplier: makes changes on this shard that an operation has tried before, here or where its
-// keys were coordinated then: all in one turn, so that a replica has all of them or none.
+// ChangeApplier applies the prepared changes of a distributed transaction on this shard. They were
+// prepared here, or on the node that coordinated their keys at the time. All are applied in one
+// turn, so a replica receives all of them or none.
 //
-// prepare(), then make() once the keys() may be changed. Thread: the shard's.
+// Call decode(), and then commit() once the keys() may be changed. Thread: the shard's.
 #pragma once
 
 #include <deque>
@@ -24,23 +25,23 @@ class ChangeApplier : public std::enable_shared_from_this<ChangeApplier> {
   ChangeApplier(ShardEngine& engine, TransactionChanges changes)
       : engine_(engine), slots_(std::move(changes)) {}
 
-  // Decodes the changes, when their actors are known here.
-  void prepare(std::move_only_function<void(runtime::Status)> prepared);
-  // Each once.
+  // Interns the actors that the changes name, decodes the changes, and calls `decoded`.
+  void decode(std::move_only_function<void(runtime::Status)> decoded);
+  // The keys that are changed, without duplicates.
   std::span<const object::Key> keys() const { return keys_; }
   std::vector<uint16_t> slots() const;
-  // `origin`: Request::origin. REQUIRES: the keys are in memory, and no other command uses them in
-  // this turn.
-  runtime::Status make(uint64_t origin);
-  // As a replica does, without sending them on. REQUIRES: the same.
-  void apply_here();
+  // Applies and replicates the changes, and notifies blocked and tracking clients. `origin` is
+  // Request::origin. REQUIRES: the keys are in memory, and no other command uses them in this turn.
+  runtime::Status commit(uint64_t origin);
+  // Applies the changes to this shard only, without replicating them. REQUIRES: as for commit().
+  void apply_as_replica();
 
  private:
-  runtime::Status decode(std::span<const object::ActorId> handles);
+  runtime::Status decode_batches(std::span<const object::ActorId> handles);
 
   ShardEngine& engine_;
   const TransactionChanges slots_;
-  std::vector<size_t> actors_;  // of all batches, by their place among the handles
+  std::vector<size_t> actors_;  // for each actor of each batch, its index among the handles
   std::deque<object::KeptChange> changes_;
   std::vector<object::Key> keys_;
 };

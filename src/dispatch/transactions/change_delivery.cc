@@ -16,61 +16,66 @@ constexpr uint64_t kDeliveryPauseUs = 20'000, kDeliveryPauseMaxUs = 1'000'000;
 
 }  // namespace
 
-void ChangeDelivery::start(ShardEngine& home, uint64_t operation, std::vector<Load> loads,
-                           Then then, Made made) {
-  std::make_shared<ChangeDelivery>(home, operation, then, std::move(made))->send(std::move(loads));
+void ChangeDelivery::start(ShardEngine& origin, uint64_t transaction_id,
+                           std::vector<Parcel> parcels, Locks locks, Applied applied) {
+  std::make_shared<ChangeDelivery>(origin, transaction_id, locks, std::move(applied))
+      ->send(std::move(parcels));
 }
 
-std::vector<ChangeDelivery::Load> ChangeDelivery::loads_of(ShardEngine& home,
-                                                           TransactionChanges changes) {
-  std::vector<Load> loads;
-  for (coordinator::SlotChanges& of : changes) {
-    const Destination to{home.shard_cluster()->route(of.slot, coordinator::Access::change),
-                         home.coordinator().shard_of(of.slot)};
-    auto load = std::ranges::find(loads, to, &Load::to);
-    if (load == loads.end()) load = loads.insert(loads.end(), Load{to, {}});
-    load->changes.push_back(std::move(of));
+std::vector<ChangeDelivery::Parcel> ChangeDelivery::route(ShardEngine& origin,
+                                                          TransactionChanges changes) {
+  std::vector<Parcel> parcels;
+  for (coordinator::SlotChanges& slot_changes : changes) {
+    const Destination to{
+        origin.shard_cluster()->route(slot_changes.slot, coordinator::Access::change),
+        origin.coordinator().shard_of(slot_changes.slot)};
+    auto parcel = std::ranges::find(parcels, to, &Parcel::to);
+    if (parcel == parcels.end()) parcel = parcels.insert(parcels.end(), Parcel{to, {}});
+    parcel->changes.push_back(std::move(slot_changes));
   }
-  return loads;
+  return parcels;
 }
 
-void ChangeDelivery::send(std::vector<Load> loads) {
-  missing_ += loads.size() + 1;
-  for (Load& load : loads) {
-    std::string step = commit_step(operation_, load.changes,
-                                   then_ == Then::ends ? TransactionParticipant::kEnds : 0);
-    const Destination to = load.to;
-    send_step(home_, to, std::move(step),
-              [self = shared_from_this(),
-               load = std::move(load)](const TransactionParticipant::Response& answer) mutable {
+void ChangeDelivery::send(std::vector<Parcel> parcels) {
+  pending_ += parcels.size() + 1;
+  for (Parcel& parcel : parcels) {
+    std::string step =
+        commit_step(transaction_id_, parcel.changes,
+                    locks_ == Locks::release ? TransactionParticipant::kEndBranch : 0);
+    const Destination to = parcel.to;
+    send_step(origin_, to, std::move(step),
+              [self = shared_from_this(), parcel = std::move(parcel)](
+                  const TransactionParticipant::Response& response) mutable {
                 using Outcome = TransactionParticipant::Outcome;
-                if (answer.outcome == Outcome::refused)
-                  self->refused(std::move(load), answer.unanswered);
-                self->uncertain_ = self->uncertain_ || answer.outcome == Outcome::uncertain;
-                if (--self->missing_ == 0) self->tell(self->uncertain_);
+                if (response.outcome == Outcome::refused)
+                  self->retry(std::move(parcel), response.call_failed);
+                self->uncertain_ = self->uncertain_ || response.outcome == Outcome::uncertain;
+                if (--self->pending_ == 0) self->report(self->uncertain_);
               });
   }
-  if (--missing_ == 0) tell(uncertain_);
+  if (--pending_ == 0) report(uncertain_);
 }
 
-// Another node may coordinate the slots soon. But one that has not answered may still hold the
-// keys.
-void ChangeDelivery::refused(Load load, bool unanswered) {
-  if (home_.loop().clock().monotonic_us() > deadline_us_) tell(true);
-  ++missing_;
+// Retries after a pause, with exponential backoff. The changes are routed again, because another
+// node may coordinate their slots by then. But a node that has not responded and is still reachable
+// gets them again, because it may still have the keys locked.
+void ChangeDelivery::retry(Parcel parcel, bool call_failed) {
+  if (origin_.loop().clock().monotonic_us() > deadline_us_) report(true);
+  ++pending_;
   const uint64_t pause_us =
-      std::min(kDeliveryPauseUs << std::min(tries_++, 6U), kDeliveryPauseMaxUs);
-  home_.run_after(
-      pause_us, [self = shared_from_this(), load = std::move(load), unanswered]() mutable {
-        const bool again = unanswered && self->home_.shard_cluster()->seems_there(*load.to.node);
-        self->send(again ? std::vector{std::move(load)}
-                         : loads_of(self->home_, std::move(load.changes)));
-        if (--self->missing_ == 0) self->tell(self->uncertain_);
+      std::min(kDeliveryPauseUs << std::min(retries_++, 6U), kDeliveryPauseMaxUs);
+  origin_.run_after(
+      pause_us, [self = shared_from_this(), parcel = std::move(parcel), call_failed]() mutable {
+        const bool same_node =
+            call_failed && self->origin_.shard_cluster()->seems_there(*parcel.to.node);
+        self->send(same_node ? std::vector{std::move(parcel)}
+                             : route(self->origin_, std::move(parcel.changes)));
+        if (--self->pending_ == 0) self->report(self->uncertain_);
       });
 }
 
-void ChangeDelivery::tell(bool uncertain) {
-  if (made_) std::exchange(made_, nullptr)(uncertain);
+void ChangeDelivery::report(bool uncertain) {
+  if (applied_) std::exchange(applied_, nullptr)(uncertain);
 }
 
 }  // namespace quorate::redis

@@ -16,167 +16,174 @@
 namespace quorate::redis {
 namespace {
 
-constexpr uint64_t kHoldUs = 5'000'000;
-constexpr uint64_t kContendedHoldUs = 30'000'000;
-constexpr uint64_t kHoldAgainUs = 5'000;  // and up to four times as long
-constexpr uint64_t kHoldRenewalUs = 1'000'000;
+constexpr uint64_t kLockTimeoutUs = 5'000'000;
+constexpr uint64_t kContendedLockTimeoutUs = 30'000'000;
+constexpr uint64_t kLockRetryUs = 5'000;  // the pause is random, up to four times as long
+constexpr uint64_t kLockRenewalUs = 1'000'000;
 
 constexpr std::string_view kNothingDone =
     "-TRYAGAIN the coordinator of the keys has changed: nothing was done\r\n";
 
 }  // namespace
 
-ClusterLock::ClusterLock(ShardEngine& home, std::span<const object::Key> keys, bool in_turn)
-    : home_(home), keys_(keys), in_turn_(in_turn) {}
+ClusterLock::ClusterLock(ShardEngine& origin, std::span<const object::Key> keys, bool script_lock)
+    : origin_(origin), keys_(keys), script_lock_(script_lock) {}
 
-void ClusterLock::take(Taken taken) {
-  taken_ = std::move(taken);
-  const uint64_t now = home_.loop().clock().monotonic_us();
-  deadline_us_ = now + kHoldUs;
-  contention_deadline_us_ = now + kContendedHoldUs;
+void ClusterLock::take(Locked locked) {
+  locked_ = std::move(locked);
+  const uint64_t now = origin_.loop().clock().monotonic_us();
+  deadline_us_ = now + kLockTimeoutUs;
+  contention_deadline_us_ = now + kContendedLockTimeoutUs;
   begin();
-  in_turn_ || places_.size() < 2 ? take_in_order() : take_all();
+  script_lock_ || participants_.size() < 2 ? lock_in_order() : lock_in_parallel();
 }
 
-size_t ClusterLock::place_of(uint16_t slot) {
-  const auto [at, fresh] = place_of_slot_.try_emplace(slot, 0);
+size_t ClusterLock::participant_of(uint16_t slot) {
+  const auto [at, fresh] = participant_of_slot_.try_emplace(slot, 0);
   if (!fresh) return at->second;
-  const Destination to{home_.shard_cluster()->route(slot, coordinator::Access::change),
-                       home_.coordinator().shard_of(slot)};
-  const auto known = std::ranges::find(places_, to, &Place::at);
-  at->second = static_cast<size_t>(known - places_.begin());
-  if (known == places_.end()) places_.push_back({to});
+  const Destination to{origin_.shard_cluster()->route(slot, coordinator::Access::change),
+                       origin_.coordinator().shard_of(slot)};
+  const auto known = std::ranges::find(participants_, to, &Participant::at);
+  at->second = static_cast<size_t>(known - participants_.begin());
+  if (known == participants_.end()) participants_.push_back({to});
   return at->second;
 }
 
 bool ClusterLock::is_here(const object::Key& key) const {
-  const auto at = place_of_slot_.find(key.slot);
-  if (at == place_of_slot_.end()) return false;
-  const Destination& place = places_[at->second].at;
-  return !place.node && place.shard == home_.shard() && home_.participant().holds(id_, key);
+  const auto at = participant_of_slot_.find(key.slot);
+  if (at == participant_of_slot_.end()) return false;
+  const Destination& participant = participants_[at->second].at;
+  return !participant.node && participant.shard == origin_.shard() &&
+         origin_.participant().has_locked(id_, key);
 }
 
-bool ClusterLock::has_one_place() {
-  find_places();
-  return places_.size() == 1;
+bool ClusterLock::has_one_participant() {
+  find_participants();
+  return participants_.size() == 1;
 }
 
 void ClusterLock::run_in_one_step(const Request& request, Ran ran) {
-  id_ = home_.participant().next_transaction_id();
-  std::string step = head(0, TransactionParticipant::kEnds, {});
+  id_ = origin_.participant().next_transaction_id();
+  std::string step = step_header(0, TransactionParticipant::kEndBranch, {});
   encode_request(request, step);
   send(0, std::move(step),
-       [self = shared_from_this(), ran = std::move(ran)](const Response& answer) mutable {
-         if (answer.outcome == Outcome::refused) {
+       [self = shared_from_this(), ran = std::move(ran)](const Response& response) mutable {
+         if (response.outcome == Outcome::refused) {
            self->give_up([](Outcome) {});
-           return ran(answer.lost ? Outcome::uncertain : Outcome::refused, {});
+           return ran(response.lost ? Outcome::uncertain : Outcome::refused, {});
          }
-         object::ByteReader in(answer.body);
+         object::ByteReader in(response.body);
          const std::string_view reply = in.sized();
-         ran(reply.empty() ? Outcome::uncertain : answer.outcome, reply);
+         ran(reply.empty() ? Outcome::uncertain : response.outcome, reply);
        });
 }
 
-// ---- taking
+// ---- locking
 
-void ClusterLock::find_places() {
-  if (!places_.empty()) return;
-  if (in_turn_) place_of(0);
+void ClusterLock::find_participants() {
+  if (!participants_.empty()) return;
+  if (script_lock_) participant_of(0);
   for (const object::Key& key : keys_) {
-    const size_t place = place_of(key.slot);
-    places_[place].keys.push_back(key);
+    const size_t participant = participant_of(key.slot);
+    participants_[participant].keys.push_back(key);
   }
 }
 
 void ClusterLock::begin() {
   if (id_ != 0) {
     refused_ = lost_ = false;
-    places_.clear();
-    place_of_slot_.clear();
+    participants_.clear();
+    participant_of_slot_.clear();
   }
-  id_ = home_.participant().next_transaction_id();
-  find_places();
-  renewal_ = home_.loop().start_timer(kHoldRenewalUs, kHoldRenewalUs, [this] { renew(); });
+  id_ = origin_.participant().next_transaction_id();
+  find_participants();
+  renewal_ = origin_.loop().start_timer(kLockRenewalUs, kLockRenewalUs, [this] { renew_locks(); });
 }
 
-// The requests do not go with the locks. A conflict would then abort parts that were prepared, and
-// each of those leaves a gap in a slot clock and has published its keyspace events.
-void ClusterLock::take_all() {
-  missing_ = places_.size();
-  for (size_t place = 0; place < places_.size(); ++place) {
-    lock(place, TransactionParticipant::kYields,
-         [self = shared_from_this()](const Response& answer) {
-           self->refused_ = self->refused_ || answer.outcome != Outcome::done;
-           if (--self->missing_ != 0) return;
-           if (!self->refused_) return std::exchange(self->taken_, nullptr)({}, self);
+// The commands are not sent with the lock requests. A conflict would then abort branches that are
+// prepared, and each of those leaves a gap in a slot clock and has published its keyspace events.
+void ClusterLock::lock_in_parallel() {
+  pending_ = participants_.size();
+  for (size_t participant = 0; participant < participants_.size(); ++participant) {
+    lock(participant, TransactionParticipant::kNoWait,
+         [self = shared_from_this()](const Response& response) {
+           self->refused_ = self->refused_ || response.outcome != Outcome::done;
+           if (--self->pending_ != 0) return;
+           if (!self->refused_) return std::exchange(self->locked_, nullptr)({}, self);
            self->give_up([self](Outcome) {
              self->begin();
-             self->take_in_order();
+             self->lock_in_order();
            });
          });
   }
 }
 
-void ClusterLock::take_in_order() {
-  const size_t turns = in_turn_ ? place_of(0) : SIZE_MAX;
-  const object::NodeId& self = home_.shard_cluster()->view()->self_id();
-  const auto number = [&](size_t place) {
-    const Destination& at = places_[place].at;
-    return std::tuple(place != turns, at.node.value_or(self), at.shard);
+void ClusterLock::lock_in_order() {
+  const size_t script_lock_owner = script_lock_ ? participant_of(0) : SIZE_MAX;
+  const object::NodeId& self = origin_.shard_cluster()->view()->self_id();
+  const auto rank = [&](size_t participant) {
+    const Destination& at = participants_[participant].at;
+    return std::tuple(participant != script_lock_owner, at.node.value_or(self), at.shard);
   };
-  order_.resize(places_.size());
+  order_.resize(participants_.size());
   std::iota(order_.begin(), order_.end(), size_t{0});
-  std::ranges::sort(order_, {}, number);
-  take_next(0);
+  std::ranges::sort(order_, {}, rank);
+  lock_next(0);
 }
 
-void ClusterLock::take_next(size_t next) {
-  if (next == order_.size()) return std::exchange(taken_, nullptr)({}, shared_from_this());
+void ClusterLock::lock_next(size_t next) {
+  if (next == order_.size()) return std::exchange(locked_, nullptr)({}, shared_from_this());
   uint8_t flags =
-      contended_ ? TransactionParticipant::kYields | TransactionParticipant::kInTurn : 0;
-  if (in_turn_)
-    flags = next == 0 ? TransactionParticipant::kTakesTurn : TransactionParticipant::kInTurn;
-  lock(order_[next], flags, [self = shared_from_this(), next](const Response& answer) {
-    answer.outcome == Outcome::done ? self->take_next(next + 1) : self->give_way(answer.body);
+      contended_ ? TransactionParticipant::kNoWait | TransactionParticipant::kLongWait : 0;
+  if (script_lock_)
+    flags = next == 0 ? TransactionParticipant::kTakeScriptLock : TransactionParticipant::kLongWait;
+  lock(order_[next], flags, [self = shared_from_this(), next](const Response& response) {
+    response.outcome == Outcome::done ? self->lock_next(next + 1)
+                                      : self->abort_and_retry(response.body);
   });
 }
 
-void ClusterLock::lock(size_t place, uint8_t flags, TransactionParticipant::Responded answered) {
-  send(place, head(place, flags | TransactionParticipant::kTries, places_[place].keys),
-       [this, place, answered = std::move(answered)](const Response& answer) mutable {
-         object::ByteReader in(answer.body);
-         if (answer.tried) note_changes(place, in);
-         answered(answer);
+void ClusterLock::lock(size_t participant, uint8_t flags,
+                       TransactionParticipant::Responded responded) {
+  send(participant,
+       step_header(participant, flags | TransactionParticipant::kPrepare,
+                   participants_[participant].keys),
+       [this, participant, responded = std::move(responded)](const Response& response) mutable {
+         object::ByteReader in(response.body);
+         if (response.prepared) read_prepared_changes(participant, in);
+         responded(response);
        });
 }
 
-// Nothing was done yet: others go first.
-void ClusterLock::give_way(const std::string& why) {
+// Nothing is prepared yet. Releases all locks, so that other transactions can proceed, and retries
+// after a random pause.
+void ClusterLock::abort_and_retry(const std::string& why) {
   give_up([self = shared_from_this(), why](Outcome) {
-    const uint64_t now = self->home_.loop().clock().monotonic_us();
+    const uint64_t now = self->origin_.loop().clock().monotonic_us();
     if (self->is_final_ && why == TransactionParticipant::kLockedByOthers) {
       self->contended_ = true;
-      self->deadline_us_ = std::min(now + kHoldUs, self->contention_deadline_us_);
+      self->deadline_us_ = std::min(now + kLockTimeoutUs, self->contention_deadline_us_);
     }
-    const uint64_t pause_us = kHoldAgainUs + self->home_.random().below(3 * kHoldAgainUs);
+    const uint64_t pause_us = kLockRetryUs + self->origin_.random().below(3 * kLockRetryUs);
     if (now + pause_us > self->deadline_us_ || (self->is_final_ && self->is_final_(why))) {
-      return std::exchange(self->taken_, nullptr)(runtime::fail(why), self);
+      return std::exchange(self->locked_, nullptr)(runtime::fail(why), self);
     }
-    self->home_.run_after(pause_us, [self] {
+    self->origin_.run_after(pause_us, [self] {
       self->begin();
-      self->take_in_order();
+      self->lock_in_order();
     });
   });
 }
 
 // ---- steps
 
-std::string ClusterLock::head(size_t place, uint8_t flags,
-                              std::span<const object::Key> keys) const {
+std::string ClusterLock::step_header(size_t participant, uint8_t flags,
+                                     std::span<const object::Key> keys) const {
   std::string step;
   object::ByteWriter out(step);
   out.fixed64(id_);
-  out.byte(flags | (places_[place].asked ? 0 : TransactionParticipant::kBegins));
+  out.byte(flags |
+           (participants_[participant].contacted ? 0 : TransactionParticipant::kBeginBranch));
   out.varint(keys.size());
   for (const object::Key& key : keys) {
     out.varint(key.db);
@@ -185,126 +192,135 @@ std::string ClusterLock::head(size_t place, uint8_t flags,
   return step;
 }
 
-void ClusterLock::send(size_t place, std::string step, TransactionParticipant::Responded answered) {
-  places_[place].asked = true;
-  send_step(home_, places_[place].at, std::move(step), std::move(answered));
+void ClusterLock::send(size_t participant, std::string step,
+                       TransactionParticipant::Responded responded) {
+  participants_[participant].contacted = true;
+  send_step(origin_, participants_[participant].at, std::move(step), std::move(responded));
 }
 
-void ClusterLock::note_changes(size_t place, object::ByteReader& in) {
-  places_[place].tries = true;
+void ClusterLock::read_prepared_changes(size_t participant, object::ByteReader& in) {
+  participants_[participant].prepares = true;
   for (coordinator::SlotChanges& of : coordinator::decode_changes(in)) {
-    places_[place].changes.push_back(std::move(of));
+    participants_[participant].changes.push_back(std::move(of));
   }
 }
 
-void ClusterLock::run(size_t place, std::shared_ptr<BatchRun> run, RemoteKeys* remote_keys,
+void ClusterLock::run(size_t participant, std::shared_ptr<BatchRun> run, RemoteKeys* remote_keys,
                       runtime::Task ran) {
   run->seal();
-  const bool tries = tries_ && !runtime::mutant(runtime::Mutant::operation_untried);
-  uint8_t flags = (in_turn_ ? TransactionParticipant::kInTurn : 0) |
-                  (tries ? TransactionParticipant::kTries : 0);
+  const bool prepares = prepares_ && !runtime::mutant(runtime::Mutant::operation_untried);
+  uint8_t flags = (script_lock_ ? TransactionParticipant::kLongWait : 0) |
+                  (prepares ? TransactionParticipant::kPrepare : 0);
   if (remote_keys != nullptr) flags |= TransactionParticipant::kRemoteKeys;
-  std::string step = head(place, flags, {});
+  std::string step = step_header(participant, flags, {});
   object::ByteWriter out(step);
   if (remote_keys != nullptr) remote_keys->encode(out);
   out.raw(run->question());
   bool writes = false;
   for (size_t i = 0; i < run->size(); ++i) writes = writes || run->request(i).spec->may_write();
-  send(place, std::move(step),
-       [self = shared_from_this(), run = std::move(run), remote_keys, place, writes, tries,
-        ran = std::move(ran)](const Response& answer) mutable {
-         if (answer.outcome == Outcome::done) {
-           object::ByteReader in(answer.body);
+  send(participant, std::move(step),
+       [self = shared_from_this(), run = std::move(run), remote_keys, participant, writes, prepares,
+        ran = std::move(ran)](const Response& response) mutable {
+         if (response.outcome == Outcome::done) {
+           object::ByteReader in(response.body);
            run->take_replies(in);
-           if (answer.tried) self->note_changes(place, in);
+           if (response.prepared) self->read_prepared_changes(participant, in);
            if (remote_keys != nullptr) remote_keys->decode_requests(in);
          } else {
            self->refused_ = true;
-           run->take_error(answer.body);
+           run->take_error(response.body);
          }
-         const bool stays = writes && !answer.tried;
-         self->changed_ = self->changed_ || (stays && answer.outcome == Outcome::done);
-         self->lost_ =
-             self->lost_ || (answer.lost && writes && !(tries && self->places_[place].tries));
+         const bool irrevocable = writes && !response.prepared;
+         self->changed_ = self->changed_ || (irrevocable && response.outcome == Outcome::done);
+         self->lost_ = self->lost_ || (response.lost && writes &&
+                                       !(prepares && self->participants_[participant].prepares));
          ran();
        });
 }
 
 void ClusterLock::end_prepare() {
-  TransactionChanges changes = home_.participant().end_prepare(id_);
+  TransactionChanges changes = origin_.participant().end_prepare(id_);
   if (changes.empty()) return;
-  const auto here = std::ranges::find(places_, Destination{{}, home_.shard()}, &Place::at);
+  const auto here =
+      std::ranges::find(participants_, Destination{{}, origin_.shard()}, &Participant::at);
   for (coordinator::SlotChanges& of : changes) here->changes.push_back(std::move(of));
 }
 
-// They forget an operation of which they hear nothing.
-void ClusterLock::renew() {
-  for (size_t place = 0; place < places_.size(); ++place) {
-    if (places_[place].asked) send(place, head(place, 0, {}), [](const Response&) {});
+// A participant releases the locks of a transaction from which it receives nothing for a while.
+void ClusterLock::renew_locks() {
+  for (size_t participant = 0; participant < participants_.size(); ++participant) {
+    if (participants_[participant].contacted)
+      send(participant, step_header(participant, 0, {}), [](const Response&) {});
   }
 }
 
-// ---- the end
+// ---- commit and abort
 
-bool ClusterLock::has_changes() const { return std::ranges::any_of(places_, &Place::has_changes); }
+bool ClusterLock::has_changes() const {
+  return std::ranges::any_of(participants_, &Participant::has_changes);
+}
 
-void ClusterLock::make(runtime::Task made) {
+void ClusterLock::make(runtime::Task applied) {
   changed_ = true;
-  decide(ChangeDelivery::Then::goes_on,
-         [self = shared_from_this(), made = std::move(made)](bool uncertain) mutable {
+  commit(ChangeDelivery::Locks::keep,
+         [self = shared_from_this(), applied = std::move(applied)](bool uncertain) mutable {
            self->lost_ = self->lost_ || uncertain;
-           made();
+           applied();
          });
 }
 
-// Whether another node has come to coordinate a slot that was changed, and may have used its keys.
-bool ClusterLock::is_overtaken() const {
-  return std::ranges::any_of(places_, [&](const Place& place) {
-    return std::ranges::any_of(place.changes, [&](const coordinator::SlotChanges& of) {
-      return home_.shard_cluster()->route(of.slot, coordinator::Access::change) != place.at.node;
+// Whether a slot with prepared changes has a new coordinator, which may have used its keys.
+bool ClusterLock::has_slot_moved() const {
+  return std::ranges::any_of(participants_, [&](const Participant& participant) {
+    return std::ranges::any_of(participant.changes, [&](const coordinator::SlotChanges& of) {
+      return origin_.shard_cluster()->route(of.slot, coordinator::Access::change) !=
+             participant.at.node;
     });
   });
 }
 
-// That place decides: in one turn it makes all, if it still holds and leads the keys, or nothing.
-void ClusterLock::make_at_one_place(Ended ended) {
-  const auto place = std::ranges::find_if(places_, &Place::has_changes);
-  const uint8_t flags = TransactionParticipant::kEnds | TransactionParticipant::kIfHeld;
-  send_step(home_, place->at, commit_step(id_, std::exchange(place->changes, {}), flags),
-            [self = shared_from_this(), ended = std::move(ended)](const Response& answer) mutable {
-              self->renewal_ = nullptr;
-              // The place may still hold the keys.
-              if (answer.outcome == Outcome::refused) self->release(Which::all, [](Outcome) {});
-              ended(answer.lost ? Outcome::uncertain : answer.outcome);
-            });
+// The only participant with changes decides the outcome. It applies all of them in one turn if it
+// still has the keys locked and coordinates their slots, and otherwise applies none.
+void ClusterLock::commit_one_phase(Ended ended) {
+  const auto participant = std::ranges::find_if(participants_, &Participant::has_changes);
+  const uint8_t flags = TransactionParticipant::kEndBranch | TransactionParticipant::kOnePhase;
+  send_step(
+      origin_, participant->at, commit_step(id_, std::exchange(participant->changes, {}), flags),
+      [self = shared_from_this(), ended = std::move(ended)](const Response& response) mutable {
+        self->renewal_ = nullptr;
+        // The participant may still have the keys locked.
+        if (response.outcome == Outcome::refused) self->release(Which::all, [](Outcome) {});
+        ended(response.lost ? Outcome::uncertain : response.outcome);
+      });
 }
 
-// The changes are recorded first: from then on they take effect, whichever node fails.
-void ClusterLock::decide(ChangeDelivery::Then then, ChangeDelivery::Made made) {
+// Writes the commit record and then delivers the changes. Once the record exists, they take effect
+// whichever node fails. The changes of a single participant need no record.
+void ClusterLock::commit(ChangeDelivery::Locks locks, ChangeDelivery::Applied applied) {
   TransactionChanges all;
-  std::vector<ChangeDelivery::Load> loads;
+  std::vector<ChangeDelivery::Parcel> parcels;
   std::vector<object::NodeId> others;
-  for (Place& place : places_) {
-    if (!place.has_changes()) continue;
-    if (place.at.node) others.push_back(*place.at.node);
-    std::ranges::copy(place.changes, std::back_inserter(all));
-    loads.push_back({place.at, std::exchange(place.changes, {})});
+  for (Participant& participant : participants_) {
+    if (!participant.has_changes()) continue;
+    if (participant.at.node) others.push_back(*participant.at.node);
+    std::ranges::copy(participant.changes, std::back_inserter(all));
+    parcels.push_back({participant.at, std::exchange(participant.changes, {})});
   }
-  if (loads.size() <= 1) {
-    return ChangeDelivery::start(home_, id_, std::move(loads), then, std::move(made));
+  if (parcels.size() <= 1) {
+    return ChangeDelivery::start(origin_, id_, std::move(parcels), locks, std::move(applied));
   }
   std::ranges::sort(others);
   others.erase(std::unique(others.begin(), others.end()), others.end());
-  home_.participant().records().record(
+  origin_.participant().records().record(
       id_, all, std::move(others),
-      [self = shared_from_this(), loads = std::move(loads), then,
-       made = std::move(made)](const auto& nodes) mutable {
-        ChangeDelivery::start(self->home_, self->id_, std::move(loads), then,
-                              [self, nodes, made = std::move(made)](bool uncertain) mutable {
+      [self = shared_from_this(), parcels = std::move(parcels), locks,
+       applied = std::move(applied)](const auto& nodes) mutable {
+        ChangeDelivery::start(self->origin_, self->id_, std::move(parcels), locks,
+                              [self, nodes, applied = std::move(applied)](bool uncertain) mutable {
                                 if (!uncertain) {
-                                  self->home_.participant().records().forget(self->id_, nodes);
+                                  self->origin_.participant().records().forget(self->id_, nodes);
                                 }
-                                made(uncertain);
+                                applied(uncertain);
                               });
       });
 }
@@ -313,17 +329,17 @@ void ClusterLock::end(Ended ended) {
   if (refused_ || !has_changes()) return release(Which::all, std::move(ended));
   release(Which::unchanged, [self = shared_from_this(),
                              ended = std::move(ended)](Outcome outcome) mutable {
-    // Once something stays, the rest is made wherever it can be.
-    const bool may_give_up = outcome == Outcome::done && !self->changed_;
-    if (may_give_up && self->is_overtaken()) outcome = Outcome::refused;
-    if (outcome != Outcome::done) {  // what was read may not hold: nothing is made
+    // After an effect that cannot be undone, the rest is committed even if slots have moved.
+    const bool may_abort = outcome == Outcome::done && !self->changed_;
+    if (may_abort && self->has_slot_moved()) outcome = Outcome::refused;
+    if (outcome != Outcome::done) {  // the reads may be stale, so abort
       return self->release(
           Which::all, [outcome, ended = std::move(ended)](Outcome) mutable { ended(outcome); });
     }
-    if (may_give_up && std::ranges::count_if(self->places_, &Place::has_changes) == 1) {
-      return self->make_at_one_place(std::move(ended));
+    if (may_abort && std::ranges::count_if(self->participants_, &Participant::has_changes) == 1) {
+      return self->commit_one_phase(std::move(ended));
     }
-    self->decide(ChangeDelivery::Then::ends,
+    self->commit(ChangeDelivery::Locks::release,
                  [self, ended = std::move(ended)](bool uncertain) mutable {
                    self->renewal_ = nullptr;
                    ended(uncertain || self->lost_ ? Outcome::uncertain : Outcome::done);
@@ -338,39 +354,42 @@ std::string_view ClusterLock::reply_after(Outcome outcome, std::string_view repl
 
 void ClusterLock::release(Which which, Ended ended) {
   struct Ending {
-    size_t missing = 1;
+    size_t pending = 1;
     bool uncertain = false, refused = false;
     Ended ended;
   };
   const auto ending = std::make_shared<Ending>();
   ending->ended = std::move(ended);
-  const auto one_ended = [self = shared_from_this(), ending](const Response& answer) {
-    ending->uncertain = ending->uncertain || answer.outcome == Outcome::uncertain;
-    ending->refused = ending->refused || answer.outcome == Outcome::refused;
-    if (--ending->missing != 0) return;
+  const auto one_ended = [self = shared_from_this(), ending](const Response& response) {
+    ending->uncertain = ending->uncertain || response.outcome == Outcome::uncertain;
+    ending->refused = ending->refused || response.outcome == Outcome::refused;
+    if (--ending->pending != 0) return;
     const bool refused = ending->refused || self->refused_;
-    const Outcome without = refused ? Outcome::refused : Outcome::done;
-    const bool in_part = self->changed_ && refused;
-    ending->ended(ending->uncertain || self->lost_ || in_part ? Outcome::uncertain : without);
+    const Outcome certain_outcome = refused ? Outcome::refused : Outcome::done;
+    const bool partial = self->changed_ && refused;
+    ending->ended(ending->uncertain || self->lost_ || partial ? Outcome::uncertain
+                                                              : certain_outcome);
   };
   if (which == Which::all) {
     renewal_ = nullptr;
-    for (Place& place : places_) place.changes.clear();
+    for (Participant& participant : participants_) participant.changes.clear();
   }
   // The responses cannot change the outcome of an abort, and one of the nodes may be unreachable.
   const bool aborts = refused_ && !changed_;
-  for (size_t place = 0; place < places_.size(); ++place) {
-    if (!places_[place].asked || places_[place].has_changes()) continue;
+  for (size_t participant = 0; participant < participants_.size(); ++participant) {
+    if (!participants_[participant].contacted || participants_[participant].has_changes()) continue;
     if (aborts) {
-      send(place, head(place, TransactionParticipant::kEnds, {}), [](const Response&) {});
+      send(participant, step_header(participant, TransactionParticipant::kEndBranch, {}),
+           [](const Response&) {});
     } else {
-      ++ending->missing;
-      send(place, head(place, TransactionParticipant::kEnds, {}), one_ended);
+      ++ending->pending;
+      send(participant, step_header(participant, TransactionParticipant::kEndBranch, {}),
+           one_ended);
     }
-    places_[place].asked = false;
+    participants_[participant].contacted = false;
   }
   if (!aborts) return one_ended({Outcome::done, {}});
-  home_.loop().post([one_ended] { one_ended({Outcome::done, {}}); });
+  origin_.loop().post([one_ended] { one_ended({Outcome::done, {}}); });
 }
 
 }  // namespace quorate::redis

@@ -1,13 +1,16 @@
-// Operation: a request over several keys that are not all at hand where its connection is.
+// DistributedTransaction atomically runs a command, or the commands of a MULTI/EXEC, whose keys are
+// not all available at the origin, which is the shard of the client's connection.
 //
-// It holds the slots of all keys (SlotLock) and runs the request, or the commands of a transaction
-// in their order, each where its keys live: as a whole, in one part a key (SplitRequest), or on one
-// shard with the others' keys as guests (RemoteKeys). So the whole is atomic for all other clients.
-// A large value that goes to another key does so in parts, and nobody else waits for it.
-// After a crash of a lone node all of it is there or nothing. In a cluster the keys may be on any
-// nodes (ClusterLock); if one of them fails meanwhile the reply is -UNCERTAIN.
+// It locks all keys and then runs the commands in order, each where its keys are. A command runs on
+// the one shard that has all its keys, or is split into one request per key (SplitRequest), or runs
+// on one shard with copies of the other keys (RemoteKeys). A large value that moves to another key
+// is sent in pieces, and clients of other keys do not wait for it.
 //
-// It owns itself. Thread: the connection's shard.
+// On a lone node it locks slots (SlotLock), and after a crash all of its changes exist or none. In
+// a cluster the keys may be on any nodes, and ClusterLock runs two-phase commit. The reply is
+// -UNCERTAIN if a failure leaves the outcome unknown.
+//
+// The object owns itself. Thread: the origin shard's.
 #pragma once
 
 #include <memory>
@@ -32,87 +35,91 @@ namespace quorate::redis {
 
 class DistributedTransaction : public std::enable_shared_from_this<DistributedTransaction> {
  public:
-  // `whole` gets the reply when everything may be answered for.
-  // `any_keys`: of a transaction that may use others than it names.
-  static void start(ShardEngine& home, const Request& request, std::shared_ptr<ReplySink> whole,
+  // Starts the transaction. `sink` gets the reply once the changes have committed. `any_keys` is
+  // for a MULTI/EXEC that may use keys that it does not name.
+  static void start(ShardEngine& origin, const Request& request, std::shared_ptr<ReplySink> sink,
                     bool any_keys = false);
-  // The same in a cluster for MSET, DEL and the other commands that SplitRequest divides. Such a
-  // command outlasts contention for its keys, changes nothing if it fails for one of them, and is
-  // handed to `run_per_key` if it cannot be atomic any more.
-  static void start_divisible(ShardEngine& home, const Request& request,
-                              std::shared_ptr<ReplySink> whole, RunPerKey run_per_key);
-  // The same as start() for a caller that holds all slots of the process or, in a cluster, has a
-  // hold.
-  static void start_held(ShardEngine& home, const Request& request,
-                         std::shared_ptr<ReplySink> whole, std::shared_ptr<ClusterLock> hold);
+  // Like start(), in a cluster, for MSET, DEL and the other commands that SplitRequest divides.
+  // Such a command waits longer for contended keys, changes nothing if it fails for one of them,
+  // and is handed to `run_per_key` if it cannot be atomic any more.
+  static void start_divisible(ShardEngine& origin, const Request& request,
+                              std::shared_ptr<ReplySink> sink, RunPerKey run_per_key);
+  // Like start(), for a caller that has locked all slots of the process or, in a cluster, has
+  // `lock`. The caller also commits and unlocks.
+  static void start_held(ShardEngine& origin, const Request& request,
+                         std::shared_ptr<ReplySink> sink, std::shared_ptr<ClusterLock> lock);
 
-  DistributedTransaction(ShardEngine& home, std::shared_ptr<ReplySink> whole)
-      : home_(home), whole_(std::move(whole)), databases_(home.databases()) {}
+  DistributedTransaction(ShardEngine& origin, std::shared_ptr<ReplySink> sink)
+      : origin_(origin), sink_(std::move(sink)), databases_(origin.databases()) {}
 
  private:
-  // What one place runs, and where its replies go.
-  struct Step {
+  // The requests that one target runs next, and the sink for the reply of each.
+  struct Batch {
     std::shared_ptr<BatchRun> run;
     std::vector<std::shared_ptr<ReplySink>> sinks;
   };
   using Next = void (DistributedTransaction::*)(size_t command, std::string_view reply);
 
-  void write_in_one_step(std::shared_ptr<ClusterLock> hold);
-  void hold_in_cluster(std::shared_ptr<ClusterLock> hold = nullptr);
-  void start_again();
-  void run_alone();
-  void held(const runtime::Status& status);
+  void write_in_one_step(std::shared_ptr<ClusterLock> lock);
+  void lock_in_cluster(std::shared_ptr<ClusterLock> lock = nullptr);
+  void retry();
+  void run_single_command();
+  void slots_locked(const runtime::Status& status);
   void begin();
   void compare_watched();
-  void run_transaction();
-  // The commands that are left.
-  void go_on();
-  void answer(std::string_view reply);
+  void run_queued_commands();
+  // Runs the remaining commands.
+  void continue_commands();
+  void complete_command(std::string_view reply);
   void replied(size_t command, std::string_view reply);
   void finish(std::string_view reply);
   void finish_in_cluster(std::string reply);
-  void take_from(size_t key);
-  void run_at_home();
-  void follow(const DatabaseMove& move);
-  void bring_guests(std::string part);
-  void accept_guest(std::span<const size_t> positions, std::string_view reply);
-  void run_with_guests();
-  void run_for_guests(size_t command, std::string_view reply);
-  void keep_keys();
+  void pop_from(size_t key);
+  void run_at_origin();
+  void apply_swapdb(const DatabaseMove& move);
+  void fetch_remote_keys(std::string from);
+  void accept_remote_key(std::span<const size_t> positions, std::string_view reply);
+  void run_with_remote_keys();
+  void run_follow_ups(size_t command, std::string_view reply);
+  void narrow_lock_to_keys();
 
-  bool is_together(const Request& request) const;
-  // Numbers places: those of the hold in a cluster, from 1 on, else shards.
-  size_t place_of(const object::Key& key) const;
-  // Owns this operation. So it must not be kept here: what is cut off would never be freed.
-  std::shared_ptr<ReplySink> then(Next next, size_t command);
-  // To the step of its place, or in parts to several.
+  bool has_one_target(const Request& request) const;
+  // A target is where a batch runs. On a lone node it is a shard number. In a cluster it is 1 plus
+  // the index of a participant, and 0 is the origin, for commands without keys.
+  size_t target_of(const object::Key& key) const;
+  // Returns a sink that calls `next`. The sink owns this object, so storing it in a member would
+  // form a cycle, which leaks if the reply never comes.
+  std::shared_ptr<ReplySink> sink_calling(Next next, size_t command);
+  // Adds the request to the batch of its target, or splits it by key over several batches.
   void add(const Request& request, const std::shared_ptr<ReplySink>& sink);
-  void add_to(size_t place, const Request& request, std::shared_ptr<ReplySink> sink);
-  void run();
-  void run_here(ShardEngine& engine, Step step);
-  void run_in_cluster(size_t place, Step step);
+  void add_to(size_t target, const Request& request, std::shared_ptr<ReplySink> sink);
+  void send_batches();
+  void run_on_shard(ShardEngine& engine, Batch batch);
+  void run_at_participant(size_t participant, Batch batch);
 
-  ShardEngine& home_;
-  const std::shared_ptr<ReplySink> whole_;
-  const cluster::DatabaseMap databases_;  // that the request knows
+  ShardEngine& origin_;
+  const std::shared_ptr<ReplySink> sink_;
+  // The mapping under which the request's keys were computed.
+  const cluster::DatabaseMap databases_;
   RequestCopies request_;
-  ExecPlan plan_;                                // of a transaction
-  std::shared_ptr<coordinator::SlotLock> hold_;  // null: the caller's, or in a cluster
-  std::shared_ptr<ClusterLock> cluster_lock_;    // null: on a lone node
-  bool ends_hold_ = false;                       // else it is the caller's
-  bool any_keys_ = false;                        // may be used
-  RunPerKey run_per_key_;                        // null unless it began with start_divisible()
-  unsigned tries_left_ = 10;
-  std::vector<Step> steps_;  // by place
+  ExecPlan plan_;  // the parsed MULTI/EXEC, if the request is one
+  // Null in a cluster, or if the caller has the lock.
+  std::shared_ptr<coordinator::SlotLock> slot_lock_;
+  std::shared_ptr<ClusterLock> cluster_lock_;  // null: on a lone node
+  bool owns_cluster_lock_ = false;             // otherwise the caller ends it
+  bool any_keys_ = false;                      // the commands may use keys that they do not name
+  RunPerKey run_per_key_;                      // null unless it began with start_divisible()
+  unsigned retries_left_ = 10;
+  std::vector<Batch> batches_;  // not yet sent, by target
   std::vector<Request> commands_;
-  std::vector<std::string> replies_;    // of the commands
-  size_t next_ = 0, answered_ = 0;      // of both
-  bool waits_ = false;                  // commands_[next_], for the replies before its own
-  bool as_array_ = false;               // the replies
-  std::unique_ptr<RemoteKeys> guests_;  // of commands_[next_]
-  size_t missing_guests_ = 0;
-  size_t repeated_guest_bytes_ = 0;
-  StreamReplies streams_;  // that it has read so far
+  std::vector<std::string> replies_;         // by command
+  size_t next_ = 0, reply_count_ = 0;        // the next command to start; the replies received
+  bool waits_ = false;                       // commands_[next_] waits for all earlier replies
+  bool as_array_ = false;                    // the reply is the array of EXEC
+  std::unique_ptr<RemoteKeys> remote_keys_;  // of commands_[next_]
+  size_t pending_remote_keys_ = 0;
+  size_t repeated_remote_bytes_ = 0;
+  StreamReplies streams_;  // what commands_[next_] has read from its streams so far
 };
 
 }  // namespace quorate::redis

@@ -17,8 +17,8 @@ constexpr uint64_t kPieceSupportUs = 2'000'000;
 
 }  // namespace
 
-KeyLock::KeyLock(ShardEngine& home, const Request& request, Crash crash)
-    : home_(home),
+KeyLock::KeyLock(ShardEngine& origin, const Request& request, Crash crash)
+    : origin_(origin),
       name_(request.keys[0].name),
       key_(request.keys[0]),
       options_(request),
@@ -29,13 +29,13 @@ KeyLock::KeyLock(ShardEngine& home, const Request& request, Crash crash)
 }
 
 ShardEngine& KeyLock::owner() const {
-  return home_.engine(home_.coordinator().shard_of(key_.slot));
+  return origin_.engine(origin_.coordinator().shard_of(key_.slot));
 }
 
-Request KeyLock::request_of(Args words) const {
+Request KeyLock::request_of(Args args) const {
   Request request = options_;
-  request.spec = home_.commands().find(words);
-  request.args = words;
+  request.spec = origin_.commands().find(args);
+  request.args = args;
   return request;
 }
 
@@ -49,58 +49,60 @@ KeyLock::Replied KeyLock::while_busy(Replied replied) {
 
 void KeyLock::abandon() {
   abandoned_ = true;
-  if (!busy_ && (hold_ != nullptr || cluster_lock_ != nullptr)) release([](std::string_view) {});
+  if (!busy_ && (slot_lock_ != nullptr || cluster_lock_ != nullptr))
+    release([](std::string_view) {});
 }
 
-void KeyLock::take(Replied taken) {
-  taken = while_busy(std::move(taken));
-  if (!home_.clustered()) return take_on_lone_node(std::move(taken));
-  std::make_shared<ClusterLock>(home_, options_.keys, false)
-      ->take([self = shared_from_this(), taken = std::move(taken)](const runtime::Status& status,
-                                                                   const auto& hold) mutable {
-        if (!status) return taken("-" + status.error().message + "\r\n");
-        self->cluster_lock_ = hold;
-        hold->set_prepares(false);
-        taken({});
+void KeyLock::take(Replied locked) {
+  locked = while_busy(std::move(locked));
+  if (!origin_.clustered()) return lock_on_lone_node(std::move(locked));
+  std::make_shared<ClusterLock>(origin_, options_.keys, false)
+      ->take([self = shared_from_this(), locked = std::move(locked)](const runtime::Status& status,
+                                                                     const auto& lock) mutable {
+        if (!status) return locked("-" + status.error().message + "\r\n");
+        self->cluster_lock_ = lock;
+        lock->set_prepares(false);
+        locked({});
       });
 }
 
-void KeyLock::take_on_lone_node(Replied taken) {
-  const auto hold = std::make_shared<coordinator::SlotLock>(
-      home_.coordinator(), options_.keys, coordinator::SlotLockTable::Stay::extended);
-  hold->take(false, [self = shared_from_this(), taken = std::move(taken)](
-                        const runtime::Status& status, const auto& held) mutable {
+void KeyLock::lock_on_lone_node(Replied locked) {
+  const auto lock = std::make_shared<coordinator::SlotLock>(
+      origin_.coordinator(), options_.keys, coordinator::SlotLockTable::Stay::extended);
+  lock->take(false, [self = shared_from_this(), locked = std::move(locked)](
+                        const runtime::Status& status, const auto& acquired) mutable {
     const std::string error = status ? "" : "-" + unread_text(status.error()) + "\r\n";
     if (status) {
-      self->hold_ = held;
-      held->keep_keys();
+      self->slot_lock_ = acquired;
+      acquired->keep_keys();
     } else {
-      held->end();
+      acquired->end();
     }
     if (status && self->crash_ == Crash::any_prefix) {
-      // The hold has pinned the slot, which would delay checkpoints.
+      // SlotLock has pinned the slot, which would delay checkpoints.
       self->owner().loop().post([&store = self->owner().store(), slot = self->key_.slot] {
         store.keep(slot);
         store.unpin(slot);
       });
     }
-    self->home_.loop().post([error, taken = std::move(taken)]() mutable { taken(error); });
+    self->origin_.loop().post([error, locked = std::move(locked)]() mutable { locked(error); });
   });
 }
 
-void KeyLock::run(Args words, Replied replied) {
-  const auto batch = std::make_shared<BatchRun>(cluster_lock_ != nullptr ? home_ : owner());
-  batch->add(request_of(words));
+void KeyLock::run(Args args, Replied replied) {
+  const auto batch = std::make_shared<BatchRun>(cluster_lock_ != nullptr ? origin_ : owner());
+  batch->add(request_of(args));
   auto ran = [batch, replied = while_busy(std::move(replied))]() mutable {
     replied(batch->reply(0));
   };
   if (cluster_lock_ != nullptr) {
-    return cluster_lock_->run(cluster_lock_->place_of(key_.slot), batch, nullptr, std::move(ran));
+    return cluster_lock_->run(cluster_lock_->participant_of(key_.slot), batch, nullptr,
+                              std::move(ran));
   }
-  owner().loop().post([batch, &home = home_.loop(), ran = std::move(ran),
-                       hold = crash_ == Crash::all_or_nothing ? hold_ : nullptr]() mutable {
-    const auto start = [&] { batch->start_held(home, std::move(ran)); };
-    hold == nullptr ? start() : hold->work_on(batch->engine().coordinator(), start);
+  owner().loop().post([batch, &origin = origin_.loop(), ran = std::move(ran),
+                       lock = crash_ == Crash::all_or_nothing ? slot_lock_ : nullptr]() mutable {
+    const auto start = [&] { batch->start_locked(origin, std::move(ran)); };
+    lock == nullptr ? start() : lock->work_on(batch->engine().coordinator(), start);
   });
 }
 
@@ -116,16 +118,16 @@ void KeyLock::release(Replied released) {
       store.pin(slot);
       store.let_go(slot);
     };
-    &owner() == &home_ ? pin_again() : owner().loop().post(pin_again);
+    &owner() == &origin_ ? pin_again() : owner().loop().post(pin_again);
   }
-  std::exchange(hold_, nullptr)->end();
-  home_.coordinator().after_turn(home_.loop(),
-                                 [released = std::move(released)]() mutable { released({}); });
+  std::exchange(slot_lock_, nullptr)->end();
+  origin_.coordinator().after_turn(origin_.loop(),
+                                   [released = std::move(released)]() mutable { released({}); });
 }
 
-void KeyLock::run_unlocked(Args words, Replied replied) {
+void KeyLock::run_unlocked(Args args, Replied replied) {
   auto done = [replied = std::move(replied)](const auto& replies) mutable { replied(replies[0]); };
-  DistributedTransaction::start(home_, request_of(words),
+  DistributedTransaction::start(origin_, request_of(args),
                                 std::make_shared<ReplyParts>(1, std::move(done))->sink(0));
 }
 
@@ -136,24 +138,24 @@ size_t piece_bytes(ShardEngine& engine) {
 void check_piece_support(ShardEngine& engine, std::move_only_function<void(bool)> done) {
   struct Check {
     std::move_only_function<void(bool)> done = {};
-    size_t missing = 1;
+    size_t pending = 1;
     bool supported = true;
   };
   const auto check = std::make_shared<Check>();
   check->done = std::move(done);
   const auto count = [check] {
-    if (--check->missing == 0) check->done(check->supported);
+    if (--check->pending == 0) check->done(check->supported);
   };
   if (engine.clustered()) {
     coordinator::ShardCluster& cluster = *engine.shard_cluster();
     for (const auto& node : cluster.view()->members()) {
       if (node.id == cluster.view()->self_id() || !cluster.seems_there(node.id)) continue;
-      ++check->missing;
+      ++check->pending;
       cluster.calls().call(
           node.id, cluster::PeerService::piece_support, {},
           cluster::CallTimeout::while_healthy(kPieceSupportUs),
-          [check, count](cluster::PeerCalls::Response answer) {
-            if (!answer && answer.error() == cluster::CallFailure::unknown_service) {
+          [check, count](cluster::PeerCalls::Response response) {
+            if (!response && response.error() == cluster::CallFailure::unknown_service) {
               check->supported = false;
             }
             count();

@@ -18,18 +18,18 @@ constexpr uint64_t kOptimisticRetryUs = 20'000;
 
 }  // namespace
 
-void OptimisticRead::start(ShardEngine& home, const Request& request,
-                           std::shared_ptr<ReplySink> whole, RunPerKey run_per_key) {
-  std::make_shared<OptimisticRead>(home, request, std::move(whole), std::move(run_per_key))
+void OptimisticRead::start(ShardEngine& origin, const Request& request,
+                           std::shared_ptr<ReplySink> sink, RunPerKey run_per_key) {
+  std::make_shared<OptimisticRead>(origin, request, std::move(sink), std::move(run_per_key))
       ->begin(Round::read);
 }
 
-OptimisticRead::OptimisticRead(ShardEngine& home, const Request& request,
-                               std::shared_ptr<ReplySink> whole, RunPerKey run_per_key)
-    : home_(home),
-      whole_(std::move(whole)),
+OptimisticRead::OptimisticRead(ShardEngine& origin, const Request& request,
+                               std::shared_ptr<ReplySink> sink, RunPerKey run_per_key)
+    : origin_(origin),
+      sink_(std::move(sink)),
       run_per_key_(std::move(run_per_key)),
-      deadline_us_(home.loop().clock().monotonic_us() + kOptimisticTimeoutUs) {
+      deadline_us_(origin.loop().clock().monotonic_us() + kOptimisticTimeoutUs) {
   request_.add(request);
   request_.seal();
   keys_.reserve(request.keys.size());
@@ -38,28 +38,29 @@ OptimisticRead::OptimisticRead(ShardEngine& home, const Request& request,
 
 void OptimisticRead::begin(Round round, const KeyRead* except) {
   round_ = round;
-  std::vector<VersionedReads> shards(home_.shards(), {request(), round != Round::read});
+  std::vector<VersionedReads> shards(origin_.shards(), {request(), round != Round::read});
   for (KeyRead& key : keys_) {
     key.changed = false;
-    if (&key != except) shards[home_.coordinator().shard_of(key.key.slot)].keys.push_back(&key);
+    if (&key != except) shards[origin_.coordinator().shard_of(key.key.slot)].keys.push_back(&key);
   }
-  missing_ = static_cast<size_t>(
+  pending_ = static_cast<size_t>(
       std::ranges::count_if(shards, [](const auto& reads) { return !reads.keys.empty(); }));
-  result_ = {missing_ == 1 ? ReadResult::Outcome::snapshot : ReadResult::Outcome::read};
+  result_ = {pending_ == 1 ? ReadResult::Outcome::snapshot : ReadResult::Outcome::read};
   for (unsigned shard = 0; shard < shards.size(); ++shard) {
-    if (!shards[shard].keys.empty()) read_on(home_.engine(shard), std::move(shards[shard]));
+    if (!shards[shard].keys.empty()) read_on(origin_.engine(shard), std::move(shards[shard]));
   }
 }
 
-// The other shard gives its reference back, so that this object and the session end at home.
+// The other shard hands its reference back, so that this object and the session are destroyed at
+// the origin.
 void OptimisticRead::read_on(ShardEngine& shard, VersionedReads reads) {
-  auto done = [self = shared_from_this(), &home = home_.loop()](ReadResult result) mutable {
-    home.post([self = std::move(self), result = std::move(result)]() mutable {
+  auto done = [self = shared_from_this(), &origin = origin_.loop()](ReadResult result) mutable {
+    origin.post([self = std::move(self), result = std::move(result)]() mutable {
       self->result_.add(std::move(result));
-      if (--self->missing_ == 0) self->end_round();
+      if (--self->pending_ == 0) self->end_round();
     });
   };
-  if (&shard == &home_) return read_versioned(shard, std::move(reads), std::move(done));
+  if (&shard == &origin_) return read_versioned(shard, std::move(reads), std::move(done));
   shard.loop().post([&shard, reads = std::move(reads), done = std::move(done)]() mutable {
     read_versioned(shard, std::move(reads), std::move(done));
   });
@@ -79,22 +80,22 @@ void OptimisticRead::end_round() {
 }
 
 void OptimisticRead::retry_or_fail() {
-  if (SplitRequest::must_run_per_key(home_, request())) return run_per_key_(request(), whole_);
-  const bool late = home_.loop().clock().monotonic_us() + kOptimisticRetryUs > deadline_us_;
-  if (late || !SplitRequest::may_retry(home_, request(), result_.error)) {
-    return whole_->replied("-" + result_.error + "\r\n");
+  if (SplitRequest::must_run_per_key(origin_, request())) return run_per_key_(request(), sink_);
+  const bool late = origin_.loop().clock().monotonic_us() + kOptimisticRetryUs > deadline_us_;
+  if (late || !SplitRequest::may_retry(origin_, request(), result_.error)) {
+    return sink_->replied("-" + result_.error + "\r\n");
   }
-  home_.run_after(kOptimisticRetryUs, [self = shared_from_this()] { self->begin(Round::read); });
+  origin_.run_after(kOptimisticRetryUs, [self = shared_from_this()] { self->begin(Round::read); });
 }
 
 // Locks need a write quorum. Keys that lack one cannot change, and must still be readable.
 void OptimisticRead::lock() {
-  const cluster::ClusterView& view = *home_.shard_cluster()->view();
+  const cluster::ClusterView& view = *origin_.shard_cluster()->view();
   const auto is_writable = [&](const object::Key& key) {
     return view.healthy_replicas(key.slot) >= view.quorum().write;
   };
-  if (!std::ranges::all_of(request().keys, is_writable)) return run_per_key_(request(), whole_);
-  DistributedTransaction::start_divisible(home_, request(), whole_, run_per_key_);
+  if (!std::ranges::all_of(request().keys, is_writable)) return run_per_key_(request(), sink_);
+  DistributedTransaction::start_divisible(origin_, request(), sink_, run_per_key_);
 }
 
 void OptimisticRead::reply() {
@@ -102,11 +103,11 @@ void OptimisticRead::reply() {
   for (const KeyRead& key : keys_) combined.add(key.reply);
   const std::string all = std::move(combined).finish();
   ReplyCharge charge;
-  charge.use(whole_->budget());
+  charge.use(sink_->budget());
   const bool over_budget = charge.budget() != nullptr && all.size() > charge.size_max(0);
   if (over_budget) charge.budget()->exceed();
-  if (!over_budget && all.size() <= reply_bytes_max(home_)) return whole_->replied(all);
-  whole_->replied("-" + std::string(kReplyTooLarge) + "\r\n");
+  if (!over_budget && all.size() <= reply_bytes_max(origin_)) return sink_->replied(all);
+  sink_->replied("-" + std::string(kReplyTooLarge) + "\r\n");
 }
 
 }  // namespace quorate::redis

@@ -1,14 +1,15 @@
-// OptimisticRead: runs MGET, EXISTS or TOUCH atomically in a cluster, without locks if it can.
+// OptimisticRead runs MGET, EXISTS or TOUCH atomically in a cluster, by optimistic concurrency
+// control: it takes locks only after a conflict.
 //
 // It reads all keys with their versions (versioned_reads.h), and then validates the versions. If
 // none has changed, the replies were all true at the moment between the two rounds. If one key has
-// changed, its new reply is kept and a third round validates the others around it, so one hot key
-// causes no locking. In all other cases the command runs as a distributed transaction (Operation).
-// Keys that one shard has read in one turn need no validation.
+// changed, its new reply is kept and a third round validates the others, so one hot key causes no
+// locking. In all other cases the command runs as a DistributedTransaction. Keys that one shard has
+// read in one turn need no validation.
 //
-// A read that is refused with -TRYAGAIN begins again, for five seconds at most.
-// It owns itself. Thread: the connection's shard. During a round each KeyRead belongs to the shard
-// of its key.
+// A read that is refused with -TRYAGAIN is retried, for five seconds at most. The object owns
+// itself. Thread: the origin, which is the connection's shard. During a round each KeyRead belongs
+// to the shard of its key.
 #pragma once
 
 #include <cstddef>
@@ -30,10 +31,10 @@ class ShardEngine;
 class OptimisticRead : public std::enable_shared_from_this<OptimisticRead> {
  public:
   // REQUIRES: the command does not write, and SplitRequest::divides(request).
-  static void start(ShardEngine& home, const Request& request, std::shared_ptr<ReplySink> whole,
+  static void start(ShardEngine& origin, const Request& request, std::shared_ptr<ReplySink> sink,
                     RunPerKey run_per_key);
 
-  OptimisticRead(ShardEngine& home, const Request& request, std::shared_ptr<ReplySink> whole,
+  OptimisticRead(ShardEngine& origin, const Request& request, std::shared_ptr<ReplySink> sink,
                  RunPerKey run_per_key);
 
  private:
@@ -48,15 +49,15 @@ class OptimisticRead : public std::enable_shared_from_this<OptimisticRead> {
   void reply();
   const Request& request() const { return request_.request(0); }
 
-  ShardEngine& home_;
+  ShardEngine& origin_;
   RequestCopies request_;
-  const std::shared_ptr<ReplySink> whole_;
+  const std::shared_ptr<ReplySink> sink_;
   const RunPerKey run_per_key_;
   const uint64_t deadline_us_;
   std::vector<KeyRead> keys_;
   Round round_ = Round::read;
-  size_t missing_ = 0;  // shards
-  ReadResult result_;   // of the round
+  size_t pending_ = 0;  // shards that have not finished the round
+  ReadResult result_;   // the combined result of the round
 };
 
 }  // namespace quorate::redis

@@ -10,10 +10,11 @@
 
 namespace quorate::redis {
 
-// `answered` is called on the thread of `home`, in a task of its own.
-void send_step(ShardEngine& home, const Destination& to, std::string step,
-               TransactionParticipant::Responded answered);
-// Encodes the step that applies these prepared changes.
-std::string commit_step(uint64_t operation, const TransactionChanges& changes, uint8_t flags);
+// Sends a step to the participant `to`. `responded` is called on the thread of `origin`, in a task
+// of its own. A step that cannot be delivered counts as refused.
+void send_step(ShardEngine& origin, const Destination& to, std::string step,
+               TransactionParticipant::Responded responded);
+// Encodes the step that commits these prepared changes.
+std::string commit_step(uint64_t transaction_id, const TransactionChanges& changes, uint8_t flags);
 
 }  // namespace quorate::redis

@@ -26,58 +26,63 @@
 namespace quorate::redis {
 namespace {
 
-// The gate of scripts that take turns. No key is of this slot.
-constexpr uint16_t kTurnGate = object::kSlots;
-constexpr uint64_t kWaitInTurnUs = 2'000'000;
-constexpr uint64_t kSilenceLookUs = 500'000;
+// The script lock is the lock of this pseudo slot, to which no key belongs.
+constexpr uint16_t kScriptLockSlot = object::kSlots;
+constexpr uint64_t kLongLockWaitUs = 2'000'000;
+constexpr uint64_t kBranchCheckUs = 500'000;
 
 constexpr std::string_view kMalformed = "ERR this node cannot read what is to be done to the keys";
-constexpr std::string_view kHeldNoLonger = "TRYAGAIN the keys are not held any more";
-constexpr std::string_view kNotCertain = "TRYAGAIN the coordinator of the keys has just changed";
+constexpr std::string_view kLocksLost = "TRYAGAIN the keys are not held any more";
+constexpr std::string_view kCoordinatorChanged =
+    "TRYAGAIN the coordinator of the keys has just changed";
 
 }  // namespace
 
-struct TransactionParticipant::Part {
-  object::NodeId from{};                          // that conducts the operation
-  boost::unordered_flat_set<uint64_t> keys;       // held, by SlotLockTable::id_of()
-  std::vector<uint16_t> slots;                    // of them
-  boost::unordered_flat_set<uint64_t> announced;  // keys that holders of read leases know of
+// The state of one transaction on this shard.
+struct TransactionParticipant::Branch {
+  object::NodeId from{};                          // the transaction coordinator's node
+  boost::unordered_flat_set<uint64_t> keys;       // locked, by SlotLockTable::id_of()
+  std::vector<uint16_t> slots;                    // the slots of these keys
+  boost::unordered_flat_set<uint64_t> announced;  // keys announced to holders of read leases
   std::vector<uint64_t> announcements;
-  bool in_turn = false;
+  bool has_script_lock = false;
+  // SlotLockTable::arrive() has admitted the branch, which must call depart().
   bool arrived = false;
-  bool acquires = false;  // a step does; it releases the rest if the part has ended meanwhile
+  // A step is acquiring locks; if the branch ends meanwhile, that step releases the rest.
+  bool locking = false;
   bool ended = false;
-  bool names_life = false;  // by its number; an older conductor's are random
-  bool changed = false;     // something, which was not only tried
-  uint64_t heard_us = 0;
-  uint64_t lost_us = 0;  // since when its conductor seems gone; 0: it does not
-  uint64_t begin = 0;    // journal position
-  uint64_t origin = 0;   // Request::origin of what was tried
-  coordinator::PreparedChanges tried;
-  // The database and name of a key that has got some pieces of DYN.RESTORE, but not the last.
+  bool id_has_incarnation = false;  // an older release chooses random transaction ids
+  bool changed = false;             // it has made changes without the prepare phase
+  uint64_t last_step_us = 0;
+  uint64_t lost_us = 0;  // since when the transaction coordinator has seemed gone, or 0
+  uint64_t begin = 0;    // the journal position when the branch began
+  uint64_t origin = 0;   // Request::origin of the prepared commands
+  coordinator::PreparedChanges prepared;
+  // The database and name of a key that has received some pieces of DYN.RESTORE, but not the last.
   std::optional<std::pair<uint16_t, std::string>> partial;
 
-  explicit Part(ShardEngine& engine)
-      : tried(engine.store(), engine.coordinator().keys().actors()) {}
+  explicit Branch(ShardEngine& engine)
+      : prepared(engine.store(), engine.coordinator().keys().actors()) {}
 
-  bool holds(const object::Key& key) const {
+  bool has_locked(const object::Key& key) const {
     return keys.contains(coordinator::SlotLockTable::id_of(key));
   }
 };
 
-// From a step's coming to its answer.
+// Handles one step, from its arrival to its response. A step with commands passes through arrive(),
+// await_admission(), lock_slots(), load() and run(). A commit step goes to commit().
 class TransactionParticipant::Step : public std::enable_shared_from_this<Step> {
  public:
-  Step(TransactionParticipant& parts, const object::NodeId& from, Done done)
-      : parts_(parts),
+  Step(TransactionParticipant& participant, const object::NodeId& from, Done done)
+      : participant_(participant),
         from_(from),
-        engine_(parts.engine_),
+        engine_(participant.engine_),
         run_(std::make_shared<BatchRun>(engine_)),
         done_(std::move(done)) {}
 
   bool decode(std::string_view bytes) {
     object::ByteReader in(run_->hold(bytes));
-    operation_ = in.fixed64();
+    transaction_id_ = in.fixed64();
     flags_ = in.byte();
     for (uint64_t left = in.count(2); left > 0 && in.ok(); --left) {
       const uint64_t db = in.varint();
@@ -85,71 +90,75 @@ class TransactionParticipant::Step : public std::enable_shared_from_this<Step> {
       if (db >= engine_.settings().databases) return false;
       keys_.push_back(object::Key::of(name, static_cast<uint16_t>(db), engine_.hash_seed()));
     }
-    if (has(kMakes)) {
-      making_ = std::make_shared<ChangeApplier>(engine_, coordinator::decode_changes(in));
+    if (has(kCommit)) {
+      applier_ = std::make_shared<ChangeApplier>(engine_, coordinator::decode_changes(in));
       return in.finished() && keys_.empty();
     }
-    if (has(kRemoteKeys)) guests_ = RemoteKeys::decode(in);
+    if (has(kRemoteKeys)) remote_keys_ = RemoteKeys::decode(in);
     std::vector<std::string_view> args;
     while (in.ok() && in.remaining() > 0) {
-      if (decode_peer_request(in, *run_, args, guests_.get()) == 0) return false;
+      if (decode_peer_request(in, *run_, args, remote_keys_.get()) == 0) return false;
     }
     run_->seal();
     for (size_t i = 0; i < run_->size(); ++i) {
       const auto keys = run_->request(i).keys;
       if (keys.empty()) return false;
       for (size_t k = 0; k < keys.size(); ++k) {
-        const bool away = guests_ != nullptr && (k >= guests_->size() || guests_->away(k));
+        const bool away =
+            remote_keys_ != nullptr && (k >= remote_keys_->size() || remote_keys_->away(k));
         if (!away) keys_.push_back(keys[k]);
       }
     }
-    const bool fits = guests_ == nullptr || (run_->size() == 1 && !keys_.empty() &&
-                                             guests_->size() == run_->request(0).keys.size());
+    const bool fits =
+        remote_keys_ == nullptr || (run_->size() == 1 && !keys_.empty() &&
+                                    remote_keys_->size() == run_->request(0).keys.size());
     return in.ok() && fits &&
            std::ranges::all_of(keys_, [&](const auto& key) { return is_here(key); });
   }
 
   void start() {
-    if (has(kMakes)) return make();
-    if (has(kBegins) && has(kTries)) parts_.end_earlier_incarnations(from_, operation_);
-    const auto known = parts_.parts_.find(operation_);
-    if (known != parts_.parts_.end()) {
-      part_ = known->second;
-    } else if (has(kBegins) &&
-               !(parts_.closed_ && from_ != engine_.shard_cluster()->view()->self_id())) {
-      part_ = std::make_shared<Part>(engine_);
-      part_->from = from_;
-      part_->names_life = has(kTries);
-      part_->begin = engine_.store().journal().end_position();
-      parts_.parts_[operation_] = part_;
-      parts_.watch();
+    if (has(kCommit)) return commit();
+    if (has(kBeginBranch) && has(kPrepare))
+      participant_.abort_earlier_incarnations(from_, transaction_id_);
+    const auto known = participant_.branches_.find(transaction_id_);
+    if (known != participant_.branches_.end()) {
+      branch_ = known->second;
+    } else if (has(kBeginBranch) &&
+               !(participant_.closed_ && from_ != engine_.shard_cluster()->view()->self_id())) {
+      branch_ = std::make_shared<Branch>(engine_);
+      branch_->from = from_;
+      branch_->id_has_incarnation = has(kPrepare);
+      branch_->begin = engine_.store().journal().end_position();
+      participant_.branches_[transaction_id_] = branch_;
+      participant_.schedule_check();
     } else {
-      return refuse(kHeldNoLonger);
+      return refuse(kLocksLost);
     }
-    part_->heard_us = engine_.loop().clock().monotonic_us();
-    std::ranges::copy_if(keys_, std::back_inserter(fresh_),
-                         [&](const object::Key& key) { return !part_->holds(key); });
-    const bool takes_turn = has(kTakesTurn) && !part_->in_turn;
-    if (fresh_.empty() && !takes_turn) return run();
-    if (part_->acquires || (yields() && is_contended())) return refuse(kLockedByOthers);
-    part_->acquires = waits_ = true;
-    std::ranges::sort(fresh_, {}, &object::Key::slot);
-    earlier_slots_ = part_->slots.size();
-    arrive(takes_turn);
+    branch_->last_step_us = engine_.loop().clock().monotonic_us();
+    std::ranges::copy_if(keys_, std::back_inserter(keys_to_lock_),
+                         [&](const object::Key& key) { return !branch_->has_locked(key); });
+    const bool takes_script_lock = has(kTakeScriptLock) && !branch_->has_script_lock;
+    if (keys_to_lock_.empty() && !takes_script_lock) return run();
+    if (branch_->locking || (is_no_wait() && is_contended())) return refuse(kLockedByOthers);
+    branch_->locking = waits_ = true;
+    std::ranges::sort(keys_to_lock_, {}, &object::Key::slot);
+    earlier_slots_ = branch_->slots.size();
+    arrive(takes_script_lock);
     if (!waits_) return;
-    registered_ = yields();
-    for (size_t i = 0; registered_ && i < fresh_.size(); ++i) {
-      parts_.yielding_[coordinator::SlotLockTable::id_of(fresh_[i])] = weak_from_this();
+    registered_ = is_no_wait();
+    for (size_t i = 0; registered_ && i < keys_to_lock_.size(); ++i) {
+      participant_.no_wait_steps_[coordinator::SlotLockTable::id_of(keys_to_lock_[i])] =
+          weak_from_this();
     }
-    watch_wait();
+    start_lock_timeout();
   }
 
   void refuse(std::string_view text) {
     stop_waiting();
     if (!done_) return;
-    std::string answer(1, static_cast<char>(Outcome::refused));
-    answer += text;
-    std::exchange(done_, nullptr)(answer);
+    std::string response(1, static_cast<char>(Outcome::refused));
+    response += text;
+    std::exchange(done_, nullptr)(response);
   }
 
  private:
@@ -160,49 +169,51 @@ class TransactionParticipant::Step : public std::enable_shared_from_this<Step> {
   bool is_here(const object::Key& key) const { return engine_.store().shape().owns(key.slot); }
   coordinator::SlotLockTable& lock_table() { return engine_.coordinator().lock_table(); }
 
-  bool yields() const { return has(kTries) && has(kYields) && !has(kInTurn); }
+  bool is_no_wait() const { return has(kPrepare) && has(kNoWait) && !has(kLongWait); }
   bool restores_piece() const {
     return run_->size() == 1 && run_->request(0).spec->full_name == "dyn.restore";
   }
   bool is_contended() {
-    return std::ranges::any_of(std::span(fresh_).subspan(locked_), [&](const object::Key& key) {
-      return lock_table().taken(key) ||
-             parts_.yielding_.contains(coordinator::SlotLockTable::id_of(key));
-    });
+    return std::ranges::any_of(
+        std::span(keys_to_lock_).subspan(locked_), [&](const object::Key& key) {
+          return lock_table().taken(key) ||
+                 participant_.no_wait_steps_.contains(coordinator::SlotLockTable::id_of(key));
+        });
   }
-  // The timeout ends deadlocks. It spares a step that is busy loading many cold keys.
-  void watch_wait() {
-    uint64_t timeout_us = has(kTakesTurn) || has(kInTurn) ? kWaitInTurnUs : kWaitUs;
-    if (has(kTries) && has(kYields) && has(kInTurn)) timeout_us /= 2;
+  // The timeout ends deadlocks. It is extended for a step that makes progress loading cold keys.
+  void start_lock_timeout() {
+    uint64_t timeout_us = has(kTakeScriptLock) || has(kLongWait) ? kLongLockWaitUs : kLockWaitUs;
+    if (has(kPrepare) && has(kNoWait) && has(kLongWait)) timeout_us /= 2;
     engine_.run_after(timeout_us, [self = weak_from_this(), waiting = waiting_keys_] {
       const auto step = self.lock();
       if (step == nullptr || !step->waits_) return;
       const bool advances = step->waiting_keys_ != 0 && step->waiting_keys_ < waiting;
-      advances ? step->watch_wait() : step->refuse(kLockedByOthers);
+      advances ? step->start_lock_timeout() : step->refuse(kLockedByOthers);
     });
   }
   void stop_waiting() {
     waits_ = false;
     if (!std::exchange(registered_, false)) return;
-    for (const object::Key& key : fresh_)
-      parts_.yielding_.erase(coordinator::SlotLockTable::id_of(key));
+    for (const object::Key& key : keys_to_lock_)
+      participant_.no_wait_steps_.erase(coordinator::SlotLockTable::id_of(key));
   }
 
-  void arrive(bool takes_turn) {
-    auto arrived = [self = shared_from_this(), takes_turn] {
-      self->part_->arrived = true;
-      takes_turn ? self->take_turn() : self->await_admission();
+  void arrive(bool takes_script_lock) {
+    auto arrived = [self = shared_from_this(), takes_script_lock] {
+      self->branch_->arrived = true;
+      takes_script_lock ? self->acquire_script_lock() : self->await_admission();
     };
-    part_->arrived ? arrived() : lock_table().arrive(std::move(arrived));
+    branch_->arrived ? arrived() : lock_table().arrive(std::move(arrived));
   }
-  void take_turn() {
-    lock_table().acquire(kTurnGate, {}, [self = shared_from_this()] {
-      self->part_->in_turn = true;
+  void acquire_script_lock() {
+    lock_table().acquire(kScriptLockSlot, {}, [self = shared_from_this()] {
+      self->branch_->has_script_lock = true;
       self->await_admission();
     });
   }
-  // While others still come and go: what is on its way to a key may need its gate. Each key by
-  // itself, because a moment in which all are free may never come.
+  // Admits the keys before they are locked, because changes that are on their way to a key may need
+  // its lock. Each key is admitted separately, because there may never be a moment at which all are
+  // free.
   void await_admission() {
     if (is_over()) return;
     waiting_keys_ = 1;
@@ -213,11 +224,12 @@ class TransactionParticipant::Step : public std::enable_shared_from_this<Step> {
       }
       if (--self->waiting_keys_ == 0) self->lock_slots();
     };
-    // An MSET that is not only prepared reads nothing, and its copies show that the promises held.
-    const bool blind = !has(kTries) && has(kEnds) && run_->size() == 1 &&
+    // An MSET in one step is a blind write. It needs no quorum read, and its replication proves
+    // that the slot promises were still valid.
+    const bool blind = !has(kPrepare) && has(kEndBranch) && run_->size() == 1 &&
                        run_->request(0).spec->full_name == "mset";
     admission().requests_came();
-    for (const object::Key& key : fresh_) {
+    for (const object::Key& key : keys_to_lock_) {
       const bool passes =
           admission().pass(key, Need::change, {}) &&
           (blind || admission().has_everything(key, coordinator::Admission::Certainty::to_read));
@@ -227,11 +239,11 @@ class TransactionParticipant::Step : public std::enable_shared_from_this<Step> {
     }
     admitted({});
   }
-  // In the order of the slots. There may be thousands, so a lock that is granted at once continues
-  // this loop instead of calling it again.
+  // Locks the keys in the order of their slots. There may be thousands, so a lock that is granted
+  // at once continues this loop instead of recursing.
   void lock_slots() {
     while (!is_over()) {
-      const auto rest = std::span(fresh_).subspan(locked_);
+      const auto rest = std::span(keys_to_lock_).subspan(locked_);
       if (rest.empty()) return load();
       const uint16_t slot = rest.front().slot;
       const std::span keys(rest.begin(),
@@ -255,17 +267,17 @@ class TransactionParticipant::Step : public std::enable_shared_from_this<Step> {
     ids_.clear();
     for (const object::Key& key : keys) {
       const uint64_t id = coordinator::SlotLockTable::id_of(key);
-      if (part_->keys.insert(id).second) ids_.push_back(id);
-      const auto other = parts_.yielding_.find(id);
-      const auto step = other == parts_.yielding_.end() ? nullptr : other->second.lock();
+      if (branch_->keys.insert(id).second) ids_.push_back(id);
+      const auto other = participant_.no_wait_steps_.find(id);
+      const auto step = other == participant_.no_wait_steps_.end() ? nullptr : other->second.lock();
       if (step != nullptr && step.get() != this) step->refuse(kLockedByOthers);
     }
     lock_table().keep(ids_);
     const uint16_t slot = keys.front().slot;
-    const auto earlier = part_->slots | std::views::take(earlier_slots_);
+    const auto earlier = branch_->slots | std::views::take(earlier_slots_);
     if (std::ranges::find(earlier, slot) != earlier.end()) return;
     engine_.store().keep(slot);
-    part_->slots.push_back(slot);
+    branch_->slots.push_back(slot);
   }
   void load() {
     stop_waiting();
@@ -273,7 +285,7 @@ class TransactionParticipant::Step : public std::enable_shared_from_this<Step> {
     const auto loaded = [self = shared_from_this()](const runtime::Status& status) {
       if (!status) self->refuse("ERR " + status.error().message);
       if (--self->waiting_keys_ != 0 || self->is_over()) return;
-      self->part_->acquires = false;
+      self->branch_->locking = false;
       self->run();
     };
     for (const object::Key& key : keys_) {
@@ -284,44 +296,45 @@ class TransactionParticipant::Step : public std::enable_shared_from_this<Step> {
     loaded({});
   }
 
-  // Whether it was answered, or its part has ended.
+  // Returns whether the step has responded or its branch has ended, and cleans up in that case.
   bool is_over() {
-    if (part_->ended) refuse(kHeldNoLonger);
+    if (branch_->ended) refuse(kLocksLost);
     if (done_) return false;
-    part_->acquires = false;
-    if (part_->ended) parts_.release(*part_);
+    branch_->locking = false;
+    if (branch_->ended) participant_.release(*branch_);
     return true;
   }
 
   void run() {
     coordinator::ShardCluster& cluster = *engine_.shard_cluster();
-    // Whether what was only read was still so. Of changes their copies tell.
-    const bool must_lead = !keys_.empty() || (has(kEnds) && !part_->changed);
-    if (must_lead && !admission().rely_on(part_->slots)) {
-      if (has(kEnds)) parts_.end(operation_);
-      return refuse(kNotCertain);
+    // A branch without changes must still coordinate its slots when it ends, or its reads may be
+    // stale. For a branch with changes, their replication proves that.
+    const bool must_lead = !keys_.empty() || (has(kEndBranch) && !branch_->changed);
+    if (must_lead && !admission().rely_on(branch_->slots)) {
+      if (has(kEndBranch)) participant_.end(transaction_id_);
+      return refuse(kCoordinatorChanged);
     }
-    if (has(kTries) && run_->size() != 0) {
-      part_->origin = run_->request(0).origin;
-      part_->tried.begin();
-      run_->run_held();
-      part_->tried.end();
+    if (has(kPrepare) && run_->size() != 0) {
+      branch_->origin = run_->request(0).origin;
+      branch_->prepared.begin();
+      run_->run_locked();
+      branch_->prepared.end();
     } else {
       const uint64_t changes = cluster.replicator().changes_made();
-      run_->run_held();
-      part_->changed = part_->changed || cluster.replicator().changes_made() != changes;
+      run_->run_locked();
+      branch_->changed = branch_->changed || cluster.replicator().changes_made() != changes;
     }
     if (restores_piece() && run_->reply(0) == reply::kOk) {
-      part_->partial.emplace(keys_[0].db, keys_[0].name);
-      if (same_name(run_->request(0).args[4], "LAST")) part_->partial.reset();
+      branch_->partial.emplace(keys_[0].db, keys_[0].name);
+      if (same_name(run_->request(0).args[4], "LAST")) branch_->partial.reset();
     }
-    if (!has(kEnds)) return announce_and_respond();
-    parts_.end(operation_);
-    finish_with_copies(part_->begin);
+    if (!has(kEndBranch)) return announce_and_respond();
+    participant_.end(transaction_id_);
+    respond_when_replicated(branch_->begin);
   }
 
   // Holders of read leases do not see the locks, so they must know of the keys before any other
-  // part of the transaction can commit. A script locks its keys by steps without requests.
+  // branch of the transaction can commit. A script locks its keys by steps without requests.
   void announce_and_respond() {
     bool may_write = run_->size() == 0;
     for (size_t i = 0; i < run_->size(); ++i) {
@@ -329,259 +342,265 @@ class TransactionParticipant::Step : public std::enable_shared_from_this<Step> {
     }
     std::vector<object::Key> keys;
     std::ranges::copy_if(keys_, std::back_inserter(keys), [&](const object::Key& key) {
-      return may_write && part_->announced.insert(coordinator::SlotLockTable::id_of(key)).second;
+      return may_write && branch_->announced.insert(coordinator::SlotLockTable::id_of(key)).second;
     });
     if (keys.empty()) return respond_and_keep_locks();
-    part_->announcements.push_back(engine_.shard_cluster()->replica_reads().grants().announce(
+    branch_->announcements.push_back(engine_.shard_cluster()->replica_reads().grants().announce(
         keys, [self = shared_from_this()] { self->respond_and_keep_locks(); }));
   }
 
   void respond_and_keep_locks() {
-    auto done = [self = shared_from_this()] { self->finish(Outcome::done); };
+    auto done = [self = shared_from_this()] { self->respond(Outcome::done); };
     if (restores_piece()) {
       // The next piece also waits for the replicas that are not needed for the write quorum.
       return engine_.coordinator().after_turn(engine_.loop(), [self = shared_from_this(), done] {
         self->admission().when_send_window_opens(self->keys_[0].slot, done);
       });
     }
-    // Of a value in parts no more than one is on its way to the replicas: what others write goes
-    // behind it.
-    const bool in_parts = guests_ != nullptr && guests_->wants_more();
-    in_parts ? engine_.coordinator().after_turn(engine_.loop(), std::move(done))
-             : engine_.coordinator().after_journal(std::move(done));
+    // Only one piece of a large value is in flight to the replicas at a time, because the writes of
+    // other clients queue behind it.
+    const bool in_pieces = remote_keys_ != nullptr && remote_keys_->wants_more();
+    in_pieces ? engine_.coordinator().after_turn(engine_.loop(), std::move(done))
+              : engine_.coordinator().after_journal(std::move(done));
   }
 
-  // Changes that were tried: here, if the keys are still held, or as any others.
-  void make() {
-    const auto known = parts_.parts_.find(operation_);
-    if (known != parts_.parts_.end()) part_ = known->second;
-    making_->prepare([self = shared_from_this()](const runtime::Status& status) {
+  // Applies prepared changes: at once if the keys are still locked and coordinated here, and
+  // otherwise after admission, like any other write. A one-phase commit is refused in that case.
+  void commit() {
+    const auto known = participant_.branches_.find(transaction_id_);
+    if (known != participant_.branches_.end()) branch_ = known->second;
+    applier_->decode([self = shared_from_this()](const runtime::Status& status) {
       if (!status) return self->refuse("ERR " + status.error().message);
-      const bool held = self->part_ != nullptr && !self->part_->ended && !self->part_->acquires;
-      const bool known = held && std::ranges::all_of(self->making_->keys(), [&](const auto& key) {
-                           return self->part_->holds(key);
-                         });
-      if (known && self->admission().rely_on(self->making_->slots())) {
-        return self->made();
+      const bool active =
+          self->branch_ != nullptr && !self->branch_->ended && !self->branch_->locking;
+      const bool known =
+          active && std::ranges::all_of(self->applier_->keys(), [&](const auto& key) {
+            return self->branch_->has_locked(key);
+          });
+      if (known && self->admission().rely_on(self->applier_->slots())) {
+        return self->apply_changes();
       }
       // Other commands get the keys before the changes are admitted, and must see them.
-      if (known && !self->has(kIfHeld)) self->making_->apply_here();
-      if (held) self->parts_.end(self->operation_);
-      if (self->has(kIfHeld)) return self->refuse(kNotCertain);
-      self->admission().admit(self->making_->keys(), Need::change, {},
+      if (known && !self->has(kOnePhase)) self->applier_->apply_as_replica();
+      if (active) self->participant_.end(self->transaction_id_);
+      if (self->has(kOnePhase)) return self->refuse(kCoordinatorChanged);
+      self->admission().admit(self->applier_->keys(), Need::change, {},
                               [self](const runtime::Status& admitted) {
-                                if (admitted) return self->made();
+                                if (admitted) return self->apply_changes();
                                 self->refuse(admitted.error().message);
                               });
     });
   }
-  void made() {
+  void apply_changes() {
     const uint64_t begin = engine_.store().journal().end_position();
-    const auto status = making_->make(part_ == nullptr ? 0 : part_->origin);
+    const auto status = applier_->commit(branch_ == nullptr ? 0 : branch_->origin);
     if (!status) return refuse("ERR " + status.error().message);
-    if (part_ != nullptr) part_->tried.clear();
-    if (has(kEnds)) parts_.end(operation_);
-    finish_with_copies(begin);
+    if (branch_ != nullptr) branch_->prepared.clear();
+    if (has(kEndBranch)) participant_.end(transaction_id_);
+    respond_when_replicated(begin);
   }
 
-  void finish_with_copies(uint64_t begin) {
+  void respond_when_replicated(uint64_t begin) {
     const uint64_t end = engine_.store().journal().end_position();
     engine_.coordinator().after_turn(engine_.loop(), [self = shared_from_this(), begin, end] {
       const auto& window = self->engine_.shard_cluster()->replicator().window();
-      self->finish(window.given_up(begin, end) ? Outcome::uncertain : Outcome::done);
+      self->respond(window.given_up(begin, end) ? Outcome::uncertain : Outcome::done);
     });
   }
 
-  void finish(Outcome outcome) {
-    std::string answer;
-    object::ByteWriter out(answer);
-    out.byte(static_cast<uint8_t>(outcome) | (has(kTries) ? kTried : 0));
+  void respond(Outcome outcome) {
+    std::string response;
+    object::ByteWriter out(response);
+    out.byte(static_cast<uint8_t>(outcome) | (has(kPrepare) ? kPrepared : 0));
     for (size_t i = 0; i < run_->size(); ++i) out.sized(run_->reply(i));
-    if (has(kTries)) coordinator::encode_changes(part_->tried.take_new(), out);
-    if (guests_ != nullptr) guests_->encode_requests(out);
-    if (done_) std::exchange(done_, nullptr)(answer);
+    if (has(kPrepare)) coordinator::encode_changes(branch_->prepared.take_new(), out);
+    if (remote_keys_ != nullptr) remote_keys_->encode_requests(out);
+    if (done_) std::exchange(done_, nullptr)(response);
   }
 
-  TransactionParticipant& parts_;
+  TransactionParticipant& participant_;
   const object::NodeId from_;
   ShardEngine& engine_;
   const std::shared_ptr<BatchRun> run_;
-  Done done_;  // null: it was answered
-  uint64_t operation_ = 0;
+  Done done_;  // null after the response
+  uint64_t transaction_id_ = 0;
   uint8_t flags_ = 0;
-  std::vector<object::Key> keys_, fresh_;  // all; those that the part lacked, by slot
-  std::unique_ptr<RemoteKeys> guests_;
-  std::shared_ptr<ChangeApplier> making_;
-  std::shared_ptr<Part> part_;
+  std::vector<object::Key> keys_, keys_to_lock_;  // all keys; those not locked yet, sorted by slot
+  std::unique_ptr<RemoteKeys> remote_keys_;
+  std::shared_ptr<ChangeApplier> applier_;
+  std::shared_ptr<Branch> branch_;
   size_t waiting_keys_ = 0;
-  size_t locked_ = 0;                       // of fresh_
-  size_t earlier_slots_ = 0;                // of the part's, from earlier steps
+  size_t locked_ = 0;                       // how many of keys_to_lock_ are locked
+  size_t earlier_slots_ = 0;                // how many of the branch's slots are from earlier steps
   coordinator::SlotLockTable::KeyIds ids_;  // scratch
-  bool waits_ = false;                      // for admission or for locks
-  bool registered_ = false;                 // in yielding_
-  bool in_loop_ = false;                    // lock_slots() is asking for a slot
+  bool waits_ = false;                      // it waits for admission or for locks
+  bool registered_ = false;                 // its keys are in no_wait_steps_
+  bool in_loop_ = false;                    // lock_slots() is inside its call that acquires a slot
 };
 
 TransactionParticipant::~TransactionParticipant() = default;
 
-// ---- at the conductor
+// ---- at the transaction coordinator
 
-// The lower half counts: at thousands of operations a second random numbers would collide.
+// The lower half is a counter, because random numbers would collide at thousands of transactions a
+// second.
 uint64_t TransactionParticipant::next_transaction_id() {
-  const uint64_t life = std::hash<std::string_view>()(engine_.control().info().run_id);
-  return (life << 32) | (engine_.coordinator().next_transaction_id() & UINT32_MAX);
+  const uint64_t incarnation = std::hash<std::string_view>()(engine_.control().info().run_id);
+  return (incarnation << 32) | (engine_.coordinator().next_transaction_id() & UINT32_MAX);
 }
 
-// ---- at a coordinator
+// ---- at a participant
 
 void TransactionParticipant::serve(cluster::PeerCalls& calls) {
   calls.serve(cluster::PeerService::transaction_step,
               [this](const object::NodeId& from, std::string_view step,
-                     cluster::PeerCalls::Reply reply) { take(from, step, reply); });
+                     cluster::PeerCalls::Reply reply) { handle_step(from, step, reply); });
   records_.serve(calls);
   serve_versioned_reads(engine_, calls);
   serve_piece_support(calls);
 }
 
-bool TransactionParticipant::holds(uint64_t operation, const object::Key& key) const {
-  const auto at = parts_.find(operation);
-  return at != parts_.end() && at->second->holds(key);
+bool TransactionParticipant::has_locked(uint64_t transaction_id, const object::Key& key) const {
+  const auto at = branches_.find(transaction_id);
+  return at != branches_.end() && at->second->has_locked(key);
 }
 
-void TransactionParticipant::take(const object::NodeId& from, std::string_view step, Done done) {
-  const auto taken = std::make_shared<Step>(*this, from, std::move(done));
-  taken->decode(step) ? taken->start() : taken->refuse(kMalformed);
+void TransactionParticipant::handle_step(const object::NodeId& from, std::string_view step,
+                                         Done done) {
+  const auto step_handler = std::make_shared<Step>(*this, from, std::move(done));
+  step_handler->decode(step) ? step_handler->start() : step_handler->refuse(kMalformed);
 }
 
-void TransactionParticipant::end(uint64_t operation) {
-  const auto at = parts_.find(operation);
-  if (at == parts_.end()) return;
-  const std::shared_ptr<Part> part = at->second;
-  parts_.erase(at);
-  part->ended = true;
-  for (const uint64_t number : part->announcements) {
+void TransactionParticipant::end(uint64_t transaction_id) {
+  const auto at = branches_.find(transaction_id);
+  if (at == branches_.end()) return;
+  const std::shared_ptr<Branch> branch = at->second;
+  branches_.erase(at);
+  branch->ended = true;
+  for (const uint64_t number : branch->announcements) {
     engine_.shard_cluster()->replica_reads().grants().end_announcement(number);
   }
-  part->acquires ? unlock_keys(*part) : release(*part);
+  branch->locking ? unlock_keys(*branch) : release(*branch);
   engine_.clients().check_drained();
 }
 
-// The node that began it is gone, and cannot remove a key that it has restored in part.
-void TransactionParticipant::end_orphaned(uint64_t operation) {
-  const auto at = parts_.find(operation);
-  if (at == parts_.end()) return;
-  const Part& part = *at->second;
-  if (part.partial && engine_.shard_cluster()->admission().rely_on(part.slots)) {
-    const auto& [db, name] = *part.partial;
+// Ends a branch whose transaction coordinator is gone. That node can no longer remove a key that it
+// has restored in part, so the participant does.
+void TransactionParticipant::abort_orphaned(uint64_t transaction_id) {
+  const auto at = branches_.find(transaction_id);
+  if (at == branches_.end()) return;
+  const Branch& branch = *at->second;
+  if (branch.partial && engine_.shard_cluster()->admission().rely_on(branch.slots)) {
+    const auto& [db, name] = *branch.partial;
     const object::Key key = object::Key::of(name, db, engine_.hash_seed());
-    const std::string_view words[] = {"del", name};
+    const std::string_view args[] = {"del", name};
     BatchRun removal(engine_);
-    removal.add(
-        {.spec = engine_.commands().find(words), .args = words, .keys = {&key, 1}, .db = db});
-    removal.run_held();
+    removal.add({.spec = engine_.commands().find(args), .args = args, .keys = {&key, 1}, .db = db});
+    removal.run_locked();
   }
-  end(operation);
+  end(transaction_id);
 }
 
-void TransactionParticipant::unlock_keys(Part& part) {
-  for (const uint16_t slot : std::exchange(part.slots, {})) engine_.store().let_go(slot);
-  const coordinator::SlotLockTable::KeyIds keys(part.keys.begin(), part.keys.end());
-  part.keys.clear();
+void TransactionParticipant::unlock_keys(Branch& branch) {
+  for (const uint16_t slot : std::exchange(branch.slots, {})) engine_.store().let_go(slot);
+  const coordinator::SlotLockTable::KeyIds keys(branch.keys.begin(), branch.keys.end());
+  branch.keys.clear();
   engine_.coordinator().lock_table().let_go(keys);
 }
 
-void TransactionParticipant::release(Part& part) {
-  unlock_keys(part);
+void TransactionParticipant::release(Branch& branch) {
+  unlock_keys(branch);
   coordinator::SlotLockTable& lock_table = engine_.coordinator().lock_table();
-  if (std::exchange(part.in_turn, false)) lock_table.release(kTurnGate);
-  if (std::exchange(part.arrived, false)) lock_table.depart();
+  if (std::exchange(branch.has_script_lock, false)) lock_table.release(kScriptLockSlot);
+  if (std::exchange(branch.arrived, false)) lock_table.depart();
 }
 
-void TransactionParticipant::begin_prepare(uint64_t operation, uint64_t origin) {
-  const auto at = parts_.find(operation);
-  if (at == parts_.end()) return;
+void TransactionParticipant::begin_prepare(uint64_t transaction_id, uint64_t origin) {
+  const auto at = branches_.find(transaction_id);
+  if (at == branches_.end()) return;
   at->second->origin = origin;
-  at->second->tried.begin();
+  at->second->prepared.begin();
 }
 
-TransactionChanges TransactionParticipant::end_prepare(uint64_t operation) {
-  const auto at = parts_.find(operation);
-  if (at == parts_.end()) return {};
-  at->second->tried.end();
-  return at->second->tried.take_new();
+TransactionChanges TransactionParticipant::end_prepare(uint64_t transaction_id) {
+  const auto at = branches_.find(transaction_id);
+  if (at == branches_.end()) return {};
+  at->second->prepared.end();
+  return at->second->prepared.take_new();
 }
 
-void TransactionParticipant::end_earlier_incarnations(const object::NodeId& node,
-                                                      uint64_t operation) {
-  if (std::exchange(lives_[node], operation >> 32) == operation >> 32) return;
+void TransactionParticipant::abort_earlier_incarnations(const object::NodeId& node,
+                                                        uint64_t transaction_id) {
+  if (std::exchange(incarnations_[node], transaction_id >> 32) == transaction_id >> 32) return;
   std::vector<uint64_t> earlier;
-  for (const auto& [of, part] : parts_) {
-    const bool earlier_life = part->names_life && of >> 32 != operation >> 32;
-    if (part->from == node && earlier_life) earlier.push_back(of);
+  for (const auto& [of, branch] : branches_) {
+    const bool is_earlier = branch->id_has_incarnation && of >> 32 != transaction_id >> 32;
+    if (branch->from == node && is_earlier) earlier.push_back(of);
   }
   for (const uint64_t of : earlier) {
-    if (!records_.has(of)) end_orphaned(of);
+    if (!records_.has(of)) abort_orphaned(of);
   }
 }
 
-bool TransactionParticipant::is_overtaken(const Part& part) const {
+bool TransactionParticipant::has_slot_moved(const Branch& branch) const {
   const cluster::ClusterView& view = *engine_.shard_cluster()->view();
-  return std::ranges::any_of(part.slots,
+  return std::ranges::any_of(branch.slots,
                              [&](uint16_t slot) { return !view.self_coordinates(slot); });
 }
 
 std::vector<uint16_t> TransactionParticipant::before_promises() {
-  records_.apply_here();
+  records_.apply_to_replicas();
   std::vector<uint16_t> withheld;
-  for (const auto& [operation, part] : parts_) {
-    if (part->tried.empty() || !is_overtaken(*part)) continue;
-    withheld.insert(withheld.end(), part->slots.begin(), part->slots.end());
+  for (const auto& [transaction_id, branch] : branches_) {
+    if (branch->prepared.empty() || !has_slot_moved(*branch)) continue;
+    withheld.insert(withheld.end(), branch->slots.begin(), branch->slots.end());
   }
   return withheld;
 }
 
-// Another node coordinates slots of these parts now. What was read here does not count any more,
-// and that node's own changes would wait here for the keys, while the operation waits for that
-// node. One that has tried changes stays: it may have been decided.
-void TransactionParticipant::end_overtaken_parts() {
-  std::vector<uint64_t> overtaken;
-  for (const auto& [operation, part] : parts_) {
-    if (!part->changed && part->tried.empty() && is_overtaken(*part))
-      overtaken.push_back(operation);
+// Ends the read-only branches with a slot that another node coordinates now. Their reads are no
+// longer valid, and they could deadlock: the new coordinator's changes would wait here for the
+// keys, while the transaction waits for that node. A branch with prepared changes stays, because
+// its transaction may have committed.
+void TransactionParticipant::end_branches_of_moved_slots() {
+  std::vector<uint64_t> moved;
+  for (const auto& [transaction_id, branch] : branches_) {
+    if (!branch->changed && branch->prepared.empty() && has_slot_moved(*branch))
+      moved.push_back(transaction_id);
   }
-  for (const uint64_t operation : overtaken) end(operation);
+  for (const uint64_t transaction_id : moved) end(transaction_id);
 }
 
-// An undecided operation of a conductor that is gone has done nothing. But another node may have a
-// record that says otherwise, and then comes with its changes.
+// A transaction whose coordinator is gone has no effect unless it has committed. Another node may
+// have its commit record and deliver the changes, so the locks are kept for kTakeoverGraceUs.
 void TransactionParticipant::look() {
-  end_overtaken_parts();
-  records_.look();
+  end_branches_of_moved_slots();
+  records_.complete_late_transactions();
   const uint64_t now = engine_.loop().clock().monotonic_us();
   std::vector<uint64_t> lost;
-  for (const auto& [operation, part] : parts_) {
-    const bool gone =
-        !engine_.shard_cluster()->seems_there(part->from) || now > part->heard_us + kSilenceUs;
+  for (const auto& [transaction_id, branch] : branches_) {
+    const bool gone = !engine_.shard_cluster()->seems_there(branch->from) ||
+                      now > branch->last_step_us + kLockLeaseUs;
     if (!gone) {
-      part->lost_us = 0;
-    } else if (part->lost_us == 0) {
-      part->lost_us = now;
-    } else if (now > part->lost_us + kRecordedUs) {
-      lost.push_back(operation);
+      branch->lost_us = 0;
+    } else if (branch->lost_us == 0) {
+      branch->lost_us = now;
+    } else if (now > branch->lost_us + kTakeoverGraceUs) {
+      lost.push_back(transaction_id);
     }
   }
-  for (const uint64_t operation : lost) {
-    spdlog::warn("An operation lets its keys go: the node that conducts it does not answer");
-    end_orphaned(operation);
+  for (const uint64_t transaction_id : lost) {
+    spdlog::warn("A transaction's locks are released because its coordinator does not respond");
+    abort_orphaned(transaction_id);
   }
 }
 
-void TransactionParticipant::watch() {
-  if (timer_ != nullptr || parts_.empty()) return;
-  timer_ = engine_.loop().start_timer(kSilenceLookUs, 0, [this] {
+void TransactionParticipant::schedule_check() {
+  if (timer_ != nullptr || branches_.empty()) return;
+  timer_ = engine_.loop().start_timer(kBranchCheckUs, 0, [this] {
     const auto timer = std::move(timer_);
     look();
-    watch();
+    schedule_check();
   });
 }
 

@@ -15,63 +15,64 @@
 namespace quorate::redis {
 namespace {
 
-constexpr uint64_t kRecordLookUs = 500'000;
+constexpr uint64_t kRecordCheckUs = 500'000;
 constexpr uint64_t kRecordLateUs = 3'000'000;
-// Once its changes were applied here. Slots change hands then, as when the conductor has started
-// again unnoticed, and until the operation is finished this node alone may know all of it.
+// The shorter timeout for a record whose changes were applied here. That happens when slots change
+// their coordinator, for example after an unnoticed restart of the transaction coordinator. Until
+// the transaction is complete, this node may be the only one that knows all of it.
 constexpr uint64_t kAppliedLateUs = 100'000;
-constexpr uint64_t kRecordAnswerUs = 1'000'000;
+constexpr uint64_t kRecordTimeoutUs = 1'000'000;
 
-// Asks one node after the other until enough have the record.
-class Recording : public std::enable_shared_from_this<Recording> {
+// Sends the record to as many nodes as are needed, and to a further node for each one that fails.
+class RecordReplication : public std::enable_shared_from_this<RecordReplication> {
  public:
   using Recorded = TransactionRecords::Recorded;
 
-  Recording(ShardEngine& home, std::string question, std::vector<object::NodeId> nodes,
-            Recorded recorded)
-      : home_(home),
-        question_(std::move(question)),
+  RecordReplication(ShardEngine& origin, std::string request, std::vector<object::NodeId> nodes,
+                    Recorded recorded)
+      : origin_(origin),
+        request_(std::move(request)),
         nodes_(std::move(nodes)),
         recorded_(std::move(recorded)) {}
 
   void start(size_t needed) {
     needed_ = needed;
-    for (size_t i = 0; i < needed && next_ < nodes_.size(); ++i) ask_next();
+    for (size_t i = 0; i < needed && next_ < nodes_.size(); ++i) send_to_next();
     end_if_enough();
   }
 
  private:
-  void ask_next() {
+  void send_to_next() {
     const object::NodeId node = nodes_[next_++];
-    ++asked_;
-    home_.shard_cluster()->calls().call(
-        node, cluster::PeerService::transaction_record, question_,
-        cluster::CallTimeout::while_healthy(kRecordAnswerUs),
-        [self = shared_from_this(), node](cluster::PeerCalls::Response answer) {
-          --self->asked_;
-          if (answer) self->have_.push_back(node);
-          if (!answer && self->next_ < self->nodes_.size()) self->ask_next();
+    ++in_flight_;
+    origin_.shard_cluster()->calls().call(
+        node, cluster::PeerService::transaction_record, request_,
+        cluster::CallTimeout::while_healthy(kRecordTimeoutUs),
+        [self = shared_from_this(), node](cluster::PeerCalls::Response response) {
+          --self->in_flight_;
+          if (response) self->acknowledged_.push_back(node);
+          if (!response && self->next_ < self->nodes_.size()) self->send_to_next();
           self->end_if_enough();
         });
   }
   void end_if_enough() {
-    if (!recorded_ || (have_.size() < needed_ && asked_ > 0)) return;
-    std::exchange(recorded_, nullptr)(have_);
+    if (!recorded_ || (acknowledged_.size() < needed_ && in_flight_ > 0)) return;
+    std::exchange(recorded_, nullptr)(acknowledged_);
   }
 
-  ShardEngine& home_;
-  const std::string question_;
+  ShardEngine& origin_;
+  const std::string request_;
   const std::vector<object::NodeId> nodes_;
   Recorded recorded_;
-  size_t needed_ = 0, next_ = 0, asked_ = 0;
-  std::vector<object::NodeId> have_;
+  size_t needed_ = 0, next_ = 0, in_flight_ = 0;
+  std::vector<object::NodeId> acknowledged_;
 };
 
-std::string record_request(uint8_t kind, uint64_t operation) {
+std::string record_request(uint8_t kind, uint64_t transaction_id) {
   std::string request;
   object::ByteWriter out(request);
   out.byte(kind);
-  out.fixed64(operation);
+  out.fixed64(transaction_id);
   return request;
 }
 
@@ -79,35 +80,37 @@ std::string record_request(uint8_t kind, uint64_t operation) {
 
 // ---- at the transaction coordinator
 
-// The own record is journaled last. Were it first, a crash could leave the only record on a node
-// that is down, while the others release the keys and go on without the transaction.
-void TransactionRecords::record(uint64_t operation, const TransactionChanges& changes,
+// This node journals its own record last. If it were first, a crash could leave the only record on
+// a node that is down, while the others release the locks and go on without the transaction.
+void TransactionRecords::record(uint64_t transaction_id, const TransactionChanges& changes,
                                 std::vector<object::NodeId> first, Recorded recorded) {
-  std::string request = record_request(keep, operation);
+  std::string request = record_request(keep, transaction_id);
   object::ByteWriter out(request);
   coordinator::encode_changes(changes, out);
   const cluster::ClusterView& view = *engine_.shard_cluster()->view();
-  keep_record(operation, view.self_id(), changes);
+  keep_record(transaction_id, view.self_id(), changes);
   for (const auto& member : view.members()) {
     const bool known = std::ranges::find(first, member.id) != first.end();
     if (!known && member.healthy() && member.id != view.self_id()) first.push_back(member.id);
   }
-  auto copied = [this, operation, recorded = std::move(recorded)](auto nodes) mutable {
-    commit(operation);
+  auto copied = [this, transaction_id, recorded = std::move(recorded)](auto nodes) mutable {
+    commit(transaction_id);
     when_journaled([recorded = std::move(recorded), nodes = std::move(nodes)]() mutable {
       recorded(std::move(nodes));
     });
   };
-  std::make_shared<Recording>(engine_, std::move(request), std::move(first), std::move(copied))
+  std::make_shared<RecordReplication>(engine_, std::move(request), std::move(first),
+                                      std::move(copied))
       ->start(view.quorum().write - 1);
 }
 
-void TransactionRecords::forget(uint64_t operation, const std::vector<object::NodeId>& recorded) {
-  erase(operation);
-  const std::string request = record_request(forgotten, operation);
+void TransactionRecords::forget(uint64_t transaction_id,
+                                const std::vector<object::NodeId>& recorded) {
+  erase(transaction_id);
+  const std::string request = record_request(drop, transaction_id);
   for (const object::NodeId& node : recorded) {
     engine_.shard_cluster()->calls().call(node, cluster::PeerService::transaction_record, request,
-                                          kRecordAnswerUs, [](const auto&) {});
+                                          kRecordTimeoutUs, [](const auto&) {});
   }
 }
 
@@ -117,52 +120,52 @@ void TransactionRecords::serve(cluster::PeerCalls& calls) {
   calls.serve(cluster::PeerService::transaction_record,
               [this](const object::NodeId& from, std::string_view request,
                      cluster::PeerCalls::Reply reply) {
-                if (!take(from, request)) return;
+                if (!handle_request(from, request)) return;
                 if (request.front() != keep) return reply({});
                 when_journaled([reply] { reply({}); });
               });
 }
 
-bool TransactionRecords::take(const object::NodeId& from, std::string_view request) {
+bool TransactionRecords::handle_request(const object::NodeId& from, std::string_view request) {
   object::ByteReader in(request);
   const uint8_t kind = in.byte();
-  const uint64_t operation = in.fixed64();
+  const uint64_t transaction_id = in.fixed64();
   if (in.finished()) {
-    if (kind == forgotten) erase(operation);
-    return kind == forgotten || kind == probe;
+    if (kind == drop) erase(transaction_id);
+    return kind == drop || kind == probe;
   }
   TransactionChanges changes = coordinator::decode_changes(in);
   if (kind != keep || !in.finished()) return false;
-  Record& record = keep_record(operation, from, std::move(changes));
+  Record& record = keep_record(transaction_id, from, std::move(changes));
   // A transaction coordinator with a full disk cannot journal the deciding record.
   record.committed = !engine_.shard_cluster()->seems_healthy(from);
-  journal(operation, record);
+  journal(transaction_id, record);
   return true;
 }
 
 // ---- records
 
-TransactionRecords::Record& TransactionRecords::keep_record(uint64_t operation,
+TransactionRecords::Record& TransactionRecords::keep_record(uint64_t transaction_id,
                                                             const object::NodeId& from,
                                                             TransactionChanges changes) {
-  Record& record = records_[operation];
+  Record& record = records_[transaction_id];
   record = {from, engine_.loop().clock().monotonic_us(), std::move(changes)};
-  look_later();
+  schedule_check();
   return record;
 }
 
-void TransactionRecords::journal(uint64_t operation, const Record& record) {
+void TransactionRecords::journal(uint64_t transaction_id, const Record& record) {
   std::string body;
   object::ByteWriter out(body);
   cluster::write_node_id(out, record.from);
   coordinator::encode_changes(record.changes, out);
-  engine_.store().commit_records().put(operation, {record.committed, std::move(body)});
+  engine_.store().commit_records().put(transaction_id, {record.committed, std::move(body)});
 }
 
-void TransactionRecords::commit(uint64_t operation) {
-  const auto at = records_.find(operation);
+void TransactionRecords::commit(uint64_t transaction_id) {
+  const auto at = records_.find(transaction_id);
   if (at == records_.end() || std::exchange(at->second.committed, true)) return;
-  journal(operation, at->second);
+  journal(transaction_id, at->second);
 }
 
 // The task may change keys, so it runs in a turn of its own and not at the end of this one.
@@ -172,19 +175,19 @@ void TransactionRecords::when_journaled(runtime::Task task) {
       [&loop = engine_.loop(), task = std::move(task)]() mutable { loop.post(std::move(task)); });
 }
 
-void TransactionRecords::erase(uint64_t operation) {
-  records_.erase(operation);
-  engine_.store().commit_records().erase(operation);
+void TransactionRecords::erase(uint64_t transaction_id) {
+  records_.erase(transaction_id);
+  engine_.store().commit_records().erase(transaction_id);
   end_recovery_if_done();
 }
 
 // ---- taking over
 
-void TransactionRecords::look_later() {
+void TransactionRecords::schedule_check() {
   if (records_.empty() || timer_ != nullptr) return;
-  timer_ = engine_.loop().start_timer(kRecordLookUs, 0, [this] {
+  timer_ = engine_.loop().start_timer(kRecordCheckUs, 0, [this] {
     const auto timer = std::move(timer_);
-    look();
+    complete_late_transactions();
   });
 }
 
@@ -208,63 +211,65 @@ void TransactionRecords::apply(const Record& record, runtime::Task applied) {
   one_applied();
 }
 
-void TransactionRecords::apply_here() {
-  for (auto& [operation, record] : records_) {
+void TransactionRecords::apply_to_replicas() {
+  for (auto& [transaction_id, record] : records_) {
     if (record.recovering || std::exchange(record.applied, true)) continue;
-    engine_.run_after(kAppliedLateUs, [this] { look(); });
-    commit(operation);
+    engine_.run_after(kAppliedLateUs, [this] { complete_late_transactions(); });
+    commit(transaction_id);
     apply(record, [] {});
   }
 }
 
-void TransactionRecords::look() {
+void TransactionRecords::complete_late_transactions() {
   restore();
   const uint64_t now = engine_.loop().clock().monotonic_us();
   std::vector<uint64_t> late, in_doubt;
-  for (const auto& [operation, record] : records_) {
+  for (const auto& [transaction_id, record] : records_) {
     if (record.delivering) continue;
     const uint64_t timeout_us = record.applied ? kAppliedLateUs : kRecordLateUs;
     const bool is_late =
         !engine_.shard_cluster()->seems_there(record.from) || now >= record.since_us + timeout_us;
     if (is_late || (record.recovering && record.committed)) {
-      late.push_back(operation);
+      late.push_back(transaction_id);
     } else if (record.recovering && !record.probing) {
-      in_doubt.push_back(operation);
+      in_doubt.push_back(transaction_id);
     }
   }
   if (!late.empty()) {
     spdlog::info("This node completes {} transactions whose coordinator has not", late.size());
   }
-  for (const uint64_t operation : late) take_over(operation);
-  for (const uint64_t operation : in_doubt) probe_coordinator(operation);
-  look_later();
+  for (const uint64_t transaction_id : late) take_over(transaction_id);
+  for (const uint64_t transaction_id : in_doubt) probe_coordinator(transaction_id);
+  schedule_check();
 }
 
-void TransactionRecords::take_over(uint64_t operation) {
-  commit(operation);
-  Record& record = records_[operation];
+void TransactionRecords::take_over(uint64_t transaction_id) {
+  commit(transaction_id);
+  Record& record = records_[transaction_id];
   record.delivering = true;
-  when_journaled([this, operation, changes = record.changes]() mutable {
-    ChangeDelivery::start(engine_, operation, ChangeDelivery::loads_of(engine_, std::move(changes)),
-                          ChangeDelivery::Then::ends,
-                          [this, operation](bool uncertain) { delivered(operation, uncertain); });
+  when_journaled([this, transaction_id, changes = record.changes]() mutable {
+    ChangeDelivery::start(
+        engine_, transaction_id, ChangeDelivery::route(engine_, std::move(changes)),
+        ChangeDelivery::Locks::release,
+        [this, transaction_id](bool uncertain) { delivered(transaction_id, uncertain); });
   });
   if (!record.recovering || std::exchange(record.applied, true)) return;
-  apply(record, [this, operation] {
-    if (const auto at = records_.find(operation); at != records_.end()) {
+  apply(record, [this, transaction_id] {
+    if (const auto at = records_.find(transaction_id); at != records_.end()) {
       at->second.recovering = false;
     }
     end_recovery_if_done();
   });
 }
 
-// Until then a slot's next coordinator finds the changes here.
-void TransactionRecords::delivered(uint64_t operation, bool uncertain) {
-  const auto at = records_.find(operation);
+// The record is kept until the delivery is certain, so that a slot's next coordinator finds the
+// changes here.
+void TransactionRecords::delivered(uint64_t transaction_id, bool uncertain) {
+  const auto at = records_.find(transaction_id);
   if (at == records_.end()) return;
-  if (!uncertain) return erase(operation);
+  if (!uncertain) return erase(transaction_id);
   at->second.delivering = false;
-  look_later();
+  schedule_check();
 }
 
 // ---- recovery
@@ -272,17 +277,17 @@ void TransactionRecords::delivered(uint64_t operation, bool uncertain) {
 void TransactionRecords::restore() {
   storage::CommitRecords& saved = engine_.store().commit_records();
   if (!saved.recovering() || std::exchange(restored_, true)) return;
-  for (const auto& [operation, record] : storage::CommitRecordMap(saved.all())) {
-    if (has(operation)) continue;
+  for (const auto& [transaction_id, record] : storage::CommitRecordMap(saved.all())) {
+    if (has(transaction_id)) continue;
     object::ByteReader in(record.body);
     const object::NodeId from = cluster::read_node_id(in);
     TransactionChanges changes = coordinator::decode_changes(in);
     if (!in.finished()) {
       spdlog::error("The commit record of a transaction is malformed, and is dropped");
-      saved.erase(operation);
+      saved.erase(transaction_id);
       continue;
     }
-    Record& restored = keep_record(operation, from, std::move(changes));
+    Record& restored = keep_record(transaction_id, from, std::move(changes));
     restored.committed = record.committed;
     restored.recovering = true;
   }
@@ -291,17 +296,17 @@ void TransactionRecords::restore() {
 
 // A transaction coordinator that responds completes the transaction itself if it has committed it.
 // If it has not, other commands may have used the keys since, and the copy must not be applied.
-void TransactionRecords::probe_coordinator(uint64_t operation) {
-  Record& record = records_[operation];
+void TransactionRecords::probe_coordinator(uint64_t transaction_id) {
+  Record& record = records_[transaction_id];
   record.probing = true;
   engine_.shard_cluster()->calls().call(
-      record.from, cluster::PeerService::transaction_record, record_request(probe, operation),
-      cluster::CallTimeout::while_healthy(kRecordAnswerUs),
-      [this, operation](const cluster::PeerCalls::Response& response) {
-        const auto at = records_.find(operation);
+      record.from, cluster::PeerService::transaction_record, record_request(probe, transaction_id),
+      cluster::CallTimeout::while_healthy(kRecordTimeoutUs),
+      [this, transaction_id](const cluster::PeerCalls::Response& response) {
+        const auto at = records_.find(transaction_id);
         if (at == records_.end() || at->second.committed || !at->second.recovering) return;
         at->second.probing = false;
-        if (response) erase(operation);
+        if (response) erase(transaction_id);
       });
 }
 

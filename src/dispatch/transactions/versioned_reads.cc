@@ -39,7 +39,8 @@ bool is_readable_now(ShardEngine& engine, const object::Key& key) {
          engine.shard_cluster()->admission().has_everything(key, ReadCertainty::to_answer);
 }
 
-// A key that was created and removed may have left no trace but in the clock of its slot.
+// The version of a missing key is a digest of its slot clock, because a key that was created and
+// removed again may have left no other trace.
 uint64_t current_version(ShardEngine& engine, const object::Key& key) {
   coordinator::KeySpace& space = engine.coordinator().keys();
   const coordinator::KeyRef ref = space.open(key, coordinator::KeySpace::Touch::no);
@@ -69,15 +70,16 @@ class LocalReads : public std::enable_shared_from_this<LocalReads> {
     for (KeyRead* const key : reads_.keys) {
       is_readable_now(engine_, key->key) ? read(*key) : admit(*key);
     }
-    if (missing_ > 1) result_.add({ReadOutcome::read});
+    if (pending_ > 1) result_.add({ReadOutcome::read});
     one_done();
   }
 
  private:
   using Need = coordinator::Admission::Need;
 
-  // A new coordinator finds the changes of recorded transactions only at the replicas that have
-  // promised it the slot. Where no promises can be had, no transaction can commit either.
+  // A new coordinator finds the changes of committed transactions only at the replicas that have
+  // promised it the slot, so a slot that is not settled is admitted as for a write. That is not
+  // needed without a write quorum, because then no transaction can commit either.
   void admit(KeyRead& key) {
     const cluster::ClusterView& view = *cluster_.view();
     const uint16_t slot = key.key.slot;
@@ -92,7 +94,7 @@ class LocalReads : public std::enable_shared_from_this<LocalReads> {
     const bool settled = is_settled(key.key);
     const bool writable = view.healthy_replicas(slot) >= view.quorum().write &&
                           engine_.store().write_refusal().empty();
-    ++missing_;
+    ++pending_;
     awaits_commit_ = true;
     cluster_.admission().admit(
         {&key.key, 1}, !settled && writable ? Need::read_and_change : Need::read, {},
@@ -130,7 +132,7 @@ class LocalReads : public std::enable_shared_from_this<LocalReads> {
   }
 
   void one_done() {
-    if (--missing_ != 0) return;
+    if (--pending_ != 0) return;
     const bool waits = awaits_commit_ || engine_.coordinator().syncs_always();
     if (!waits || result_.outcome > ReadOutcome::read) return finish();
     const uint64_t end = engine_.store().journal().end_position();
@@ -148,11 +150,11 @@ class LocalReads : public std::enable_shared_from_this<LocalReads> {
   coordinator::ShardCluster& cluster_;
   const VersionedReads reads_;
   ReadDone done_;
-  const uint64_t committed_;  // journal position
+  const uint64_t committed_;  // the journal position that had committed at the start
   ReadResult result_;
   OutputBuffer buffer_;
-  size_t missing_ = 1, reply_bytes_ = 0;
-  bool awaits_commit_ = false;  // of writes that it may have read
+  size_t pending_ = 1, reply_bytes_ = 0;
+  bool awaits_commit_ = false;  // it may have read writes that have not committed
 };
 
 // ---- messages
@@ -257,7 +259,7 @@ void read_versioned(ShardEngine& engine, VersionedReads reads, ReadDone done) {
     VersionedReads reads;
   };
   struct Results {
-    size_t missing = 0;
+    size_t pending = 0;
     ReadResult all;
     ReadDone done;
   };
@@ -279,7 +281,7 @@ void read_versioned(ShardEngine& engine, VersionedReads reads, ReadDone done) {
   for (AtNode& at : nodes) {
     read_at(engine, at.node, std::move(at.reads), [results](ReadResult result) {
       results->all.add(std::move(result));
-      if (--results->missing == 0) results->done(std::move(results->all));
+      if (--results->pending == 0) results->done(std::move(results->all));
     });
   }
 }

@@ -1,16 +1,16 @@
-// Versioned reads: the participant's side of an OptimisticRead. They run a read command for each of
-// some keys of one shard, and return each reply with the version of its key. They lock nothing.
+// Versioned reads are the participant's side of an OptimisticRead. They run a read command for each
+// of some keys of one shard, and return each reply with the version of its key. They lock nothing.
 //
-// A key is read on this node if Admission lets it answer alone, and otherwise at the key's
-// coordinator, which waits while a transaction has locked the key. So a read that begins after any
-// change of a transaction was visible finds all its other changes, too.
+// A key is read on this node if Admission allows a read without a quorum, and otherwise at the
+// key's coordinator, which waits while a transaction has locked the key. So a read that begins
+// after any change of a transaction was visible finds all its other changes, too.
 //
 //   request  = the command for the first key (request_codec.h), validates u8,
 //              (name sized, version fixed64 if it validates) …
 //   response = outcome u8, then the text of an error, or for each key:
 //              changed u8, and if it is 1: version fixed64, reply sized
 //
-// Decoding trusts nothing. Thread: the shard's.
+// Decoding validates all input. Thread: the shard's.
 #pragma once
 
 #include <cstdint>
@@ -28,7 +28,7 @@ class ShardEngine;
 
 struct KeyRead {
   object::Key key;
-  uint64_t version = 0;  // the same on all nodes, and another one after each change of the key
+  uint64_t version = 0;  // the same on all nodes, and different after each change of the key
   std::string reply = {};
   bool changed = false;  // the last read has set the version and the reply
 };
@@ -40,22 +40,22 @@ struct VersionedReads {
 };
 
 struct ReadResult {
-  // Of several results, the one that comes last here counts.
+  // When results are combined, the outcome that is listed last wins.
   enum class Outcome : uint8_t {
     snapshot,     // all keys were read in one turn of one shard
     read,         // they were read at different times
-    needs_locks,  // the replies are too large, or the coordinator is of an older release
+    needs_locks,  // the replies are too large, or the coordinator runs an older release
     failed,
   };
   Outcome outcome = Outcome::snapshot;
-  std::string error = {};  // if it has failed: the text of the reply
+  std::string error = {};  // for Outcome::failed, the text of the error reply
 
   // Combines the result for other keys with this one.
   void add(ReadResult other);
 };
 
-// `done` may be called before this returns. REQUIRES: there are keys, all of this shard, and they
-// stay valid as long as `done` exists.
+// Reads the keys, here or at their coordinators. `done` may be called before this returns.
+// REQUIRES: there are keys, all of this shard, and they stay valid as long as `done` exists.
 void read_versioned(ShardEngine& engine, VersionedReads reads,
                     std::move_only_function<void(ReadResult)> done);
 

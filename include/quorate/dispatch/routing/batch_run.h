@@ -105,9 +105,9 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   void start();
   // For a caller that holds the keys' slots (SlotLock), with the keys in memory: runs all requests,
   // in their order, before it returns. `ended` may own this.
-  void start_held(runtime::Executor& receiver, runtime::Task ended);
+  void start_locked(runtime::Executor& receiver, runtime::Task ended);
   // The same; the caller sees to it that replies do not leave too early.
-  void run_held();
+  void run_locked();
   // Of requests that have run elsewhere: their replies, sized, or one error for all of them.
   void take_replies(object::ByteReader& in);
   void take_error(std::string_view text);

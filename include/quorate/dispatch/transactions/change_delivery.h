@@ -1,7 +1,8 @@
-// ChangeDelivery: has the changes of an operation made by the nodes that coordinate their slots,
-// whichever these are by then, again and again until all are made.
+// ChangeDelivery runs the commit phase of a distributed transaction. It sends the prepared changes
+// to the nodes that coordinate their slots, and retries until all changes are applied. If a slot
+// gets a new coordinator meanwhile, its changes go to that node.
 //
-// It owns itself. Thread: the shard where it began.
+// The object owns itself. Thread: the shard that started it.
 #pragma once
 
 #include <cstdint>
@@ -19,45 +20,46 @@ namespace quorate::redis {
 
 class ChangeDelivery : public std::enable_shared_from_this<ChangeDelivery> {
  public:
-  // `uncertain`: perhaps not on enough nodes yet. Said once, also when kPatienceUs have
-  // passed and it is still tried.
-  using Made = std::move_only_function<void(bool uncertain)>;
-  static constexpr uint64_t kPatienceUs = 5'000'000;
+  // Called once: when all changes are applied, or when a step is refused after kTimeoutUs, in which
+  // case the delivery continues. `uncertain` means that the changes may not be on enough nodes yet.
+  using Applied = std::move_only_function<void(bool uncertain)>;
+  static constexpr uint64_t kTimeoutUs = 5'000'000;
 
-  enum class Then : uint8_t { ends, goes_on };
+  // Whether the participants release the transaction's locks after they have applied the changes.
+  enum class Locks : uint8_t { release, keep };
 
-  // Changes that go to one place.
-  struct Load {
+  // The changes for one participant.
+  struct Parcel {
     Destination to;
     TransactionChanges changes;
   };
 
-  // Sends each load to the place that has tried it, and holds its keys. `then`: whether the
-  // operation keeps them.
-  static void start(ShardEngine& home, uint64_t operation, std::vector<Load> loads, Then then,
-                    Made made);
-  // For the places that coordinate the slots now.
-  static std::vector<Load> loads_of(ShardEngine& home, TransactionChanges changes);
+  // Sends each parcel to its destination. That is normally the participant that has prepared the
+  // changes and has their keys locked.
+  static void start(ShardEngine& origin, uint64_t transaction_id, std::vector<Parcel> parcels,
+                    Locks locks, Applied applied);
+  // Groups the changes by the shards and nodes that coordinate their slots now.
+  static std::vector<Parcel> route(ShardEngine& origin, TransactionChanges changes);
 
-  ChangeDelivery(ShardEngine& home, uint64_t operation, Then then, Made made)
-      : home_(home),
-        operation_(operation),
-        then_(then),
-        made_(std::move(made)),
-        deadline_us_(home.loop().clock().monotonic_us() + kPatienceUs) {}
+  ChangeDelivery(ShardEngine& origin, uint64_t transaction_id, Locks locks, Applied applied)
+      : origin_(origin),
+        transaction_id_(transaction_id),
+        locks_(locks),
+        applied_(std::move(applied)),
+        deadline_us_(origin.loop().clock().monotonic_us() + kTimeoutUs) {}
 
  private:
-  void send(std::vector<Load> loads);
-  void refused(Load load, bool unanswered);
-  void tell(bool uncertain);
+  void send(std::vector<Parcel> parcels);
+  void retry(Parcel parcel, bool call_failed);
+  void report(bool uncertain);
 
-  ShardEngine& home_;
-  const uint64_t operation_;
-  const Then then_;
-  Made made_;  // null: it was told
+  ShardEngine& origin_;
+  const uint64_t transaction_id_;
+  const Locks locks_;
+  Applied applied_;  // null once it has been called
   const uint64_t deadline_us_;
-  size_t missing_ = 0;
-  unsigned tries_ = 0;
+  size_t pending_ = 0;
+  unsigned retries_ = 0;
   bool uncertain_ = false;
 };
 

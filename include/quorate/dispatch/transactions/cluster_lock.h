@@ -1,17 +1,22 @@
-// ClusterLock: keys of any nodes of a cluster, held for one operation.
+// ClusterLock is the transaction coordinator of one distributed transaction in a cluster. It runs
+// two-phase commit with a replicated commit record (docs/internals/cluster.md, "Whole operations").
+// The participants are the shards, of any nodes, that coordinate the slots of the keys. Each
+// request to a participant is called a step (transaction_participant.h).
 //
-// take() first asks all shards that coordinate the keys at once, and none of them waits for a lock.
-// After a conflict it asks them one after the other, in an order that is the same on all nodes, so
-// that operations do not wait for each other in a circle. If one refuses, because others hold them
-// for long or it is not certain to coordinate them, all are released and it begins anew, for five
-// seconds at most. run() then sends requests to where their keys are held;
-// one that brings another key holds that, too. They are only tried there: end() has what they
-// changed made, all or nothing, and releases everything (docs/internals/cluster.md, "Whole
-// operations").
+// - Lock. `take` first sends lock requests to all participants at once, and none of them waits.
+//   After a conflict it locks them one by one, in an order that is the same on all nodes, which
+//   prevents deadlocks. A participant refuses if a key stays locked for long, or if it is not
+//   certain that it coordinates the slot. Then all locks are released and locking starts again, for
+//   five seconds at most.
+// - Prepare. run() sends commands to a participant, which also locks any further keys that they
+//   name. The participant runs them and returns their changes, which no other client sees yet.
+// - Commit. end() writes the commit record (transaction_records.h), has all changes applied
+//   (change_delivery.h) and releases the locks. If only one participant has changes, it commits in
+//   one phase, without a record. If a step was refused, end() aborts instead.
 //
-// While it lasts every shard hears of it each second, else it would release the keys.
-// It owns itself while something is under way. Thread: the shard where the operation began. See
-// transaction_participant.h for what the other side does, and docs/internals/cluster.md.
+// The locks are leases: the coordinator renews them every second, or the participants would release
+// them. The object owns itself while a step is in flight. Thread: the origin, which is the shard
+// where the transaction began.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>
@@ -32,7 +37,7 @@
 
 namespace quorate::redis {
 
-// The reply if an operation ended uncertain.
+// The client's reply if the outcome of a transaction is uncertain.
 inline constexpr std::string_view kInPart =
     "-UNCERTAIN a node failed meanwhile: the command may take effect, or a part of it\r\n";
 
@@ -40,106 +45,117 @@ class ClusterLock : public std::enable_shared_from_this<ClusterLock> {
  public:
   using Outcome = TransactionParticipant::Outcome;
   using Ended = std::move_only_function<void(Outcome)>;
-  using Taken = std::move_only_function<void(const runtime::Status& status,
-                                             const std::shared_ptr<ClusterLock>& hold)>;
+  using Locked = std::move_only_function<void(const runtime::Status& status,
+                                              const std::shared_ptr<ClusterLock>& lock)>;
 
-  // `in_turn`: of a script that may use other keys than these.
-  ClusterLock(ShardEngine& home, std::span<const object::Key> keys, bool in_turn);
+  // `script_lock` is for a script that may use other keys than `keys`. The transaction then takes
+  // the cluster's script lock first (TransactionParticipant::kTakeScriptLock).
+  ClusterLock(ShardEngine& origin, std::span<const object::Key> keys, bool script_lock);
 
   // Whether one shard of one node coordinates all keys.
-  bool has_one_place();
-  // Instead of all that follows: that shard locks the keys, runs the request and unlocks them.
-  // `refused` means that nothing was done. REQUIRES: has_one_place().
+  bool has_one_participant();
+  // Runs the whole transaction in one round trip, instead of the methods below: the participant
+  // locks the keys, runs the request and unlocks them. Outcome::refused means that nothing was
+  // changed. REQUIRES: has_one_participant().
   using Ran = std::move_only_function<void(Outcome outcome, std::string_view reply)>;
   void run_in_one_step(const Request& request, Ran ran);
 
-  // Before take(): it then waits longer for keys that others have locked, 30 s in all, and fails as
-  // soon as `is_final` says so of a refusal.
+  // Makes locking wait longer for keys that others have locked, 30 s in all. It then fails as soon
+  // as `is_final` returns true for a refusal. REQUIRES: locking has not begun.
   using IsFinal = std::move_only_function<bool(std::string_view refusal)>;
-  void outlast_contention(IsFinal is_final) { is_final_ = std::move(is_final); }
-  // The error is the text of a reply; then nothing is held. What the keys view must stay until
-  // then.
-  void take(Taken taken);
-  // A number of the place where the slot is held, or is going to be.
-  size_t place_of(uint16_t slot);
-  // Whether the key is held on this very shard.
+  void wait_out_contention(IsFinal is_final) { is_final_ = std::move(is_final); }
+  // Locks the keys. On failure nothing is locked, and the error is the text of the client's reply.
+  // REQUIRES: the keys and their names stay valid until `locked` is called.
+  void take(Locked locked);
+  // Returns the index of the participant for the slot, and adds that participant if it is new.
+  size_t participant_of(uint16_t slot);
+  // Whether the transaction has locked the key on the origin shard itself.
   bool is_here(const object::Key& key) const;
 
-  // What commands change on this very shard in this turn, without run(), is tried, too. `origin`:
-  // Request::origin.
-  void begin_prepare(uint64_t origin) { home_.participant().begin_prepare(id_, origin); }
+  // These two enclose commands that run directly on the origin shard, within one turn and without
+  // run(). Their changes are prepared like any others. `request_origin` is Request::origin.
+  void begin_prepare(uint64_t request_origin) {
+    origin_.participant().begin_prepare(id_, request_origin);
+  }
   void end_prepare();
-  // Whether something was tried and is not made yet.
+  // Whether there are prepared changes that are not committed yet.
   bool has_changes() const;
-  // Has it made now, and goes on: what comes then is about all keys, or too large to be tried.
-  void make(runtime::Task made);
-  // What is too large to be tried stays as soon as it has run.
-  void set_prepares(bool on) { tries_ = on; }
+  // Commits the changes prepared so far, and keeps the locks. This precedes a command that is about
+  // all keys, or whose changes are too large to be prepared.
+  void make(runtime::Task applied);
+  // While this is off, run() skips the prepare phase, and changes take effect at once. That is for
+  // values that are too large to be prepared.
+  void set_prepares(bool on) { prepares_ = on; }
 
-  // Calls `ran` when the requests have run, with their replies in `run`: errors if they were
-  // refused. `remote_keys`: of the only request, if it has some.
-  void run(size_t place, std::shared_ptr<BatchRun> run, RemoteKeys* remote_keys, runtime::Task ran);
-  // Calls `ended` when everything may be answered for. `refused`: something was, and nothing was
-  // changed. `uncertain`: it may have taken effect in part.
+  // Runs the requests of `run` at the participant, and then calls `ran`. Their replies are in
+  // `run`, and are errors if the step was refused. `remote_keys` is null, or belongs to the only
+  // request.
+  void run(size_t participant, std::shared_ptr<BatchRun> run, RemoteKeys* remote_keys,
+           runtime::Task ran);
+  // Commits or aborts, releases the locks, and calls `ended` when the client may get its reply.
+  // Outcome::refused means that the transaction was aborted and changed nothing. Outcome::uncertain
+  // means that it may have taken effect, wholly or in part.
   void end(Ended ended);
-  // What the client is told of an operation that ended so, and would else have had that reply.
+  // Returns the client's reply for this outcome. `reply` is the one that the commands produced.
   static std::string_view reply_after(Outcome outcome, std::string_view reply);
-  // The same as end(), and nothing is made that was only tried.
+  // Aborts: like end(), but the prepared changes are dropped.
   void give_up(Ended ended) {
     refused_ = true;
     end(std::move(ended));
   }
-  // Whether a place has refused a step, or has not responded.
+  // Whether a participant has refused a step, or has not responded.
   bool was_refused() const { return refused_; }
-  // Something was changed on this shard, without run().
+  // Notes an effect outside run() that an abort cannot undo.
   void note_change() { changed_ = true; }
 
  private:
   using Response = TransactionParticipant::Response;
-  struct Place {
+  struct Participant {
     Destination at;
-    bool asked = false;
-    bool tries = false;                  // it is known to; an older node does not
-    std::vector<object::Key> keys = {};  // that take() locks there
-    TransactionChanges changes = {};     // that it has tried
+    // It was sent a step, and its branch has not been released.
+    bool contacted = false;
+    bool prepares = false;  // it is known to support kPrepare; an older release does not
+    std::vector<object::Key> keys = {};  // the keys that the lock phase locks there
+    TransactionChanges changes = {};     // prepared there and not yet committed
     bool has_changes() const { return !changes.empty(); }
   };
 
-  void find_places();
+  void find_participants();
   void begin();
-  void take_all();
-  void take_in_order();
-  // REQUIRES: `answered` owns this.
-  void lock(size_t place, uint8_t flags, TransactionParticipant::Responded answered);
-  void take_next(size_t next);
-  void give_way(const std::string& why);
-  void renew();
-  std::string head(size_t place, uint8_t flags, std::span<const object::Key> keys) const;
-  void send(size_t place, std::string step, TransactionParticipant::Responded answered);
-  void note_changes(size_t place, object::ByteReader& in);
-  // Ends the parts of places that have changed nothing, or of all.
+  void lock_in_parallel();
+  void lock_in_order();
+  // REQUIRES: `responded` owns this object.
+  void lock(size_t participant, uint8_t flags, TransactionParticipant::Responded responded);
+  void lock_next(size_t next);
+  void abort_and_retry(const std::string& why);
+  void renew_locks();
+  std::string step_header(size_t participant, uint8_t flags,
+                          std::span<const object::Key> keys) const;
+  void send(size_t participant, std::string step, TransactionParticipant::Responded responded);
+  void read_prepared_changes(size_t participant, object::ByteReader& in);
+  // release() ends the branches of the participants that have no prepared changes, or of all.
   enum class Which : uint8_t { unchanged, all };
   void release(Which which, Ended ended);
-  bool is_overtaken() const;
-  void make_at_one_place(Ended ended);
-  void decide(ChangeDelivery::Then then, ChangeDelivery::Made made);
+  bool has_slot_moved() const;
+  void commit_one_phase(Ended ended);
+  void commit(ChangeDelivery::Locks locks, ChangeDelivery::Applied applied);
 
-  ShardEngine& home_;
+  ShardEngine& origin_;
   const std::span<const object::Key> keys_;
-  const bool in_turn_;
+  const bool script_lock_;
   uint64_t id_ = 0;
   uint64_t deadline_us_ = 0, contention_deadline_us_ = 0;
-  IsFinal is_final_;        // null unless it outlasts contention
-  bool contended_ = false;  // it has waited for a lock in vain
-  size_t missing_ = 0;      // responses to take_all()
-  std::vector<Place> places_;
-  boost::unordered_flat_map<uint16_t, size_t> place_of_slot_;
-  std::vector<size_t> order_;  // of places to take
-  Taken taken_;
+  IsFinal is_final_;        // null without wait_out_contention()
+  bool contended_ = false;  // a wait for a lock has timed out
+  size_t pending_ = 0;      // responses to lock_in_parallel()
+  std::vector<Participant> participants_;
+  boost::unordered_flat_map<uint16_t, size_t> participant_of_slot_;
+  std::vector<size_t> order_;  // the participants in locking order
+  Locked locked_;
   std::unique_ptr<runtime::Timer> renewal_;
-  bool tries_ = true;
-  bool changed_ = false;                 // something stays, whatever becomes of the rest
-  bool refused_ = false, lost_ = false;  // a step was
+  bool prepares_ = true;
+  bool changed_ = false;                 // there is an effect that an abort cannot undo
+  bool refused_ = false, lost_ = false;  // a step was refused; the result of a write is unknown
 };
 
 }  // namespace quorate::redis

@@ -1,25 +1,29 @@
-// TransactionParticipant: what operations over several shards or nodes of a cluster hold and do on
-// this shard.
+// TransactionParticipant is this shard's side of two-phase commit in a cluster: it locks keys,
+// prepares commands and commits their changes for the transaction coordinators (cluster_lock.h).
 //
-// An operation (operation.h, script_run.h) sends each shard that coordinates some of its keys steps
-// (cluster_lock.h). A step first holds its keys, then tries its requests: what they change is told
-// to the conductor and taken back. So nothing has happened before the operation is decided, and all
-// of it, or nothing, happens then. The keys stay held until a step ends the part; the others of
-// their slots are as free as before.
+// The state of one transaction on this shard is its branch, and each request from its coordinator
+// is a step. A step first locks its keys and then prepares its commands: it runs them, returns
+// their changes to the transaction coordinator, and rolls them back in the same turn. So nothing is
+// visible until a commit step brings the changes back. The keys stay locked until a step ends the
+// branch. Other keys of the same slots are not locked.
 //
-//   step    = operation fixed64, flags u8, keys varint, (db varint, name sized)…, then
-//             guests, request … | changes (coordinator/values/prepared_changes.h) to be made
-//   guests  = nothing, or as remote_keys.h has them if a flag says so; then there is one request
-//   answer  = outcome u8, then the text of an error if it was refused, else the replies, sized,
-//             what has changed, if a flag beside the outcome says that it was tried, and what
-//             remote_keys.h says is left to do
+//   step        = transaction id fixed64, flags u8, keys varint, (db varint, name sized)…, then
+//                 remote keys, request … | with kCommit: changes
+//   remote keys = nothing, or with kRemoteKeys as in remote_keys.h; then there is one request
+//   changes     = as in coordinator/values/prepared_changes.h
+//   response    = outcome u8, then the text of an error if the step was refused; otherwise the
+//                 replies, each sized, the changes if the outcome has kPrepared, and the follow-up
+//                 requests for remote keys (remote_keys.h)
 //
-// A step is refused, without having done anything, if this node is not certain to coordinate its
-// slots, and if others hold its keys for long: operations that wait for each other have to begin
-// anew. A part ends by itself when the node that conducts the operation does not seem well any
-// more, has begun another life, or says nothing of it for long. What follows is refused. If the
-// operation was decided by then, a node with a record of it has it made (transaction_records.h).
-// Decoding trusts nothing. Thread: the shard's.
+// A step is refused, without any effect, if this node is not certain that it coordinates the slots,
+// or if the wait for a lock times out. That timeout ends deadlocks: the transaction starts again.
+//
+// The participant aborts a branch by itself when the node of the transaction coordinator seems to
+// be down, has a new incarnation, or sends no step for kLockLeaseUs. Later steps are refused. If
+// the transaction had committed by then, a node with its commit record delivers the changes
+// (transaction_records.h).
+//
+// Decoding validates all input. Thread: the shard's.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>
@@ -41,91 +45,106 @@ class ShardEngine;
 
 class TransactionParticipant {
  public:
-  static constexpr uint64_t kWaitUs = 100'000;       // for keys that others hold
-  static constexpr uint64_t kSilenceUs = 4'000'000;  // after which a part ends
-  // Of a conductor that is gone, until its undecided operations let their keys go: others with a
-  // record have them made first.
-  static constexpr uint64_t kRecordedUs = 300'000;
+  static constexpr uint64_t kLockWaitUs = 100'000;     // how long a step waits for locks
+  static constexpr uint64_t kLockLeaseUs = 4'000'000;  // how long a branch lasts without a step
+  // How long a branch keeps its locks after its transaction coordinator is found to be gone. In
+  // this time a node with the commit record can deliver the changes.
+  static constexpr uint64_t kTakeoverGraceUs = 300'000;
 
-  // The refusal of a step that has not got a lock.
+  // The error text of a step that did not get a lock.
   static constexpr std::string_view kLockedByOthers = "TRYAGAIN other operations hold the keys";
 
-  // Flags of a step.
-  static constexpr uint8_t kEnds = 1;  // the part, when the requests have run
-  // Scripts that find out which keys they use while they run take turns: the shard of slot 0 gives
-  // them. A step that waits for its turn, or for a key in its turn, is patient.
-  static constexpr uint8_t kTakesTurn = 2;
-  static constexpr uint8_t kInTurn = 4;
+  // ---- the flags of a step
+
+  // End the branch and unlock its keys after the commands have run.
+  static constexpr uint8_t kEndBranch = 1;
+  // Take the script lock. Scripts that use undeclared keys cannot lock them in order, so they run
+  // one at a time, under a lock that the coordinator of slot 0 keeps. Implies the long wait.
+  static constexpr uint8_t kTakeScriptLock = 2;
+  // Wait much longer than kLockWaitUs for locks, as the holder of the script lock does.
+  static constexpr uint8_t kLongWait = 4;
   static constexpr uint8_t kRemoteKeys = 8;
-  static constexpr uint8_t kBegins = 16;  // the part
-  // With kMakes: the changes are not decided, but only made if their keys are still held and led
-  // here. An older release sets it in other steps, for what is so anyway.
-  static constexpr uint8_t kIfHeld = 32;
-  // With kTries: the step does not wait for a lock. With kInTurn, too, it waits half as long as a
-  // script, so that it is the one to end a deadlock. An older release ignores this flag.
-  static constexpr uint8_t kYields = 32;
-  static constexpr uint8_t kTries = 64;   // the requests; else what they change stays
-  static constexpr uint8_t kMakes = 128;  // changes that were tried
-  // Of a step that ends the part `uncertain` says that too few replicas may have its changes.
+  static constexpr uint8_t kBeginBranch = 16;  // begin the branch; without this flag it must exist
+  // With kCommit: one-phase commit. The outcome is still open, and the changes are applied only if
+  // their keys are still locked and coordinated here. An older release sets this bit in other
+  // steps, where it requests what happens anyway.
+  static constexpr uint8_t kOnePhase = 32;
+  // With kPrepare: do not wait for a lock. If kLongWait is set too, wait half as long as a script,
+  // so that this step is the victim of a deadlock with one. An older release ignores this flag.
+  static constexpr uint8_t kNoWait = 32;
+  // Prepare the commands; otherwise they take effect at once.
+  static constexpr uint8_t kPrepare = 64;
+  static constexpr uint8_t kCommit = 128;  // the step carries prepared changes to apply
+  // For a step that commits or ends the branch, `uncertain` means that too few replicas may have
+  // the changes.
   enum class Outcome : uint8_t { done = 0, refused = 1, uncertain = 2 };
-  static constexpr uint8_t kTried = 128;  // beside it
-  using Done = std::move_only_function<void(std::string_view answer)>;
+  // A flag in the outcome byte: the response carries prepared changes.
+  static constexpr uint8_t kPrepared = 128;
+  using Done = std::move_only_function<void(std::string_view response)>;
 
   struct Response {
     Outcome outcome = Outcome::refused;
     std::string body;
-    bool lost = false;   // the step may have run
-    bool tried = false;  // it has; an older node does not
-    bool unanswered = false;
+    bool lost = false;      // the response was lost, so the step may have run
+    bool prepared = false;  // the step was prepared; an older release cannot do that
+    // The node has not responded, whether or not the step has reached it.
+    bool call_failed = false;
   };
   using Responded = std::move_only_function<void(const Response&)>;
 
   explicit TransactionParticipant(ShardEngine& engine) : engine_(engine), records_(engine) {}
   ~TransactionParticipant();
 
-  // Numbers an operation that begins on this shard: the upper half names the life of this node.
+  // Returns the id for a transaction that begins on this shard. Its upper half identifies the
+  // incarnation of this node.
   uint64_t next_transaction_id();
-  // Takes the steps of other nodes. REQUIRES: outlived by both.
+  // Serves the steps of other nodes, and the other peer services of this folder. REQUIRES: the
+  // engine and `calls` outlive this object.
   void serve(cluster::PeerCalls& calls);
-  // Other nodes begin nothing more here.
+  // Refuses new branches from other nodes from now on.
   void close() { closed_ = true; }
-  // `from` conducts the operation. `done` may be called before this returns.
-  void take(const object::NodeId& from, std::string_view step, Done done);
-  bool holds(uint64_t operation, const object::Key& key) const;
-  // What the operation does here without steps, in one turn, is tried, too. Returns what it has
-  // changed.
-  void begin_prepare(uint64_t operation, uint64_t origin);
-  TransactionChanges end_prepare(uint64_t operation);
-  // Which nodes are well has changed.
+  // Handles a step from the transaction coordinator on node `from`. `done` may be called before
+  // this returns.
+  void handle_step(const object::NodeId& from, std::string_view step, Done done);
+  bool has_locked(uint64_t transaction_id, const object::Key& key) const;
+  // These two enclose commands that the transaction runs directly on this shard, within one turn
+  // and without a step. end_prepare() rolls their changes back and returns them. `origin` is
+  // Request::origin.
+  void begin_prepare(uint64_t transaction_id, uint64_t origin);
+  TransactionChanges end_prepare(uint64_t transaction_id);
+  // Ends the branches whose transaction coordinator is gone or whose slots have moved, and
+  // completes late transactions. Call it when the cluster view has changed; a timer also calls it.
   void look();
-  // Before this node promises slots. Returns those that it has lost while changes of them were
-  // tried here: the next coordinator must find these changes here, or they must be given up.
+  // Call this before the node promises slots to a new coordinator. It applies the commit records to
+  // this shard's replicas, and returns the slots that must not be promised yet: those of branches
+  // that have prepared changes and have lost a slot. The new coordinator must find these changes
+  // here, unless they are aborted.
   std::vector<uint16_t> before_promises();
-  size_t size() const { return parts_.size(); }
+  size_t size() const { return branches_.size(); }
   TransactionRecords& records() { return records_; }
 
  private:
-  struct Part;
+  struct Branch;
   class Step;
 
-  void end(uint64_t operation);
-  void end_orphaned(uint64_t operation);
-  bool is_overtaken(const Part& part) const;
-  void end_overtaken_parts();
-  void end_earlier_incarnations(const object::NodeId& node, uint64_t operation);
-  void unlock_keys(Part& part);
-  void release(Part& part);
-  void watch();
+  void end(uint64_t transaction_id);
+  void abort_orphaned(uint64_t transaction_id);
+  bool has_slot_moved(const Branch& branch) const;
+  void end_branches_of_moved_slots();
+  void abort_earlier_incarnations(const object::NodeId& node, uint64_t transaction_id);
+  void unlock_keys(Branch& branch);
+  void release(Branch& branch);
+  void schedule_check();
 
   ShardEngine& engine_;
   TransactionRecords records_;
-  boost::unordered_flat_map<uint64_t, std::shared_ptr<Part>> parts_;  // by operation
-  std::unique_ptr<runtime::Timer> timer_;                             // while there are any
-  // Steps that must not wait for a lock and are still being admitted, by SlotLockTable::id_of() of
-  // their keys. Whoever locks such a key refuses the step.
-  boost::unordered_flat_map<uint64_t, std::weak_ptr<Step>> yielding_;
-  // The life of each node that has last begun an operation here.
-  boost::unordered_flat_map<object::NodeId, uint64_t, cluster::NodeIdHash> lives_;
+  boost::unordered_flat_map<uint64_t, std::shared_ptr<Branch>> branches_;  // by transaction id
+  std::unique_ptr<runtime::Timer> timer_;  // runs while there are branches
+  // The kNoWait steps that are still being admitted, by SlotLockTable::id_of() of their keys. Such
+  // a step is refused when another one locks one of its keys.
+  boost::unordered_flat_map<uint64_t, std::weak_ptr<Step>> no_wait_steps_;
+  // For each node, the incarnation that last began a transaction here.
+  boost::unordered_flat_map<object::NodeId, uint64_t, cluster::NodeIdHash> incarnations_;
   bool closed_ = false;
 };
 

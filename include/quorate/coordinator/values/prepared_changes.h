@@ -1,6 +1,6 @@
 // PreparedChanges holds the changes that a distributed transaction has made on this shard in the
 // prepare phase of two-phase commit. No other client sees them before the transaction commits
-// (docs/cluster.md, "Whole operations").
+// (docs/internals/cluster.md, "Whole operations").
 //
 //   begin()   makes the keys appear as the transaction has left them
 //   …         the transaction's commands run

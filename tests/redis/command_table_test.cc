@@ -62,13 +62,25 @@ class CommandTableTest : public ::testing::Test {
 
 TEST_F(CommandTableTest, KnowsWhichCommandsNameAnElement) {
   for (const char* name : {"hget", "hset", "hdel", "sismember", "sadd", "zscore", "zrank"}) {
-    EXPECT_TRUE(spec(name).names_element) << name;
+    EXPECT_TRUE(spec(name).has(command_flag::kNamesElement)) << name;
   }
   for (const char* name : {"get", "hgetall", "hexpire", "zadd", "geopos", "lpush"}) {
-    EXPECT_FALSE(spec(name).names_element) << name;
+    EXPECT_FALSE(spec(name).has(command_flag::kNamesElement)) << name;
   }
   for_each_spec([](const CommandSpec& each) {
-    EXPECT_FALSE(each.names_element && each.arity_fits(2)) << each.name << " may have no element";
+    EXPECT_FALSE(each.has(command_flag::kNamesElement) && each.arity_fits(2))
+        << each.name << " may have no element";
+  });
+}
+
+TEST_F(CommandTableTest, HasFlagsThatAgreeWithTheDocumentation) {
+  for_each_spec([](const CommandSpec& each) {
+    SCOPED_TRACE(each.full_name);
+    EXPECT_EQ(each.has(command_flag::kConstantTime), each.complexity.starts_with("O(1)"));
+    EXPECT_EQ(each.has(command_flag::kTimeoutFirst),
+              each.has(command_flag::kBlocking) && each.syntax.starts_with("timeout"));
+    EXPECT_EQ(each.has(command_flag::kInternal),
+              each.name.starts_with("dyn.") && (each.doc_flags & doc_flag::kSyscmd) != 0);
   });
 }
 
@@ -99,7 +111,7 @@ TEST_F(CommandTableTest, DoesNotFindWhatIsNotThere) {
 
 TEST_F(CommandTableTest, TellsLongNamesApart) {
   const CommandSpec specs[] = {bare("georadiusxxmember_ro")};
-  table_.add("geo", 0, specs);
+  table_.add({.name = "geo"}, 0, specs);
   EXPECT_EQ(table_.find("GeoRadiusByMember_RO")->name, "georadiusbymember_ro");
   EXPECT_EQ(table_.find("georadiusxxmember_ro")->name, "georadiusxxmember_ro");
   EXPECT_EQ(table_.find("georadiusyymember_ro"), nullptr);
@@ -132,7 +144,7 @@ TEST_F(CommandTableTest, EveryCommandIsDescribed) {
     SCOPED_TRACE(spec.full_name);
     EXPECT_FALSE(spec.summary.empty());
     EXPECT_FALSE(spec.since.empty());
-    EXPECT_FALSE(spec.group.empty());
+    EXPECT_FALSE(spec.group.name.empty());
     EXPECT_FALSE(spec.complexity.empty());
     EXPECT_NE(spec.arity, 0);
     EXPECT_TRUE(ids.insert(spec.id).second);
@@ -162,7 +174,7 @@ TEST_F(CommandTableTest, KeysAndFlagsAgree) {
     }
     // PFCOUNT may store its estimate in Redis, XREADGROUP notes who has read.
     const bool notes = spec.name == "pfcount" || spec.name == "xreadgroup";
-    const bool channels = spec.group == "pubsub";
+    const bool channels = spec.group.name == "pubsub";
     if (spec.keys.empty() || spec.on_connection_shard || notes || channels) return;
     EXPECT_EQ(changes, !spec.has(command_flag::kReadonly));
   });
@@ -178,7 +190,7 @@ TEST_F(CommandTableTest, CommandsOverSeveralKeysNameTheOneForEach) {
   size_t several = 0;
   for_each_spec([&](const CommandSpec& of) {
     if (of.keys.empty() || of.single_key != 0 || of.name == "dyn.exec") return;
-    if (together.contains(of.group) || together.contains(of.name)) return;
+    if (together.contains(of.group.name) || together.contains(of.name)) return;
     ++several;
     const CommandSpec* const one = table_.find_full(of.per_key);
     ASSERT_NE(one, nullptr) << of.name;
@@ -206,7 +218,7 @@ TEST_F(CommandTableTest, CommandsAboutAllKeysSayHowTheyAreGathered) {
     if (of.gather == Gather::none) return;
     EXPECT_TRUE(of.keys.empty());
     EXPECT_NE(of.handler, nullptr);
-    EXPECT_NE(of.group, "connection") << "it must wait for what the connection has under way";
+    EXPECT_NE(of.group.name, "connection") << "it must wait for what the connection has under way";
     // What is run by other nodes is not run twice: what changes something may say only OK.
     EXPECT_EQ(of.has(command_flag::kWrite), of.gather == Gather::ok);
   });

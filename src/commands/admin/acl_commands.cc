@@ -310,6 +310,7 @@ void acl_help_command(CommandContext& context) { reply_help(context.reply, "ACL"
 // ---- the table's entries
 
 using command_flag::kAdmin;
+using command_flag::kConstantTime;
 using command_flag::kLoading;
 using command_flag::kNoScript;
 using command_flag::kStale;
@@ -335,25 +336,25 @@ constexpr HistoryEntry kSetUserHistory[] = {
 };
 
 constexpr CommandSpec kAclSubcommands[] = {
-    CommandSpec("cat", -2, kOfAnyone, {}, &acl_cat_command, "category?", "6.0.0",
+    CommandSpec("cat", -2, kOfAnyone | kConstantTime, {}, &acl_cat_command, "category?", "6.0.0",
                 "O(1) since the categories and commands are a fixed set.",
                 "Lists the ACL categories, or the commands inside a category."),
-    CommandSpec("deluser", -3, kAdmin | kOfAnyone, {}, &acl_deluser_command, "username*", "6.0.0",
-                "O(1) amortized time considering the typical user.",
+    CommandSpec("deluser", -3, kAdmin | kOfAnyone | kConstantTime, {}, &acl_deluser_command,
+                "username*", "6.0.0", "O(1) amortized time considering the typical user.",
                 "Deletes ACL users, and terminates their connections.", {.everywhere = true}),
-    CommandSpec("dryrun", -4, kAdmin | kOfAnyone, {}, &acl_dryrun_command, "username command arg?*",
-                "7.0.0", "O(1).",
+    CommandSpec("dryrun", -4, kAdmin | kOfAnyone | kConstantTime, {}, &acl_dryrun_command,
+                "username command arg?*", "7.0.0", "O(1).",
                 "Simulates the execution of a command by a user, without executing the command."),
-    CommandSpec("genpass", -2, kOfAnyone, {}, &acl_genpass_command, "bits:integer?", "6.0.0",
-                "O(1)",
+    CommandSpec("genpass", -2, kOfAnyone | kConstantTime, {}, &acl_genpass_command, "bits:integer?",
+                "6.0.0", "O(1)",
                 "Generates a pseudorandom, secure password that can be used to identify ACL "
                 "users."),
     CommandSpec("getuser", 3, kAdmin | kOfAnyone, {}, &acl_getuser_command, "username", "6.0.0",
                 "O(N). Where N is the number of password, command and pattern rules that the user "
                 "has.",
                 "Lists the ACL rules of a user.", {.history = kGetUserHistory}),
-    CommandSpec("help", 2, kLoading | kStale, {}, &acl_help_command, "", "6.0.0", "O(1)",
-                "Returns helpful text about the different subcommands."),
+    CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &acl_help_command, "", "6.0.0",
+                "O(1)", "Returns helpful text about the different subcommands."),
     CommandSpec("list", 2, kAdmin | kOfAnyone, {}, &acl_list_command, "", "6.0.0", kPerUser,
                 "Dumps the effective rules in ACL file format."),
     CommandSpec("load", 2, kAdmin | kOfAnyone, {}, &acl_load_command, "", "6.0.0", kPerUser,
@@ -370,8 +371,8 @@ constexpr CommandSpec kAclSubcommands[] = {
                 {.history = kSetUserHistory, .everywhere = true}),
     CommandSpec("users", 2, kAdmin | kOfAnyone, {}, &acl_users_command, "", "6.0.0", kPerUser,
                 "Lists all ACL users."),
-    CommandSpec("whoami", 2, kOfAnyone, {}, &acl_whoami_command, "", "6.0.0", "O(1)",
-                "Returns the authenticated username of the current connection."),
+    CommandSpec("whoami", 2, kOfAnyone | kConstantTime, {}, &acl_whoami_command, "", "6.0.0",
+                "O(1)", "Returns the authenticated username of the current connection."),
 };
 
 constexpr CommandSpec kAclCommands[] = {
@@ -381,6 +382,8 @@ constexpr CommandSpec kAclCommands[] = {
 
 }  // namespace
 
-void register_acl_commands(CommandTable& table) { table.add("server", 0, kAclCommands); }
+void register_acl_commands(CommandTable& table) {
+  table.add(command_group::kServer, 0, kAclCommands);
+}
 
 }  // namespace quorate::redis

@@ -389,6 +389,7 @@ void client_help_command(CommandContext& context) {
 
 using command_flag::kAdmin;
 using command_flag::kAllowBusy;
+using command_flag::kConstantTime;
 using command_flag::kLoading;
 using command_flag::kNoScript;
 using command_flag::kStale;
@@ -420,17 +421,18 @@ constexpr HistoryEntry kClientKillHistory[] = {
 };
 
 constexpr CommandSpec kClientSubcommands[] = {
-    CommandSpec("capa", -3, kNoScript | kLoading | kStale | command_flag::kAllowBusy, {},
-                &client_capa_command, "capability*", "8.0.0", "O(1)",
-                "A client claims its capability."),
-    CommandSpec("getname", 2, kNoScript | kLoading | kStale, {}, &client_getname_command, "",
-                "2.6.9", "O(1)", "Returns the name of the connection."),
-    CommandSpec("help", 2, kLoading | kStale, {}, &client_help_command, "", "5.0.0", "O(1)",
-                "Returns helpful text about the different subcommands."),
-    CommandSpec("id", 2, kNoScript | kLoading | kStale, {}, &client_id_command, "", "5.0.0", "O(1)",
-                "Returns the unique client ID of the connection."),
-    CommandSpec("info", 2, kNoScript | kLoading | kStale, {}, &client_info_command, "", "6.2.0",
-                "O(1)", "Returns information about the connection.",
+    CommandSpec(
+        "capa", -3, kNoScript | kLoading | kStale | command_flag::kAllowBusy | kConstantTime, {},
+        &client_capa_command, "capability*", "8.0.0", "O(1)", "A client claims its capability."),
+    CommandSpec("getname", 2, kNoScript | kLoading | kStale | kConstantTime, {},
+                &client_getname_command, "", "2.6.9", "O(1)",
+                "Returns the name of the connection."),
+    CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &client_help_command, "", "5.0.0",
+                "O(1)", "Returns helpful text about the different subcommands."),
+    CommandSpec("id", 2, kNoScript | kLoading | kStale | kConstantTime, {}, &client_id_command, "",
+                "5.0.0", "O(1)", "Returns the unique client ID of the connection."),
+    CommandSpec("info", 2, kNoScript | kLoading | kStale | kConstantTime, {}, &client_info_command,
+                "", "6.2.0", "O(1)", "Returns information about the connection.",
                 {.tips = kNondeterministicTips}),
     CommandSpec("kill", -3, kAdmin | kNoScript | kLoading | kStale, {}, &client_kill_command,
                 "filter<old-format/ip:port|new-format<ID=client-id:integer?|"
@@ -444,30 +446,30 @@ constexpr CommandSpec kClientSubcommands[] = {
         "TYPE=client-type<NORMAL|MASTER|REPLICA|PUBSUB>?@5.0.0 ID=client-id:integer?*@6.2.0",
         "2.4.0", "O(N) where N is the number of client connections", "Lists open connections.",
         {.tips = kNondeterministicTips, .history = kClientListHistory}),
-    CommandSpec("maint_notifications", -3, kNoScript | kLoading | kStale, {},
+    CommandSpec("maint_notifications", -3, kNoScript | kLoading | kStale | kConstantTime, {},
                 &client_maint_notifications_command, "enabled<ON|OFF> moving-endpoint-type=type?",
                 "8.0.0", "O(1)",
                 "Controls whether the connection is told when another node is to serve it."),
-    CommandSpec("no-evict", 3, kAdmin | kNoScript | kLoading | kStale, {}, &client_no_evict_command,
-                "enabled<ON|OFF>", "7.0.0", "O(1)",
+    CommandSpec("no-evict", 3, kAdmin | kNoScript | kLoading | kStale | kConstantTime, {},
+                &client_no_evict_command, "enabled<ON|OFF>", "7.0.0", "O(1)",
                 "Sets the client eviction mode of the connection."),
     CommandSpec(
-        "no-touch", 3, kNoScript | kLoading | kStale, {}, &client_no_touch_command,
+        "no-touch", 3, kNoScript | kLoading | kStale | kConstantTime, {}, &client_no_touch_command,
         "enabled<ON|OFF>", "7.2.0", "O(1)",
         "Controls whether commands sent by the client affect the LRU/LFU of accessed keys."),
-    CommandSpec("pause", -3, kAdmin | kNoScript | kLoading | kStale, {}, &client_pause_command,
-                "timeout:integer mode<WRITE|ALL>?@6.2.0", "2.9.50", "O(1)",
+    CommandSpec("pause", -3, kAdmin | kNoScript | kLoading | kStale | kConstantTime, {},
+                &client_pause_command, "timeout:integer mode<WRITE|ALL>?@6.2.0", "2.9.50", "O(1)",
                 "Suspends commands processing.", {.history = kClientPauseHistory}),
-    CommandSpec("reply", 3, kNoScript | kLoading | kStale, {}, &client_reply_command,
-                "on-off-skip<ON|OFF|SKIP>", "3.2.0", "O(1)",
+    CommandSpec("reply", 3, kNoScript | kLoading | kStale | kConstantTime, {},
+                &client_reply_command, "on-off-skip<ON|OFF|SKIP>", "3.2.0", "O(1)",
                 "Instructs the server whether to reply to commands."),
-    CommandSpec("setinfo", 4, kNoScript | kLoading | kStale, {}, &client_setinfo_command,
-                "attr<LIB-NAME=libname|LIB-VER=libver>", "7.2.0", "O(1)",
+    CommandSpec("setinfo", 4, kNoScript | kLoading | kStale | kConstantTime, {},
+                &client_setinfo_command, "attr<LIB-NAME=libname|LIB-VER=libver>", "7.2.0", "O(1)",
                 "Sets information specific to the client or connection.",
                 {.tips = kAllNodesSucceedTips}),
-    CommandSpec("setname", 3, kNoScript | kLoading | kStale, {}, &client_setname_command,
-                "connection-name", "2.6.9", "O(1)", "Sets the connection name.",
-                {.tips = kAllNodesSucceedTips}),
+    CommandSpec("setname", 3, kNoScript | kLoading | kStale | kConstantTime, {},
+                &client_setname_command, "connection-name", "2.6.9", "O(1)",
+                "Sets the connection name.", {.tips = kAllNodesSucceedTips}),
     CommandSpec("unblock", -3, kAdmin | kNoScript | kLoading | kStale, {}, &client_unblock_command,
                 "client-id:integer unblock-type<TIMEOUT|ERROR>?", "5.0.0",
                 "O(log N) where N is the number of client connections",
@@ -485,7 +487,7 @@ constexpr CommandSpec kClientCommands[] = {
 }  // namespace
 
 void register_client_commands(CommandTable& table) {
-  table.add("connection", acl_category::kConnection, kClientCommands);
+  table.add(command_group::kConnection, acl_category::kConnection, kClientCommands);
 }
 
 }  // namespace quorate::redis

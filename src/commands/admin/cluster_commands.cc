@@ -359,6 +359,7 @@ void asking_command(CommandContext& context) {
 // ---- the table's entries
 
 using command_flag::kAdmin;
+using command_flag::kConstantTime;
 using command_flag::kFast;
 using command_flag::kLoading;
 using command_flag::kNoAsyncLoading;
@@ -386,29 +387,30 @@ constexpr CommandSpec kClusterSubcommands[] = {
     CommandSpec("addslotsrange", -4, kChanges, {}, &cluster_refused_command,
                 "range(start-slot:integer end-slot:integer)*", "7.0.0", kOverSlots,
                 "Assigns new hash slot ranges to a node."),
-    CommandSpec("bumpepoch", 2, kChanges, {}, &cluster_refused_command, "", "3.0.0", "O(1)",
-                "Advances the cluster config epoch.", {.tips = kNondeterministicTips}),
-    CommandSpec("countkeysinslot", 3, kStale, {}, &cluster_countkeysinslot_command, "slot:integer",
-                "3.0.0", "O(1)", "Returns the number of keys in a hash slot."),
+    CommandSpec("bumpepoch", 2, kChanges | kConstantTime, {}, &cluster_refused_command, "", "3.0.0",
+                "O(1)", "Advances the cluster config epoch.", {.tips = kNondeterministicTips}),
+    CommandSpec("countkeysinslot", 3, kStale | kConstantTime, {}, &cluster_countkeysinslot_command,
+                "slot:integer", "3.0.0", "O(1)", "Returns the number of keys in a hash slot."),
     CommandSpec("delslots", -3, kChanges, {}, &cluster_refused_command, "slot:integer*", "3.0.0",
                 "O(N) where N is the total number of hash slot arguments",
                 "Sets hash slots as unbound for a node."),
     CommandSpec("delslotsrange", -4, kChanges, {}, &cluster_refused_command,
                 "range(start-slot:integer end-slot:integer)*", "7.0.0", kOverSlots,
                 "Sets hash slot ranges as unbound for a node."),
-    CommandSpec("failover", -2, kChanges, {}, &cluster_refused_command, "options<FORCE|TAKEOVER>?",
-                "3.0.0", "O(1)", "Forces a replica to perform a manual failover of its master."),
-    CommandSpec("flushslots", 2, kChanges, {}, &cluster_refused_command, "", "3.0.0", "O(1)",
-                "Deletes all slots information from a node."),
-    CommandSpec("forget", 3, kChanges, {}, &cluster_forget_command, "node-id", "3.0.0", "O(1)",
-                "Removes a node from the nodes table."),
+    CommandSpec("failover", -2, kChanges | kConstantTime, {}, &cluster_refused_command,
+                "options<FORCE|TAKEOVER>?", "3.0.0", "O(1)",
+                "Forces a replica to perform a manual failover of its master."),
+    CommandSpec("flushslots", 2, kChanges | kConstantTime, {}, &cluster_refused_command, "",
+                "3.0.0", "O(1)", "Deletes all slots information from a node."),
+    CommandSpec("forget", 3, kChanges | kConstantTime, {}, &cluster_forget_command, "node-id",
+                "3.0.0", "O(1)", "Removes a node from the nodes table."),
     CommandSpec("getkeysinslot", 4, kStale, {}, &cluster_getkeysinslot_command,
                 "slot:integer count:integer", "3.0.0",
                 "O(N) where N is the number of requested keys",
                 "Returns the key names in a hash slot.", {.tips = kNondeterministicTips}),
-    CommandSpec("help", 2, kLoading | kStale, {}, &cluster_help_command, "", "5.0.0", "O(1)",
-                "Returns helpful text about the different subcommands."),
-    CommandSpec("info", 2, kStale, {}, &cluster_info_command, "", "3.0.0", "O(1)",
+    CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &cluster_help_command, "",
+                "5.0.0", "O(1)", "Returns helpful text about the different subcommands."),
+    CommandSpec("info", 2, kStale | kConstantTime, {}, &cluster_info_command, "", "3.0.0", "O(1)",
                 "Returns information about the state of a node.", {.tips = kNondeterministicTips}),
     CommandSpec("keyslot", 3, kStale, {}, &cluster_keyslot_command, "key:string", "3.0.0",
                 "O(N) where N is the number of bytes in the key",
@@ -416,31 +418,31 @@ constexpr CommandSpec kClusterSubcommands[] = {
     CommandSpec("links", 2, kStale, {}, &cluster_links_command, "", "7.0.0", kOverNodes,
                 "Returns a list of all TCP links to and from peer nodes.",
                 {.tips = kNondeterministicTips}),
-    CommandSpec("meet", -4, kChanges, {}, &cluster_meet_command,
+    CommandSpec("meet", -4, kChanges | kConstantTime, {}, &cluster_meet_command,
                 "ip port:integer cluster-bus-port:integer?@4.0.0", "3.0.0", "O(1)",
                 "Forces a node to handshake with another node.", {.history = kMeetHistory}),
-    CommandSpec("myid", 2, kStale, {}, &cluster_myid_command, "", "3.0.0", "O(1)",
+    CommandSpec("myid", 2, kStale | kConstantTime, {}, &cluster_myid_command, "", "3.0.0", "O(1)",
                 "Returns the ID of a node."),
-    CommandSpec("myshardid", 2, kStale, {}, &cluster_myid_command, "", "7.2.0", "O(1)",
-                "Returns the shard ID of a node.", {.tips = kNondeterministicTips}),
+    CommandSpec("myshardid", 2, kStale | kConstantTime, {}, &cluster_myid_command, "", "7.2.0",
+                "O(1)", "Returns the shard ID of a node.", {.tips = kNondeterministicTips}),
     CommandSpec("nodes", 2, kStale, {}, &cluster_nodes_command, "", "3.0.0", kOverNodes,
                 "Returns the cluster configuration for a node.", {.tips = kNondeterministicTips}),
     CommandSpec("replicas", 3, kAdmin | kStale, {}, &cluster_replicas_command, "node-id", "5.0.0",
                 "O(N) where N is the number of replicas.",
                 "Lists the replica nodes of a master node.", {.tips = kNondeterministicTips}),
-    CommandSpec("replicate", 3, kChanges, {}, &cluster_refused_command, "node-id", "3.0.0", "O(1)",
-                "Configure a node as replica of a master node."),
+    CommandSpec("replicate", 3, kChanges | kConstantTime, {}, &cluster_refused_command, "node-id",
+                "3.0.0", "O(1)", "Configure a node as replica of a master node."),
     CommandSpec("reset", -2, kAdmin | kNoScript | kStale, {}, &cluster_refused_command,
                 "reset-type<HARD|SOFT>?", "3.0.0",
                 "O(N) where N is the number of known nodes. The command may execute a FLUSHALL "
                 "as a side effect.",
                 "Resets a node."),
-    CommandSpec("saveconfig", 2, kChanges, {}, &cluster_saveconfig_command, "", "3.0.0", "O(1)",
-                "Forces a node to save the cluster configuration to disk."),
-    CommandSpec("set-config-epoch", 3, kChanges, {}, &cluster_refused_command,
+    CommandSpec("saveconfig", 2, kChanges | kConstantTime, {}, &cluster_saveconfig_command, "",
+                "3.0.0", "O(1)", "Forces a node to save the cluster configuration to disk."),
+    CommandSpec("set-config-epoch", 3, kChanges | kConstantTime, {}, &cluster_refused_command,
                 "config-epoch:integer", "3.0.0", "O(1)",
                 "Sets the configuration epoch for a new node."),
-    CommandSpec("setslot", -4, kChanges, {}, &cluster_refused_command,
+    CommandSpec("setslot", -4, kChanges | kConstantTime, {}, &cluster_refused_command,
                 "slot:integer "
                 "subcommand<IMPORTING=importing/node-id|MIGRATING=migrating/node-id|NODE=node/"
                 "node-id|STABLE>",
@@ -465,17 +467,17 @@ constexpr CommandSpec kClusterSubcommands[] = {
 };
 
 constexpr CommandSpec kClusterClusterCommands[] = {
-    CommandSpec("asking", 1, kFast, {}, &asking_command, "", "3.0.0", "O(1)",
+    CommandSpec("asking", 1, kFast | kConstantTime, {}, &asking_command, "", "3.0.0", "O(1)",
                 "Signals that a cluster client is following an -ASK redirect.",
                 {.categories = acl_category::kConnection}),
     CommandSpec("cluster", -2, 0, {}, nullptr, "", "3.0.0", "Depends on subcommand.",
                 "A container for Redis Cluster commands.", {.subcommands = kClusterSubcommands}),
-    CommandSpec("readonly", 1, kLoading | kStale | kFast, {}, &readonly_command, "", "3.0.0",
-                "O(1)",
+    CommandSpec("readonly", 1, kLoading | kStale | kFast | kConstantTime, {}, &readonly_command, "",
+                "3.0.0", "O(1)",
                 "Enables read-only queries for a connection to a Redis Cluster replica node.",
                 {.categories = acl_category::kConnection}),
-    CommandSpec("readwrite", 1, kLoading | kStale | kFast, {}, &readwrite_command, "", "3.0.0",
-                "O(1)",
+    CommandSpec("readwrite", 1, kLoading | kStale | kFast | kConstantTime, {}, &readwrite_command,
+                "", "3.0.0", "O(1)",
                 "Enables read-write queries for a connection to a Reids Cluster replica node.",
                 {.categories = acl_category::kConnection}),
 };
@@ -489,8 +491,8 @@ constexpr CommandSpec kClusterDynamoCommands[] = {
 }  // namespace
 
 void register_cluster_commands(CommandTable& table) {
-  table.add("cluster", 0, kClusterClusterCommands);
-  table.add("dynamo", 0, kClusterDynamoCommands);
+  table.add(command_group::kCluster, 0, kClusterClusterCommands);
+  table.add(command_group::kDynamo, 0, kClusterDynamoCommands);
 }
 
 }  // namespace quorate::redis

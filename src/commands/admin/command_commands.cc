@@ -65,6 +65,7 @@ void command_list_command(CommandContext& context) {
 
 // ---- the table's entries
 
+using command_flag::kConstantTime;
 using command_flag::kLoading;
 using command_flag::kStale;
 
@@ -73,8 +74,9 @@ constexpr HistoryEntry kCommandInfoHistory[] = {
 };
 
 constexpr CommandSpec kCommandSubcommands[] = {
-    CommandSpec("count", 2, kLoading | kStale, {}, &command_count_command, "", "2.8.13", "O(1)",
-                "Returns a count of commands.", {.categories = acl_category::kConnection}),
+    CommandSpec("count", 2, kLoading | kStale | kConstantTime, {}, &command_count_command, "",
+                "2.8.13", "O(1)", "Returns a count of commands.",
+                {.categories = acl_category::kConnection}),
     CommandSpec("docs", -2, kLoading | kStale, {}, &command_docs_command, "command-name?*", "7.0.0",
                 "O(N) where N is the number of commands to look up",
                 "Returns documentary information about one, multiple or all commands.",
@@ -87,8 +89,8 @@ constexpr CommandSpec kCommandSubcommands[] = {
                 "command arg?*", "7.0.0", "O(N) where N is the number of arguments to the command",
                 "Extracts the key names and access flags for an arbitrary command.",
                 {.categories = acl_category::kConnection}),
-    CommandSpec("help", 2, kLoading | kStale, {}, &command_help_command, "", "5.0.0", "O(1)",
-                "Returns helpful text about the different subcommands.",
+    CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &command_help_command, "",
+                "5.0.0", "O(1)", "Returns helpful text about the different subcommands.",
                 {.categories = acl_category::kConnection}),
     CommandSpec("info", -2, kLoading | kStale, {}, &command_info_command, "command-name?*",
                 "2.8.13", "O(N) where N is the number of commands to look up",
@@ -114,6 +116,8 @@ constexpr CommandSpec kCommandCommands[] = {
 
 }  // namespace
 
-void register_command_commands(CommandTable& table) { table.add("server", 0, kCommandCommands); }
+void register_command_commands(CommandTable& table) {
+  table.add(command_group::kServer, 0, kCommandCommands);
+}
 
 }  // namespace quorate::redis

@@ -136,6 +136,7 @@ void config_help_command(CommandContext& context) {
 // ---- the table's entries
 
 using command_flag::kAdmin;
+using command_flag::kConstantTime;
 using command_flag::kLoading;
 using command_flag::kNoScript;
 using command_flag::kStale;
@@ -154,14 +155,14 @@ constexpr CommandSpec kConfigSubcommands[] = {
                 "O(N) when N is the number of configuration parameters provided",
                 "Returns the effective values of configuration parameters.",
                 {.history = kConfigGetHistory}),
-    CommandSpec("help", 2, kLoading | kStale, {}, &config_help_command, "", "5.0.0", "O(1)",
-                "Returns helpful text about the different subcommands."),
-    CommandSpec("resetstat", 2, kAdmin | kNoScript | kLoading | kStale, {},
+    CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &config_help_command, "", "5.0.0",
+                "O(1)", "Returns helpful text about the different subcommands."),
+    CommandSpec("resetstat", 2, kAdmin | kNoScript | kLoading | kStale | kConstantTime, {},
                 &config_resetstat_command, "", "2.0.0", "O(1)", "Resets the server's statistics.",
                 {.tips = kAllNodesSucceedTips}),
-    CommandSpec("rewrite", 2, kAdmin | kNoScript | kLoading | kStale, {}, &config_rewrite_command,
-                "", "2.8.0", "O(1)", "Persists the effective configuration to file.",
-                {.tips = kAllNodesSucceedTips}),
+    CommandSpec("rewrite", 2, kAdmin | kNoScript | kLoading | kStale | kConstantTime, {},
+                &config_rewrite_command, "", "2.8.0", "O(1)",
+                "Persists the effective configuration to file.", {.tips = kAllNodesSucceedTips}),
     CommandSpec("set", -4, kAdmin | kNoScript | kLoading | kStale, {}, &config_set_command,
                 "data(parameter value)*", "2.0.0",
                 "O(N) when N is the number of configuration parameters provided",
@@ -177,6 +178,8 @@ constexpr CommandSpec kConfigCommands[] = {
 
 }  // namespace
 
-void register_config_commands(CommandTable& table) { table.add("server", 0, kConfigCommands); }
+void register_config_commands(CommandTable& table) {
+  table.add(command_group::kServer, 0, kConfigCommands);
+}
 
 }  // namespace quorate::redis

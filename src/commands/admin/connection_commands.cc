@@ -188,6 +188,7 @@ void reset_command(CommandContext& context) {
 // ---- the table's entries
 
 using command_flag::kAllowBusy;
+using command_flag::kConstantTime;
 using command_flag::kFast;
 using command_flag::kLoading;
 using command_flag::kNoAuth;
@@ -209,29 +210,32 @@ constexpr CommandSpec kConnectionCommands[] = {
                 &auth_command, "username?@6.0.0 password", "1.0.0",
                 "O(N) where N is the number of passwords defined for the user",
                 "Authenticates the connection.", {.history = kAuthHistory}),
-    CommandSpec("echo", 2, kLoading | kStale | kFast, {}, &echo_command, "message", "1.0.0", "O(1)",
-                "Returns the given string."),
-    CommandSpec("hello", -1, kNoScript | kLoading | kStale | kFast | kNoAuth | kAllowBusy, {},
+    CommandSpec("echo", 2, kLoading | kStale | kFast | kConstantTime, {}, &echo_command, "message",
+                "1.0.0", "O(1)", "Returns the given string."),
+    CommandSpec("hello", -1,
+                kNoScript | kLoading | kStale | kFast | kNoAuth | kAllowBusy | kConstantTime, {},
                 &hello_command,
                 "arguments(protover:integer AUTH=auth(username password)? SETNAME=clientname?)?",
                 "6.0.0", "O(1)", "Handshakes with the Redis server.", {.history = kHelloHistory}),
-    CommandSpec("ping", -1, kFast, {}, &ping_command, "message?", "1.0.0", "O(1)",
+    CommandSpec("ping", -1, kFast | kConstantTime, {}, &ping_command, "message?", "1.0.0", "O(1)",
                 "Returns the server's liveliness response.", {.tips = kAllShardsSucceedTips}),
-    CommandSpec("quit", -1, kNoScript | kLoading | kStale | kFast | kNoAuth | kAllowBusy, {},
+    CommandSpec("quit", -1,
+                kNoScript | kLoading | kStale | kFast | kNoAuth | kAllowBusy | kConstantTime, {},
                 &quit_command, "", "1.0.0", "O(1)", "Closes the connection.",
                 {.doc_flags = doc_flag::kDeprecated,
                  .deprecated_since = "7.2.0",
                  .replaced_by = "just closing the connection"}),
-    CommandSpec("reset", 1, kNoScript | kLoading | kStale | kFast | kNoAuth | kAllowBusy, {},
+    CommandSpec("reset", 1,
+                kNoScript | kLoading | kStale | kFast | kNoAuth | kAllowBusy | kConstantTime, {},
                 &reset_command, "", "6.2.0", "O(1)", "Resets the connection."),
-    CommandSpec("select", 2, kLoading | kStale | kFast, {}, &select_command, "index:integer",
-                "1.0.0", "O(1)", "Changes the selected database."),
+    CommandSpec("select", 2, kLoading | kStale | kFast | kConstantTime, {}, &select_command,
+                "index:integer", "1.0.0", "O(1)", "Changes the selected database."),
 };
 
 }  // namespace
 
 void register_connection_commands(CommandTable& table) {
-  table.add("connection", acl_category::kConnection, kConnectionCommands);
+  table.add(command_group::kConnection, acl_category::kConnection, kConnectionCommands);
 }
 
 }  // namespace quorate::redis

@@ -346,6 +346,7 @@ void dyn_quorum_command(CommandContext& context) {
 // ---- the table's entries
 
 using command_flag::kAdmin;
+using command_flag::kConstantTime;
 using command_flag::kFast;
 using command_flag::kLoading;
 using command_flag::kNoScript;
@@ -360,8 +361,8 @@ constexpr CommandSpec kDynCommands[] = {
                 "O(N) where N is the number of members",
                 "Lists the members of the cluster as this node sees them.",
                 {.tips = kNondeterministicTips}),
-    CommandSpec("dyn.preflist", 2, kAdmin | kLoading | kStale, {}, &dyn_preflist_command,
-                "key:string", "0.1.0", "O(1)",
+    CommandSpec("dyn.preflist", 2, kAdmin | kLoading | kStale | kConstantTime, {},
+                &dyn_preflist_command, "key:string", "0.1.0", "O(1)",
                 "Names the members that hold a key, in order of preference.",
                 {.tips = kNondeterministicTips}),
     CommandSpec("dyn.progress", 1, kAdmin | kLoading | kStale | kNoScript | command_flag::kNoMulti,
@@ -380,7 +381,8 @@ constexpr CommandSpec kDynCommands[] = {
                 "key:string", "0.1.0", "O(N) where N is the number of members",
                 "Tells what each member has of a key, and who changed it last and when.",
                 {.tips = kNondeterministicTips, .everywhere = true}),
-    CommandSpec("dyn.quorum", -1, kLoading | kStale | kFast, {}, &dyn_quorum_command,
+    CommandSpec("dyn.quorum", -1, kLoading | kStale | kFast | kConstantTime, {},
+                &dyn_quorum_command,
                 "quorums<numbers(R=read-quorum:integer? W=write-quorum:integer?)|DEFAULT>?",
                 "0.1.0", "O(1)",
                 "Sets or shows how many replicas answer the connection's reads and confirm its "
@@ -390,6 +392,8 @@ constexpr CommandSpec kDynCommands[] = {
 
 }  // namespace
 
-void register_dyn_commands(CommandTable& table) { table.add("dynamo", 0, kDynCommands); }
+void register_dyn_commands(CommandTable& table) {
+  table.add(command_group::kDynamo, 0, kDynCommands);
+}
 
 }  // namespace quorate::redis

@@ -281,7 +281,8 @@ constexpr HistoryEntry kInfoHistory[] = {
 };
 
 constexpr CommandSpec kInfoCommands[] = {
-    CommandSpec("info", -1, kLoading | kStale, {}, &info_command, "section?*", "1.0.0", "O(1)",
+    CommandSpec("info", -1, kLoading | kStale | command_flag::kConstantTime, {}, &info_command,
+                "section?*", "1.0.0", "O(1)",
                 "Returns information and statistics about the server.",
                 {.categories = acl_category::kDangerous,
                  .tips = kInfoTips,
@@ -324,6 +325,8 @@ std::vector<LongWork> long_work(const NodeStats& stats) {
   return all;
 }
 
-void register_info_commands(CommandTable& table) { table.add("server", 0, kInfoCommands); }
+void register_info_commands(CommandTable& table) {
+  table.add(command_group::kServer, 0, kInfoCommands);
+}
 
 }  // namespace quorate::redis

@@ -137,6 +137,8 @@ constexpr CommandSpec kLargestCommands[] = {
 
 }  // namespace
 
-void register_largest_commands(CommandTable& table) { table.add("dynamo", 0, kLargestCommands); }
+void register_largest_commands(CommandTable& table) {
+  table.add(command_group::kDynamo, 0, kLargestCommands);
+}
 
 }  // namespace quorate::redis

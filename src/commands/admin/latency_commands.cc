@@ -248,6 +248,7 @@ void latency_help_command(CommandContext& context) {
 
 // ---- the table's entries
 
+using command_flag::kConstantTime;
 using command_flag::kLoading;
 using command_flag::kStale;
 
@@ -258,22 +259,27 @@ constexpr std::string_view kTipsOfEachNode[] = {
 };
 
 constexpr CommandSpec kLatencySubcommands[] = {
-    CommandSpec("doctor", 2, kDiagnosis, {}, &latency_doctor_command, "", "2.8.13", "O(1)",
-                "Returns a human-readable latency analysis report.", {.tips = kTipsOfEachNode}),
-    CommandSpec("graph", 3, kDiagnosis, {}, &latency_graph_command, "event", "2.8.13", "O(1)",
-                "Returns a latency graph for an event.", {.tips = kTipsOfEachNode}),
-    CommandSpec("help", 2, kLoading | kStale, {}, &latency_help_command, "", "2.8.13", "O(1)",
-                "Returns helpful text about the different subcommands."),
+    CommandSpec("doctor", 2, kDiagnosis | kConstantTime, {}, &latency_doctor_command, "", "2.8.13",
+                "O(1)", "Returns a human-readable latency analysis report.",
+                {.tips = kTipsOfEachNode}),
+    CommandSpec("graph", 3, kDiagnosis | kConstantTime, {}, &latency_graph_command, "event",
+                "2.8.13", "O(1)", "Returns a latency graph for an event.",
+                {.tips = kTipsOfEachNode}),
+    CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &latency_help_command, "",
+                "2.8.13", "O(1)", "Returns helpful text about the different subcommands."),
     CommandSpec("histogram", -2, kDiagnosis, {}, &latency_histogram_command, "command?*", "7.0.0",
                 "O(N) where N is the number of commands with latency information being retrieved.",
                 "Returns the cumulative distribution of latencies of a subset or all commands.",
                 {.tips = kTipsOfEachNode}),
-    CommandSpec("history", 3, kDiagnosis, {}, &latency_history_command, "event", "2.8.13", "O(1)",
-                "Returns timestamp-latency samples for an event.", {.tips = kTipsOfEachNode}),
-    CommandSpec("latest", 2, kDiagnosis, {}, &latency_latest_command, "", "2.8.13", "O(1)",
-                "Returns the latest latency samples for all events.", {.tips = kTipsOfEachNode}),
-    CommandSpec("reset", -2, kDiagnosis, {}, &latency_reset_command, "event?*", "2.8.13", "O(1)",
-                "Resets the latency data for one or more events.", {.tips = kAllNodesSucceedTips}),
+    CommandSpec("history", 3, kDiagnosis | kConstantTime, {}, &latency_history_command, "event",
+                "2.8.13", "O(1)", "Returns timestamp-latency samples for an event.",
+                {.tips = kTipsOfEachNode}),
+    CommandSpec("latest", 2, kDiagnosis | kConstantTime, {}, &latency_latest_command, "", "2.8.13",
+                "O(1)", "Returns the latest latency samples for all events.",
+                {.tips = kTipsOfEachNode}),
+    CommandSpec("reset", -2, kDiagnosis | kConstantTime, {}, &latency_reset_command, "event?*",
+                "2.8.13", "O(1)", "Resets the latency data for one or more events.",
+                {.tips = kAllNodesSucceedTips}),
 };
 
 constexpr CommandSpec kLatencyCommands[] = {
@@ -284,6 +290,8 @@ constexpr CommandSpec kLatencyCommands[] = {
 
 }  // namespace
 
-void register_latency_commands(CommandTable& table) { table.add("server", 0, kLatencyCommands); }
+void register_latency_commands(CommandTable& table) {
+  table.add(command_group::kServer, 0, kLatencyCommands);
+}
 
 }  // namespace quorate::redis

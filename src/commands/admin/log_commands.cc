@@ -153,6 +153,7 @@ void commandlog_help_command(CommandContext& context) {
 // ---- the table's entries
 
 using command_flag::kAdmin;
+using command_flag::kConstantTime;
 using command_flag::kLoading;
 using command_flag::kStale;
 
@@ -178,10 +179,10 @@ constexpr CommandSpec kCommandLogSubcommands[] = {
                 "count:integer type<SLOW|LARGE-REQUEST|LARGE-REPLY>", "8.1.0",
                 "O(N) where N is the number of entries returned",
                 "Returns the specified command log's entries.", {.tips = kOfAllNodesTips}),
-    CommandSpec("help", 2, kLoading | kStale, {}, &commandlog_help_command, "", "8.1.0", "O(1)",
-                "Show helpful text about the different subcommands"),
-    CommandSpec("len", 3, kAdmin | kLoading | kStale, {}, &commandlog_len_command, kLogType,
-                "8.1.0", "O(1)",
+    CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &commandlog_help_command, "",
+                "8.1.0", "O(1)", "Show helpful text about the different subcommands"),
+    CommandSpec("len", 3, kAdmin | kLoading | kStale | kConstantTime, {}, &commandlog_len_command,
+                kLogType, "8.1.0", "O(1)",
                 "Returns the number of entries in the specified type of command log.",
                 {.tips = kSumOfAllNodesTips}),
     CommandSpec("reset", 3, kAdmin | kLoading | kStale, {}, &commandlog_reset_command, kLogType,
@@ -195,10 +196,10 @@ constexpr CommandSpec kSlowlogSubcommands[] = {
                 "2.2.12", "O(N) where N is the number of entries returned",
                 "Returns the slow log's entries.",
                 {.tips = kOfAllNodesTips, .history = kSlowlogGetHistory}),
-    CommandSpec("help", 2, kLoading | kStale, {}, &slowlog_help_command, "", "6.2.0", "O(1)",
-                "Show helpful text about the different subcommands"),
-    CommandSpec("len", 2, kAdmin | kLoading | kStale, {}, &slowlog_len_command, "", "2.2.12",
-                "O(1)", "Returns the number of entries in the slow log.",
+    CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &slowlog_help_command, "",
+                "6.2.0", "O(1)", "Show helpful text about the different subcommands"),
+    CommandSpec("len", 2, kAdmin | kLoading | kStale | kConstantTime, {}, &slowlog_len_command, "",
+                "2.2.12", "O(1)", "Returns the number of entries in the slow log.",
                 {.tips = kSumOfAllNodesTips}),
     CommandSpec("reset", 2, kAdmin | kLoading | kStale, {}, &slowlog_reset_command, "", "2.2.12",
                 "O(N) where N is the number of entries in the slowlog",
@@ -214,6 +215,8 @@ constexpr CommandSpec kLogCommands[] = {
 
 }  // namespace
 
-void register_log_commands(CommandTable& table) { table.add("server", 0, kLogCommands); }
+void register_log_commands(CommandTable& table) {
+  table.add(command_group::kServer, 0, kLogCommands);
+}
 
 }  // namespace quorate::redis

@@ -205,21 +205,22 @@ void memory_help_command(CommandContext& context) {
 
 // ---- the table's entries
 
+using command_flag::kConstantTime;
 using command_flag::kLoading;
 using command_flag::kStale;
 
 constexpr CommandSpec kMemorySubcommands[] = {
-    CommandSpec("doctor", 2, 0, {}, &memory_doctor_command, "", "4.0.0", "O(1)",
+    CommandSpec("doctor", 2, kConstantTime, {}, &memory_doctor_command, "", "4.0.0", "O(1)",
                 "Outputs a memory problems report.", {.tips = kInfoTips}),
-    CommandSpec("help", 2, kLoading | kStale, {}, &memory_help_command, "", "4.0.0", "O(1)",
-                "Returns helpful text about the different subcommands."),
+    CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &memory_help_command, "", "4.0.0",
+                "O(1)", "Returns helpful text about the different subcommands."),
     CommandSpec("malloc-stats", 2, 0, {}, &memory_malloc_stats_command, "", "4.0.0",
                 "Depends on how much memory is allocated, could be slow",
                 "Returns the allocator statistics.", {.tips = kInfoTips}),
     CommandSpec("purge", 2, 0, {}, &memory_purge_command, "", "4.0.0",
                 "Depends on how much memory is allocated, could be slow",
                 "Asks the allocator to release memory.", {.tips = kAllShardsSucceedTips}),
-    CommandSpec("stats", 2, 0, {}, &memory_stats_command, "", "4.0.0", "O(1)",
+    CommandSpec("stats", 2, kConstantTime, {}, &memory_stats_command, "", "4.0.0", "O(1)",
                 "Returns details about memory usage.", {.tips = kInfoTips}),
 };
 
@@ -231,6 +232,8 @@ constexpr CommandSpec kMemoryCommands[] = {
 
 }  // namespace
 
-void register_memory_commands(CommandTable& table) { table.add("server", 0, kMemoryCommands); }
+void register_memory_commands(CommandTable& table) {
+  table.add(command_group::kServer, 0, kMemoryCommands);
+}
 
 }  // namespace quorate::redis

@@ -184,6 +184,7 @@ void pubsub_help_command(CommandContext& context) {
 
 // ---- the table's entries
 
+using command_flag::kConstantTime;
 using command_flag::kFast;
 using command_flag::kLoading;
 using command_flag::kMayReplicate;
@@ -206,9 +207,9 @@ constexpr CommandSpec kPubsubSubcommands[] = {
                 "O(N) where N is the number of active channels, and assuming constant time pattern "
                 "matching (relatively short channels and patterns)",
                 "Returns the active channels.", {.everywhere = true}),
-    CommandSpec("help", 2, kLoading | kStale, {}, &pubsub_help_command, "", "6.2.0", "O(1)",
-                "Returns helpful text about the different subcommands."),
-    CommandSpec("numpat", 2, kAsks, {}, &pubsub_numpat_command, "", "2.8.0", "O(1)",
+    CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &pubsub_help_command, "", "6.2.0",
+                "O(1)", "Returns helpful text about the different subcommands."),
+    CommandSpec("numpat", 2, kAsks | kConstantTime, {}, &pubsub_numpat_command, "", "2.8.0", "O(1)",
                 "Returns a count of unique pattern subscriptions."),
     CommandSpec("numsub", -2, kAsks, {}, &pubsub_numsub_command, "channel?*", "2.8.0",
                 "O(N) for the NUMSUB subcommand, where N is the number of requested channels",
@@ -260,7 +261,7 @@ constexpr CommandSpec kPubsubCommands[] = {
 }  // namespace
 
 void register_pubsub_commands(CommandTable& table) {
-  table.add("pubsub", acl_category::kPubsub, kPubsubCommands);
+  table.add(command_group::kPubsub, acl_category::kPubsub, kPubsubCommands);
 }
 
 }  // namespace quorate::redis

@@ -150,6 +150,7 @@ void role_command(CommandContext& context) {
 // ---- the table's entries
 
 using command_flag::kAdmin;
+using command_flag::kConstantTime;
 using command_flag::kFast;
 using command_flag::kLoading;
 using command_flag::kNoAsyncLoading;
@@ -159,14 +160,14 @@ using command_flag::kStale;
 constexpr std::string_view kReplicaofSyntax = "args<host-port(host port:integer)|no-one(NO ONE)>";
 
 constexpr CommandSpec kReplicationCommands[] = {
-    CommandSpec("replicaof", 3, kAdmin | kNoScript | kStale | kNoAsyncLoading, {},
+    CommandSpec("replicaof", 3, kAdmin | kNoScript | kStale | kNoAsyncLoading | kConstantTime, {},
                 &replicaof_command, kReplicaofSyntax, "5.0.0", "O(1)",
                 "Configures a server as replica of another, or promotes it to a master."),
-    CommandSpec("role", 1, kNoScript | kLoading | kStale | kFast, {}, &role_command, "", "2.8.12",
-                "O(1)", "Returns the replication role.",
+    CommandSpec("role", 1, kNoScript | kLoading | kStale | kFast | kConstantTime, {}, &role_command,
+                "", "2.8.12", "O(1)", "Returns the replication role.",
                 {.categories = acl_category::kAdmin | acl_category::kDangerous}),
-    CommandSpec("slaveof", 3, kAdmin | kNoScript | kStale | kNoAsyncLoading, {}, &replicaof_command,
-                kReplicaofSyntax, "1.0.0", "O(1)",
+    CommandSpec("slaveof", 3, kAdmin | kNoScript | kStale | kNoAsyncLoading | kConstantTime, {},
+                &replicaof_command, kReplicaofSyntax, "1.0.0", "O(1)",
                 "Sets a Redis server as a replica of another, or promotes it to being a master.",
                 {.doc_flags = doc_flag::kDeprecated,
                  .deprecated_since = "5.0.0",
@@ -174,7 +175,8 @@ constexpr CommandSpec kReplicationCommands[] = {
 };
 
 constexpr CommandSpec kLeftOutCommands[] = {
-    CommandSpec("dyn.leftout", -1, kAdmin | kNoScript | kStale | command_flag::kNoMulti, {},
+    CommandSpec("dyn.leftout", -1,
+                kAdmin | kNoScript | kStale | command_flag::kNoMulti | kConstantTime, {},
                 &dyn_leftout_command, "RESET?", "0.3.0", "O(1)",
                 "Returns or resets the counts of what replication and loading have left out.",
                 {.tips = kNondeterministicTips}),
@@ -183,8 +185,8 @@ constexpr CommandSpec kLeftOutCommands[] = {
 }  // namespace
 
 void register_replication_commands(CommandTable& table) {
-  table.add("server", 0, kReplicationCommands);
-  table.add("dynamo", 0, kLeftOutCommands);
+  table.add(command_group::kServer, 0, kReplicationCommands);
+  table.add(command_group::kDynamo, 0, kLeftOutCommands);
 }
 
 }  // namespace quorate::redis

@@ -146,21 +146,22 @@ void sentinel_sentinels_command(CommandContext& context) {
 
 // ---- the table's entries
 
+using command_flag::kConstantTime;
 using command_flag::kLoading;
 using command_flag::kStale;
 
 constexpr Bits kOfSentinel = kLoading | kStale | command_flag::kNoAuth;
 
 constexpr CommandSpec kSentinelSubcommands[] = {
-    CommandSpec("ckquorum", 3, kOfSentinel, {}, &sentinel_ckquorum_command, "master-name:string",
-                "2.8.4", "O(1)", "Tells whether enough nodes are well."),
-    CommandSpec("get-master-addr-by-name", 3, kOfSentinel, {}, &sentinel_address_command,
-                "master-name:string", "2.8.4", "O(1)",
+    CommandSpec("ckquorum", 3, kOfSentinel | kConstantTime, {}, &sentinel_ckquorum_command,
+                "master-name:string", "2.8.4", "O(1)", "Tells whether enough nodes are well."),
+    CommandSpec("get-master-addr-by-name", 3, kOfSentinel | kConstantTime, {},
+                &sentinel_address_command, "master-name:string", "2.8.4", "O(1)",
                 "Returns the address of a node that serves."),
-    CommandSpec("master", 3, kOfSentinel, {}, &sentinel_master_command, "master-name:string",
-                "2.8.4", "O(1)", "Returns the state of the master."),
-    CommandSpec("masters", 2, kOfSentinel, {}, &sentinel_masters_command, "", "2.8.4", "O(1)",
-                "Returns a list with the master."),
+    CommandSpec("master", 3, kOfSentinel | kConstantTime, {}, &sentinel_master_command,
+                "master-name:string", "2.8.4", "O(1)", "Returns the state of the master."),
+    CommandSpec("masters", 2, kOfSentinel | kConstantTime, {}, &sentinel_masters_command, "",
+                "2.8.4", "O(1)", "Returns a list with the master."),
     CommandSpec("replicas", 3, kOfSentinel, {}, &sentinel_replicas_command, "master-name:string",
                 "5.0.0", kOverNodes, "Returns the other nodes."),
     CommandSpec("sentinels", 3, kOfSentinel, {}, &sentinel_sentinels_command, "master-name:string",
@@ -193,7 +194,7 @@ void tell_of_new_master(ShardEngine& engine, const ClusterView& before) {
 }
 
 void register_sentinel_commands(CommandTable& table) {
-  table.add("sentinel", 0, kSentinelCommands);
+  table.add(command_group::kSentinel, 0, kSentinelCommands);
 }
 
 }  // namespace quorate::redis

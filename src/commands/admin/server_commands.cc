@@ -235,6 +235,7 @@ void debug_command(CommandContext& context) {
 
 using command_flag::kAdmin;
 using command_flag::kAllowBusy;
+using command_flag::kConstantTime;
 using command_flag::kFast;
 using command_flag::kLoading;
 using command_flag::kNoAsyncLoading;
@@ -253,28 +254,30 @@ constexpr HistoryEntry kShutdownHistory[] = {
 };
 
 constexpr CommandSpec kModuleSubcommands[] = {
-    CommandSpec("help", 2, kLoading | kStale, {}, &module_help_command, "", "5.0.0", "O(1)",
-                "Returns helpful text about the different subcommands."),
+    CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &module_help_command, "", "5.0.0",
+                "O(1)", "Returns helpful text about the different subcommands."),
     CommandSpec("list", 2, kAdmin | kNoScript, {}, &module_list_command, "", "4.0.0",
                 "O(N) where N is the number of loaded modules.", "Returns all loaded modules.",
                 {.tips = kNondeterministicOrderTips}),
 };
 
 constexpr CommandSpec kServerServerCommands[] = {
-    CommandSpec("bgrewriteaof", 1, kAdmin | kNoScript | kNoAsyncLoading, {}, &bgrewriteaof_command,
-                "", "1.0.0", "O(1)", "Asynchronously rewrites the append-only file to disk."),
-    CommandSpec("bgsave", -1, kAdmin | kNoScript | kNoAsyncLoading, {}, &bgsave_command,
-                "SCHEDULE?@3.2.2", "1.0.0", "O(1)", "Asynchronously saves the database(s) to disk.",
-                {.history = kBgsaveHistory}),
+    CommandSpec("bgrewriteaof", 1, kAdmin | kNoScript | kNoAsyncLoading | kConstantTime, {},
+                &bgrewriteaof_command, "", "1.0.0", "O(1)",
+                "Asynchronously rewrites the append-only file to disk."),
+    CommandSpec("bgsave", -1, kAdmin | kNoScript | kNoAsyncLoading | kConstantTime, {},
+                &bgsave_command, "SCHEDULE?@3.2.2", "1.0.0", "O(1)",
+                "Asynchronously saves the database(s) to disk.", {.history = kBgsaveHistory}),
     CommandSpec("debug", -2, kAdmin | kNoScript | kLoading | kStale | kProtected, {},
                 &debug_command, "", "1.0.0", "Depends on subcommand.",
                 "A container for debugging commands.", {.doc_flags = doc_flag::kSyscmd}),
-    CommandSpec("lastsave", 1, kLoading | kStale | kFast, {}, &lastsave_command, "", "1.0.0",
-                "O(1)", "Returns the Unix timestamp of the last successful save to disk.",
+    CommandSpec("lastsave", 1, kLoading | kStale | kFast | kConstantTime, {}, &lastsave_command, "",
+                "1.0.0", "O(1)", "Returns the Unix timestamp of the last successful save to disk.",
                 {.categories = acl_category::kAdmin | acl_category::kDangerous,
                  .tips = kNondeterministicTips}),
-    CommandSpec("lolwut", -1, kReadonly | kFast, {}, &lolwut_command, "VERSION=version:integer?",
-                "5.0.0", "O(1)", "Displays computer art and the Redis version"),
+    CommandSpec("lolwut", -1, kReadonly | kFast | kConstantTime, {}, &lolwut_command,
+                "VERSION=version:integer?", "5.0.0", "O(1)",
+                "Displays computer art and the Redis version"),
     CommandSpec("module", -2, 0, {}, nullptr, "", "4.0.0", "Depends on subcommand.",
                 "A container for module commands.", {.subcommands = kModuleSubcommands}),
     CommandSpec("save", 1, kAdmin | kNoScript | kNoAsyncLoading | kNoMulti, {}, &save_command, "",
@@ -287,8 +290,8 @@ constexpr CommandSpec kServerServerCommands[] = {
                 "saving data, otherwise O(1)",
                 "Synchronously saves the database(s) to disk and shuts down the Redis server.",
                 {.history = kShutdownHistory}),
-    CommandSpec("time", 1, kLoading | kStale | kFast, {}, &time_command, "", "2.6.0", "O(1)",
-                "Returns the server time.", {.tips = kNondeterministicTips}),
+    CommandSpec("time", 1, kLoading | kStale | kFast | kConstantTime, {}, &time_command, "",
+                "2.6.0", "O(1)", "Returns the server time.", {.tips = kNondeterministicTips}),
 };
 
 constexpr CommandSpec kServerDynamoCommands[] = {
@@ -301,8 +304,8 @@ constexpr CommandSpec kServerDynamoCommands[] = {
 }  // namespace
 
 void register_server_commands(CommandTable& table) {
-  table.add("server", 0, kServerServerCommands);
-  table.add("dynamo", 0, kServerDynamoCommands);
+  table.add(command_group::kServer, 0, kServerServerCommands);
+  table.add(command_group::kDynamo, 0, kServerDynamoCommands);
 }
 
 }  // namespace quorate::redis

@@ -255,6 +255,8 @@ constexpr CommandSpec kSiblingsCommands[] = {
 
 }  // namespace
 
-void register_siblings_commands(CommandTable& table) { table.add("dynamo", 0, kSiblingsCommands); }
+void register_siblings_commands(CommandTable& table) {
+  table.add(command_group::kDynamo, 0, kSiblingsCommands);
+}
 
 }  // namespace quorate::redis

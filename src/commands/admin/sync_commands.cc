@@ -149,8 +149,9 @@ constexpr CommandSpec kSyncCommands[] = {
     CommandSpec("psync", -3, kAdmin | kNoScript | kNoAsyncLoading | kNoMulti, {}, &psync_command,
                 "replicationid:string offset:integer", "2.8.0",
                 "O(N) where N is the number of keys", "Internal command used for replication"),
-    CommandSpec("replconf", -1, kAdmin | kNoScript | kLoading | kStale | kAllowBusy, {},
-                &replconf_command, "", "3.0.0", "O(1)",
+    CommandSpec("replconf", -1,
+                kAdmin | kNoScript | kLoading | kStale | kAllowBusy | command_flag::kConstantTime,
+                {}, &replconf_command, "", "3.0.0", "O(1)",
                 "An internal command for configuring the replication stream",
                 {.doc_flags = doc_flag::kSyscmd}),
     CommandSpec("sync", 1, kAdmin | kNoScript | kNoAsyncLoading | kNoMulti, {}, &sync_command, "",
@@ -160,6 +161,8 @@ constexpr CommandSpec kSyncCommands[] = {
 
 }  // namespace
 
-void register_sync_commands(CommandTable& table) { table.add("server", 0, kSyncCommands); }
+void register_sync_commands(CommandTable& table) {
+  table.add(command_group::kServer, 0, kSyncCommands);
+}
 
 }  // namespace quorate::redis

@@ -202,25 +202,27 @@ void client_trackinginfo_command(CommandContext& context) {
 
 // ---- the table's entries
 
+using command_flag::kConstantTime;
 using command_flag::kLoading;
 using command_flag::kNoScript;
 using command_flag::kStale;
 
 constexpr CommandSpec kTrackingSubcommands[] = {
-    CommandSpec("caching", 3, kNoScript | kLoading | kStale, {}, &client_caching_command,
-                "mode<YES|NO>", "6.0.0", "O(1)",
+    CommandSpec("caching", 3, kNoScript | kLoading | kStale | kConstantTime, {},
+                &client_caching_command, "mode<YES|NO>", "6.0.0", "O(1)",
                 "Instructs the server whether to track the keys in the next request."),
-    CommandSpec("getredir", 2, kNoScript | kLoading | kStale, {}, &client_getredir_command, "",
-                "6.0.0", "O(1)",
+    CommandSpec("getredir", 2, kNoScript | kLoading | kStale | kConstantTime, {},
+                &client_getredir_command, "", "6.0.0", "O(1)",
                 "Returns the client ID to which the connection's tracking notifications are "
                 "redirected."),
-    CommandSpec("tracking", -3, kNoScript | kLoading | kStale, {}, &client_tracking_command,
+    CommandSpec("tracking", -3, kNoScript | kLoading | kStale | kConstantTime, {},
+                &client_tracking_command,
                 "status<ON|OFF> REDIRECT=client-id:integer? PREFIX=prefix?*+ BCAST? OPTIN? OPTOUT? "
                 "NOLOOP?",
                 "6.0.0", "O(1). Some options may introduce additional complexity.",
                 "Controls server-assisted client-side caching for the connection."),
-    CommandSpec("trackinginfo", 2, kNoScript | kLoading | kStale, {}, &client_trackinginfo_command,
-                "", "6.2.0", "O(1)",
+    CommandSpec("trackinginfo", 2, kNoScript | kLoading | kStale | kConstantTime, {},
+                &client_trackinginfo_command, "", "6.2.0", "O(1)",
                 "Returns information about server-assisted client-side caching for the "
                 "connection."),
 };

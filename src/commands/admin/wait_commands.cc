@@ -135,14 +135,15 @@ void waitaof_command(CommandContext& context) {
 // ---- the table's entries
 
 using command_flag::kBlocking;
+using command_flag::kConstantTime;
 
 constexpr CommandSpec kWaitCommands[] = {
-    CommandSpec("wait", 3, kBlocking, {}, &wait_command, "numreplicas:integer timeout:integer",
-                "3.0.0", "O(1)",
+    CommandSpec("wait", 3, kBlocking | kConstantTime, {}, &wait_command,
+                "numreplicas:integer timeout:integer", "3.0.0", "O(1)",
                 "Blocks until the asynchronous replication of all preceding write commands sent by "
                 "the connection is completed.",
                 {.categories = acl_category::kConnection, .tips = kLeastOfAllShardsTips}),
-    CommandSpec("waitaof", 4, kBlocking, {}, &waitaof_command,
+    CommandSpec("waitaof", 4, kBlocking | kConstantTime, {}, &waitaof_command,
                 "numlocal:integer numreplicas:integer timeout:integer", "7.2.0", "O(1)",
                 "Blocks until all of the preceding write commands sent by the connection are "
                 "written to the append-only file of the master and/or replicas.",
@@ -154,7 +155,7 @@ constexpr CommandSpec kWaitCommands[] = {
 }  // namespace
 
 void register_wait_commands(CommandTable& table) {
-  table.add("generic", acl_category::kKeyspace, kWaitCommands);
+  table.add(command_group::kGeneric, acl_category::kKeyspace, kWaitCommands);
 }
 
 }  // namespace quorate::redis

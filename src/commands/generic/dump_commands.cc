@@ -331,6 +331,7 @@ void dyn_restore_command(CommandContext& context) {
 // ---- the table's entries
 
 using command_flag::kAsking;
+using command_flag::kConstantTime;
 using command_flag::kDenyOom;
 using command_flag::kNoMulti;
 using command_flag::kNoScript;
@@ -338,15 +339,15 @@ using command_flag::kReadonly;
 using command_flag::kWrite;
 
 constexpr CommandSpec kDumpGenericCommands[] = {
-    CommandSpec("dump", 2, kReadonly, kKeyRead, &dump_command, "key", "2.6.0",
+    CommandSpec("dump", 2, kReadonly | kConstantTime, kKeyRead, &dump_command, "key", "2.6.0",
                 "O(1) to access the key and additional O(N*M) to serialize it, where N is the "
                 "number of Redis objects composing the value and M their average size. For small "
                 "string values the time complexity is thus O(1)+O(1*M) where M is small, so simply "
                 "O(1).",
                 "Returns a serialized representation of the value stored at a key.",
                 {.tips = kNondeterministicTips}),
-    CommandSpec("restore", -4, kWrite | kDenyOom, kKeyOverwritten, &restore_command, kRestoreSyntax,
-                "2.6.0", kRestoreComplexity,
+    CommandSpec("restore", -4, kWrite | kDenyOom | kConstantTime, kKeyOverwritten, &restore_command,
+                kRestoreSyntax, "2.6.0", kRestoreComplexity,
                 "Creates a key from the serialized representation of a value.",
                 {.categories = acl_category::kKeyspace | acl_category::kDangerous,
                  .history = kRestoreHistory,
@@ -354,7 +355,7 @@ constexpr CommandSpec kDumpGenericCommands[] = {
 };
 
 constexpr CommandSpec kDumpServerCommands[] = {
-    CommandSpec("restore-asking", -4, kWrite | kDenyOom | kAsking, kKeyOverwritten,
+    CommandSpec("restore-asking", -4, kWrite | kDenyOom | kAsking | kConstantTime, kKeyOverwritten,
                 &restore_command, kRestoreSyntax, "3.0.0", kRestoreComplexity,
                 "An internal command for migrating keys in a cluster.",
                 {.categories = acl_category::kKeyspace | acl_category::kDangerous,
@@ -381,9 +382,9 @@ constexpr CommandSpec kDumpDynamoCommands[] = {
 }  // namespace
 
 void register_dump_commands(CommandTable& table) {
-  table.add("generic", acl_category::kKeyspace, kDumpGenericCommands);
-  table.add("server", 0, kDumpServerCommands);
-  table.add("dynamo", 0, kDumpDynamoCommands);
+  table.add(command_group::kGeneric, acl_category::kKeyspace, kDumpGenericCommands);
+  table.add(command_group::kServer, 0, kDumpServerCommands);
+  table.add(command_group::kDynamo, 0, kDumpDynamoCommands);
 }
 
 }  // namespace quorate::redis

@@ -305,6 +305,7 @@ void function_help_command(CommandContext& context) {
 // ---- the table's entries
 
 using command_flag::kAllowBusy;
+using command_flag::kConstantTime;
 using command_flag::kDenyOom;
 using command_flag::kLoading;
 using command_flag::kNoScript;
@@ -317,8 +318,8 @@ constexpr std::string_view kStatsTips[] = {"nondeterministic_output", "request_p
                                            "response_policy:special"};
 
 constexpr CommandSpec kFunctionSubcommands[] = {
-    CommandSpec("delete", 3, kNoScript | kWrite, {}, &function_delete_command, "library-name",
-                "7.0.0", "O(1)", "Deletes a library and its functions.",
+    CommandSpec("delete", 3, kNoScript | kWrite | kConstantTime, {}, &function_delete_command,
+                "library-name", "7.0.0", "O(1)", "Deletes a library and its functions.",
                 {.tips = kAllNodesSucceedTips, .everywhere = true}),
     CommandSpec("dump", 2, kNoScript, {}, &function_dump_command, "", "7.0.0",
                 "O(N) where N is the number of functions",
@@ -327,14 +328,14 @@ constexpr CommandSpec kFunctionSubcommands[] = {
                 "flush-type<ASYNC|SYNC>?", "7.0.0",
                 "O(N) where N is the number of functions deleted", "Deletes all libraries.",
                 {.tips = kAllNodesSucceedTips, .everywhere = true}),
-    CommandSpec("help", 2, kLoading | kStale, {}, &function_help_command, "", "7.0.0", "O(1)",
-                "Returns helpful text about the different subcommands."),
+    CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &function_help_command, "",
+                "7.0.0", "O(1)", "Returns helpful text about the different subcommands."),
     CommandSpec("list", -2, kNoScript, {}, &function_list_command,
                 "LIBRARYNAME=library-name-pattern? WITHCODE?", "7.0.0",
                 "O(N) where N is the number of functions",
                 "Returns information about all libraries.", {.tips = kListTips}),
-    CommandSpec("load", -3, kNoScript | kWrite | kDenyOom, {}, &function_load_command,
-                "REPLACE? function-code", "7.0.0",
+    CommandSpec("load", -3, kNoScript | kWrite | kDenyOom | kConstantTime, {},
+                &function_load_command, "REPLACE? function-code", "7.0.0",
                 "O(1) (considering compilation time is redundant)", "Creates a library.",
                 {.tips = kAllNodesSucceedTips, .everywhere = true}),
     CommandSpec("restore", -3, kNoScript | kWrite | kDenyOom, {}, &function_restore_command,
@@ -342,8 +343,8 @@ constexpr CommandSpec kFunctionSubcommands[] = {
                 "O(N) where N is the number of functions on the payload",
                 "Restores all libraries from a payload.",
                 {.tips = kAllNodesSucceedTips, .everywhere = true}),
-    CommandSpec("stats", 2, kNoScript | kAllowBusy, {}, &function_stats_command, "", "7.0.0",
-                "O(1)", "Returns information about a function during execution.",
+    CommandSpec("stats", 2, kNoScript | kAllowBusy | kConstantTime, {}, &function_stats_command, "",
+                "7.0.0", "O(1)", "Returns information about a function during execution.",
                 {.tips = kStatsTips}),
 };
 
@@ -355,7 +356,7 @@ constexpr CommandSpec kFunctionCommands[] = {
 }  // namespace
 
 void register_function_commands(CommandTable& table) {
-  table.add("scripting", acl_category::kScripting, kFunctionCommands);
+  table.add(command_group::kScripting, acl_category::kScripting, kFunctionCommands);
 }
 
 }  // namespace quorate::redis

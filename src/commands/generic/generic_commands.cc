@@ -221,6 +221,7 @@ void persist_command(CommandContext& context) {
 
 // ---- the table's entries
 
+using command_flag::kConstantTime;
 using command_flag::kDenyOom;
 using command_flag::kFast;
 using command_flag::kNoScript;
@@ -286,8 +287,8 @@ constexpr CommandSpec kGenericGenericCommands[] = {
                 "string values.",
                 "Copies the value of a key to a new key.",
                 {.second_database = &database_in_copy, .gives_value = true}),
-    CommandSpec("move", 3, kWrite | kFast, kMoveKeys, &move_command, "key db:integer", "1.0.0",
-                "O(1)", "Moves a key to another database.",
+    CommandSpec("move", 3, kWrite | kFast | kConstantTime, kMoveKeys, &move_command,
+                "key db:integer", "1.0.0", "O(1)", "Moves a key to another database.",
                 {.second_database = &database_in_move, .gives_value = true}),
     CommandSpec("del", -2, kWrite, kKeysRemoved, &del_command, "key*", "1.0.0",
                 "O(N) where N is the number of keys that will be removed. When a key to remove "
@@ -303,46 +304,50 @@ constexpr CommandSpec kGenericGenericCommands[] = {
                  .history = kExistsHistory,
                  .per_key = "exists",
                  .combine = Combine::sum}),
-    CommandSpec("expire", -3, kWrite | kFast, kKeyRetimed, &expire_command,
+    CommandSpec("expire", -3, kWrite | kFast | kConstantTime, kKeyRetimed, &expire_command,
                 "key seconds:integer condition<NX|XX|GT|LT>?@7.0.0", "1.0.0", "O(1)",
                 "Sets the expiration time of a key in seconds.", {.history = kExpireHistory}),
-    CommandSpec("expireat", -3, kWrite | kFast, kKeyRetimed, &expireat_command,
+    CommandSpec("expireat", -3, kWrite | kFast | kConstantTime, kKeyRetimed, &expireat_command,
                 "key unix-time-seconds:unix-time condition<NX|XX|GT|LT>?@7.0.0", "1.2.0", "O(1)",
                 "Sets the expiration time of a key to a Unix timestamp.",
                 {.history = kExpireHistory}),
-    CommandSpec("expiretime", 2, kReadonly | kFast, kKeyRead, &expiretime_command, "key", "7.0.0",
-                "O(1)", "Returns the expiration time of a key as a Unix timestamp."),
-    CommandSpec("persist", 2, kWrite | kFast, kKeyRetimed, &persist_command, "key", "2.2.0", "O(1)",
-                "Removes the expiration time of a key."),
-    CommandSpec("pexpire", -3, kWrite | kFast, kKeyRetimed, &pexpire_command,
+    CommandSpec("expiretime", 2, kReadonly | kFast | kConstantTime, kKeyRead, &expiretime_command,
+                "key", "7.0.0", "O(1)",
+                "Returns the expiration time of a key as a Unix timestamp."),
+    CommandSpec("persist", 2, kWrite | kFast | kConstantTime, kKeyRetimed, &persist_command, "key",
+                "2.2.0", "O(1)", "Removes the expiration time of a key."),
+    CommandSpec("pexpire", -3, kWrite | kFast | kConstantTime, kKeyRetimed, &pexpire_command,
                 "key milliseconds:integer condition<NX|XX|GT|LT>?@7.0.0", "2.6.0", "O(1)",
                 "Sets the expiration time of a key in milliseconds.", {.history = kExpireHistory}),
-    CommandSpec("pexpireat", -3, kWrite | kFast, kKeyRetimed, &pexpireat_command,
+    CommandSpec("pexpireat", -3, kWrite | kFast | kConstantTime, kKeyRetimed, &pexpireat_command,
                 "key unix-time-milliseconds:unix-time condition<NX|XX|GT|LT>?@7.0.0", "2.6.0",
                 "O(1)", "Sets the expiration time of a key to a Unix milliseconds timestamp.",
                 {.history = kExpireHistory}),
-    CommandSpec("pexpiretime", 2, kReadonly | kFast, kKeyRead, &pexpiretime_command, "key", "7.0.0",
-                "O(1)", "Returns the expiration time of a key as a Unix milliseconds timestamp."),
-    CommandSpec("pttl", 2, kReadonly | kFast, kKeyRead, &pttl_command, "key", "2.6.0", "O(1)",
-                "Returns the expiration time in milliseconds of a key.",
+    CommandSpec("pexpiretime", 2, kReadonly | kFast | kConstantTime, kKeyRead, &pexpiretime_command,
+                "key", "7.0.0", "O(1)",
+                "Returns the expiration time of a key as a Unix milliseconds timestamp."),
+    CommandSpec("pttl", 2, kReadonly | kFast | kConstantTime, kKeyRead, &pttl_command, "key",
+                "2.6.0", "O(1)", "Returns the expiration time in milliseconds of a key.",
                 {.tips = kNondeterministicTips, .history = kPttlHistory}),
-    CommandSpec("rename", 3, kWrite, kRenameKeys, &rename_command, "key newkey:key", "1.0.0",
-                "O(1)", "Renames a key and overwrites the destination.",
+    CommandSpec("rename", 3, kWrite | kConstantTime, kRenameKeys, &rename_command, "key newkey:key",
+                "1.0.0", "O(1)", "Renames a key and overwrites the destination.",
                 {.history = kRenameHistory, .gives_value = true}),
-    CommandSpec("renamenx", 3, kWrite | kFast, kRenamenxKeys, &renamenx_command, "key newkey:key",
-                "1.0.0", "O(1)", "Renames a key only when the target key name doesn't exist.",
+    CommandSpec("renamenx", 3, kWrite | kFast | kConstantTime, kRenamenxKeys, &renamenx_command,
+                "key newkey:key", "1.0.0", "O(1)",
+                "Renames a key only when the target key name doesn't exist.",
                 {.history = kRenameHistory, .gives_value = true}),
     CommandSpec("touch", -2, kReadonly | kFast, kKeysExamined, &touch_command, "key*", "3.2.1",
                 "O(N) where N is the number of keys that will be touched.",
                 "Returns the number of existing keys out of those specified after updating the "
                 "time they were last accessed.",
                 {.tips = kSumOverShardsTips, .per_key = "touch", .combine = Combine::sum}),
-    CommandSpec("ttl", 2, kReadonly | kFast, kKeyRead, &ttl_command, "key", "1.0.0", "O(1)",
-                "Returns the expiration time in seconds of a key.",
+    CommandSpec("ttl", 2, kReadonly | kFast | kConstantTime, kKeyRead, &ttl_command, "key", "1.0.0",
+                "O(1)", "Returns the expiration time in seconds of a key.",
                 {.tips = kNondeterministicTips, .history = kPttlHistory}),
-    CommandSpec("type", 2, kReadonly | kFast, kKeyExamined, &type_command, "key", "1.0.0", "O(1)",
-                "Determines the type of value stored at a key."),
-    CommandSpec("unlink", -2, kWrite | kFast, kKeysRemoved, &del_command, "key*", "4.0.0",
+    CommandSpec("type", 2, kReadonly | kFast | kConstantTime, kKeyExamined, &type_command, "key",
+                "1.0.0", "O(1)", "Determines the type of value stored at a key."),
+    CommandSpec("unlink", -2, kWrite | kFast | kConstantTime, kKeysRemoved, &del_command, "key*",
+                "4.0.0",
                 "O(1) for each key removed regardless of its size. Then the command does O(N) "
                 "work in a different thread in order to reclaim memory, where N is the number "
                 "of allocations the deleted objects where composed of.",
@@ -352,8 +357,9 @@ constexpr CommandSpec kGenericGenericCommands[] = {
 
 constexpr CommandSpec kGenericTransactionsCommands[] = {
     CommandSpec(
-        "dyn.remove", 3, command_flag::kWrite | kNoScript | kSkipSlowlog, kKeyDeletedFrom,
-        &del_command, "key event", "0.1.0", "O(1)",
+        "dyn.remove", 3,
+        command_flag::kWrite | kNoScript | kSkipSlowlog | kConstantTime | command_flag::kInternal,
+        kKeyDeletedFrom, &del_command, "key event", "0.1.0", "O(1)",
         "Removes a key whose value another one has got. Sent by commands over several keys.",
         {.doc_flags = doc_flag::kSyscmd}),
 };
@@ -361,8 +367,8 @@ constexpr CommandSpec kGenericTransactionsCommands[] = {
 }  // namespace
 
 void register_generic_commands(CommandTable& table) {
-  table.add("generic", acl_category::kKeyspace, kGenericGenericCommands);
-  table.add("transactions", acl_category::kTransaction, kGenericTransactionsCommands);
+  table.add(command_group::kGeneric, acl_category::kKeyspace, kGenericGenericCommands);
+  table.add(command_group::kTransactions, acl_category::kTransaction, kGenericTransactionsCommands);
 }
 
 }  // namespace quorate::redis

@@ -331,6 +331,7 @@ void flushall_command(CommandContext& context) {
 
 // ---- the table's entries
 
+using command_flag::kConstantTime;
 using command_flag::kFast;
 using command_flag::kReadonly;
 using command_flag::kTouchesArbitraryKeys;
@@ -360,14 +361,15 @@ constexpr CommandSpec kKeyspaceGenericCommands[] = {
                 {.categories = acl_category::kKeyspace | acl_category::kDangerous,
                  .tips = kKeysTips,
                  .gather = Gather::elements}),
-    CommandSpec("randomkey", 1, kReadonly | kTouchesArbitraryKeys, {}, &randomkey_command, "",
-                "1.0.0", "O(1)", "Returns a random key name from the database.",
+    CommandSpec("randomkey", 1, kReadonly | kTouchesArbitraryKeys | kConstantTime, {},
+                &randomkey_command, "", "1.0.0", "O(1)",
+                "Returns a random key name from the database.",
                 {.tips = kRandomkeyTips, .gather = Gather::pick}),
 };
 
 constexpr CommandSpec kKeyspaceServerCommands[] = {
-    CommandSpec("dbsize", 1, kReadonly | kFast, {}, &dbsize_command, "", "1.0.0", "O(1)",
-                "Returns the number of keys in the database.",
+    CommandSpec("dbsize", 1, kReadonly | kFast | kConstantTime, {}, &dbsize_command, "", "1.0.0",
+                "O(1)", "Returns the number of keys in the database.",
                 {.categories = acl_category::kKeyspace,
                  .tips = kSumOfAllShardsTips,
                  .gather = Gather::sum}),
@@ -397,8 +399,8 @@ constexpr CommandSpec kKeyspaceServerCommands[] = {
 }  // namespace
 
 void register_keyspace_commands(CommandTable& table) {
-  table.add("generic", acl_category::kKeyspace, kKeyspaceGenericCommands);
-  table.add("server", 0, kKeyspaceServerCommands);
+  table.add(command_group::kGeneric, acl_category::kKeyspace, kKeyspaceGenericCommands);
+  table.add(command_group::kServer, 0, kKeyspaceServerCommands);
 }
 
 }  // namespace quorate::redis

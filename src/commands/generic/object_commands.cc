@@ -94,24 +94,29 @@ void memory_usage_command(CommandContext& context) {
 
 // ---- the table's entries
 
+using command_flag::kConstantTime;
 using command_flag::kLoading;
 using command_flag::kReadonly;
 using command_flag::kStale;
 
 constexpr CommandSpec kObjectSubcommands[] = {
-    CommandSpec("encoding", 3, kReadonly, kKeyOfSubcommand, &object_encoding_command, "key",
-                "2.2.3", "O(1)", "Returns the internal encoding of a Redis object.",
+    CommandSpec("encoding", 3, kReadonly | kConstantTime, kKeyOfSubcommand,
+                &object_encoding_command, "key", "2.2.3", "O(1)",
+                "Returns the internal encoding of a Redis object.",
                 {.tips = kNondeterministicTips}),
-    CommandSpec("freq", 3, kReadonly, kKeyOfSubcommand, &object_freq_command, "key", "4.0.0",
-                "O(1)", "Returns the logarithmic access frequency counter of a Redis object.",
+    CommandSpec("freq", 3, kReadonly | kConstantTime, kKeyOfSubcommand, &object_freq_command, "key",
+                "4.0.0", "O(1)",
+                "Returns the logarithmic access frequency counter of a Redis object.",
                 {.tips = kNondeterministicTips, .on_coordinator = true}),
-    CommandSpec("help", 2, kLoading | kStale, {}, &object_help_command, "", "6.2.0", "O(1)",
-                "Returns helpful text about the different subcommands."),
-    CommandSpec("idletime", 3, kReadonly, kKeyOfSubcommand, &object_idletime_command, "key",
-                "2.2.3", "O(1)", "Returns the time since the last access to a Redis object.",
+    CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &object_help_command, "", "6.2.0",
+                "O(1)", "Returns helpful text about the different subcommands."),
+    CommandSpec("idletime", 3, kReadonly | kConstantTime, kKeyOfSubcommand,
+                &object_idletime_command, "key", "2.2.3", "O(1)",
+                "Returns the time since the last access to a Redis object.",
                 {.tips = kNondeterministicTips, .on_coordinator = true}),
-    CommandSpec("refcount", 3, kReadonly, kKeyOfSubcommand, &object_refcount_command, "key",
-                "2.2.3", "O(1)", "Returns the reference count of a value of a key.",
+    CommandSpec("refcount", 3, kReadonly | kConstantTime, kKeyOfSubcommand,
+                &object_refcount_command, "key", "2.2.3", "O(1)",
+                "Returns the reference count of a value of a key.",
                 {.tips = kNondeterministicTips}),
 };
 
@@ -130,7 +135,7 @@ constexpr CommandSpec kObjectCommands[] = {
 }  // namespace
 
 void register_object_commands(CommandTable& table) {
-  table.add("generic", acl_category::kKeyspace, kObjectCommands);
+  table.add(command_group::kGeneric, acl_category::kKeyspace, kObjectCommands);
   table.add_to("memory", 0, kMemoryUsage);
 }
 

@@ -166,7 +166,8 @@ constexpr HistoryEntry kScanHistory[] = {
 
 constexpr CommandSpec kScanCommands[] = {
     CommandSpec(
-        "scan", -2, kReadonly | kTouchesArbitraryKeys, {}, &scan_command,
+        "scan", -2, kReadonly | kTouchesArbitraryKeys | command_flag::kConstantTime, {},
+        &scan_command,
         "cursor:integer MATCH=pattern:pattern? COUNT=count:integer? TYPE=type?@6.0.0", "2.8.0",
         "O(1) for every call. O(N) for a complete iteration, including enough command calls for "
         "the cursor to return back to 0. N is the number of elements inside the collection.",
@@ -177,7 +178,7 @@ constexpr CommandSpec kScanCommands[] = {
 }  // namespace
 
 void register_scan_commands(CommandTable& table) {
-  table.add("generic", acl_category::kKeyspace, kScanCommands);
+  table.add(command_group::kGeneric, acl_category::kKeyspace, kScanCommands);
 }
 
 }  // namespace quorate::redis

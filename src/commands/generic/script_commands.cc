@@ -298,6 +298,7 @@ void script_help_command(CommandContext& context) {
 // ---- the table's entries
 
 using command_flag::kAllowBusy;
+using command_flag::kConstantTime;
 using command_flag::kLoading;
 using command_flag::kMayReplicate;
 using command_flag::kNoMandatoryKeys;
@@ -339,8 +340,9 @@ constexpr std::string_view kKillTips[] = {"request_policy:all_shards",
                                           "response_policy:one_succeeded"};
 
 constexpr CommandSpec kScriptSubcommands[] = {
-    CommandSpec("debug", 3, command_flag::kNoScript, {}, &script_debug_command, "mode<YES|SYNC|NO>",
-                "3.2.0", "O(1)", "Sets the debug mode of server-side Lua scripts."),
+    CommandSpec("debug", 3, command_flag::kNoScript | kConstantTime, {}, &script_debug_command,
+                "mode<YES|SYNC|NO>", "3.2.0", "O(1)",
+                "Sets the debug mode of server-side Lua scripts."),
     CommandSpec("exists", -3, command_flag::kNoScript, {}, &script_exists_command, "sha1*", "2.6.0",
                 "O(N) with N being the number of scripts to check (so checking a single script is "
                 "an O(1) operation).",
@@ -351,22 +353,24 @@ constexpr CommandSpec kScriptSubcommands[] = {
                 "O(N) with N being the number of scripts in cache",
                 "Removes all server-side Lua scripts from the script cache.",
                 {.tips = kAllNodesSucceedTips, .history = kFlushHistory, .everywhere = true}),
-    CommandSpec("help", 2, kLoading | kStale, {}, &script_help_command, "", "5.0.0", "O(1)",
-                "Returns helpful text about the different subcommands."),
-    CommandSpec("kill", 2, command_flag::kNoScript | kAllowBusy, {}, &script_kill_command, "",
-                "2.6.0", "O(1)", "Terminates a server-side Lua script during execution.",
-                {.tips = kKillTips}),
+    CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &script_help_command, "", "5.0.0",
+                "O(1)", "Returns helpful text about the different subcommands."),
+    CommandSpec("kill", 2, command_flag::kNoScript | kAllowBusy | kConstantTime, {},
+                &script_kill_command, "", "2.6.0", "O(1)",
+                "Terminates a server-side Lua script during execution.", {.tips = kKillTips}),
     CommandSpec("load", 3, command_flag::kNoScript | kStale, {}, &script_load_command, "script",
                 "2.6.0", "O(N) with N being the length in bytes of the script body.",
                 "Loads a server-side Lua script to the script cache.",
                 {.tips = kAllNodesSucceedTips, .everywhere = true}),
-    CommandSpec("show", 3, command_flag::kNoScript, {}, &script_show_command, "sha1", "0.1.0",
-                "O(1)", "Returns the text of a script in the script cache.", {.everywhere = true}),
+    CommandSpec("show", 3, command_flag::kNoScript | kConstantTime, {}, &script_show_command,
+                "sha1", "0.1.0", "O(1)", "Returns the text of a script in the script cache.",
+                {.everywhere = true}),
 };
 
 constexpr CommandSpec kFunctionKill[] = {
-    CommandSpec("kill", 2, command_flag::kNoScript | kAllowBusy, {}, &script_kill_command, "",
-                "7.0.0", "O(1)", "Terminates a function during execution.", {.tips = kKillTips}),
+    CommandSpec("kill", 2, command_flag::kNoScript | kAllowBusy | kConstantTime, {},
+                &script_kill_command, "", "7.0.0", "O(1)",
+                "Terminates a function during execution.", {.tips = kKillTips}),
 };
 
 constexpr CommandSpec kScriptCommands[] = {
@@ -393,7 +397,7 @@ constexpr CommandSpec kScriptCommands[] = {
 
 void register_script_commands(CommandTable& table) {
   table.add_to("function", acl_category::kScripting, kFunctionKill);
-  table.add("scripting", acl_category::kScripting, kScriptCommands);
+  table.add(command_group::kScripting, acl_category::kScripting, kScriptCommands);
 }
 
 }  // namespace quorate::redis

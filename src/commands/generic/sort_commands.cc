@@ -269,7 +269,7 @@ constexpr CommandSpec kSortCommands[] = {
 }  // namespace
 
 void register_sort_commands(CommandTable& table) {
-  table.add("generic", acl_category::kKeyspace, kSortCommands);
+  table.add(command_group::kGeneric, acl_category::kKeyspace, kSortCommands);
 }
 
 }  // namespace quorate::redis

@@ -86,7 +86,9 @@ void dyn_exec_command(CommandContext& context) {
 // ---- the table's entries
 
 using command_flag::kAllowBusy;
+using command_flag::kConstantTime;
 using command_flag::kFast;
+using command_flag::kInternal;
 using command_flag::kLoading;
 using command_flag::kNoScript;
 using command_flag::kSkipSlowlog;
@@ -101,33 +103,33 @@ constexpr CommandSpec kTransactionCommands[] = {
                 &discard_command, "", "2.0.0", "O(N), when N is the number of queued commands",
                 "Discards a transaction."),
     CommandSpec(
-        "dyn.exec", -4, command_flag::kWrite | kNoScript | kSkipSlowlog, kExecKeys,
+        "dyn.exec", -4, command_flag::kWrite | kNoScript | kSkipSlowlog | kInternal, kExecKeys,
         &dyn_exec_command,
         "numkeys:integer key* numwatched:integer version:integer?* numcommands:integer command?*",
         "0.1.0", "Depends on commands in the transaction",
         "Executes a whole transaction, given with all its keys. Sent by EXEC.",
         {.doc_flags = doc_flag::kSyscmd}),
     CommandSpec(
-        "dyn.guest", -3, command_flag::kReadonly | kNoScript | kSkipSlowlog, kKeyExamined,
-        &dyn_guest_command, "key content<value|type|part> from?", "0.1.0",
+        "dyn.guest", -3, command_flag::kReadonly | kNoScript | kSkipSlowlog | kInternal,
+        kKeyExamined, &dyn_guest_command, "key content<value|type|part> from?", "0.1.0",
         "O(N) where N is the size of what is returned",
         "Returns a copy of the key for a command that runs elsewhere. Sent by commands over "
         "several keys.",
         {.doc_flags = doc_flag::kSyscmd}),
-    CommandSpec("dyn.version", 2, command_flag::kReadonly | kNoScript, kKeyExamined,
-                &dyn_version_command, "key", "0.1.0", "O(1)",
+    CommandSpec("dyn.version", 2, command_flag::kReadonly | kNoScript | kConstantTime | kInternal,
+                kKeyExamined, &dyn_version_command, "key", "0.1.0", "O(1)",
                 "Returns a number that changes with the key. Sent by WATCH.",
                 {.doc_flags = doc_flag::kSyscmd, .on_coordinator = true}),
     CommandSpec("exec", 1, kNoScript | kLoading | kStale | kSkipSlowlog, {}, &exec_command, "",
                 "1.2.0", "Depends on commands in the transaction",
                 "Executes all commands in a transaction."),
-    CommandSpec("multi", 1, kNoScript | kLoading | kStale | kFast | kAllowBusy, {}, &multi_command,
-                "", "1.2.0", "O(1)", "Starts a transaction."),
-    CommandSpec("unwatch", 1, kNoScript | kLoading | kStale | kFast | kAllowBusy, {},
-                &unwatch_command, "", "2.2.0", "O(1)",
+    CommandSpec("multi", 1, kNoScript | kLoading | kStale | kFast | kAllowBusy | kConstantTime, {},
+                &multi_command, "", "1.2.0", "O(1)", "Starts a transaction."),
+    CommandSpec("unwatch", 1, kNoScript | kLoading | kStale | kFast | kAllowBusy | kConstantTime,
+                {}, &unwatch_command, "", "2.2.0", "O(1)",
                 "Forgets about watched keys of a transaction."),
-    CommandSpec("watch", -2, kNoScript | kLoading | kStale | kFast | kAllowBusy, kKeysExamined,
-                &watch_command, "key*", "2.2.0", "O(1) for every key.",
+    CommandSpec("watch", -2, kNoScript | kLoading | kStale | kFast | kAllowBusy | kConstantTime,
+                kKeysExamined, &watch_command, "key*", "2.2.0", "O(1) for every key.",
                 "Monitors changes to keys to determine the execution of a transaction.",
                 {.per_key = "dyn.version", .combine = Combine::array, .on_connection_shard = true}),
 };
@@ -135,7 +137,7 @@ constexpr CommandSpec kTransactionCommands[] = {
 }  // namespace
 
 void register_transaction_commands(CommandTable& table) {
-  table.add("transactions", acl_category::kTransaction, kTransactionCommands);
+  table.add(command_group::kTransactions, acl_category::kTransaction, kTransactionCommands);
 }
 
 }  // namespace quorate::redis

@@ -22,8 +22,8 @@ void monitor_command(CommandContext& context) {
 // ---- the table's entries
 
 constexpr CommandSpec kMonitorCommands[] = {
-    CommandSpec("monitor", 1, kDiagnosis, {}, &monitor_command, "", "1.0.0",
-                "O(1) for each request of any client",
+    CommandSpec("monitor", 1, kDiagnosis | command_flag::kConstantTime, {}, &monitor_command, "",
+                "1.0.0", "O(1) for each request of any client",
                 "Listens for all requests received by the server in real-time."),
 };
 
@@ -48,6 +48,8 @@ void show_request(ShardEngine& engine, const Request& request, const ClientState
   if (!by_script) engine.subscriptions().deliver();
 }
 
-void register_monitor_commands(CommandTable& table) { table.add("server", 0, kMonitorCommands); }
+void register_monitor_commands(CommandTable& table) {
+  table.add(command_group::kServer, 0, kMonitorCommands);
+}
 
 }  // namespace quorate::redis

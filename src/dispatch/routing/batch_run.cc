@@ -117,7 +117,8 @@ void BatchRun::prefetch() const {
   storage::ElementPrefetch elements;
   for (size_t i = 0; i < size(); ++i) {
     const Request& of = request(i);
-    if (of.spec->names_element) elements.add(engine_.store().find(of.keys[0]), of.args[2]);
+    if (of.spec->has(command_flag::kNamesElement))
+      elements.add(engine_.store().find(of.keys[0]), of.args[2]);
   }
   elements.run();
 }

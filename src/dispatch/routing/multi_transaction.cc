@@ -56,7 +56,8 @@ bool is_about_server(const CommandSpec& spec) {
   if (about_keys || needs_no_data(spec) || spec.has(command_flag::kNoMulti)) return false;
   if (spec.full_name == "select" || spec.full_name == "auth") return true;
   if (spec.full_name.ends_with("subscribe")) return true;
-  return (spec.group == "server" || spec.container != nullptr) && spec.group != "cluster" &&
+  return (spec.group.subject == Subject::server || spec.container != nullptr) &&
+         spec.group.subject != Subject::cluster &&
          std::ranges::find(kOfTheConnection, spec.full_name) == std::end(kOfTheConnection);
 }
 
@@ -69,8 +70,8 @@ bool is_about_all(const CommandSpec& spec) {
 bool runs_script(const CommandSpec& spec) { return spec.has(command_flag::kNoMandatoryKeys); }
 
 bool may_be_queued(const CommandSpec& spec) {
-  const bool of_keys =
-      !spec.keys.empty() && spec.group != "transactions" && !spec.has(command_flag::kNoMulti);
+  const bool of_keys = !spec.keys.empty() && spec.group.subject != Subject::transaction &&
+                       !spec.has(command_flag::kNoMulti);
   return of_keys || is_about_all(spec) || needs_no_data(spec);
 }
 

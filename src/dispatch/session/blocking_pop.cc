@@ -45,7 +45,7 @@ std::optional<uint64_t> timeout_of(const Request& request, uint64_t now_ms) {
   }
   const Args args = request.args;
   // The command's handler refuses an invalid timeout.
-  return parse_timeout(spec.syntax.starts_with("timeout") ? args[1] : args.back(), now_ms)
+  return parse_timeout(spec.has(command_flag::kTimeoutFirst) ? args[1] : args.back(), now_ms)
       .value_or(0);
 }
 

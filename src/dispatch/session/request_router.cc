@@ -105,7 +105,7 @@ class RequestRouter::BlockingSink : public ReplySink {
 bool RequestRouter::copies_large_value(const Request& request) const {
   const storage::Entry* const entry = engine_.store().find(request.keys[0]);
   const size_t at_once = engine_.store().settings().large_collection_bytes *
-                         (request.spec->is_quick ? kMovedFaster : 1);
+                         (request.spec->has(command_flag::kConstantTime) ? kMovedFaster : 1);
   const storage::Collection* const elements = entry == nullptr ? nullptr : entry->collection();
   return elements != nullptr &&
          (entry->memory_bytes() > at_once || elements->has_cold_segments()) &&

@@ -48,7 +48,7 @@ Destination RoutedBatch::destination_of(ShardEngine& engine, const Request& requ
   if (access == coordinator::Access::read) {
     // A command that takes any type may meet a collection.
     const CommandSpec& spec = *request.spec;
-    const bool reads_string = spec.group == "string" || spec.group == "dynamo";
+    const bool reads_string = spec.group.expects_strings;
     if (spec.on_coordinator || spec.has(command_flag::kNoMandatoryKeys) ||
         !engine.shard_cluster()->prefers_replica(key, reads_string, request.quorums)) {
       access = coordinator::Access::change;

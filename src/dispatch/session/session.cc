@@ -382,7 +382,8 @@ Dispatch Session::run_admitted(const Request& request) {
   client_.last_command = request.spec->full_name.data();
   if (request.keys.empty()) {
     // Only commands about the connection itself may run before earlier replies are complete.
-    if (request.spec->group != "connection" && replies_.has_pending()) return Dispatch::stop;
+    if (request.spec->group.subject != Subject::connection && replies_.has_pending())
+      return Dispatch::stop;
     if (engine_.clustered() && is_gathered(*request.spec)) [[unlikely]] {
       if (request.spec->has(command_flag::kWrite)) client_.written.note_everywhere();
       reply_from_cluster(engine_, request, defer());

@@ -56,7 +56,7 @@ void TurnInput::prefetch_entries() {
   });
   for (size_t i = 0; i < batch_.size(); ++i) {
     const RequestBatch::Item& item = batch_.item(i);
-    if (!item.at_hand || !item.spec->names_element) continue;
+    if (!item.at_hand || !item.spec->has(command_flag::kNamesElement)) continue;
     elements_.add(store_.find(batch_.keys(item)[0]), batch_.args(item)[2]);
   }
   elements_.run();

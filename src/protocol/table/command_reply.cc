@@ -223,7 +223,7 @@ void write_history(ConstList<HistoryEntry> history, ReplyWriter& reply) {
 void write_docs(const CommandSpec& spec, ReplyWriter& reply) {
   const std::initializer_list<Field> before = {{"summary", spec.summary},
                                                {"since", spec.since},
-                                               {"group", spec.group},
+                                               {"group", spec.group.name},
                                                {"complexity", spec.complexity}};
   const std::initializer_list<Field> after = {{"deprecated_since", spec.deprecated_since},
                                               {"replaced_by", spec.replaced_by}};

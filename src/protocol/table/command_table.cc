@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <bit>
 #include <cassert>
-#include <cstdlib>
 #include <cstring>
 
 namespace quorate::redis {
@@ -50,7 +49,8 @@ bool is_range(const KeySpec& keys) {
   return keys.begin == KeySpec::Begin::index && keys.find == KeySpec::Find::range;
 }
 
-// Sets the one (first, last, step) that old clients read, and says whether it misses keys.
+// Derives the single (first, last, step) range that old clients read, and sets kMovableKeys if that
+// range misses keys.
 void derive_key_range(CommandSpec& spec) {
   int32_t first = 0;
   int32_t last = 0;
@@ -78,14 +78,6 @@ uint16_t single_key_of(const CommandSpec& spec) {
   const bool single = is_range(keys) && keys.last_key == 0 &&
                       (keys.flags & (key_flag::kNotKey | key_flag::kIncomplete)) == 0;
   return single ? static_cast<uint16_t>(keys.index) : 0;
-}
-
-// As its syntax says, of every call.
-bool names_element(const CommandSpec& spec) {
-  if (std::abs(spec.arity) < 3) return false;
-  constexpr std::string_view kBegins[] = {"key field", "key data(field", "key member"};
-  const auto begins = [&](std::string_view with) { return spec.syntax.starts_with(with); };
-  return std::ranges::any_of(kBegins, begins) && !begins("key fields");
 }
 
 // The command or, if it has subcommands, the one that the arguments name.
@@ -162,13 +154,12 @@ const CommandSpec* CommandTable::find_renamed(Args args, std::string_view& name)
   }
   const auto is_hidden = [&](const auto& of) { return same_name(of.second->name, args[0]); };
   const CommandSpec* const found = find(args);
-  // What EXEC sends could name them.
-  const bool internal = found != nullptr && found->name.starts_with("dyn.") &&
-                        (found->doc_flags & doc_flag::kSyscmd) != 0;
+  // Internal commands are hidden, too, because DYN.EXEC could run a command by its original name.
+  const bool internal = found != nullptr && found->has(command_flag::kInternal);
   return internal || std::ranges::any_of(renamed_, is_hidden) ? nullptr : found;
 }
 
-void CommandTable::add(std::string_view group, Bits category, const CommandSpec& spec) {
+void CommandTable::add(const CommandGroup& group, Bits category, const CommandSpec& spec) {
   assert(find(spec.name) == nullptr);
   CommandSpec& added = commands_.emplace_back(spec);
   added.full_name = spec.name;
@@ -201,7 +192,7 @@ void CommandTable::add_to(std::string_view container, Bits category, ConstList<C
 void CommandTable::add_subcommands(CommandSpec& container, Bits category,
                                    ConstList<CommandSpec> specs) {
   std::vector<CommandSpec>& copies = subcommands_[&container];
-  copies.reserve(kSubcommandsMax);  // their addresses stay
+  copies.reserve(kSubcommandsMax);  // This keeps their addresses stable.
   for (const CommandSpec& spec : specs) {
     assert(copies.size() < kSubcommandsMax);
     CommandSpec& sub = copies.emplace_back(spec);
@@ -213,14 +204,13 @@ void CommandTable::add_subcommands(CommandSpec& container, Bits category,
   container.subcommands = {copies.data(), copies.size()};
 }
 
-void CommandTable::derive(std::string_view group, Bits category, CommandSpec& spec) {
+void CommandTable::derive(const CommandGroup& group, Bits category, CommandSpec& spec) {
   spec.id = static_cast<uint16_t>(id_count_++);
   spec.group = group;
   spec.categories = implied_categories(
       spec.flags, spec.categories != 0 || spec.handler == nullptr ? spec.categories : category);
   derive_key_range(spec);
   spec.single_key = single_key_of(spec);
-  spec.names_element = names_element(spec);
 }
 
 void CommandTable::insert(const CommandSpec& spec) {

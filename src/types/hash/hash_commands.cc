@@ -378,8 +378,10 @@ void hsetex_command(CommandContext& context) {
 
 // ---- the table's entries
 
+using command_flag::kConstantTime;
 using command_flag::kDenyOom;
 using command_flag::kFast;
+using command_flag::kNamesElement;
 using command_flag::kReadonly;
 using command_flag::kWrite;
 
@@ -391,13 +393,14 @@ constexpr HistoryEntry kHsetHistory[] = {
     {"4.0.0", "Accepts multiple `field` and `value` arguments."}};
 
 constexpr CommandSpec kHashCommands[] = {
-    CommandSpec("hdel", -3, kWrite | kFast, kKeyDeletedFrom, &hdel_command, "key field*", "2.0.0",
-                "O(N) where N is the number of fields to be removed.",
+    CommandSpec("hdel", -3, kWrite | kFast | kNamesElement, kKeyDeletedFrom, &hdel_command,
+                "key field*", "2.0.0", "O(N) where N is the number of fields to be removed.",
                 "Deletes one or more fields and their values from a hash. Deletes the hash if no "
                 "fields remain.",
                 {.history = kHdelHistory}),
-    CommandSpec("hexists", 3, kReadonly | kFast, kKeyExamined, &hexists_command, "key field",
-                "2.0.0", "O(1)", "Determines whether a field exists in a hash."),
+    CommandSpec("hexists", 3, kReadonly | kFast | kConstantTime | kNamesElement, kKeyExamined,
+                &hexists_command, "key field", "2.0.0", "O(1)",
+                "Determines whether a field exists in a hash."),
     CommandSpec(
         "hexpire", -6, kWrite | kDenyOom | kFast, kKeyRetimed, &hexpire_command,
         "key seconds:integer condition<NX|XX|GT|LT>? fields(FIELDS=numfields:integer field*)",
@@ -412,7 +415,8 @@ constexpr CommandSpec kHashCommands[] = {
                 "key fields(FIELDS=numfields:integer field*)", "7.4.0",
                 "O(N) where N is the number of specified fields",
                 "Returns the expiration time of a hash field as a Unix timestamp, in seconds."),
-    CommandSpec("hget", 3, kReadonly | kFast, kKeyRead, &hget_command, "key field", "2.0.0", "O(1)",
+    CommandSpec("hget", 3, kReadonly | kFast | kConstantTime | kNamesElement, kKeyRead,
+                &hget_command, "key field", "2.0.0", "O(1)",
                 "Returns the value of a field in a hash."),
     CommandSpec("hgetall", 2, kReadonly, kKeyRead, &hgetall_command, "key", "2.0.0",
                 "O(N) where N is the size of the hash.", "Returns all fields and values in a hash.",
@@ -429,23 +433,23 @@ constexpr CommandSpec kHashCommands[] = {
         "8.0.0", "O(N) where N is the number of specified fields",
         "Get the value of one or more fields of a given hash key, and optionally set their "
         "expiration."),
-    CommandSpec("hincrby", 4, kWrite | kDenyOom | kFast, kKeyModified, &hincrby_command,
-                "key field increment:integer", "2.0.0", "O(1)",
+    CommandSpec("hincrby", 4, kWrite | kDenyOom | kFast | kConstantTime | kNamesElement,
+                kKeyModified, &hincrby_command, "key field increment:integer", "2.0.0", "O(1)",
                 "Increments the integer value of a field in a hash by a number. Uses 0 as initial "
                 "value if the field doesn't exist."),
-    CommandSpec("hincrbyfloat", 4, kWrite | kDenyOom | kFast, kKeyModified, &hincrbyfloat_command,
-                "key field increment:double", "2.6.0", "O(1)",
+    CommandSpec("hincrbyfloat", 4, kWrite | kDenyOom | kFast | kConstantTime | kNamesElement,
+                kKeyModified, &hincrbyfloat_command, "key field increment:double", "2.6.0", "O(1)",
                 "Increments the floating point value of a field by a number. Uses 0 as initial "
                 "value if the field doesn't exist."),
     CommandSpec("hkeys", 2, kReadonly, kKeyRead, &hkeys_command, "key", "2.0.0",
                 "O(N) where N is the size of the hash.", "Returns all fields in a hash.",
                 {.tips = kNondeterministicOrderTips, .on_coordinator = true}),
-    CommandSpec("hlen", 2, kReadonly | kFast, kKeyExamined, &hlen_command, "key", "2.0.0", "O(1)",
-                "Returns the number of fields in a hash."),
-    CommandSpec("hmget", -3, kReadonly | kFast, kKeyRead, &hmget_command, "key field*", "2.0.0",
-                "O(N) where N is the number of fields being requested.",
+    CommandSpec("hlen", 2, kReadonly | kFast | kConstantTime, kKeyExamined, &hlen_command, "key",
+                "2.0.0", "O(1)", "Returns the number of fields in a hash."),
+    CommandSpec("hmget", -3, kReadonly | kFast | kNamesElement, kKeyRead, &hmget_command,
+                "key field*", "2.0.0", "O(N) where N is the number of fields being requested.",
                 "Returns the values of all fields in a hash."),
-    CommandSpec("hmset", -4, kWrite | kDenyOom | kFast, kKeyUpdated, &hmset_command,
+    CommandSpec("hmset", -4, kWrite | kDenyOom | kFast | kNamesElement, kKeyUpdated, &hmset_command,
                 "key data(field value)*", "2.0.0",
                 "O(N) where N is the number of fields being set.",
                 "Sets the values of multiple fields.",
@@ -480,14 +484,14 @@ constexpr CommandSpec kHashCommands[] = {
                 "O(N) where N is the number of fields returned",
                 "Returns one or more random fields from a hash.", {.tips = kNondeterministicTips}),
     CommandSpec(
-        "hscan", -3, kReadonly, kKeyRead, &hscan_command,
+        "hscan", -3, kReadonly | kConstantTime, kKeyRead, &hscan_command,
         "key cursor:integer MATCH=pattern:pattern? COUNT=count:integer? NOVALUES?@7.4.0", "2.8.0",
         "O(1) for every call. O(N) for a complete iteration, including enough command calls for "
         "the cursor to return back to 0. N is the number of elements inside the collection.",
         "Iterates over fields and values of a hash.",
         {.tips = kNondeterministicTips, .on_coordinator = true}),
-    CommandSpec("hset", -4, kWrite | kDenyOom | kFast, kKeyUpdated, &hset_command,
-                "key data(field value)*", "2.0.0",
+    CommandSpec("hset", -4, kWrite | kDenyOom | kFast | kConstantTime | kNamesElement, kKeyUpdated,
+                &hset_command, "key data(field value)*", "2.0.0",
                 "O(1) for each field/value pair added, so O(N) to add N field/value pairs when the "
                 "command is called with multiple field/value pairs.",
                 "Creates or modifies the value of a field in a hash.", {.history = kHsetHistory}),
@@ -499,11 +503,12 @@ constexpr CommandSpec kHashCommands[] = {
                 "8.0.0", "O(N) where N is the number of fields being set.",
                 "Set the value of one or more fields of a given hash key, and optionally set their "
                 "expiration."),
-    CommandSpec("hsetnx", 4, kWrite | kDenyOom | kFast, kKeyFilled, &hsetnx_command,
-                "key field value", "2.0.0", "O(1)",
+    CommandSpec("hsetnx", 4, kWrite | kDenyOom | kFast | kConstantTime | kNamesElement, kKeyFilled,
+                &hsetnx_command, "key field value", "2.0.0", "O(1)",
                 "Sets the value of a field in a hash only when the field doesn't exist."),
-    CommandSpec("hstrlen", 3, kReadonly | kFast, kKeyExamined, &hstrlen_command, "key field",
-                "3.2.0", "O(1)", "Returns the length of the value of a field."),
+    CommandSpec("hstrlen", 3, kReadonly | kFast | kConstantTime | kNamesElement, kKeyExamined,
+                &hstrlen_command, "key field", "3.2.0", "O(1)",
+                "Returns the length of the value of a field."),
     CommandSpec("httl", -5, kReadonly | kFast, kKeyRead, &httl_command,
                 "key fields(FIELDS=numfields:integer field*)", "7.4.0",
                 "O(N) where N is the number of specified fields",

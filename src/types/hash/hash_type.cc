@@ -11,7 +11,7 @@ using coordinator::KeyRef;
 using coordinator::KeySpace;
 
 constexpr CommandFamily kHashFamilies[] = {
-    {"hash", acl_category::kHash, hash_commands},
+    {{.name = "hash"}, acl_category::kHash, hash_commands},
 };
 
 std::string_view hash_object_encoding(KeySpace& space, const KeyRef& key) {

@@ -346,6 +346,7 @@ void lpos_command(CommandContext& context) {
 // ---- the table's entries
 
 using command_flag::kBlocking;
+using command_flag::kConstantTime;
 using command_flag::kDenyOom;
 using command_flag::kFast;
 using command_flag::kReadonly;
@@ -363,13 +364,14 @@ constexpr std::string_view kPushComplexity =
 
 constexpr CommandSpec kListCommands[] = {
     CommandSpec(
-        "blmove", 6, kWrite | kDenyOom | kBlocking, kKeysMoved, &blmove_command,
+        "blmove", 6, kWrite | kDenyOom | kBlocking | kConstantTime, kKeysMoved, &blmove_command,
         "source:key destination:key wherefrom<LEFT|RIGHT> whereto<LEFT|RIGHT> timeout:double",
         "6.2.0", "O(1)",
         "Pops an element from a list, pushes it to another list and returns it. Blocks until an "
         "element is available otherwise. Deletes the list if the last element was moved."),
     CommandSpec(
-        "blmpop", -5, kWrite | kBlocking, kCountedKeysWaitedFor, &blmpop_command,
+        "blmpop", -5, kWrite | kBlocking | command_flag::kTimeoutFirst, kCountedKeysWaitedFor,
+        &blmpop_command,
         "timeout:double numkeys:integer key* where<LEFT|RIGHT> COUNT=count:integer?", "7.0.0",
         "O(N+M) where N is the number of provided keys and M is the number of elements returned.",
         "Pops the first element from one of multiple lists. Blocks until an element is available "
@@ -386,8 +388,8 @@ constexpr CommandSpec kListCommands[] = {
                 "available otherwise. Deletes the list if the last element was popped.",
                 {.history = kTimeoutHistory, .pops_first = true}),
     CommandSpec(
-        "brpoplpush", 4, kWrite | kDenyOom | kBlocking, kKeysMoved, &brpoplpush_command,
-        "source:key destination:key timeout:double", "2.2.0", "O(1)",
+        "brpoplpush", 4, kWrite | kDenyOom | kBlocking | kConstantTime, kKeysMoved,
+        &brpoplpush_command, "source:key destination:key timeout:double", "2.2.0", "O(1)",
         "Pops an element from a list, pushes it to another list and returns it. Block until an "
         "element is available otherwise. Deletes the list if the last element was popped.",
         {.history = kTimeoutHistory,
@@ -404,9 +406,9 @@ constexpr CommandSpec kListCommands[] = {
                 "This means that inserting somewhere on the left end on the list (head) can be "
                 "considered O(1) and inserting somewhere on the right end (tail) is O(N).",
                 "Inserts an element before or after another element in a list."),
-    CommandSpec("llen", 2, kReadonly | kFast, kKeyExamined, &llen_command, "key", "1.0.0", "O(1)",
-                "Returns the length of a list."),
-    CommandSpec("lmove", 5, kWrite | kDenyOom, kKeysMoved, &lmove_command,
+    CommandSpec("llen", 2, kReadonly | kFast | kConstantTime, kKeyExamined, &llen_command, "key",
+                "1.0.0", "O(1)", "Returns the length of a list."),
+    CommandSpec("lmove", 5, kWrite | kDenyOom | kConstantTime, kKeysMoved, &lmove_command,
                 "source:key destination:key wherefrom<LEFT|RIGHT> whereto<LEFT|RIGHT>", "6.2.0",
                 "O(1)",
                 "Returns an element after popping it from one list and pushing it to another. "
@@ -430,12 +432,12 @@ constexpr CommandSpec kListCommands[] = {
                 "searching for elements near the head or the tail of the list, or when the MAXLEN "
                 "option is provided, the command may run in constant time.",
                 "Returns the index of matching elements in a list."),
-    CommandSpec("lpush", -3, kWrite | kDenyOom | kFast, kKeyAppended, &lpush_command,
-                "key element*", "1.0.0", kPushComplexity,
+    CommandSpec("lpush", -3, kWrite | kDenyOom | kFast | kConstantTime, kKeyAppended,
+                &lpush_command, "key element*", "1.0.0", kPushComplexity,
                 "Prepends one or more elements to a list. Creates the key if it doesn't exist.",
                 {.history = kPushHistory}),
-    CommandSpec("lpushx", -3, kWrite | kDenyOom | kFast, kKeyAppended, &lpushx_command,
-                "key element*", "2.2.0", kPushComplexity,
+    CommandSpec("lpushx", -3, kWrite | kDenyOom | kFast | kConstantTime, kKeyAppended,
+                &lpushx_command, "key element*", "2.2.0", kPushComplexity,
                 "Prepends one or more elements to a list only when the list exists.",
                 {.history = kPushxHistory}),
     CommandSpec("lrange", 4, kReadonly, kKeyRead, &lrange_command, "key start:integer stop:integer",
@@ -462,19 +464,19 @@ constexpr CommandSpec kListCommands[] = {
                 "Returns and removes the last elements of a list. Deletes the list if the last "
                 "element was popped.",
                 {.history = kPopHistory}),
-    CommandSpec("rpoplpush", 3, kWrite | kDenyOom, kKeysMoved, &rpoplpush_command,
+    CommandSpec("rpoplpush", 3, kWrite | kDenyOom | kConstantTime, kKeysMoved, &rpoplpush_command,
                 "source:key destination:key", "1.2.0", "O(1)",
                 "Returns the last element of a list after removing and pushing it to another list. "
                 "Deletes the list if the last element was popped.",
                 {.doc_flags = doc_flag::kDeprecated,
                  .deprecated_since = "6.2.0",
                  .replaced_by = "`LMOVE` with the `RIGHT` and `LEFT` arguments"}),
-    CommandSpec("rpush", -3, kWrite | kDenyOom | kFast, kKeyAppended, &rpush_command,
-                "key element*", "1.0.0", kPushComplexity,
+    CommandSpec("rpush", -3, kWrite | kDenyOom | kFast | kConstantTime, kKeyAppended,
+                &rpush_command, "key element*", "1.0.0", kPushComplexity,
                 "Appends one or more elements to a list. Creates the key if it doesn't exist.",
                 {.history = kPushHistory}),
-    CommandSpec("rpushx", -3, kWrite | kDenyOom | kFast, kKeyAppended, &rpushx_command,
-                "key element*", "2.2.0", kPushComplexity,
+    CommandSpec("rpushx", -3, kWrite | kDenyOom | kFast | kConstantTime, kKeyAppended,
+                &rpushx_command, "key element*", "2.2.0", kPushComplexity,
                 "Appends an element to a list only when the list exists.",
                 {.history = kPushxHistory}),
 };

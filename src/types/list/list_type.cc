@@ -13,7 +13,7 @@ using coordinator::KeyRef;
 using coordinator::KeySpace;
 
 constexpr CommandFamily kListFamilies[] = {
-    {"list", acl_category::kList, list_commands},
+    {{.name = "list"}, acl_category::kList, list_commands},
 };
 
 std::string_view list_object_encoding(KeySpace& space, const KeyRef& key) {

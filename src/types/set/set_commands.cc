@@ -220,8 +220,10 @@ void sintercard_command(CommandContext& context) {
 
 // ---- the table's entries
 
+using command_flag::kConstantTime;
 using command_flag::kDenyOom;
 using command_flag::kFast;
+using command_flag::kNamesElement;
 using command_flag::kReadonly;
 using command_flag::kWrite;
 
@@ -244,14 +246,14 @@ constexpr std::string_view kIntersectionComplexity =
     "O(N*M) worst case where N is the cardinality of the smallest set and M is the number of sets.";
 
 constexpr CommandSpec kSetCommands[] = {
-    CommandSpec("sadd", -3, kWrite | kDenyOom | kFast, kKeyAppended, &sadd_command, "key member*",
-                "1.0.0",
+    CommandSpec("sadd", -3, kWrite | kDenyOom | kFast | kConstantTime | kNamesElement, kKeyAppended,
+                &sadd_command, "key member*", "1.0.0",
                 "O(1) for each element added, so O(N) to add N elements when the command is called "
                 "with multiple arguments.",
                 "Adds one or more members to a set. Creates the key if it doesn't exist.",
                 {.history = kMembersHistory}),
-    CommandSpec("scard", 2, kReadonly | kFast, kKeyExamined, &scard_command, "key", "1.0.0", "O(1)",
-                "Returns the number of members in a set."),
+    CommandSpec("scard", 2, kReadonly | kFast | kConstantTime, kKeyExamined, &scard_command, "key",
+                "1.0.0", "O(1)", "Returns the number of members in a set."),
     CommandSpec("sdiff", -2, kReadonly, kKeysRead, &sdiff_command, "key*", "1.0.0",
                 "O(N) where N is the total number of elements in all given sets.",
                 "Returns the difference of multiple sets.", {.tips = kNondeterministicOrderTips}),
@@ -268,15 +270,17 @@ constexpr CommandSpec kSetCommands[] = {
     CommandSpec("sinterstore", -3, kWrite | kDenyOom, kSinterstoreKeys, &sinterstore_command,
                 "destination:key key*", "1.0.0", kIntersectionComplexity,
                 "Stores the intersect of multiple sets in a key."),
-    CommandSpec("sismember", 3, kReadonly | kFast, kKeyExamined, &sismember_command, "key member",
-                "1.0.0", "O(1)", "Determines whether a member belongs to a set."),
+    CommandSpec("sismember", 3, kReadonly | kFast | kConstantTime | kNamesElement, kKeyExamined,
+                &sismember_command, "key member", "1.0.0", "O(1)",
+                "Determines whether a member belongs to a set."),
     CommandSpec("smembers", 2, kReadonly, kKeyRead, &smembers_command, "key", "1.0.0",
                 "O(N) where N is the set cardinality.", "Returns all members of a set.",
                 {.tips = kNondeterministicOrderTips}),
-    CommandSpec("smismember", -3, kReadonly | kFast, kKeyRead, &smismember_command, "key member*",
-                "6.2.0", "O(N) where N is the number of elements being checked for membership",
+    CommandSpec("smismember", -3, kReadonly | kFast | kNamesElement, kKeyRead, &smismember_command,
+                "key member*", "6.2.0",
+                "O(N) where N is the number of elements being checked for membership",
                 "Determines whether multiple members belong to a set."),
-    CommandSpec("smove", 4, kWrite | kFast, kKeysMoved, &smove_command,
+    CommandSpec("smove", 4, kWrite | kFast | kConstantTime, kKeysMoved, &smove_command,
                 "source:key destination:key member", "1.0.0", "O(1)",
                 "Moves a member from one set to another."),
     CommandSpec(
@@ -292,12 +296,12 @@ constexpr CommandSpec kSetCommands[] = {
                 "Get one or multiple random members from a set",
                 {.tips = kNondeterministicTips, .history = kSrandmemberHistory}),
     CommandSpec(
-        "srem", -3, kWrite | kFast, kKeyDeletedFrom, &srem_command, "key member*", "1.0.0",
-        "O(N) where N is the number of members to be removed.",
+        "srem", -3, kWrite | kFast | kNamesElement, kKeyDeletedFrom, &srem_command, "key member*",
+        "1.0.0", "O(N) where N is the number of members to be removed.",
         "Removes one or more members from a set. Deletes the set if the last member was removed.",
         {.history = kMembersHistory}),
     CommandSpec(
-        "sscan", -3, kReadonly, kKeyRead, &sscan_command,
+        "sscan", -3, kReadonly | kConstantTime, kKeyRead, &sscan_command,
         "key cursor:integer MATCH=pattern:pattern? COUNT=count:integer?", "2.8.0",
         "O(1) for every call. O(N) for a complete iteration, including enough command calls for "
         "the cursor to return back to 0. N is the number of elements inside the collection.",

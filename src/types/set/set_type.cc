@@ -14,7 +14,7 @@ using coordinator::KeyRef;
 using coordinator::KeySpace;
 
 constexpr CommandFamily kSetFamilies[] = {
-    {"set", acl_category::kSet, set_commands},
+    {{.name = "set"}, acl_category::kSet, set_commands},
 };
 
 bool fits_intset(const SetRef& set) {

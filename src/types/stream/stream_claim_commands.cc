@@ -281,9 +281,9 @@ constexpr HistoryEntry kPendingHistory[] = {
 
 constexpr CommandSpec kStreamClaimCommands[] = {
     CommandSpec(
-        "xautoclaim", -6, kWrite | kFast, kClaimed, &xautoclaim_command,
-        "key group consumer min-idle-time start COUNT=count:integer? JUSTID?", "6.2.0",
-        "O(1) if COUNT is small.",
+        "xautoclaim", -6, kWrite | kFast | command_flag::kConstantTime, kClaimed,
+        &xautoclaim_command, "key group consumer min-idle-time start COUNT=count:integer? JUSTID?",
+        "6.2.0", "O(1) if COUNT is small.",
         "Changes, or acquires, ownership of messages in a consumer group, as if the messages "
         "were delivered to as consumer group member.",
         {.tips = kNondeterministicTips, .history = kAutoclaimHistory}),

@@ -277,6 +277,7 @@ void xread_command(CommandContext& context) {
 // ---- the table's entries
 
 using command_flag::kBlocking;
+using command_flag::kConstantTime;
 using command_flag::kDenyOom;
 using command_flag::kFast;
 using command_flag::kReadonly;
@@ -313,7 +314,7 @@ constexpr std::string_view kEntryRangeComplexity =
 
 constexpr CommandSpec kStreamCommands[] = {
     CommandSpec(
-        "xadd", -5, kWrite | kDenyOom | kFast, kAdded, &xadd_command,
+        "xadd", -5, kWrite | kDenyOom | kFast | kConstantTime, kAdded, &xadd_command,
         "key NOMKSTREAM?@6.2.0 trim(strategy<MAXLEN|MINID@6.2.0> operator? threshold "
         "LIMIT=count:integer?@6.2.0)? id-selector data(field value)*",
         "5.0.0",
@@ -321,11 +322,12 @@ constexpr CommandSpec kStreamCommands[] = {
         "evicted.",
         "Appends a new message to a stream. Creates the key if it doesn't exist.",
         {.tips = kNondeterministicTips, .history = kAddHistory}),
-    CommandSpec("xdel", -3, kWrite | kFast, kDeleted, &xdel_command, "key id*", "5.0.0",
+    CommandSpec("xdel", -3, kWrite | kFast | kConstantTime, kDeleted, &xdel_command, "key id*",
+                "5.0.0",
                 "O(1) for each single item to delete in the stream, regardless of the stream size.",
                 "Returns the number of messages after removing them from a stream."),
-    CommandSpec("xlen", 2, kReadonly | kFast, kKeyExamined, &xlen_command, "key", "5.0.0", "O(1)",
-                "Return the number of messages in a stream."),
+    CommandSpec("xlen", 2, kReadonly | kFast | kConstantTime, kKeyExamined, &xlen_command, "key",
+                "5.0.0", "O(1)", "Return the number of messages in a stream."),
     CommandSpec("xrange", -4, kReadonly, kKeyRead, &xrange_command,
                 "key start end COUNT=count:integer?", "5.0.0", kEntryRangeComplexity,
                 "Returns the messages from a stream within a range of IDs.",
@@ -346,7 +348,8 @@ constexpr CommandSpec kStreamCommands[] = {
                 "asking for the first 10 elements with COUNT), you can consider it O(1).",
                 "Returns the messages from a stream within a range of IDs in reverse order.",
                 {.history = kRangeHistory}),
-    CommandSpec("xsetid", -3, kWrite | kDenyOom | kFast, kKeyUpdated, &xsetid_command,
+    CommandSpec("xsetid", -3, kWrite | kDenyOom | kFast | kConstantTime, kKeyUpdated,
+                &xsetid_command,
                 "key last-id ENTRIESADDED=entries-added:integer?@7.0.0 "
                 "MAXDELETEDID=max-deleted-id?@7.0.0",
                 "5.0.0", "O(1)", "An internal command for replicating stream values.",

@@ -317,6 +317,7 @@ void xack_command(CommandContext& context) {
 // ---- the table's entries
 
 using command_flag::kBlocking;
+using command_flag::kConstantTime;
 using command_flag::kDenyOom;
 using command_flag::kFast;
 using command_flag::kLoading;
@@ -343,28 +344,30 @@ constexpr HistoryEntry kCreateHistory[] = {{"7.0.0", "Added the `entries_read` n
 constexpr HistoryEntry kSetidHistory[] = {{"7.0.0", "Added the optional `entries_read` argument."}};
 
 constexpr CommandSpec kGroupSubcommands[] = {
-    CommandSpec("create", -5, kWrite | kDenyOom, kSecondInserted, &xgroup_create_command,
+    CommandSpec("create", -5, kWrite | kDenyOom | kConstantTime, kSecondInserted,
+                &xgroup_create_command,
                 "key group id-selector MKSTREAM? ENTRIESREAD=entries-read:integer?@7.0.0", "5.0.0",
                 "O(1)", "Creates a consumer group.", {.history = kCreateHistory}),
-    CommandSpec("createconsumer", 5, kWrite | kDenyOom, kSecondInserted,
+    CommandSpec("createconsumer", 5, kWrite | kDenyOom | kConstantTime, kSecondInserted,
                 &xgroup_createconsumer_command, "key group consumer", "6.2.0", "O(1)",
                 "Creates a consumer in a consumer group."),
-    CommandSpec("delconsumer", 5, kWrite, kSecondDeleted, &xgroup_delconsumer_command,
-                "key group consumer", "5.0.0", "O(1)", "Deletes a consumer from a consumer group."),
+    CommandSpec("delconsumer", 5, kWrite | kConstantTime, kSecondDeleted,
+                &xgroup_delconsumer_command, "key group consumer", "5.0.0", "O(1)",
+                "Deletes a consumer from a consumer group."),
     CommandSpec("destroy", 4, kWrite, kSecondDeleted, &xgroup_destroy_command, "key group", "5.0.0",
                 "O(N) where N is the number of entries in the group's pending entries list (PEL).",
                 "Destroys a consumer group."),
-    CommandSpec("help", 2, kLoading | kStale, {}, &xgroup_help_command, "", "5.0.0", "O(1)",
-                "Returns helpful text about the different subcommands."),
-    CommandSpec("setid", -5, kWrite, kSecondUpdated, &xgroup_setid_command,
+    CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &xgroup_help_command, "", "5.0.0",
+                "O(1)", "Returns helpful text about the different subcommands."),
+    CommandSpec("setid", -5, kWrite | kConstantTime, kSecondUpdated, &xgroup_setid_command,
                 "key group id-selector ENTRIESREAD=entriesread:integer?@7.0.0", "5.0.0", "O(1)",
                 "Sets the last-delivered ID of a consumer group.", {.history = kSetidHistory}),
 };
 
 constexpr CommandSpec kStreamGroupCommands[] = {
     CommandSpec(
-        "xack", -4, kWrite | kFast, kKeyUpdated, &xack_command, "key group id*", "5.0.0",
-        "O(1) for each message ID processed.",
+        "xack", -4, kWrite | kFast | kConstantTime, kKeyUpdated, &xack_command, "key group id*",
+        "5.0.0", "O(1) for each message ID processed.",
         "Returns the number of messages that were successfully acknowledged by the consumer "
         "group member of a stream."),
     CommandSpec("xgroup", -2, 0, {}, nullptr, "", "5.0.0", "Depends on subcommand.",

@@ -272,6 +272,7 @@ void xinfo_help_command(CommandContext& context) { reply_help(context.reply, "XI
 
 // ---- the table's entries
 
+using command_flag::kConstantTime;
 using command_flag::kLoading;
 using command_flag::kReadonly;
 using command_flag::kStale;
@@ -290,14 +291,16 @@ constexpr HistoryEntry kStreamInfoHistory[] = {
     {"7.2.0", "Added the `active-time` field, and changed the meaning of `seen-time`."}};
 
 constexpr CommandSpec kInfoSubcommands[] = {
-    CommandSpec("consumers", 4, kReadonly, kSecondRead, &xinfo_consumers_command, "key group",
-                "5.0.0", "O(1)", "Returns a list of the consumers in a consumer group.",
+    CommandSpec("consumers", 4, kReadonly | kConstantTime, kSecondRead, &xinfo_consumers_command,
+                "key group", "5.0.0", "O(1)",
+                "Returns a list of the consumers in a consumer group.",
                 {.tips = kNondeterministicTips, .history = kConsumersHistory}),
-    CommandSpec("groups", 3, kReadonly, kSecondRead, &xinfo_groups_command, "key", "5.0.0", "O(1)",
-                "Returns a list of the consumer groups of a stream.", {.history = kGroupsHistory}),
-    CommandSpec("help", 2, kLoading | kStale, {}, &xinfo_help_command, "", "5.0.0", "O(1)",
-                "Returns helpful text about the different subcommands."),
-    CommandSpec("stream", -3, kReadonly, kSecondRead, &xinfo_stream_command,
+    CommandSpec("groups", 3, kReadonly | kConstantTime, kSecondRead, &xinfo_groups_command, "key",
+                "5.0.0", "O(1)", "Returns a list of the consumer groups of a stream.",
+                {.history = kGroupsHistory}),
+    CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &xinfo_help_command, "", "5.0.0",
+                "O(1)", "Returns helpful text about the different subcommands."),
+    CommandSpec("stream", -3, kReadonly | kConstantTime, kSecondRead, &xinfo_stream_command,
                 "key full-block(FULL COUNT=count:integer?)?", "5.0.0", "O(1)",
                 "Returns information about a stream.", {.history = kStreamInfoHistory}),
 };

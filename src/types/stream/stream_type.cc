@@ -12,10 +12,10 @@ using coordinator::KeyRef;
 using coordinator::KeySpace;
 
 constexpr CommandFamily kStreamFamilies[] = {
-    {"stream", acl_category::kStream, stream_commands},
-    {"stream", acl_category::kStream, stream_claim_commands},
-    {"stream", acl_category::kStream, stream_group_commands},
-    {"stream", acl_category::kStream, stream_info_commands},
+    {{.name = "stream"}, acl_category::kStream, stream_commands},
+    {{.name = "stream"}, acl_category::kStream, stream_claim_commands},
+    {{.name = "stream"}, acl_category::kStream, stream_group_commands},
+    {{.name = "stream"}, acl_category::kStream, stream_info_commands},
 };
 
 // Changes to consumer groups do not make a WATCH fail.

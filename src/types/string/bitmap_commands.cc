@@ -401,6 +401,7 @@ void bitfield_ro_command(CommandContext& context) {
 
 // ---- the table's entries
 
+using command_flag::kConstantTime;
 using command_flag::kDenyOom;
 using command_flag::kFast;
 using command_flag::kReadonly;
@@ -432,7 +433,7 @@ constexpr CommandSpec kBitmapCommands[] = {
                 "key range(start:integer end:integer unit<BYTE|BIT>?@7.0.0)?", "2.6.0", "O(N)",
                 "Counts the number of set bits (population counting) in a string.",
                 {.history = kUnitHistory}),
-    CommandSpec("bitfield", -2, kWrite | kDenyOom, kBitfieldKeys, &bitfield_command,
+    CommandSpec("bitfield", -2, kWrite | kDenyOom | kConstantTime, kBitfieldKeys, &bitfield_command,
                 "key operation<GET=get-block(encoding offset:integer)|"
                 "write(OVERFLOW=overflow-block<WRAP|SAT|FAIL>? "
                 "write-operation<SET=set-block(encoding offset:integer value:integer)|"
@@ -440,8 +441,8 @@ constexpr CommandSpec kBitmapCommands[] = {
                 "3.2.0", "O(1) for each subcommand specified",
                 "Performs arbitrary bitfield integer operations on strings.",
                 {.key_flags = &bitfield_key_flags}),
-    CommandSpec("bitfield_ro", -2, kReadonly | kFast, kKeyRead, &bitfield_ro_command,
-                "key GET=get-block(encoding offset:integer)?*+", "6.0.0",
+    CommandSpec("bitfield_ro", -2, kReadonly | kFast | kConstantTime, kKeyRead,
+                &bitfield_ro_command, "key GET=get-block(encoding offset:integer)?*+", "6.0.0",
                 "O(1) for each subcommand specified",
                 "Performs arbitrary read-only bitfield integer operations on strings."),
     CommandSpec("bitop", -4, kWrite | kDenyOom, kBitopKeys, &bitop_command,
@@ -452,9 +453,9 @@ constexpr CommandSpec kBitmapCommands[] = {
                 "range(start:integer end-unit-block(end:integer unit<BYTE|BIT>?@7.0.0)?)?",
                 "2.8.7", "O(N)", "Finds the first set (1) or clear (0) bit in a string.",
                 {.history = kUnitHistory}),
-    CommandSpec("getbit", 3, kReadonly | kFast, kKeyRead, &getbit_command, "key offset:integer",
-                "2.2.0", "O(1)", "Returns a bit value by offset."),
-    CommandSpec("setbit", 4, kWrite | kDenyOom, kKeyModified, &setbit_command,
+    CommandSpec("getbit", 3, kReadonly | kFast | kConstantTime, kKeyRead, &getbit_command,
+                "key offset:integer", "2.2.0", "O(1)", "Returns a bit value by offset."),
+    CommandSpec("setbit", 4, kWrite | kDenyOom | kConstantTime, kKeyModified, &setbit_command,
                 "key offset:integer value:integer", "2.2.0", "O(1)",
                 "Sets or clears the bit at offset of the string value. Creates the key if it "
                 "doesn't exist."),

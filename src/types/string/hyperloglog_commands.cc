@@ -132,6 +132,7 @@ void pfdebug_command(CommandContext& context) {
 // ---- the table's entries
 
 using command_flag::kAdmin;
+using command_flag::kConstantTime;
 using command_flag::kDenyOom;
 using command_flag::kFast;
 using command_flag::kReadonly;
@@ -154,10 +155,11 @@ constexpr KeySpec kPfdebugKeys[] = {
 };
 
 constexpr CommandSpec kHyperloglogCommands[] = {
-    CommandSpec("pfadd", -2, kWrite | kDenyOom | kFast, kKeyAppended, &pfadd_command,
-                "key element?*", "2.8.9", "O(1) to add every element.",
+    CommandSpec("pfadd", -2, kWrite | kDenyOom | kFast | kConstantTime, kKeyAppended,
+                &pfadd_command, "key element?*", "2.8.9", "O(1) to add every element.",
                 "Adds elements to a HyperLogLog key. Creates the key if it doesn't exist."),
-    CommandSpec("pfcount", -2, kReadonly, kPfcountKeys, &pfcount_command, "key*", "2.8.9",
+    CommandSpec("pfcount", -2, kReadonly | kConstantTime, kPfcountKeys, &pfcount_command, "key*",
+                "2.8.9",
                 "O(1) with a very small average constant time when called with a single key. O(N) "
                 "with N being the number of keys, and much bigger constant times, when called with "
                 "multiple keys.",

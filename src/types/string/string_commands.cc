@@ -348,6 +348,7 @@ void strlen_command(CommandContext& context) {
 
 // ---- the table's entries
 
+using command_flag::kConstantTime;
 using command_flag::kDenyOom;
 using command_flag::kFast;
 using command_flag::kReadonly;
@@ -422,30 +423,31 @@ constexpr std::string_view kGetrangeComplexity =
 
 constexpr CommandSpec kStringCommands[] = {
     CommandSpec(
-        "append", 3, kWrite | kDenyOom | kFast, kKeyAppended, &append_command, "key value", "2.0.0",
+        "append", 3, kWrite | kDenyOom | kFast | kConstantTime, kKeyAppended, &append_command,
+        "key value", "2.0.0",
         "O(1). The amortized time complexity is O(1) assuming the appended value is small and the "
         "already present value is of any size, since the dynamic string library used by Redis "
         "will double the free space available on every reallocation.",
         "Appends a string to the value of a key. Creates the key if it doesn't exist."),
-    CommandSpec("decr", 2, kWrite | kDenyOom | kFast, kKeyModified, &decr_command, "key", "1.0.0",
-                "O(1)",
+    CommandSpec("decr", 2, kWrite | kDenyOom | kFast | kConstantTime, kKeyModified, &decr_command,
+                "key", "1.0.0", "O(1)",
                 "Decrements the integer value of a key by one. Uses 0 as initial value if the key "
                 "doesn't exist."),
-    CommandSpec("decrby", 3, kWrite | kDenyOom | kFast, kKeyModified, &decrby_command,
-                "key decrement:integer", "1.0.0", "O(1)",
+    CommandSpec("decrby", 3, kWrite | kDenyOom | kFast | kConstantTime, kKeyModified,
+                &decrby_command, "key decrement:integer", "1.0.0", "O(1)",
                 "Decrements a number from the integer value of a key. Uses 0 as initial value if "
                 "the key doesn't exist."),
-    CommandSpec("delex", -2, kWrite | kFast, kDelexKeys, &delex_command,
+    CommandSpec("delex", -2, kWrite | kFast | kConstantTime, kDelexKeys, &delex_command,
                 "key condition<IFEQ=ifeq-value|IFNE=ifne-value>?", "8.4.0", "O(1)",
                 "Conditionally removes the specified key based on value comparison.",
                 {.key_flags = &delex_key_flags}),
-    CommandSpec("delifeq", 3, kWrite, kDelifeqKeys, &delifeq_command, "key value", "9.0.0", "O(1)",
-                "Delete key if value matches string."),
-    CommandSpec("get", 2, kReadonly | kFast, kKeyRead, &get_command, "key", "1.0.0", "O(1)",
-                "Returns the string value of a key."),
-    CommandSpec("getdel", 2, kWrite | kFast, kKeyTaken, &getdel_command, "key", "6.2.0", "O(1)",
-                "Returns the string value of a key after deleting the key."),
-    CommandSpec("getex", -2, kWrite | kFast, kGetexKeys, &getex_command,
+    CommandSpec("delifeq", 3, kWrite | kConstantTime, kDelifeqKeys, &delifeq_command, "key value",
+                "9.0.0", "O(1)", "Delete key if value matches string."),
+    CommandSpec("get", 2, kReadonly | kFast | kConstantTime, kKeyRead, &get_command, "key", "1.0.0",
+                "O(1)", "Returns the string value of a key."),
+    CommandSpec("getdel", 2, kWrite | kFast | kConstantTime, kKeyTaken, &getdel_command, "key",
+                "6.2.0", "O(1)", "Returns the string value of a key after deleting the key."),
+    CommandSpec("getex", -2, kWrite | kFast | kConstantTime, kGetexKeys, &getex_command,
                 "key "
                 "expiration<EX=seconds:integer|PX=milliseconds:integer|EXAT=unix-time-seconds:unix-"
                 "time|PXAT=unix-time-milliseconds:unix-time|PERSIST>?",
@@ -454,22 +456,22 @@ constexpr CommandSpec kStringCommands[] = {
     CommandSpec("getrange", 4, kReadonly, kKeyRead, &getrange_command,
                 "key start:integer end:integer", "2.4.0", kGetrangeComplexity,
                 "Returns a substring of the string stored at a key."),
-    CommandSpec("getset", 3, kWrite | kDenyOom | kFast, kKeyModified, &getset_command, "key value",
-                "1.0.0", "O(1)",
+    CommandSpec("getset", 3, kWrite | kDenyOom | kFast | kConstantTime, kKeyModified,
+                &getset_command, "key value", "1.0.0", "O(1)",
                 "Returns the previous string value of a key after setting it to a new value.",
                 {.doc_flags = doc_flag::kDeprecated,
                  .deprecated_since = "6.2.0",
                  .replaced_by = "`SET` with the `!GET` argument"}),
-    CommandSpec("incr", 2, kWrite | kDenyOom | kFast, kKeyModified, &incr_command, "key", "1.0.0",
-                "O(1)",
+    CommandSpec("incr", 2, kWrite | kDenyOom | kFast | kConstantTime, kKeyModified, &incr_command,
+                "key", "1.0.0", "O(1)",
                 "Increments the integer value of a key by one. Uses 0 as initial value if the key "
                 "doesn't exist."),
-    CommandSpec("incrby", 3, kWrite | kDenyOom | kFast, kKeyModified, &incrby_command,
-                "key increment:integer", "1.0.0", "O(1)",
+    CommandSpec("incrby", 3, kWrite | kDenyOom | kFast | kConstantTime, kKeyModified,
+                &incrby_command, "key increment:integer", "1.0.0", "O(1)",
                 "Increments the integer value of a key by a number. Uses 0 as initial value if the "
                 "key doesn't exist."),
-    CommandSpec("incrbyfloat", 3, kWrite | kDenyOom | kFast, kKeyModified, &incrbyfloat_command,
-                "key increment:double", "2.6.0", "O(1)",
+    CommandSpec("incrbyfloat", 3, kWrite | kDenyOom | kFast | kConstantTime, kKeyModified,
+                &incrbyfloat_command, "key increment:double", "2.6.0", "O(1)",
                 "Increment the floating point value of a key by a number. Uses 0 as initial value "
                 "if the key doesn't exist."),
     CommandSpec("mget", -2, kReadonly | kFast, kKeysRead, &mget_command, "key*", "1.0.0",
@@ -492,7 +494,7 @@ constexpr CommandSpec kStringCommands[] = {
                 "Atomically modifies the string values of one or more keys only when all keys "
                 "don't exist.",
                 {.tips = kMsetnxTips}),
-    CommandSpec("psetex", 4, kWrite | kDenyOom, kKeyOverwritten, &psetex_command,
+    CommandSpec("psetex", 4, kWrite | kDenyOom | kConstantTime, kKeyOverwritten, &psetex_command,
                 "key milliseconds:integer value", "2.6.0", "O(1)",
                 "Sets both string value and expiration time in milliseconds of a key. The key is "
                 "created if it doesn't exist.",
@@ -500,7 +502,7 @@ constexpr CommandSpec kStringCommands[] = {
                  .deprecated_since = "2.6.12",
                  .replaced_by = "`SET` with the `PX` argument"}),
     CommandSpec(
-        "set", -3, kWrite | kDenyOom, kSetKeys, &set_command,
+        "set", -3, kWrite | kDenyOom | kConstantTime, kSetKeys, &set_command,
         "key value condition<NX|XX|IFEQ=ifeq-value@8.4.0>?@2.6.12 GET?@6.2.0 "
         "expiration<EX=seconds:integer@2.6.12|PX=milliseconds:integer@2.6.12|EXAT=unix-time-"
         "seconds:unix-time@6.2.0|PXAT=unix-time-milliseconds:unix-time@6.2.0|KEEPTTL@6.0.0>?",
@@ -509,26 +511,27 @@ constexpr CommandSpec kStringCommands[] = {
         "doesn't exist.",
         {.key_flags = &set_key_flags, .history = kSetHistory}),
     CommandSpec(
-        "setex", 4, kWrite | kDenyOom, kKeyOverwritten, &setex_command, "key seconds:integer value",
-        "2.0.0", "O(1)",
+        "setex", 4, kWrite | kDenyOom | kConstantTime, kKeyOverwritten, &setex_command,
+        "key seconds:integer value", "2.0.0", "O(1)",
         "Sets the string value and expiration time of a key. Creates the key if it doesn't exist.",
         {.doc_flags = doc_flag::kDeprecated,
          .deprecated_since = "2.6.12",
          .replaced_by = "`SET` with the `EX` argument"}),
-    CommandSpec("setnx", 3, kWrite | kDenyOom | kFast, kKeyInserted, &setnx_command, "key value",
-                "1.0.0", "O(1)", "Set the string value of a key only when the key doesn't exist.",
+    CommandSpec("setnx", 3, kWrite | kDenyOom | kFast | kConstantTime, kKeyInserted, &setnx_command,
+                "key value", "1.0.0", "O(1)",
+                "Set the string value of a key only when the key doesn't exist.",
                 {.doc_flags = doc_flag::kDeprecated,
                  .deprecated_since = "2.6.12",
                  .replaced_by = "`SET` with the `NX` argument"}),
-    CommandSpec("setrange", 4, kWrite | kDenyOom, kKeyRetimed, &setrange_command,
+    CommandSpec("setrange", 4, kWrite | kDenyOom | kConstantTime, kKeyRetimed, &setrange_command,
                 "key offset:integer value", "2.2.0",
                 "O(1), not counting the time taken to copy the new string in place. Usually, this "
                 "string is very small so the amortized complexity is O(1). Otherwise, complexity "
                 "is O(M) with M being the length of the value argument.",
                 "Overwrites a part of a string value with another by an offset. Creates the key if "
                 "it doesn't exist."),
-    CommandSpec("strlen", 2, kReadonly | kFast, kKeyExamined, &strlen_command, "key", "2.2.0",
-                "O(1)", "Returns the length of a string value."),
+    CommandSpec("strlen", 2, kReadonly | kFast | kConstantTime, kKeyExamined, &strlen_command,
+                "key", "2.2.0", "O(1)", "Returns the length of a string value."),
     CommandSpec("substr", 4, kReadonly, kKeyRead, &getrange_command,
                 "key start:integer end:integer", "1.0.0", kGetrangeComplexity,
                 "Returns a substring from a string value.",

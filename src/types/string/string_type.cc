@@ -14,10 +14,10 @@ using coordinator::KeyRef;
 using coordinator::KeySpace;
 
 constexpr CommandFamily kStringFamilies[] = {
-    {"string", acl_category::kString, string_commands},
-    {"string", acl_category::kString, lcs_commands},
-    {"bitmap", acl_category::kBitmap, bitmap_commands},
-    {"hyperloglog", acl_category::kHyperLogLog, hyperloglog_commands},
+    {{.name = "string", .expects_strings = true}, acl_category::kString, string_commands},
+    {{.name = "string", .expects_strings = true}, acl_category::kString, lcs_commands},
+    {{.name = "bitmap"}, acl_category::kBitmap, bitmap_commands},
+    {{.name = "hyperloglog"}, acl_category::kHyperLogLog, hyperloglog_commands},
 };
 
 std::string_view string_object_encoding(KeySpace& space, const KeyRef& key) {

@@ -401,7 +401,9 @@ void georadiusbymember_ro_command(CommandContext& context) {
 
 // ---- the table's entries
 
+using command_flag::kConstantTime;
 using command_flag::kDenyOom;
+using command_flag::kNamesElement;
 using command_flag::kReadonly;
 using command_flag::kWrite;
 
@@ -447,14 +449,14 @@ constexpr CommandSpec kGeoCommands[] = {
         "O(log(N)) for each item added, where N is the number of elements in the sorted set.",
         "Adds one or more members to a geospatial index. The key is created if it doesn't exist.",
         {.history = kGeoaddHistory}),
-    CommandSpec("geodist", -4, kReadonly, kKeyRead, &geodist_command,
-                "key member1 member2 unit<M|KM|FT|MI>?", "3.2.0", "O(1)",
+    CommandSpec("geodist", -4, kReadonly | kConstantTime | kNamesElement, kKeyRead,
+                &geodist_command, "key member1 member2 unit<M|KM|FT|MI>?", "3.2.0", "O(1)",
                 "Returns the distance between two members of a geospatial index."),
-    CommandSpec("geohash", -2, kReadonly, kKeyRead, &geohash_command, "key member?*", "3.2.0",
-                "O(1) for each member requested.",
+    CommandSpec("geohash", -2, kReadonly | kConstantTime, kKeyRead, &geohash_command,
+                "key member?*", "3.2.0", "O(1) for each member requested.",
                 "Returns members from a geospatial index as geohash strings."),
-    CommandSpec("geopos", -2, kReadonly, kKeyRead, &geopos_command, "key member?*", "3.2.0",
-                "O(1) for each member requested.",
+    CommandSpec("geopos", -2, kReadonly | kConstantTime, kKeyRead, &geopos_command, "key member?*",
+                "3.2.0", "O(1) for each member requested.",
                 "Returns the longitude and latitude of members from a geospatial index."),
     CommandSpec("georadius", -6, kWrite | kDenyOom, kGeoradiusKeys, &georadius_command,
                 "key longitude:double latitude:double radius:double unit<M|KM|FT|MI> WITHCOORD? "
@@ -468,7 +470,7 @@ constexpr CommandSpec kGeoCommands[] = {
                  .deprecated_since = "6.2.0",
                  .replaced_by = "`GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` argument"}),
     CommandSpec(
-        "georadiusbymember", -5, kWrite | kDenyOom, kGeoradiusbymemberKeys,
+        "georadiusbymember", -5, kWrite | kDenyOom | kNamesElement, kGeoradiusbymemberKeys,
         &georadiusbymember_command,
         "key member radius:double unit<M|KM|FT|MI> WITHCOORD? WITHDIST? WITHHASH? "
         "count-block(COUNT=count:integer ANY?)? order<ASC|DESC>? "
@@ -481,7 +483,8 @@ constexpr CommandSpec kGeoCommands[] = {
          .deprecated_since = "6.2.0",
          .replaced_by =
              "`GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` and `FROMMEMBER` arguments"}),
-    CommandSpec("georadiusbymember_ro", -5, kReadonly, kKeyRead, &georadiusbymember_ro_command,
+    CommandSpec("georadiusbymember_ro", -5, kReadonly | kNamesElement, kKeyRead,
+                &georadiusbymember_ro_command,
                 "key member radius:double unit<M|KM|FT|MI> WITHCOORD? WITHDIST? WITHHASH? "
                 "count-block(COUNT=count:integer ANY?)? order<ASC|DESC>?",
                 "3.2.10", kRadiusComplexity,

@@ -241,8 +241,10 @@ void zscan_command(CommandContext& context) { reply_scan(context, kSortedSetElem
 // ---- the table's entries
 
 using command_flag::kBlocking;
+using command_flag::kConstantTime;
 using command_flag::kDenyOom;
 using command_flag::kFast;
+using command_flag::kNamesElement;
 using command_flag::kReadonly;
 using command_flag::kWrite;
 
@@ -265,9 +267,9 @@ constexpr std::string_view kPopComplexity =
 
 constexpr CommandSpec kSortedSetCommands[] = {
     CommandSpec(
-        "bzmpop", -5, kWrite | kBlocking, kCountedKeysWaitedFor, &bzmpop_command,
-        "timeout:double numkeys:integer key* where<MIN|MAX> COUNT=count:integer?", "7.0.0",
-        kMpopComplexity,
+        "bzmpop", -5, kWrite | kBlocking | command_flag::kTimeoutFirst, kCountedKeysWaitedFor,
+        &bzmpop_command, "timeout:double numkeys:integer key* where<MIN|MAX> COUNT=count:integer?",
+        "7.0.0", kMpopComplexity,
         "Removes and returns a member by score from one or more sorted sets. Blocks until a member "
         "is available otherwise. Deletes the sorted set if the last element was popped.",
         {.pops_first = true}),
@@ -294,8 +296,8 @@ constexpr CommandSpec kSortedSetCommands[] = {
         "Adds one or more members to a sorted set, or updates their scores. Creates the key if it "
         "doesn't exist.",
         {.history = kZaddHistory}),
-    CommandSpec("zcard", 2, kReadonly | kFast, kKeyExamined, &zcard_command, "key", "1.2.0", "O(1)",
-                "Returns the number of members in a sorted set."),
+    CommandSpec("zcard", 2, kReadonly | kFast | kConstantTime, kKeyExamined, &zcard_command, "key",
+                "1.2.0", "O(1)", "Returns the number of members in a sorted set."),
     CommandSpec("zincrby", 4, kWrite | kDenyOom | kFast, kKeyModified, &zincrby_command,
                 "key increment:integer member", "1.2.0",
                 "O(log(N)) where N is the number of elements in the sorted set.",
@@ -306,8 +308,8 @@ constexpr CommandSpec kSortedSetCommands[] = {
                 "Returns the highest- or lowest-scoring members from one or more sorted sets after "
                 "removing them. Deletes the sorted set if the last member was popped.",
                 {.pops_first = true}),
-    CommandSpec("zmscore", -3, kReadonly | kFast, kKeyRead, &zmscore_command, "key member*",
-                "6.2.0", "O(N) where N is the number of members being requested.",
+    CommandSpec("zmscore", -3, kReadonly | kFast | kNamesElement, kKeyRead, &zmscore_command,
+                "key member*", "6.2.0", "O(N) where N is the number of members being requested.",
                 "Returns the score of one or more members in a sorted set."),
     CommandSpec("zpopmax", -2, kWrite | kFast, kKeyTaken, &zpopmax_command, "key count:integer?",
                 "5.0.0", kPopComplexity,
@@ -322,29 +324,31 @@ constexpr CommandSpec kSortedSetCommands[] = {
                 "O(N) where N is the number of members returned",
                 "Returns one or more random members from a sorted set.",
                 {.tips = kNondeterministicTips}),
-    CommandSpec("zrank", -3, kReadonly | kFast, kKeyRead, &zrank_command, "key member WITHSCORE?",
-                "2.0.0", "O(log(N))",
+    CommandSpec("zrank", -3, kReadonly | kFast | kNamesElement, kKeyRead, &zrank_command,
+                "key member WITHSCORE?", "2.0.0", "O(log(N))",
                 "Returns the index of a member in a sorted set ordered by ascending scores.",
                 {.history = kRankHistory}),
-    CommandSpec("zrem", -3, kWrite | kFast, kKeyDeletedFrom, &zrem_command, "key member*", "1.2.0",
+    CommandSpec("zrem", -3, kWrite | kFast | kNamesElement, kKeyDeletedFrom, &zrem_command,
+                "key member*", "1.2.0",
                 "O(M*log(N)) with N being the number of elements in the sorted set and M the "
                 "number of elements to be removed.",
                 "Removes one or more members from a sorted set. Deletes the sorted set if all "
                 "members were removed.",
                 {.history = kZremHistory}),
-    CommandSpec("zrevrank", -3, kReadonly | kFast, kKeyRead, &zrevrank_command,
+    CommandSpec("zrevrank", -3, kReadonly | kFast | kNamesElement, kKeyRead, &zrevrank_command,
                 "key member WITHSCORE?", "2.0.0", "O(log(N))",
                 "Returns the index of a member in a sorted set ordered by descending scores.",
                 {.history = kRankHistory}),
     CommandSpec(
-        "zscan", -3, kReadonly, kKeyRead, &zscan_command,
+        "zscan", -3, kReadonly | kConstantTime, kKeyRead, &zscan_command,
         "key cursor:integer MATCH=pattern:pattern? COUNT=count:integer?", "2.8.0",
         "O(1) for every call. O(N) for a complete iteration, including enough command calls for "
         "the cursor to return back to 0. N is the number of elements inside the collection.",
         "Iterates over members and scores of a sorted set.",
         {.tips = kNondeterministicTips, .on_coordinator = true}),
-    CommandSpec("zscore", 3, kReadonly | kFast, kKeyRead, &zscore_command, "key member", "1.2.0",
-                "O(1)", "Returns the score of a member in a sorted set."),
+    CommandSpec("zscore", 3, kReadonly | kFast | kConstantTime | kNamesElement, kKeyRead,
+                &zscore_command, "key member", "1.2.0", "O(1)",
+                "Returns the score of a member in a sorted set."),
 };
 
 }  // namespace

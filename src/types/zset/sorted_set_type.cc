@@ -12,10 +12,10 @@ using coordinator::KeyRef;
 using coordinator::KeySpace;
 
 constexpr CommandFamily kSortedSetFamilies[] = {
-    {"sorted-set", acl_category::kSortedSet, sorted_set_commands},
-    {"sorted-set", acl_category::kSortedSet, sorted_set_algebra_commands},
-    {"sorted-set", acl_category::kSortedSet, sorted_set_range_commands},
-    {"geo", acl_category::kGeo, geo_commands},
+    {{.name = "sorted-set"}, acl_category::kSortedSet, sorted_set_commands},
+    {{.name = "sorted-set"}, acl_category::kSortedSet, sorted_set_algebra_commands},
+    {{.name = "sorted-set"}, acl_category::kSortedSet, sorted_set_range_commands},
+    {{.name = "geo"}, acl_category::kGeo, geo_commands},
 };
 
 void reply_score_text(ReplyWriter& reply, std::string_view score) {

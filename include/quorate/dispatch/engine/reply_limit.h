@@ -19,7 +19,7 @@ inline size_t reply_bytes_max(const ShardEngine& engine) {
 // Whether a command may be refused for the size of the replies before it. Writes still run, and so
 // do the internal reads that they depend on.
 inline bool is_refusable_read(const CommandSpec& spec) {
-  return spec.has(command_flag::kReadonly) && spec.group != "transactions";
+  return spec.has(command_flag::kReadonly) && spec.group.subject != Subject::transaction;
 }
 
 // Replaces what was written since the buffer had `begin` bytes with the error.

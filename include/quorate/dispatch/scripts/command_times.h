@@ -56,7 +56,7 @@ class CommandTimes {
   // How many calls the time of this one stands for; 0: it is not to be taken.
   unsigned weight(const CommandSpec& spec, size_t args) {
     if (spec.has(command_flag::kNoMandatoryKeys)) return 0;  // ScriptRun does, where it runs
-    if (!spec.is_quick || args > kFewArguments || times_all_) return 1;
+    if (!spec.has(command_flag::kConstantTime) || args > kFewArguments || times_all_) return 1;
     if (engine_.statistics().calls[spec.id] <= kTimedFirst) return 1;
     if (--until_sample_ != 0) [[likely]]
       return 0;

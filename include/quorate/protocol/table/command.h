@@ -1,12 +1,13 @@
-// What a command is: the one declarative description that routing, arity checks, COMMAND, ACL and
-// the compatibility page all come from.
+// CommandSpec is the one declarative description of a command. Routing, arity checks, COMMAND, ACL
+// and the compatibility page are all derived from it.
 //
-// A file of commands ends with an array of constant CommandSpecs, one entry a command, which says
-// only what differs, and one register_*_commands() function. CommandTable (command_table.h) copies
-// the entries, derives what follows from them and finds them by name.
+// Each file of commands ends with an array of constant CommandSpecs. CommandTable (command_table.h)
+// copies them, fills in the derived fields, and finds them by name. The documentation fields
+// (syntax, since, complexity, summary, tips, history, doc_flags and the group's name) only appear
+// in replies; behavior depends on flags and options.
 //
-// Values, flags and categories are those of Redis 7.2's COMMAND INFO and COMMAND DOCS.
-// Thread: constant after start, read by all.
+// Values, flags and categories are those of Redis 7.2's COMMAND INFO and COMMAND DOCS. Thread:
+// constant after startup, and read by all threads.
 #pragma once
 
 #include <cstddef>
@@ -23,8 +24,8 @@ struct CommandSpec;
 struct TypeOps;
 using CommandHandler = void (*)(CommandContext&);
 
-// A view of a constant array. As std::span, but its elements may be of a type still incomplete, so
-// that an argument can have arguments.
+// A view of a constant array. Unlike std::span it allows an incomplete element type, so that a
+// CommandSpec can have a list of subcommands.
 template <class T>
 class ConstList {
  public:
@@ -75,9 +76,19 @@ inline constexpr Bits kNoAsyncLoading = 1u << 17;
 inline constexpr Bits kNoMulti = 1u << 18;
 inline constexpr Bits kMovableKeys = 1u << 19;  // derived: the key specs do not find every key
 inline constexpr Bits kAllowBusy = 1u << 20;
-// Not listed, as in Redis.
+// As in Redis, COMMAND INFO does not list these.
 inline constexpr Bits kProtected = 1u << 21;             // needs enable-debug-command
 inline constexpr Bits kTouchesArbitraryKeys = 1u << 22;  // keys that no argument names
+// Quorate's own flags, which are not listed either.
+// Its complexity is O(1), at least for each element that it handles. With few arguments, its
+// duration is only sampled (command_times.h).
+inline constexpr Bits kConstantTime = 1u << 23;
+// In every call, the argument after the key is a field or member of it, which can be prefetched.
+inline constexpr Bits kNamesElement = 1u << 24;
+// The timeout of this blocking command is its first argument and not its last.
+inline constexpr Bits kTimeoutFirst = 1u << 25;
+// The server sends it to itself. Clients cannot call it once any command has been renamed.
+inline constexpr Bits kInternal = 1u << 26;
 }  // namespace command_flag
 
 namespace acl_category {
@@ -105,26 +116,26 @@ inline constexpr Bits kScripting = 1u << 20;
 }  // namespace acl_category
 
 namespace key_flag {
-// What happens to the key as a whole: exactly one of these four.
+// How the command treats the key as a whole. Exactly one of these four is set.
 inline constexpr Bits kRo = 1u << 0;  // its value is only read
 inline constexpr Bits kRw = 1u << 1;  // read and written
 inline constexpr Bits kOw = 1u << 2;  // overwritten, whatever it was
 inline constexpr Bits kRm = 1u << 3;  // removed
-// What happens to the user's data in it.
-inline constexpr Bits kAccess = 1u << 4;  // answered, copied or tested
+// How the command treats the user's data in the key.
+inline constexpr Bits kAccess = 1u << 4;  // returned, copied or tested
 inline constexpr Bits kUpdate = 1u << 5;
 inline constexpr Bits kInsert = 1u << 6;
 inline constexpr Bits kDelete = 1u << 7;
 inline constexpr Bits kNotKey = 1u << 8;  // routed like a key (a shard channel)
 inline constexpr Bits kIncomplete = 1u << 9;
-inline constexpr Bits kVariableFlags = 1u << 10;  // fewer of them, depending on other arguments
+inline constexpr Bits kVariableFlags = 1u << 10;  // the flags depend on other arguments
 }  // namespace key_flag
 
 ConstList<NamedBit> command_flag_names();
 ConstList<NamedBit> acl_category_names();  // without the '@'
 ConstList<NamedBit> key_flag_names();
 
-// Where a command's keys are: a first argument to look at, and how to go on from there. Indexes
+// A key spec, as in Redis 7: it says where the search for keys begins and how it continues. Indexes
 // count the command's name as 0.
 struct KeySpec {
   enum class Begin : uint8_t { index, keyword, unknown };
@@ -133,7 +144,7 @@ struct KeySpec {
   Bits flags = 0;
   Begin begin = Begin::index;
   int16_t index = 1;              // index: the argument
-  std::string_view keyword = {};  // keyword: what stands before the first key
+  std::string_view keyword = {};  // keyword: the token before the first key
   int16_t start_from = 1;  // keyword: where the search begins; negative: from the end, backwards
   Find find = Find::range;
   int16_t last_key = 0;       // range: relative to the first key; negative: from the end
@@ -154,58 +165,85 @@ inline constexpr Bits kDeprecated = 1u << 0;
 inline constexpr Bits kSyscmd = 1u << 1;
 }  // namespace doc_flag
 
+// What the commands of a group act on, as far as routing and transactions depend on it.
+enum class Subject : uint8_t { other, server, cluster, connection, transaction };
+
+struct CommandGroup {
+  std::string_view name = {};  // For COMMAND DOCS only.
+  Subject subject = Subject::other;
+  // Whether the read commands of the group are routed as reads of a string and not of a collection.
+  bool expects_strings = false;
+};
+
+// The groups that belong to no data type.
+namespace command_group {
+inline constexpr CommandGroup kCluster{.name = "cluster", .subject = Subject::cluster};
+inline constexpr CommandGroup kConnection{.name = "connection", .subject = Subject::connection};
+inline constexpr CommandGroup kDynamo{.name = "dynamo", .expects_strings = true};
+inline constexpr CommandGroup kGeneric{.name = "generic"};
+inline constexpr CommandGroup kPubsub{.name = "pubsub"};
+inline constexpr CommandGroup kScripting{.name = "scripting"};
+inline constexpr CommandGroup kSentinel{.name = "sentinel"};
+inline constexpr CommandGroup kServer{.name = "server", .subject = Subject::server};
+inline constexpr CommandGroup kTransactions{.name = "transactions",
+                                            .subject = Subject::transaction};
+}  // namespace command_group
+
 enum class Combine : uint8_t {
   ok,     // OK
-  sum,    // of integers
-  array,  // of all replies, or of their elements, in order
+  sum,    // the sum of integer replies
+  array,  // an array of all replies, or of their elements, in order
 };
 
-// Of a command that looks at all keys, not at those it names: how a cluster answers it. Each node
-// runs the request for the slots it coordinates (CommandContext::slots), and the answers are put
-// together.
+// How a cluster combines the replies to a command that works on the whole key space, such as KEYS
+// (scatter-gather). Each node runs the request for the slots that it coordinates
+// (CommandContext::slots).
 enum class Gather : uint8_t {
-  none,      // it is about this node alone
-  ok,        // OK, if all say so
-  sum,       // of integers
-  sums,      // of arrays of integers, element by element; run by a handler for a part of its answer
+  none,      // the command concerns only this node
+  ok,        // OK if all replies are OK
+  sum,       // the sum of integer replies
+  sums,      // the element-wise sum of arrays; a handler uses it for a part of its reply
   elements,  // an array of the elements of all arrays
-  pick,      // one of the answers, each of which says how likely: [weight, answer]
-  pages,     // of one node after the other, as the cursor says
+  pick,      // a weighted random choice among replies of the form [weight, reply]
+  pages,     // one node after the other, as the cursor says
 };
 
-// What most commands do not need to say.
+// The fields of a CommandSpec that most commands leave at their defaults.
 struct CommandOptions {
-  Bits categories = 0;  // if they are not the family's; in the table: with those the flags imply
-  // Of a key spec with kVariableFlags: the flags of this very call. Null otherwise.
+  // The ACL categories, if they differ from the family's. The table adds those that the flags
+  // imply.
+  Bits categories = 0;
+  // For a key spec with kVariableFlags, returns the key flags of a particular call.
   Bits (*key_flags)(Args) = nullptr;
   ConstList<std::string_view> tips = {};
   ConstList<HistoryEntry> history = {};
   Bits doc_flags = 0;
   std::string_view deprecated_since = {};
   std::string_view replaced_by = {};
-  ConstList<CommandSpec> subcommands = {};  // in the table: of the table's copies
-  // Of a command with options R or W: what this very call asks for, if that makes sense. Else null.
+  ConstList<CommandSpec> subcommands = {};  // In the table, this refers to the table's copies.
+  // For a command with the options R or W, returns the quorums that a call requests, if they are
+  // valid.
   coordinator::QuorumChoice (*quorums)(Args) = nullptr;
-  // Of a command whose second key is in a database that it names: which; else null.
+  // For a command that names the database of its second key, such as MOVE, returns that database.
   int64_t (*second_database)(Args, uint16_t of_client) = nullptr;
-  // Over several keys: the command that does the same for one of them, and what their replies come
-  // to. So each part runs where its key is at home.
+  // For a multi-key command that can be split, the equivalent command for one key and how the
+  // replies are combined. Each part then runs on the owner of its key.
   std::string_view per_key = {};
   Combine combine = Combine::ok;
-  // Gives the value of its first key to its second one: a large one goes in parts (operation.h).
+  // The command copies or moves the value of its first key to its second. A large value is
+  // transferred in parts.
   bool gives_value = false;
-  // Has a serialised value as its third argument: a large one is written in pieces
-  // (piece_restore.h).
+  // The third argument is a DUMP payload. A large one is written in pieces (piece_restore.h).
   bool restores = false;
-  // Takes from the first of its keys that has something to take (session_blocking.cc).
+  // The command pops from the first of its keys that is not empty, as BLPOP does.
   bool pops_first = false;
   Gather gather = Gather::none;
-  // Uses the client's state: never runs where the connection is not.
+  // The command uses the client's state, so it only runs on the connection's shard.
   bool on_connection_shard = false;
   // Its reply differs between replicas (cursors, the order of fields, usage counts), so in a
   // cluster only the key's coordinator runs it.
   bool on_coordinator = false;
-  // Not about keys, but about what all nodes of a cluster must do or know (node_requests.h).
+  // The command has no keys, and every node of a cluster must run it (node_requests.h).
   bool everywhere = false;
 };
 
@@ -224,29 +262,26 @@ struct CommandSpec : CommandOptions {
         syntax(its_syntax),
         since(its_since),
         complexity(its_complexity),
-        summary(its_summary),
-        is_quick(its_complexity.starts_with("O(1)")) {}
+        summary(its_summary) {}
 
   std::string_view name;  // lower case; a subcommand's own name ("get" of "config|get")
-  int32_t arity;          // arguments with the name; negative: at least so many
+  int32_t arity;          // Counts the name, too. A negative arity is a minimum.
   Bits flags;
   ConstList<KeySpec> keys;
-  CommandHandler handler;   // null: a container that only has subcommands
-  std::string_view syntax;  // of the arguments behind the name (command_syntax.h)
+  CommandHandler handler;   // Null for a container, which only has subcommands.
+  std::string_view syntax;  // The arguments after the name (command_syntax.h).
   std::string_view since;
   std::string_view complexity;
   std::string_view summary;
-  bool is_quick;  // with few arguments, whatever the data
 
   // Set by the table.
-  std::string_view group = {};
+  CommandGroup group = {};
   const TypeOps* type = nullptr;           // The data type that the command belongs to, if any.
   std::string_view full_name = {};         // "config|get"
-  const CommandSpec* container = nullptr;  // of a subcommand
-  uint16_t id = 0;             // dense, from 0, subcommands included: an index for counters
-  uint16_t single_key = 0;     // index of the only key a call can have; 0: none, or use keys_of()
-  bool names_element = false;  // the argument behind the key is a field or member of it
-  int32_t first_key = 0;       // the legacy key range of COMMAND INFO
+  const CommandSpec* container = nullptr;  // Set for a subcommand.
+  uint16_t id = 0;                         // A dense index for counters; subcommands have one, too.
+  uint16_t single_key = 0;  // The index of the only key, or 0 if keys_of() must search.
+  int32_t first_key = 0;    // the legacy key range of COMMAND INFO
   int32_t last_key = 0;
   int32_t key_step = 0;
 
@@ -254,14 +289,14 @@ struct CommandSpec : CommandOptions {
     return arity >= 0 ? args == static_cast<size_t>(arity) : args >= static_cast<size_t>(-arity);
   }
   bool has(Bits flag) const { return (flags & flag) != 0; }
-  // Whether it may change keys: a script may, too.
+  // Whether the command may change keys, which includes scripts.
   bool may_write() const {
     return has(command_flag::kWrite) ||
            (has(command_flag::kNoMandatoryKeys) && !has(command_flag::kReadonly));
   }
-  // Whether it changes keys that it does not name, wherever they are.
+  // Whether the command changes keys that it does not name, as FLUSHALL does.
   bool changes_unnamed_keys() const {
-    return has(command_flag::kWrite) && keys.empty() && group == "server";
+    return has(command_flag::kWrite) && keys.empty() && group.subject == Subject::server;
   }
   // Whether it reads or changes keys.
   bool uses_data() const {

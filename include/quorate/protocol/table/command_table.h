@@ -1,7 +1,8 @@
-// All commands by name, and the keys of a call.
+// CommandTable finds commands by name, and holds the table of data types. The functions after it
+// find the keys among a request's arguments.
 //
-// Built once at start: every family registers its commands, then nothing changes any more and every
-// thread may look up. Pointers to specs stay valid as long as the table.
+// The table is filled once at startup. After that it is constant, and every thread may read it.
+// Pointers to specs stay valid as long as the table.
 #pragma once
 
 #include <array>
@@ -27,9 +28,9 @@ class CommandTable {
   CommandTable(const CommandTable&) = delete;
   CommandTable& operator=(const CommandTable&) = delete;
 
-  // Adds a family of commands with their subcommands, as Redis calls the group, and the category
-  // that all of them have. REQUIRES: lower-case names that are not in the table.
-  void add(std::string_view group, Bits category, ConstList<CommandSpec> specs) {
+  // Adds a family of commands and their subcommands. `category` is the ACL category of those that
+  // name none. REQUIRES: the names are in lower case and not yet in the table.
+  void add(const CommandGroup& group, Bits category, ConstList<CommandSpec> specs) {
     for (const CommandSpec& spec : specs) add(group, category, spec);
   }
 
@@ -40,23 +41,24 @@ class CommandTable {
   // Adds more subcommands to a command that has some.
   void add_to(std::string_view container, Bits category, ConstList<CommandSpec> specs);
 
-  // The command of that name, in any case; null if there is none. No allocation; some nanoseconds.
+  // Finds a command by name, ignoring case, or returns null. It does not allocate.
   const CommandSpec* find(std::string_view name) const;
 
   static const CommandSpec* find_subcommand(const CommandSpec& container, std::string_view name);
 
-  // A command "get", or a subcommand "config|get". Null if there is none.
+  // Finds a command such as "get" or a subcommand such as "config|get", or returns null.
   const CommandSpec* find_full(std::string_view full_name) const;
 
-  // What a request asks for: the subcommand its second argument names, if the command has any.
-  // Null: no such command, or no such subcommand.
+  // Finds the command of a request or, if it has subcommands, the one that the second argument
+  // names. Returns null if there is no such command or subcommand.
   const CommandSpec* find(Args args) const;
 
-  // From now on clients do not find the command by its name but by the other one, if that is not
-  // empty, nor a command's. Before the first request.
+  // Implements rename-command: clients no longer find the command under `name` but under `other`.
+  // If `other` is empty or another command's name, the command is disabled. REQUIRES: no request
+  // has been served yet.
   void rename(std::string_view name, std::string_view other);
-  // As find(), for a request of a client. `name`, its first argument, becomes the command's own,
-  // which other shards and nodes know.
+  // Like find(), for a request from a client. If the command was renamed, `name`, the request's
+  // first argument, is set to the original name, which other shards and nodes know.
   const CommandSpec* find_for_client(Args args, std::string_view& name) const {
     return renamed_.empty() ? find(args) : find_renamed(args, name);
   }
@@ -68,8 +70,8 @@ class CommandTable {
   size_t id_count() const { return id_count_; }
 
  private:
-  // Names of up to 16 bytes are told apart by these words alone: their first and last eight bytes,
-  // in lower case.
+  // The first and last eight bytes of a name, in lower case. With the size, they identify any name
+  // of up to 16 bytes.
   struct NameKey {
     uint64_t first = 0;
     uint64_t last = 0;
@@ -87,10 +89,10 @@ class CommandTable {
     return ((key.first * 0x9E3779B97F4A7C15u) ^ (key.last * 0xC2B2AE3D27D4EB4Fu) ^ key.size) >>
            shift_;
   }
-  void add(std::string_view group, Bits category, const CommandSpec& spec);
+  void add(const CommandGroup& group, Bits category, const CommandSpec& spec);
   const CommandSpec* find_renamed(Args args, std::string_view& name) const;
   void add_subcommands(CommandSpec& container, Bits category, ConstList<CommandSpec> specs);
-  void derive(std::string_view group, Bits category, CommandSpec& spec);
+  void derive(const CommandGroup& group, Bits category, CommandSpec& spec);
   void insert(const CommandSpec& spec);
   void rebuild(unsigned bits);
 
@@ -113,12 +115,12 @@ struct KeyReference {
 };
 using KeyReferences = boost::container::small_vector<KeyReference, 8>;
 
-// Appends the keys of a call to `out`. False: the arguments are not the command's (a key count that
-// is no number or exceeds them); `out` is as it was.
+// Appends the keys of a request to `out`. Returns false, and leaves `out` unchanged, if the
+// arguments are invalid, for example if a key count is not a number or is too large.
 [[nodiscard]] bool find_keys(const CommandSpec& spec, Args args, KeyReferences& out);
 [[nodiscard]] bool find_key_indexes(const CommandSpec& spec, Args args, KeyIndexes& out);
 
-// As find_key_indexes(), quick for the commands that have exactly one key.
+// Like find_key_indexes(), with a fast path for commands that have exactly one key.
 [[nodiscard]] inline bool keys_of(const CommandSpec& spec, Args args, KeyIndexes& out) {
   if (spec.single_key == 0) return find_key_indexes(spec, args, out);
   if (spec.single_key >= args.size()) return false;
@@ -126,13 +128,13 @@ using KeyReferences = boost::container::small_vector<KeyReference, 8>;
   return true;
 }
 
-// The category of that name (without the '@'), in any case; nothing if there is none.
+// Finds an ACL category by its name without the '@', ignoring case.
 std::optional<Bits> acl_category_by_name(std::string_view name);
 
-// Whether two names are the same, ASCII letters without case.
+// Compares two names, ignoring the case of ASCII letters.
 bool same_name(std::string_view a, std::string_view b);
 
-// Every family of this room (commands/all_commands.cc).
+// Adds all commands and data types. It is defined in commands/all_commands.cc.
 void register_all_commands(CommandTable& table);
 
 }  // namespace quorate::redis

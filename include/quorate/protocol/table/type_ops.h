@@ -26,7 +26,7 @@ struct ReplicaOps;  // psync/master/replica_ops.h
 
 // The commands of a type that COMMAND DOCS lists under one group and that share an ACL category.
 struct CommandFamily {
-  std::string_view group;
+  CommandGroup group;
   Bits acl_category;
   ConstList<CommandSpec> (&specs)();
 };

@@ -20,7 +20,7 @@ namespace {
 constexpr int64_t kMsPerSecond = 1000;
 constexpr int kFractionDigits = 17;
 
-// Empty if the moment does not fit.
+// Returns no value if the time overflows.
 std::optional<int64_t> moment_ms(int64_t number, TimeForm form, uint64_t now_ms) {
   if (form.unit == TimeForm::Unit::seconds &&
       __builtin_mul_overflow(number, kMsPerSecond, &number)) {

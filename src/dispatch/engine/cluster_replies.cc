@@ -63,7 +63,7 @@ void write_shard_node(ReplyWriter& reply, const ClusterView& view, MemberPlace p
   reply.bulk(node.liveness == Liveness::dead && !is_cut_off(view) ? "fail" : "online");
 }
 
-// A shard is what has the same members in the same order.
+// In CLUSTER SHARDS, a shard consists of the slots that have the same members in the same order.
 void write_shards(ReplyWriter& reply, const ClusterView& view, const std::string& own_ip) {
   std::map<Places, std::vector<SlotRange>> shards;
   for (SlotRange& range : slot_ranges(view, Listed::everyone)) {
@@ -86,8 +86,8 @@ void write_shards(ReplyWriter& reply, const ClusterView& view, const std::string
   }
 }
 
-// What a node is first for. Redis lists slots of masters only, and who cannot be reached has none
-// here.
+// Returns the slots for which the node is listed first. Redis lists slots only for masters, and an
+// unreachable node has none here.
 std::string slots_text(const ClusterView& view, MemberPlace place) {
   const bool cut_off = is_cut_off(view);
   const auto is_first = [&](unsigned number) {
@@ -104,7 +104,7 @@ std::string slots_text(const ClusterView& view, MemberPlace place) {
   return text;
 }
 
-// Of others a node that is cut off is not certain.
+// A node that is cut off cannot be certain that others have failed.
 std::string_view failure_flag(Liveness liveness, bool cut_off) {
   if (liveness <= Liveness::impaired) return "";
   return liveness == Liveness::dead && !cut_off ? ",fail" : ",fail?";
@@ -130,21 +130,21 @@ std::string nodes_text(const ClusterView& view, const std::string& own_ip, bool 
 }  // namespace
 
 ClusterReplies::Text ClusterReplies::slots(const Asker& asker) const {
-  return made(Kind::slots, asker);
+  return cached(Kind::slots, asker);
 }
 
 ClusterReplies::Text ClusterReplies::shards(const Asker& asker) const {
-  return made(Kind::shards, asker);
+  return cached(Kind::shards, asker);
 }
 
 ClusterReplies::Text ClusterReplies::nodes(const Asker& asker) const {
-  return made(Kind::nodes, asker);
+  return cached(Kind::nodes, asker);
 }
 
-ClusterReplies::Text ClusterReplies::made(Kind kind, const Asker& asker) const {
+ClusterReplies::Text ClusterReplies::cached(Kind kind, const Asker& asker) const {
   const MemberPlace self = view_->self();
-  const bool asked = self != ClusterView::kNobody && view_->member(self).address.ip.empty();
-  const std::string ip(asked ? asker.own_ip : std::string_view());
+  const bool ip_unknown = self != ClusterView::kNobody && view_->member(self).address.ip.empty();
+  const std::string ip(ip_unknown ? asker.own_ip : std::string_view());
   const std::scoped_lock lock(mutex_);
   Text& text = texts_[{kind, asker.resp3, asker.tls, ip}];
   if (text) return text;

@@ -1,9 +1,10 @@
-// How a walk keeps its promise where rows on disk take part. A slot with cold keys is walked in
-// stretches: the entries in memory are noted first, then rows are read, and when they have come
-// both are met together. A key that stays is in memory or a committed row at the moment of noting.
-// In the first case it was noted. In the second its row is in whatever state the read sees, because
-// a read sees all that was committed before it and rows of keys that stay are only ever replaced.
-// So demotions and loads during the read lose nothing.
+// This is how a walk keeps its guarantee when some keys are on disk. A slot with cold keys is
+// walked in stretches. First the entries in memory are copied, then the rows are read, and when
+// they have arrived both are visited together. At the moment of the copy, a key that exists
+// throughout is either in memory or a committed row. In the first case it was copied. In the second
+// case the read finds its row, because a read sees everything that was committed before it, and the
+// row of an existing key is only ever replaced. So demotions and loads during the read lose
+// nothing.
 #include "quorate/dispatch/engine/key_walk.h"
 
 #include <algorithm>
@@ -34,7 +35,7 @@ KeyWalk::KeyWalk(ShardEngine& engine, Range range, Visit visit, Done done)
       done_(std::move(done)),
       position_(range.from) {}
 
-void KeyWalk::go_on() {
+void KeyWalk::continue_later() {
   engine_.loop().post([self = shared_from_this()] { self->slice(); });
 }
 
@@ -54,7 +55,7 @@ void KeyWalk::slice() {
       position_ = slot_begin(slot + shape.shards);
       continue;
     }
-    if (cells == 0 || slots == 0) return go_on();
+    if (cells == 0 || slots == 0) return continue_later();
     --slots;
     const storage::SlotCounts& counts = store_.table().counts(range_.db, slot);
     if (counts.live == 0) {
@@ -82,22 +83,22 @@ void KeyWalk::walk_resident(uint16_t slot, size_t& budget) {
         at = here;
         if (budget > 0) --budget;
         ++seen_;
-        if (entry->live_at(now_ms)) meet(here, entry->key(), storage::type_of(entry->state()));
+        if (entry->live_at(now_ms)) visit_key(here, entry->key(), storage::type_of(entry->state()));
         return true;
       });
   position_ = whole ? slot_begin(slot + 1u) : at;
 }
 
-void KeyWalk::meet(Position position, std::string_view name, storage::ElementType type) {
+void KeyWalk::visit_key(Position position, std::string_view name, storage::ElementType type) {
   if (name == kOwnKey) [[unlikely]]
     return;
-  ++met_;
+  ++visited_;
   visit_(position, name, type);
 }
 
-// How many cells or rows the next stretch should have.
+// Returns how many cells or rows the next stretch should have.
 size_t KeyWalk::wanted() const {
-  return static_cast<size_t>(std::min<uint64_t>(range_.keys_max - met_, kRowsPerRead - 1)) + 1;
+  return static_cast<size_t>(std::min<uint64_t>(range_.keys_max - visited_, kRowsPerRead - 1)) + 1;
 }
 
 void KeyWalk::read_stretch(uint16_t slot) {
@@ -131,7 +132,7 @@ void KeyWalk::rows_read(std::vector<storage::ColdResult> results, bool more) {
   using Kind = storage::ColdResult::Kind;
   for (const storage::ColdResult& result : results) {
     if (result.kind == Kind::failed) return done_(std::unexpected(result.error));
-    if (result.kind == Kind::found) take_row(result);
+    if (result.kind == Kind::found) add_row(result);
   }
   seen_ += results.size();
   if (more) {
@@ -144,7 +145,7 @@ void KeyWalk::rows_read(std::vector<storage::ColdResult> results, bool more) {
   finish_stretch();
 }
 
-void KeyWalk::take_row(const storage::ColdResult& result) {
+void KeyWalk::add_row(const storage::ColdResult& result) {
   storage::visit_row(result.row, [&](const storage::RowEntry& of) {
     const bool tombstone = of.state.form == storage::Form::tombstone;
     stretch_.rows.push_back({result.key.hash, of.state.expiry_ms, tombstone,
@@ -175,7 +176,7 @@ void KeyWalk::finish_stretch() {
   const auto consider = [&](const Found& of) {
     const Position position = position_of(slot, of.hash);
     if (position >= stretch.end) return;
-    if (visible(slot, of)) meet(position, of.name, of.type);
+    if (visible(slot, of)) visit_key(position, of.name, of.type);
   };
   for (const Found& key : stretch.before) consider(key);
   for (const Found& row : stretch.rows) {

@@ -10,12 +10,12 @@
 namespace quorate::redis {
 namespace {
 
-// Nobody asks who wrote what a guest has.
+// The dots in the copy of a remote key are never used.
 constexpr object::Dot kAnyDot{object::ActorId{0}, 1};
 // A part has this fraction of StoreSettings::large_collection_bytes: adding it takes milliseconds.
 constexpr size_t kPartsOfLarge = 64;
 
-// Calls visit(id, expiry_ms, value) for each that RemoteKeys::list_elements() wrote.
+// Calls visit(id, expiry_ms, value) for each element that RemoteKeys::list_elements() wrote.
 template <class Visit>
 void visit_elements(std::string_view listed, Visit&& visit) {
   object::ByteReader in(listed);
@@ -31,7 +31,7 @@ void visit_elements(std::string_view listed, Visit&& visit) {
 
 RemoteKeys::RemoteKeys(const Request& request,
                        const std::function<size_t(const object::Key&)>& place_of, std::string from)
-    : guests_(request.keys.size()), from_(std::move(from)) {
+    : keys_(request.keys.size()), from_(std::move(from)) {
   KeyReferences references;
   (void)find_keys(*request.spec, request.args, references);
   const auto first_with = [&](Bits flags) {
@@ -44,26 +44,26 @@ RemoteKeys::RemoteKeys(const Request& request,
   const auto host =
       written == references.end() ? 0 : static_cast<size_t>(written - references.begin());
   host_ = place_of(request.keys[host]);
-  for (size_t i = 0; i < guests_.size(); ++i) {
-    Guest& guest = guests_[i];
+  for (size_t i = 0; i < keys_.size(); ++i) {
+    RemoteKey& remote = keys_[i];
     if (request.spec->gives_value && i == 0) {
-      guest.away = from_.empty() ? Away::first_part : Away::later_part;
-      guest.what = Content::What::part;
+      remote.away = from_.empty() ? Away::first_part : Away::later_part;
+      remote.what = Content::What::part;
       continue;
     }
-    if (place_of(request.keys[i]) != host_) guest.away = Away::yes;
+    if (place_of(request.keys[i]) != host_) remote.away = Away::yes;
     const bool is_read = (references[i].flags & (key_flag::kRo | key_flag::kAccess)) != 0;
-    if (!overwrites && !is_read) guest.what = Content::What::type;
+    if (!overwrites && !is_read) remote.what = Content::What::type;
   }
 }
 
 std::vector<std::string_view> RemoteKeys::question(size_t i, std::string_view name) const {
   constexpr std::string_view kWhat[] = {"value", "type", "part"};
-  return {"dyn.guest", name, kWhat[static_cast<size_t>(guests_[i].what)], from_};
+  return {"dyn.guest", name, kWhat[static_cast<size_t>(keys_[i].what)], from_};
 }
 
-// A row as on disk. Hashes and handles of actors mean something on one node only: for others the
-// elements stand behind it, one by one. So do those of a part.
+// The copy is a row in the format of the disk. Hashes and actor handles are valid on one node only,
+// so in a cluster the elements follow the row one by one. The elements of a part always do.
 std::string RemoteKeys::copy_of(coordinator::KeySpace& space, const object::Key& key,
                                 const Content& content) {
   using What = Content::What;
@@ -97,7 +97,7 @@ std::string RemoteKeys::copy_of(coordinator::KeySpace& space, const object::Key&
   return copy;
 }
 
-// Returns where the next part begins. A block that has grown meanwhile may come twice.
+// Returns where the next part begins. A block that has grown meanwhile may be listed twice.
 std::string RemoteKeys::list_elements(coordinator::KeySpace& space,
                                       const storage::Collection& elements, const Content& content,
                                       std::string& listed) {
@@ -133,21 +133,21 @@ void RemoteKeys::accept(size_t i, std::string_view reply) {
   reply.remove_suffix(std::min<size_t>(reply.size(), 2));
   if (reply.empty()) return;  // there is no such key
   object::ByteReader in(reply);
-  guests_[i].next = in.sized();
-  guests_[i].copy = in.raw(in.remaining());
+  keys_[i].next = in.sized();
+  keys_[i].copy = in.raw(in.remaining());
 }
 
 coordinator::KeyRef RemoteKeys::open(size_t i, const object::Key& key,
                                      const storage::ShardStore& store) {
-  Guest& guest = guests_[i];
-  std::string_view bytes = guest.copy;
+  RemoteKey& remote = keys_[i];
+  std::string_view bytes = remote.copy;
   const auto row =
-      guest.entry == nullptr && !bytes.empty() ? storage::decode_row_entry(bytes) : std::nullopt;
+      remote.entry == nullptr && !bytes.empty() ? storage::decode_row_entry(bytes) : std::nullopt;
   if (row && !row->state.compressed) {
-    guest.entry.reset(store.make_entry(key.name, row->state));
-    storage::Collection* const elements = guest.entry->collection();
-    if (guest.away != Away::yes) {
-      guest.elements = bytes;
+    remote.entry.reset(store.make_entry(key.name, row->state));
+    storage::Collection* const elements = remote.entry->collection();
+    if (remote.away != Away::yes) {
+      remote.elements = bytes;
     } else if (elements != nullptr) {
       visit_elements(bytes,
                      [elements](std::string_view id, uint64_t expiry_ms, std::string_view value) {
@@ -155,7 +155,7 @@ coordinator::KeyRef RemoteKeys::open(size_t i, const object::Key& key,
                      });
     }
   }
-  return {key, guest.entry.get(), guest.entry != nullptr};
+  return {key, remote.entry.get(), remote.entry != nullptr};
 }
 
 void RemoteKeys::give_part(const coordinator::KeyRef& from, coordinator::KeyRef& to,
@@ -167,7 +167,7 @@ void RemoteKeys::give_part(const coordinator::KeyRef& from, coordinator::KeyRef&
   wants_more_ = !next_part().empty() && !is_due(key_expiry_ms);
   if (is_due(key_expiry_ms)) return;
   if (from.entry->collection() == nullptr) return space.copy(from, to);
-  visit_elements(guests_[0].elements,
+  visit_elements(keys_[0].elements,
                  [&](std::string_view id, uint64_t expiry_ms, std::string_view value) {
                    if (!is_due(expiry_ms)) space.note_element(to, id, value, expiry_ms);
                  });
@@ -175,26 +175,26 @@ void RemoteKeys::give_part(const coordinator::KeyRef& from, coordinator::KeyRef&
   if (!goes_on()) space.tell(to.key);
 }
 
-// ---- on their way to another node, and back
+// ---- encoding for other nodes
 
 void RemoteKeys::encode(object::ByteWriter& out) const {
-  out.varint(guests_.size());
-  for (const Guest& guest : guests_) {
-    out.byte(static_cast<uint8_t>(guest.away));
-    if (guest.away == Away::no) continue;
-    out.sized(guest.next);
-    out.sized(guest.copy);
+  out.varint(keys_.size());
+  for (const RemoteKey& remote : keys_) {
+    out.byte(static_cast<uint8_t>(remote.away));
+    if (remote.away == Away::no) continue;
+    out.sized(remote.next);
+    out.sized(remote.copy);
   }
 }
 
 std::unique_ptr<RemoteKeys> RemoteKeys::decode(object::ByteReader& in) {
   std::unique_ptr<RemoteKeys> keys(new RemoteKeys);
   for (uint64_t left = in.count(1); left > 0 && in.ok(); --left) {
-    Guest& guest = keys->guests_.emplace_back();
-    guest.away = static_cast<Away>(std::min<uint8_t>(in.byte(), 3));
-    if (guest.away == Away::no) continue;
-    guest.next = in.sized();
-    guest.copy = in.sized();
+    RemoteKey& remote = keys->keys_.emplace_back();
+    remote.away = static_cast<Away>(std::min<uint8_t>(in.byte(), 3));
+    if (remote.away == Away::no) continue;
+    remote.next = in.sized();
+    remote.copy = in.sized();
   }
   return keys;
 }
@@ -240,7 +240,7 @@ Request CommandContext::request() const {
   return request;
 }
 
-coordinator::KeyRef CommandContext::open_guest(size_t i) {
+coordinator::KeyRef CommandContext::open_remote(size_t i) {
   return remote_keys->open(i, keys[i], space.store());
 }
 

@@ -1,4 +1,5 @@
-// RequestBatch: complete requests with all their keys hashed; storage is reused.
+// RequestBatch is a list of parsed requests whose keys are already hashed. It views their
+// arguments, and keeps its memory when it is cleared.
 //
 // Thread: the shard's.
 #pragma once
@@ -17,9 +18,9 @@ class RequestBatch {
   struct Item {
     const CommandSpec* spec;
     size_t first_arg, args, first_key, keys;
-    size_t input_end;  // offset behind the request in its session's input
-    bool bad_keys;     // the arguments do not say which the keys are
-    bool at_hand;      // the cells of its keys are on their way: it may run on this shard now
+    size_t input_end;  // the offset of the request's end in its session's input
+    bool bad_keys;  // The keys cannot be determined from the arguments.
+    bool at_hand;  // It may run on this shard now, and its keys are being prefetched.
   };
 
   void clear() {
@@ -31,7 +32,7 @@ class RequestBatch {
   bool full() const { return items_.size() >= kRequestsMax; }
   const Item& item(size_t i) const { return items_[i]; }
 
-  // `name` stands for the first argument.
+  // `name` replaces the first argument.
   Item& add(const CommandSpec* spec, std::string_view name, Args args, size_t input_end) {
     items_.push_back({spec, args_.size(), args.size(), keys_.size(), 0, input_end, false, false});
     args_.insert(args_.end(), args.begin(), args.end());
@@ -49,7 +50,7 @@ class RequestBatch {
   }
 
  private:
-  // What they prefetch must not push each other out of the core's own caches.
+  // What a batch prefetches must fit into the core's own caches.
   static constexpr size_t kRequestsMax = 128;
 
   std::vector<Item> items_;

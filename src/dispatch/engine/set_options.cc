@@ -28,7 +28,7 @@ bool choose(Choice& chosen, Choice unset, Choice now) {
   return true;
 }
 
-bool take_time_option(SetOptions& options, Args args, size_t& at) {
+bool parse_time_option(SetOptions& options, Args args, size_t& at) {
   for (const auto& [name, expiry] : kTimeOptions) {
     if (!same_name(args[at], name)) continue;
     if (at + 1 == args.size() || !choose(options.expiry, Expiry::unsaid, expiry)) return false;
@@ -38,8 +38,8 @@ bool take_time_option(SetOptions& options, Args args, size_t& at) {
   return false;
 }
 
-// Unlike the other conditions it may not be repeated.
-bool take_match(SetOptions& options, Args args, size_t& at) {
+// Unlike the other conditions, IFEQ may not be repeated.
+bool parse_ifeq(SetOptions& options, Args args, size_t& at) {
   if (at + 1 == args.size() || options.condition != Condition::always) return false;
   options.condition = Condition::if_equal;
   options.match_argument = ++at;
@@ -64,13 +64,13 @@ std::optional<SetOptions> parse_set_options(Args args, size_t begin) {
     } else if (same_name(args[at], "XX")) {
       fits = choose(options.condition, Condition::always, Condition::if_present);
     } else if (same_name(args[at], "IFEQ")) {
-      fits = take_match(options, args, at);
+      fits = parse_ifeq(options, args, at);
     } else if (same_name(args[at], "GET")) {
       options.get = true;
     } else if (same_name(args[at], "KEEPTTL")) {
       fits = choose(options.expiry, Expiry::unsaid, Expiry::keep);
     } else {
-      fits = take_time_option(options, args, at);
+      fits = parse_time_option(options, args, at);
     }
     if (!fits) return std::nullopt;
   }
@@ -82,7 +82,7 @@ std::optional<SetOptions> parse_getex_options(Args args) {
   for (size_t at = kGetexOptionsBegin; at < args.size(); ++at) {
     const bool fits = same_name(args[at], "PERSIST")
                           ? choose(options.expiry, Expiry::unsaid, Expiry::persist)
-                          : take_time_option(options, args, at);
+                          : parse_time_option(options, args, at);
     if (!fits) return std::nullopt;
   }
   return options;

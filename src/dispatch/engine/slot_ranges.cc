@@ -9,8 +9,8 @@ namespace {
 using cluster::ClusterView;
 using cluster::Liveness;
 
-// In order of preference, but whoever answers comes before who does not. A node that is cut off
-// does not send all clients to itself.
+// Returns the preference list, with responsive members first. A node that is cut off keeps the
+// original order, so that it does not send all clients to itself.
 Places members_of(const ClusterView& view, uint16_t slot, Listed listed) {
   const auto list = view.preference_list(slot);
   Places places(list.begin(), list.end());

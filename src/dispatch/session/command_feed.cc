@@ -15,7 +15,7 @@ namespace {
 
 constexpr size_t kRequestBytesPerTurn = 64 * 1024;
 
-// The first of a transaction's replies that is an error; empty if none is.
+// Returns the reply of EXEC from its first error on, or an empty string if it has no error.
 std::string_view error_in(std::string_view replies) {
   replies.remove_prefix(replies.find('\n') + 1);
   while (!replies.empty() && !is_error(replies)) replies.remove_prefix(reply_bytes(replies));

@@ -1,12 +1,14 @@
-// CommandFeed: applies the commands in another server's files, in their order. What a load has
-// begun begins anew if it is cut off; a stream that must not is repeated by
+// CommandFeed replays the commands from another server's files, in order. It suits a load that
+// starts over if it is interrupted; a replication stream, which must not, is replayed by
 // psync/replica/stream_feed.h.
 //
-// Commands go the way of a client's (dispatch/session/local_client.h), so to whatever shards and
-// nodes. They may do what clients may not: they exceed memory, and a transaction may select
-// databases and use all keys, also in a cluster; there it is applied in parts, before and after
-// that command. Errors: a refused command ends the feed, unless it is a script: that may have
-// failed there, too. Thread: that of the loop.
+// The commands are routed like those of any client (dispatch/session/local_client.h), but have
+// fewer restrictions. They may exceed `maxmemory`. A transaction may select databases and use
+// commands over all keys, even in a cluster; it is then applied in parts, before and after such a
+// command.
+//
+// Errors: a refused command ends the feed, unless it is a script, which may have failed on the
+// other server too. Thread: the loop's.
 #pragma once
 
 #include <deque>
@@ -28,7 +30,7 @@ class CommandSource {
   enum class Next : uint8_t { more, later, end };
 
   virtual ~CommandSource() = default;
-  // Applies what comes next, some commands or none.
+  // Applies the next commands, which may be none.
   virtual runtime::Result<Next> next(CommandFeed& feed) = 0;
   // A script that it applied has failed, so some of the script's writes may be missing.
   virtual void script_failed() {}
@@ -38,15 +40,15 @@ class CommandFeed final : public LocalClient {
  public:
   using Ended = std::move_only_function<void(runtime::Status)>;
 
-  // `ended` is called once, when all is applied, or with the error. For a session of that engine
-  // that is Insider::yes.
+  // `ended` is called once, when everything is applied or with an error. The feed is the stream for
+  // a session of `engine` with InternalClient::yes.
   CommandFeed(ShardEngine& engine, std::unique_ptr<CommandSource> source, Ended ended)
       : LocalClient(engine.loop(), "feed:0"),
         commands_(engine.commands()),
         source_(std::move(source)),
         ended_(std::move(ended)) {}
 
-  // For the source. `encoded`: the same command as clients send it, if that is at hand.
+  // The source calls these. `encoded` is the same command in RESP, if the source has it.
   void apply(Args command, std::string_view encoded = {});
   void apply(std::initializer_list<std::string_view> command) {
     apply(Args(command.begin(), command.size()));
@@ -66,9 +68,9 @@ class CommandFeed final : public LocalClient {
   std::unique_ptr<CommandSource> source_;
   Ended ended_;  // null once it was called
   std::string database_ = "0";
-  bool in_transaction_ = false;  // as the source has it
-  bool in_part_ = false;         // of one, that the session has begun
-  std::deque<uint64_t> parts_;   // the numbers of their EXECs
+  bool in_transaction_ = false;  // The source is between MULTI and EXEC.
+  bool in_part_ = false;  // MULTI was sent for a part of that transaction.
+  std::deque<uint64_t> parts_;  // the request numbers of the parts' EXECs
   uint64_t requests_ = 0, replies_ = 0;
   bool at_end_ = false;
 };

@@ -70,9 +70,9 @@ class DumpSaver final : public LocalClient {
   void replied(std::string_view reply) override;
   void closed() override { end(runtime::fail("the node has ended")); }
   void write_libraries(std::string_view reply);
-  void take_page(std::string_view reply);
-  void take_key(std::string_view reply);
-  std::vector<std::string_view> dump_words(std::string_view name,
+  void on_scan_page(std::string_view reply);
+  void on_dumped_key(std::string_view reply);
+  std::vector<std::string_view> dump_request(std::string_view name,
                                            std::initializer_list<std::string_view> options) const;
   void lock_large_key();
   void run_locked(std::initializer_list<std::string_view> options,
@@ -88,38 +88,39 @@ class DumpSaver final : public LocalClient {
 
   ShardEngine& engine_;
   runtime::Executor& disk_;
-  std::shared_ptr<OpenFile> file_;  // which only `disk_` touches
+  std::shared_ptr<OpenFile> file_;  // used only on `disk_`
   const DumpFor whom_;
   const unsigned databases_;
-  const cluster::DatabaseMap map_;  // SWAPDB changes nothing for a save that is under way
+  const cluster::DatabaseMap map_;  // SWAPDB does not affect a running save.
   SaveEnded ended_;                 // null once it was called
   unsigned db_ = 0;
   std::string cursor_ = "0";
-  bool scanned_ = false;               // the database
-  std::vector<std::string> names_;     // to be asked for
-  std::string keys_;                   // as the file has them, to be written
+  bool scanned_ = false;  // SCAN has reached the end of db_.
+  std::vector<std::string> names_;  // not requested yet
+  std::string keys_;  // encoded for the file, not written yet
   std::deque<std::string> requested_;  // names whose replies are missing
-  bool waiting_ = true;                // for the disk, a lock, a piece, or to know `in_pieces_`
+  bool waiting_ = true;  // for the disk, a lock, a piece, or `in_pieces_`
   bool in_pieces_ = false;             // All members can dump a large collection in pieces.
   std::vector<std::string> large_;     // names of such collections
   std::shared_ptr<KeyLock> lock_;      // on the one that is being dumped
-  uint64_t items_ = 0;                 // of its pieces so far
+  uint64_t items_ = 0;  // in its pieces so far
   std::string version_;                // of its key, while the local replica's is requested
-  // Another coordinator walks the cursor's slot from its beginning, and Redis crashes on a file
-  // that has a key twice. So in a cluster the hashes of that slot's names are kept.
+  // After a failover the new coordinator scans the cursor's slot from its beginning, and Redis
+  // crashes on a file that has a key twice. So in a cluster the hashes of that slot's names are
+  // kept.
   uint16_t slot_ = 0;
-  boost::unordered_flat_set<std::pair<uint64_t, uint64_t>> met_in_slot_;
+  boost::unordered_flat_set<std::pair<uint64_t, uint64_t>> seen_in_slot_;
 };
 
 void DumpSaver::make_requests() {
   if (unanswered() != 0) return;
-  if (!version_.empty()) return request(dump_words(lock_->key().name, {"SMALL"}));
+  if (!version_.empty()) return request(dump_request(lock_->key().name, {"SMALL"}));
   if (waiting_) return;
   if (keys_.size() >= kPieceBytes) return write_keys();
   if (!large_.empty()) return lock_large_key();
   if (!names_.empty()) {
     for (size_t count = std::min(kKeysAtOnce, names_.size()); count > 0; --count) {
-      request(in_pieces_ ? dump_words(names_.back(), {"SMALL"}) : dump_words(names_.back(), {}));
+      request(in_pieces_ ? dump_request(names_.back(), {"SMALL"}) : dump_request(names_.back(), {}));
       requested_.push_back(std::move(names_.back()));
       names_.pop_back();
     }
@@ -134,17 +135,17 @@ void DumpSaver::make_requests() {
 
 void DumpSaver::replied(std::string_view reply) {
   if (reply.starts_with('-')) return end(runtime::fail(error_text(reply)));
-  if (!requested_.empty()) return take_key(reply);
+  if (!requested_.empty()) return on_dumped_key(reply);
   if (!version_.empty()) {
     // A null says that the key has expired, and the stream of changes removes it.
     if (std::exchange(version_, {}) == reply || reply == reply::kNullBulk) return unlock();
     return end(runtime::fail("this node lags behind the coordinator of a large key"));
   }
-  if (reply.starts_with('*')) return take_page(reply);
+  if (reply.starts_with('*')) return on_scan_page(reply);
   if (reply.starts_with('$')) write_libraries(reply);
 }
 
-std::vector<std::string_view> DumpSaver::dump_words(
+std::vector<std::string_view> DumpSaver::dump_request(
     std::string_view name, std::initializer_list<std::string_view> options) const {
   std::vector<std::string_view> words{"DYN.DUMP", name};
   if (whom_ == DumpFor::replica) words.emplace_back("EARLY");
@@ -152,7 +153,7 @@ std::vector<std::string_view> DumpSaver::dump_words(
   return words;
 }
 
-void DumpSaver::take_key(std::string_view reply) {
+void DumpSaver::on_dumped_key(std::string_view reply) {
   if (reply.starts_with(':')) {
     large_.push_back(std::move(requested_.front()));
   } else if (reply != reply::kNullBulk) {
@@ -190,7 +191,7 @@ void DumpSaver::lock_large_key() {
 void DumpSaver::run_locked(std::initializer_list<std::string_view> options,
                            std::function<void(std::string_view)> replied) {
   if (lock_ == nullptr) return;  // The dump has ended.
-  lock_->run(dump_words(lock_->key().name, options),
+  lock_->run(dump_request(lock_->key().name, options),
              [this, back = way_back(), replied = std::move(replied)](std::string_view bytes) {
                back([this, replied, reply = std::string(bytes)] {
                  if (lock_ == nullptr) return;
@@ -226,8 +227,8 @@ void DumpSaver::write_piece(bool first, std::string_view reply) {
   on_disk([items = items_](RdbFileWriter& writer) { writer.end_pieces(items); }, [] {});
 }
 
-// The stream of changes goes on from what this node holds, but the pieces are the coordinator's.
-// A change of a list or stream that only the coordinator has would be applied twice.
+// The replication stream continues from this node's copy of the key, but the pieces come from the
+// coordinator. A change of a list or stream that only the coordinator has would be applied twice.
 void DumpSaver::compare_with_local_replica() {
   if (lock_ == nullptr) return;
   const cluster::ClusterView& view = engine_.cluster().view();
@@ -266,23 +267,23 @@ void DumpSaver::write_libraries(std::string_view reply) {
   });
 }
 
-void DumpSaver::take_page(std::string_view reply) {
+void DumpSaver::on_scan_page(std::string_view reply) {
   const auto page = ScanPage::parse(reply);
   if (!page) return end(runtime::fail("SCAN has answered something else than a page"));
   cursor_ = std::to_string(page->cursor);
   scanned_ = page->cursor == 0;
   ReplyReader names(page->keys);
   const uint16_t slot = slot_of(place_in(page->cursor));
-  std::vector<std::pair<uint64_t, uint64_t>> met;
+  std::vector<std::pair<uint64_t, uint64_t>> seen;
   for (uint64_t i = 0; i < page->count; ++i) {
     const std::string_view name = names.bulk();
     const auto [low, high] = XXH3_128bits_withSeed(name.data(), name.size(), engine_.hash_seed());
-    if (met_in_slot_.contains({low, high})) continue;
+    if (seen_in_slot_.contains({low, high})) continue;
     names_.emplace_back(name);
-    if (object::key_slot(name, static_cast<uint16_t>(db_)) == slot) met.emplace_back(low, high);
+    if (object::key_slot(name, static_cast<uint16_t>(db_)) == slot) seen.emplace_back(low, high);
   }
-  if (std::exchange(slot_, slot) != slot || scanned_) met_in_slot_ = {};
-  if (engine_.clustered() && !scanned_) met_in_slot_.insert(met.begin(), met.end());
+  if (std::exchange(slot_, slot) != slot || scanned_) seen_in_slot_ = {};
+  if (engine_.clustered() && !scanned_) seen_in_slot_.insert(seen.begin(), seen.end());
 }
 
 void DumpSaver::write_keys() {

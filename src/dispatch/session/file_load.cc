@@ -32,8 +32,8 @@ class StringOf final : public RdbVisitor {
   std::string text;
 };
 
-// What the files say as commands. Transactions become their commands: nobody reads meanwhile, and a
-// load that is cut off begins anew.
+// Turns the files into commands. Transactions are replayed as single commands, because no client
+// reads during a load, and an interrupted load starts over.
 class FileCommands final : public CommandSource {
  public:
   FileCommands(SourceFiles files, ShardEngine& engine, const runtime::Clock& clock,
@@ -42,7 +42,7 @@ class FileCommands final : public CommandSource {
         engine_(engine),
         followed_(engine.cluster().view().followed()),
         fence_(engine.cluster().view().load()),
-        keeps_due_(files_.append_only || followed_),
+        keeps_expired_(files_.append_only || followed_),
         clock_(clock),
         loaded_(std::move(loaded)),
         progress_(std::move(progress)),
@@ -53,8 +53,8 @@ class FileCommands final : public CommandSource {
 
  private:
   const SourceFile& file() const { return files_.files[at_]; }
-  bool is_followed_no_longer() const;
-  void remove_begun(CommandFeed& feed);
+  bool master_has_changed() const;
+  void flush_all(CommandFeed& feed);
   void open(CommandFeed& feed);
   void close();
   runtime::Status restore_next(CommandFeed& feed);
@@ -62,33 +62,33 @@ class FileCommands final : public CommandSource {
   runtime::Status restore_piece(CommandFeed& feed);
   void find_piece_bytes(CommandFeed& feed);
   runtime::Status set(CommandFeed& feed, const RdbKey& key);
-  // Commands that follow may still be about a key whose time has come.
-  bool is_gone(const RdbKey& key) const {
-    return !keeps_due_ && key.expiry_ms != 0 && key.expiry_ms <= clock_.wall_ms();
+  // An expired key is kept if later commands, of an AOF or of a master, may still refer to it.
+  bool has_expired(const RdbKey& key) const {
+    return !keeps_expired_ && key.expiry_ms != 0 && key.expiry_ms <= clock_.wall_ms();
   }
-  runtime::Status repeat_next(CommandFeed& feed);
-  void repeat(CommandFeed& feed, const AofCommand& command);
-  void repeat_transaction(CommandFeed& feed);
+  runtime::Status replay_next(CommandFeed& feed);
+  void replay(CommandFeed& feed, const AofCommand& command);
+  void replay_transaction(CommandFeed& feed);
   runtime::Status end_commands();
 
   SourceFiles files_;
   ShardEngine& engine_;
-  const std::optional<cluster::FollowedMaster> followed_;  // whose keys these are
+  const std::optional<cluster::FollowedMaster> followed_;  // the files' source
   const std::optional<cluster::LoadState> fence_;
-  const bool keeps_due_;
+  const bool keeps_expired_;
   const runtime::Clock& clock_;
   const std::shared_ptr<LoadedFiles> loaded_;
   const std::function<void(uint64_t)> progress_;
-  uint64_t bytes_left_;  // of the files that are not read to their end
-  size_t at_ = 0;        // of the files
+  uint64_t bytes_left_;  // in the files that are not finished
+  size_t at_ = 0;  // the index of the current file
   uint64_t steps_ = 0;
-  // At most one is there: the part of the file that is being read.
+  // At most one of these has a value: the reader of the current part of the file.
   std::optional<RdbFileReader> dump_;
   std::optional<AofReader> commands_;
-  std::optional<std::string> transaction_;  // that has begun: its commands, as clients send them
+  std::optional<std::string> transaction_;  // the commands since MULTI, in RESP
   // Unlimited if a member has an older release; 0 until that is known.
   std::shared_ptr<size_t> piece_bytes_;
-  RdbKey key_;  // that pieces_ are of
+  RdbKey key_;  // the key of pieces_
   bool skips_key_ = false;
   runtime::Status key_status_;
   ValuePieces pieces_;  // reads dump_
@@ -105,8 +105,8 @@ void FileCommands::find_piece_bytes(CommandFeed& feed) {
       });
 }
 
-// Another order, or that of another node.
-bool FileCommands::is_followed_no_longer() const {
+// Returns whether a newer REPLICAOF has arrived, or another node has taken over the link.
+bool FileCommands::master_has_changed() const {
   if (!followed_) return false;
   const cluster::ClusterView& view = engine_.cluster().view();
   const object::Key own = object::Key::of(kOwnKey, 0, engine_.hash_seed());
@@ -115,13 +115,13 @@ bool FileCommands::is_followed_no_longer() const {
 }
 
 runtime::Result<CommandSource::Next> FileCommands::next(CommandFeed& feed) {
-  if (is_followed_no_longer()) return runtime::fail("it is no longer this node that follows");
+  if (master_has_changed()) return runtime::fail("it is no longer this node that follows");
   if (engine_.cluster().view().load() != fence_) {
     return runtime::fail("another node has taken over meanwhile");
   }
   if (piece_bytes_ == nullptr) find_piece_bytes(feed);
   if (*piece_bytes_ == 0) return Next::later;
-  if (std::exchange(files_.begun, false)) remove_begun(feed);
+  if (std::exchange(files_.begun, false)) flush_all(feed);
   if (at_ == files_.files.size()) return Next::end;
   if (!dump_ && !commands_) open(feed);
   constexpr uint64_t kStepsPerReport = 1024;
@@ -129,14 +129,14 @@ runtime::Result<CommandSource::Next> FileCommands::next(CommandFeed& feed) {
     const uint64_t of_file = dump_ ? dump_->bytes_left() : file().bytes - commands_->position();
     progress_(bytes_left_ - file().bytes + of_file);
   }
-  const runtime::Status read = dump_ ? restore_next(feed) : repeat_next(feed);
+  const runtime::Status read = dump_ ? restore_next(feed) : replay_next(feed);
   if (!read) return runtime::fail("'" + file().name + "': " + read.error().message);
   if (!pieces_.has_next()) return Next::more;
   feed.go_on();  // One piece a turn, also of a key that is skipped and makes no requests.
   return Next::later;
 }
 
-void FileCommands::remove_begun(CommandFeed& feed) {
+void FileCommands::flush_all(CommandFeed& feed) {
   feed.apply({"FLUSHALL"});
   feed.apply({"FUNCTION", "FLUSH"});
 }
@@ -183,7 +183,7 @@ runtime::Status FileCommands::restore(CommandFeed& feed, const RdbKey& key) {
   const bool plain = key.encoding == RdbEncoding::string && !key.idle_s && !key.frequency;
   if (plain) return set(feed, key);
   key_ = key;
-  skips_key_ = is_gone(key);
+  skips_key_ = has_expired(key);
   pieces_.begin([this](RdbVisitor& visitor) { key_status_ = dump_->read_value(visitor); },
                 *piece_bytes_);
   return restore_piece(feed);
@@ -217,13 +217,13 @@ runtime::Status FileCommands::restore_piece(CommandFeed& feed) {
   return {};
 }
 
-// Quicker than RESTORE, and there are many.
+// Strings are common, and SET is faster than RESTORE.
 runtime::Status FileCommands::set(CommandFeed& feed, const RdbKey& key) {
   StringOf value;
   if (const auto read = dump_->read_value(value); !read) {
     return runtime::fail("the key " + quoted(key.name) + ": " + read.error().message);
   }
-  if (is_gone(key)) return {};
+  if (has_expired(key)) return {};
   feed.select(std::to_string(key.db));
   if (key.expiry_ms == 0) {
     feed.apply({"SET", key.name, value.text});
@@ -236,7 +236,7 @@ runtime::Status FileCommands::set(CommandFeed& feed, const RdbKey& key) {
 
 // ---- commands
 
-runtime::Status FileCommands::repeat_next(CommandFeed& feed) {
+runtime::Status FileCommands::replay_next(CommandFeed& feed) {
   const auto command = commands_->next();
   if (!command) return std::unexpected(command.error());
   if (!*command) return end_commands();
@@ -244,26 +244,26 @@ runtime::Status FileCommands::repeat_next(CommandFeed& feed) {
   if (words.size() == 1 && same_name(words[0], "MULTI")) {
     transaction_.emplace();
   } else if (words.size() == 1 && same_name(words[0], "EXEC")) {
-    repeat_transaction(feed);
+    replay_transaction(feed);
   } else if (transaction_) {
     *transaction_ += (*command)->encoded;
   } else {
-    repeat(feed, **command);
+    replay(feed, **command);
   }
   return {};
 }
 
-void FileCommands::repeat(CommandFeed& feed, const AofCommand& command) {
+void FileCommands::replay(CommandFeed& feed, const AofCommand& command) {
   feed.apply(command.words, command.encoded);
   ++loaded_->commands;
 }
 
-void FileCommands::repeat_transaction(CommandFeed& feed) {
+void FileCommands::replay_transaction(CommandFeed& feed) {
   RequestParser parser;
   parser.limits().bulk_bytes_max = INT64_MAX;
   std::string_view rest = transaction_ ? *transaction_ : std::string_view();
   while (parser.parse(rest) == ParseStatus::complete) {
-    repeat(feed, {parser.args(), rest.substr(0, parser.consumed())});
+    replay(feed, {parser.args(), rest.substr(0, parser.consumed())});
     rest.remove_prefix(parser.consumed());
   }
   transaction_.reset();

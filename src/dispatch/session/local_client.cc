@@ -28,7 +28,7 @@ void LocalClient::resume_reading() {
 }
 
 void LocalClient::request(std::span<const std::string_view> words) {
-  append_command(making_.bytes, words);
+  append_command(building_.bytes, words);
   note_request();
 }
 
@@ -45,17 +45,17 @@ Args LocalClient::answered_request(RequestParser& parser) const {
 }
 
 void LocalClient::go_on() {
-  if (std::exchange(going_on_, true)) return;
+  if (std::exchange(send_posted_, true)) return;
   way_back()([this] { send(); });
 }
 
 void LocalClient::send() {
-  going_on_ = false;
+  send_posted_ = false;
   if (paused_ || closed_) return;
   if (batches_.empty() || sent_bytes_ == batches_.back().bytes.size()) {
     make_requests();
-    if (closed_ || making_.requests == 0) return;
-    batches_.push_back(std::exchange(making_, {}));
+    if (closed_ || building_.requests == 0) return;
+    batches_.push_back(std::exchange(building_, {}));
     sent_bytes_ = 0;
   }
   const std::string& requests = batches_.back().bytes;

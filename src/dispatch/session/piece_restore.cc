@@ -44,8 +44,8 @@ void PieceRestore::abort() {
 }
 
 void PieceRestore::on_idle(std::function<void()> idle) {
-  idle_timer_ = home_.loop().start_timer(kIdleUs, kIdleUs, [this, idle = std::move(idle)] {
-    if (!std::exchange(active_, false) && !writing_) home_.loop().post(idle);
+  idle_timer_ = origin_.loop().start_timer(kIdleUs, kIdleUs, [this, idle = std::move(idle)] {
+    if (!std::exchange(active_, false) && !writing_) origin_.loop().post(idle);
   });
 }
 
@@ -75,15 +75,15 @@ namespace {
 
 class LargeRestore : public std::enable_shared_from_this<LargeRestore> {
  public:
-  LargeRestore(ShardEngine& home, const Request& request, KeyLock::Replied replied)
-      : home_(home),
-        restore_(std::make_shared<PieceRestore>(home, request, KeyLock::Crash::all_or_nothing)),
+  LargeRestore(ShardEngine& origin, const Request& request, KeyLock::Replied replied)
+      : origin_(origin),
+        restore_(std::make_shared<PieceRestore>(origin, request, KeyLock::Crash::all_or_nothing)),
         words_(request.args.begin(), request.args.end()),
         payload_(std::exchange(words_[kPayloadAt], {})),
         replied_(std::move(replied)) {}
 
   void start() {
-    check_piece_support(home_, [self = shared_from_this()](bool supported) {
+    check_piece_support(origin_, [self = shared_from_this()](bool supported) {
       supported ? self->sum() : self->write_whole(std::move(self->payload_));
     });
   }
@@ -93,14 +93,14 @@ class LargeRestore : public std::enable_shared_from_this<LargeRestore> {
   static constexpr size_t kSummedPiecesPerTurn = 16;
 
   void in_next_turn(void (LargeRestore::*step)()) {
-    home_.loop().post([self = shared_from_this(), step] { (self.get()->*step)(); });
+    origin_.loop().post([self = shared_from_this(), step] { (self.get()->*step)(); });
   }
 
   // For a bad payload RESTORE runs with a short one that has the same fault, so that errors in the
   // options and BUSYKEY keep their precedence.
   void sum() {
     const std::string_view rest = summed_part(payload_).substr(summed_bytes_);
-    const std::string_view slice = rest.substr(0, kSummedPiecesPerTurn * piece_bytes(home_));
+    const std::string_view slice = rest.substr(0, kSummedPiecesPerTurn * piece_bytes(origin_));
     sum_ = crc64(sum_, slice);
     summed_bytes_ += slice.size();
     if (slice.size() < rest.size()) return in_next_turn(&LargeRestore::sum);
@@ -119,7 +119,7 @@ class LargeRestore : public std::enable_shared_from_this<LargeRestore> {
           read_value(input, encoding, visitor);
           malformed_ = !input.ok();
         },
-        piece_bytes(home_));
+        piece_bytes(origin_));
   }
 
   // The old value is replaced only by one that can be read to its end.
@@ -152,7 +152,7 @@ class LargeRestore : public std::enable_shared_from_this<LargeRestore> {
                     });
   }
 
-  ShardEngine& home_;
+  ShardEngine& origin_;
   const std::shared_ptr<PieceRestore> restore_;
   std::vector<std::string> words_;  // without the payload
   std::string payload_;
@@ -171,8 +171,8 @@ bool is_large_payload(ShardEngine& engine, std::string_view payload) {
          static_cast<RdbEncoding>(payload.front()) != RdbEncoding::string;
 }
 
-void restore_large_payload(ShardEngine& home, const Request& request, KeyLock::Replied replied) {
-  std::make_shared<LargeRestore>(home, request, std::move(replied))->start();
+void restore_large_payload(ShardEngine& origin, const Request& request, KeyLock::Replied replied) {
+  std::make_shared<LargeRestore>(origin, request, std::move(replied))->start();
 }
 
 }  // namespace quorate::redis

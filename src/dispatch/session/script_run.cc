@@ -21,15 +21,16 @@
 namespace quorate::redis {
 namespace {
 
-// Of a script that runs long, between which the shard looks after others.
+// A long script yields to other work after each slice of this length.
 constexpr uint64_t kSliceUs = 10'000;
-// In a cluster the first one: others would take over the slots of a shard that says nothing.
+// The longest first slice in a cluster, where other nodes would take over the slots of a silent
+// shard.
 constexpr uint64_t kFirstSliceUs = 200'000;
 
-// While coordination changes hands.
+// The delay before a restart while a slot changes its coordinator.
 constexpr uint64_t kTryAgainUs = 100'000;
 
-constexpr const char* kNotAtHand =
+constexpr const char* kKeyNotAvailable =
     "ERR the script uses a key that is not at hand where it runs: give it the {hash tag} of "
     "the keys that the script declares";
 constexpr const char* kCannotWait = "ERR the script cannot wait for this command here";
@@ -44,7 +45,7 @@ void push_error(lua_State* lua, std::string_view text) {
   set_text(lua, "err", text);
 }
 
-// Puts the number at that place as text there, as Redis writes it.
+// Replaces the number at that stack index by its text, formatted as in Redis.
 void spell_number(lua_State* lua, int at) {
   char text[object::kDoubleBytesMax];
   lua_pushlstring(lua, text, object::format_double(lua_tonumber(lua, at), text));
@@ -68,7 +69,7 @@ void ScriptRun::drop_thread() {
   }
 }
 
-// ---- from the first line to the last
+// ---- running the script
 
 bool ScriptRun::start(const Request& request, bool read_only) {
   request_ = request;
@@ -78,10 +79,10 @@ bool ScriptRun::start(const Request& request, bool read_only) {
     std::ranges::sort(declared_);
   }
   if (request.hold != nullptr) {
-    is_held_ = has_turn_ = true;
+    locked_by_caller_ = has_script_lock_ = true;
     cluster_lock_ = *request.hold;
   }
-  if (may_wait_ && !is_held_ && must_hold()) {
+  if (may_wait_ && !locked_by_caller_ && must_lock_first()) {
     wait_ = Wait::keys;
     return false;
   }
@@ -89,19 +90,18 @@ bool ScriptRun::start(const Request& request, bool read_only) {
   return run();
 }
 
-// Before it begins.
-bool ScriptRun::must_hold() const {
+bool ScriptRun::must_lock_first() const {
   if (!engine_.clustered()) return script_->reach == Script::Reach::any;
   const auto is_here = [&](const object::Key& key) {
     return engine_.store().shape().owns(key.slot) &&
            engine_.shard_cluster()->view()->self_coordinates(key.slot);
   };
-  return (script_->reach == Script::Reach::any && needs_turn()) ||
+  return (script_->reach == Script::Reach::any && needs_script_lock()) ||
          !std::ranges::all_of(request_.keys, is_here);
 }
 
-bool ScriptRun::needs_turn() const {
-  return roams_ || (request_.db == 0 && script_->reach != Script::Reach::declared);
+bool ScriptRun::needs_script_lock() const {
+  return uses_undeclared_ || (request_.db == 0 && script_->reach != Script::Reach::declared);
 }
 
 void ScriptRun::begin() {
@@ -109,9 +109,9 @@ void ScriptRun::begin() {
   db_ = engine_.databases().shown(request_.db);
   protocol_ = 2;
   began_us_ = engine_.times().now_us();
-  const bool must_be_heard = engine_.clustered() && may_wait_;
+  const bool must_stay_responsive = engine_.clustered() && may_wait_;
   slice_end_us_ =
-      began_us_ + (must_be_heard ? std::min(kFirstSliceUs, busy_after_us()) : busy_after_us());
+      began_us_ + (must_stay_responsive ? std::min(kFirstSliceUs, busy_after_us()) : busy_after_us());
   // An operator who allows larger values also allows the scripts that handle them.
   const auto bulk_bytes_max = static_cast<size_t>(engine_.settings().bulk_bytes_max);
   lua_->heap().set_limit(std::max(LuaHeap::kDefaultLimitBytes, bulk_bytes_max));
@@ -127,7 +127,7 @@ void ScriptRun::begin() {
   lua_->set_arguments("ARGV", others);
 }
 
-// Runs it on; returns whether it has ended.
+// Resumes the script, and returns whether it has ended.
 bool ScriptRun::run() {
   if (keys_ != LUA_NOREF) {
     lua_->put_arguments("KEYS", std::exchange(keys_, LUA_NOREF));
@@ -166,7 +166,7 @@ void ScriptRun::write_reply() {
     return reply.error("ERR Error running script " + script_->name + ", " +
                        std::string(lua_text(lua, -1)));
   }
-  // Without what the script may have put behind the table: nothing would catch its errors here.
+  // The fields are read without the table's metatable, because nothing would catch its errors here.
   const int table = lua_gettop(lua);
   for (const char* const field : {"err", "source", "line"}) {
     lua_pushstring(lua, field);
@@ -187,42 +187,42 @@ void ScriptRun::wait(runtime::Executor& receiver, Ended ended) {
   copies_.add(request_);
   copies_.seal();
   request_ = copies_.request(0);
-  if (wait_ == Wait::keys && !changed_ && !is_held_) drop_thread();
+  if (wait_ == Wait::keys && !changed_ && !locked_by_caller_) drop_thread();
   proceed();
 }
 
 void ScriptRun::proceed() {
-  if (wait_ == Wait::answer) return;  // its Finish goes on
-  if (!is_held_ && hold_ == nullptr && cluster_lock_ == nullptr) return hold();
-  if (cluster_lock_ != nullptr && !has_turn_ && needs_turn() && !changed_) return begin_anew();
+  if (wait_ == Wait::reply) return;  // The Finish of defer() resumes it.
+  if (!locked_by_caller_ && slot_lock_ == nullptr && cluster_lock_ == nullptr) return lock();
+  if (cluster_lock_ != nullptr && !has_script_lock_ && needs_script_lock() && !changed_) return restart();
   if (thread_ == nullptr) {
     begin();
-    return go_on();
+    return resume();
   }
   wait_ == Wait::time ? run_slice() : call_elsewhere();
 }
 
-void ScriptRun::go_on() { run() ? finish() : proceed(); }
+void ScriptRun::resume() { run() ? finish() : proceed(); }
 
-// The reply to the call that the script waits for.
+// Resumes the script with the reply to the call for which it waits.
 void ScriptRun::replied(std::string_view reply) {
   wait_ = Wait::none;
   call_reply_ = reply;
-  go_on();
+  resume();
 }
 
-void ScriptRun::hold() { engine_.clustered() ? hold_in_cluster() : hold_all(); }
+void ScriptRun::lock() { engine_.clustered() ? lock_in_cluster() : lock_all_slots(); }
 
-void ScriptRun::hold_in_cluster() {
-  has_turn_ = needs_turn();
-  std::make_shared<ClusterLock>(engine_, request_.keys, has_turn_)
-      ->take([self = shared_from_this()](const runtime::Status& status, const auto& hold) {
+void ScriptRun::lock_in_cluster() {
+  has_script_lock_ = needs_script_lock();
+  std::make_shared<ClusterLock>(engine_, request_.keys, has_script_lock_)
+      ->take([self = shared_from_this()](const runtime::Status& status, const auto& taken) {
         if (status) {
-          self->cluster_lock_ = hold;
-          if (self->changed_) hold->note_change();
+          self->cluster_lock_ = taken;
+          if (self->changed_) taken->note_change();
           return self->proceed();
         }
-        if (self->changed_) return self->answer(kInPart);
+        if (self->changed_) return self->send_reply(kInPart);
         self->drop_thread();
         self->reply_.clear();
         ReplyWriter(self->reply_, self->request_.protocol).error(status.error().message);
@@ -230,8 +230,9 @@ void ScriptRun::hold_in_cluster() {
       });
 }
 
-// With its turn, or after a slot has changed hands. REQUIRES: nothing was changed.
-void ScriptRun::begin_anew() {
+// Restarts the script to take the script lock, or after a slot has changed its coordinator.
+// REQUIRES: it has changed nothing.
+void ScriptRun::restart() {
   drop_thread();
   wait_ = Wait::keys;
   wrote_ = false;
@@ -240,20 +241,19 @@ void ScriptRun::begin_anew() {
   });
 }
 
-void ScriptRun::hold_all() {
-  // One that only met a key of this shard while an operation had it need not hold all the next
-  // time.
+void ScriptRun::lock_all_slots() {
+  // A script that only met a locked key of this shard need not lock all slots in its next run.
   const auto is_here = [&](const object::Key& key) {
     return engine_.store().shape().owns(key.slot);
   };
   const auto keys = call_.size() == 0 ? std::span<const object::Key>() : call_.request(0).keys;
-  const bool roams = changed_ || keys.empty() || !std::ranges::all_of(keys, is_here);
-  if (wait_ == Wait::keys && engine_.shards() > 1 && roams) script_->reach = Script::Reach::any;
+  const bool uses_undeclared = changed_ || keys.empty() || !std::ranges::all_of(keys, is_here);
+  if (wait_ == Wait::keys && engine_.shards() > 1 && uses_undeclared) script_->reach = Script::Reach::any;
   std::make_shared<coordinator::SlotLock>(engine_.coordinator())
       ->take(false, [self = shared_from_this(), db = engine_.databases().stored(db_)](
-                        const runtime::Status&, const auto& hold) {
+                        const runtime::Status&, const auto& taken) {
         self->db_ = self->engine_.databases().shown(db);  // SWAPDB may have come first
-        self->hold_ = hold;
+        self->slot_lock_ = taken;
         self->proceed();
       });
 }
@@ -261,8 +261,8 @@ void ScriptRun::hold_all() {
 void ScriptRun::call_elsewhere() {
   const Request& call = call_.request(0);
   if (engine_.clustered() && is_gathered(*call.spec)) {
-    if (!cluster_lock_->has_changes()) return ask_all_nodes();
-    return cluster_lock_->make([self = shared_from_this()] { self->ask_all_nodes(); });
+    if (!cluster_lock_->has_changes()) return call_all_nodes();
+    return cluster_lock_->make([self = shared_from_this()] { self->call_all_nodes(); });
   }
   changed_ = changed_ || call.spec->may_write();
   const auto reply = std::make_shared<ReplyParts>(
@@ -270,8 +270,8 @@ void ScriptRun::call_elsewhere() {
   DistributedTransaction::start_held(engine_, call, reply->sink(0), cluster_lock_);
 }
 
-// Every node answers for what it has, so what the script has changed is made by now.
-void ScriptRun::ask_all_nodes() {
+// Every node replies from its own data. REQUIRES: the script's changes so far have been applied.
+void ScriptRun::call_all_nodes() {
   const Request& call = call_.request(0);
   if (is_monitored(engine_)) show_request(engine_, call, engine_.scripts().client());
   changed_ = changed_ || call.spec->may_write();
@@ -281,21 +281,21 @@ void ScriptRun::ask_all_nodes() {
 
 void ScriptRun::finish() {
   if (busy_) set_busy(false);
-  if (hold_ != nullptr) hold_->end(changed_);
-  if (roams_) script_->reach = Script::Reach::any;
-  if (is_held_ || cluster_lock_ == nullptr) return answer(reply_.view());
+  if (slot_lock_ != nullptr) slot_lock_->end(changed_);
+  if (uses_undeclared_) script_->reach = Script::Reach::any;
+  if (locked_by_caller_ || cluster_lock_ == nullptr) return send_reply(reply_.view());
   if (script_->reach == Script::Reach::unknown) script_->reach = Script::Reach::declared;
   using Outcome = ClusterLock::Outcome;
   cluster_lock_->end([self = shared_from_this()](Outcome outcome) {
-    if (outcome == Outcome::refused && self->tries_left_-- > 0) {  // nothing was done anywhere
+    if (outcome == Outcome::refused && self->tries_left_-- > 0) {  // No node has applied it.
       self->changed_ = false;
-      return self->engine_.run_after(kTryAgainUs, [self] { self->begin_anew(); });
+      return self->engine_.run_after(kTryAgainUs, [self] { self->restart(); });
     }
-    self->answer(ClusterLock::reply_after(outcome, self->reply_.view()));
+    self->send_reply(ClusterLock::reply_after(outcome, self->reply_.view()));
   });
 }
 
-void ScriptRun::answer(std::string_view reply) {
+void ScriptRun::send_reply(std::string_view reply) {
   engine_.coordinator().after_turn(
       *receiver_,
       [ended = std::move(on_end_), reply = std::string(reply)]() mutable { ended(reply); });
@@ -319,7 +319,7 @@ void ScriptRun::run_slice() {
   if (!busy_ && engine_.times().now_us() >= began_us_ + busy_after_us()) set_busy(true);
   engine_.loop().post([self = shared_from_this()] {
     self->slice_end_us_ = self->engine_.times().now_us() + kSliceUs;
-    self->go_on();
+    self->resume();
   });
 }
 
@@ -339,23 +339,23 @@ bool ScriptRun::kill() {
   return true;
 }
 
-// ---- its calls
+// ---- the commands that the script calls
 
 void ScriptRun::call(lua_State* lua) {
-  if (const char* const why = take_arguments(lua)) return push_error(lua, why);
+  if (const char* const why = read_arguments(lua)) return push_error(lua, why);
   const CommandSpec* const spec = engine_.commands().find_for_client(args_, args_[0]);
   if (const char* const why = refusal(spec)) return push_error(lua, why);
   const std::string_view denial = denial_in_script(engine_, request_.restricted_as, *spec, args_);
   if (!denial.empty()) return push_error(lua, denial);
-  if (const char* const why = bring_keys(*spec)) return push_error(lua, why);
-  const auto at_hand = [this](const object::Key& key) { return is_at_hand(key); };
+  if (const char* const why = load_keys(*spec)) return push_error(lua, why);
+  const auto available = [this](const object::Key& key) { return is_available(key); };
   std::ranges::for_each(call_keys_, [this](const object::Key& key) { note_reach(key); });
-  const bool asks_cluster = engine_.clustered() && is_gathered(*spec);
-  if (asks_cluster && !may_wait_) return push_error(lua, kCannotWait);
-  const bool careful = (asks_cluster && cluster_lock_ != nullptr) ||
-                       (may_wait_ && (is_careful(*spec) || must_hold_for(*spec)));
-  if (careful || !std::ranges::all_of(call_keys_, at_hand)) {
-    if (!may_wait_) return push_error(lua, kNotAtHand);
+  const bool uses_all_nodes = engine_.clustered() && is_gathered(*spec);
+  if (uses_all_nodes && !may_wait_) return push_error(lua, kCannotWait);
+  const bool careful = (uses_all_nodes && cluster_lock_ != nullptr) ||
+                       (may_wait_ && (must_lock_before_write(*spec) || must_lock_for(*spec)));
+  if (careful || !std::ranges::all_of(call_keys_, available)) {
+    if (!may_wait_) return push_error(lua, kKeyNotAvailable);
     call_ = RequestCopies();
     call_.add(request_for(*spec));
     call_.seal();
@@ -363,18 +363,18 @@ void ScriptRun::call(lua_State* lua) {
   } else {
     run_call(*spec);
     call_reply_ = reply_.view();
-    if (wait_ == Wait::answer && !may_wait_) {
+    if (wait_ == Wait::reply && !may_wait_) {
       wait_ = Wait::none;
       return push_error(lua, kCannotWait);
     }
   }
   if (wait_ != Wait::none) lua_->leave();
-  lua_settop(lua, 0);  // many arguments leave no place
+  lua_settop(lua, 0);  // The arguments may have filled the stack.
   push_reply(lua, call_reply_);
 }
 
 const char* ScriptRun::check_permission(lua_State* lua) {
-  if (const char* const why = take_arguments(lua)) return why;
+  if (const char* const why = read_arguments(lua)) return why;
   const CommandSpec* const spec = engine_.commands().find_for_client(args_, args_[0]);
   if (spec == nullptr) return "ERR Invalid command passed to redis.acl_check_cmd()";
   const auto user = engine_.users().find(request_.restricted_as);
@@ -384,7 +384,7 @@ const char* ScriptRun::check_permission(lua_State* lua) {
 }
 
 // Returns an error, or null.
-const char* ScriptRun::take_arguments(lua_State* lua) {
+const char* ScriptRun::read_arguments(lua_State* lua) {
   if (lua_gettop(lua) == 0) {
     return "ERR Please specify at least one argument for this redis lib call";
   }
@@ -402,7 +402,7 @@ const char* ScriptRun::take_arguments(lua_State* lua) {
   return bytes > lua_->heap().limit_bytes() ? kArgumentsTooLarge : nullptr;
 }
 
-// Null if the script may call it.
+// Returns an error, or null if the script may call the command.
 const char* ScriptRun::refusal(const CommandSpec* spec) const {
   if (spec == nullptr) return "ERR Unknown Redis command called from script";
   if (!spec->arity_fits(args_.size()) || spec->handler == nullptr) {
@@ -421,12 +421,12 @@ const char* ScriptRun::refusal(const CommandSpec* spec) const {
   return nullptr;
 }
 
-// Finds the call's keys, and has those of this shard in memory. Returns an error, or null.
-const char* ScriptRun::bring_keys(const CommandSpec& spec) {
+// Finds the call's keys, and loads those of this shard into memory. Returns an error, or null.
+const char* ScriptRun::load_keys(const CommandSpec& spec) {
   const uint16_t db = engine_.databases().stored(db_);
   call_keys_.clear();
-  KeyIndexes
-      indexes;  // none if the arguments do not say which: the command's function answers that
+  // There are no keys if the arguments are malformed. The handler replies with that error.
+  KeyIndexes indexes;
   (void)keys_of(spec, args_, indexes);
   for (size_t i = 0; i < indexes.size(); ++i) {
     const object::Key key = engine_.key_at(spec, args_, indexes, i, db);
@@ -441,7 +441,7 @@ bool ScriptRun::is_declared(const object::Key& key) const {
   return std::ranges::binary_search(declared_, DeclaredKey{key.slot, key.db, key.hash});
 }
 
-bool ScriptRun::is_at_hand(const object::Key& key) const {
+bool ScriptRun::is_available(const object::Key& key) const {
   const coordinator::SlotLockTable& lock_table = engine_.coordinator().lock_table();
   if (!engine_.store().shape().owns(key.slot)) return false;
   if (cluster_lock_ != nullptr) {
@@ -454,29 +454,31 @@ bool ScriptRun::is_at_hand(const object::Key& key) const {
     return (is_declared(key) && cluster.view()->self_coordinates(key.slot)) ||
            cluster.admission().pass(key, coordinator::Admission::Need::change, {});
   }
-  return is_held_ || hold_ != nullptr || !may_wait_ || !lock_table.closed(key);
+  return locked_by_caller_ || slot_lock_ != nullptr || !may_wait_ || !lock_table.closed(key);
 }
 
-// It is not known yet whether it needs its turn: it has to find out before it changes anything.
-bool ScriptRun::is_careful(const CommandSpec& spec) const {
+// It is not known yet whether the script needs the script lock, so it takes it before its first
+// write.
+bool ScriptRun::must_lock_before_write(const CommandSpec& spec) const {
   return engine_.clustered() && cluster_lock_ == nullptr && request_.db == 0 && !changed_ &&
          script_->reach == Script::Reach::unknown && spec.may_write();
 }
 
-// What it has changed so far and this are one change to others.
-bool ScriptRun::must_hold_for(const CommandSpec& spec) const {
+// Returns whether the command needs locks, so that others see it and the script's other changes as
+// one.
+bool ScriptRun::must_lock_for(const CommandSpec& spec) const {
   if (engine_.clustered()) {
-    return is_gathered(spec) && !is_held_ && cluster_lock_ == nullptr && !changed_;
+    return is_gathered(spec) && !locked_by_caller_ && cluster_lock_ == nullptr && !changed_;
   }
-  const bool asks_all = engine_.shards() > 1 && is_about_all(spec);
-  return (spec.changes_unnamed_keys() || asks_all) && hold_ == nullptr;
+  const bool uses_all_shards = engine_.shards() > 1 && is_about_all(spec);
+  return (spec.changes_unnamed_keys() || uses_all_shards) && slot_lock_ == nullptr;
 }
 
 void ScriptRun::note_reach(const object::Key& key) {
   const bool lives_with_all = key.db != 0 && key.db == request_.db;
-  if (roams_ || !engine_.clustered() || lives_with_all) return;
+  if (uses_undeclared_ || !engine_.clustered() || lives_with_all) return;
   const auto slot_of = [](const DeclaredKey& declared) { return std::get<0>(declared); };
-  roams_ = !std::ranges::binary_search(declared_, key.slot, {}, slot_of);
+  uses_undeclared_ = !std::ranges::binary_search(declared_, key.slot, {}, slot_of);
 }
 
 Request ScriptRun::request_for(const CommandSpec& spec) const {
@@ -507,18 +509,19 @@ void ScriptRun::run_call(const CommandSpec& spec) {
   calling_ = false;
   db_ = engine_.databases().shown(client.db);
   const bool writes = engine_.store().journal().end_position() != journal_end ||
-                      (wait_ == Wait::answer && spec.may_write());
-  const bool tells = spec.has(command_flag::kPubsub);
-  changed_ = changed_ || writes || tells;
+                      (wait_ == Wait::reply && spec.may_write());
+  const bool publishes = spec.has(command_flag::kPubsub);
+  changed_ = changed_ || writes || publishes;
   wrote_ = wrote_ || changed_ || (engine_.store().is_preparing() && spec.may_write());
-  if (cluster_lock_ != nullptr && (writes || tells)) cluster_lock_->note_change();
+  if (cluster_lock_ != nullptr && (writes || publishes)) cluster_lock_->note_change();
 }
 
-// Of a command about more than this shard's keys; the reply may come before this call has ended.
+// Defers the reply of a command that involves other shards. The reply may arrive before the
+// command's handler has returned.
 Finish ScriptRun::defer() {
-  wait_ = Wait::answer;
+  wait_ = Wait::reply;
   return [self = shared_from_this(), call = ++calls_](const auto& write) {
-    if (self->wait_ != Wait::answer || call != self->calls_) return;
+    if (self->wait_ != Wait::reply || call != self->calls_) return;
     self->reply_.clear();
     ReplyWriter reply(self->reply_, self->protocol_);
     write(reply);

@@ -1,12 +1,13 @@
-// TurnInput: what the connections of a shard have read in one turn of its loop, run together.
+// TurnInput collects the requests that the connections of a shard read in one turn, and runs them
+// together.
 //
-// A read is parsed, its keys hashed and their cells prefetched at once; the requests run when the
-// turn ends or a batch is full. So the cache misses of many connections with one request each
-// overlap just as those of one connection with many do. Requests of one connection keep their
-// order; of different connections the one that was read first runs first.
+// Each read is parsed at once, and the table cells of its keys are prefetched. The requests run
+// when the turn ends or the batch is full. So the cache misses of many connections with one request
+// each overlap, just like those of one pipeline. The requests of one connection keep their order,
+// and connections run in the order of their reads.
 //
-// Thread: the shard's. A session that ends in a turn in which it has read runs that turn's input
-// first: it is viewed here. See ARCHITECTURE.md.
+// Thread: the shard's. A session that closes must call run() first if it has read in this turn,
+// because it is referenced here. See ARCHITECTURE.md.
 #pragma once
 
 #include <span>
@@ -26,17 +27,17 @@ class TurnInput {
  public:
   explicit TurnInput(const storage::ShardStore& store);
 
-  // Where the next read goes.
+  // Returns the buffer for the next read.
   std::span<char> read_space();
-  // Takes over what was read to the start of read_space().
+  // Parses the bytes that the session has read to the start of read_space().
   void add(Session& session, size_t bytes);
-  // Runs all that is held, and hands each session the rest of its read.
+  // Runs all collected requests, and returns the rest of each read to its session.
   void run();
 
-  // For requests that come another way: empty, once what is held has run.
+  // Runs the collected requests and returns the empty batch, for input that a session has buffered.
   RequestBatch& batch();
-  // Starts fetching the entries of the batch's keys, whose cells are on their way, then the
-  // elements.
+  // Prefetches the entries of the batch's keys, whose cells were prefetched before, and then the
+  // elements that the requests name.
   void prefetch_entries();
 
  private:

@@ -12,8 +12,8 @@ namespace {
 using coordinator::CopyWaits;
 
 constexpr uint64_t kUsPerMs = 1000;
-constexpr uint64_t kTimeoutMsMax = uint64_t{1} << 40;  // in 34 years nobody will ask
-constexpr uint64_t kUnreachableUs = 200'000;           // until a node is asked again
+constexpr uint64_t kTimeoutMsMax = uint64_t{1} << 40;  // 34 years
+constexpr uint64_t kUnreachableUs = 200'000;  // the delay before a retry
 
 }  // namespace
 
@@ -28,7 +28,7 @@ void WaitRequest::start(ShardEngine& engine, ClientState& client, int64_t wanted
                         uint64_t timeout_ms, Ended ended) {
   const auto request = std::make_shared<WaitRequest>(engine, client.id, wanted, std::move(ended));
   client.unblock = [of = std::weak_ptr(request)](bool as_error) {
-    if (const auto waiting = of.lock()) waiting->give_up(as_error);
+    if (const auto waiting = of.lock()) waiting->unblock(as_error);
   };
   if (engine.clustered()) request->collect(client.written);
   request->begin(timeout_ms);
@@ -68,59 +68,59 @@ void WaitRequest::begin(uint64_t timeout_ms) {
       finish();
     });
   }
-  if (parts_.empty()) return look_again();
-  for (size_t i = 0; i < parts_.size(); ++i) ask(i);
+  if (parts_.empty()) return poll_healthy_replicas();
+  for (size_t i = 0; i < parts_.size(); ++i) send_request(i);
 }
 
-// Nothing was written: it is a question of how many are well.
-void WaitRequest::look_again() {
-  if (over()) return;
-  if (static_cast<int64_t>(copies()) >= wanted_ || impatient_) return finish();
+// If nothing was written, WAIT waits until enough replicas are healthy.
+void WaitRequest::poll_healthy_replicas() {
+  if (has_ended()) return;
+  if (static_cast<int64_t>(copies()) >= wanted_ || timed_out_) return finish();
   engine_.run_after(CopyWaits::kRequestTimeoutUs / 10,
-                    [self = shared_from_this()] { self->look_again(); });
+                    [self = shared_from_this()] { self->poll_healthy_replicas(); });
 }
 
-uint64_t WaitRequest::question_us() const {
+uint64_t WaitRequest::request_timeout_us() const {
   const uint64_t now = engine_.loop().clock().monotonic_us();
   return std::min(CopyWaits::kRequestTimeoutUs, deadline_us_ - std::min(now, deadline_us_));
 }
 
-void WaitRequest::ask(size_t i) {
+void WaitRequest::send_request(size_t i) {
   const Part& part = parts_[i];
-  CopyWaits::Question question{part.slots, 0, 0};
-  if (part.heard) {
-    question.wanted = part.copies + 1;
-    question.timeout_us = question_us();
+  CopyWaits::Question request{part.slots, 0, 0};
+  if (part.responded) {
+    request.wanted = part.copies + 1;
+    request.timeout_us = request_timeout_us();
   }
-  const auto work = [self = shared_from_this(), i, question, node = part.node,
+  const auto work = [self = shared_from_this(), i, request, node = part.node,
                      engine = &engine_.engine(part.shard)] {
-    const auto answer = [self, i](std::optional<unsigned> copies) {
-      self->engine_.loop().post([self, i, copies] { self->answered(i, copies); });
+    const auto respond = [self, i](std::optional<unsigned> copies) {
+      self->engine_.loop().post([self, i, copies] { self->on_response(i, copies); });
     };
     CopyWaits& waits = engine->shard_cluster()->copy_waits();
-    node ? waits.ask(*node, question, answer) : waits.count(question, answer);
+    node ? waits.ask(*node, request, respond) : waits.count(request, respond);
   };
   if (part.shard == engine_.shard()) return work();
   engine_.engine(part.shard).loop().post(work);
 }
 
-void WaitRequest::answered(size_t i, std::optional<unsigned> copies) {
-  if (over()) return;
+void WaitRequest::on_response(size_t i, std::optional<unsigned> copies) {
+  if (has_ended()) return;
   Part& part = parts_[i];
-  part.heard = true;
+  part.responded = true;
   part.copies = std::max(part.copies, copies.value_or(0));
   const bool enough = static_cast<int64_t>(this->copies()) >= wanted_;
-  if (all_heard() && (enough || impatient_)) return finish();
+  if (all_responded() && (enough || timed_out_)) return finish();
   if (static_cast<int64_t>(part.copies) >= wanted_) return;
-  if (copies) return ask(i);
+  if (copies) return send_request(i);
   engine_.run_after(kUnreachableUs, [self = shared_from_this(), i] {
-    if (self->over()) return;
-    self->impatient_ ? self->finish() : self->ask(i);
+    if (self->has_ended()) return;
+    self->timed_out_ ? self->finish() : self->send_request(i);
   });
 }
 
-// Whether nobody waits any more.
-bool WaitRequest::over() {
+// Also ends the request if the client has disconnected.
+bool WaitRequest::has_ended() {
   if (ended_ != nullptr && !engine_.sessions().contains(client_id_)) {
     ended_ = nullptr;
     deadline_.reset();
@@ -128,10 +128,10 @@ bool WaitRequest::over() {
   return ended_ == nullptr;
 }
 
-void WaitRequest::give_up(bool as_error) {
+void WaitRequest::unblock(bool as_error) {
   if (as_error) return finish(std::nullopt);
-  impatient_ = true;
-  if (all_heard()) finish();
+  timed_out_ = true;
+  if (all_responded()) finish();
 }
 
 unsigned WaitRequest::copies() const {
@@ -140,7 +140,7 @@ unsigned WaitRequest::copies() const {
 }
 
 void WaitRequest::finish(std::optional<unsigned> result) {
-  if (over()) return;
+  if (has_ended()) return;
   const auto self = shared_from_this();
   deadline_.reset();
   Session& session = *engine_.sessions().find(client_id_);

@@ -1,7 +1,8 @@
-// Reading a command's arguments as Redis does, with its error texts.
+// These functions parse the arguments of a command as Redis does, with its error texts.
 //
-// Functions that return an optional have written the error when it is empty. Thread: the shard's.
-// Times: Unix ms. Source: Redis 7.2 object.c (getLongLongFromObject), expire.c and t_string.c.
+// A function that takes a CommandContext and returns no value has written the error reply. Thread:
+// the shard's. Times: Unix ms. Source: Redis 7.2 object.c (getLongLongFromObject), expire.c and
+// t_string.c.
 #pragma once
 
 #include <cstdint>
@@ -24,41 +25,42 @@ inline constexpr std::string_view kWouldOverflow = "ERR increment or decrement w
 std::optional<int64_t> integer_argument(CommandContext& context, size_t index,
                                         std::string_view error = kNotAnInteger);
 
-// How many elements a command is to take: not negative.
+// Parses a number of elements, which must not be negative.
 std::optional<size_t> count_argument(CommandContext& context, size_t index);
-// How many keys follow: at least one.
+// Parses `numkeys`, which must be at least 1.
 std::optional<size_t> key_count_argument(CommandContext& context, size_t index);
 
-// [COUNT count], the last arguments of LMPOP and ZMPOP, from this one on; 1 if they are missing.
+// Parses the optional `COUNT count` that ends LMPOP and ZMPOP, at index `at`. The default is 1.
 std::optional<size_t> take_count_argument(CommandContext& context, size_t at);
 
-// How long a blocking command waits, in ms; 0: for ever. The error is the text of a reply.
+// Parses the timeout of a blocking command and returns it in ms; 0 means for ever. The error is the
+// text of a reply.
 std::expected<uint64_t, std::string_view> parse_timeout(std::string_view seconds, uint64_t now_ms);
 std::optional<uint64_t> timeout_argument(CommandContext& context, size_t index);
 
-// The elements from `first` to `last`, which count from the end if they are negative.
+// A range of elements. In rank_range(), a negative `first` or `last` counts from the end.
 struct RankRange {
   size_t first = 0, count = 0;
 };
 RankRange rank_range(int64_t first, int64_t last, size_t size);
 
-// A number as INCRBYFLOAT takes it.
+// Parses a number as INCRBYFLOAT does.
 std::optional<long double> parse_float(std::string_view text);
-// As INCRBYFLOAT answers it: up to 17 digits behind the point, without trailing zeros.
+// Formats a number as INCRBYFLOAT does: up to 17 digits after the point, without trailing zeros.
 std::string float_text(long double value);
 
-// The cursor of a SCAN as strtoul() takes it, which Redis uses: an empty word is 0, a negative
-// number wraps around.
+// Parses a SCAN cursor with strtoul(), as Redis does: an empty argument is 0, and a negative number
+// wraps around.
 std::optional<uint64_t> parse_cursor(std::string_view word);
 
-// "ERR wrong number of arguments …", for what the command table's arity cannot say.
+// Returns "ERR wrong number of arguments …", for rules that the arity in the table cannot express.
 std::string wrong_arity_text(const CommandSpec& spec);
 void reply_wrong_arity(CommandContext& context);
-// The same where Redis looks at a subcommand's name and arguments together. `container` is in upper
-// case.
+// Replies with the error that Redis uses where it checks a subcommand's name and arguments
+// together. `container` is in upper case.
 void reply_wrong_subcommand(CommandContext& context, std::string_view container);
 
-// How an argument names a moment.
+// The unit and the origin of an argument that is a time.
 struct TimeForm {
   enum class Unit : uint8_t { seconds, milliseconds };
   enum class From : uint8_t { now, epoch };
@@ -72,13 +74,13 @@ inline constexpr TimeForm kUnixMilliseconds{TimeForm::Unit::milliseconds, TimeFo
 
 // "ERR invalid expire time in …"
 void reply_invalid_expire_time(CommandContext& context);
-// The expiry as SET takes it: the number must be positive.
+// Parses an expiry time as SET does: the number must be positive.
 std::optional<uint64_t> positive_expiry_argument(CommandContext& context, size_t index,
                                                  TimeForm form);
-// The expiry as EXPIRE takes it: any number; the moment may be before 1970.
+// Parses an expiry time as EXPIRE does: any number is allowed, even a time before 1970.
 std::optional<int64_t> expiry_argument(CommandContext& context, size_t index, TimeForm form);
 
-// The ip of "ip:port" or "[ip]:port"; empty for a Unix socket.
+// Returns the IP address of "ip:port" or "[ip]:port", and an empty string for a Unix socket.
 std::string_view ip_part(std::string_view address);
 
 }  // namespace quorate::redis

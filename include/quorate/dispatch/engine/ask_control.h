@@ -1,4 +1,5 @@
-// Commands about the process as a whole, which the control thread answers.
+// These functions let a command run something on the control thread or on all shards, and reply
+// afterwards.
 //
 // Thread: the shard's.
 #pragma once
@@ -15,15 +16,15 @@
 
 namespace quorate::redis {
 
-// Runs ask(control) on the control thread and reply(writer, what it returned) here.
+// Runs `ask(control)` on the control thread, and then `reply(writer, result)` on this shard.
 template <class Ask, class Reply>
 void ask_control(ShardEngine& engine, Finish finish, Ask ask, Reply reply) {
   ServerControl& control = engine.control();
   control.executor().post([&control, &loop = engine.loop(), ask = std::move(ask),
                            reply = std::move(reply), finish = std::move(finish)]() mutable {
     loop.post(
-        [answer = ask(control), reply = std::move(reply), finish = std::move(finish)]() mutable {
-          finish([&](ReplyWriter& to) { reply(to, answer); });
+        [result = ask(control), reply = std::move(reply), finish = std::move(finish)]() mutable {
+          finish([&](ReplyWriter& to) { reply(to, result); });
         });
   });
 }
@@ -33,20 +34,20 @@ void ask_control(CommandContext& context, Ask ask, Reply reply) {
   ask_control(context.engine, context.defer(), std::move(ask), std::move(reply));
 }
 
-// For an answer that is OK or an error.
+// Replies OK, or with the error.
 inline void reply_status(ReplyWriter& reply, const runtime::Status& status) {
   status ? reply.ok() : reply.error("ERR " + status.error().message);
 }
 
-// Changes settings of the cluster, on this node; `change` runs on the control thread. When `done`
-// is called here every shard has taken the change.
+// Changes the cluster's settings on this node. `change` runs on the control thread. `done` is
+// called on this shard when all shards have applied the change.
 inline void change_settings(ShardEngine& engine, SettingsChange change, SettingsChanged done) {
   engine.control().executor().post(
       [&engine, change = std::move(change), done = std::move(done)]() mutable {
         auto back = [&engine, done = std::move(done)](runtime::Status status) mutable {
           engine.loop().post([&engine, status = std::move(status),
                               done = std::make_shared<SettingsChanged>(std::move(done))] {
-            // It was on its way there before.
+            // The new view was posted to the shards before this round trip.
             engine.on_every_shard<bool>([](ShardEngine&) { return true; },
                                         [done, status](const auto&) { (*done)(status); });
           });
@@ -55,7 +56,7 @@ inline void change_settings(ShardEngine& engine, SettingsChange change, Settings
       });
 }
 
-// Does it on every shard, then answers OK.
+// Runs `work` on every shard, then replies OK.
 inline void do_on_all_shards(CommandContext& context, std::function<void(ShardEngine&)> work) {
   context.engine.on_every_shard<bool>(
       [work = std::move(work)](ShardEngine& engine) {

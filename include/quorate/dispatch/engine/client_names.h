@@ -1,4 +1,5 @@
-// What a client may call itself. Thread: any. Source: Redis 7.2 networking.c, validateClientAttr.
+// The rule for the names of clients. Thread: any. Source: Redis 7.2 networking.c,
+// validateClientAttr.
 #pragma once
 
 #include <algorithm>
@@ -9,7 +10,8 @@ namespace quorate::redis {
 inline constexpr std::string_view kBadClientName =
     "ERR Client names cannot contain spaces, newlines or special characters.";
 
-// No blanks, nothing unprintable: CLIENT LIST separates its fields by blanks. May be empty.
+// A name has only printable characters and no spaces, which separate the fields of CLIENT LIST. It
+// may be empty.
 inline bool is_client_name(std::string_view name) {
   return std::ranges::all_of(name, [](char c) { return c >= '!' && c <= '~'; });
 }

@@ -1,7 +1,7 @@
-// ClientState: what a connection has told the server about itself, and what the server counts of
-// it.
+// ClientState has the options that a connection has set, the state of its commands, and its
+// counters. Its Session owns it.
 //
-// Thread: the shard the connection lives on. Times: Unix ms. Source: Redis 7.2 CLIENT LIST, HELLO.
+// Thread: the connection's shard. Times: Unix ms. Source: Redis 7.2 CLIENT LIST, HELLO.
 #pragma once
 
 #include <cstdint>
@@ -22,11 +22,11 @@ struct ClientTopics;
 struct ClientTracking;
 struct Transaction;
 
-// What WATCH has seen of a key.
+// A key with the version that WATCH has seen.
 struct WatchedKey {
-  // Instead of a version, once SWAPDB has put another database in the place of the key's.
-  static constexpr uint64_t kAbsent = 0;    // the key did not exist: it still must not
-  static constexpr uint64_t kReplaced = 1;  // it did: EXEC is refused
+  // These replace the version when SWAPDB has exchanged the key's database.
+  static constexpr uint64_t kAbsent = 0;  // The key did not exist, and still must not.
+  static constexpr uint64_t kReplaced = 1;  // The key existed, so EXEC fails.
 
   uint16_t db = 0;
   std::string name;
@@ -39,48 +39,48 @@ inline constexpr std::string_view kUnblocked = "UNBLOCKED client unblocked via C
 // CLIENT REPLY.
 enum class Replies : uint8_t { all, all_but_next, none };
 
-// Whether a client belongs to the process itself, and selects databases as they are stored. Others
-// see them as SWAPDB has them.
+// An internal client belongs to the process itself. With `sees_stored` it selects databases by
+// their stored numbers; all other clients use the numbers as SWAPDB has mapped them.
 enum class InternalClient : uint8_t { no, yes, sees_stored };
 
 struct ClientState {
   uint64_t id = 0;
-  uint16_t db = 0;           // selected, as it is stored (cluster/database_map.h)
-  bool sees_stored = false;  // and selects so
-  bool is_internal = false;  // a client of the process itself: no limit holds, nothing is counted
+  uint16_t db = 0;  // the stored number (cluster/database_map.h)
+  bool sees_stored = false;  // see InternalClient
+  bool is_internal = false;  // It has no limits and is not counted.
   int protocol = 2;
   bool authenticated = true;
-  std::shared_ptr<const AclUser> user;  // null: the process itself, which may do everything
-  // AclUser::number() of a user that may not do everything, or of a client that has yet to
-  // authenticate; else 0, and no permission needs to be looked at.
+  std::shared_ptr<const AclUser> user;  // null for an internal client, which may do everything
+  // This is AclUser::number() if the user is restricted or the client has yet to authenticate.
+  // Otherwise it is 0, and no permission needs to be checked.
   uint64_t restricted_as = 0;
   bool no_evict = false;
   bool no_touch = false;
   Replies replies = Replies::all;
-  bool encrypted = false;             // came by TLS
-  bool follows = false;               // goes where MOVING says (CLIENT MAINT_NOTIFICATIONS)
+  bool encrypted = false;  // connected with TLS
+  bool follows = false;  // obeys MOVING (CLIENT MAINT_NOTIFICATIONS)
   bool reads_replicas = false;        // READONLY
   bool asking = false;                // ASKING, until the next command with a key
   coordinator::QuorumChoice quorums;  // DYN.QUORUM
   WrittenSlots written;               // for WAIT
-  // Ends the WAIT that is under way, with an error or as if its time were over; else null.
+  // Ends the current WAIT, with an error or as if it had timed out. It is null if there is none.
   std::function<void(bool as_error)> unblock;
   std::shared_ptr<Transaction> transaction;  // between MULTI and EXEC, else null
   std::vector<WatchedKey> watched;
-  std::shared_ptr<ClientTopics> topics;      // that it has subscribed to, or null
-  std::shared_ptr<ClientTracking> tracking;  // what it tracks, or null
+  std::shared_ptr<ClientTopics> topics;  // its subscriptions, or null
+  std::shared_ptr<ClientTracking> tracking;  // null without CLIENT TRACKING
   uint64_t origin = 0;                       // Request::origin
   bool close_after_reply = false;
-  bool wants_dump_only = false;  // SYNC is to send it all keys, and nothing behind them
-  bool replicates = false;       // it has sent SYNC, and gets the stream (redis/outgoing)
-  uint16_t listening_port = 0;   // as it has said for that
-  bool shuts_down = false;       // it has asked for it, and is told by the end of its connection
+  bool wants_dump_only = false;  // SYNC sends it the keys but no stream of changes.
+  bool replicates = false;  // It has sent SYNC and gets the stream (psync/master).
+  uint16_t listening_port = 0;  // from REPLCONF listening-port
+  bool shuts_down = false;  // It has sent SHUTDOWN, and stays connected to the end.
   std::string name, library_name, library_version;
   std::string peer_address, local_address;
   uint64_t connected_ms = 0;
-  bool was_known = false;  // authenticated, once
+  bool was_known = false;  // It has been authenticated at some time.
   uint64_t last_command_ms = 0;
-  uint64_t last_active_ms = 0;  // when it took a part of a reply
+  uint64_t last_active_ms = 0;  // when output was last written to it
   uint64_t commands = 0;
   const char* last_command = "NULL";  // full name of a CommandSpec
 };

@@ -1,6 +1,7 @@
-// ClusterAdmin: what commands may ask of the cluster's control plane beyond the view they have.
+// ClusterAdmin is the interface through which commands change the cluster's membership and
+// settings, and read what the view does not have.
 //
-// Implemented by the server room. Thread: the control thread only. Errors: the text behind "ERR ".
+// The server module implements it. Thread: the control thread only. Errors: the text after "ERR ".
 #pragma once
 
 #include <cstdint>
@@ -17,7 +18,7 @@ namespace quorate::redis {
 
 struct ClusterLinkStats {
   object::NodeId node{};
-  bool outgoing = false;  // made by this node
+  bool outgoing = false;  // opened by this node
   uint64_t created_ms = 0;
   size_t queued_bytes = 0;
 };
@@ -32,15 +33,15 @@ using SettingsChanged = std::move_only_function<void(runtime::Status)>;
 class ClusterAdmin {
  public:
   virtual ~ClusterAdmin() = default;
-  // Begins to meet the node at that address; what becomes of it is logged. An error says that
+  // Begins CLUSTER MEET with the node at that address; the outcome is logged. An error means that
   // this node does not meet others at all.
   virtual runtime::Status meet(const std::string& host, uint16_t peer_port) = 0;
-  // `node` as 40 hexadecimal digits.
+  // `node` is a node id of 40 hexadecimal digits.
   virtual runtime::Status forget(std::string_view node) = 0;
-  // Begins to hand all slots of this node to others; then it ends.
+  // Begins to move all slots of this node to others. The node stops when that is done.
   virtual runtime::Status leave() = 0;
-  // Changes what all nodes have in common to what `change` makes of the list. Calls `done` when
-  // that is on disk and on its way to every shard; or with an error, if the disk refuses it.
+  // Applies the cluster settings that `change` returns. Calls `done` when they are on disk and
+  // posted to every shard, or with an error if they cannot be saved.
   virtual void change_settings(const SettingsChange& change, SettingsChanged done) = 0;
   virtual std::vector<ClusterLinkStats> links() const = 0;
   virtual ClusterTraffic traffic() const = 0;

@@ -1,9 +1,12 @@
-// ClusterReplies: one view of the cluster and what CLUSTER SLOTS, SHARDS and NODES say of it.
+// ClusterReplies is one view of the cluster together with its replies to CLUSTER SLOTS, SHARDS and
+// NODES.
 //
-// The replies are large and every client library asks for them, so each is made once, when it is
-// first asked for, and shared by all shards. They name the first healthy member of each preference
-// list first: the one to send commands to. Thread: any; making a reply takes a lock, which nothing
-// on the path of data commands does. Source: Redis 7.2 cluster.c.
+// The replies are large and every client library requests them, so each is built on first use and
+// shared by all shards. For each slot they list first the first healthy member of its preference
+// list, to which clients should send commands.
+//
+// Thread: any. Getting a reply takes a mutex, which no data command does. Source: Redis 7.2
+// cluster.c.
 #pragma once
 
 #include <cstdint>
@@ -30,20 +33,20 @@ class ClusterReplies {
 
   struct Asker {
     bool resp3 = false;
-    bool tls = false;  // then ports are those for TLS
-    // Where it reached this node, which counts until the node knows where others do.
+    bool tls = false;  // The reply has the TLS ports.
+    // The address at which the client reached this node. It is used until the node knows its own.
     std::string_view own_ip = {};
   };
-  // Whole replies, encoded.
+  // These return complete replies in RESP.
   Text slots(const Asker& asker) const;
   Text shards(const Asker& asker) const;
   Text nodes(const Asker& asker) const;
 
  private:
   enum class Kind : uint8_t { slots, shards, nodes };
-  using Key = std::tuple<Kind, bool, bool, std::string>;  // as Asker has them
+  using Key = std::tuple<Kind, bool, bool, std::string>;  // with the fields of Asker
 
-  Text made(Kind kind, const Asker& asker) const;
+  Text cached(Kind kind, const Asker& asker) const;
 
   const View view_;
   mutable std::mutex mutex_;

@@ -1,13 +1,13 @@
-// CommandContext: everything a command function has.
+// CommandContext is the argument of every command handler.
 //
-// A command function reads args, works on keys[i] through `space`, and writes exactly one reply.
-// Data commands may run on another shard than their connection's: they must not use `client` (it is
-// null there); node and cluster commands always run on the connection's own shard and may defer()
-// their reply. Keys are resident and loaded when the function runs.
+// A handler reads `args`, works on `keys` through `space`, and writes exactly one reply. Its keys
+// are in memory when it runs. A data command may run on another shard than its connection's, where
+// `client` is null, so it must not use `client`. Commands about the node or the cluster always run
+// on the connection's shard and may defer() their reply.
 //
-// A command that looks at all keys (CommandSpec::gather) may be asked for some slots of this node
-// alone, by this node or another: then `slots` says which, `client` is null, and its reply is a
-// part of the one that the client gets. Thread: the shard's.
+// A command over all keys (CommandSpec::gather) may be run for only some slots of this node, on
+// behalf of this node or another. Then `slots` says which, `client` is null, and the reply is one
+// part of the client's reply. Thread: the shard's.
 #pragma once
 
 #include <cstdint>
@@ -33,7 +33,7 @@ class RemoteKeys;
 class ShardEngine;
 struct Request;
 
-// Writes the reply of a deferred command. To be called once, on the connection's shard.
+// Writes the reply of a deferred command. It must be called once, on the connection's shard.
 using Finish = std::move_only_function<void(const std::function<void(ReplyWriter&)>& write)>;
 
 class CommandContext {
@@ -48,41 +48,42 @@ class CommandContext {
   ClientState* client;                       // null when run for another shard's connection
   bool no_touch;                             // CLIENT NO-TOUCH: reads leave no trace for eviction
   std::function<Finish()> make_deferred;     // set for node and cluster commands
-  const object::SlotSet* slots;              // stays until the reply is finished; null: all
-  RemoteKeys* remote_keys;                   // null: all keys live here
+  const object::SlotSet* slots;  // valid until the reply is done; null: all
+  RemoteKeys* remote_keys;  // null if this shard owns all keys
   uint64_t origin;                           // Request::origin
   uint64_t restricted_as;                    // Request::restricted_as
   const std::shared_ptr<ClusterLock>* hold;  // Request::hold
 
-  // The i-th declared key, looked up. REQUIRES: one that is_away() is only read.
+  // Looks up the i-th declared key. REQUIRES: if is_away(i), the key is only read.
   coordinator::KeyRef open(size_t i) {
     if (remote_keys != nullptr && is_away(i)) [[unlikely]]
-      return open_guest(i);
+      return open_remote(i);
     return space.open(
         keys[i], no_touch ? coordinator::KeySpace::Touch::no : coordinator::KeySpace::Touch::yes);
   }
-  // Whether the i-th key lives on another shard. If the command writes it, its reference has the
-  // key's type but no value; what is to be done to it is a request of its own, which names the key
-  // first.
+  // Whether the i-th key is a remote key, owned by another shard. If the command writes such a key,
+  // its reference has the type but no value. The command then passes the write to then() as a
+  // request of its own, whose first argument is the key.
   bool is_away(size_t i) const;
   void then(std::vector<std::string> request);
-  // Of a command that gives a value (CommandSpec::gives_value) whose first key is away: whether it
-  // has run before, and now has the next part of the value.
+  // Whether the command has run before and now gets the next part of a large value. This applies to
+  // a command with CommandSpec::gives_value whose first key is remote.
   bool goes_on() const;
-  // Gives the part that is here to `to`. If it is not the last the command runs again for the next.
+  // give_part() adds the current part to `to`. Unless it is the last, the command runs again with
+  // the next part.
   enum class Part : uint8_t { one_of_many, last };
   Part give_part(const coordinator::KeyRef& from, coordinator::KeyRef& to);
   uint64_t now_ms() const { return space.now_ms(); }
   uint64_t due_ms() const { return space.due_ms(); }
-  // What the client has asked for, to be asked elsewhere.
+  // Returns the command as a request that can be sent elsewhere.
   Request request() const;
 
-  // The reply comes later: nothing may be written to `reply`. Later commands of the connection
-  // wait.
+  // Defers the reply; nothing may be written to `reply` afterwards. Later commands of the
+  // connection wait.
   Finish defer() { return make_deferred(); }
 
  private:
-  coordinator::KeyRef open_guest(size_t i);
+  coordinator::KeyRef open_remote(size_t i);
 };
 
 }  // namespace quorate::redis

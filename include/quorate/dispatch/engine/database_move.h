@@ -1,7 +1,7 @@
-// DatabaseMove: from where databases were stored to where they are now, for what has been told a
-// database before SWAPDB and is to run after it.
+// DatabaseMove maps the stored database numbers from before a SWAPDB to those after it. It is
+// applied to whatever has resolved a database before the swap and runs after it.
 //
-// Thread: values.
+// Thread: a value type.
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,4 @@
-// The HELP subcommands' replies. Source: Redis 7.2's addReplyHelp.
+// Writes the reply of a HELP subcommand. Thread: any. Source: Redis 7.2, addReplyHelp().
 #pragma once
 
 #include <span>
@@ -9,7 +9,7 @@
 
 namespace quorate::redis {
 
-// `lines` stand between the usual first line and the usual last two. `command` is in upper case.
+// `lines` go between the standard first line and the standard last two. `command` is in upper case.
 inline void reply_help(ReplyWriter reply, std::string_view command,
                        std::span<const std::string_view> lines) {
   reply.array(lines.size() + 3);

@@ -1,5 +1,5 @@
-// How many keys a shard has, of a database or of some of its slots, expired but not yet removed
-// ones included. Thread: the shard's.
+// These functions count a shard's keys in one database, or in some of its slots. Keys that have
+// expired but are not removed yet are included. Thread: the shard's.
 #pragma once
 
 #include <algorithm>
@@ -12,7 +12,7 @@ namespace quorate::redis {
 
 struct KeyCounts {
   uint64_t keys = 0, volatile_keys = 0;
-  uint64_t sampled_ttls = 0, sampled_ttl_ms = 0;  // how many, and their sum
+  uint64_t sampled_ttls = 0, sampled_ttl_ms = 0;  // the number and the sum of sampled TTLs
 
   void add(const KeyCounts& other) {
     keys += other.keys;
@@ -23,9 +23,9 @@ struct KeyCounts {
   uint64_t average_ttl_ms() const { return sampled_ttl_ms / std::max<uint64_t>(sampled_ttls, 1); }
 };
 
-// Null: of all slots, which takes no time; else a walk over the slots.
+// If `slots` is null, all slots are counted in constant time. Otherwise it iterates over the slots.
 KeyCounts count_keys(const storage::ShardStore& store, uint16_t db, const object::SlotSet* slots);
-// The same, with the expiries of some keys in memory.
+// Also samples the TTLs of some keys in memory.
 KeyCounts count_and_sample(const storage::ShardStore& store, uint16_t db,
                            const object::SlotSet* slots);
 

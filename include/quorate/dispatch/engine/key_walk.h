@@ -1,17 +1,17 @@
-// KeyWalk: meets every key of one database on one shard, or of some of its slots, in order, in
-// bounded slices over loop turns.
+// KeyWalk visits every key of one database on one shard, or of some of its slots, in order. It is
+// the scan behind SCAN and KEYS, and does a bounded amount of work in each turn.
 //
-// The order is that of positions, (slot, hash prefix) as one number, which all shards share; a
-// position stays what it is while keys come and go, so a walk can be taken up again from where
-// another one ended. Keys in memory and rows on disk are met as one sequence: an entry in memory,
-// also a tombstone, wins over its row.
+// Keys are ordered by position, which is (slot, hash prefix) as one number and is the same on all
+// shards. A key's position does not depend on other keys, so a walk can resume where another one
+// ended. Entries in memory and rows on disk form one sequence, in which an entry, even a tombstone,
+// hides its row.
 //
-// The promise (Redis's for SCAN): a walk that reached position p has met every key below p that was
-// there from its beginning to its end, even if it was demoted or loaded meanwhile; how, is in
-// key_walk.cc. A key may be met that was removed during the walk; none is met that was gone before
-// it. A damaged row has no readable name and is passed by.
+// The guarantee is that of SCAN in Redis: a walk that has reached position p has visited every key
+// below p that existed throughout the walk, even if the key moved between memory and disk meanwhile
+// (key_walk.cc explains how). A key that was removed during the walk may be visited, but none that
+// was removed before it. A damaged row has no readable name and is skipped.
 //
-// Thread: the shard's. The engine outlives the walk, whose turns end with the loop.
+// Thread: the shard's. The engine must outlive the walk, which ends with the loop at the latest.
 // See docs/internals/storage.md. Source: Redis 7.2 SCAN.
 #pragma once
 
@@ -33,7 +33,7 @@ namespace quorate::redis {
 
 class ShardEngine;
 
-// Where a key stands in the order, as a place in a cursor.
+// The position of a key in the order. It fits into a cursor (scan_cursor.h).
 using Position = uint64_t;
 inline constexpr unsigned kSlotBits = 14;
 inline constexpr unsigned kPrefixBits = kCursorPlaceBits - kSlotBits;
@@ -52,25 +52,26 @@ constexpr uint64_t hash_of(Position position) { return position << kDroppedBits;
 
 class KeyWalk : public std::enable_shared_from_this<KeyWalk> {
  public:
-  // Is told of each key; must not change the store. Keys of one read come in no particular order.
+  // Is called for each key, and must not change the store. The keys of one disk read come in no
+  // particular order.
   using Visit = std::move_only_function<void(Position position, std::string_view name,
                                              storage::ElementType type)>;
-  // Is told how far the walk came: everything below has been met. An error says what could not be
-  // read.
+  // Receives the position below which all keys have been visited, or an error that says what could
+  // not be read.
   using Done = std::move_only_function<void(runtime::Result<Position> reached)>;
 
   struct Range {
     uint16_t db = 0;
     Position from = 0;
-    // It ends soon after it has met so many keys, or seen so many places (tombstones and expired
-    // keys included); at the first position that is wholly met, and never where it began. At
-    // least 1.
+    // The walk ends soon after it has visited `keys_max` keys or examined `places_max` entries,
+    // including tombstones and expired keys. It always completes a position and always advances.
+    // Both limits must be at least 1.
     uint64_t keys_max = UINT64_MAX;
     uint64_t places_max = UINT64_MAX;
-    const object::SlotSet* slots = nullptr;  // stays until the walk has ended; null: all
+    const object::SlotSet* slots = nullptr;  // must outlive the walk; null: all
   };
 
-  // Begins at once; may end at once.
+  // Starts the walk. `done` may be called before this returns.
   static void start(ShardEngine& engine, Range range, Visit visit, Done done);
 
   KeyWalk(ShardEngine& engine, Range range, Visit visit, Done done);
@@ -83,7 +84,7 @@ class KeyWalk : public std::enable_shared_from_this<KeyWalk> {
     storage::ElementType type{};
     std::string name;
   };
-  // Part of a slot that is partly on disk, being read.
+  // The part of a slot with cold keys that is being read.
   struct Stretch {
     std::vector<Found> before;  // in memory when the read began, tombstones included
     std::vector<Found> rows;
@@ -91,16 +92,16 @@ class KeyWalk : public std::enable_shared_from_this<KeyWalk> {
   };
 
   void slice();
-  void go_on();
+  void continue_later();
   void walk_resident(uint16_t slot, size_t& budget);
   void read_stretch(uint16_t slot);
   void read_rows(uint64_t from_hash);
   void rows_read(std::vector<storage::ColdResult> results, bool more);
-  void take_row(const storage::ColdResult& result);
+  void add_row(const storage::ColdResult& result);
   void finish_stretch();
   bool visible(uint16_t slot, const Found& found) const;
-  void meet(Position position, std::string_view name, storage::ElementType type);
-  bool satisfied() const { return met_ >= range_.keys_max || seen_ >= range_.places_max; }
+  void visit_key(Position position, std::string_view name, storage::ElementType type);
+  bool satisfied() const { return visited_ >= range_.keys_max || seen_ >= range_.places_max; }
   size_t wanted() const;
 
   ShardEngine& engine_;
@@ -109,7 +110,7 @@ class KeyWalk : public std::enable_shared_from_this<KeyWalk> {
   Visit visit_;
   Done done_;
   Position position_;
-  uint64_t met_ = 0;   // keys
+  uint64_t visited_ = 0;   // keys
   uint64_t seen_ = 0;  // cells and rows
   Stretch stretch_;
 };

@@ -1,8 +1,8 @@
-// The one key that the server keeps for itself among those of clients, in the databases that it
-// needs it in: SCAN, KEYS, RANDOMKEY, DBSIZE and dumps leave it out.
+// This is the only key that the server keeps for itself among those of clients. It has the
+// replication offset of a replica. SCAN, KEYS, RANDOMKEY, DBSIZE and dumps leave it out.
 //
-// It lies there because it changes together with other keys, in transactions (redis/following).
-// Thread: values.
+// It is an ordinary key, in each database that needs it, because it must change in one transaction
+// with other keys (psync/replica).
 #pragma once
 
 #include <string_view>

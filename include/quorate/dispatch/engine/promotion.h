@@ -14,7 +14,8 @@ namespace quorate::redis {
 
 class ShardEngine;
 
-// Starts to record on all nodes that the promoted cluster was written to (cluster::Promotion).
+// Starts to record in the cluster's settings that there was a write after the promotion
+// (cluster::Promotion). It retries until that is saved.
 void record_first_write(ShardEngine& engine);
 
 // Whether this is a Sentinel's REPLICAOF that names a master.

@@ -1,19 +1,21 @@
-// RemoteKeys: the keys of a command that live elsewhere than where it runs: on another shard, or on
-// one of another node.
+// RemoteKeys has the keys of a command that belong to another shard, of this node or another, than
+// the one on which the command runs.
 //
-// A command that overwrites a key runs where that key lives, any other where the first key lives
-// that it writes. While the operation holds the slots of all keys, it brings copies of the others.
-// Of those that are written, but for a command that overwrites another, only the type comes. What
-// is to be done to them is a request that the command's function leaves, and that runs where the
-// key lives.
+// A command that overwrites a key runs on the owner of that key. Any other command runs on the
+// owner of the first key that it writes. The distributed transaction locks the slots of all keys
+// and fetches copies of the remote ones. For a remote key that is only written, it fetches only the
+// type, unless the command overwrites another key. The handler expresses a write to a remote key as
+// a request, which then runs on that key's owner.
 //
-// A command that gives a value to another key (CommandSpec::gives_value) gets a large one in parts:
-// it runs once for each. Thread: that of whoever works with it; the operation hands it on.
+// A command that copies a value to another key (CommandSpec::gives_value) gets a large value in
+// parts, and runs once for each part.
 //
-//   guests   = keys varint, for each 0 if it lives where the command runs, else how it is away,
-//   where
-//              the next part begins, sized, and its copy, sized
-//   requests = whether the next part is wanted u8, then words varint, word sized …
+// Thread: one at a time; the transaction hands the object from shard to shard. Between nodes:
+//
+//   keys     = count varint, key …
+//   key      = Away u8; unless that is 0: where the next part begins, sized; the copy, sized
+//   requests = whether the next part is wanted u8, request …
+//   request  = count varint, argument sized …
 #pragma once
 
 #include <functional>
@@ -34,61 +36,63 @@ class RemoteKeys {
  public:
   using Words = std::vector<std::string>;
 
-  // What comes of a key.
+  // Says what is fetched of a key.
   struct Content {
     enum class What : uint8_t { value, type, part };
     What what = What::value;
-    std::string_view from = {};  // of a part: the element that it begins with; empty: the first
+    std::string_view from = {};  // the first element of a part; empty for the first part
   };
 
-  // `place_of` numbers the places where keys live. `from`: where the part begins that comes now.
+  // `place_of` returns a number that identifies a key's owner. `from` is the first element of the
+  // part to fetch.
   RemoteKeys(const Request& request, const std::function<size_t(const object::Key&)>& place_of,
              std::string from = {});
 
-  // For another node: those that have come, and there what the command left to do.
+  // The fetched keys are encoded for another node, and the handler's requests for the way back.
   void encode(object::ByteWriter& out) const;
   static std::unique_ptr<RemoteKeys> decode(object::ByteReader& in);
   void encode_requests(object::ByteWriter& out) const;
   void decode_requests(object::ByteReader& in);
 
-  // Where the command runs.
+  // Returns the owner on which the command runs, as a number of `place_of`.
   size_t host() const { return host_; }
-  size_t size() const { return guests_.size(); }
-  // Whether the i-th key lives elsewhere, or comes in parts.
-  bool away(size_t i) const { return guests_[i].away != Away::no; }
-  // Whether a later part of the first key has come, and the command has run before.
-  bool goes_on() const { return guests_[0].away == Away::later_part; }
-  // Where the part behind it begins; empty if it was the last.
-  const std::string& next_part() const { return guests_[0].next; }
-  // Adds the part that has come to a key that lives here.
+  size_t size() const { return keys_.size(); }
+  // Whether the i-th key is remote, or is fetched in parts.
+  bool away(size_t i) const { return keys_[i].away != Away::no; }
+  // Whether this is a later part of the first key, so that the command has run before.
+  bool goes_on() const { return keys_[0].away == Away::later_part; }
+  // Returns where the next part begins, or an empty string after the last part.
+  const std::string& next_part() const { return keys_[0].next; }
+  // Adds the fetched part to a local key.
   void give_part(const coordinator::KeyRef& from, coordinator::KeyRef& to,
                  coordinator::KeySpace& space);
-  // Whether it did, and there are more.
+  // Whether give_part() was called and more parts are needed.
   bool wants_more() const { return wants_more_; }
-  // The words of DYN.GUEST that bring it.
+  // Returns the DYN.GUEST request that fetches the i-th key.
   std::vector<std::string_view> question(size_t i, std::string_view name) const;
 
-  // As DYN.GUEST answers it.
+  // Returns the copy of a key with which DYN.GUEST replies.
   static std::string copy_of(coordinator::KeySpace& space, const object::Key& key,
                              const Content& content);
-  // `reply` is that of DYN.GUEST.
+  // Stores the reply of DYN.GUEST for the i-th key.
   void accept(size_t i, std::string_view reply);
-  // Of one that could not be read.
+  // Returns the error reply if a key could not be read, and otherwise an empty string.
   const std::string& error_reply() const { return error_reply_; }
   coordinator::KeyRef open(size_t i, const object::Key& key, const storage::ShardStore& store);
 
-  // To run at the home of its first argument, a key, before anybody else sees it.
+  // Queues a request whose first argument is a key. It runs on that key's owner before the locks
+  // are released.
   void then(Words request) { requests_.push_back(std::move(request)); }
   const std::vector<Words>& requests() const { return requests_; }
 
  private:
   enum class Away : uint8_t { no = 0, yes = 1, first_part = 2, later_part = 3 };
-  struct Guest {
+  struct RemoteKey {
     Away away = Away::no;
     Content::What what = Content::What::value;
-    std::string next, copy;  // empty: there is no such key
+    std::string next, copy;  // `copy` is empty if the key does not exist.
     storage::OwnedEntry entry;
-    std::string_view elements;  // in `copy`, of a part
+    std::string_view elements;  // the elements of a part; views `copy`
   };
 
   RemoteKeys() = default;
@@ -97,7 +101,7 @@ class RemoteKeys {
                                    std::string& listed);
 
   size_t host_ = 0;
-  std::vector<Guest> guests_;  // by key
+  std::vector<RemoteKey> keys_;  // by key
   std::string from_;           // Content::from
   std::string error_reply_;
   std::vector<Words> requests_;

@@ -1,5 +1,5 @@
-// ReplicationStreamStats: the stream of changes that this node sends, and its readers. Thread:
-// values.
+// ReplicationStreamStats describes the replication stream that this node sends, and the Redis
+// replicas that read it. Thread: a value type.
 #pragma once
 
 #include <cstdint>
@@ -15,14 +15,14 @@ struct ReplicationStreamStats {
     std::string address;
     uint16_t port = 0;
     Stage stage{};
-    uint64_t offset = 0;  // up to which it has read, as it says
-    uint64_t lag_s = 0;   // since it said so
+    uint64_t offset = 0;  // as acknowledged by the replica
+    uint64_t lag_s = 0;  // since that acknowledgement
   };
 
-  std::string replication_id = {};        // empty: another shard knows
+  std::string replication_id = {};  // empty except on shard 0
   bool running = false;                   // a replica has asked for the stream
-  uint64_t first_offset = 0, offset = 0;  // what is kept of it
-  uint64_t copies = 0;                    // readers that got all keys
+  uint64_t first_offset = 0, offset = 0;  // the range of the backlog
+  uint64_t copies = 0;  // full syncs
   uint64_t resumptions = 0, refused_resumptions = 0;
   std::vector<Reader> readers = {};
 };

@@ -1,5 +1,5 @@
-// Request: one command with what it needs to run. It views its arguments and keys; RequestCopies
-// keeps those of requests that wait. Thread: the shard's.
+// Request is one command with everything that it needs to run. It only views its arguments and
+// keys; RequestCopies owns those of requests that wait. Thread: the shard's.
 #pragma once
 
 #include <cstdint>
@@ -25,17 +25,17 @@ struct Request {
   int protocol = 2;
   bool no_touch = false;
   coordinator::QuorumChoice quorums = {};
-  // The same random number in all requests of a client that is not to be told of its own changes
-  // (CLIENT TRACKING with NOLOOP); else 0.
+  // A random number that identifies a client that is not notified of its own changes (CLIENT
+  // TRACKING with NOLOOP). It is 0 for other clients.
   uint64_t origin = 0;
-  uint64_t restricted_as = 0;              // ClientState::restricted_as: what a script may call
+  uint64_t restricted_as = 0;  // ClientState::restricted_as, for a script's calls
   const object::SlotSet* slots = nullptr;  // CommandContext::slots
-  RemoteKeys* remote_keys = nullptr;       // CommandContext::guests
-  bool may_exceed_memory = false;          // of a script that says so, or has begun to write
+  RemoteKeys* remote_keys = nullptr;  // CommandContext::remote_keys
+  bool may_exceed_memory = false;  // as a script with allow-oom, or after its first write
   bool by_internal_client = false;         // ClientState::is_internal
-  ClientState* client = nullptr;           // of EXEC: whose transaction it is, which keeps it
-  // Of a command in a transaction that holds all slots of the process or, in a cluster, has this
-  // hold; else null.
+  ClientState* client = nullptr;  // for EXEC: the client whose transaction it runs
+  // This is set for a command in a transaction that already has its locks. In a cluster it points
+  // to that ClusterLock; on a single node the transaction has locked all slots.
   const std::shared_ptr<ClusterLock>* hold = nullptr;
 };
 

@@ -1,10 +1,10 @@
 // The cursors of SCAN and HSCAN.
 //
-// Both go on at a place in the order of hashes, and every node has a hash seed of its own. So a
-// cursor is a place with a mark of the seed. Who has another seed goes on where the slot, or the
-// hash, begins: elements may come again, which the commands allow, and none is missed. 53 bits,
-// because JavaScript, Lua and others take cursors as floating-point numbers. Thread: pure
-// functions.
+// Both commands resume at a place in the order of hashes, and every node has its own hash seed. So
+// a cursor consists of a place and a fingerprint of the seed. A node with another seed resumes at
+// the beginning of the slot, or of the hash. Elements may then be returned twice, which the
+// commands allow, and none is missed. A cursor has 53 bits, because JavaScript, Lua and others keep
+// it in a floating-point number. Thread: pure functions.
 #pragma once
 
 #include <cstdint>
@@ -17,7 +17,7 @@ inline constexpr unsigned kCursorMarkBits = 14;
 inline constexpr unsigned kCursorPlaceBits = 53 - kCursorMarkBits;
 
 constexpr uint64_t place_in(uint64_t cursor) { return cursor >> kCursorMarkBits; }
-// Of a place where any node may go on.
+// Returns the cursor for a place at which a node with any seed can resume.
 constexpr uint64_t cursor_at_beginning(uint64_t place) { return place << kCursorMarkBits; }
 inline uint64_t cursor_at(uint64_t place, uint64_t hash_seed) {
   return place << kCursorMarkBits | object::key_hash("cursor", hash_seed) >> (64 - kCursorMarkBits);

@@ -1,7 +1,8 @@
-// ServerControl: what commands may ask of the process as a whole.
+// ServerControl is the interface through which commands reach the process as a whole: its settings,
+// its statistics, saves, loads and shutdown.
 //
-// Implemented by the server room. Thread: executor() is the control thread; settings(),
-// cluster() and all that stops or saves are for that thread only; everything else is safe from any.
+// The server module implements it. Thread: executor() is the control thread. settings(), cluster()
+// and the functions that stop, save or load may be called only there; the others from any thread.
 // Units: bytes, Unix ms.
 #pragma once
 
@@ -18,17 +19,17 @@
 
 namespace quorate::redis {
 
-// Facts that do not change while the server runs.
+// The information that does not change while the server runs.
 struct ServerInfo {
   std::string version;        // Quorate's own
-  std::string redis_version;  // the one it answers for
+  std::string redis_version;  // the version that it reports to clients
   std::string node_id;        // 40 hex digits
   std::string run_id;         // 40 hex digits, new at each start
   std::string executable, config_file, data_directory, build;
   uint64_t started_ms = 0;
   int process_id = 0;
   uint16_t tcp_port = 0;
-  bool cluster_enabled = false;  // to be taken for a cluster by clients also when it is alone
+  bool cluster_enabled = false;  // Even a single node presents itself as a cluster.
   unsigned threads = 1;
   uint64_t recovered_keys = 0;
   uint64_t recovery_ms = 0;
@@ -36,11 +37,11 @@ struct ServerInfo {
 };
 
 struct MemoryStats {
-  uint64_t allocated = 0;  // what the program holds
-  uint64_t resident = 0;   // what the process holds of the system
+  uint64_t allocated = 0;  // by the program
+  uint64_t resident = 0;  // the resident set size
   uint64_t peak = 0;       // of `allocated`
-  uint64_t active = 0;     // the allocator's pages with something in them
-  uint64_t mapped = 0;     // all that the allocator holds
+  uint64_t active = 0;  // the allocator's pages that are in use
+  uint64_t mapped = 0;  // all of the allocator's pages
   uint64_t limit = 0;      // maxmemory
   std::string policy;
 };
@@ -53,25 +54,25 @@ struct ConnectionStats {
   uint64_t connected = 0, received = 0, rejected = 0, limit = 0;
 };
 
-// Saves of all keys to an RDB file, since the start.
+// The statistics of SAVE and BGSAVE since the start.
 struct DumpStats {
-  uint64_t changes = 0;   // since the last one began, of keys and elements
-  uint64_t began_ms = 0;  // the one that is under way; 0: none is
-  bool failed = false;    // the last one
-  uint64_t saved_ms = 0;  // when the last one had ended that did not fail; 0: none has
+  uint64_t changes = 0;  // of keys and elements, since the last save began
+  uint64_t began_ms = 0;  // of the current save; 0 if there is none
+  bool failed = false;  // The last save has failed.
+  uint64_t saved_ms = 0;  // the end of the last successful save, or 0
   uint64_t saves = 0;
-  uint64_t last_ms = 0;  // how long that one took
+  uint64_t last_ms = 0;  // the duration of that save
 };
 
-// The keys that the server starts with, while they are loaded.
+// The progress of the current load.
 struct LoadingStats {
-  uint64_t began_ms = 0;  // 0: they are there
+  uint64_t began_ms = 0;  // 0 if no load is under way
   uint64_t loaded_bytes = 0, all_bytes = 0;
-  uint64_t rdb_keys = 0;  // that came from an RDB file; also afterwards
+  uint64_t rdb_keys = 0;  // loaded from an RDB file; stays after the load
 };
 
-// The reader of an RDB file: a server that replicates this node gets what every Redis since 5.0 can
-// read, and the rest as commands (redis/outgoing).
+// Says who will read an RDB file. A Redis replica gets a file that every Redis since 5.0 can read,
+// and the rest as commands (psync/master).
 enum class DumpFor : uint8_t { tool, replica };
 
 class ServerControl {
@@ -86,24 +87,25 @@ class ServerControl {
   virtual ConnectionStats connections() const = 0;
   // Stops the server; connections are closed.
   virtual void shutdown() = 0;
-  // Whether a server that is told to stop, and no more, saves all keys first.
+  // Whether a plain SHUTDOWN or a signal saves all keys first.
   virtual bool saves_at_end() const = 0;
-  // Saves them, after a save that is under way, then stops the server. `refused`: they could not be
-  // saved, and it goes on.
+  // Waits for any current save, saves all keys and stops the server. If the save fails, it calls
+  // `refused` and the server goes on.
   virtual void save_and_shutdown(std::move_only_function<void()> refused) = 0;
   virtual LoadingStats loading() const = 0;
   virtual DumpStats dump() const = 0;
-  // Begins to write all keys to an RDB file, unless that is under way: then it returns false.
-  // `ended` is called on the control thread.
+  // Begins to write all keys to an RDB file, and calls `ended` on the control thread. Returns false
+  // if a save is already under way.
   virtual bool save_dump(std::move_only_function<void(runtime::Status)> ended) = 0;
-  // Writes all keys to an RDB file of its own, once no other one is under way: `made` is given it.
+  // make_dump() writes all keys to a temporary RDB file and passes it to `made`. Such files are
+  // written one after the other.
   using DumpMade = std::move_only_function<void(runtime::Result<std::shared_ptr<runtime::File>>)>;
   virtual void make_dump(DumpFor whom, DumpMade made) = 0;
-  // Replaces all keys by those of an RDB file of that name in the data directory. `ended` is called
-  // on the control thread. The error: nothing has changed, unless it says so.
+  // Replaces all keys by those of the RDB file with that name in the data directory, and calls
+  // `ended` on the control thread. After an error nothing has changed, unless the error says so.
   virtual void load_dump(const std::string& name,
                          std::move_only_function<void(runtime::Status)> ended) = 0;
-  // A connection of some shard has ended.
+  // Reports that a client's connection has closed.
   virtual void connection_closed() = 0;
 };
 

@@ -1,4 +1,4 @@
-// The options of SET and GETEX: what may stand together is the same for both. Thread: any.
+// Parses the options of SET and GETEX, which share the rules for combining them. Thread: any.
 // Source: Redis 7.2 t_string.c, parseExtendedStringArgumentsOrReply; IFEQ is Redis 8.4's.
 #pragma once
 
@@ -25,7 +25,7 @@ struct SetOptions {
   TimeForm time_form() const;
 };
 
-// Empty: a syntax error.
+// Both return no value for a syntax error.
 std::optional<SetOptions> parse_set_options(Args args, size_t begin = 3);
 std::optional<SetOptions> parse_getex_options(Args args);
 

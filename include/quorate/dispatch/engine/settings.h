@@ -1,8 +1,8 @@
-// The settings that CONFIG GET and CONFIG SET work on, without knowing where they live.
+// Settings is the interface through which CONFIG GET and CONFIG SET reach the configuration.
 //
-// The redis room parses the command and writes the reply; names, types, limits and error texts
-// belong to the implementation (server::ConfigStore). Names are matched without case. Thread:
-// the control thread only; a shard that runs CONFIG hands it over and waits for the answer.
+// The command parses its arguments and writes the reply. Names, types, limits and error texts
+// belong to the implementation (server::ConfigStore). Names are case-insensitive. Thread: the
+// control thread only; a shard that runs CONFIG posts the call there and waits for the result.
 #pragma once
 
 #include <functional>
@@ -22,21 +22,21 @@ class Settings {
 
   virtual ~Settings() = default;
 
-  // Every setting that matches one of the glob patterns, once, in the order of their names. As
-  // Redis 7.2: a pattern without *, ? or [ is a name and is answered as the client spelled it; an
-  // older name of a directive (slave-read-only) is a setting of its own; unknown names are silently
-  // absent.
+  // Passes every setting that matches one of the glob patterns to `sink`, once, ordered by name. As
+  // in Redis 7.2, a pattern without *, ? or [ is a name and is returned as the client spelled it,
+  // an older name of a directive (slave-read-only) is a setting of its own, and unknown names are
+  // silently left out.
   virtual void get(std::span<const std::string_view> patterns, const Sink& sink) const = 0;
 
-  // All changes or none. The error's message is what Redis 7.2 answers behind "ERR ", e.g.
-  // "CONFIG SET failed (possibly related to argument 'maxmemory') - argument must be a memory
+  // Applies all changes or none. The error's message is what Redis 7.2 replies after "ERR ", such
+  // as "CONFIG SET failed (possibly related to argument 'maxmemory') - argument must be a memory
   // value".
   [[nodiscard]] virtual runtime::Status set(std::span<const Change> changes) = 0;
 
-  // Writes them to the configuration file that the server was started with.
+  // Writes the settings to the configuration file with which the server was started.
   [[nodiscard]] virtual runtime::Status rewrite() = 0;
 
-  // The users in the aclfile (acl_text.h). An error if there is none.
+  // Returns the text of the aclfile (acl_text.h). It fails if there is no such file.
   [[nodiscard]] virtual runtime::Result<std::string> read_users() const = 0;
   [[nodiscard]] virtual runtime::Status write_users(const std::string& lines) = 0;
 };

@@ -1,4 +1,4 @@
-// Which members a client is told to ask for which slots, merged to ranges.
+// These functions compute the slot map that clients get: which members serve which ranges of slots.
 //
 // Thread: pure functions.
 #pragma once
@@ -14,20 +14,21 @@ using Places = std::vector<cluster::ClusterView::Place>;
 
 struct SlotRange {
   uint16_t first = 0, last = 0;  // inclusive
-  Places members;                // whom to ask, the best first; never empty
+  Places members;  // the best first; never empty
 };
 
 enum class Listed : uint8_t {
-  everyone,   // of the preference list, the dead last
-  reachable,  // only the dead if nobody else is left
+  everyone,  // the whole preference list, with dead members last
+  reachable,  // without dead members, unless all are dead
 };
 
-// In order of the slots, neighbours with equal members merged. Empty if nobody owns slots.
+// Returns the ranges in the order of slots; neighbours with the same members are merged. The result
+// is empty if no member owns slots.
 std::vector<SlotRange> slot_ranges(const cluster::ClusterView& view, Listed listed);
 
-// Whether enough members are well to read and to write.
+// Whether enough members are healthy for a read quorum and a write quorum.
 bool sees_quorum(const cluster::ClusterView& view);
-// Most others seem dead, so it is rather this node that nobody reaches.
+// Whether most members seem dead, so that this node is more likely the one that is unreachable.
 bool is_cut_off(const cluster::ClusterView& view);
 
 }  // namespace quorate::redis

@@ -1,4 +1,4 @@
-// How the texts change that all nodes of a cluster share: users and libraries of functions.
+// Changes the texts that all nodes of a cluster share: ACL users and function libraries.
 //
 // Thread: the shard's.
 #pragma once
@@ -12,13 +12,13 @@ namespace quorate::redis {
 
 class ShardEngine;
 
-// Makes changes of the texts that all nodes share, from those there are, on the control thread. An
-// error is the text behind "ERR ".
+// Computes the changes from the current texts. It runs on the control thread. An error is the text
+// after "ERR ".
 using TextChange =
     std::function<runtime::Result<cluster::SharedTexts>(const cluster::SharedTexts& now)>;
 using TextsChanged =
     std::move_only_function<void(const runtime::Result<cluster::SharedTexts>& changes)>;
-// Calls `changed` when all shards of this node have them; others hear of them by gossip.
+// Calls `changed` when all shards of this node have the changes. Other nodes get them by gossip.
 void change_texts_here(ShardEngine& engine, cluster::TextKind kind, TextChange change,
                        TextsChanged changed);
 

@@ -1,9 +1,9 @@
-// WrittenSlots: what a connection has written, as far as WAIT must know: for each node that
-// coordinated some of it, the slots.
+// WrittenSlots records for WAIT which slots a connection has written, for each node that
+// coordinated some of its writes.
 //
-// At most 3 KiB for each such node, however much was written. A slot is written down behind the
-// last one and only later entered in its set: with many connections their sets lie outside of the
-// core's own caches, and each would cost a miss per request. Thread: the connection's shard.
+// It takes at most 3 KiB for each such node. A slot is first appended to a short list, and only
+// later added to the set. With many connections the sets are not in the core's caches, so updating
+// one would cost a cache miss per request. Thread: the connection's shard.
 #pragma once
 
 #include <algorithm>
@@ -23,20 +23,20 @@ class WrittenSlots {
    public:
     explicit Place(const std::optional<object::NodeId>& node) : node_(node) {}
 
-    const std::optional<object::NodeId>& node() const { return node_; }  // nothing: this one
+    const std::optional<object::NodeId>& node() const { return node_; }  // none: this node
     void note(uint16_t slot) {
-      if (recent_.size() == recent_.capacity()) enter();
+      if (recent_.size() == recent_.capacity()) merge_recent();
       recent_.push_back(slot);
     }
     const object::SlotSet& slots() {
-      enter();
+      merge_recent();
       return slots_;
     }
 
    private:
     static constexpr size_t kRecentMax = 480;
 
-    void enter() {
+    void merge_recent() {
       for (const uint16_t slot : recent_) slots_.add(slot);
       recent_.clear();
     }
@@ -47,7 +47,7 @@ class WrittenSlots {
   };
 
   void note(const std::optional<object::NodeId>& node, uint16_t slot) { place(node).note(slot); }
-  // Something in any slot, by any coordinator.
+  // Records a write that may be in any slot, on any coordinator.
   void note_everywhere() { everywhere_ = true; }
   bool everywhere() const { return everywhere_; }
 
@@ -64,7 +64,7 @@ class WrittenSlots {
   }
 
   std::vector<Place> places_;
-  size_t last_ = 0;  // used last
+  size_t last_ = 0;  // the index that was used last
   bool everywhere_ = false;
 };
 

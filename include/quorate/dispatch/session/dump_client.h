@@ -1,8 +1,8 @@
-// A client that writes all keys and functions into an RDB file.
+// The dump saver is an internal client that writes all keys and functions to an RDB file.
 //
-// It is the other end of a session (dispatch/session/local_client.h). Each key is read as it is at
-// its moment, a large collection in pieces under a lock; in a cluster it meets the keys of all
-// nodes. Thread: that of the loop.
+// It is the client's end of a session (dispatch/session/local_client.h). The file is no
+// point-in-time snapshot: each key is saved as it is when it is read, and a large collection is
+// read in pieces under a lock. In a cluster it saves the keys of all nodes. Thread: the loop's.
 #pragma once
 
 #include <functional>
@@ -20,9 +20,9 @@ class ShardEngine;
 
 using SaveEnded = std::move_only_function<void(runtime::Status)>;
 
-// Writes to the file, which is empty, through `disk`, and syncs it. For a session of that engine
-// that sees databases as they are stored. For a replica it reads what this node holds, because that
-// is what the stream of changes goes on from.
+// Returns the stream for a session of `engine` with InternalClient::sees_stored. It writes and
+// syncs `file`, which must be empty, on `disk`. For a replica it reads this node's own copies of
+// the keys, because the replication stream continues from those.
 std::unique_ptr<runtime::Stream> make_dump_saver(ShardEngine& engine, runtime::Executor& disk,
                                                  std::shared_ptr<runtime::File> file, DumpFor whom,
                                                  SaveEnded ended);

@@ -1,8 +1,8 @@
-// A client that restores what a stopped or killed Redis or Valkey has left in its files: a dump, or
-// what its append-only files hold.
+// The file loader is an internal client that loads the files of a Redis or Valkey: an RDB dump, or
+// append-only files.
 //
-// It is the other end of a session, for Insider::yes (dispatch/session/command_feed.h). Thread:
-// that of the loop, which waits while a piece of a file is read.
+// It is the client's end of a session with InternalClient::yes (dispatch/session/command_feed.h).
+// Thread: the loop's, which blocks while a piece of a file is read.
 #pragma once
 
 #include <cstdint>
@@ -28,9 +28,9 @@ struct SourceFile {
 
 struct SourceFiles {
   std::vector<SourceFile> files;  // in the order in which they were written
-  bool append_only = false;       // else there is one, a dump
-  bool may_be_cut_off = true;     // the last one (aof-load-truncated)
-  bool begun = false;             // an earlier load was cut off: what it has left goes first
+  bool append_only = false;  // Otherwise there is one file, a dump.
+  bool may_be_cut_off = true;  // The last file may be truncated (aof-load-truncated).
+  bool begun = false;  // Existing keys and functions are removed first.
 
   uint64_t bytes() const {
     uint64_t all = 0;
@@ -40,27 +40,27 @@ struct SourceFiles {
 };
 
 struct LoadedFiles {
-  uint64_t keys = 0;         // restored from a dump, or from one at the head of a file
+  uint64_t keys = 0;  // from a dump, or from the RDB preamble of an AOF
   uint64_t commands = 0;     // applied
-  uint64_t module_keys = 0;  // which cannot be taken over
+  uint64_t module_keys = 0;  // skipped, because their types are not supported
   uint64_t failed_scripts = 0;
 };
 
-// When the keys of a dump were read, if it says so.
+// Returns the creation time that the dump states, if it has one.
 std::optional<uint64_t> dump_moment_s(runtime::File& file);
 
-// Reads all of it, and says what is wrong, or gives the code of its libraries of functions.
-// `databases`: how many there are here.
+// Reads the whole dump. Returns the code of its function libraries, or what is wrong with the file.
+// `databases` is the number of databases of this server.
 runtime::Result<std::vector<std::string>> check_dump(const SourceFile& dump, unsigned databases);
-// Whether these can be loaded. Thread: the shard's.
+// Checks that the libraries can be loaded. Thread: the shard's.
 runtime::Status check_libraries(ShardEngine& engine, const std::vector<std::string>& code);
 
 struct LoadHandler {
-  std::function<void(uint64_t bytes_left)> progress;  // now and then
+  std::function<void(uint64_t bytes_left)> progress;  // called periodically
   std::move_only_function<void(runtime::Result<LoadedFiles>)> ended;
 };
 
-// A load that succeeds has saved what it left out (cluster/left_out.h) when it ends.
+// Before a successful load ends, it records what it has skipped (cluster/left_out.h).
 std::unique_ptr<runtime::Stream> make_file_loader(ShardEngine& engine, SourceFiles files,
                                                   LoadHandler handler);
 

@@ -1,7 +1,8 @@
-// LocalClient: a client within the process, the other end of a session.
+// LocalClient is the base class of internal clients. It is a Stream within the process, and acts as
+// the client's end of a session.
 //
-// So what it wants goes the usual way of requests, to whatever shards and nodes, and whatever holds
-// a client up holds this up, too. Thread: that of the loop.
+// Its requests are routed to shards and nodes like those of any client, and they wait for the same
+// reasons. Ownership: the session owns it. Thread: the loop's.
 #pragma once
 
 #include <deque>
@@ -29,41 +30,44 @@ class LocalClient : public runtime::Stream {
   std::string local_address() const final { return name_; }
 
  protected:
-  // `name`: what CLIENT LIST shows as its address.
+  // `name` is shown as the client's address.
   LocalClient(runtime::Loop& loop, std::string name) : loop_(loop), name_(std::move(name)) {}
 
   void request(std::span<const std::string_view> words);
   void request(std::initializer_list<std::string_view> words) {
     request(std::span(words.begin(), words.size()));
   }
-  // One that is encoded as clients send it.
+  // Adds a request that is already encoded in RESP.
   void encoded_request(std::string_view request) {
-    making_.bytes += request;
+    building_.bytes += request;
     note_request();
   }
-  size_t request_bytes() const { return making_.bytes.size(); }  // of those that are being made
+  size_t request_bytes() const { return building_.bytes.size(); }  // not sent yet
   size_t unanswered() const { return unanswered_; }
-  // What the reply is about that replied() gets. Valid until the parser's next use.
+  // Returns the request to which the current call of replied() belongs. The result is valid until
+  // the parser is used again.
   Args answered_request(RequestParser& parser) const;
-  // Has make_requests() called, in a turn of its own.
+  // Schedules a call of make_requests() for a later turn.
   void go_on();
-  // Posts back to the loop, where the task runs if this is still there.
+  // Returns a function that any thread may call to post a task to the loop. The task is dropped if
+  // this client no longer exists.
   std::function<void(runtime::Task)> way_back();
 
  private:
-  // Is called when all requests were sent, and again when all were answered. May make none.
+  // Is called when all requests have been sent, and again when all have their replies. It need not
+  // add any.
   virtual void make_requests() = 0;
   virtual void replied(std::string_view reply) = 0;
   virtual void closed() = 0;
 
-  // Requests that were made together.
+  // The requests of one call of make_requests().
   struct Batch {
     std::string bytes;
     size_t requests = 0, answered = 0;
   };
 
   void note_request() {
-    ++making_.requests;
+    ++building_.requests;
     ++unanswered_;
   }
   void send();
@@ -71,12 +75,12 @@ class LocalClient : public runtime::Stream {
   runtime::Loop& loop_;
   const std::string name_;
   runtime::StreamHandler* session_ = nullptr;
-  bool paused_ = false, going_on_ = false, closed_ = false;
-  Batch making_;
-  std::deque<Batch> batches_;  // the last one is being sent, the others were
-  size_t sent_bytes_ = 0;      // of the last one
+  bool paused_ = false, send_posted_ = false, closed_ = false;
+  Batch building_;
+  std::deque<Batch> batches_;  // all but the last have been sent
+  size_t sent_bytes_ = 0;  // of the last batch
   size_t unanswered_ = 0;
-  std::string replies_;  // the part of one that has come
+  std::string replies_;  // an incomplete reply
   std::shared_ptr<LocalClient*> alive_ = std::make_shared<LocalClient*>(this);
 };
 

@@ -1,8 +1,8 @@
-// PieceRestore: writes the pieces of one value (rdb/value_pieces.h) under a lock on its key.
+// PieceRestore writes the pieces of one value (rdb/value_pieces.h) under a lock on its key.
 //
 // The first piece takes the lock and the last one releases it, so no other client sees a part of
-// the value. If a piece is refused, or the restore is aborted, the partial key is removed. It ends
-// after the last piece or the first error. Thread: the home shard's.
+// the value. If a piece is refused, or the restore is aborted, the partial key is removed. The
+// restore ends after the last piece or the first error. Thread: the connection's shard (`origin`).
 #pragma once
 
 #include <cstdint>
@@ -22,12 +22,12 @@ class PieceRestore : public std::enable_shared_from_this<PieceRestore> {
   using Replied = KeyLock::Replied;
   static constexpr uint64_t kIdleUs = 15'000'000;
 
-  PieceRestore(ShardEngine& home, const Request& request, KeyLock::Crash crash)
-      : home_(home), lock_(std::make_shared<KeyLock>(home, request, crash)) {}
+  PieceRestore(ShardEngine& origin, const Request& request, KeyLock::Crash crash)
+      : origin_(origin), lock_(std::make_shared<KeyLock>(origin, request, crash)) {}
 
   KeyLock& lock() { return *lock_; }
-  // `words` are those of DYN.RESTORE or, for the only piece, of RESTORE. REQUIRES: it has not
-  // ended, and the previous piece has got its reply.
+  // `words` are the arguments of DYN.RESTORE or, for the only piece, of RESTORE. REQUIRES: the
+  // restore has not ended, and the previous piece has its reply.
   void write(std::vector<std::string> words, bool last, Replied replied);
   // May be called while a piece is under way.
   void abort();
@@ -39,7 +39,7 @@ class PieceRestore : public std::enable_shared_from_this<PieceRestore> {
   void release(std::string reply, Replied replied);
   void roll_back(std::string error, Replied replied);
 
-  ShardEngine& home_;
+  ShardEngine& origin_;
   const std::shared_ptr<KeyLock> lock_;
   bool locked_ = false;
   bool partial_ = false;  // The key has some pieces.
@@ -53,6 +53,6 @@ bool is_large_payload(ShardEngine& engine, std::string_view payload);
 
 // Runs a RESTORE whose payload is large: checks the payload and then writes it, both a piece per
 // turn. The request is copied.
-void restore_large_payload(ShardEngine& home, const Request& request, KeyLock::Replied replied);
+void restore_large_payload(ShardEngine& origin, const Request& request, KeyLock::Replied replied);
 
 }  // namespace quorate::redis

@@ -1,20 +1,21 @@
-// ScriptRun: one call of a script, from EVAL to its reply, or of a function, from FCALL.
+// ScriptRun is one execution of a script or function, from EVAL or FCALL to the reply.
 //
-// The script runs on one shard, with the commands that it calls. A script may use keys that it has
-// not declared. One that is not at hand, because it lives on another shard or an operation holds
-// it, makes the script wait: the run then holds all slots of the process (SlotLock) until it has
-// ended, and commands run where their keys are (Operation). If the script had changed nothing yet
-// it begins anew, so that it sees one state of all keys; the next time it holds them from the
-// beginning. A script that runs for longer than busy-reply-threshold holds all slots, too, and
-// gives the shard time for SCRIPT KILL; other clients are told -BUSY.
+// The script runs on one shard, together with the commands that it calls. It may use keys that it
+// has not declared. If such a key belongs to another shard, or a distributed transaction has locked
+// it, the script is suspended. The run then locks all slots of the process (SlotLock) until it
+// ends, and its commands run on the owners of their keys (DistributedTransaction). If the script
+// has changed nothing yet, it restarts, so that it sees one state of all keys. Later runs of that
+// script lock all slots from the start. A script that exceeds busy-reply-threshold also locks all
+// slots, and yields regularly so that SCRIPT KILL can run. Other clients get -BUSY meanwhile.
 //
-// In a cluster the run holds the declared keys, on any nodes (ClusterLock), and that
-// of each other key from when it is used. Scripts that use such keys take turns, or two of them
-// could wait for each other. Which ones do nobody knows beforehand: a script that is new takes its
-// turn before it changes anything.
+// In a cluster the run locks its declared keys on their nodes (ClusterLock), and each other key
+// when it is first used. Two scripts with undeclared keys could deadlock, so they run one at a
+// time, under a cluster-wide script lock. It is not known in advance which scripts use undeclared
+// keys, so a new script takes that lock before its first write.
 //
-// In a transaction the run uses what that holds (Request::hold). Where a caller cannot wait a key
-// that is not at hand is an error. Thread: the shard's. Source: Redis 7.2 script.c, eval.c.
+// Within MULTI the run uses the transaction's locks (Request::hold). If the caller cannot wait, a
+// key that is not available on this shard is an error. Thread: the shard's. Source: Redis 7.2
+// script.c, eval.c.
 #pragma once
 
 #include <cstdint>
@@ -40,7 +41,7 @@ class ScriptRun final : public ScriptServer, public std::enable_shared_from_this
   enum class Caller : uint8_t { waits, cannot_wait };
   using Ended = std::move_only_function<void(std::string_view reply)>;
 
-  // Arguments of a call, from this one on: the number of keys, the keys, others.
+  // The index of `numkeys` in the arguments. The keys and the other arguments follow it.
   static constexpr size_t kKeyCount = 2;
 
   ScriptRun(ShardEngine& engine, std::shared_ptr<Script> script, Caller caller);
@@ -48,16 +49,16 @@ class ScriptRun final : public ScriptServer, public std::enable_shared_from_this
   ScriptRun(const ScriptRun&) = delete;
   ScriptRun& operator=(const ScriptRun&) = delete;
 
-  // Runs the script. True: it has ended. False: wait() must follow before the request's views end.
-  // `read_only`: it may not write.
+  // Runs the script, and returns true if it has ended. Otherwise wait() must be called while the
+  // request's views are still valid. With `read_only` the script may not write.
   bool start(const Request& request, bool read_only);
-  // REQUIRES: it has ended.
+  // REQUIRES: the script has ended.
   std::string_view reply() const { return reply_.view(); }
   // Calls `ended` on the thread of `receiver` when the script has ended and its changes may be
-  // answered for.
+  // acknowledged.
   void wait(runtime::Executor& receiver, Ended ended);
 
-  // Ends the script if it has changed nothing; false if it has.
+  // Ends the script, or returns false if it has already written.
   bool kill();
   const Script& script() const { return *script_; }
   Args command() const { return request_.args; }
@@ -68,8 +69,8 @@ class ScriptRun final : public ScriptServer, public std::enable_shared_from_this
 
   enum class Wait : uint8_t {
     none,
-    answer,  // of a command on this shard
-    keys,    // that are elsewhere: call_
+    reply,  // for a deferred command on this shard
+    keys,  // for the keys of call_, which are not available here
     time,
   };
 
@@ -83,30 +84,30 @@ class ScriptRun final : public ScriptServer, public std::enable_shared_from_this
   bool run();
   void drop_thread();
   void write_reply();
-  void go_on();
+  void resume();
   void proceed();
   void replied(std::string_view reply);
-  bool must_hold() const;
-  bool needs_turn() const;
-  void hold();
-  void hold_all();
-  void hold_in_cluster();
+  bool must_lock_first() const;
+  bool needs_script_lock() const;
+  void lock();
+  void lock_all_slots();
+  void lock_in_cluster();
   void call_elsewhere();
-  void ask_all_nodes();
+  void call_all_nodes();
   void run_slice();
   uint64_t busy_after_us() const { return engine_.settings().busy_reply_threshold_ms * 1000; }
   void finish();
-  void begin_anew();
-  void answer(std::string_view reply);
+  void restart();
+  void send_reply(std::string_view reply);
   void set_busy(bool on);
 
-  const char* take_arguments(lua_State* lua);
+  const char* read_arguments(lua_State* lua);
   const char* refusal(const CommandSpec* spec) const;
-  const char* bring_keys(const CommandSpec& spec);
+  const char* load_keys(const CommandSpec& spec);
   bool is_declared(const object::Key& key) const;
-  bool is_at_hand(const object::Key& key) const;
-  bool is_careful(const CommandSpec& spec) const;
-  bool must_hold_for(const CommandSpec& spec) const;
+  bool is_available(const object::Key& key) const;
+  bool must_lock_before_write(const CommandSpec& spec) const;
+  bool must_lock_for(const CommandSpec& spec) const;
   void note_reach(const object::Key& key);
   Request request_for(const CommandSpec& spec) const;
   void run_call(const CommandSpec& spec);
@@ -116,37 +117,37 @@ class ScriptRun final : public ScriptServer, public std::enable_shared_from_this
   const std::shared_ptr<Script> script_;
   const std::shared_ptr<LuaState> lua_;
   const bool may_wait_;
-  bool is_held_ = false;  // by the transaction
+  bool locked_by_caller_ = false;  // by the enclosing transaction
   bool read_only_ = false;
   Request request_;                    // views the caller's, or copies_
   RequestCopies copies_;               // made when the script waits
   std::vector<DeclaredKey> declared_;  // sorted; only in a cluster
   std::unique_ptr<LuaState::Thread> thread_;
   int keys_ = LUA_NOREF, arguments_ = LUA_NOREF;  // KEYS and ARGV while the script waits
-  std::shared_ptr<coordinator::SlotLock> hold_;   // on a lone node
+  std::shared_ptr<coordinator::SlotLock> slot_lock_;   // on a lone node
   std::shared_ptr<ClusterLock> cluster_lock_;
-  bool has_turn_ = false;
-  bool roams_ = false;  // has used keys that do not live with the declared ones
+  bool has_script_lock_ = false;
+  bool uses_undeclared_ = false;  // It has used keys outside the slots of its declared keys.
   unsigned tries_left_ = 10;
   Wait wait_ = Wait::none;
   uint64_t calls_ = 0;
-  bool changed_ = false;  // something that cannot be taken back
-  bool wrote_ = false;    // at least tried to
+  bool changed_ = false;  // It has done something that cannot be undone.
+  bool wrote_ = false;  // It has written, if only in a prepare.
   bool ended_ = false;
-  const char* killed_ = nullptr;  // why
+  const char* killed_ = nullptr;  // the error, once it is killed
   uint64_t began_us_ = 0, slice_end_us_ = 0;
-  bool busy_ = false;  // others are told so
+  bool busy_ = false;  // Other clients get -BUSY.
 
-  // Of the call under way.
+  // These describe the command that the script is calling.
   std::vector<std::string_view> args_;
   std::vector<object::Key> call_keys_;
-  uint16_t db_ = 0;  // as it is shown
+  uint16_t db_ = 0;  // the number that clients see
   int protocol_ = 2;
   bool calling_ = false;
   RequestCopies call_;
-  std::string_view call_reply_;  // as the script goes on
+  std::string_view call_reply_;  // the reply with which the script resumes
 
-  OutputBuffer reply_;  // of the call, in the end of the script
+  OutputBuffer reply_;  // of the current call, and finally of the script
   runtime::Executor* receiver_ = nullptr;
   Ended on_end_;
 };

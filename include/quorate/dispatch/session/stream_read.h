@@ -1,4 +1,4 @@
-// What XREAD and XREADGROUP ask for. Thread: pure functions. Source: Redis 7.2 t_stream.c.
+// Parses the options of XREAD and XREADGROUP. Thread: pure functions. Source: Redis 7.2 t_stream.c.
 #pragma once
 
 #include <cstdint>
@@ -21,8 +21,8 @@ struct StreamReadOptions {
 // The error is the text of a reply.
 std::expected<StreamReadOptions, std::string> parse_stream_read(Args args, bool of_group);
 
-// An id that XREAD answers by the stream's last one, for a client that waits for what comes behind
-// it (session_blocking.cc).
+// For this id XREAD replies with the id of the stream's last entry. BlockingPop uses it to resolve
+// `$` before it waits.
 inline constexpr std::string_view kLastStreamId = "$?";
 
 }  // namespace quorate::redis

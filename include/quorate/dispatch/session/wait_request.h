@@ -1,11 +1,13 @@
-// WaitRequest: a WAIT under way (Redis: blockForReplication()).
+// WaitRequest runs one WAIT command (blockForReplication() in Redis).
 //
-// Every shard of every node that coordinated some of the connection's writes is asked how many
-// other replicas have all that it changed in their slots; the least of these numbers is the reply.
-// Who says too few is asked again, for more, and answers when there are more: nobody looks at
-// intervals. Only a node that does not answer is, since its answer is missing whatever happens, and
-// a connection that has ended is noticed when a question ends. Counts only grow: what a replica has
-// it keeps. Thread: the connection's shard.
+// It sends a request to every shard of every node that coordinated some of the connection's writes.
+// Each responds with the number of other replicas that have all of its changes in those slots, and
+// the minimum is the reply. A shard that reports too few gets another request, to which it responds
+// when the number has grown (long polling). Only a node that does not respond is retried at
+// intervals. A closed connection is noticed when a request ends. The numbers only grow, because a
+// replica keeps what it has.
+//
+// Thread: the connection's shard.
 #pragma once
 
 #include <algorithm>
@@ -27,12 +29,13 @@ class ShardEngine;
 
 class WaitRequest : public std::enable_shared_from_this<WaitRequest> {
  public:
-  // How many replicas have what a connection wrote that wrote nothing: all that are well.
+  // Returns the reply for a connection that has written nothing: the number of healthy replicas.
   static unsigned replicas_at_hand(ShardEngine& engine);
 
-  // Nothing: CLIENT UNBLOCK has ended it with an error.
+  // `copies` has no value if CLIENT UNBLOCK has ended the wait with an error.
   using Ended = std::move_only_function<void(std::optional<unsigned> copies)>;
-  // `client` is looked at now, later only by its number. `timeout_ms` 0: never ends by itself.
+  // `client` is used only during this call, and later found by its id. A `timeout_ms` of 0 means no
+  // timeout.
   static void start(ShardEngine& engine, ClientState& client, int64_t wanted, uint64_t timeout_ms,
                     Ended ended);
 
@@ -41,32 +44,32 @@ class WaitRequest : public std::enable_shared_from_this<WaitRequest> {
 
  private:
   struct Part {
-    std::optional<object::NodeId> node;  // nothing: this one
+    std::optional<object::NodeId> node;  // none: this node
     unsigned shard = 0;
     object::SlotSet slots;
     unsigned copies = 0;
-    bool heard = false;
+    bool responded = false;
   };
 
   void collect(const WrittenSlots& written);
   void begin(uint64_t timeout_ms);
-  void ask(size_t i);
-  void answered(size_t i, std::optional<unsigned> copies);
-  void look_again();
-  bool over();
-  void give_up(bool as_error);
-  bool all_heard() const { return std::ranges::all_of(parts_, &Part::heard); }
+  void send_request(size_t i);
+  void on_response(size_t i, std::optional<unsigned> copies);
+  void poll_healthy_replicas();
+  bool has_ended();
+  void unblock(bool as_error);
+  bool all_responded() const { return std::ranges::all_of(parts_, &Part::responded); }
   void finish() { finish(copies()); }
   void finish(std::optional<unsigned> result);
   unsigned copies() const;
-  uint64_t question_us() const;
+  uint64_t request_timeout_us() const;
 
   ShardEngine& engine_;
   const uint64_t client_id_;
   const int64_t wanted_;
   Ended ended_;  // null when it has ended
   std::vector<Part> parts_;
-  bool impatient_ = false;  // it ends as soon as all parts were heard
+  bool timed_out_ = false;  // It ends as soon as all parts have responded once.
   uint64_t deadline_us_ = UINT64_MAX;
   std::unique_ptr<runtime::Timer> deadline_;
 };

@@ -19,11 +19,11 @@ constexpr std::string_view kUncertain =
     "-UNCERTAIN the write is on too few replicas to be promised and may take effect\r\n";
 constexpr std::string_view kUncertainRead =
     "-UNCERTAIN the key is being written and what was read may not have taken effect\r\n";
-constexpr std::string_view kTooMuch = "TRYAGAIN too much is on its way to the node that asks";
+constexpr std::string_view kCongested = "TRYAGAIN too much is on its way to the node that asks";
 constexpr uint64_t kOwnQuorumUs = 2'000'000;
-// Of replies to another node, beyond which what has not run yet is to be asked for once more: no
-// answer may be more than its link takes.
-constexpr size_t kAnswersBytesMax = size_t{32} << 20;
+// When more bytes of replies than this wait for a peer, requests that have not run are refused with
+// -TRYAGAIN. A response must not exceed what the link can carry.
+constexpr size_t kResponseBytesMax = size_t{32} << 20;
 
 struct KeyInGroup {
   const object::Key* key = nullptr;
@@ -54,7 +54,7 @@ BatchRun::Group BatchRun::add_group() {
 void BatchRun::start() {
   seal();
   if (receiver_ == nullptr) receiver_ = &engine_.loop();
-  for (const RequestState& state : states_) ++groups_[state.group].missing;
+  for (const RequestState& state : states_) ++groups_[state.group].pending;
   begin_ = engine_.store().journal().end_position();
   prefetch();
   in_cluster_ = engine_.clustered();
@@ -83,7 +83,7 @@ void BatchRun::run_locked() {
   for (size_t i = 0; i < size(); ++i) run(i, load_here(request(i)));
 }
 
-void BatchRun::take_replies(object::ByteReader& in) {
+void BatchRun::read_replies(object::ByteReader& in) {
   for (RequestState& reply : states_) {
     reply.begin = replies_.size();
     replies_.append(in.sized());
@@ -91,12 +91,13 @@ void BatchRun::take_replies(object::ByteReader& in) {
   }
 }
 
-void BatchRun::take_error(std::string_view text) {
+void BatchRun::fail_all(std::string_view text) {
   ReplyWriter(replies_, 2).error(text);
   states_.assign(size(), {.end = replies_.size()});
 }
 
-// Of an operation that names its keys only now; of others they are in memory.
+// Loads cold keys synchronously. That is needed only for a transaction that did not declare its
+// keys; declared keys are already in memory.
 runtime::Status BatchRun::load_here(const Request& request) {
   for (const object::Key& key : request.keys) {
     if (!engine_.store().shape().owns(key.slot)) continue;
@@ -139,23 +140,23 @@ BatchRun::~BatchRun() {
   if (peer_reply_bytes_ != nullptr) *peer_reply_bytes_ -= counted_bytes_;
 }
 
-void BatchRun::set_asker(const object::NodeId& asker) {
-  asker_ = asker;
+void BatchRun::set_peer(const object::NodeId& peer) {
+  peer_ = peer;
   peer_reply_bytes_ = engine_.peer_reply_bytes();
 }
 
 void BatchRun::count_reply_bytes() {
-  if (!asker_) return;
+  if (!peer_) return;
   const size_t unsent_bytes = replies_.size() - sent_bytes_;
   *peer_reply_bytes_ += unsent_bytes - std::exchange(counted_bytes_, unsent_bytes);
 }
 
-// Once it was, it stays so: what follows on the same key must not run before what was refused.
-bool BatchRun::is_too_much(GroupState& group) {
-  if (!asker_ || group.too_much) return group.too_much;
+// A group stays congested, so that a later request for a key cannot overtake a refused one.
+bool BatchRun::is_congested(GroupState& group) {
+  if (!peer_ || group.congested) return group.congested;
   const auto& links = engine_.shard_cluster()->calls().links();
-  group.too_much = *peer_reply_bytes_ + links.queued_bytes(*asker_) > kAnswersBytesMax;
-  return group.too_much;
+  group.congested = *peer_reply_bytes_ + links.queued_bytes(*peer_) > kResponseBytesMax;
+  return group.congested;
 }
 
 template <class Write>
@@ -199,11 +200,11 @@ void BatchRun::run(size_t i, const runtime::Status& status) {
 
 void BatchRun::start_in_cluster() {
   engine_.shard_cluster()->admission().requests_came();
-  decided_ = std::min(engine_.store().journal().written_position(),
-                      engine_.shard_cluster()->replicator().decided());
+  resolved_ = std::min(engine_.store().journal().written_position(),
+                       engine_.shard_cluster()->replicator().decided());
   link_requests_of_keys();
   for (size_t i = 0; i < size(); ++i) {
-    if (!states_[i].follows) start_chain(i);
+    if (!states_[i].has_predecessor) start_chain(i);
   }
 }
 
@@ -211,10 +212,10 @@ void BatchRun::link_requests_of_keys() {
   boost::unordered_flat_map<KeyInGroup, uint32_t, ByKey, ByKey> lasts;
   for (uint32_t i = 0; i < size(); ++i) {
     const Group group = states_[i].group;
-    if (groups_[group].missing == 1) continue;
+    if (groups_[group].pending == 1) continue;
     if (lasts.empty()) lasts.reserve(size());
     const auto [at, fresh] = lasts.try_emplace({request(i).keys.data(), group}, i);
-    states_[i].follows = !fresh;
+    states_[i].has_predecessor = !fresh;
     if (!fresh) states_[std::exchange(at->second, i)].next_of_key = i;
   }
 }
@@ -243,18 +244,18 @@ void BatchRun::start_chain(size_t first) {
     changes = changes || access_of(request(i)) == coordinator::Access::change;
   }
   for (size_t i = first; changes && in_chain(i, first); i = next_of_key(i)) {
-    states_[i].of_change = true;
+    states_[i].in_write_chain = true;
   }
   coordinator::ShardCluster& cluster = *engine_.shard_cluster();
   const std::span<const object::Key> keys = request(first).keys;
   const auto is_here = [&](const object::Key& key) {
     return engine_.store().shape().owns(key.slot) && cluster.view()->self_coordinates(key.slot);
   };
-  // It looks for them by itself.
+  // A script locks and fetches keys of other shards and nodes by itself.
   if (is_script(first) && !std::ranges::all_of(keys, is_here)) {
     return run_chain(first, {}, Need::read_and_change);
   }
-  // Only the coordinator sees several keys at one moment.
+  // Only the coordinator can read several keys atomically.
   const Need need = changes || keys.size() > 1 ? Need::change : Need::read;
   if (keys.size() == 1 && cluster.admission().pass(keys[0], need, request(first).quorums)) {
     return run_chain(first, {}, need);
@@ -263,12 +264,13 @@ void BatchRun::start_chain(size_t first) {
 }
 
 void BatchRun::await_admission(size_t first, Need need) {
-  // Small enough to need no allocation.
+  // The captures are narrowed so that the callback needs no allocation.
   auto run = [self = shared_from_this(), first = static_cast<uint32_t>(first), need,
               dropped =
                   static_cast<uint16_t>(engine_.store().dropped_slots())](const auto& status) {
     const auto now = static_cast<uint16_t>(self->engine_.store().dropped_slots());
-    if (status && now != dropped) return self->start_chain(first);  // what was read may be gone
+    // A slot was dropped meanwhile, perhaps with what admission has read.
+    if (status && now != dropped) return self->start_chain(first);
     self->run_chain(first, status, need);
   };
   engine_.shard_cluster()->admission().admit(request(first).keys, need, request(first).quorums,
@@ -283,8 +285,8 @@ void BatchRun::run_chain(size_t first, const runtime::Status& status, Need admit
   const uint64_t changes = cluster.replicator().changes_made();
   const size_t written = replies_.size();
   for (size_t i = first; in_chain(i, first); i = next_of_key(i)) {
-    if (is_too_much(groups_[states_[i].group])) {
-      run(i, runtime::fail(std::string(kTooMuch)));
+    if (is_congested(groups_[states_[i].group])) {
+      run(i, runtime::fail(std::string(kCongested)));
     } else {
       has_own_quorum(i) && status ? run_with_own_quorum(i) : run(i, status);
     }
@@ -300,10 +302,10 @@ void BatchRun::run_chain(size_t first, const runtime::Status& status, Need admit
     count_reply_bytes();
     return await_admission(first, Need::read_and_change);
   }
-  const bool open = std::ranges::any_of(
+  const bool uncommitted = std::ranges::any_of(
       keys, [&](const object::Key& key) { return admission.shows_uncopied(key); });
-  for (size_t i = first; open && in_chain(i, first); i = next_of_key(i)) {
-    states_[i].saw_open = true;
+  for (size_t i = first; uncommitted && in_chain(i, first); i = next_of_key(i)) {
+    states_[i].read_uncommitted = true;
   }
   end_chain(first);
 }
@@ -328,8 +330,8 @@ void BatchRun::run_with_own_quorum(size_t i) {
   cluster.replicator().lower_write_quorum(write);
   run(i, {});
   cluster.replicator().lower_write_quorum(coordinator::Replicator::kWriteQuorumOfCluster);
-  if (deferred_ != kNone) return;                            // it goes on with those of the cluster
-  if (engine_.store().journal().end_position() != before) {  // else it has only read
+  if (deferred_ != kNone) return;  // a deferred script continues with the cluster's quorums
+  if (engine_.store().journal().end_position() != before) {  // otherwise it has only read
     std::unique_ptr<OwnQuorums>& own = groups_[states_[i].group].own;
     if (own == nullptr) own = std::make_unique<OwnQuorums>();
     own->turn = cluster.replicator().turn_of_last_change();
@@ -337,24 +339,24 @@ void BatchRun::run_with_own_quorum(size_t i) {
       own->needs.push_back({key.slot, write - 1});
       own->changed_by.push_back(static_cast<uint32_t>(i));
     }
-    states_[i].needs_less = write < cluster.view()->quorum().write;
+    states_[i].has_lower_quorum = write < cluster.view()->quorum().write;
   }
 }
 
-// ---- the end
+// ---- commit and end of a group
 
 void BatchRun::one_ended(size_t i) {
   const RequestState& state = states_[i];
   GroupState& group = groups_[state.group];
   group.reply_bytes += state.end - state.begin;
-  group.all_need_less = group.all_need_less && state.needs_less;
-  if (--group.missing != 0) return;
+  group.all_have_lower_quorum = group.all_have_lower_quorum && state.has_lower_quorum;
+  if (--group.pending != 0) return;
   group.ran_at_once = starting_ && group.own == nullptr;
   if (!group.ran_at_once) await_commit(state.group);
 }
 
-// The waiting task keeps the run alive: the receiver does not own it, or nothing would end if the
-// run never does.
+// The waiting task keeps the run alive. The receiver must not own the run, or both would leak if
+// the run never ends.
 void BatchRun::await_commit(Group group) {
   coordinator::ShardCoordinator& coordinator = engine_.coordinator();
   auto task = [self = shared_from_this(), group, end = engine_.store().journal().end_position()] {
@@ -364,7 +366,7 @@ void BatchRun::await_commit(Group group) {
     }
   };
   if (!in_cluster_) return coordinator.after_turn(*receiver_, std::move(task));
-  if (group != kNone && groups_[group].all_need_less) {
+  if (group != kNone && groups_[group].all_have_lower_quorum) {
     return coordinator.after_journal(std::move(task));
   }
   coordinator.after_turn(engine_.loop(), std::move(task));
@@ -376,7 +378,7 @@ void BatchRun::committed(Group group, uint64_t end) {
   GroupState& state = groups_[group];
   const auto& window = engine_.shard_cluster()->replicator().window();
   state.uncertain = window.given_up(begin_, end);
-  state.seen_uncertain = window.given_up(decided_, end);
+  state.reads_uncertain = window.given_up(resolved_, end);
   if (state.own != nullptr) return await_own_quorums(group);
   receiver_ == &engine_.loop() ? end_group(group) : post_end(group);
 }
@@ -398,7 +400,7 @@ void BatchRun::post_end(Group group) {
   receiver_->post([self = shared_from_this(), group] { self->end_group(group); });
 }
 
-// On the receiver's thread, where the callback and what it owns are destroyed, too.
+// Runs on the receiver's thread, so the callback and what it owns are destroyed there.
 void BatchRun::end_group(Group group) {
   charge_.set(0);
   std::exchange(groups_[group].ended, nullptr)();
@@ -410,8 +412,9 @@ std::string_view BatchRun::reply(size_t i) const {
   const RequestState& reply = states_[i];
   const GroupState& group = groups_[reply.group];
   const auto bytes = replies_.view().substr(reply.begin, reply.end - reply.begin);
-  const bool of_cluster = group.uncertain && reply.of_change && !reply.needs_less;
-  const bool uncertain = of_cluster || reply.uncertain || (group.seen_uncertain && reply.saw_open);
+  const bool commit_timed_out = group.uncertain && reply.in_write_chain && !reply.has_lower_quorum;
+  const bool uncertain =
+      commit_timed_out || reply.uncertain || (group.reads_uncertain && reply.read_uncommitted);
   if (!uncertain || bytes.starts_with('-')) return bytes;
   const bool changes = access_of(request(i)) == coordinator::Access::change;
   return changes ? kUncertain : kUncertainRead;

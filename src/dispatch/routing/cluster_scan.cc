@@ -16,11 +16,11 @@ namespace {
 
 using cluster::ClusterView;
 
-constexpr uint64_t kPageUs = 5'000'000;
-constexpr uint64_t kPatienceUs = 2 * kPageUs;
+constexpr uint64_t kPageTimeoutUs = 5'000'000;
+constexpr uint64_t kScanTimeoutUs = 2 * kPageTimeoutUs;
 constexpr size_t kCursorArg = 1;
 
-// COUNT, if the options are such as SCAN takes; whoever walks finds fault with others.
+// Returns the COUNT option. Invalid options are reported later, by the handler of SCAN.
 uint64_t count_of(Args args) {
   uint64_t count = kScanCountUnlessGiven;
   for (size_t i = kScanOptionsBegin; i + 1 < args.size(); i += 2) {
@@ -39,8 +39,8 @@ void ClusterScan::start(ShardEngine& engine, const Request& request, Finish fini
 ClusterScan::ClusterScan(ShardEngine& engine, const Request& request, Finish finish)
     : engine_(engine),
       finish_(std::move(finish)),
-      patient_until_us_(now_us() + kPatienceUs),
-      settled_by_us_(now_us() + kUnsettledTimeoutUs) {
+      deadline_us_(now_us() + kScanTimeoutUs),
+      unsettled_deadline_us_(now_us() + kUnsettledTimeoutUs) {
   request_.add(request);
   request_.seal();
 }
@@ -48,21 +48,22 @@ ClusterScan::ClusterScan(ShardEngine& engine, const Request& request, Finish fin
 void ClusterScan::begin() {
   const Args args = request_.request(0).args;
   const auto cursor = parse_cursor(args[kCursorArg]);
-  if (!cursor || place_in(*cursor) >= kWalkEnd) return run_here_alone();
+  if (!cursor || place_in(*cursor) >= kWalkEnd) return run_invalid_cursor();
   cursor_ = *cursor;
   wanted_ = count_of(args);
-  ask();
+  request_page();
 }
 
-// A cursor that no walk gave: of no slots, for the error or the end that Redis answers.
-void ClusterScan::run_here_alone() {
+// No scan can have returned this cursor. Running SCAN over no slots gives the error, or the empty
+// last page, that Redis would return.
+void ClusterScan::run_invalid_cursor() {
   run_for_slots(engine_, request_.request(0), {},
                 [self = shared_from_this()](std::string_view all) {
                   self->finish_([&](ReplyWriter& reply) { reply.raw(all); });
                 });
 }
 
-void ClusterScan::ask() {
+void ClusterScan::request_page() {
   if (!engine_.clustered()) return fail("TRYAGAIN this node is no member of the cluster any more");
   const ClusterView& view = *engine_.shard_cluster()->view();
   run_begin_ = run_end_ = slot_of(place_in(cursor_));
@@ -76,9 +77,9 @@ void ClusterScan::ask() {
   const auto place = view.coordinator(static_cast<uint16_t>(run_end_));
   const bool own = place == view.self();
   const bool down =
-      place == ClusterView::kNobody || (!own && is_down(view.member(place), asked_before_));
+      place == ClusterView::kNobody || (!own && is_down(view.member(place), is_retry_));
   if (down) return fail("CLUSTERDOWN Hash slot not served");
-  asked_before_ = true;
+  is_retry_ = true;
   object::SlotSet run;
   for (; run_end_ < object::kSlots && run_end_ - run_begin_ < run_max_; ++run_end_) {
     const auto slot = static_cast<uint16_t>(run_end_);
@@ -92,30 +93,32 @@ void ClusterScan::ask() {
   request.args = args;
   const std::optional<object::NodeId> node =
       own ? std::nullopt : std::optional(view.member(place).id);
-  ask_for_slots(
-      engine_, node, request, run, kPageUs,
-      [self = shared_from_this()](cluster::PeerCalls::Response answer) { self->answered(answer); });
+  request_for_slots(engine_, node, request, run, kPageTimeoutUs,
+                    [self = shared_from_this()](cluster::PeerCalls::Response response) {
+                      self->on_response(response);
+                    });
 }
 
-void ClusterScan::answered(cluster::PeerCalls::Response answer) {
-  if (!answer) return try_again("CLUSTERDOWN the coordinator of the slot cannot be reached");
-  if (answer->starts_with(kTryAgain)) return try_again(answer->substr(1, answer->find("\r\n") - 1));
-  if (answer->starts_with(kSplit) && run_max_ > 1) {
+void ClusterScan::on_response(cluster::PeerCalls::Response response) {
+  if (!response) return retry("CLUSTERDOWN the coordinator of the slot cannot be reached");
+  if (response->starts_with(kTryAgain))
+    return retry(response->substr(1, response->find("\r\n") - 1));
+  if (response->starts_with(kSplit) && run_max_ > 1) {
     run_max_ = (run_end_ - run_begin_ + 1) / 2;
-    return ask();
+    return request_page();
   }
-  if (answer->starts_with('-')) return fail(answer->substr(1, answer->find("\r\n") - 1));
-  const auto page = ScanPage::parse(*answer);
+  if (response->starts_with('-')) return fail(response->substr(1, response->find("\r\n") - 1));
+  const auto page = ScanPage::parse(*response);
   const auto is_in_run = [this](Position position) {
     return position >= slot_begin(run_begin_) && position <= slot_begin(run_end_);
   };
-  const bool possible =
+  const bool is_valid =
       page && (page->cursor == 0 || (page->cursor != cursor_ && is_in_run(place_in(page->cursor))));
-  if (!possible) return fail("ERR another node's answer makes no sense");
-  take(*page);
+  if (!is_valid) return fail("ERR another node's answer makes no sense");
+  add_page(*page);
 }
 
-void ClusterScan::take(const ScanPage& page) {
+void ClusterScan::add_page(const ScanPage& page) {
   const bool run_ended = page.cursor == 0;
   cursor_ = run_ended ? cursor_at_beginning(slot_begin(run_end_)) : page.cursor;
   count_ += page.count;
@@ -123,19 +126,20 @@ void ClusterScan::take(const ScanPage& page) {
   if (!run_ended || run_end_ == object::kSlots || count_ >= wanted_ || ++runs_ == kRunsMax) {
     return reply();
   }
-  asked_before_ = false;
+  is_retry_ = false;
   run_max_ = object::kSlots;
-  patient_until_us_ = now_us() + kPatienceUs;
-  ask();
+  deadline_us_ = now_us() + kScanTimeoutUs;
+  request_page();
 }
 
-void ClusterScan::try_again(std::string_view why) {
-  if (is_unsettled(why) && now_us() < settled_by_us_) patient_until_us_ = now_us() + kPatienceUs;
-  if (now_us() + kAskAgainUs > patient_until_us_) {
-    // What has come is worth a page.
+void ClusterScan::retry(std::string_view why) {
+  if (is_unsettled(why) && now_us() < unsettled_deadline_us_)
+    deadline_us_ = now_us() + kScanTimeoutUs;
+  if (now_us() + kSlotRetryUs > deadline_us_) {
+    // If some runs have been scanned, return them as a page instead of failing.
     return runs_ > 0 ? reply() : fail(why);
   }
-  engine_.run_after(kAskAgainUs, [self = shared_from_this()] { self->ask(); });
+  engine_.run_after(kSlotRetryUs, [self = shared_from_this()] { self->request_page(); });
 }
 
 void ClusterScan::fail(std::string_view text) {

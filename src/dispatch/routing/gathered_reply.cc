@@ -7,8 +7,8 @@
 namespace quorate::redis {
 namespace {
 
-// An array of bulks, and nothing behind it; how many.
-std::optional<uint64_t> only_bulks(std::string_view bytes, std::string_view* elements) {
+// Returns the number of elements if `bytes` is exactly one array of bulk strings.
+std::optional<uint64_t> parse_bulk_array(std::string_view bytes, std::string_view* elements) {
   ReplyReader in(bytes);
   const uint64_t count = in.number('*');
   *elements = in.rest();
@@ -59,24 +59,25 @@ bool GatheredReply::add_sums(std::string_view part) {
 
 bool GatheredReply::add_elements(std::string_view part) {
   std::string_view elements;
-  const auto count = only_bulks(part, &elements);
+  const auto count = parse_bulk_array(part, &elements);
   if (!count) return false;
   count_ += *count;
   elements_.emplace_back(elements);
   return true;
 }
 
-// Keeps each part with the probability that its weight has among all so far.
+// Weighted reservoir sampling: a part replaces the pick with the probability of its weight among
+// all weights so far.
 bool GatheredReply::add_pick(std::string_view part) {
   ReplyReader in(part);
   if (in.number('*') != 2) return false;
   const uint64_t weight = in.number(':');
   if (!in.ok()) return false;
   if (weight == 0) return in.rest() == reply::kNullBulk || in.rest() == reply::kNull3;
-  const std::string_view answer = in.bulk();
+  const std::string_view candidate = in.bulk();
   if (!in.finished() || weight > INT64_MAX - sum_) return false;
   sum_ += weight;
-  if (random_.below(sum_) < weight) picked_ = answer;
+  if (random_.below(sum_) < weight) picked_ = candidate;
   return true;
 }
 
@@ -107,7 +108,7 @@ std::optional<ScanPage> ScanPage::parse(std::string_view reply) {
   const auto [at, error] =
       std::from_chars(cursor.data(), cursor.data() + cursor.size(), page.cursor);
   if (!in.ok() || error != std::errc() || at != cursor.data() + cursor.size()) return std::nullopt;
-  const auto count = only_bulks(in.rest(), &page.keys);
+  const auto count = parse_bulk_array(in.rest(), &page.keys);
   if (!count) return std::nullopt;
   page.count = *count;
   return page;

@@ -17,10 +17,10 @@ namespace {
 using cluster::ClusterView;
 using MemberPlace = ClusterView::Place;
 
-constexpr uint64_t kPartUs = 2'000'000;
-constexpr uint64_t kKeysUs = 30'000'000;         // for walks over all keys
-constexpr uint64_t kChangeUs = 5'000'000;        // longer than it takes to give up on copies
-constexpr uint64_t kOptionalPartUs = 1'000'000;  // of what can be left out
+constexpr uint64_t kPartTimeoutUs = 2'000'000;
+constexpr uint64_t kKeysTimeoutUs = 30'000'000;         // for commands that visit all keys
+constexpr uint64_t kWriteTimeoutUs = 5'000'000;         // longer than the timeout of a commit
+constexpr uint64_t kOptionalPartTimeoutUs = 1'000'000;  // for Missing::leave_out
 
 // The text of an error reply.
 std::string text_of(std::string_view reply) {
@@ -31,7 +31,7 @@ std::string text_of(std::string_view reply) {
 
 void GatheredRequest::start(ShardEngine& engine, const Request& request, Missing missing, Done done,
                             const object::SlotSet& slots) {
-  std::make_shared<GatheredRequest>(engine, request, missing, std::move(done), slots)->ask();
+  std::make_shared<GatheredRequest>(engine, request, missing, std::move(done), slots)->send_parts();
 }
 
 GatheredRequest::GatheredRequest(ShardEngine& engine, const Request& request, Missing missing,
@@ -40,40 +40,39 @@ GatheredRequest::GatheredRequest(ShardEngine& engine, const Request& request, Mi
       missing_(missing),
       done_(std::move(done)),
       reply_(request.spec->gather, engine.random()),
-      left_(slots) {
+      remaining_(slots) {
   request_.add(request);
   request_.seal();
-  patient_until_us_ = now_us() + patience_us();
-  settled_by_us_ = now_us() + kUnsettledTimeoutUs;
+  deadline_us_ = now_us() + timeout_us();
+  unsettled_deadline_us_ = now_us() + kUnsettledTimeoutUs;
 }
 
-// How long a part may take.
-uint64_t GatheredRequest::part_us() const {
-  if (missing_ == Missing::leave_out) return kOptionalPartUs;
-  if (request_.request(0).spec->gather == Gather::elements) return kKeysUs;
-  return changes() ? kChangeUs : kPartUs;
+uint64_t GatheredRequest::part_timeout_us() const {
+  if (missing_ == Missing::leave_out) return kOptionalPartTimeoutUs;
+  if (request_.request(0).spec->gather == Gather::elements) return kKeysTimeoutUs;
+  return writes() ? kWriteTimeoutUs : kPartTimeoutUs;
 }
 
-// The nodes to ask for what is left, now. An error says that none can answer for some slot.
-runtime::Status GatheredRequest::share_out(std::vector<std::pair<MemberPlace, Part>>& parts) {
+// Groups the remaining slots by their current coordinator. Fails if some slot cannot be served.
+runtime::Status GatheredRequest::assign_slots(std::vector<std::pair<MemberPlace, Part>>& parts) {
   const ClusterView& view = *engine_.shard_cluster()->view();
-  if (changes()) {
-    if (auto enough = engine_.shard_cluster()->admission().enough_replicas(left_); !enough)
+  if (writes()) {
+    if (auto enough = engine_.shard_cluster()->admission().enough_replicas(remaining_); !enough)
       return enough;
   }
   std::vector<size_t> part_of(view.members().size(), SIZE_MAX);
   for (unsigned number = 0; number < object::kSlots; ++number) {
     const auto slot = static_cast<uint16_t>(number);
-    if (!left_.contains(slot)) continue;
+    if (!remaining_.contains(slot)) continue;
     const MemberPlace place = view.coordinator(slot);
     const bool own = place == view.self();
     const bool down =
-        place == ClusterView::kNobody || (!own && is_down(view.member(place), asked_before_));
+        place == ClusterView::kNobody || (!own && is_down(view.member(place), is_retry_));
     if (down && missing_ == Missing::fail) {
       return runtime::fail("CLUSTERDOWN Hash slot not served");
     }
     if (down) {
-      left_.remove(slot);
+      remaining_.remove(slot);
       continue;
     }
     if (part_of[place] == SIZE_MAX) {
@@ -88,37 +87,37 @@ runtime::Status GatheredRequest::share_out(std::vector<std::pair<MemberPlace, Pa
   return {};
 }
 
-void GatheredRequest::ask() {
+void GatheredRequest::send_parts() {
   std::vector<std::pair<MemberPlace, Part>> parts;
-  status_ = share_out(parts);
-  asked_before_ = true;
-  under_way_ = 1;
+  status_ = assign_slots(parts);
+  is_retry_ = true;
+  in_flight_ = 1;
   if (!status_) parts.clear();
   const auto view = engine_.shard_cluster()->view();
-  for (const auto& [place, part] : parts) left_.remove(part.slots);
+  for (const auto& [place, part] : parts) remaining_.remove(part.slots);
   for (const auto& [place, part] : parts) {
     const bool own = place == view->self();
     const std::optional<object::NodeId> node =
         own ? std::nullopt : std::optional(view->member(place).id);
-    ++under_way_;
-    ask_for_slots(engine_, node, request_.request(0), part.slots, part_us(),
-                  [self = shared_from_this(), part](cluster::PeerCalls::Response answer) {
-                    self->answered(part, answer);
-                  });
+    ++in_flight_;
+    request_for_slots(engine_, node, request_.request(0), part.slots, part_timeout_us(),
+                      [self = shared_from_this(), part](cluster::PeerCalls::Response response) {
+                        self->on_response(part, response);
+                      });
   }
-  one_answered();
+  one_part_ended();
 }
 
-void GatheredRequest::answered(const Part& part, cluster::PeerCalls::Response answer) {
-  if (answer) {
-    part_done(*answer, part);
-  } else if (answer.error() == cluster::CallFailure::no_response && changes()) {
+void GatheredRequest::on_response(const Part& part, cluster::PeerCalls::Response response) {
+  if (response) {
+    part_done(*response, part);
+  } else if (response.error() == cluster::CallFailure::no_response && writes()) {
     status_ = runtime::fail(
         "UNCERTAIN the coordinator of some slots does not answer; the write may take effect");
   } else {
     refused(part, "CLUSTERDOWN the coordinator of some slots cannot be reached");
   }
-  one_answered();
+  one_part_ended();
 }
 
 void GatheredRequest::part_done(std::string_view reply, const Part& part) {
@@ -127,51 +126,52 @@ void GatheredRequest::part_done(std::string_view reply, const Part& part) {
     size_t pieces = 0;
     std::from_chars(reply.data() + kSplit.size(), reply.data() + reply.size(), pieces);
     slots_per_part_ = std::max<size_t>(1, part.size / std::max<size_t>(2, pieces));
-    return left_.add(part.slots);
+    return remaining_.add(part.slots);
   }
   if (reply.starts_with('-')) {
-    // What may have been done counts for more than what was not.
+    // An UNCERTAIN error takes precedence over errors that mean that nothing was done.
     if (status_ || !status_.error().message.starts_with("UNCERTAIN")) {
       status_ = runtime::fail(text_of(reply));
     }
     return;
   }
   if (!reply_.add(reply)) {
-    status_ = runtime::fail(changes() ? "UNCERTAIN another node's answer makes no sense"
-                                      : "ERR another node's answer makes no sense");
+    status_ = runtime::fail(writes() ? "UNCERTAIN another node's answer makes no sense"
+                                     : "ERR another node's answer makes no sense");
     return;
   }
   some_done_ = true;
-  patient_until_us_ = now_us() + patience_us();
+  deadline_us_ = now_us() + timeout_us();
 }
 
 void GatheredRequest::refused(const Part& part, std::string_view why) {
-  left_.add(part.slots);
+  remaining_.add(part.slots);
   refusal_ = why;
-  if (is_unsettled(why) && now_us() < settled_by_us_) patient_until_us_ = now_us() + patience_us();
+  if (is_unsettled(why) && now_us() < unsettled_deadline_us_)
+    deadline_us_ = now_us() + timeout_us();
 }
 
-void GatheredRequest::one_answered() {
-  if (--under_way_ != 0) return;
-  if (!status_ || left_.empty()) return finish(status_);
-  if (refusal_.empty()) return ask();  // for what was too much at once
-  if (now_us() + kAskAgainUs > patient_until_us_) {
+void GatheredRequest::one_part_ended() {
+  if (--in_flight_ != 0) return;
+  if (!status_ || remaining_.empty()) return finish(status_);
+  if (refusal_.empty()) return send_parts();  // the rest of a part that was split
+  if (now_us() + kSlotRetryUs > deadline_us_) {
     if (missing_ == Missing::leave_out) return finish({});
     return finish(runtime::fail(refusal_));
   }
   refusal_.clear();
-  engine_.run_after(kAskAgainUs, [self = shared_from_this()] { self->ask_again(); });
+  engine_.run_after(kSlotRetryUs, [self = shared_from_this()] { self->retry(); });
 }
 
-void GatheredRequest::ask_again() {
-  if (engine_.clustered()) return ask();
+void GatheredRequest::retry() {
+  if (engine_.clustered()) return send_parts();
   finish(runtime::fail("CLUSTERDOWN this node is no member of the cluster any more"));
 }
 
 void GatheredRequest::finish(runtime::Status status) {
-  const bool halfway =
-      !status && changes() && some_done_ && !status.error().message.starts_with("UNCERTAIN");
-  if (halfway) {
+  const bool partial =
+      !status && writes() && some_done_ && !status.error().message.starts_with("UNCERTAIN");
+  if (partial) {
     status = runtime::fail("UNCERTAIN done for some slots and not for others: " +
                            status.error().message);
   }

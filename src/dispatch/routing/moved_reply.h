@@ -1,5 +1,5 @@
-// MOVED: under `cluster-enabled yes` a node sends clients to the node for a key, as one of Redis
-// Cluster does, instead of asking that node itself. Thread: the connection's shard.
+// With `cluster-enabled yes` a node redirects a client to the key's node with -MOVED, as Redis
+// Cluster does, instead of forwarding the request. Thread: the connection's shard.
 #pragma once
 
 #include <optional>
@@ -11,8 +11,8 @@
 
 namespace quorate::redis {
 
-// The text of the error. Nothing if this node serves the request: it is the node to ask, that node
-// does not seem well, or the keys are of several slots.
+// Returns the text of the error, or nothing if this node serves the request: it is the right node,
+// the right node is not healthy, or the keys are in several slots.
 std::optional<std::string> moved_reply(const coordinator::ShardCluster& cluster,
                                        const ClientState& client, const Request& request);
 

@@ -11,8 +11,8 @@
 namespace quorate::redis {
 namespace {
 
-// Reads the arguments of DYN.EXEC in their order. After the first malformed one ok() is false, and
-// every further read gives nothing.
+// Reads the arguments of DYN.EXEC in order. After the first malformed one, ok() is false and every
+// further read returns nothing.
 class ExecArgs {
  public:
   explicit ExecArgs(Args args) : rest_(args) {}
@@ -41,7 +41,7 @@ class ExecArgs {
   bool ok_ = true;
 };
 
-// Whether it answers without any data, wherever it runs.
+// Whether the command needs no data, and so can run on any shard.
 bool needs_no_data(const CommandSpec& spec) {
   constexpr std::string_view kNames[] = {"echo", "ping",    "publish", "spublish",
                                          "time", "unwatch", "wait"};
@@ -49,7 +49,8 @@ bool needs_no_data(const CommandSpec& spec) {
 }
 
 bool is_about_server(const CommandSpec& spec) {
-  // What changes how later requests or replies are read has no place among requests read before.
+  // These change how later requests or replies are handled, which cannot apply to requests that
+  // were queued before they run.
   constexpr std::string_view kOfTheConnection[] = {"client|caching", "client|reply",
                                                    "client|tracking", "monitor"};
   const bool about_keys = !spec.keys.empty() || spec.gather != Gather::none;
@@ -128,7 +129,7 @@ void ExecRequest::add_number(size_t number) {
 
 bool ExecPlan::parse(const Request& exec, const ShardEngine& engine) {
   ExecArgs args(exec.args.subspan(1));
-  args.take(args.number());  // the keys, which the request has
+  args.take(args.number());  // skip the keys, which the request already has
   const uint64_t watched_keys = args.number();
   if (!args.ok() || watched_keys > exec.keys.size()) return false;
   for (const object::Key& key : exec.keys.first(watched_keys)) {
@@ -147,7 +148,7 @@ bool ExecPlan::parse(const Request& exec, const ShardEngine& engine) {
                        command.spec->arity_fits(command.args.size()) &&
                        may_be_queued(*command.spec) &&
                        (exec.client != nullptr || !redis::is_about_all(*command.spec));
-    KeyIndexes indexes;  // none if the arguments do not say which: its function answers that
+    KeyIndexes indexes;  // stays empty for malformed arguments, which the handler reports
     if (!known) return false;
     if (command.spec->full_name == "select") {
       db = selected_database(engine, *exec.client, command.args[1]).value_or(db);

@@ -10,7 +10,7 @@
 namespace quorate::redis {
 namespace {
 
-// Ends with the last of the questions that keep it.
+// Collects the replies. Each pending call shares its ownership, so `done` runs after the last one.
 struct Gathering {
   std::move_only_function<void(const NodeReplies&)> done;
   NodeReplies replies;
@@ -27,15 +27,15 @@ void ask_other_nodes(ShardEngine& engine, const Request& request,
   const auto gathering = std::make_shared<Gathering>();
   gathering->done = std::move(done);
   if (!engine.clustered()) return;
-  std::string question;
-  encode_request(request, question);
+  std::string encoded;
+  encode_request(request, encoded);
   coordinator::ShardCluster& cluster = *engine.shard_cluster();
   for (const auto& node : cluster.view()->members()) {
     if (node.id == cluster.view()->self_id()) continue;
-    cluster.calls().call(node.id, cluster::PeerService::node_command, question,
+    cluster.calls().call(node.id, cluster::PeerService::node_command, encoded,
                          cluster::CallTimeout::while_healthy(timeout_us),
-                         [gathering](cluster::PeerCalls::Response answer) {
-                           if (answer) gathering->replies.emplace_back(*answer);
+                         [gathering](cluster::PeerCalls::Response response) {
+                           if (response) gathering->replies.emplace_back(*response);
                          });
   }
 }

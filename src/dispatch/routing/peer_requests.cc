@@ -16,25 +16,25 @@ namespace {
 // The memory for decoding a request with more arguments is not kept.
 constexpr size_t kKeptArgumentsMax = 1024;
 
-// Adds the requests of a question to the last group of `run`. Returns false if it is malformed.
-bool decode_peer_requests(std::string_view question, BatchRun& run,
+// Adds the commands in `body` to the last group of `run`. Returns false if it is malformed.
+bool decode_peer_requests(std::string_view body, BatchRun& run,
                           std::vector<std::string_view>& args) {
-  object::ByteReader in(run.hold(question));
+  object::ByteReader in(run.store_encoded(body));
   size_t requests = 0, keys_max = 0;
   for (; in.ok() && in.remaining() > 0; ++requests) {
     const size_t keys = decode_peer_request(in, run, args, nullptr);
     if (keys == 0) return false;
     keys_max = std::max(keys_max, keys);
   }
-  // One over several keys comes alone.
+  // A command with several keys must be the only one.
   return in.ok() && requests > 0 && (keys_max == 1 || requests == 1);
 }
 
 std::string encode_replies(const BatchRun& run, size_t first, size_t end) {
-  std::string answer;
-  object::ByteWriter writer(answer);
+  std::string response;
+  object::ByteWriter writer(response);
   for (size_t i = first; i < end; ++i) writer.sized(run.reply(i));
-  return answer;
+  return response;
 }
 
 }  // namespace
@@ -52,19 +52,19 @@ size_t decode_peer_request(object::ByteReader& in, BatchRun& run,
   };
   if (!any_keys && !std::ranges::all_of(request->keys, is_here)) return 0;
   request->remote_keys = remote_keys;
-  run.add_held(*request);
+  run.add_stored(*request);
   return request->keys.size();
 }
 
 void serve_peer_requests(ShardEngine& engine, TurnBatches& batches, cluster::PeerCalls& calls) {
   calls.serve(cluster::PeerService::forward_commands,
               [&engine, &batches, args = std::vector<std::string_view>()](
-                  const object::NodeId& from, std::string_view question,
+                  const object::NodeId& from, std::string_view body,
                   cluster::PeerCalls::Reply reply) mutable {
                 BatchRun& run = *batches.open(engine, from);
                 const size_t first = run.size();
                 const BatchRun::Group group = run.add_group();
-                const bool decoded = decode_peer_requests(question, run, args);
+                const bool decoded = decode_peer_requests(body, run, args);
                 if (args.capacity() > kKeptArgumentsMax) args = std::vector<std::string_view>();
                 if (!decoded) return run.truncate(first);
                 engine.statistics().peer_commands += run.size() - first;

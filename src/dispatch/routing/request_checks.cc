@@ -12,7 +12,7 @@ namespace {
 
 constexpr size_t kShownBytesMax = 128;
 
-// As Redis shows an argument: as a C string.
+// Redis prints an argument as a C string, so it ends at the first zero byte.
 std::string shown_part(std::string_view arg, size_t bytes_max) {
   return std::string(arg.substr(0, arg.find('\0')).substr(0, bytes_max));
 }
@@ -44,7 +44,7 @@ std::string unknown(const CommandTable& commands, Args args) {
          upper(container->name) + " HELP.";
 }
 
-// In RESP2 a subscriber could not tell a reply from a message.
+// The commands that a RESP2 subscriber may send. It could not tell other replies from messages.
 bool is_for_subscribers(const CommandSpec& spec) {
   return spec.name.ends_with("subscribe") || spec.name == "ping" || spec.name == "quit" ||
          spec.name == "reset";

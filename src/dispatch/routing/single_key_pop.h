@@ -1,6 +1,5 @@
-// SingleKeyPop: of a request that takes from the first of its keys that has something
-// (CommandSpec::pops_first) the request for one of these keys alone; any other request as it is.
-// Thread: values.
+// SingleKeyPop is the single-key form of a pop over several keys, such as `BLPOP a b`
+// (CommandSpec::pops_first). It leaves any other request unchanged. Thread: one at a time.
 #pragma once
 
 #include <string>
@@ -15,19 +14,20 @@ namespace quorate::redis {
 
 class SingleKeyPop {
  public:
-  // Views the whole. `from`: of a stream, where it is read from instead; may be empty.
+  // The object views `whole`, and `key` is an index into its keys. For a stream, a `from` that is
+  // not empty replaces the id from which it is read.
   SingleKeyPop(const Request& whole, size_t key, std::string_view from = {}) : request_(whole) {
     if (!whole.spec->pops_first) return;
     KeyIndexes indexes;
     (void)keys_of(*whole.spec, whole.args, indexes);
-    // The ids of streams stand behind all of them.
+    // The ids of the streams follow all keys.
     const size_t ids = reads_streams(*whole.spec) ? indexes.size() : 0;
-    // Its keys stand in a row.
-    const auto of_another = [&](size_t i) {
+    // The keys are consecutive arguments.
+    const auto is_other_key = [&](size_t i) {
       return i != indexes[key] && i >= indexes.front() && i <= indexes.back();
     };
     for (size_t i = 0; i < whole.args.size(); ++i) {
-      const bool other = of_another(i) || (ids != 0 && i >= ids && of_another(i - ids));
+      const bool other = is_other_key(i) || (ids != 0 && i >= ids && is_other_key(i - ids));
       if (!other) args_.push_back(whole.args[i]);
     }
     if (!from.empty()) args_.back() = from;
@@ -53,7 +53,7 @@ inline bool is_null_reply(std::string_view reply) {
   return reply == reply::kNullBulk || reply == reply::kNullArray || reply == reply::kNull3;
 }
 
-// One reply with what several streams gave, each to a request for it alone.
+// Joins the replies of single-stream reads into the reply of a read of several streams.
 class StreamReplies {
  public:
   void add(std::string_view reply) {
@@ -65,9 +65,10 @@ class StreamReplies {
     streams_ += reply.substr(reply.find('\n') + 1);
     ++count_;
   }
-  // Empty: nothing.
+  // The result is empty if no stream had entries or an error.
   std::string joined(const Request& whole) const {
-    // What was delivered to a group comes only once.
+    // Entries that were delivered to a consumer group are not delivered again, so they take
+    // precedence over an error.
     const bool delivered = count_ != 0 && whole.spec->may_write();
     if (count_ == 0 || (!error_.empty() && !delivered)) return error_;
     return (whole.protocol == 3 ? '%' : '*') + std::to_string(count_) + "\r\n" + streams_;

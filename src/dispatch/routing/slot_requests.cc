@@ -13,8 +13,8 @@
 namespace quorate::redis {
 namespace {
 
-// What a message of a link can hold beside its own header.
-constexpr size_t kAnswerBytesMax = cluster::kMessageBodyBytesMax - 1024;
+// The most that a message between nodes can carry besides its header.
+constexpr size_t kSlotResponseBytesMax = cluster::kMessageBodyBytesMax - 1024;
 
 constexpr std::string_view kNotCoordinator =
     "-TRYAGAIN this node does not coordinate all of the slots\r\n";
@@ -85,8 +85,8 @@ void run_for_settled_slots(ShardEngine& engine, const Request& request,
   std::make_shared<SlotsRun>(engine, request, slots, std::move(done))->start_if_settled();
 }
 
-void answer(cluster::PeerCalls::Reply reply, size_t slots, std::string_view part) {
-  if (part.size() <= kPartBytesMax || (slots == 1 && part.size() <= kAnswerBytesMax)) {
+void respond(cluster::PeerCalls::Reply reply, size_t slots, std::string_view part) {
+  if (part.size() <= kPartBytesMax || (slots == 1 && part.size() <= kSlotResponseBytesMax)) {
     return reply(part);
   }
   if (slots == 1) return reply(kTooLarge);
@@ -96,14 +96,14 @@ void answer(cluster::PeerCalls::Reply reply, size_t slots, std::string_view part
 }  // namespace
 
 std::string encode_slot_request(const object::SlotSet& slots, const Request& request) {
-  std::string question;
-  slots.encode(question);
-  encode_request(request, question);
-  return question;
+  std::string body;
+  slots.encode(body);
+  encode_request(request, body);
+  return body;
 }
 
-std::unique_ptr<SlotRequest> decode_slot_request(std::string_view question, ShardEngine& engine) {
-  object::ByteReader in(question);
+std::unique_ptr<SlotRequest> decode_slot_request(std::string_view body, ShardEngine& engine) {
+  object::ByteReader in(body);
   const auto slots = object::SlotSet::decode(in);
   if (!slots || slots->empty()) return nullptr;
   auto decoded = std::make_unique<SlotRequest>();
@@ -119,9 +119,9 @@ void run_for_slots(ShardEngine& engine, const Request& request, const object::Sl
   std::make_shared<SlotsRun>(engine, request, slots, std::move(done))->start();
 }
 
-void ask_for_slots(ShardEngine& engine, const std::optional<object::NodeId>& node,
-                   const Request& request, const object::SlotSet& slots, uint64_t timeout_us,
-                   cluster::PeerCalls::Done done) {
+void request_for_slots(ShardEngine& engine, const std::optional<object::NodeId>& node,
+                       const Request& request, const object::SlotSet& slots, uint64_t timeout_us,
+                       cluster::PeerCalls::Done done) {
   if (!node) {
     return run_for_settled_slots(
         engine, request, slots,
@@ -137,15 +137,15 @@ void serve_slot_requests(ShardEngine& engine, cluster::PeerCalls& calls) {
   calls.serve(cluster::PeerService::slot_command, [&engine](const object::NodeId&,
                                                             std::string_view body,
                                                             cluster::PeerCalls::Reply reply) {
-    const auto question = decode_slot_request(body, engine);
-    if (question == nullptr) return;
-    if (!engine.clustered() || !engine.shard_cluster()->view()->self_coordinates(question->slots)) {
+    const auto decoded = decode_slot_request(body, engine);
+    if (decoded == nullptr) return;
+    if (!engine.clustered() || !engine.shard_cluster()->view()->self_coordinates(decoded->slots)) {
       return reply(kNotCoordinator);
     }
     ++engine.statistics().peer_commands;
-    run_for_settled_slots(engine, question->request, question->slots,
-                          [reply, slots = question->slots.size()](std::string_view part) {
-                            answer(reply, slots, part);
+    run_for_settled_slots(engine, decoded->request, decoded->slots,
+                          [reply, slots = decoded->slots.size()](std::string_view part) {
+                            respond(reply, slots, part);
                           });
   });
 }

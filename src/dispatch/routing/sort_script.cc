@@ -10,8 +10,8 @@
 namespace quorate::redis {
 namespace {
 
-// KEYS: what is sorted and, for STORE, where to. ARGV: the pattern of BY or nothing, DESC or
-// nothing, ALPHA or nothing, offset, count, patterns of GET.
+// KEYS: the key to sort and, for STORE, the destination. ARGV: the BY pattern or "", DESC or "",
+// ALPHA or "", offset, count, and the GET patterns.
 constexpr std::string_view kScript = R"(
 local by, order, alpha = ARGV[1], ARGV[2], ARGV[3] ~= ''
 local offset, count = ARGV[4], ARGV[5]
@@ -103,7 +103,7 @@ end
 return #result
 )";
 
-// Whether all keys that the pattern names are in the slot, because of their {hash tag}.
+// Whether all keys that the pattern names are in the slot of `key`, because of their {hash tag}.
 bool stays_in(std::string_view pattern, const object::Key& key) {
   const size_t open = std::min(pattern.find('{'), pattern.size());
   const size_t close = std::min(pattern.find('}', open), pattern.size());
@@ -115,7 +115,7 @@ bool stays_in(std::string_view pattern, const object::Key& key) {
 }  // namespace
 
 SortScript::SortScript(const Request& sort, const ShardEngine& engine) : request_(sort) {
-  // Each other database is one slot.
+  // Every database other than 0 is a single slot, so its keys are always together.
   if (!is_sort(*sort.spec) || sort.db != 0 || sort.keys.empty()) [[likely]]
     return;
   if (engine.shards() == 1 && !engine.clustered()) return;
@@ -152,7 +152,7 @@ SortScript::SortScript(const Request& sort, const ShardEngine& engine) : request
   args_.insert(args_.end(), get.begin(), get.end());
   request_.spec = engine.commands().find(args_);
   request_.args = args_;
-  request_.restricted_as = 0;  // who may use patterns may read all keys
+  request_.restricted_as = 0;  // a user who may use patterns may read all keys
 }
 
 }  // namespace quorate::redis

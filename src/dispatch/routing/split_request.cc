@@ -30,7 +30,7 @@ void CombinedReply::add(std::string_view reply) {
   if (reply.starts_with('-')) {
     text_ = reply;
   } else if (how_ == Combine::array) {
-    // Of an array of one, its element.
+    // An array with one element contributes that element.
     text_ += reply.starts_with('*') ? reply.substr(reply.find('\n') + 1) : reply;
   } else {
     sum_ += integer_of(reply);
@@ -67,18 +67,17 @@ bool SplitRequest::may_retry(ShardEngine& engine, const Request& request, std::s
 }
 
 SplitRequest::SplitRequest(const ShardEngine& engine, const Request& request,
-                           std::shared_ptr<ReplySink> whole)
+                           std::shared_ptr<ReplySink> reply_sink)
     : request_(request), part_spec_(engine.commands().find(Args(&request.spec->per_key, 1))) {
   assert(part_spec_ != nullptr);
   const Combine how = request.spec->combine;
-  auto budget = whole->budget();
-  parts_ = std::make_shared<ReplyParts>(request.keys.size(),
-                                        [how, whole = std::move(whole)](const auto& replies) {
-                                          CombinedReply combined(how, replies.size());
-                                          for (const std::string& reply : replies)
-                                            combined.add(reply);
-                                          whole->replied(std::move(combined).finish());
-                                        });
+  auto budget = reply_sink->budget();
+  parts_ = std::make_shared<ReplyParts>(
+      request.keys.size(), [how, reply_sink = std::move(reply_sink)](const auto& replies) {
+        CombinedReply combined(how, replies.size());
+        for (const std::string& reply : replies) combined.add(reply);
+        reply_sink->replied(std::move(combined).finish());
+      });
   if (how == Combine::array) parts_->limit(reply_bytes_max(engine), std::move(budget));
 }
 

@@ -1,8 +1,8 @@
-// SplitRequest: a request over several keys as requests of one key each, which run where their keys
-// are at home.
+// SplitRequest splits a request with several keys, such as MGET, into parts of one key each, so
+// that each part can run on the shard that owns its key.
 //
-// The replies of the parts are put together as CommandSpec::combine says. If a part fails, its
-// error is the reply, and other parts may have been done. Thread: the connection's shard.
+// The replies of the parts are combined as CommandSpec::combine specifies. If a part fails, its
+// error is the reply, and other parts may have taken effect. Thread: the connection's shard.
 #pragma once
 
 #include <cstddef>
@@ -21,10 +21,11 @@ namespace quorate::redis {
 
 class ShardEngine;
 
-// Sends each key of a request its own way. The request is then not atomic.
-using RunPerKey = std::function<void(const Request& request, std::shared_ptr<ReplySink> whole)>;
+// Routes each key of a request separately. The request is then not atomic.
+using RunPerKey =
+    std::function<void(const Request& request, std::shared_ptr<ReplySink> reply_sink)>;
 
-// The reply to a request over several keys, made of the replies for each key in their order.
+// Builds the reply to a request with several keys from the replies for each key, in their order.
 class CombinedReply {
  public:
   CombinedReply(Combine how, size_t keys);
@@ -39,8 +40,8 @@ class CombinedReply {
 
 class SplitRequest {
  public:
-  // Whether the command can be divided, and its arguments are so many for each key; else its
-  // function says what is wrong with them.
+  // Whether the command can be split and has the right number of arguments for each key. If the
+  // number is wrong, the command runs whole and its handler reports the error.
   static bool divides(const Request& request);
   // Whether the request cannot be atomic in the cluster as it is now: its connection has quorums of
   // its own, it is a read that need not see the latest writes, or one of its keys has stand-ins.
@@ -48,12 +49,13 @@ class SplitRequest {
   // Whether a later attempt may succeed after this error. Sloppy keys get stand-ins as soon as the
   // failure of their replicas is detected.
   static bool may_retry(ShardEngine& engine, const Request& request, std::string_view error);
-  // `whole` gets the reply. What the request views must stay until the last part() is used.
-  // REQUIRES: divides(request).
-  SplitRequest(const ShardEngine& engine, const Request& request, std::shared_ptr<ReplySink> whole);
+  // `reply_sink` gets the combined reply. REQUIRES: divides(request), and the request's arguments
+  // and keys stay valid until the last part() has been used.
+  SplitRequest(const ShardEngine& engine, const Request& request,
+               std::shared_ptr<ReplySink> reply_sink);
 
   size_t size() const { return request_.keys.size(); }
-  // Valid until the next call.
+  // The request for the i-th key. It is valid until the next call.
   Request part(size_t i);
   std::shared_ptr<ReplySink> sink(size_t i) { return parts_->sink(i); }
 

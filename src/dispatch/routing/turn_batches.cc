@@ -8,23 +8,24 @@
 namespace quorate::redis {
 namespace {
 
-// A run of this size takes no further group. What it prefetches must fit into the core's cache.
+// A run of this size accepts no further group, because what it prefetches must fit into the core's
+// cache.
 constexpr size_t kSharedRequests = 48;
 constexpr size_t kSharedBytes = size_t{8} * 1024;
 
 }  // namespace
 
 const std::shared_ptr<BatchRun>& TurnBatches::open(ShardEngine& engine,
-                                                   const std::optional<object::NodeId>& asker) {
+                                                   const std::optional<object::NodeId>& peer) {
   if (!runs_.empty()) {
     const BatchRun& last = *runs_.back();
-    const bool has_room = last.size() < kSharedRequests && last.question().size() < kSharedBytes;
-    if (has_room && last.asker() == asker) return runs_.back();
+    const bool has_room = last.size() < kSharedRequests && last.encoded().size() < kSharedBytes;
+    if (has_room && last.peer() == peer) return runs_.back();
   }
   const auto& run = runs_.emplace_back(std::make_shared<BatchRun>(engine));
   // The last group usually reaches beyond the limits.
   run->reserve(kSharedRequests * 3 / 2, kSharedBytes * 3 / 2);
-  if (asker) run->set_asker(*asker);
+  if (peer) run->set_peer(*peer);
   return run;
 }
 

@@ -1,10 +1,10 @@
-// TurnBatches: the routed requests that a shard received in one turn, from its own connections and
-// from other nodes.
+// TurnBatches collects the routed requests that a shard receives in one turn, from its own
+// connections and from other nodes.
 //
-// They are collected in a few shared BatchRuns, one group per sender, and start at the end of the
-// turn. So memory is allocated and the commit is awaited once per run instead of once per
-// connection, and the cache misses of different connections overlap. Runs are kept small, because a
-// group that has to wait keeps the memory of its whole run. Thread: the shard's.
+// They go into a few shared BatchRuns, one group per sender, and start at the end of the turn. So
+// memory is allocated and the commit is awaited once per run instead of once per connection, and
+// the cache misses of different connections overlap. Runs are kept small, because a group that has
+// to wait keeps the memory of its whole run. Thread: the shard's.
 #pragma once
 
 #include <memory>
@@ -20,10 +20,10 @@ class ShardEngine;
 
 class TurnBatches {
  public:
-  // Returns the run to which the caller adds its group. `asker` is the node that sent the requests,
-  // or nothing for a connection of this shard.
+  // Returns the run to which the caller adds its group. `peer` is the node that sent the requests,
+  // or empty for a connection of this shard.
   const std::shared_ptr<BatchRun>& open(ShardEngine& engine,
-                                        const std::optional<object::NodeId>& asker);
+                                        const std::optional<object::NodeId>& peer);
   // Starts all runs, in the order in which they were opened. REQUIRES: their groups are complete.
   void start();
 

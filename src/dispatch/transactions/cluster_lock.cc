@@ -215,7 +215,7 @@ void ClusterLock::run(size_t participant, std::shared_ptr<BatchRun> run, RemoteK
   std::string step = step_header(participant, flags, {});
   object::ByteWriter out(step);
   if (remote_keys != nullptr) remote_keys->encode(out);
-  out.raw(run->question());
+  out.raw(run->encoded());
   bool writes = false;
   for (size_t i = 0; i < run->size(); ++i) writes = writes || run->request(i).spec->may_write();
   send(participant, std::move(step),
@@ -223,12 +223,12 @@ void ClusterLock::run(size_t participant, std::shared_ptr<BatchRun> run, RemoteK
         ran = std::move(ran)](const Response& response) mutable {
          if (response.outcome == Outcome::done) {
            object::ByteReader in(response.body);
-           run->take_replies(in);
+           run->read_replies(in);
            if (response.prepared) self->read_prepared_changes(participant, in);
            if (remote_keys != nullptr) remote_keys->decode_requests(in);
          } else {
            self->refused_ = true;
-           run->take_error(response.body);
+           run->fail_all(response.body);
          }
          const bool irrevocable = writes && !response.prepared;
          self->changed_ = self->changed_ || (irrevocable && response.outcome == Outcome::done);

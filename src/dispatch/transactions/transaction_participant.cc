@@ -81,7 +81,7 @@ class TransactionParticipant::Step : public std::enable_shared_from_this<Step> {
         done_(std::move(done)) {}
 
   bool decode(std::string_view bytes) {
-    object::ByteReader in(run_->hold(bytes));
+    object::ByteReader in(run_->store_encoded(bytes));
     transaction_id_ = in.fixed64();
     flags_ = in.byte();
     for (uint64_t left = in.count(2); left > 0 && in.ok(); --left) {

@@ -1,11 +1,13 @@
-// ClusterScan: one call of SCAN in a cluster.
+// ClusterScan runs one call of SCAN in a cluster.
 //
-// The cursor (scan_cursor.h) has a position: slots in order, within a slot the hash. A call goes to
-// who coordinates the cursor's slot and walks the run of slots from there on that this node
-// coordinates. If that run ends before COUNT keys have come, the call goes on with the next run,
-// but with no more than kRunsMax; so an answer may have few keys or none, and a cursor all the
-// same. Nothing is kept between calls: the next one may come to any node, and Redis's guarantee
-// holds: a key that is there throughout is returned, because each slot is walked to its end, and
+// The cursor (scan_cursor.h) is a position in the key space, which is ordered by slot and within a
+// slot by hash. A call goes to the coordinator of the cursor's slot, and scans the run of
+// consecutive slots that this node coordinates. If the run ends before COUNT keys are found, the
+// call continues with the next run, for kRunsMax runs at most. So a reply may have few keys or
+// none, and still have a cursor.
+//
+// No state is kept between calls, so the next call may go to any node. Redis's guarantee holds: a
+// key that exists during the whole scan is returned, because each slot is scanned to its end, and
 // only by a coordinator at which it is settled. Thread: the connection's shard.
 #pragma once
 
@@ -25,11 +27,11 @@
 namespace quorate::redis {
 
 inline constexpr uint64_t kScanCountUnlessGiven = 10;
-inline constexpr size_t kScanOptionsBegin = 2;  // argument
+inline constexpr size_t kScanOptionsBegin = 2;  // the index of SCAN's first option
 
 class ClusterScan : public std::enable_shared_from_this<ClusterScan> {
  public:
-  static constexpr unsigned kRunsMax = 512;  // so that a small key space is one page
+  static constexpr unsigned kRunsMax = 512;  // large, so that a small key space fits into one page
 
   // REQUIRES: the engine is clustered.
   static void start(ShardEngine& engine, const Request& request, Finish finish);
@@ -38,11 +40,11 @@ class ClusterScan : public std::enable_shared_from_this<ClusterScan> {
 
  private:
   void begin();
-  void run_here_alone();
-  void ask();
-  void answered(cluster::PeerCalls::Response answer);
-  void take(const ScanPage& page);
-  void try_again(std::string_view why);
+  void run_invalid_cursor();
+  void request_page();
+  void on_response(cluster::PeerCalls::Response response);
+  void add_page(const ScanPage& page);
+  void retry(std::string_view why);
   void fail(std::string_view text);
   void reply();
   uint64_t now_us() const { return engine_.loop().clock().monotonic_us(); }
@@ -50,16 +52,16 @@ class ClusterScan : public std::enable_shared_from_this<ClusterScan> {
   ShardEngine& engine_;
   RequestCopies request_;
   Finish finish_;
-  uint64_t wanted_ = 0;                   // keys: COUNT
-  uint64_t cursor_ = 0;                   // everything below was answered
-  unsigned run_begin_ = 0, run_end_ = 0;  // slots of the run under way
-  unsigned run_max_ = object::kSlots;  // slots in it: fewer, if what they have is too much at once
+  uint64_t wanted_ = 0;                   // the COUNT option
+  uint64_t cursor_ = 0;                   // everything before it has been scanned
+  unsigned run_begin_ = 0, run_end_ = 0;  // the slots of the current run
+  unsigned run_max_ = object::kSlots;     // slots in a run; lowered after -SPLIT
   unsigned runs_ = 0;
   uint64_t count_ = 0;
   std::vector<std::string> pages_;  // encoded keys
-  uint64_t patient_until_us_ = 0;
-  uint64_t settled_by_us_ = 0;  // until then unsettled slots do not use up the timeout
-  bool asked_before_ = false;   // for this run
+  uint64_t deadline_us_ = 0;
+  uint64_t unsettled_deadline_us_ = 0;  // until then unsettled slots do not use up the timeout
+  bool is_retry_ = false;               // the current run has been requested before
 };
 
 }  // namespace quorate::redis

@@ -1,4 +1,4 @@
-// Where requests run. Thread: pure functions.
+// Destination names the node and shard where a request runs. Thread: any.
 #pragma once
 
 #include <cstdint>
@@ -9,11 +9,11 @@
 
 namespace quorate::redis {
 
-// The same for equal keys.
+// Returns a hash of the key and its database, which is the same for equal keys.
 inline uint64_t key_number(const object::Key& key) { return key.hash + key.db; }
 
 struct Destination {
-  std::optional<object::NodeId> node;  // nothing: this one
+  std::optional<object::NodeId> node;  // empty for this node
   unsigned shard = 0;
 
   friend bool operator==(const Destination&, const Destination&) = default;

@@ -1,9 +1,9 @@
-// GatheredReply: the replies of several nodes to one command, put together as CommandSpec::gather
-// says, and what a page of SCAN says.
+// GatheredReply merges the replies of several nodes to one command, as CommandSpec::gather
+// specifies. It is the gather half of a scatter-gather (gathered_request.h).
 //
-// Every reply is a part: what a node says of some slots. They come from other nodes, so nothing in
-// them is trusted: a part that is not exactly what such a command answers is refused, and the
-// client never sees a byte of it. Errors are no parts. Thread: values.
+// Each node's reply is a part, and covers some slots. Parts come from other nodes, so they are
+// validated: a part that does not have exactly the form of the command's reply is rejected, and no
+// byte of it reaches the client. Error replies are not parts. Thread: one at a time.
 #pragma once
 
 #include <cstdint>
@@ -20,12 +20,12 @@ namespace quorate::redis {
 
 class GatheredReply {
  public:
-  // REQUIRES: a `how` other than none and pages. `random` outlives this.
+  // REQUIRES: `how` is neither Gather::none nor Gather::pages, and `random` outlives this object.
   GatheredReply(Gather how, runtime::Random& random) : how_(how), random_(random) {}
 
-  // False if the part is malformed; then nothing was taken.
+  // Returns false, and adds nothing, if the part is malformed.
   [[nodiscard]] bool add(std::string_view part);
-  // The whole of what was added.
+  // Writes the merged reply.
   void write(ReplyWriter& reply) const;
   const std::vector<uint64_t>& sums() const { return sums_; }
 
@@ -37,20 +37,20 @@ class GatheredReply {
 
   const Gather how_;
   runtime::Random& random_;
-  uint64_t sum_ = 0;    // also of the weights
-  uint64_t count_ = 0;  // of elements
+  uint64_t sum_ = 0;    // for Gather::pick, the sum of the weights
+  uint64_t count_ = 0;  // the number of elements
   std::vector<uint64_t> sums_;
-  std::vector<std::string> elements_;  // encoded, of each part
+  std::vector<std::string> elements_;  // the encoded elements of each part
   std::optional<std::string> picked_;
 };
 
-// A reply to SCAN.
+// A parsed reply to SCAN.
 struct ScanPage {
   uint64_t cursor = 0;
   uint64_t count = 0;
   std::string_view keys;  // encoded
 
-  // Nothing if that is not what the reply is. Views it.
+  // Returns nothing if `reply` is not a valid reply to SCAN. The result views `reply`.
   static std::optional<ScanPage> parse(std::string_view reply);
 };
 

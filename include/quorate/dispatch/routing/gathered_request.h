@@ -1,13 +1,16 @@
-// GatheredRequest: a request about all keys, in a cluster: every node that coordinates slots runs
-// it for those (slot_requests.h), and their parts make the reply (gathered_reply.h;
-// docs/internals/cluster.md).
+// GatheredRequest runs a command about all keys, such as DBSIZE or FLUSHALL, in a cluster by
+// scatter-gather. Every node runs it for the slots that it coordinates (slot_requests.h), and their
+// partial replies are merged (gathered_reply.h; docs/internals/cluster.md).
 //
-// Every slot is answered for once. Slots whose node cannot be reached, or does not coordinate them
-// any more, are asked for again, from whoever does, until nothing has come for patience_us(). What
-// changes something is refused before anything is done if some slot lacks W replicas, and is never
-// asked for a second time where it may have arrived: -UNCERTAIN. Nor is it atomic: others may see
-// it done for some slots and not yet for others. Thread: the connection's shard. The engine
-// outlives it.
+// Every slot is covered exactly once. If a node cannot be reached or has lost some of the slots,
+// they are requested again from their current coordinator, until there has been no progress for
+// timeout_us().
+//
+// A write is refused before it starts if some slot lacks W replicas. It is never sent again to a
+// node that may have received it; the reply is then -UNCERTAIN. A write is not atomic: other
+// clients may see it done for some slots and not yet for others.
+//
+// Thread: the connection's shard. The engine must outlive the object.
 #pragma once
 
 #include <cstdint>
@@ -29,13 +32,14 @@ namespace quorate::redis {
 
 class GatheredRequest : public std::enable_shared_from_this<GatheredRequest> {
  public:
-  // What becomes of slots that nobody answers for.
+  // What happens if no node responds for some slots.
   enum class Missing : uint8_t { fail, leave_out };
-  // An error is the text of the reply. The reply is valid during the call.
+  // An error in `status` is the text of the client's reply. `reply` is valid only during the call.
   using Done =
       std::move_only_function<void(const runtime::Status& status, const GatheredReply& reply)>;
 
-  // REQUIRES: the engine is clustered, and how the command is gathered is known to GatheredReply.
+  // REQUIRES: the engine is clustered, and GatheredReply supports the command's
+  // CommandSpec::gather.
   static void start(ShardEngine& engine, const Request& request, Missing missing, Done done,
                     const object::SlotSet& slots = object::SlotSet::all());
 
@@ -48,18 +52,18 @@ class GatheredRequest : public std::enable_shared_from_this<GatheredRequest> {
     size_t size = 0;
   };
 
-  void ask();
-  void ask_again();
-  runtime::Status share_out(std::vector<std::pair<cluster::ClusterView::Place, Part>>& parts);
-  void answered(const Part& part, cluster::PeerCalls::Response answer);
+  void send_parts();
+  void retry();
+  runtime::Status assign_slots(std::vector<std::pair<cluster::ClusterView::Place, Part>>& parts);
+  void on_response(const Part& part, cluster::PeerCalls::Response response);
   void part_done(std::string_view reply, const Part& part);
   void refused(const Part& part, std::string_view why);
-  void one_answered();
+  void one_part_ended();
   void finish(runtime::Status status);
-  bool changes() const { return request_.request(0).spec->has(command_flag::kWrite); }
-  uint64_t part_us() const;
-  // One node may hold a part up, then another is asked.
-  uint64_t patience_us() const { return part_us() * (missing_ == Missing::fail ? 2 : 1); }
+  bool writes() const { return request_.request(0).spec->has(command_flag::kWrite); }
+  uint64_t part_timeout_us() const;
+  // Leaves time for one node to time out and for another to be tried.
+  uint64_t timeout_us() const { return part_timeout_us() * (missing_ == Missing::fail ? 2 : 1); }
   uint64_t now_us() const { return engine_.loop().clock().monotonic_us(); }
 
   ShardEngine& engine_;
@@ -67,28 +71,29 @@ class GatheredRequest : public std::enable_shared_from_this<GatheredRequest> {
   const Missing missing_;
   Done done_;
   GatheredReply reply_;
-  object::SlotSet left_;                    // to be asked for
-  size_t under_way_ = 0;                    // parts
-  size_t slots_per_part_ = object::kSlots;  // of another node
-  bool asked_before_ = false;
+  object::SlotSet remaining_;               // slots that have yet to be requested
+  size_t in_flight_ = 0;                    // parts without a response
+  size_t slots_per_part_ = object::kSlots;  // the limit for another node; lowered after -SPLIT
+  bool is_retry_ = false;
   bool some_done_ = false;
-  uint64_t patient_until_us_ = 0;
-  uint64_t settled_by_us_ = 0;  // until then unsettled slots do not use up the timeout
-  std::string refusal_;         // why some slots must be asked for again
+  uint64_t deadline_us_ = 0;
+  uint64_t unsettled_deadline_us_ = 0;  // until then unsettled slots do not use up the timeout
+  std::string refusal_;                 // why some slots must be requested again
   runtime::Status status_;
 };
 
-// Whether the whole reply is gathered, not a part of it by the command's function.
+// Whether the command's whole reply is gathered. With Gather::sums its handler gathers only some
+// numbers.
 inline bool is_gathered(const CommandSpec& spec) {
   return spec.gather != Gather::none && spec.gather != Gather::sums;
 }
-// Whether the request, which changes nothing, is about the keys of this node alone. Who asks a node
-// of Redis Cluster asks all of them.
+// Whether the request is a read that covers only the keys of this node. That is so with
+// `cluster-enabled yes`, because a client of Redis Cluster sends such a command to every node.
 inline bool is_about_own_keys(const ShardEngine& engine, const Request& request) {
   return engine.settings().redirects && request.db == 0 && !request.spec->may_write() &&
          !request.by_internal_client;
 }
-// Answers such a request from all over the cluster.
+// Runs the request on all nodes and replies with the merged result. REQUIRES: is_gathered().
 void reply_from_cluster(ShardEngine& engine, const Request& request, Finish finish);
 
 }  // namespace quorate::redis

@@ -1,9 +1,9 @@
-// What a connection gathers between MULTI and EXEC, and the one request that EXEC makes of it.
+// This file has the commands that a connection queues between MULTI and EXEC, and the single
+// request, DYN.EXEC, into which EXEC turns them.
 //
-// That request, DYN.EXEC, names every key first, so that it is brought together with its keys like
-// any other command over several keys: on this shard, over shards, or on the node that coordinates
-// them. There its function compares the watched keys and runs the commands one after the other.
-// Thread: the connection's shard.
+// DYN.EXEC names all keys first, so it is routed like any other command with several keys: to this
+// shard, to several shards, or to the nodes that coordinate the keys. There the watched keys are
+// compared and the commands run in order. Thread: the connection's shard.
 #pragma once
 
 #include <deque>
@@ -26,43 +26,45 @@ struct Transaction {
   explicit Transaction(uint16_t selected) : db(selected) {}
 
   RequestCopies commands;
-  bool failed = false;  // a command was refused: EXEC will be
-  uint16_t db;          // that is selected until EXEC; the client's is that of the next command
+  bool failed = false;  // a command was rejected, so EXEC will fail
+  uint16_t db;  // the database at MULTI; the client's own is that of the next queued command
 };
 
-// What the client's SELECT selects, as it is stored; nothing if that is no database.
+// Returns the stored number of the database that the client's SELECT names, or nothing if `index`
+// is not a valid database.
 std::optional<uint16_t> selected_database(const ShardEngine& engine, const ClientState& client,
                                           std::string_view index);
 
-// Whether a command is about all keys, the server or its clients. In a transaction it runs where
-// the connection is, and may ask all shards and nodes before the next command begins.
+// Whether a command is about all keys, the server or its clients. In a transaction it runs on the
+// connection's shard, and may contact all shards and nodes before the next command begins.
 bool is_about_all(const CommandSpec& spec);
 
 // Whether a command runs a script or a function, which may use keys that it does not name.
 bool runs_script(const CommandSpec& spec);
 
-// Whether a command may be part of a transaction: it names all keys that it uses, answers without
-// any data, or is about the server or all keys.
+// Whether a command may be queued in a transaction: it names all keys that it uses, needs no data,
+// or is about the server or all keys.
 bool may_be_queued(const CommandSpec& spec);
 
-// DYN.EXEC with its arguments and keys.
+// Builds the DYN.EXEC request, and owns its arguments and keys.
 class ExecRequest {
  public:
-  // Views the client's transaction and watched keys. `exec`: what the client sent.
+  // The object views the client's queued commands and watched keys. `exec` is the client's EXEC.
   ExecRequest(ClientState& client, const Request& exec, const ShardEngine& engine);
 
   const Request& request() const { return request_; }
-  // Whether a command asks all shards.
+  // Whether is_about_all() is true for some command.
   bool is_about_all() const { return about_all_; }
   bool runs_script() const { return runs_script_; }
-  // Whether a command may change keys.
+  // Whether some command may change keys.
   bool may_write() const { return may_write_; }
 
  private:
   void add_number(size_t number);
 
   std::deque<SortScript> sorts_;
-  std::vector<std::string> numbers_;  // never grows beyond what it reserved
+  // Never grows beyond its reserved size, because args_ views it.
+  std::vector<std::string> numbers_;
   std::vector<std::string_view> args_;
   std::vector<object::Key> keys_;
   Request request_;
@@ -71,7 +73,7 @@ class ExecRequest {
   bool may_write_ = false;
 };
 
-// What a DYN.EXEC is to do. Views the request.
+// A parsed DYN.EXEC. It views the request.
 struct ExecPlan {
   struct Watched {
     object::Key key;
@@ -85,14 +87,14 @@ struct ExecPlan {
   ExecPlan(const ExecPlan&) = delete;  // the commands view its keys
   ExecPlan& operator=(const ExecPlan&) = delete;
 
-  // False if the arguments are malformed, name a command that a transaction may not have, or do not
-  // name its keys first. To be called once.
+  // Returns false if the arguments are malformed, name a command that is not allowed in a
+  // transaction, or do not list its keys first. Call it only once.
   bool parse(const Request& exec, const ShardEngine& engine);
 };
 
-// What DYN.VERSION answers.
+// Encodes the reply of DYN.VERSION.
 std::string version_reply(uint64_t version);
-// Whether a key with this version is as WATCH has seen it.
+// Whether a key with this version is unchanged since WATCH saw the version `watched`.
 bool is_unchanged(uint64_t version, uint64_t watched);
 bool is_unchanged(std::string_view version_reply, uint64_t watched);
 

@@ -1,11 +1,11 @@
-// Requests that every node of a cluster runs, whatever keys it has: what is published, and the
-// scripts there are (CommandSpec::everywhere).
+// These functions broadcast a command that every node of a cluster runs, whatever keys it has, such
+// as PUBLISH or SCRIPT LOAD (CommandSpec::everywhere).
 //
-//   question = request (request_codec.h)
-//   answer   = the node's reply, its part
+//   request  = the command (request_codec.h)
+//   response = the node's own reply
 //
-// The command's function finds CommandContext::slots set where the request has come from another
-// node: then it answers for its own node alone. Thread: the shard's.
+// If the command has come from another node, its handler finds CommandContext::slots set, and
+// replies for its own node only. Thread: the shard's.
 #pragma once
 
 #include <functional>
@@ -25,22 +25,22 @@ using NodeReplies = std::vector<std::string>;
 
 inline constexpr uint64_t kNodeAnswerUs = 1'000'000;
 
-// Has all other nodes run the request. Calls `done`, if it is not null, with the replies that have
-// come when no other can come any more; at once if the node is alone.
+// Runs the request on all other nodes. Calls `done`, unless it is null, with the replies received
+// once every node has responded or failed. On a lone node it calls `done` at once.
 void ask_other_nodes(ShardEngine& engine, const Request& request,
                      std::move_only_function<void(const NodeReplies&)> done,
                      uint64_t timeout_us = kNodeAnswerUs);
 
-// The same for a request that a command makes of its own.
+// Runs the command `args` on all other nodes, and ignores their replies.
 void tell_other_nodes(ShardEngine& engine, Args args);
 
-// Makes a change of shared texts (text_changes.h) for a command, which is answered then. If
-// it is one for all nodes, the others run it before. REQUIRES: it may run twice, since gossip may
-// be quicker.
+// Applies a change of the shared texts (text_changes.h), and then sends `reply` to the client. If
+// the command is one for all nodes, the other nodes run it first. REQUIRES: the change is
+// idempotent, because gossip may deliver it before the command does.
 void change_texts(CommandContext& context, cluster::TextKind kind, TextChange change,
                   std::string reply);
 
-// Serves the questions of other nodes.
+// Serves the requests of other nodes.
 void serve_node_requests(ShardEngine& engine, cluster::PeerCalls& calls);
 
 }  // namespace quorate::redis

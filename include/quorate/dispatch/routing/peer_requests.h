@@ -1,14 +1,16 @@
-// Requests on their way to the node that coordinates their key, and the replies on their way back
-// (docs/internals/cluster.md): what one node's redis room says to another's.
+// This is the peer service that forwards commands to the node that coordinates their key, and
+// returns their replies (docs/internals/cluster.md).
 //
-//   question = request … (request_codec.h)
-//   answer   = reply …      reply = bytes as the client gets them, sized
+//   request  = command … (request_codec.h)
+//   response = reply …      reply = the bytes that the client gets, sized
 //
-// Replies stand in the order of the requests. A reply that begins with -TRYAGAIN says that nothing
-// was done because this node is not, or not any more, the one to ask; a client never sees it unless
-// its deadline passes. Decoding trusts nothing: an unknown command, one without a key, one over
-// several that does not come alone, or one for another shard makes the whole question malformed,
-// and it is not answered. Thread: the shard's.
+// The replies are in the order of the commands. A reply that begins with -TRYAGAIN means that the
+// command did not run, for example because this node does not coordinate the key. The sender
+// retries, and a client sees that error only after its deadline.
+//
+// Decoding validates all input. The whole request is malformed, and gets no response, if a command
+// is unknown, has no key, has several keys and is not alone, or belongs to another shard. Thread:
+// the shard's.
 #pragma once
 
 #include <string_view>
@@ -25,14 +27,14 @@ class TurnBatches;
 
 inline constexpr std::string_view kTryAgain = "-TRYAGAIN ";
 
-// Adds a request to the last group of `run` and returns how many keys it has; 0 if it is malformed.
-// `args` is scratch memory. All keys are of this shard, but for those of a script, which looks for
-// them itself, and guests.
+// Decodes one command, adds it to the last group of `run`, and returns its number of keys, or 0 if
+// it is malformed. `args` is scratch memory. All keys must belong to this shard, unless the command
+// is a script, which finds its keys itself, or has remote keys.
 size_t decode_peer_request(object::ByteReader& in, BatchRun& run,
                            std::vector<std::string_view>& args, RemoteKeys* remote_keys);
 
-// Serves the requests of other nodes: each question becomes a group in a run of `batches`.
-// REQUIRES: the engine and `batches` live as long as questions come.
+// Serves the requests of other nodes. Each becomes a group in a run of `batches`. REQUIRES: the
+// engine and `batches` live as long as requests arrive.
 void serve_peer_requests(ShardEngine& engine, TurnBatches& batches, cluster::PeerCalls& calls);
 
 }  // namespace quorate::redis

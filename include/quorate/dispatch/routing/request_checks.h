@@ -1,4 +1,5 @@
-// What is wrong with a request before it runs, in Redis's words. Thread: the shard's.
+// These are the checks that a request must pass before it runs, with Redis's error texts. Thread:
+// the shard's.
 #pragma once
 
 #include <string>
@@ -11,28 +12,28 @@ namespace quorate::redis {
 
 class ShardEngine;
 
-// Whether this is a line of an HTTP request. Who sends one may be a browser that a web page uses to
-// reach the server; what follows in its body must not run (cross protocol scripting).
+// Whether this is a line of an HTTP request. The sender may be a browser that a web page uses to
+// reach the server (cross protocol scripting), so the body that follows must not run.
 bool is_http(Args args);
 
-// Of writes while the cluster follows a master.
+// The error for writes while the cluster replicates a Redis master.
 inline constexpr std::string_view kReadOnlyReplica =
     "READONLY You can't write against a read only replica.";
 
-// True if the request may run; otherwise the error is written.
+// Returns true if the request may run. Otherwise it writes the error to `reply`.
 bool check_request(const Request& request, const ClientState& client, ShardEngine& engine,
                    ReplyWriter& reply);
 
-// That a key could not be brought, and why.
+// The error for a key that could not be loaded from disk.
 inline std::string unread_text(const runtime::Error& error) {
   return "ERR the key could not be read from disk: " + error.message;
 }
-// That a script runs for long, and which command ends it.
+// The error while a script runs for long. `killer` is the command that stops it.
 inline std::string busy_text(std::string_view killer) {
   return "BUSY Redis is busy running a script. You can only call " + std::string(killer) +
          " or SHUTDOWN NOSAVE.";
 }
-// Why writes are refused, from the store's reason.
+// The error for a write that the store refuses for `reason`.
 inline std::string misconf_text(const std::string& reason) {
   return "MISCONF Errors writing to the AOF file: " + reason;
 }

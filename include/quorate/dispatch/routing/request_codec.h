@@ -1,10 +1,11 @@
-// How one node tells another of a request: what it says and keeps of one that runs elsewhere or
-// later.
+// This is the encoding of a request that is sent to another node, or kept to run later.
 //
-//   request = db varint, flags u8, quorums, arguments varint, argument …
-//   quorums = nothing, or R u8, W u8 if a flag says so; 0: the cluster's
+//   request = db varint, flags u8, quorums, origin, user, arguments varint, argument sized …
+//   quorums = nothing, or R u8, W u8 if a flag says so; 0 means the cluster's value
+//   origin  = nothing, or Request::origin as a varint if a flag says so
+//   user    = nothing, or Request::restricted_as as a varint if a flag says so
 //
-// Decoding trusts nothing. Thread: any.
+// Decoding validates all input. Thread: any.
 #pragma once
 
 #include <boost/container/small_vector.hpp>
@@ -21,20 +22,20 @@ namespace quorate::redis {
 
 class ShardEngine;
 
-// An upper bound of what encode_request() writes.
+// Returns an upper bound for the bytes that encode_request() writes.
 size_t request_bytes_max(const Request& request);
-// All that comes before the arguments; each of those is sized.
+// Writes everything that precedes the arguments.
 void encode_request_head(const Request& request, object::PlaceWriter& out);
 void encode_request(const Request& request, object::PlaceWriter& out);
 void encode_request(const Request& request, std::string& out);
-// Reads a request, without its keys; `args` keeps its arguments, which view the input. Nothing if
-// it is malformed, or no request for a command and database that are here.
+// Decodes a request, without computing its keys. `args` receives its arguments, which view the
+// input. Returns nothing if it is malformed, or names a command or database that this node lacks.
 std::optional<Request> decode_request(object::ByteReader& in, ShardEngine& engine,
                                       std::vector<std::string_view>& args);
 
 using DecodedKeys = boost::container::small_vector<object::Key, 1>;
-// Reads a request with its keys, which `keys` keeps. Also returns nothing unless the command uses
-// data and has a key.
+// Decodes a request and computes its keys, which `keys` receives. Also returns nothing unless the
+// command uses data and has a key.
 std::optional<Request> decode_keyed_request(object::ByteReader& in, ShardEngine& engine,
                                             std::vector<std::string_view>& args, DecodedKeys& keys);
 

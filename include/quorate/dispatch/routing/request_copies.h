@@ -1,9 +1,9 @@
-// RequestCopies: requests that outlive the input they were parsed from, in a few allocations for
-// all of them.
+// RequestCopies stores requests so that they outlive the input from which they were parsed. It
+// needs only a few allocations for all of them.
 //
-// They are kept as one node tells another of them (request_codec.h): those for another node need no
-// second copy, nor do those from one. add() while requests are being collected, or hold() and
-// add_held(), then seal(), then request(i). Thread: one at a time.
+// The requests are stored in their encoding for other nodes (request_codec.h), so sending or
+// receiving them needs no second copy. Collect them with add(), or with store_encoded() and
+// add_stored(); then call seal(), and read them with request(i). Thread: one at a time.
 #pragma once
 
 #include <algorithm>
@@ -36,7 +36,7 @@ class RequestCopies {
     add_item(request, first_arg);
   }
 
-  // Allocates for so many requests with one key and few arguments, of so many bytes in all.
+  // Allocates for `requests` requests with one key and few arguments each, and `bytes` in all.
   void reserve(size_t requests, size_t bytes) {
     items_.reserve(requests);
     keys_.reserve(requests);
@@ -44,24 +44,24 @@ class RequestCopies {
     make_room(bytes);
   }
 
-  // Appends encoded requests, and returns where they are until the next call.
-  std::string_view hold(std::string_view encoded) {
+  // Appends encoded requests. The result views the copy, and is valid until more is appended.
+  std::string_view store_encoded(std::string_view encoded) {
     make_room(encoded.size());
     object::PlaceWriter(bytes_.get() + size_).raw(encoded);
     size_ += encoded.size();
     return this->encoded().substr(size_ - encoded.size());
   }
-  // REQUIRES: its arguments view what is held.
-  void add_held(const Request& request) {
+  // REQUIRES: the request's arguments view the result of store_encoded().
+  void add_stored(const Request& request) {
     const size_t first_arg = args_.size();
     args_.insert(args_.end(), request.args.begin(), request.args.end());
     add_item(request, first_arg);
   }
 
-  // Forgets all but the first `size` requests. REQUIRES: encoded() is not sent afterwards.
+  // Removes all but the first `size` requests. REQUIRES: encoded() is not sent afterwards.
   void truncate(size_t size) { items_.resize(size); }
 
-  // Nothing may be added after it.
+  // Makes request() valid. Nothing may be added afterwards.
   void seal() {
     for (Item& item : items_) {
       item.request.args = {args_.data() + item.first_arg, item.request.args.size()};
@@ -69,7 +69,8 @@ class RequestCopies {
     }
   }
 
-  // REQUIRES: encoded() is not asked for afterwards.
+  // Moves the requests to their new databases after SWAPDB. REQUIRES: encoded() is not used
+  // afterwards.
   void follow(const DatabaseMove& move) {
     for (Item& item : items_) item.request.db = move(item.request.db);
     for (object::Key& key : keys_) key = move(key);
@@ -88,7 +89,8 @@ class RequestCopies {
     Request request;
     size_t first_arg = 0, first_key = 0;
   };
-  // Growing from nothing would take most of the allocations of a short pipeline.
+  // The initial capacity. Growing from zero would cause most of the allocations of a short
+  // pipeline.
   static constexpr size_t kRequests = 8;
   static constexpr size_t kBytes = kRequests * 128;
 
@@ -100,7 +102,7 @@ class RequestCopies {
     items_.push_back({request, first_arg, keys_.size()});
     size_t arg = 0;
     for (const object::Key& key : request.keys) {
-      // Keys are arguments, mostly in their order. Equal ones may be in one place.
+      // Keys are arguments, mostly in the same order. Equal keys may share one argument.
       while (request.args[arg].data() != key.name.data() && request.args[arg] != key.name) {
         arg = arg + 1 == request.args.size() ? 0 : arg + 1;
       }
@@ -126,7 +128,7 @@ class RequestCopies {
 
   std::unique_ptr<char[]> bytes_;
   size_t size_ = 0, capacity_ = 0;
-  std::vector<std::string_view> args_;  // in bytes_, as the keys' names are
+  std::vector<std::string_view> args_;  // these view bytes_, as do the names of the keys
   std::vector<object::Key> keys_;
   std::vector<Item> items_;
 };

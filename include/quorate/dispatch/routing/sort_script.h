@@ -1,8 +1,8 @@
-// SortScript: SORT whose BY or GET names keys that may be on other shards or nodes.
+// SortScript rewrites a SORT as a Lua script if its BY or GET pattern names keys that may be on
+// other shards or nodes.
 //
-// Nobody knows these keys before the elements are read. A script can use such keys wherever they
-// are, and nobody else sees a state between (script_run.h). So SORT becomes the call of one.
-// Thread: any one.
+// These keys are unknown until the elements have been read. A script can use undeclared keys
+// wherever they are, and is atomic (script_run.h). Thread: one at a time.
 #pragma once
 
 #include <string>
@@ -21,12 +21,13 @@ inline bool is_sort(const CommandSpec& spec) {
 
 class SortScript {
  public:
-  // Whether the request needs it. One with an error in its options does not: its own function says
-  // what is wrong.
+  // The object converts to true if the request needs the script. A request with invalid options
+  // does not, so that the handler of SORT reports the error.
   SortScript(const Request& sort, const ShardEngine& engine);
   explicit operator bool() const { return !args_.empty(); }
 
-  // REQUIRES: it needs it. Views this and what the request views.
+  // The EVAL request. It views this object and the arguments of `sort`. REQUIRES: the object
+  // converts to true.
   const Request& request() const { return request_; }
 
  private:

@@ -1,5 +1,5 @@
-// KeyElements: a key in memory as a Collection, whatever form its entry has. An absent key is an
-// empty collection. Thread: the shard's. Valid until the key changes.
+// KeyElements presents a key in memory as a Collection, whatever form its entry has. An absent key
+// is an empty collection. The object is valid until the key changes. Thread: the shard's.
 #pragma once
 
 #include <memory>

@@ -69,7 +69,7 @@ void LocalKeys::list(Listed done) {
   list_portion();
 }
 
-// The key of an unreadable row is not listed, so the source's state of it is fetched.
+// A key whose row is unreadable is not listed, so its state is fetched from the source.
 void LocalKeys::list_portion() {
   storage::ShardStore& store = parts_.store;
   for (; at_.db < store.shape().databases; ++at_.db, at_.hash = 0) {
@@ -100,7 +100,7 @@ void LocalKeys::add(const storage::PortionDigests& portion) {
   parts_.loop.post([self = shared_from_this()] { self->list_portion(); });
 }
 
-// ---- what the source sends
+// ---- pages from the source
 
 std::vector<uint16_t> LocalKeys::compare(std::span<const uint64_t> digests) {
   std::vector<uint16_t> tags;
@@ -141,7 +141,7 @@ bool LocalKeys::is_unconfirmed(uint16_t db, uint64_t hash) const {
 
 void LocalKeys::confirm(uint16_t db, std::string_view name) { unconfirmed_.erase(id_of(db, name)); }
 
-// ---- what arrives by other ways
+// ---- changes that arrive by other paths
 
 void LocalKeys::will_apply(const object::Change& change) {
   if (object::is_flush(change.kind) || runtime::mutant(runtime::Mutant::late_changes_ignored)) {

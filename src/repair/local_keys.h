@@ -1,14 +1,15 @@
-// LocalKeys: the requester's keys of a slot during a walk, and what the walk has shown of each.
+// LocalKeys tracks the requester's keys of one slot during a walk, the full anti-entropy pass over
+// a slot (slot_source.h). It records what the walk has shown about each key.
 //
 // A key is *confirmed* when the source has sent its state, or a digest equal to the local one. A
 // live key that is still unconfirmed after the last page does not exist at the source (StaleKeys).
 //
-// A change that the walk's clock covers may still arrive by another way. It makes its key *late*,
-// unless the source has sent the key's state: an equal digest no longer holds, and the change that
-// supersedes this one would be ignored once the clock is adopted. So a late key is fetched by name
-// first (docs/internals/merging.md, "When a clock may join").
+// A change that the walk's clock covers may still arrive by another path. It makes its key *late*,
+// unless the source has sent the key's state. The earlier digest match is then out of date, and the
+// change that supersedes this one would be ignored once the clock is adopted. So a late key is
+// fetched by name first (docs/internals/merging.md, "When a clock may join").
 //
-// Takes about 30 bytes for each key. Thread: the shard's.
+// It uses about 30 bytes for each key. Thread: the shard's.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>
@@ -28,15 +29,16 @@
 
 namespace quorate::repair {
 
-// Calls `visit` with each change of a batch that is of a key. Payloads are not translated, and the
-// dots are in indices of `handles`. Returns false if the batch is malformed.
+// visit_key_changes() calls `visit` for each change in a batch, except flushes. Payloads are not
+// translated, and the actors of dots are indices into `handles`. It returns false if the batch is
+// malformed.
 using VisitKeyChange = std::function<void(const object::Change&,
                                           std::span<const std::optional<object::ActorId>> handles)>;
 bool visit_key_changes(std::string_view batch, const object::ActorTable& actors,
                        const VisitKeyChange& visit);
 
-// Whether a change of a key has dots of `context` that the store's clock does not cover yet. Only
-// these count as late, so that repetitions come to an end under any load.
+// Whether a key's change has dots in `context` that the store's slot clock does not cover yet. Only
+// such changes count as late, so that refetching terminates under any load.
 bool brings_dots_of(const object::CausalContext& context, const object::Change& change,
                     const storage::ShardStore& store);
 
@@ -44,24 +46,25 @@ class LocalKeys : public std::enable_shared_from_this<LocalKeys> {
  public:
   using Listed = std::move_only_function<void(runtime::Status)>;
 
-  // `covers` is the clock that the source has noted. REQUIRES: the parts outlive this.
+  // `covers` is the source's slot clock at the start of the walk.
+  // REQUIRES: `parts` outlives this object.
   LocalKeys(const RepairParts& parts, uint16_t slot, object::CausalContext covers);
   const object::CausalContext& covers() const { return covers_; }
 
-  // Reads the digests of the local keys; cold ones stay on disk. REQUIRES: a shared_ptr owns this,
-  // and will_apply() is told of every change from now on.
+  // Reads the digests of the local keys, without loading cold keys.
+  // REQUIRES: a shared_ptr owns this object, and will_apply() gets every change from now on.
   void list(Listed done);
   void will_apply(const object::Change& change);
 
-  // Confirms the keys that have one of the source's digests. Returns the tags of the other digests,
-  // ascending.
+  // Confirms the keys that match one of the source's digests. Returns the name tags of the other
+  // digests, in ascending order.
   std::vector<uint16_t> compare(std::span<const uint64_t> digests);
-  // Confirms the keys of a page that is about to be applied. False if it is malformed.
+  // Confirms the keys of a page that is about to be applied. Returns false if it is malformed.
   [[nodiscard]] bool note_sent(std::string_view changes);
-  // These keys were not applied after all.
+  // Reverses note_sent() for a page that could not be applied. Its keys become late.
   void note_lost(std::string_view changes);
 
-  // Returns as many late keys as fit a request. They are unconfirmed from now on.
+  // Returns as many late keys as fit into one request, and marks them as unconfirmed.
   std::vector<KeyName> take_late();
   bool all_confirmed() const { return unconfirmed_.empty(); }
   bool is_unconfirmed(uint16_t db, uint64_t hash) const;

@@ -34,7 +34,8 @@ void PageFetcher::flush() {
     while (!peer.waiting.empty() &&
            peer.in_flight < (peer.serves_batches ? kBatchesInFlight : kSinglesInFlight)) {
       for (Fetch& fetch : peer.waiting) fetch.rank = rank_(fetch.request.slot);
-      std::ranges::stable_sort(peer.waiting, std::greater(), &Fetch::rank);  // the last goes first
+      // Requests are taken from the back, so the lowest rank is sent first.
+      std::ranges::stable_sort(peer.waiting, std::greater(), &Fetch::rank);
       ++peer.in_flight;
       peer.serves_batches ? send_batch(id, peer) : send_single(id, peer);
     }
@@ -56,12 +57,12 @@ void PageFetcher::send_batch(const object::NodeId& id, Peer& peer) {
       id, cluster::PeerService::pull_slot_batch, encode_batch(requests),
       cluster::CallTimeout::while_healthy(kPageTimeoutUs),
       [this, &peer, fetches = std::move(fetches)](PeerCalls::Response response) mutable {
-        batch_answered(peer, std::move(fetches), response);
+        on_batch_response(peer, std::move(fetches), response);
       });
 }
 
-void PageFetcher::batch_answered(Peer& peer, std::vector<Fetch> fetches,
-                                 PeerCalls::Response response) {
+void PageFetcher::on_batch_response(Peer& peer, std::vector<Fetch> fetches,
+                                    PeerCalls::Response response) {
   --peer.in_flight;
   const bool unknown = !response && response.error() == cluster::CallFailure::unknown_service;
   if (unknown) peer.serves_batches = false;
@@ -73,7 +74,8 @@ void PageFetcher::batch_answered(Peer& peer, std::vector<Fetch> fetches,
     } else if (!response) {
       fetches[i].done(response);
     } else {
-      fetches[i].done(readable ? (*pages)[i] : std::string_view());  // which is malformed, too
+      // The caller rejects an empty page as malformed.
+      fetches[i].done(readable ? (*pages)[i] : std::string_view());
     }
   }
 }

@@ -1,7 +1,8 @@
-// PageFetcher: sends the fetch requests of a shard to other replicas, many in one message.
+// PageFetcher sends a shard's fetch requests to other replicas, many of them in one message.
 //
-// A node of a release without batches gets them one by one, and each as a request for the states of
-// all keys from its cursor on, which includes whatever was wanted. Thread: the shard's.
+// A node of an older release that does not support batches gets the requests one by one. Each is
+// then sent as a request for the states of all keys from its cursor on, which is a superset of what
+// was wanted. Thread: the shard's.
 #pragma once
 
 #include <cstddef>
@@ -22,17 +23,17 @@ class PageFetcher {
   using Done = std::move_only_function<void(cluster::PeerCalls::Response)>;
   // Requests of slots with a lower rank are sent first.
   using Rank = std::function<uint64_t(uint16_t slot)>;
-  // Requests to a node that is not reachable fail instead of leaving.
+  // Requests to an unreachable node fail without being sent.
   using IsReachable = std::function<bool(const object::NodeId&)>;
 
-  // REQUIRES: the parts outlive it.
+  // REQUIRES: `parts` outlives this object.
   PageFetcher(const RepairParts& parts, Rank rank, IsReachable is_reachable)
       : parts_(parts), rank_(std::move(rank)), is_reachable_(std::move(is_reachable)) {}
 
-  // The request leaves with a later flush().
+  // Queues a request. A later flush() sends it.
   void fetch(const object::NodeId& from, FetchRequest request, Done done);
   void flush();
-  // The next requests find out again which nodes serve batches: they may have been upgraded.
+  // Forgets which nodes do not support batches, because they may have been upgraded.
   void forget_releases();
 
  private:
@@ -48,8 +49,8 @@ class PageFetcher {
   };
 
   void send_batch(const object::NodeId& id, Peer& peer);
-  void batch_answered(Peer& peer, std::vector<Fetch> fetches,
-                      cluster::PeerCalls::Response response);
+  void on_batch_response(Peer& peer, std::vector<Fetch> fetches,
+                         cluster::PeerCalls::Response response);
   void send_single(const object::NodeId& id, Peer& peer);
 
   const RepairParts& parts_;

@@ -50,7 +50,7 @@ void RangePuller::serve(const object::NodeId& from, std::string_view body,
        [reply](const auto& seen) { reply(seen ? kPulled : std::string_view()); });
 }
 
-// It serves all that wait for the same source.
+// One transfer serves all queued pulls that have the same source as the first.
 void RangePuller::begin_transfer(const KeyId& id) {
   Pulls& pulls = pulls_.at(id);
   const object::NodeId from = pulls.queued.front().from;

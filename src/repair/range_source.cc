@@ -13,10 +13,11 @@ namespace quorate::repair {
 namespace {
 
 constexpr uint64_t kProbeTimeoutUs = 60'000'000;
-// In one response. A bound within a cold segment takes a read from disk.
+// The maximum number of ranges in one response for a key with cold segments. Each range bound
+// inside a cold segment costs a disk read.
 constexpr size_t kColdRangesMax = 16;
 
-// The changes of one response.
+// RangeBatch builds the batch of changes for one response.
 class RangeBatch {
  public:
   RangeBatch(const RepairParts& parts, const object::Key& key, object::RangeState::Mode mode)
@@ -25,7 +26,7 @@ class RangeBatch {
         writer_(parts.actors),
         state_{mode, {}, {parts.store.seen_by(key), {}}} {}
 
-  // Returns the number of elements.
+  // Adds the elements in `range` and returns their number.
   size_t add(const storage::ElementTree& tree, object::ElementRange range) {
     object::Object::Elements& elements = state_.object.elements;
     elements.clear();
@@ -84,7 +85,7 @@ storage::ShardStore::Ranges RangeSource::ranges_for(const object::NodeId& node) 
   return settings_.enabled && !older_.contains(node) ? Ranges::yes : Ranges::no;
 }
 
-// A malformed request gets no response; its timeout tells the requester.
+// A malformed request gets no response, so the requester times out.
 void RangeSource::serve(std::string_view body, cluster::PeerCalls::Reply reply) {
   auto decoded = decode_range_request(body);
   const storage::StoreShape& shape = parts_.store.shape();

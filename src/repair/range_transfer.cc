@@ -43,7 +43,7 @@ void RangeTransfer::step(Stepped done) {
   done_ = std::move(done);
   if (!source_) return send();
   if (!parts_.store.backlogged()) return with_key(&RangeTransfer::send_next);
-  // As a client would, it waits until what it has written can leave memory.
+  // Backpressure, as for a client: wait for a checkpoint, so that written data can leave memory.
   parts_.store.checkpoint(
       [self = shared_from_this()] { self->with_key(&RangeTransfer::send_next); });
 }
@@ -66,8 +66,8 @@ void RangeTransfer::with_key(Action action) {
 
 // ---- requests
 
-// What is pushed to a backlog from now on is not in the source's context. It is left out, or the
-// ends of a busy queue would differ for ever.
+// Elements that are pushed to a list or stream from now on are not in the source's context. The
+// pass skips them, or the ends of a busy queue would differ forever.
 void RangeTransfer::plan_pass() {
   object::ElementRange span = source_.value().backlog;
   const auto backlog = storage::Collection::backlog_of(storage::Collection::type_of(span.from));
@@ -137,7 +137,7 @@ void RangeTransfer::begin_passes() {
   const storage::ShardStore& store = parts_.store;
   const object::CausalContext& theirs = source_.value().seen;
   if (store.clocks().covers(key_.slot, theirs)) {
-    // Replicas that know of the same changes and yet differ have lost something.
+    // Replicas that have seen the same changes but still differ have lost data.
     const storage::Entry* const entry = store.find(key_);
     const bool both_live = response_.shown_digest != 0 && (entry == nullptr || is_visible(entry));
     request_.unites = both_live && theirs.covers(store.seen_by(key_)) &&
@@ -165,7 +165,7 @@ void RangeTransfer::merge_ranges() {
   });
 }
 
-// What is left of the request goes to the front, in order, so that few ranges wait.
+// The unfinished ranges go to the front of the queue, in order. Going depth-first keeps it short.
 void RangeTransfer::note_outcomes() {
   using Outcome = RangeResponse::Outcome;
   const KeyElements elements(parts_.store, key_);
@@ -183,7 +183,8 @@ void RangeTransfer::note_outcomes() {
   end_step(false);
 }
 
-// In the same turn as the check that nothing has disturbed the pass. No value changes by it.
+// Adds the source's context to the key, which changes no value. This must run in the same turn as
+// the check that the pass was not disturbed.
 void RangeTransfer::remember_context() {
   const Source& source = source_.value();
   const bool forgets = runtime::mutant(runtime::Mutant::ranges_not_remembered);

@@ -1,12 +1,15 @@
-// RangeTransfer: one pull of one key from one replica (range_puller.h), a request at a time.
+// RangeTransfer is one pull of one key from one replica (range_puller.h). It has one request in
+// flight at a time.
 //
-// The first response brings the source's context. Then a pass compares the whole key, divides each
-// range that differs until it is one leaf here, and merges the source's elements of these. At the
-// end the key remembers the context.
+// The first response carries the source's causal context. A pass then compares the whole key. It
+// splits each range that differs until the range lies within one leaf of the local element tree,
+// and merges the source's elements of those ranges. At the end, the source's context is added to
+// the key's.
 //
-// That claims that every change in the context has had its effect here. So the pass is repeated if
-// it was disturbed: if such a change arrived by another way, perhaps in a range that was already
-// compared, or if the key was dropped with what the pass had merged. Thread: the shard's.
+// Adding the context asserts that every change in it has taken effect here. So the pass is repeated
+// if it was disturbed: if such a change arrived by another path, perhaps in a range that was
+// already compared, or if the key was dropped along with what the pass had merged. Thread: the
+// shard's.
 #pragma once
 
 #include <cstdint>
@@ -27,23 +30,23 @@ class RangeTransfer : public std::enable_shared_from_this<RangeTransfer> {
   // Receives whether the transfer is complete.
   using Stepped = std::move_only_function<void(runtime::Result<bool>)>;
 
-  // REQUIRES: the parts outlive it.
+  // REQUIRES: `parts` outlives this object.
   RangeTransfer(const RepairParts& parts, KeyName name, const object::NodeId& from);
   RangeTransfer(const RangeTransfer&) = delete;
   RangeTransfer& operator=(const RangeTransfer&) = delete;
 
-  // Makes at most one request. REQUIRES: a shared_ptr owns this, and no step is under way.
+  // Sends at most one request. REQUIRES: a shared_ptr owns this object, and no step is running.
   void step(Stepped done);
 
   // REQUIRES: the transfer is complete.
   const object::CausalContext& source_context() const { return source_.value().seen; }
 
-  // As those of storage::MergeListener. REQUIRES: the change is of this key.
+  // RangePuller forwards these from storage::MergeListener. REQUIRES: `change` is for this key.
   void will_apply(const object::Change& change);
   void will_drop(const object::Key& key);
 
  private:
-  // What the first response says of the key.
+  // The source's description of the key, from the first response.
   struct Source {
     uint64_t incarnation = 0;
     object::CausalContext seen;
@@ -68,9 +71,9 @@ class RangeTransfer : public std::enable_shared_from_this<RangeTransfer> {
   const RepairParts& parts_;
   const object::NodeId from_;
   RangeRequest request_;
-  const object::Key key_;  // views the request
+  const object::Key key_;  // Its name is a view into request_.
   std::string body_;
-  RangeResponse response_;  // views the body
+  RangeResponse response_;  // Its changes are a view into body_.
   std::optional<Source> source_;
   std::deque<object::ElementRange> to_compare_;
   bool disturbed_ = false;

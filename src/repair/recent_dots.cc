@@ -6,7 +6,7 @@
 namespace quorate::repair {
 
 void RecentDots::add(const object::Change& change, uint64_t hash) {
-  // These are not changes of their own.
+  // These kinds only transfer existing state; they are not new changes.
   if (change.kind == object::ChangeKind::flushes || change.kind == object::ChangeKind::range)
     return;
   if (added_ == UINT32_MAX) {

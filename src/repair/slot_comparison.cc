@@ -14,11 +14,12 @@ namespace {
 
 using cluster::ClusterView;
 
-constexpr unsigned kAtATime = 8;
+constexpr unsigned kConcurrentSlotsMax = 8;
 constexpr unsigned kAttemptsMax = 10;
-constexpr uint64_t kLookAgainUs = 50'000;
+constexpr uint64_t kRetryDelayUs = 50'000;
 constexpr uint64_t kResponseTimeoutUs = 600'000'000;
-// In the background: so much of the time is spent, and no more slots than that a second.
+// After each slot, the background comparison pauses for kRestPerWork times as long as the slot
+// took, and for at least kRestMinUs.
 constexpr uint64_t kRestPerWork = 50;
 constexpr uint64_t kRestMinUs = 100'000;
 
@@ -28,16 +29,17 @@ enum class Message : uint8_t { sum = 1, pull = 2 };
 
 struct SlotComparison::Run {
   std::deque<uint16_t> left;
-  unsigned under_way = 0;
+  unsigned in_flight = 0;
   bool is_long = false;
   Report report;
   Done done;
 };
 
-// What a slot shows, added up a stretch a turn.
-struct SlotComparison::Adding : std::enable_shared_from_this<Adding> {
-  Adding(SlotComparison& its_comparison, uint16_t its_slot, const object::CausalContext& its_clock,
-         Summed its_done)
+// Computes the Sum of a slot, one portion per turn. It fails if the slot is damaged or its clock
+// differs from the given one.
+struct SlotComparison::SumScan : std::enable_shared_from_this<SumScan> {
+  SumScan(SlotComparison& its_comparison, uint16_t its_slot, const object::CausalContext& its_clock,
+          Summed its_done)
       : comparison(its_comparison), slot(its_slot), clock(its_clock), done(std::move(its_done)) {}
 
   void go_on() {
@@ -68,7 +70,7 @@ struct SlotComparison::Adding : std::enable_shared_from_this<Adding> {
 };
 
 struct SlotComparison::Slot {
-  std::string question(Message what, const object::ActorTable& actors) const {
+  std::string encode_request(Message what, const object::ActorTable& actors) const {
     return static_cast<char>(what) + encode_compare({{number, clock}}, actors);
   }
 
@@ -76,8 +78,8 @@ struct SlotComparison::Slot {
   uint16_t number = 0;
   unsigned attempts = 0;
   object::CausalContext clock;
-  std::vector<object::NodeId> replicas;  // as preferred
-  std::vector<std::optional<Sum>> sums;  // theirs
+  std::vector<object::NodeId> replicas;  // in the order of the preference list
+  std::vector<std::optional<Sum>> sums;  // one for each replica
   size_t missing = 0;
   Report report;
 };
@@ -121,98 +123,100 @@ void SlotComparison::compare(std::deque<uint16_t> slots, Done done) {
 }
 
 void SlotComparison::go_on(const std::shared_ptr<Run>& run) {
-  while (run->under_way < kAtATime && !run->left.empty()) {
+  while (run->in_flight < kConcurrentSlotsMax && !run->left.empty()) {
     const uint16_t number = run->left.front();
     run->left.pop_front();
     if (run->is_long) progress_.advance(1);
     const bool here = view_ != nullptr && view_->self_coordinates(number);
     if (!here || view_->preference_list(number).size() < 2) continue;
-    ++run->under_way;
+    ++run->in_flight;
     const auto slot = std::make_shared<Slot>();
     slot->of = run;
     slot->number = number;
-    // Never at once, or the loop would begin within itself.
-    parts_.loop.post([this, slot] { look(slot); });
+    // The task is posted because it may finish immediately and re-enter this loop.
+    parts_.loop.post([this, slot] { request_sums(slot); });
   }
-  if (run->under_way != 0) return;
+  if (run->in_flight != 0) return;
   total_.add(run->report);
   run->done(run->report);
 }
 
-void SlotComparison::look(const SlotRef& slot) {
+void SlotComparison::request_sums(const SlotRef& slot) {
   slot->clock = parts_.store.clocks().clock(slot->number);
   slot->replicas.clear();
   for (const ClusterView::Place place : view_->preference_list(slot->number)) {
     const ClusterView::Node& node = view_->member(place);
-    if (!node.healthy()) return leave_out(slot);
+    if (!node.healthy()) return skip(slot);
     slot->replicas.push_back(node.id);
   }
   slot->sums.assign(slot->replicas.size(), std::nullopt);
   slot->missing = slot->replicas.size();
-  const std::string question = slot->question(Message::sum, parts_.actors);
+  const std::string request = slot->encode_request(Message::sum, parts_.actors);
   for (size_t i = 0; i < slot->replicas.size(); ++i) {
     auto summed = [this, slot, i](const std::optional<Sum>& sum) {
       slot->sums[i] = sum;
-      if (--slot->missing == 0) judge(slot);
+      if (--slot->missing == 0) compare_sums(slot);
     };
     if (slot->replicas[i] == view_->self_id()) {
-      add_up(slot->number, slot->clock, std::move(summed));
+      compute_sum(slot->number, slot->clock, std::move(summed));
       continue;
     }
-    parts_.calls.call(slot->replicas[i], cluster::PeerService::compare_slot, question,
+    parts_.calls.call(slot->replicas[i], cluster::PeerService::compare_slot, request,
                       cluster::CallTimeout::while_healthy(kResponseTimeoutUs),
-                      [summed = std::move(summed)](const cluster::PeerCalls::Response& answer) {
-                        object::ByteReader in(answer ? *answer : std::string_view());
+                      [summed = std::move(summed)](const cluster::PeerCalls::Response& response) {
+                        object::ByteReader in(response ? *response : std::string_view());
                         const Sum sum{in.fixed64(), in.varint()};
                         summed(in.finished() ? std::optional(sum) : std::nullopt);
                       });
   }
 }
 
-void SlotComparison::add_up(uint16_t slot, const object::CausalContext& clock, Summed done) {
-  std::make_shared<Adding>(*this, slot, clock, std::move(done))->go_on();
+void SlotComparison::compute_sum(uint16_t slot, const object::CausalContext& clock, Summed done) {
+  std::make_shared<SumScan>(*this, slot, clock, std::move(done))->go_on();
 }
 
-void SlotComparison::judge(const SlotRef& slot) {
+void SlotComparison::compare_sums(const SlotRef& slot) {
   const auto& sums = slot->sums;
-  if (!std::ranges::all_of(sums, &std::optional<Sum>::has_value)) return look_again(slot);
+  if (!std::ranges::all_of(sums, &std::optional<Sum>::has_value)) return retry_later(slot);
   const auto other = std::ranges::find_if(sums, [&](const auto& sum) { return sum != sums[0]; });
   if (other != sums.end()) {
     spdlog::warn("Slot {} is not the same on all replicas: it has {} keys and {}", slot->number,
                  sums[0]->keys, (*other)->keys);
     slot->report.differing = 1;
-    return bring_together(slot, 0);
+    return reconcile(slot, 0);
   }
   slot->report.slots = 1;
   slot->report.keys = sums[0]->keys;
   end(slot);
 }
 
-// First all that others have comes here, then what is here goes to them.
-void SlotComparison::bring_together(const SlotRef& slot, size_t next) {
+// Repairs in two rounds. This node first pulls the whole slot from each other replica, and then
+// each of them pulls it from this node.
+void SlotComparison::reconcile(const SlotRef& slot, size_t next) {
   const size_t replicas = slot->replicas.size();
-  if (next == 2 * replicas) return look_again(slot);
+  if (next == 2 * replicas) return retry_later(slot);
   const object::NodeId& replica = slot->replicas[next % replicas];
-  const auto go_on = [this, slot, next](const auto&) { bring_together(slot, next + 1); };
+  const auto go_on = [this, slot, next](const auto&) { reconcile(slot, next + 1); };
   if (replica == view_->self_id()) return go_on(0);
   if (next < replicas) return puller_.pull_all(slot->number, replica, go_on);
   parts_.calls.call(replica, cluster::PeerService::compare_slot,
-                    slot->question(Message::pull, parts_.actors),
+                    slot->encode_request(Message::pull, parts_.actors),
                     cluster::CallTimeout::while_healthy(kResponseTimeoutUs), go_on);
 }
 
-// It has changed meanwhile, here or there, or somebody did not answer.
-void SlotComparison::look_again(const SlotRef& slot) {
-  if (++slot->attempts == kAttemptsMax) return leave_out(slot);
-  later_.push_back(slot);
-  if (look_again_ != nullptr) return;
-  look_again_ = parts_.loop.start_timer(kLookAgainUs, 0, [this] {
-    const auto timer = std::move(look_again_);
-    for (const SlotRef& due : std::exchange(later_, {})) look(due);
+// Compares the slot again after a delay: it has changed or was repaired, or a replica did not
+// respond.
+void SlotComparison::retry_later(const SlotRef& slot) {
+  if (++slot->attempts == kAttemptsMax) return skip(slot);
+  retries_.push_back(slot);
+  if (retry_timer_ != nullptr) return;
+  retry_timer_ = parts_.loop.start_timer(kRetryDelayUs, 0, [this] {
+    const auto timer = std::move(retry_timer_);
+    for (const SlotRef& due : std::exchange(retries_, {})) request_sums(due);
   });
 }
 
-void SlotComparison::leave_out(const SlotRef& slot) {
+void SlotComparison::skip(const SlotRef& slot) {
   slot->report.left_out = 1;
   end(slot);
 }
@@ -220,30 +224,30 @@ void SlotComparison::leave_out(const SlotRef& slot) {
 void SlotComparison::end(const SlotRef& slot) {
   const std::shared_ptr<Run> run = slot->of;
   run->report.add(slot->report);
-  --run->under_way;
+  --run->in_flight;
   go_on(run);
 }
 
-// What is malformed, or cannot be told at this clock, gets an empty answer.
+// The response is empty if the request is malformed or the sum cannot be computed at its clock.
 void SlotComparison::serve(const object::NodeId& from, std::string_view body,
                            cluster::PeerCalls::Reply reply) {
   const Message what = body.empty() ? Message{} : static_cast<Message>(body.front());
-  const auto question = decode_compare(body.substr(std::min<size_t>(1, body.size())));
-  if (!question || question->slots.size() != 1) return reply({});
-  const uint16_t slot = question->slots.front().slot;
+  const auto request = decode_compare(body.substr(std::min<size_t>(1, body.size())));
+  if (!request || request->slots.size() != 1) return reply({});
+  const uint16_t slot = request->slots.front().slot;
   if (!parts_.store.shape().owns(slot)) return reply({});
-  const auto handles = handles_of(question->actors, parts_.actors);
-  const object::CausalContext clock = translated(question->slots.front().clock, handles);
+  const auto handles = handles_of(request->actors, parts_.actors);
+  const object::CausalContext clock = translated(request->slots.front().clock, handles);
   if (what == Message::pull) {
     return puller_.pull_all(slot, from, [reply](const auto&) { reply({}); });
   }
   if (!std::ranges::all_of(handles, &std::optional<object::ActorId>::has_value)) return reply({});
-  add_up(slot, clock, [reply](const std::optional<Sum>& sum) {
-    std::string answer;
-    object::ByteWriter out(answer);
+  compute_sum(slot, clock, [reply](const std::optional<Sum>& sum) {
+    std::string response;
+    object::ByteWriter out(response);
     if (sum) out.fixed64(sum->digest);
     if (sum) out.varint(sum->keys);
-    reply(answer);
+    reply(response);
   });
 }
 

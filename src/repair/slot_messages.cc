@@ -20,7 +20,8 @@ constexpr uint8_t kLast = 1, kDamaged = 2;
 constexpr unsigned kWantedShift = 2, kPageFlags = 15;
 constexpr size_t kSlotBytesMin = 2;
 
-// Contexts are written behind the actors that they name, which are known only then.
+// NamedWriter buffers a message body and collects the actors that its contexts refer to, because
+// the list of actors must be written before the body.
 class NamedWriter {
  public:
   explicit NamedWriter(const object::ActorTable& table) : table_(table) {}
@@ -81,9 +82,14 @@ void write_cursor(ByteWriter& out, const Cursor& cursor) {
   out.fixed64(cursor.hash);
 }
 
-enum class Question : uint8_t { compare = 1, fetch = 2, compare_with_asked = 3, fetch_some = 4 };
+enum class RequestKind : uint8_t {
+  compare = 1,
+  fetch = 2,
+  compare_with_responder = 3,
+  fetch_some = 4
+};
 
-// What a request has besides, unless it wants all states.
+// Writes the additional fields of a request that does not want all states.
 void write_selection(ByteWriter& out, const FetchRequest& request) {
   out.byte(static_cast<uint8_t>(request.wanted));
   if (request.wanted == Wanted::tagged) {
@@ -137,33 +143,33 @@ std::string encode_compare(const std::vector<SlotClock>& slots, const object::Ac
   }
   std::string body;
   ByteWriter out(body);
-  out.byte(static_cast<uint8_t>(who == Lacking::asker ? Question::compare
-                                                      : Question::compare_with_asked));
+  out.byte(static_cast<uint8_t>(who == Lacking::asker ? RequestKind::compare
+                                                      : RequestKind::compare_with_responder));
   named.finish(out);
   return body;
 }
 
 std::optional<CompareRequest> decode_compare(std::string_view body) {
   ByteReader in(body);
-  CompareRequest question;
-  const auto kind = static_cast<Question>(in.byte());
-  if (kind == Question::compare_with_asked) {
-    question.who = Lacking::asked;
-  } else if (kind != Question::compare) {
+  CompareRequest request;
+  const auto kind = static_cast<RequestKind>(in.byte());
+  if (kind == RequestKind::compare_with_responder) {
+    request.who = Lacking::asked;
+  } else if (kind != RequestKind::compare) {
     return std::nullopt;
   }
-  question.actors = read_actors(in);
+  request.actors = read_actors(in);
   const uint64_t count = in.count(kSlotBytesMin);
   if (count > kComparedSlotsMax) return std::nullopt;
   for (uint64_t i = 0; i < count && in.ok(); ++i) {
     SlotClock of;
     of.slot = read_number(in, object::kSlots);
-    if (i > 0 && of.slot <= question.slots.back().slot) in.reject();
-    of.clock = read_context(in, question.actors);
-    question.slots.push_back(std::move(of));
+    if (i > 0 && of.slot <= request.slots.back().slot) in.reject();
+    of.clock = read_context(in, request.actors);
+    request.slots.push_back(std::move(of));
   }
   if (!in.finished()) return std::nullopt;
-  return question;
+  return request;
 }
 
 std::string encode_compared(const std::vector<Compared>& slots) {
@@ -185,81 +191,81 @@ std::optional<std::vector<Compared>> decode_compared(std::string_view body, size
 
 // ---- fetch
 
-std::string encode_fetch(const FetchRequest& question, const object::ActorTable& table) {
+std::string encode_fetch(const FetchRequest& request, const object::ActorTable& table) {
   std::string body;
   ByteWriter out(body);
-  const bool all = question.wanted == Wanted::states;
-  out.byte(static_cast<uint8_t>(all ? Question::fetch : Question::fetch_some));
-  if (!all) write_selection(out, question);
-  out.varint(question.slot);
-  out.fixed64(question.walk);
-  if (question.walk != 0) {
-    write_cursor(out, question.from);
+  const bool all = request.wanted == Wanted::states;
+  out.byte(static_cast<uint8_t>(all ? RequestKind::fetch : RequestKind::fetch_some));
+  if (!all) write_selection(out, request);
+  out.varint(request.slot);
+  out.fixed64(request.walk);
+  if (request.walk != 0) {
+    write_cursor(out, request.from);
     return body;
   }
   NamedWriter named(table);
-  named.context(question.clock);
+  named.context(request.clock);
   named.finish(out);
   return body;
 }
 
 std::optional<FetchRequest> decode_fetch(std::string_view body) {
   ByteReader in(body);
-  const auto kind = static_cast<Question>(in.byte());
-  if (kind != Question::fetch && kind != Question::fetch_some) return std::nullopt;
-  FetchRequest question;
-  if (kind == Question::fetch_some) read_selection(in, question);
-  question.slot = read_number(in, object::kSlots);
-  question.walk = in.fixed64();
-  if (question.walk != 0) {
-    question.from = read_cursor(in);
+  const auto kind = static_cast<RequestKind>(in.byte());
+  if (kind != RequestKind::fetch && kind != RequestKind::fetch_some) return std::nullopt;
+  FetchRequest request;
+  if (kind == RequestKind::fetch_some) read_selection(in, request);
+  request.slot = read_number(in, object::kSlots);
+  request.walk = in.fixed64();
+  if (request.walk != 0) {
+    request.from = read_cursor(in);
   } else {
-    question.actors = read_actors(in);
-    question.clock = read_context(in, question.actors);
+    request.actors = read_actors(in);
+    request.clock = read_context(in, request.actors);
   }
   if (!in.finished()) return std::nullopt;
-  return question;
+  return request;
 }
 
-std::string encode_page(const FetchResponse& answer, const object::ActorTable& table) {
+std::string encode_page(const FetchResponse& response, const object::ActorTable& table) {
   std::string body;
   ByteWriter out(body);
-  out.fixed64(answer.walk);
-  if (answer.walk == 0) return body;
-  out.byte(static_cast<uint8_t>((answer.last ? kLast : 0) | (answer.damaged ? kDamaged : 0) |
-                                static_cast<uint8_t>(answer.has) << kWantedShift));
-  if (!answer.last) write_cursor(out, answer.next);
-  if (answer.has == Wanted::digests) {
-    out.varint(answer.digests.size());
-    for (const uint64_t digest : answer.digests) out.fixed64(digest);
+  out.fixed64(response.walk);
+  if (response.walk == 0) return body;
+  out.byte(static_cast<uint8_t>((response.last ? kLast : 0) | (response.damaged ? kDamaged : 0) |
+                                static_cast<uint8_t>(response.has) << kWantedShift));
+  if (!response.last) write_cursor(out, response.next);
+  if (response.has == Wanted::digests) {
+    out.varint(response.digests.size());
+    for (const uint64_t digest : response.digests) out.fixed64(digest);
   }
   NamedWriter named(table);
-  named.context(answer.covers);
+  named.context(response.covers);
   named.finish(out);
-  out.raw(answer.changes);
+  out.raw(response.changes);
   return body;
 }
 
 std::optional<FetchResponse> decode_page(std::string_view body) {
   ByteReader in(body);
-  FetchResponse answer;
-  answer.walk = in.fixed64();
-  if (answer.walk == 0) return in.finished() ? std::optional(answer) : std::nullopt;
+  FetchResponse response;
+  response.walk = in.fixed64();
+  if (response.walk == 0) return in.finished() ? std::optional(response) : std::nullopt;
   const uint8_t flags = in.byte();
   if (flags > kPageFlags) in.reject();
-  answer.has = static_cast<Wanted>(flags >> kWantedShift);
-  answer.last = (flags & kLast) != 0;
-  answer.damaged = (flags & kDamaged) != 0;
-  if (!answer.last) answer.next = read_cursor(in);
-  if (answer.has == Wanted::digests) {
-    answer.digests.resize(in.count(sizeof(uint64_t)));
-    for (uint64_t& digest : answer.digests) digest = in.fixed64();
+  response.has = static_cast<Wanted>(flags >> kWantedShift);
+  response.last = (flags & kLast) != 0;
+  response.damaged = (flags & kDamaged) != 0;
+  if (!response.last) response.next = read_cursor(in);
+  if (response.has == Wanted::digests) {
+    response.digests.resize(in.count(sizeof(uint64_t)));
+    for (uint64_t& digest : response.digests) digest = in.fixed64();
   }
-  answer.actors = read_actors(in);
-  answer.covers = read_context(in, answer.actors);
-  answer.changes = in.raw(in.remaining());
+  response.actors = read_actors(in);
+  response.covers = read_context(in, response.actors);
+  response.changes = in.raw(in.remaining());
   if (!in.ok()) return std::nullopt;
-  return answer;
+  return response;
 }
 
 // ---- batch

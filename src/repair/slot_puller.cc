@@ -20,12 +20,12 @@ using object::NodeId;
 
 namespace {
 
-constexpr uint64_t kAnswerTimeoutUs = 5'000'000;  // of a comparison
+constexpr uint64_t kCompareTimeoutUs = 5'000'000;  // for a compare request
 constexpr uint64_t kRetryUs = 300'000;
-constexpr unsigned kBreaksMax = 10;
-constexpr size_t kFetchesMax = 512;  // slots under way, from whomever
+constexpr unsigned kRetriesMax = 10;
+constexpr size_t kFetchesMax = 512;  // slots being fetched, from all sources together
 constexpr size_t kHurriedFetchesMax = kFetchesMax + 64;
-// No request leaves while so many bytes of pages wait to be applied.
+// No fetch request is sent while this many bytes of pages wait to be applied.
 constexpr size_t kPendingPageBytesMax = 4u << 20;
 
 size_t bytes_of(const FetchResponse& page) {
@@ -37,12 +37,12 @@ size_t bytes_of(const FetchResponse& page) {
 struct SlotPuller::Pull {
   // Allocated when the fetch begins: a node that starts queues several pulls for every slot.
   struct Transfer {
-    uint64_t dropped = 0;                        // slots when it began
-    FetchRequest request;                        // the current one, which is repeated after a break
-    FetchResponse page;                          // the response to it, until that is applied
-    std::shared_ptr<const std::string> changes;  // which the page views
+    uint64_t dropped = 0;                        // ShardStore::dropped_slots() when the fetch began
+    FetchRequest request;                        // the current request, which a retry repeats
+    FetchResponse page;                          // its response, until that is applied
+    std::shared_ptr<const std::string> changes;  // the bytes that page.changes points into
     object::CausalContext covers;
-    std::shared_ptr<LocalKeys> keys;  // null: the source does not go through all of its keys
+    std::shared_ptr<LocalKeys> keys;  // null unless the source walks all of its keys
     bool by_digests = false;
     bool damaged = false;
   };
@@ -53,7 +53,7 @@ struct SlotPuller::Pull {
   const uint16_t slot;
   const NodeId from;
   Done done;
-  unsigned attempts = 0;  // that broke since the last page
+  unsigned attempts = 0;  // failed attempts since the last page
   bool whole = false;
   std::unique_ptr<Transfer> transfer;
 };
@@ -107,8 +107,9 @@ void SlotPuller::set_reachable(const std::function<bool(const NodeId&)>& is_reac
 // ---- comparing
 
 void SlotPuller::end_turn() {
-  for (auto& [id, with] : peers_) {  // what fails at once may ask another one
-    if (!with.waiting.empty() && !with.asked && with.retry == nullptr) compare(id, with);
+  // A pull that fails immediately may queue a pull from another peer.
+  for (auto& [id, with] : peers_) {
+    if (!with.waiting.empty() && !with.comparing && with.retry == nullptr) compare(id, with);
   }
   if (page_bytes_ < kPendingPageBytesMax) fetcher_->flush();
 }
@@ -123,40 +124,41 @@ void SlotPuller::compare(const NodeId& id, Peer& with) {
   if (!with.reachable) {
     return compared(id, pulls, std::unexpected(cluster::CallFailure::not_sent));
   }
-  // A message names each slot once; who asked for one twice is told at the same time.
+  // A message names each slot once. Several pulls of one slot share its result.
   std::ranges::stable_sort(pulls, {}, [](const PullRef& pull) { return pull->slot; });
   std::vector<SlotClock> clocks;
   for (const PullRef& pull : pulls) {
     if (!clocks.empty() && clocks.back().slot == pull->slot) continue;
     clocks.push_back({pull->slot, parts_.store.clocks().clock(pull->slot)});
   }
-  with.asked = true;
+  with.comparing = true;
   parts_.calls.call(id, cluster::PeerService::pull_slot, encode_compare(clocks, parts_.actors),
-                    kAnswerTimeoutUs,
-                    [this, id, pulls = std::move(pulls)](PeerCalls::Response answer) {
-                      compared(id, pulls, answer);
+                    kCompareTimeoutUs,
+                    [this, id, pulls = std::move(pulls)](PeerCalls::Response response) {
+                      compared(id, pulls, response);
                     });
 }
 
 void SlotPuller::compared(const NodeId& id, const std::vector<PullRef>& pulls,
-                          PeerCalls::Response answer) {
+                          PeerCalls::Response response) {
   Peer& with = peers_[id];
-  with.asked = false;
+  with.comparing = false;
   size_t slots = 0;
   for (size_t i = 0; i < pulls.size(); ++i) {
     slots += i == 0 || pulls[i]->slot != pulls[i - 1]->slot ? 1 : 0;
   }
-  const auto compared = answer ? decode_compared(*answer, slots) : std::nullopt;
+  const auto compared = response ? decode_compared(*response, slots) : std::nullopt;
   if (!compared) {
     for (const PullRef& pull : pulls) {
-      if (++pull->attempts > kBreaksMax) {
+      if (++pull->attempts > kRetriesMax) {
         finish(pull, runtime::fail("the other replica does not answer"));
       } else {
         with.waiting.push_back(pull);
       }
     }
     with.retry = parts_.loop.start_timer(kRetryUs, 0, [this, id] {
-      const auto timer = std::move(peers_[id].retry);  // a turn ends, and asks again
+      // The end of this turn sends the request again.
+      const auto timer = std::move(peers_[id].retry);
     });
     return;
   }
@@ -173,7 +175,7 @@ void SlotPuller::compared(const NodeId& id, const std::vector<PullRef>& pulls,
   }
   start_fetches();
   if (covered.empty()) return;
-  // What came in this very turn is no promise yet.
+  // Changes that arrived in this turn may not be in the journal yet.
   parts_.access.after_journal([this, covered = std::move(covered)] {
     for (const PullRef& pull : covered) finish(pull, {});
   });
@@ -186,7 +188,7 @@ void SlotPuller::queue_fetch(const PullRef& pull) {
 }
 
 void SlotPuller::start_fetches() {
-  if (std::exchange(starting_, true)) return;  // one has failed at once
+  if (std::exchange(starting_, true)) return;  // This is re-entered when a fetch fails immediately.
   while (!to_fetch_.empty() &&
          fetching_.size() <
              (hurried_[to_fetch_.front()->slot] ? kHurriedFetchesMax : kFetchesMax)) {
@@ -229,17 +231,17 @@ void SlotPuller::fetch(const PullRef& pull) {
     transfer.damaged = false;
   }
   fetcher_->fetch(pull->from, request,
-                  [this, pull](PeerCalls::Response answer) { fetched(pull, answer); });
+                  [this, pull](PeerCalls::Response response) { fetched(pull, response); });
 }
 
-void SlotPuller::fetched(const PullRef& pull, PeerCalls::Response answer) {
+void SlotPuller::fetched(const PullRef& pull, PeerCalls::Response response) {
   Pull::Transfer& transfer = *pull->transfer;
-  if (!answer) return fetch_later(pull, "the other replica does not answer");
-  auto page = decode_page(*answer);
+  if (!response) return fetch_later(pull, "the other replica does not answer");
+  auto page = decode_page(*response);
   if (!page || (page->has != Wanted::states && page->has != transfer.request.wanted)) {
     return end_fetch(pull, runtime::fail("the other replica's answer cannot be read"));
   }
-  if (page->walk == 0) {  // it has begun another life
+  if (page->walk == 0) {  // The source has restarted.
     transfer.request.walk = 0;
     return fetch_later(pull, "the other replica begins again and again");
   }
@@ -251,7 +253,7 @@ void SlotPuller::fetched(const PullRef& pull, PeerCalls::Response answer) {
   transfer.request.walk != 0 ? apply(pull) : intern_covered(pull);
 }
 
-// The first page.
+// Handles the first page, which carries the dots that the fetch will cover.
 void SlotPuller::intern_covered(const PullRef& pull) {
   parts_.access.intern(pull->transfer->page.actors, [this, pull](const auto& handles) {
     if (!handles) return fetch_later(pull, "the other replica's actors cannot be saved");
@@ -259,8 +261,8 @@ void SlotPuller::intern_covered(const PullRef& pull) {
     Pull::Transfer& transfer = *pull->transfer;
     transfer.covers = translated(transfer.page.covers, all);
     transfer.by_digests = transfer.page.has == Wanted::digests;
-    // A page of recent changes covers only dots that were missing. A whole pull mends lost rows,
-    // so there an absent key proves nothing.
+    // A page of recent changes covers only dots that were missing. A whole pull repairs lost rows,
+    // so a key that its source lacks must not be taken as removed.
     const object::CausalContext& own = transfer.request.clock;
     const bool recent =
         !transfer.by_digests && !own.empty() && transfer.covers.without(own) == transfer.covers;
@@ -301,7 +303,8 @@ void SlotPuller::apply(const PullRef& pull) {
   if (transfer.keys != nullptr && !transfer.keys->note_sent(transfer.page.changes)) {
     return end_fetch(pull, runtime::fail("the other replica's changes cannot be read"));
   }
-  const auto changes = transfer.changes;  // the result may come before the call returns
+  // The callback may release the page before apply() returns.
+  const auto changes = transfer.changes;
   parts_.access.apply(pull->from, *changes, [this, pull](ReplicaAccess::Applied result) {
     switch (result) {
       case ReplicaAccess::Applied::yes:
@@ -319,7 +322,7 @@ void SlotPuller::pull_announced(const PullRef& pull, std::vector<KeyName> keys) 
   if (keys.empty()) return applied(pull);
   const KeyName key = std::move(keys.back());
   keys.pop_back();
-  // Other slots must not wait for the memory of this page: the key may take minutes.
+  // Pulling a key may take minutes, so this page must not count against other slots meanwhile.
   const size_t bytes = bytes_of(pull->transfer->page);
   page_bytes_ -= bytes;
   ranges_.pull(key, pull->from,
@@ -373,13 +376,14 @@ void SlotPuller::conclude(const PullRef& pull) {
   if (transfer.damaged) {
     return end_fetch(pull, runtime::fail("the other replica cannot read all of the slot"));
   }
-  // A source drops a slot only when this replica covers its clock. So if this one does not, the
-  // source has had the slot all the time, and the keys that it did not confirm are removed.
+  // A source drops a slot only when this replica covers its clock. So if this replica does not, the
+  // source has had the slot all along, and the keys that it did not confirm are stale.
   const bool behind = !parts_.store.clocks().covers(pull->slot, transfer.covers);
   if (!behind || transfer.keys == nullptr) return adopt_clock(pull);
   std::vector<KeyName> late = transfer.keys->take_late();
   if (!late.empty()) {
-    if (!transfer.by_digests) return conclude(pull);  // the walk has sent every key that exists
+    // A walk of states has already sent every key that exists.
+    if (!transfer.by_digests) return conclude(pull);
     transfer.request.wanted = Wanted::named;
     transfer.request.from = {};
     transfer.request.until.reset();
@@ -410,7 +414,8 @@ void SlotPuller::remove_stale_keys(const PullRef& pull) {
 }
 
 void SlotPuller::adopt_clock(const PullRef& pull) {
-  if (pull->transfer->dropped != parts_.store.dropped_slots()) {  // what has come may be gone
+  // The data fetched so far may have been dropped.
+  if (pull->transfer->dropped != parts_.store.dropped_slots()) {
     return end_fetch(pull, runtime::fail("a slot was dropped meanwhile"));
   }
   if (auto status = parts_.store.adopt_clock(pull->slot, pull->transfer->covers); !status) {
@@ -420,15 +425,15 @@ void SlotPuller::adopt_clock(const PullRef& pull) {
 }
 
 void SlotPuller::fetch_later(const PullRef& pull, const char* why) {
-  if (++pull->attempts > kBreaksMax) return end_fetch(pull, runtime::fail(why));
+  if (++pull->attempts > kRetriesMax) return end_fetch(pull, runtime::fail(why));
   take_page(*pull);
-  broken_.push_back(pull);
+  interrupted_.push_back(pull);
   release_slot(pull->slot);
   if (retry_ == nullptr) {
     retry_ = parts_.loop.start_timer(kRetryUs, 0, [this] {
       const auto timer = std::move(retry_);
-      to_fetch_.insert(to_fetch_.begin(), broken_.begin(), broken_.end());
-      broken_.clear();
+      to_fetch_.insert(to_fetch_.begin(), interrupted_.begin(), interrupted_.end());
+      interrupted_.clear();
       start_fetches();
     });
   }

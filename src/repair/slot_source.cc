@@ -14,11 +14,11 @@ namespace {
 
 // No further page is begun for a response once its pages are expected to weigh this much.
 constexpr size_t kResponseWeight = 1u << 20;
-// Pages of one response that wait for the disk at the same time.
+// The maximum number of pages of one response that wait for the disk at the same time.
 constexpr size_t kPagesAtOnce = 64;
-// Pages that turn out so large are left out, so that the response always fits in a message.
+// Pages beyond this total weight are left out, so that the response always fits into a message.
 constexpr size_t kResponseBytesMax = 64u << 20;
-// The expected weight follows a heavy page at once, and light ones by this part each.
+// The expected weight rises to that of a heavy page at once, and decays by 1/kWeightDecay per page.
 constexpr size_t kWeightDecay = 16;
 
 }  // namespace
@@ -33,7 +33,7 @@ SlotSource::SlotSource(const RepairParts& parts, const RecentDots& recent,
       settings_(settings),
       walk_(parts.random.next() | 1),
       page_weight_(settings.page_bytes) {
-  // Who sends nonsense gets no answer; its deadline tells it.
+  // A malformed request gets no response, so the requester times out.
   parts.calls.serve(cluster::PeerService::pull_slot,
                     [this](const object::NodeId&, std::string_view body,
                            cluster::PeerCalls::Reply reply) { compare(body, reply); });
@@ -53,38 +53,38 @@ bool has_all(const storage::ShardStore& store, const SlotClock& of,
 }
 
 void SlotSource::compare(std::string_view body, cluster::PeerCalls::Reply reply) {
-  const auto question = decode_compare(body);
-  if (!question) return;
-  const auto handles = handles_of(question->actors, parts_.actors);
+  const auto request = decode_compare(body);
+  if (!request) return;
+  const auto handles = handles_of(request->actors, parts_.actors);
   const auto missing = [&](const SlotClock& of) {
     return parts_.store.clocks().clock(of.slot).without(translated(of.clock, handles));
   };
   std::vector<Compared> compared;
   std::vector<SlotClock> ahead;
-  for (const SlotClock& of : question->slots) {
+  for (const SlotClock& of : request->slots) {
     if (!parts_.store.shape().owns(of.slot)) return;
-    const bool covered = question->who == Lacking::asker ? missing(of).empty()
-                                                         : !parts_.store.is_damaged(of.slot) &&
-                                                               has_all(parts_.store, of, handles);
-    const bool nothing = question->who == Lacking::asked && !parts_.store.has_keys(of.slot);
+    const bool covered = request->who == Lacking::asker ? missing(of).empty()
+                                                        : !parts_.store.is_damaged(of.slot) &&
+                                                              has_all(parts_.store, of, handles);
+    const bool nothing = request->who == Lacking::asked && !parts_.store.has_keys(of.slot);
     compared.push_back(covered ? Compared::covered : nothing ? Compared::nothing : Compared::more);
-    if (!covered || question->who == Lacking::asker) continue;
+    if (!covered || request->who == Lacking::asker) continue;
     auto more = missing(of);
     if (!more.empty()) ahead.push_back({of.slot, std::move(more)});
   }
-  std::string answer = encode_compared(compared);
+  std::string response = encode_compared(compared);
   ++statistics_.requests;
-  if (question->who == Lacking::asker) return reply(answer);
-  answer += encode_compare(ahead, parts_.actors);
-  // After a failed sync it is not on disk: then the asker's deadline tells it.
+  if (request->who == Lacking::asker) return reply(response);
+  response += encode_compare(ahead, parts_.actors);
+  // After a failed sync the changes are not on disk. No response is sent; the requester times out.
   const uint64_t end = parts_.store.journal().end_position();
-  parts_.store.when_synced(end, [this, end, reply, answer] {
-    if (parts_.store.journal().synced_position() >= end) reply(answer);
+  parts_.store.when_synced(end, [this, end, reply, response] {
+    if (parts_.store.journal().synced_position() >= end) reply(response);
   });
 }
 
-// The fetch requests of one message, until the response has left. Pages are made side by side, so
-// that their disk reads take the same few turns.
+// Batch serves the fetch requests of one message, and lives until the response is sent. It builds
+// the pages concurrently, so that their disk reads overlap.
 class SlotSource::Batch : public std::enable_shared_from_this<Batch> {
  public:
   Batch(SlotSource& source, const object::NodeId& from, std::vector<FetchRequest> requests,
@@ -97,7 +97,8 @@ class SlotSource::Batch : public std::enable_shared_from_this<Batch> {
         pages_(requests_.size()) {}
 
   void start_pages() {
-    if (std::exchange(starting_, true)) return;  // a page was complete at once
+    // This is re-entered when a page completes immediately.
+    if (std::exchange(starting_, true)) return;
     while (started_ < requests_.size() && running_ < kPagesAtOnce &&
            weight_ + running_ * source_.page_weight_ < kResponseWeight) {
       start_page(started_++);

@@ -9,7 +9,7 @@
 namespace quorate::repair {
 namespace {
 
-constexpr size_t kDigestsPerState = 4;  // in a page
+constexpr size_t kDigestsPerState = 4;  // A page may have this many times more digests than states.
 constexpr size_t kStateWeight = 256, kDigestWeight = 32;
 
 }  // namespace
@@ -21,15 +21,15 @@ SourcePage::SourcePage(const Parts& parts, FetchRequest request, Done done)
       done_(std::move(done)),
       at_(request_.from),
       states_(parts.repair.actors) {
-  answer_.walk = parts.walk;
-  answer_.has = request_.wanted;
+  response_.walk = parts.walk;
+  response_.has = request_.wanted;
 }
 
 void SourcePage::start() {
   if (request_.walk != 0 && request_.walk != parts_.walk) {
     return done_(encode_page({}, parts_.repair.actors), 0);
   }
-  if (request_.walk == 0) answer_.covers = store().clocks().clock(slot_);
+  if (request_.walk == 0) response_.covers = store().clocks().clock(slot_);
   if (request_.wanted == Wanted::named) return select_named();
   if (request_.walk != 0 || request_.wanted == Wanted::tagged) return next_portion();
   start_with_clock();
@@ -37,29 +37,30 @@ void SourcePage::start() {
 
 void SourcePage::start_with_clock() {
   const auto handles = handles_of(request_.actors, parts_.repair.actors);
-  object::CausalContext missing = answer_.covers.without(translated(request_.clock, handles));
+  object::CausalContext missing = response_.covers.without(translated(request_.clock, handles));
   auto places = parts_.recent.find(slot_, missing);
   if (!places) return begin_walk();
   recent_ = true;
-  answer_.has = Wanted::states;
-  answer_.covers = std::move(missing);
+  response_.has = Wanted::states;
+  response_.covers = std::move(missing);
   places_ = *std::move(places);
   load_places();
 }
 
-// A key may have seen a change that the clock lacks: its removal of a field came before the field.
-// No digest shows that, so the requester would accept the field later, and never get the removal.
+// The walk sends states instead of digests if a key's context may be ahead of the slot clock, as
+// when the removal of a field arrived before the field. Digests do not show that, so the requester
+// would accept the field later and never get the removal.
 void SourcePage::begin_walk() {
   ++parts_.statistics.walks;
   if (std::exchange(recent_, false)) {
     states_.finish(scratch_);
     keys_ = 0;
-    answer_.damaged = false;
-    answer_.covers = store().clocks().clock(slot_);
+    response_.damaged = false;
+    response_.covers = store().clocks().clock(slot_);
   }
   const bool ahead =
       store().keys_see_ahead(slot_) && !runtime::mutant(runtime::Mutant::digests_despite_ahead);
-  answer_.has = ahead ? Wanted::states : request_.wanted;
+  response_.has = ahead ? Wanted::states : request_.wanted;
   next_portion();
 }
 
@@ -68,12 +69,12 @@ bool SourcePage::full() const {
   return states_.bytes() >= limit.page_bytes || keys_ >= limit.page_keys;
 }
 
-bool SourcePage::has_looked_enough() const {
-  return looked_at_ >= parts_.settings.page_keys * kDigestsPerState;
+bool SourcePage::has_scanned_enough() const {
+  return scanned_ >= parts_.settings.page_keys * kDigestsPerState;
 }
 
 size_t SourcePage::weight() const {
-  return std::max(states_.bytes(), keys_ * kStateWeight) + looked_at_ * kDigestWeight;
+  return std::max(states_.bytes(), keys_ * kStateWeight) + scanned_ * kDigestWeight;
 }
 
 // ---- a walk
@@ -85,9 +86,9 @@ void SourcePage::next_portion() {
     if (!table.has_database(at_.db)) continue;
     const storage::SlotCounts& counts = table.counts(at_.db, slot_);
     if (counts.resident == 0 && counts.cold == 0) continue;
-    if (full() || has_looked_enough()) return stop_at(at_);
+    if (full() || has_scanned_enough()) return stop_at(at_);
     const auto self = shared_from_this();
-    if (answer_.has == Wanted::states) {
+    if (response_.has == Wanted::states) {
       return store().load_portion(slot_, at_.db, at_.hash, [self](const auto& portion) {
         portion ? self->add_portion(*portion) : self->fail();
       });
@@ -96,18 +97,18 @@ void SourcePage::next_portion() {
         store(), {slot_, at_.db, at_.hash}, storage::DigestScan::Of::versions,
         [self](const auto& portion) {
           if (!portion) return self->fail();
-          self->answer_.damaged = self->answer_.damaged || portion->damaged;
-          const bool listed = self->answer_.has == Wanted::digests;
+          self->response_.damaged = self->response_.damaged || portion->damaged;
+          const bool listed = self->response_.has == Wanted::digests;
           listed ? self->add_digests(*portion) : self->select_tagged(*portion);
         });
   }
-  answer_.last = true;
+  response_.last = true;
   finish();
 }
 
-// Here and below, a page never ends between keys with one hash.
+// Here and below, a page never ends between two keys with the same hash.
 void SourcePage::add_portion(const storage::ShardStore::Portion& portion) {
-  answer_.damaged = answer_.damaged || !portion.unreadable.empty();
+  response_.damaged = response_.damaged || !portion.unreadable.empty();
   std::optional<uint64_t> stopped_at, last;
   store().table().visit_slot(at_.db, slot_, at_.hash, [&](uint64_t hash, const auto* entry) {
     if (portion.end && hash >= *portion.end) return false;
@@ -125,27 +126,29 @@ void SourcePage::add_portion(const storage::ShardStore::Portion& portion) {
 void SourcePage::add_digests(const storage::PortionDigests& portion) {
   std::optional<uint64_t> last;
   for (const storage::DigestedKey& key : portion.keys) {
-    if (last && key.hash != *last && has_looked_enough()) return stop_at({at_.db, key.hash});
+    if (last && key.hash != *last && has_scanned_enough()) return stop_at({at_.db, key.hash});
     last = key.hash;
-    answer_.digests.push_back(key.digest);
-    ++looked_at_;
+    response_.digests.push_back(key.digest);
+    ++scanned_;
   }
   leave_portion(portion.end);
 }
 
-// A tag stands for a name, so a key is found even if it has changed since its digest was sent.
+// A tag depends only on the key's name, so a key is found even if it has changed since its digest
+// was sent.
 void SourcePage::select_tagged(const storage::PortionDigests& portion) {
   places_.clear();
   place_ = 0;
   for (const storage::DigestedKey& key : portion.keys) {
     if (request_.until && Cursor{at_.db, key.hash} >= *request_.until) break;
-    ++looked_at_;
+    ++scanned_;
     const Place place{at_.db, key.hash};
     const bool wanted = std::ranges::binary_search(request_.tags, storage::name_tag(key.digest));
     if (wanted && (places_.empty() || places_.back() != place)) places_.push_back(place);
   }
   portion_end_ = portion.end;
-  load_window_ = std::max(load_window_, places_.size());  // the bytes of a portion are bounded
+  // A portion's size in bytes is bounded, so all its keys may be loaded at once.
+  load_window_ = std::max(load_window_, places_.size());
   load_places();
 }
 
@@ -155,12 +158,12 @@ void SourcePage::leave_portion(std::optional<uint64_t> end) {
 }
 
 void SourcePage::stop_at(Cursor next) {
-  answer_.next = next;
+  response_.next = next;
   finish();
 }
 
 void SourcePage::fail() {
-  answer_.damaged = answer_.last = true;
+  response_.damaged = response_.last = true;
   finish();
 }
 
@@ -182,7 +185,7 @@ void SourcePage::load_places() {
   const size_t end = std::min(places_.size(), place_ + load_window_);
   load_window_ = std::min(2 * load_window_, kNamedKeysMax);
   const auto loaded = [self = shared_from_this(), end](const runtime::Status& status) {
-    self->answer_.damaged = self->answer_.damaged || !status;
+    self->response_.damaged = self->response_.damaged || !status;
     if (--self->loading_ != 0) return;
     self->add_places(end);
     self->store().let_go(self->slot_);
@@ -200,7 +203,8 @@ void SourcePage::load_places() {
   loaded({});
 }
 
-// A key of a recent change may be gone. Only a walk tells the requester so (stale_keys.h).
+// The key of a recent change may no longer exist. Only a walk lets the requester detect that
+// (stale_keys.h).
 void SourcePage::add_places(size_t end) {
   for (; place_ < end; ++place_) {
     const Place& place = places_[place_];
@@ -212,26 +216,26 @@ void SourcePage::add_places(size_t end) {
       add_state({entry->key(), hash, slot_, place.db});
       return true;
     });
-    if (recent_ && keys_ == keys_before && !answer_.damaged) return begin_walk();
+    if (recent_ && keys_ == keys_before && !response_.damaged) return begin_walk();
   }
   load_places();
 }
 
 void SourcePage::places_done() {
-  if (answer_.has == Wanted::tagged) return leave_portion(portion_end_);
+  if (response_.has == Wanted::tagged) return leave_portion(portion_end_);
   parts_.statistics.recent_pages += recent_ ? 1 : 0;
-  answer_.last = true;
+  response_.last = true;
   finish();
 }
 
-// ----
+// ---- building the response
 
 void SourcePage::add_state(const object::Key& key) {
   std::optional<object::Change> state;
   try {
     state = store().state_of(key, scratch_, parts_.ranges);
   } catch (const storage::UnreadableSegment&) {
-    answer_.damaged = true;
+    response_.damaged = true;
   }
   if (!state) return;
   states_.add(*state);
@@ -240,15 +244,15 @@ void SourcePage::add_state(const object::Key& key) {
 }
 
 void SourcePage::finish() {
-  for (unsigned db = 0; answer_.last && db < store().shape().databases; ++db) {
+  for (unsigned db = 0; response_.last && db < store().shape().databases; ++db) {
     const auto flushes = store().flushes_of(slot_, static_cast<uint16_t>(db), scratch_);
     if (flushes) states_.add(*flushes);
   }
   const size_t page_weight = weight();
   std::string changes;
   states_.finish(changes);
-  answer_.changes = changes;
-  done_(encode_page(answer_, parts_.repair.actors), page_weight);
+  response_.changes = changes;
+  done_(encode_page(response_, parts_.repair.actors), page_weight);
 }
 
 }  // namespace quorate::repair

@@ -1,5 +1,5 @@
-// SourcePage: makes the page for one fetch request (slot_source.h), and reads cold keys for it.
-// A row that cannot be read marks the page as damaged. Thread: the shard's.
+// SourcePage builds the page for one fetch request (slot_source.h), and loads the cold keys that it
+// needs. An unreadable row marks the page as damaged. Thread: the shard's.
 #pragma once
 
 #include <cstddef>
@@ -23,11 +23,11 @@ class SourcePage : public std::enable_shared_from_this<SourcePage> {
     const RecentDots& recent;
     const SlotSource::Settings& settings;
     SlotSource::Statistics& statistics;
-    uint64_t walk;  // names the walks of this incarnation
+    uint64_t walk;  // identifies the walks of this incarnation
     storage::ShardStore::Ranges ranges;
   };
-  // `weight` is the page's size, or more if it has many small keys: a measure of the work that it
-  // takes to make it and to apply it.
+  // `weight` estimates the work of building and applying the page. It is the page's size, or more
+  // if the page has many small keys.
   using Done = std::move_only_function<void(std::string page, size_t weight)>;
 
   SourcePage(const Parts& parts, FetchRequest request, Done done);
@@ -39,7 +39,7 @@ class SourcePage : public std::enable_shared_from_this<SourcePage> {
 
   storage::ShardStore& store() { return parts_.repair.store; }
   bool full() const;
-  bool has_looked_enough() const;
+  bool has_scanned_enough() const;
   size_t weight() const;
   void start_with_clock();
   void begin_walk();
@@ -64,16 +64,19 @@ class SourcePage : public std::enable_shared_from_this<SourcePage> {
   const FetchRequest request_;
   const uint16_t slot_;
   Done done_;
-  FetchResponse answer_;
+  FetchResponse response_;
   Cursor at_;
   object::ChangeWriter states_;
   std::string scratch_;
-  size_t keys_ = 0, looked_at_ = 0;
+  size_t keys_ = 0, scanned_ = 0;
 
-  // Single keys to send: of recent changes, by name, or by tag from the current portion.
+  // Individual keys to send: those of recent changes, those requested by name, or those of the
+  // current portion that were requested by tag.
   std::vector<Place> places_;
   size_t place_ = 0;
-  size_t load_window_ = 8;  // doubles while the page has room, which bounds the memory
+  // How many keys are loaded at once. It starts small to bound the memory, and doubles while the
+  // page is not full.
+  size_t load_window_ = 8;
   size_t loading_ = 0;
   std::optional<uint64_t> portion_end_;
   bool recent_ = false;

@@ -61,12 +61,13 @@ void StaleKeys::scan(std::optional<uint64_t> portion_end) {
   });
   at_ = next ? Cursor{at_.db, *next} : Cursor{static_cast<uint16_t>(at_.db + 1), 0};
   witness_ = 0;
-  if (!removals_.empty()) return ask_next_witness();
+  if (!removals_.empty()) return query_next_witness();
   if (!next) return load_next();
   parts_.loop.post([self = shared_from_this()] { self->load_next(); });
 }
 
-// The state that the source would send of the key: it has seen its clock, and shows nothing.
+// Builds the state that the source would send for the key: it has seen the source's clock and has
+// no versions.
 void StaleKeys::add_removal(const object::Key& key) {
   std::string own_payload;
   auto change = parts_.store.state_of(key, own_payload, storage::ShardStore::Ranges::yes);
@@ -81,7 +82,7 @@ void StaleKeys::add_removal(const object::Key& key) {
   if (!own) return;
   object::Delta absent;
   absent.dots = own->dots.without(own->dots.without(keys_->covers()));
-  if (absent.dots.empty()) return;  // it was written after the source noted its clock
+  if (absent.dots.empty()) return;  // The key was written after the source recorded its clock.
   absent.change.seen = keys_->covers();
   std::string payload;
   absent.encode(payload);
@@ -97,7 +98,7 @@ bool StaleKeys::is_stale(const object::Change& removal) const {
   return keys_->is_unconfirmed(removal.db, hash);
 }
 
-void StaleKeys::ask_next_witness() {
+void StaleKeys::query_next_witness() {
   std::erase_if(removals_, [this](const auto& kept) { return !is_stale(kept->change); });
   if (removals_.empty()) return load_next();
   if (witness_ == witnesses_.size()) return apply_removals();
@@ -105,18 +106,18 @@ void StaleKeys::ask_next_witness() {
   request.slot = slot_;
   request.wanted = Wanted::named;
   for (const auto& kept : removals_) request.names.push_back({kept->change.db, kept->key});
-  ask_witness(request);
+  query_witness(request);
 }
 
-void StaleKeys::ask_witness(const FetchRequest& request) {
+void StaleKeys::query_witness(const FetchRequest& request) {
   fetcher_.fetch(witnesses_[witness_], request,
                  [self = shared_from_this(), request](auto response) mutable {
                    self->witness_responded(std::move(request), response);
                  });
 }
 
-// A replica that lacks changes of the source may be an older copy itself, and is no witness. One of
-// an older release sends all its keys, and need not be asked again.
+// A replica that lacks changes of the source may be an older copy itself, so it is not a witness. A
+// replica of an older release sends all its keys, so it need not be queried again.
 void StaleKeys::witness_responded(FetchRequest request, cluster::PeerCalls::Response response) {
   const auto page = response ? decode_page(*response) : std::nullopt;
   const bool counts =
@@ -127,17 +128,18 @@ void StaleKeys::witness_responded(FetchRequest request, cluster::PeerCalls::Resp
   if (counts && !page->last) {
     request.walk = page->walk;
     request.from = page->next;
-    return ask_witness(request);
+    return query_witness(request);
   }
   if (counts && page->has == Wanted::named) {
     ++witness_;
   } else {
     witnesses_.erase(witnesses_.begin() + static_cast<std::ptrdiff_t>(witness_));
   }
-  ask_next_witness();
+  query_next_witness();
 }
 
-// The keys are not applied. A live one counts if the source's clock covers its latest change.
+// Confirms each live key of a witness whose latest change the source's clock covers. The changes
+// are not applied.
 bool StaleKeys::note_witnessed(std::string_view changes) {
   return visit_key_changes(
       changes, parts_.actors, [this](const object::Change& change, const auto& handles) {

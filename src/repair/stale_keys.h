@@ -1,13 +1,14 @@
-// StaleKeys: removes the local keys that another replica has removed and keeps no tombstone of.
+// StaleKeys removes local keys that another replica has removed and no longer has a tombstone for.
+// This prevents deleted keys from being resurrected.
 //
-// A tombstone is reaped once every member has it on disk. A member that later starts from an older
+// A tombstone is purged once every member has it on disk. A member that later starts from an older
 // copy of its directory has the key again, and no message says that it was removed. So before a
-// replica adopts the clock of a source, it looks at the keys that the walk has not confirmed
-// (LocalKeys): those of their versions that the clock covers were removed there
+// replica adopts the slot clock of a source, it checks the keys that the walk has not confirmed
+// (LocalKeys). Their versions that the clock covers were removed at the source
 // (docs/internals/merging.md, "When a clock may join").
 //
-// A row that the source's disk has lost looks the same. So before each removal the other
-// replicas are asked as witnesses: a key stays if one of them has the source's clock and the key.
+// A row that the source's disk has lost looks the same. So before each removal the other replicas
+// are queried as witnesses: a key stays if one of them covers the source's clock and has the key.
 // One object serves one pull of one slot. Thread: the shard's.
 #pragma once
 
@@ -34,11 +35,12 @@ class StaleKeys : public std::enable_shared_from_this<StaleKeys> {
   // Receives the number of keys that had stale versions.
   using Done = std::move_only_function<void(runtime::Result<size_t>)>;
 
-  // REQUIRES: the parts and the fetcher outlive this.
+  // REQUIRES: `parts` and `fetcher` outlive this object.
   StaleKeys(const RepairParts& parts, PageFetcher& fetcher, uint16_t slot,
             const object::NodeId& source, std::shared_ptr<LocalKeys> keys);
 
-  // Afterwards no key is unconfirmed. REQUIRES: all pages were applied; a shared_ptr owns this.
+  // Removes the stale keys. Afterwards no key is unconfirmed.
+  // REQUIRES: all pages have been applied, and a shared_ptr owns this object.
   void remove(std::vector<object::NodeId> witnesses, Done done);
 
  private:
@@ -46,8 +48,8 @@ class StaleKeys : public std::enable_shared_from_this<StaleKeys> {
   void scan(std::optional<uint64_t> portion_end);
   void add_removal(const object::Key& key);
   bool is_stale(const object::Change& removal) const;
-  void ask_next_witness();
-  void ask_witness(const FetchRequest& request);
+  void query_next_witness();
+  void query_witness(const FetchRequest& request);
   void witness_responded(FetchRequest request, cluster::PeerCalls::Response response);
   bool note_witnessed(std::string_view changes);
   void apply_removals();
@@ -58,9 +60,9 @@ class StaleKeys : public std::enable_shared_from_this<StaleKeys> {
   const object::NodeId source_;
   const std::shared_ptr<LocalKeys> keys_;
   std::vector<object::NodeId> witnesses_;
-  size_t witness_ = 0;  // the one that is asked about `removals_`
+  size_t witness_ = 0;  // index of the witness that is being queried about removals_
   Cursor at_;
-  std::vector<std::unique_ptr<object::KeptChange>> removals_;  // of the last portion
+  std::vector<std::unique_ptr<object::KeptChange>> removals_;  // candidates from the last scan
   size_t removed_ = 0;
   Done done_;
 };

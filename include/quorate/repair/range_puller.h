@@ -1,11 +1,11 @@
-// RangePuller: brings single keys of this shard up to another replica's, in ranges
-// (docs/internals/merging.md, "Ranges"). It is used for the keys that ShardStore::state_of() only
-// announces.
+// RangePuller runs anti-entropy for single large keys of this shard: it pulls the ranges that
+// differ from another replica (docs/internals/merging.md, "Ranges"). It is used for the keys that
+// ShardStore::state_of() only announces.
 //
-// A pull that succeeded has the effect of merging the state that the source had of the key at some
-// time after pull() was called, and the journal has it. What a pull that failed has merged stays.
-// Each key is pulled from one replica at a time, and the keys take turns, so that few pages are in
-// flight. Thread: the shard's. Errors: the reason, in words.
+// A successful pull has the effect of merging the source's state of the key from some time after
+// pull() was called, and the result is in the journal. A failed pull keeps what it has merged. Each
+// key is pulled from one replica at a time, and the keys advance round-robin, so that few pages are
+// in flight. Errors are descriptive texts. Thread: the shard's.
 #pragma once
 
 #include <cstdint>
@@ -27,18 +27,19 @@ class RangeTransfer;
 
 class RangePuller final : private storage::MergeListener {
  public:
-  // Receives what the source had seen of the key.
+  // Receives the source's causal context of the key.
   using Done = std::move_only_function<void(runtime::Result<object::CausalContext>)>;
 
-  // If `enabled`, it serves PeerService::ranges on the data lane. REQUIRES: the parts outlive it.
+  // If `enabled`, this registers PeerService::ranges on the data lane.
+  // REQUIRES: everything that `parts` refers to outlives this object.
   RangePuller(const RepairParts& parts, bool enabled);
   ~RangePuller() override;
   RangePuller(const RangePuller&) = delete;
   RangePuller& operator=(const RangePuller&) = delete;
 
-  // `done` is not called before this returns. REQUIRES: the key is of this shard.
+  // `done` is not called before this returns. REQUIRES: the key belongs to this shard.
   void pull(const KeyName& key, const object::NodeId& from, Done done);
-  // Has the other replica pull the key from this one.
+  // Requests that the replica `to` pulls the key from this node.
   void push(const KeyName& key, const object::NodeId& to,
             std::move_only_function<void(bool pulled)> done);
 
@@ -50,7 +51,8 @@ class RangePuller final : private storage::MergeListener {
   };
   struct Pulls {
     std::shared_ptr<RangeTransfer> transfer;
-    std::vector<Waiter> served, queued;  // by that transfer, and by later ones
+    // `served` wait for the current transfer, and `queued` for later ones.
+    std::vector<Waiter> served, queued;
   };
 
   void will_apply(const object::Change& change) override;
@@ -63,8 +65,8 @@ class RangePuller final : private storage::MergeListener {
 
   const RepairParts parts_;
   std::map<KeyId, Pulls> pulls_;
-  std::deque<KeyId> ready_;  // for their next step
-  unsigned steps_ = 0;       // under way
+  std::deque<KeyId> ready_;  // keys that are ready for their next step
+  unsigned steps_ = 0;       // steps in flight
 };
 
 }  // namespace quorate::repair

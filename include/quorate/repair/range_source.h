@@ -1,8 +1,8 @@
-// RangeSource: serves the ranges of this shard's keys to other replicas (range_messages.h), and
-// knows which nodes can take a key in that way.
+// RangeSource serves the ranges of this shard's keys to other replicas (range_messages.h). It also
+// tracks which nodes support range transfers.
 //
-// A response has about one page of elements. It leaves once the journal has what it says. Nothing
-// is remembered of a transfer: the requester paces it. Thread: the shard's.
+// A response carries about one page of elements, and is sent only once its content is in the
+// journal. The source keeps no state for a transfer; the requester drives it. Thread: the shard's.
 #pragma once
 
 #include <cstddef>
@@ -19,21 +19,22 @@ namespace quorate::repair {
 class RangeSource {
  public:
   struct Settings {
-    size_t page_bytes = 128u << 10;  // as the elements are in memory
-    bool enabled = true;             // false: as an older release, for tests of mixed clusters
+    size_t page_bytes = 128u << 10;  // measured by the elements' size in memory
+    bool enabled = true;  // If false, this acts like an older release, for tests of mixed clusters.
   };
   struct Statistics {
     uint64_t requests = 0, elements_sent = 0;
-    uint64_t bytes = 0;  // of the requests and their responses
+    uint64_t bytes = 0;  // size of the requests and their responses
   };
 
-  // Serves PeerService::ranges on the bulk lane from now on. REQUIRES: the parts outlive it.
+  // Registers PeerService::ranges on the bulk lane.
+  // REQUIRES: everything that `parts` refers to outlives this object.
   RangeSource(const RepairParts& parts, Settings settings);
   RangeSource(const RangeSource&) = delete;
   RangeSource& operator=(const RangeSource&) = delete;
 
-  // Finds out whether the node is of an older release. Until then it counts as none: such a node
-  // refuses a batch with an announcement as malformed, and tries again.
+  // Probes whether the node supports range transfers, and assumes that it does until it responds.
+  // Meanwhile an older node rejects a batch with an announcement as malformed, and retries.
   void on_connected(const object::NodeId& node);
   storage::ShardStore::Ranges ranges_for(const object::NodeId& node) const;
 

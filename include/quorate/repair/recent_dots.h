@@ -1,8 +1,9 @@
-// RecentDots: which key each of a shard's latest changes was of, so that a replica that lacks a few
-// of them can be sent just those keys (docs/internals/cluster.md).
+// RecentDots maps the dots of a shard's latest changes to their keys. A replica that lacks only a
+// few of those changes can then be sent just those keys (docs/internals/cluster.md).
 //
-// Bounded: the oldest is forgotten. An entry is a fact about a dot and never becomes wrong; that
-// one is missing says nothing. Nothing is allocated before the first. Thread: the shard's.
+// It is a bounded ring buffer that overwrites its oldest entry. An entry never becomes wrong, and a
+// missing entry implies nothing. No memory is allocated before the first entry. Thread: the
+// shard's.
 #pragma once
 
 #include <cstddef>
@@ -22,18 +23,18 @@ class RecentDots {
 
   explicit RecentDots(size_t capacity = kCapacity) : capacity_(capacity) {}
 
-  // Where a change was made. Of a flush only the slot matters.
+  // Identifies the key of a change. For a flush, only the slot matters.
   struct Place {
     uint16_t db = 0;
     uint64_t hash = 0;
 
     friend auto operator<=>(const Place&, const Place&) = default;
   };
-  // `hash`: of the change's key.
+  // `hash` is the hash of the change's key.
   void add(const object::Change& change, uint64_t hash);
 
-  // The keys that these dots changed, each once; nothing if one of the dots is not known here.
-  // Flushes have none.
+  // Returns the keys that these dots changed, without duplicates, or nullopt if one of the dots is
+  // unknown. Flushes contribute no keys.
   std::optional<std::vector<Place>> find(uint16_t slot, const object::CausalContext& dots) const;
 
  private:
@@ -42,23 +43,23 @@ class RecentDots {
     Place place;
     uint16_t slot = 0;
     bool flush = false;
-    mutable uint32_t before = 0;  // the number of the slot's entry before this one, once linked
+    mutable uint32_t before = 0;  // the number of the slot's previous entry, set by link()
   };
 
-  const Entry* find(uint32_t number) const {  // null: forgotten
+  const Entry* find(uint32_t number) const {  // Returns null if the entry has been overwritten.
     const bool known = number != 0 && added_ - number < entries_.size();
     return known ? &entries_[number % capacity_] : nullptr;
   }
 
-  // Links the entries that were added since the last call to the others of their slots. This is
-  // left to find(), which is rare, because it would cost every change a cache miss.
+  // Links the entries added since the last call into the lists of their slots. find() does this,
+  // because it is rare and linking in add() would cost every change a cache miss.
   void link() const;
 
   const size_t capacity_;
-  std::vector<Entry> entries_;          // by number, a ring once it is full
-  mutable std::vector<uint32_t> last_;  // by slot: the number of its last linked entry
-  uint32_t added_ = 0;                  // the last number
-  mutable uint32_t linked_ = 0;         // the last number that link() has seen
+  std::vector<Entry> entries_;          // indexed by entry number modulo capacity_
+  mutable std::vector<uint32_t> last_;  // the number of each slot's last linked entry
+  uint32_t added_ = 0;                  // the number of the newest entry
+  mutable uint32_t linked_ = 0;         // the number of the newest linked entry
 };
 
 }  // namespace quorate::repair

@@ -1,4 +1,5 @@
-// ReplicaAccess: what repair needs of the room above it, which applies changes of other nodes.
+// ReplicaAccess is the interface through which the repair module uses the coordinator module above
+// it, which applies changes from other nodes.
 //
 // Thread: the shard's.
 #pragma once
@@ -21,26 +22,26 @@ class ReplicaAccess {
   virtual ~ReplicaAccess() = default;
 
   enum class Applied : uint8_t {
-    yes,        // and the journal has all of it
-    malformed,  // and never will be
-    later,      // not now: something could not be read or saved
+    yes,        // The whole batch is applied and in the journal.
+    malformed,  // The batch can never be applied.
+    later,      // Something could not be read or saved; a retry may succeed.
   };
-  // Applies a batch of another node's changes (object/change.h), each with its own merge.
+  // Applies a batch of another node's changes (object/change.h), merging each one separately.
   virtual void apply(const object::NodeId& from, std::string_view batch,
                      std::move_only_function<void(Applied)> done) = 0;
-  // Handles for actors that another node named, persisted if they are new.
+  // intern() returns local handles for actors that another node has named, and persists new ones.
   using Interned = std::move_only_function<void(runtime::Result<std::vector<object::ActorId>>)>;
   virtual void intern(std::vector<object::Actor> actors, Interned done) = 0;
-  // Calls `run` in a turn in which the key is in memory or absent, and not locked; at once if it
-  // is. REQUIRES: `key.name` stays until then.
+  // when_ready() calls `run` in a turn in which the key is in memory or absent, and not locked. It
+  // does so immediately if that is already true. REQUIRES: `key.name` stays valid until then.
   using Ready = std::move_only_function<void(runtime::Status)>;
   virtual void when_ready(const object::Key& key, Ready run) = 0;
-  // Calls `task` when the journal has everything the shard has changed so far.
+  // Calls `task` once all of the shard's changes so far are in the journal.
   virtual void after_journal(runtime::Task task) = 0;
 };
 
-// What the classes of this room work with. They serve and ask on the lane of data to compare, on
-// that of bulk to fetch.
+// The dependencies that all classes of this module share. Comparisons use the data lane (`calls`),
+// and fetches use the bulk lane (`bulk`).
 struct RepairParts {
   runtime::Loop& loop;
   runtime::Random& random;

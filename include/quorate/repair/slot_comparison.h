@@ -1,9 +1,10 @@
-// SlotComparison: finds replicas that show something else than others although their clocks say the
-// same, and mends them (docs/internals/cluster.md, "Comparing").
+// SlotComparison is background anti-entropy by digests. It finds replicas whose visible data
+// differs although their slot clocks (version vectors) are equal, and repairs them
+// (docs/internals/cluster.md, "Comparing").
 //
-// All slots are compared one after the other, in the background, which takes a small part of the
-// time; compare() does it now. A slot that changes all the while cannot be compared. Thread: the
-// shard's.
+// In the background, all slots are compared one after another, using a small fraction of the time.
+// compare() starts a comparison immediately. A slot that changes constantly cannot be compared.
+// Thread: the shard's.
 #pragma once
 
 #include <cstdint>
@@ -22,17 +23,18 @@ namespace quorate::repair {
 
 class SlotComparison {
  public:
-  // What became of slots.
+  // The outcome of comparing some slots.
   struct Report {
-    uint64_t slots = 0, keys = 0;  // compared; keys as the coordinator has them
-    uint64_t differing = 0;        // slots that were not the same, or are not yet
-    uint64_t left_out = 0;         // slots that changed all the while, or a replica was away
+    uint64_t slots = 0, keys = 0;  // slots found equal, and their keys on the coordinator
+    uint64_t differing = 0;        // slots that differed, whether or not they are repaired now
+    uint64_t left_out = 0;         // slots skipped because they kept changing or a replica was down
 
     void add(const Report& other);
   };
   using Done = std::move_only_function<void(const Report&)>;
 
-  // Serves PeerService::compare_slot from now on. REQUIRES: the parts outlive it.
+  // Registers PeerService::compare_slot.
+  // REQUIRES: `puller` and everything that `parts` refers to outlive this object.
   SlotComparison(const RepairParts& parts, SlotPuller& puller);
   SlotComparison(const SlotComparison&) = delete;
   SlotComparison& operator=(const SlotComparison&) = delete;
@@ -40,33 +42,33 @@ class SlotComparison {
   void set_view(std::shared_ptr<const cluster::ClusterView> view) { view_ = std::move(view); }
   // Compares those of the slots that this node coordinates.
   void compare(std::deque<uint16_t> slots, Done done);
-  // Since the start.
+  // Returns the totals since the process started.
   const Report& total() const { return total_; }
-  // Of comparisons of several slots, which an operator has asked for.
+  // Returns the progress of comparisons of several slots, which only an operator requests.
   runtime::ProgressStats progress() const { return progress_.stats(); }
 
  private:
-  // What a slot shows.
+  // The digest and the number of a slot's visible keys.
   struct Sum {
     uint64_t digest = 0, keys = 0;
     friend bool operator==(const Sum&, const Sum&) = default;
   };
   using Summed = std::move_only_function<void(const std::optional<Sum>&)>;
   struct Run;
-  struct Adding;
+  struct SumScan;
   struct Slot;
   using SlotRef = std::shared_ptr<Slot>;
 
   void compare_next();
   void go_on(const std::shared_ptr<Run>& run);
-  void look(const SlotRef& slot);
-  void judge(const SlotRef& slot);
-  void bring_together(const SlotRef& slot, size_t next);
-  void look_again(const SlotRef& slot);
-  void leave_out(const SlotRef& slot);
+  void request_sums(const SlotRef& slot);
+  void compare_sums(const SlotRef& slot);
+  void reconcile(const SlotRef& slot, size_t next);
+  void retry_later(const SlotRef& slot);
+  void skip(const SlotRef& slot);
   void end(const SlotRef& slot);
   void serve(const object::NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply);
-  void add_up(uint16_t slot, const object::CausalContext& clock, Summed done);
+  void compute_sum(uint16_t slot, const object::CausalContext& clock, Summed done);
 
   const RepairParts parts_;
   SlotPuller& puller_;
@@ -74,9 +76,10 @@ class SlotComparison {
   Report total_;
   runtime::Progress progress_{parts_.loop.clock(), "Comparing slots", "slots"};
   unsigned next_slot_;
-  std::vector<SlotRef> later_;
-  // Of those, if there are any; of the next slot in the background, unless one is compared.
-  std::unique_ptr<runtime::Timer> look_again_, timer_;
+  std::vector<SlotRef> retries_;
+  // The first timer retries the slots in retries_, if there are any. The second starts the next
+  // background comparison, unless one is running.
+  std::unique_ptr<runtime::Timer> retry_timer_, timer_;
 };
 
 }  // namespace quorate::repair

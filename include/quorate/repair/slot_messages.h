@@ -1,16 +1,16 @@
-// What two replicas say to each other to bring one of them up to the other: questions and answers
-// of services of PeerCalls (docs/internals/cluster.md).
+// These are the anti-entropy messages with which one replica catches up with another. They are
+// requests and responses of PeerCalls services (docs/internals/cluster.md).
 //
-//   compare  "of these slots I have this clock": answered, slot by slot, whether there is more, or
-//            whether the one asked lacks something
-//   fetch    "send me of this slot what my clock lacks", and "go on from here": answered with a
-//            page of changes (object/change.h), or of key digests
-//   batch    many fetch requests in one message, and their pages in one response
+//   compare  Carries the requester's slot clocks (version vectors). The response says for each slot
+//            whether the responder has more changes, or whether it lacks some itself.
+//   fetch    Requests the changes of a slot that the requester's clock lacks, or the next page from
+//            a cursor. The response is a page of changes (object/change.h) or of key digests.
+//   batch    Carries many fetch requests in one message, and their pages in one response.
 //
-// Handles of actors mean nothing on another node: a message names its actors once and refers to
-// them by index, so a decoded context is in indices until translated(). Format: a byte for the
-// question, then fields of object/codec.h; every message is decoded whole or refused. Thread:
-// values.
+// Actor handles are local to a node. A message therefore lists its actors once and refers to them
+// by index, and a decoded context uses those indices until it is translated(). A request is one
+// byte for its kind, followed by fields of object/codec.h. A message is decoded completely or
+// rejected. Thread: any; these are plain values.
 #pragma once
 
 #include <cstdint>
@@ -33,27 +33,28 @@ struct SlotClock {
   uint16_t slot = 0;
   object::CausalContext clock;
 };
-// Which side the question is about. What the asked one does not lack has outlived any power cut
-// there.
+// Selects whose missing changes a compare request is about. If the responder reports that it lacks
+// nothing, those changes are synced to its disk and survive a power failure.
 enum class Lacking : uint8_t { asker, asked };
 struct CompareRequest {
   Lacking who = Lacking::asker;
   std::vector<object::Actor> actors;
-  std::vector<SlotClock> slots;  // ascending; clocks in indices
+  std::vector<SlotClock> slots;  // in ascending order; the clocks use actor indices
 };
-// `slots`: clocks in handles of `table`.
+// The clocks in `slots` use the actor handles of `table`.
 std::string encode_compare(const std::vector<SlotClock>& slots, const object::ActorTable& table,
                            Lacking who = Lacking::asker);
 std::optional<CompareRequest> decode_compare(std::string_view body);
 
-// `nothing`: the one asked lacks something, but has no key of the slot at all.
+// `nothing` means that the responder lacks changes and has no keys in the slot at all.
 enum class Compared : uint8_t { covered = 0, more = 1, nothing = 2 };
-// One for each slot, in their order. If it was asked what it lacks itself, it adds a comparison of
-// its own: what it has beyond the clocks that it covers.
+// Encodes one result per slot, in the order of the request. If the request was about what the
+// responder lacks, the responder appends a compare message of its own, with the dots that it has
+// beyond the clocks that it covers.
 std::string encode_compared(const std::vector<Compared>& slots);
 std::optional<std::vector<Compared>> decode_compared(std::string_view body, size_t slots);
 
-// A place in a slot, in the order of storage.
+// A position in a slot, in storage order.
 struct Cursor {
   uint16_t db = 0;
   uint64_t hash = 0;
@@ -68,7 +69,7 @@ struct KeyName {
   friend bool operator==(const KeyName&, const KeyName&) = default;
 };
 
-// What a fetch request asks for. Releases up to 0.3.0 know only `states`.
+// What a fetch request selects. Releases up to 0.3.0 know only `states`.
 enum class Wanted : uint8_t {
   states,   // the states of all keys
   digests,  // one per key (storage/value/key_digest.h); the first response may send states instead
@@ -78,44 +79,47 @@ enum class Wanted : uint8_t {
 
 struct FetchRequest {
   uint16_t slot = 0;
-  uint64_t walk = 0;  // of the answer to the first; 0: this is the first
-  Cursor from;        // where to go on
+  uint64_t walk = 0;  // from the first response; 0 in the first request
+  Cursor from;        // where to continue
   std::vector<object::Actor> actors;
-  object::CausalContext clock;  // the asker's, of the first only
+  object::CausalContext clock;  // the requester's slot clock, only in the first request
   Wanted wanted = Wanted::states;
-  std::optional<Cursor> until;  // nothing: to the end of the slot
+  std::optional<Cursor> until;  // If unset, the range extends to the end of the slot.
   std::vector<uint16_t> tags;   // ascending
   std::vector<KeyName> names;
 };
-// `question.clock` in handles of `table`; `question.actors` is not looked at.
-std::string encode_fetch(const FetchRequest& question, const object::ActorTable& table);
+// `request.clock` uses the actor handles of `table`. `request.actors` is ignored.
+std::string encode_fetch(const FetchRequest& request, const object::ActorTable& table);
 std::optional<FetchRequest> decode_fetch(std::string_view body);
 
 struct FetchResponse {
-  uint64_t walk = 0;     // 0: it is not known here any more, begin again
-  bool last = false;     // nothing comes behind this page
-  bool damaged = false;  // it lacks keys whose rows cannot be read
-  Cursor next;           // of all but the last
+  // 0 means that the source no longer knows the walk, so the requester must start again.
+  uint64_t walk = 0;
+  bool last = false;     // This is the last page.
+  bool damaged = false;  // The page lacks keys whose rows are unreadable.
+  Cursor next;           // where to continue, unless this is the last page
   std::vector<object::Actor> actors;
-  object::CausalContext covers;  // first page: what the asker has once it has applied all pages
-  Wanted has = Wanted::states;   // what the source has chosen to send
+  // In the first page: the dots that the requester has once it has applied all pages.
+  object::CausalContext covers;
+  Wanted has = Wanted::states;  // what the source has chosen to send
   std::vector<uint64_t> digests;
-  std::string_view changes;  // a batch
+  std::string_view changes;  // a batch of changes (object/change.h)
 };
-std::string encode_page(const FetchResponse& answer, const object::ActorTable& table);
-// `changes` views `body`.
+std::string encode_page(const FetchResponse& response, const object::ActorTable& table);
+// The result's `changes` is a view into `body`.
 std::optional<FetchResponse> decode_page(std::string_view body);
 
-// A batch of encoded fetch requests, or of the pages for them in the same order. An empty page
-// means that the response had no room for it; the first is never empty. The parts view `body`.
+// A batch consists of encoded fetch requests, or of their pages in the same order. An empty page
+// means that it did not fit into the response; the first page is never empty. The decoded parts are
+// views into `body`.
 std::string encode_batch(std::span<const std::string> parts);
 std::optional<std::vector<std::string_view>> decode_batch(std::string_view body);
 
-// The context in handles: `handles[i]` is that of actor i. Dots of actors without a handle are left
-// out. REQUIRES: handles are distinct.
+// Translates a context from actor indices to local handles, where `handles[i]` is the handle of
+// actor i. Dots of actors without a handle are dropped. REQUIRES: the handles are distinct.
 object::CausalContext translated(const object::CausalContext& context,
                                  std::span<const std::optional<object::ActorId>> handles);
-// The handles of those that the table knows.
+// Returns the local handle of each actor, or nullopt for one that `table` does not know.
 std::vector<std::optional<object::ActorId>> handles_of(std::span<const object::Actor> actors,
                                                        const object::ActorTable& table);
 

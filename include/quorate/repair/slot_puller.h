@@ -1,11 +1,13 @@
-// SlotPuller: brings slots of this shard up to what another replica holds
-// (docs/internals/cluster.md, "Catching up").
+// SlotPuller is the requesting side of catch-up (anti-entropy). It fetches the changes of this
+// shard's slots that another replica has and this one lacks (docs/internals/cluster.md, "Catching
+// up").
 //
-// A pull that succeeded means: whatever the other one had of the slot when pull() was called is
-// here, durably. After ten breaks without a page in between a pull fails. It may be called again at
-// any time: what was applied stays. Many slots are fetched at once, but each from one replica at a
-// time, so that the next sends only what the first did not have. Thread: the shard's. Units:
-// microseconds. Errors: the reason, in words.
+// After a successful pull, everything that the source had in the slot when pull() was called is
+// stored here durably. A pull fails after ten retries without progress. It may be repeated at any
+// time, and what was applied stays applied. Many slots are fetched concurrently, but each from one
+// replica at a time, so that the next replica sends only what the first did not have.
+//
+// Errors are descriptive texts. Times are in microseconds. Thread: the shard's.
 #pragma once
 
 #include <bitset>
@@ -31,56 +33,57 @@ class SlotPuller final : private storage::MergeListener {
  public:
   using Done = std::move_only_function<void(runtime::Status)>;
 
-  // REQUIRES: the parts outlive it.
+  // REQUIRES: `ranges` and everything that `parts` refers to outlive this object.
   SlotPuller(const RepairParts& parts, RangePuller& ranges);
   ~SlotPuller() override;
   SlotPuller(const SlotPuller&) = delete;
   SlotPuller& operator=(const SlotPuller&) = delete;
 
-  // REQUIRES: the slot is of this shard.
+  // REQUIRES: the slot belongs to this shard.
   void pull(uint16_t slot, const object::NodeId& from, Done done);
-  // From all of them, one after the other, so that each sends only what the others did not have.
-  // Ends with the first error.
+  // Pulls from each replica in sequence, so that each sends only what the earlier ones did not
+  // have. Stops at the first error.
   void pull(uint16_t slot, std::vector<object::NodeId> from, Done done);
-  // All that the other one has of the slot, whatever the clock covers.
+  // Pulls all of the source's keys in the slot, even those that the local slot clock covers.
   void pull_all(uint16_t slot, const object::NodeId& from, Done done);
-  // Commands wait for the slot: what is pulled of it goes before all else.
+  // Gives the slot's pulls priority over all others, because commands are waiting for it.
   void hurry(uint16_t slot);
-  // Which nodes may answer: others are not asked until they may, and hold up none meanwhile.
+  // Sets which nodes are reachable. No requests are sent to the others, so they delay no other
+  // pull.
   void set_reachable(const std::function<bool(const object::NodeId&)>& is_reachable);
-  // Sends what the turn has asked; before PeerCalls::flush().
+  // Sends the requests that were queued in this turn. Call it before PeerCalls::flush().
   void end_turn();
 
-  // That have come since the start.
+  // Returns the number of pages received since the process started.
   uint64_t pages() const { return pages_; }
-  // Pulls that have not ended.
+  // Returns the number of unfinished pulls.
   uint64_t open() const { return open_; }
 
  private:
   struct Pull;
   using PullRef = std::shared_ptr<Pull>;
   struct Peer {
-    std::deque<PullRef> waiting;  // to be compared
-    bool asked = false;
+    std::deque<PullRef> waiting;  // pulls that wait for their compare request
+    bool comparing = false;
     bool reachable = true;
     std::unique_ptr<runtime::Timer> retry;
   };
 
   // A slot that is being fetched.
   struct Fetching {
-    uint64_t number = 0;           // in the order of starting
-    std::vector<PullRef> waiting;  // other pulls of it
+    uint64_t number = 0;           // increases in the order in which fetches start
+    std::vector<PullRef> waiting;  // other pulls of the same slot
   };
 
   void compare(const object::NodeId& id, Peer& with);
   void compared(const object::NodeId& with, const std::vector<PullRef>& pulls,
-                cluster::PeerCalls::Response answer);
+                cluster::PeerCalls::Response response);
   void queue_fetch(const PullRef& pull);
   void start_fetches();
   void release_slot(uint16_t slot);
   uint64_t rank_of(uint16_t slot) const;
   void fetch(const PullRef& pull);
-  void fetched(const PullRef& pull, cluster::PeerCalls::Response answer);
+  void fetched(const PullRef& pull, cluster::PeerCalls::Response response);
   void intern_covered(const PullRef& pull);
   void begin_walk(const PullRef& pull);
   void end_walk(Pull& pull);
@@ -99,17 +102,18 @@ class SlotPuller final : private storage::MergeListener {
 
   const RepairParts parts_;
   RangePuller& ranges_;
-  std::map<object::NodeId, Peer> peers_;  // all there ever were
+  std::map<object::NodeId, Peer> peers_;  // Entries are never removed.
   std::deque<PullRef> to_fetch_;
-  std::bitset<object::kSlots> hurried_;  // since no pull was open
+  std::bitset<object::kSlots> hurried_;  // reset when the last open pull ends
   std::map<uint16_t, Fetching> fetching_;
-  std::multimap<uint16_t, LocalKeys*> walks_;  // by slot, those of broken fetches included
+  // by slot, including those of fetches that wait for a retry
+  std::multimap<uint16_t, LocalKeys*> walks_;
   const std::unique_ptr<PageFetcher> fetcher_;
-  size_t page_bytes_ = 0;  // that have come and are not applied yet
+  size_t page_bytes_ = 0;  // size of the pages that were received and not yet applied
   uint64_t started_ = 0;
   bool starting_ = false;
   bool found_stale_keys_ = false;
-  std::vector<PullRef> broken_;  // fetches that go on when the timer says so
+  std::vector<PullRef> interrupted_;  // interrupted fetches, which resume when retry_ fires
   std::unique_ptr<runtime::Timer> retry_;
   uint64_t pages_ = 0, open_ = 0;
 };

@@ -1,16 +1,19 @@
-// SlotSource: answers other replicas that ask what they lack of a slot, and sends it. Then their
-// clock may join this one (docs/internals/merging.md, "When a clock may join").
+// SlotSource is the responding side of catch-up (anti-entropy). It tells other replicas whether
+// they lack changes of a slot, and sends them. The requester may then merge this node's slot clock
+// (version vector) into its own (docs/internals/merging.md, "When a clock may join").
 //
-// Asked to fetch a slot, it looks what the missing dots are of. If all are known (RecentDots) and
-// the keys still exist and fit one page, that page is their states. Otherwise it is a walk: the
-// slot's clock is noted, then all keys follow in the order of storage, page by page as the asker
-// asks, tombstones included, and at last what flushes of the slot cover. A walk sends the keys'
-// digests if the asker wants them, and the asker then requests the states that it lacks. A large
-// collection is only announced, and the asker pulls its ranges (range_puller.h).
+// For a fetch request, it first looks up the keys of the missing dots. If all are known
+// (RecentDots), and the keys still exist and fit into one page, that page carries their states.
+// Otherwise it starts a *walk*. It records the slot clock and sends all keys in storage order,
+// tombstones included, one page per request. The last page also says what the slot's flushes cover.
+// If the requester wants digests, the walk sends those, and the requester then fetches the states
+// that it lacks. A large collection is only announced, and the requester pulls its ranges
+// (range_puller.h).
 //
-// One request may carry the fetches of many slots. Nothing leaves before the journal has it, and a
-// response not before the connection has taken those before it. Nothing is remembered of the asking
-// node: it paces, and goes on after a break where it was. Thread: the shard's.
+// One request may carry the fetches of many slots. A response is sent only after its content is in
+// the journal and the connection has accepted the earlier responses. The source keeps no state for
+// a requester, which sets the pace and resumes from its cursor after a failure. Thread: the
+// shard's.
 #pragma once
 
 #include <cstddef>
@@ -27,8 +30,8 @@
 
 namespace quorate::repair {
 
-// Whether the store has all changes of a clock that another node sent. `handles`: of the actors
-// that the clock names.
+// Whether the store has all changes of a clock that another node sent. `handles` are the local
+// handles of the actors that the clock refers to.
 bool has_all(const storage::ShardStore& store, const SlotClock& of,
              std::span<const std::optional<object::ActorId>> handles);
 
@@ -37,16 +40,18 @@ class SlotSource {
   struct Settings {
     size_t page_bytes = 256u << 10;
     size_t page_keys = 1024;
-    bool serves_batches = true;  // false: as an older release, for tests of mixed clusters
+    // If false, this acts like an older release, for tests of mixed clusters.
+    bool serves_batches = true;
   };
   struct Statistics {
     uint64_t recent_pages = 0, walks = 0;
     uint64_t states_sent = 0;
-    uint64_t requests = 0;     // messages that compare or fetch
+    uint64_t requests = 0;     // compare and fetch messages received
     uint64_t fetch_bytes = 0;  // the size of fetch requests and their responses
   };
 
-  // Serves both services from now on. REQUIRES: the parts outlive it.
+  // Registers the compare and fetch services.
+  // REQUIRES: `recent`, `ranges` and everything that `parts` refers to outlive this object.
   SlotSource(const RepairParts& parts, const RecentDots& recent, const RangeSource& ranges,
              Settings settings);
   SlotSource(const SlotSource&) = delete;
@@ -65,8 +70,8 @@ class SlotSource {
   const RecentDots& recent_;
   const RangeSource& ranges_;
   const Settings settings_;
-  const uint64_t walk_;  // names this life's walks
-  size_t page_weight_;   // what the next page is expected to weigh (SourcePage::weight)
+  const uint64_t walk_;  // identifies the walks of this incarnation
+  size_t page_weight_;   // the expected weight of the next page (SourcePage::weight)
   Statistics statistics_;
 };
 

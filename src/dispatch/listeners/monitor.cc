@@ -19,7 +19,7 @@ void monitor_command(CommandContext& context) {
   context.reply.ok();
 }
 
-// ---- the table's entries
+// ---- command table entries
 
 constexpr CommandSpec kMonitorCommands[] = {
     CommandSpec("monitor", 1, kDiagnosis | command_flag::kConstantTime, {}, &monitor_command, "",

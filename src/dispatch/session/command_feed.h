@@ -69,8 +69,8 @@ class CommandFeed final : public LocalClient {
   Ended ended_;  // null once it was called
   std::string database_ = "0";
   bool in_transaction_ = false;  // The source is between MULTI and EXEC.
-  bool in_part_ = false;  // MULTI was sent for a part of that transaction.
-  std::deque<uint64_t> parts_;  // the request numbers of the parts' EXECs
+  bool in_part_ = false;         // MULTI was sent for a part of that transaction.
+  std::deque<uint64_t> parts_;   // the request numbers of the parts' EXECs
   uint64_t requests_ = 0, replies_ = 0;
   bool at_end_ = false;
 };

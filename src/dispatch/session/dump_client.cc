@@ -73,7 +73,7 @@ class DumpSaver final : public LocalClient {
   void on_scan_page(std::string_view reply);
   void on_dumped_key(std::string_view reply);
   std::vector<std::string_view> dump_request(std::string_view name,
-                                           std::initializer_list<std::string_view> options) const;
+                                             std::initializer_list<std::string_view> options) const;
   void lock_large_key();
   void run_locked(std::initializer_list<std::string_view> options,
                   std::function<void(std::string_view reply)> replied);
@@ -95,15 +95,15 @@ class DumpSaver final : public LocalClient {
   SaveEnded ended_;                 // null once it was called
   unsigned db_ = 0;
   std::string cursor_ = "0";
-  bool scanned_ = false;  // SCAN has reached the end of db_.
-  std::vector<std::string> names_;  // not requested yet
-  std::string keys_;  // encoded for the file, not written yet
+  bool scanned_ = false;               // SCAN has reached the end of db_.
+  std::vector<std::string> names_;     // not requested yet
+  std::string keys_;                   // encoded for the file, not written yet
   std::deque<std::string> requested_;  // names whose replies are missing
-  bool waiting_ = true;  // for the disk, a lock, a piece, or `in_pieces_`
+  bool waiting_ = true;                // for the disk, a lock, a piece, or `in_pieces_`
   bool in_pieces_ = false;             // All members can dump a large collection in pieces.
   std::vector<std::string> large_;     // names of such collections
   std::shared_ptr<KeyLock> lock_;      // on the one that is being dumped
-  uint64_t items_ = 0;  // in its pieces so far
+  uint64_t items_ = 0;                 // in its pieces so far
   std::string version_;                // of its key, while the local replica's is requested
   // After a failover the new coordinator scans the cursor's slot from its beginning, and Redis
   // crashes on a file that has a key twice. So in a cluster the hashes of that slot's names are
@@ -120,7 +120,8 @@ void DumpSaver::make_requests() {
   if (!large_.empty()) return lock_large_key();
   if (!names_.empty()) {
     for (size_t count = std::min(kKeysAtOnce, names_.size()); count > 0; --count) {
-      request(in_pieces_ ? dump_request(names_.back(), {"SMALL"}) : dump_request(names_.back(), {}));
+      request(in_pieces_ ? dump_request(names_.back(), {"SMALL"})
+                         : dump_request(names_.back(), {}));
       requested_.push_back(std::move(names_.back()));
       names_.pop_back();
     }

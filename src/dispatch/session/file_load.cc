@@ -80,7 +80,7 @@ class FileCommands final : public CommandSource {
   const std::shared_ptr<LoadedFiles> loaded_;
   const std::function<void(uint64_t)> progress_;
   uint64_t bytes_left_;  // in the files that are not finished
-  size_t at_ = 0;  // the index of the current file
+  size_t at_ = 0;        // the index of the current file
   uint64_t steps_ = 0;
   // At most one of these has a value: the reader of the current part of the file.
   std::optional<RdbFileReader> dump_;

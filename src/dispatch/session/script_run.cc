@@ -110,8 +110,8 @@ void ScriptRun::begin() {
   protocol_ = 2;
   began_us_ = engine_.times().now_us();
   const bool must_stay_responsive = engine_.clustered() && may_wait_;
-  slice_end_us_ =
-      began_us_ + (must_stay_responsive ? std::min(kFirstSliceUs, busy_after_us()) : busy_after_us());
+  slice_end_us_ = began_us_ + (must_stay_responsive ? std::min(kFirstSliceUs, busy_after_us())
+                                                    : busy_after_us());
   // An operator who allows larger values also allows the scripts that handle them.
   const auto bulk_bytes_max = static_cast<size_t>(engine_.settings().bulk_bytes_max);
   lua_->heap().set_limit(std::max(LuaHeap::kDefaultLimitBytes, bulk_bytes_max));
@@ -194,7 +194,8 @@ void ScriptRun::wait(runtime::Executor& receiver, Ended ended) {
 void ScriptRun::proceed() {
   if (wait_ == Wait::reply) return;  // The Finish of defer() resumes it.
   if (!locked_by_caller_ && slot_lock_ == nullptr && cluster_lock_ == nullptr) return lock();
-  if (cluster_lock_ != nullptr && !has_script_lock_ && needs_script_lock() && !changed_) return restart();
+  if (cluster_lock_ != nullptr && !has_script_lock_ && needs_script_lock() && !changed_)
+    return restart();
   if (thread_ == nullptr) {
     begin();
     return resume();
@@ -248,7 +249,8 @@ void ScriptRun::lock_all_slots() {
   };
   const auto keys = call_.size() == 0 ? std::span<const object::Key>() : call_.request(0).keys;
   const bool uses_undeclared = changed_ || keys.empty() || !std::ranges::all_of(keys, is_here);
-  if (wait_ == Wait::keys && engine_.shards() > 1 && uses_undeclared) script_->reach = Script::Reach::any;
+  if (wait_ == Wait::keys && engine_.shards() > 1 && uses_undeclared)
+    script_->reach = Script::Reach::any;
   std::make_shared<coordinator::SlotLock>(engine_.coordinator())
       ->take(false, [self = shared_from_this(), db = engine_.databases().stored(db_)](
                         const runtime::Status&, const auto& taken) {

@@ -13,7 +13,7 @@ using coordinator::CopyWaits;
 
 constexpr uint64_t kUsPerMs = 1000;
 constexpr uint64_t kTimeoutMsMax = uint64_t{1} << 40;  // 34 years
-constexpr uint64_t kUnreachableUs = 200'000;  // the delay before a retry
+constexpr uint64_t kUnreachableUs = 200'000;           // the delay before a retry
 
 }  // namespace
 

@@ -25,7 +25,7 @@ struct Transaction;
 // A key with the version that WATCH has seen.
 struct WatchedKey {
   // These replace the version when SWAPDB has exchanged the key's database.
-  static constexpr uint64_t kAbsent = 0;  // The key did not exist, and still must not.
+  static constexpr uint64_t kAbsent = 0;    // The key did not exist, and still must not.
   static constexpr uint64_t kReplaced = 1;  // The key existed, so EXEC fails.
 
   uint16_t db = 0;
@@ -45,7 +45,7 @@ enum class InternalClient : uint8_t { no, yes, sees_stored };
 
 struct ClientState {
   uint64_t id = 0;
-  uint16_t db = 0;  // the stored number (cluster/database_map.h)
+  uint16_t db = 0;           // the stored number (cluster/database_map.h)
   bool sees_stored = false;  // see InternalClient
   bool is_internal = false;  // It has no limits and is not counted.
   int protocol = 2;
@@ -57,8 +57,8 @@ struct ClientState {
   bool no_evict = false;
   bool no_touch = false;
   Replies replies = Replies::all;
-  bool encrypted = false;  // connected with TLS
-  bool follows = false;  // obeys MOVING (CLIENT MAINT_NOTIFICATIONS)
+  bool encrypted = false;             // connected with TLS
+  bool follows = false;               // obeys MOVING (CLIENT MAINT_NOTIFICATIONS)
   bool reads_replicas = false;        // READONLY
   bool asking = false;                // ASKING, until the next command with a key
   coordinator::QuorumChoice quorums;  // DYN.QUORUM
@@ -67,14 +67,14 @@ struct ClientState {
   std::function<void(bool as_error)> unblock;
   std::shared_ptr<Transaction> transaction;  // between MULTI and EXEC, else null
   std::vector<WatchedKey> watched;
-  std::shared_ptr<ClientTopics> topics;  // its subscriptions, or null
+  std::shared_ptr<ClientTopics> topics;      // its subscriptions, or null
   std::shared_ptr<ClientTracking> tracking;  // null without CLIENT TRACKING
   uint64_t origin = 0;                       // Request::origin
   bool close_after_reply = false;
   bool wants_dump_only = false;  // SYNC sends it the keys but no stream of changes.
-  bool replicates = false;  // It has sent SYNC and gets the stream (psync/master).
-  uint16_t listening_port = 0;  // from REPLCONF listening-port
-  bool shuts_down = false;  // It has sent SHUTDOWN, and stays connected to the end.
+  bool replicates = false;       // It has sent SYNC and gets the stream (psync/master).
+  uint16_t listening_port = 0;   // from REPLCONF listening-port
+  bool shuts_down = false;       // It has sent SHUTDOWN, and stays connected to the end.
   std::string name, library_name, library_version;
   std::string peer_address, local_address;
   uint64_t connected_ms = 0;

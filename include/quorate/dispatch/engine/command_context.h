@@ -48,8 +48,8 @@ class CommandContext {
   ClientState* client;                       // null when run for another shard's connection
   bool no_touch;                             // CLIENT NO-TOUCH: reads leave no trace for eviction
   std::function<Finish()> make_deferred;     // set for node and cluster commands
-  const object::SlotSet* slots;  // valid until the reply is done; null: all
-  RemoteKeys* remote_keys;  // null if this shard owns all keys
+  const object::SlotSet* slots;              // valid until the reply is done; null: all
+  RemoteKeys* remote_keys;                   // null if this shard owns all keys
   uint64_t origin;                           // Request::origin
   uint64_t restricted_as;                    // Request::restricted_as
   const std::shared_ptr<ClusterLock>* hold;  // Request::hold

@@ -16,7 +16,7 @@ struct OutputLimit {
 };
 
 struct EngineSettings {
-  std::string password;  // requirepass, which ACL SETUSER overrides; empty: none
+  std::string password;       // requirepass, which ACL SETUSER overrides; empty: none
   bool all_channels = false;  // acl-pubsub-default allchannels
   uint64_t acl_log_max = 128;
   bool users_by_certificate = false;  // log clients in by their TLS certificate
@@ -29,12 +29,12 @@ struct EngineSettings {
   int64_t bulk_bytes_max = 512ll << 20;
   uint64_t client_memory_bytes_max = 0;  // maxmemory-clients, for all shards together; 0: unlimited
   OutputLimit output, subscriber_output;
-  OutputLimit reader_output;  // for Redis replicas
+  OutputLimit reader_output;                      // for Redis replicas
   uint64_t replication_backlog_bytes = 1u << 20;  // repl-backlog-size
   uint64_t busy_reply_threshold_ms = 5000;
   std::string key_event_classes;          // notify-keyspace-events
   uint64_t tracked_keys_max = 1'000'000;  // per shard; 0: unlimited
-  uint32_t siblings_max = 64;  // per key, for DYN.PUT
+  uint32_t siblings_max = 64;             // per key, for DYN.PUT
   // The size of a stream's nodes, as in Redis; 0 is unlimited. XADD and XTRIM with "~" remove only
   // whole nodes.
   uint64_t stream_node_entries_max = 100, stream_node_bytes_max = 4096;
@@ -48,7 +48,7 @@ struct EngineSettings {
   bool read_only_replica = true;     // replica-read-only
   uint32_t replica_priority = 100;   // replica-priority, as configured
   bool replica_announced = true;     // replica-announced
-  bool redirects = false;  // reply -MOVED (cluster-enabled yes)
+  bool redirects = false;            // reply -MOVED (cluster-enabled yes)
   bool debug_allowed = false;        // enable-debug-command yes
   bool debug_allowed_local = false;  // `local`: only from loopback and Unix sockets
 };

@@ -110,8 +110,8 @@ class KeyWalk : public std::enable_shared_from_this<KeyWalk> {
   Visit visit_;
   Done done_;
   Position position_;
-  uint64_t visited_ = 0;   // keys
-  uint64_t seen_ = 0;  // cells and rows
+  uint64_t visited_ = 0;  // keys
+  uint64_t seen_ = 0;     // cells and rows
   Stretch stretch_;
 };
 

@@ -102,7 +102,7 @@ class RemoteKeys {
 
   size_t host_ = 0;
   std::vector<RemoteKey> keys_;  // by key
-  std::string from_;           // Content::from
+  std::string from_;             // Content::from
   std::string error_reply_;
   std::vector<Words> requests_;
   bool wants_more_ = false;

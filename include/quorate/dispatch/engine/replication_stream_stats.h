@@ -16,13 +16,13 @@ struct ReplicationStreamStats {
     uint16_t port = 0;
     Stage stage{};
     uint64_t offset = 0;  // as acknowledged by the replica
-    uint64_t lag_s = 0;  // since that acknowledgement
+    uint64_t lag_s = 0;   // since that acknowledgement
   };
 
-  std::string replication_id = {};  // empty except on shard 0
+  std::string replication_id = {};        // empty except on shard 0
   bool running = false;                   // a replica has asked for the stream
   uint64_t first_offset = 0, offset = 0;  // the range of the backlog
-  uint64_t copies = 0;  // full syncs
+  uint64_t copies = 0;                    // full syncs
   uint64_t resumptions = 0, refused_resumptions = 0;
   std::vector<Reader> readers = {};
 };

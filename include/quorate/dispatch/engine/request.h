@@ -28,12 +28,12 @@ struct Request {
   // A random number that identifies a client that is not notified of its own changes (CLIENT
   // TRACKING with NOLOOP). It is 0 for other clients.
   uint64_t origin = 0;
-  uint64_t restricted_as = 0;  // ClientState::restricted_as, for a script's calls
+  uint64_t restricted_as = 0;              // ClientState::restricted_as, for a script's calls
   const object::SlotSet* slots = nullptr;  // CommandContext::slots
-  RemoteKeys* remote_keys = nullptr;  // CommandContext::remote_keys
-  bool may_exceed_memory = false;  // as a script with allow-oom, or after its first write
+  RemoteKeys* remote_keys = nullptr;       // CommandContext::remote_keys
+  bool may_exceed_memory = false;          // as a script with allow-oom, or after its first write
   bool by_internal_client = false;         // ClientState::is_internal
-  ClientState* client = nullptr;  // for EXEC: the client whose transaction it runs
+  ClientState* client = nullptr;           // for EXEC: the client whose transaction it runs
   // This is set for a command in a transaction that already has its locks. In a cluster it points
   // to that ClusterLock; on a single node the transaction has locked all slots.
   const std::shared_ptr<ClusterLock>* hold = nullptr;

@@ -38,10 +38,10 @@ struct ServerInfo {
 
 struct MemoryStats {
   uint64_t allocated = 0;  // by the program
-  uint64_t resident = 0;  // the resident set size
+  uint64_t resident = 0;   // the resident set size
   uint64_t peak = 0;       // of `allocated`
-  uint64_t active = 0;  // the allocator's pages that are in use
-  uint64_t mapped = 0;  // all of the allocator's pages
+  uint64_t active = 0;     // the allocator's pages that are in use
+  uint64_t mapped = 0;     // all of the allocator's pages
   uint64_t limit = 0;      // maxmemory
   std::string policy;
 };
@@ -56,9 +56,9 @@ struct ConnectionStats {
 
 // The statistics of SAVE and BGSAVE since the start.
 struct DumpStats {
-  uint64_t changes = 0;  // of keys and elements, since the last save began
+  uint64_t changes = 0;   // of keys and elements, since the last save began
   uint64_t began_ms = 0;  // of the current save; 0 if there is none
-  bool failed = false;  // The last save has failed.
+  bool failed = false;    // The last save has failed.
   uint64_t saved_ms = 0;  // the end of the last successful save, or 0
   uint64_t saves = 0;
   uint64_t last_ms = 0;  // the duration of that save

@@ -14,11 +14,11 @@ using Places = std::vector<cluster::ClusterView::Place>;
 
 struct SlotRange {
   uint16_t first = 0, last = 0;  // inclusive
-  Places members;  // the best first; never empty
+  Places members;                // the best first; never empty
 };
 
 enum class Listed : uint8_t {
-  everyone,  // the whole preference list, with dead members last
+  everyone,   // the whole preference list, with dead members last
   reachable,  // without dead members, unless all are dead
 };
 

@@ -28,9 +28,9 @@ struct SourceFile {
 
 struct SourceFiles {
   std::vector<SourceFile> files;  // in the order in which they were written
-  bool append_only = false;  // Otherwise there is one file, a dump.
-  bool may_be_cut_off = true;  // The last file may be truncated (aof-load-truncated).
-  bool begun = false;  // Existing keys and functions are removed first.
+  bool append_only = false;       // Otherwise there is one file, a dump.
+  bool may_be_cut_off = true;     // The last file may be truncated (aof-load-truncated).
+  bool begun = false;             // Existing keys and functions are removed first.
 
   uint64_t bytes() const {
     uint64_t all = 0;
@@ -40,7 +40,7 @@ struct SourceFiles {
 };
 
 struct LoadedFiles {
-  uint64_t keys = 0;  // from a dump, or from the RDB preamble of an AOF
+  uint64_t keys = 0;         // from a dump, or from the RDB preamble of an AOF
   uint64_t commands = 0;     // applied
   uint64_t module_keys = 0;  // skipped, because their types are not supported
   uint64_t failed_scripts = 0;

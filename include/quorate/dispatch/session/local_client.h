@@ -78,7 +78,7 @@ class LocalClient : public runtime::Stream {
   bool paused_ = false, send_posted_ = false, closed_ = false;
   Batch building_;
   std::deque<Batch> batches_;  // all but the last have been sent
-  size_t sent_bytes_ = 0;  // of the last batch
+  size_t sent_bytes_ = 0;      // of the last batch
   size_t unanswered_ = 0;
   std::string replies_;  // an incomplete reply
   std::shared_ptr<LocalClient*> alive_ = std::make_shared<LocalClient*>(this);

@@ -70,7 +70,7 @@ class ScriptRun final : public ScriptServer, public std::enable_shared_from_this
   enum class Wait : uint8_t {
     none,
     reply,  // for a deferred command on this shard
-    keys,  // for the keys of call_, which are not available here
+    keys,   // for the keys of call_, which are not available here
     time,
   };
 
@@ -123,8 +123,8 @@ class ScriptRun final : public ScriptServer, public std::enable_shared_from_this
   RequestCopies copies_;               // made when the script waits
   std::vector<DeclaredKey> declared_;  // sorted; only in a cluster
   std::unique_ptr<LuaState::Thread> thread_;
-  int keys_ = LUA_NOREF, arguments_ = LUA_NOREF;  // KEYS and ARGV while the script waits
-  std::shared_ptr<coordinator::SlotLock> slot_lock_;   // on a lone node
+  int keys_ = LUA_NOREF, arguments_ = LUA_NOREF;      // KEYS and ARGV while the script waits
+  std::shared_ptr<coordinator::SlotLock> slot_lock_;  // on a lone node
   std::shared_ptr<ClusterLock> cluster_lock_;
   bool has_script_lock_ = false;
   bool uses_undeclared_ = false;  // It has used keys outside the slots of its declared keys.
@@ -132,7 +132,7 @@ class ScriptRun final : public ScriptServer, public std::enable_shared_from_this
   Wait wait_ = Wait::none;
   uint64_t calls_ = 0;
   bool changed_ = false;  // It has done something that cannot be undone.
-  bool wrote_ = false;  // It has written, if only in a prepare.
+  bool wrote_ = false;    // It has written, if only in a prepare.
   bool ended_ = false;
   const char* killed_ = nullptr;  // the error, once it is killed
   uint64_t began_us_ = 0, slice_end_us_ = 0;

@@ -27,7 +27,7 @@ void multi_command(CommandContext& context) {
   context.reply.ok();
 }
 
-// Within a transaction the session carries it out (session_transaction.cc).
+// Within a transaction MultiExec runs it (dispatch/session/multi_exec.h).
 void exec_command(CommandContext& context) { context.reply.error("ERR EXEC without MULTI"); }
 
 void discard_command(CommandContext& context) {

@@ -8,8 +8,8 @@
 namespace quorate::redis {
 namespace {
 
-// Large reads: a pipelining client's requests arrive, and are prefetched, many at a time
-// (ARCHITECTURE.md). But one connection's are not much of a turn, for which all others wait.
+// Reads are large, so that many requests of a pipeline arrive and are prefetched together
+// (ARCHITECTURE.md). They are bounded because all other connections wait for the turn.
 constexpr size_t kReadBytes = 64 * 1024;
 constexpr size_t kSpaceBytes = 4 * kReadBytes;
 

@@ -15,7 +15,7 @@ namespace {
 
 using Action = CommandLine::Action;
 
-// The running server that this configuration is of.
+// Returns the address of the local server that runs with this configuration.
 redis::ServerUrl own_server(const Config& config) {
   const bool tls = config.port == 0;
   return {.host = "127.0.0.1",
@@ -39,7 +39,7 @@ runtime::Result<std::unique_ptr<runtime::Connector>> tls_connector_to(const redi
       loop, loop, [context = *context] { return context; }, false, is_own_server ? "" : url.host);
 }
 
-void say(const std::string& line) {
+void print_line(const std::string& line) {
   std::printf("%s\n", line.c_str());
   std::fflush(stdout);
 }
@@ -71,7 +71,7 @@ runtime::Status run_copy_tool(const CommandLine& command_line) {
        {*source, source->tls ? source_tls->get() : plain},
        {*target, target->tls ? target_tls->get() : plain},
        command_line.keys_per_second,
-       &say},
+       &print_line},
       [&](runtime::Status ended) {
         status = std::move(ended);
         loop->stop();

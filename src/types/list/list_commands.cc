@@ -1,7 +1,7 @@
 // The list commands. Source: Redis 7.2 t_list.c.
 //
 // Those that block do here what they do within a transaction: they answer null if there is nothing.
-// That the client then waits is the session's matter (session_blocking.cc).
+// BlockingPop makes the client wait (dispatch/session/blocking_pop.h).
 #include <fmt/format.h>
 #include <limits>
 #include <optional>

@@ -97,14 +97,15 @@ void RangeTransfer::send_next() {
 }
 
 void RangeTransfer::send() {
-  parts_.bulk.call(from_, cluster::PeerService::ranges, encode_range_request(request_),
-                   cluster::CallTimeout::while_healthy(kRangeTimeoutUs),
-                   [self = shared_from_this()](auto answer) { self->received(answer); });
+  parts_.bulk.call(
+      from_, cluster::PeerService::ranges, encode_range_request(request_),
+      cluster::CallTimeout::while_healthy(kRangeTimeoutUs),
+      [self = shared_from_this()](auto peer_response) { self->received(peer_response); });
 }
 
-void RangeTransfer::received(cluster::PeerCalls::Response answer) {
-  if (!answer) return end_step(runtime::fail("the other replica does not respond"));
-  body_ = *answer;
+void RangeTransfer::received(cluster::PeerCalls::Response peer_response) {
+  if (!peer_response) return end_step(runtime::fail("the other replica does not respond"));
+  body_ = *peer_response;
   auto response = decode_range_response(body_);
   if (!response) return end_step(unreadable_ranges());
   response_ = *std::move(response);

@@ -60,7 +60,7 @@ class RangeTransfer : public std::enable_shared_from_this<RangeTransfer> {
   void plan_pass();
   void send_next();
   void send();
-  void received(cluster::PeerCalls::Response answer);
+  void received(cluster::PeerCalls::Response peer_response);
   void read_context(std::span<const object::ActorId> handles);
   void begin_passes();
   void merge_ranges();

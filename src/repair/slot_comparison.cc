@@ -42,7 +42,7 @@ struct SlotComparison::SumScan : std::enable_shared_from_this<SumScan> {
           Summed its_done)
       : comparison(its_comparison), slot(its_slot), clock(its_clock), done(std::move(its_done)) {}
 
-  void go_on() {
+  void proceed() {
     storage::ShardStore& store = comparison.parts_.store;
     if (store.is_damaged(slot) || store.clocks().clock(slot) != clock) return done(std::nullopt);
     while (at.db < store.shape().databases && !store.table().has_database(at.db)) ++at.db;
@@ -57,7 +57,7 @@ struct SlotComparison::SumScan : std::enable_shared_from_this<SumScan> {
                                 const auto next_db = static_cast<uint16_t>(self->at.db + 1);
                                 self->at = portion->end ? Cursor{self->at.db, *portion->end}
                                                         : Cursor{next_db, 0};
-                                self->comparison.parts_.loop.post([self] { self->go_on(); });
+                                self->comparison.parts_.loop.post([self] { self->proceed(); });
                               });
   }
 
@@ -119,10 +119,10 @@ void SlotComparison::compare(std::deque<uint16_t> slots, Done done) {
   run->done = std::move(done);
   run->is_long = run->left.size() > 1;
   if (run->is_long) progress_.expect(run->left.size());
-  go_on(run);
+  proceed(run);
 }
 
-void SlotComparison::go_on(const std::shared_ptr<Run>& run) {
+void SlotComparison::proceed(const std::shared_ptr<Run>& run) {
   while (run->in_flight < kConcurrentSlotsMax && !run->left.empty()) {
     const uint16_t number = run->left.front();
     run->left.pop_front();
@@ -172,7 +172,7 @@ void SlotComparison::request_sums(const SlotRef& slot) {
 }
 
 void SlotComparison::compute_sum(uint16_t slot, const object::CausalContext& clock, Summed done) {
-  std::make_shared<SumScan>(*this, slot, clock, std::move(done))->go_on();
+  std::make_shared<SumScan>(*this, slot, clock, std::move(done))->proceed();
 }
 
 void SlotComparison::compare_sums(const SlotRef& slot) {
@@ -196,12 +196,12 @@ void SlotComparison::reconcile(const SlotRef& slot, size_t next) {
   const size_t replicas = slot->replicas.size();
   if (next == 2 * replicas) return retry_later(slot);
   const object::NodeId& replica = slot->replicas[next % replicas];
-  const auto go_on = [this, slot, next](const auto&) { reconcile(slot, next + 1); };
-  if (replica == view_->self_id()) return go_on(0);
-  if (next < replicas) return puller_.pull_all(slot->number, replica, go_on);
+  const auto proceed = [this, slot, next](const auto&) { reconcile(slot, next + 1); };
+  if (replica == view_->self_id()) return proceed(0);
+  if (next < replicas) return puller_.pull_all(slot->number, replica, proceed);
   parts_.calls.call(replica, cluster::PeerService::compare_slot,
                     slot->encode_request(Message::pull, parts_.actors),
-                    cluster::CallTimeout::while_healthy(kResponseTimeoutUs), go_on);
+                    cluster::CallTimeout::while_healthy(kResponseTimeoutUs), proceed);
 }
 
 // Compares the slot again after a delay: it has changed or was repaired, or a replica did not
@@ -225,7 +225,7 @@ void SlotComparison::end(const SlotRef& slot) {
   const std::shared_ptr<Run> run = slot->of;
   run->report.add(slot->report);
   --run->in_flight;
-  go_on(run);
+  proceed(run);
 }
 
 // The response is empty if the request is malformed or the sum cannot be computed at its clock.

@@ -60,7 +60,7 @@ class SlotComparison {
   using SlotRef = std::shared_ptr<Slot>;
 
   void compare_next();
-  void go_on(const std::shared_ptr<Run>& run);
+  void proceed(const std::shared_ptr<Run>& run);
   void request_sums(const SlotRef& slot);
   void compare_sums(const SlotRef& slot);
   void reconcile(const SlotRef& slot, size_t next);

@@ -59,7 +59,9 @@ void AclUsers::add(const std::string& name, const std::string& rules, const ByNa
   }
   auto user = user_of(name, rules, commands_);
   // The rules may come from another release. A user whose rules do not parse is disabled.
-  if (!user) spdlog::warn("The user '{}' is off: {}", name, user.error().message);
+  if (!user)
+    spdlog::warn("The user '{}' is disabled, because its rules cannot be parsed: {}", name,
+                 user.error().message);
   users_.emplace(name,
                  std::make_shared<const AclUser>(user ? *std::move(user) : AclUser(name, false)));
 }

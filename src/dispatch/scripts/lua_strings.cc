@@ -95,7 +95,7 @@ int iterate_matches(lua_State* lua) {
 
 constexpr int kReplacement = 3;  // the stack index of string.gsub's replacement argument
 
-// A % at the end of the template escapes the zero byte behind it, as in Lua.
+// A % at the end of the template escapes the zero byte after it, as in Lua.
 void append_template(lua_State* lua, const LuaPattern& pattern, LuaText& out) {
   const std::string_view text = lua_text(lua, kReplacement);
   for (size_t i = 0; i < text.size(); ++i) {

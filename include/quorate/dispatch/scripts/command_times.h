@@ -1,10 +1,13 @@
-// CommandTimes: how long the commands of a shard take, and those that took long (SLOWLOG, LATENCY),
-// or were or answered much (COMMANDLOG).
+// CommandTimes measures how long the commands of a shard take. It keeps the data of SLOWLOG and
+// LATENCY, and COMMANDLOG's logs of large requests and large replies.
 //
-// Two looks at the clock cost as much as a quick command. So of commands that take the same time
-// whatever the data, with few arguments, after the first ones, one in kSampled is timed and stands
-// for the others; unless SLOWLOG is to have commands that quick. Thread: the shard's. Units:
-// microseconds, but for LatencyEvent. Source: Redis 7.2 slowlog.c, latency.c.
+// Reading the clock twice costs as much as a fast command. Constant-time commands with few
+// arguments are therefore sampled: after a command's first kTimedFirst calls, one call in kSampled
+// is timed and represents the others. Sampling is off if the SLOWLOG threshold is low enough to
+// catch such commands.
+//
+// Thread: the shard's. Times are in microseconds, except in LatencyEvent.
+// Source: Redis 7.2 slowlog.c, latency.c.
 #pragma once
 
 #include <array>
@@ -24,18 +27,19 @@ namespace quorate::redis {
 
 enum class CommandLog : uint8_t { slow, large_request, large_reply };
 inline constexpr size_t kCommandLogs = 3;
-// How many commands a log keeps.
+// Returns the maximum number of entries of `log`.
 uint64_t logged_max(const EngineSettings& settings, CommandLog log);
 
 struct LoggedCommand {
-  uint64_t id = 0;  // higher than those of all that ended before, in the whole process
+  uint64_t id = 0;  // IDs increase across the whole process, in the order in which commands end.
   uint64_t ended_s = 0;
-  uint64_t amount = 0;            // microseconds; of a large one bytes
-  std::vector<std::string> args;  // as they are shown
+  uint64_t amount = 0;            // microseconds in the slow log, bytes in the others
+  std::vector<std::string> args;  // truncated and redacted for display
   std::string client_address, client_name;
 };
 
-// The worst of each second in which something took longer than latency-monitor-threshold.
+// The history of one LATENCY event. It has the longest duration of each second in which the event
+// reached latency-monitor-threshold.
 struct LatencyEvent {
   struct Spike {
     uint64_t at_s = 0, ms = 0;
@@ -53,9 +57,10 @@ class CommandTimes {
  public:
   explicit CommandTimes(ShardEngine& engine) : engine_(engine) {}
 
-  // How many calls the time of this one stands for; 0: it is not to be taken.
+  // Returns how many calls this call's duration represents, or 0 if it should not be timed.
   unsigned weight(const CommandSpec& spec, size_t args) {
-    if (spec.has(command_flag::kNoMandatoryKeys)) return 0;  // ScriptRun does, where it runs
+    // ScriptRun times a script on the shard where it runs.
+    if (spec.has(command_flag::kNoMandatoryKeys)) return 0;
     if (!spec.has(command_flag::kConstantTime) || args > kFewArguments || times_all_) return 1;
     if (engine_.statistics().calls[spec.id] <= kTimedFirst) return 1;
     if (--until_sample_ != 0) [[likely]]
@@ -63,11 +68,11 @@ class CommandTimes {
     until_sample_ = kSampled;
     return kSampled;
   }
-  // A loop's clock stands still while a command runs.
+  // Reads the system clock, because the loop's clock does not advance while a command runs.
   uint64_t now_us() const { return clock_->monotonic_us(); }
-  // `client`: null if it is another shard's or node's.
+  // Records the duration of a command. `client` is null if it belongs to another shard or node.
   void took(const Request& request, const ClientState* client, uint64_t us, unsigned weight);
-  // Of something else that clients have waited for.
+  // Records a LATENCY event, if `us` reaches the threshold.
   void note(std::string_view event, uint64_t us);
   void apply(const EngineSettings& settings);
   void reset_statistics() { latencies_.clear(); }
@@ -79,19 +84,19 @@ class CommandTimes {
 
  private:
   static constexpr unsigned kSampled = 16;
-  static constexpr uint64_t kTimedFirst = 1000;  // of each command
+  static constexpr uint64_t kTimedFirst = 1000;  // counted per command
   static constexpr size_t kFewArguments = 16;
 
   ShardEngine& engine_;
   std::unique_ptr<runtime::Clock> clock_ = runtime::make_system_clock();
   unsigned until_sample_ = kSampled;
   bool times_all_ = false;
-  std::array<std::deque<LoggedCommand>, kCommandLogs> logs_;  // the last one first
+  std::array<std::deque<LoggedCommand>, kCommandLogs> logs_;  // newest entry first
   LatencyEvents events_;
   CommandLatencies latencies_;
 };
 
-// Whether an argument is a password. Logs show kRedacted in its place.
+// Returns whether argument `i` is a credential. Logs show kRedacted in its place.
 bool is_secret(const CommandSpec& spec, Args args, size_t i);
 inline constexpr std::string_view kRedacted = "(redacted)";
 

@@ -35,8 +35,8 @@ class TlsAcceptor {
   enum class Counted : uint8_t { yes, no };
   void take_any(int descriptor, const runtime::TlsContext& context, Counted counted,
                 runtime::HandshakeHandler done);
-  static constexpr uint64_t kSilenceUs =
-      60'000'000;  // A connection that is silent for so long is closed.
+  // A connection that is silent for so long is closed.
+  static constexpr uint64_t kSilenceUs = 60'000'000;
   static constexpr size_t kUncountedMax = 128;
 
  private:

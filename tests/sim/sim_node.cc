@@ -121,6 +121,16 @@ runtime::Status SimNode::open(const Options& options) {
   checkpoint_worker_ = world_.make_worker(number_);
   cold_worker_ = world_.make_worker(number_);
   control_ = std::make_unique<redis::FakeServerControl>(*control_loop_);
+  // Shared settings, such as ACL users, only work on a node that is in no SimCluster.
+  if (network_ == nullptr) {
+    control_->cluster_admin.settings_changed = [this] {
+      const auto cluster =
+          redis::cluster_of_one(control_->server.node_id, control_->cluster_admin.settings);
+      for (Shard& shard : shards_) {
+        shard.loop->post([&assembly = *shard.assembly, cluster] { assembly.set_cluster(cluster); });
+      }
+    };
+  }
   control_->server.run_id = std::to_string(number_) + " since " + std::to_string(world_.now_us());
   if (auto made = disk_.make_directory(directory_); !made) return made;
   storage::RowStore::Options row_options;

@@ -11,9 +11,9 @@
 namespace quorate::cluster {
 namespace {
 
-constexpr uint64_t kAnswerAnewUs = 1'000'000;
+constexpr uint64_t kReconnectGraceUs = 1'000'000;
 constexpr uint64_t kRelayedUsMax = 60'000'000;
-constexpr size_t kSocketBytesMax = size_t{8} << 20;  // that are no longer ours, nor sent yet
+constexpr size_t kSocketBytesMax = size_t{8} << 20;  // may sit unsent in socket buffers
 constexpr char kFailuresMax = 1 + static_cast<char>(CallFailure::unknown_service);
 
 }  // namespace
@@ -23,12 +23,13 @@ using object::NodeId;
 PeerCalls::PeerCalls(Parts parts, PeerLinksSettings settings)
     : loop_(parts.loop),
       directory_(parts.directory),
-      life_(parts.random.next()),
+      first_id_(parts.random.next()),
       links_(PeerLinks::Parts{parts.loop, parts.connector, parts.random, *this},
              std::move(settings)) {
   serve(PeerService::drain, [this](const NodeId& from, std::string_view, Reply reply) {
-    // Not for good: it may come after all else that was heard of that life of the node.
-    asked_[from].leaves_until_us = loop_.clock().monotonic_us() + 2 * kDrainUs;
+    // The mark expires, because this request may be the last thing that arrives from that
+    // incarnation of the node.
+    peers_[from].draining_until_us = loop_.clock().monotonic_us() + 2 * kDrainUs;
     reply({});
   });
   serve_relays();
@@ -46,58 +47,59 @@ bool PeerCalls::send(const NodeId& to, Type type, uint64_t id, std::string_view 
   object::ByteWriter writer(head_);
   writer.fixed64(id);
   writer.raw(service);
-  const bool awaited = type != question;  // a question that is not sent is known to be
-  return links_.send(to, type, head_, body, awaited ? Need::awaited : Need::told);
+  const bool awaited = type != request_message;  // the caller learns if a request is not sent
+  return links_.send(to, type, head_, body, awaited ? Need::awaited : Need::has_failure);
 }
 
-// ---- asking
+// ---- sending requests
 
 void PeerCalls::call(const NodeId& to, PeerService service, std::string_view body,
-                     CallTimeout patience, Done done) {
-  if (asked_[to].detour) [[unlikely]] {
-    if (const auto way = way_around(to)) {
-      return relay(*way, to, service, body, patience, std::move(done));
+                     CallTimeout timeout, Done done) {
+  if (peers_[to].detour) [[unlikely]] {
+    if (const auto via = choose_relay(to)) {
+      return relay(*via, to, service, body, timeout, std::move(done));
     }
   }
-  ask(to, to, service, body, patience, std::move(done));
+  send_request(to, to, service, body, timeout, std::move(done));
 }
 
-void PeerCalls::ask(const NodeId& to, const NodeId& about, PeerService service,
-                    std::string_view body, CallTimeout patience, Done done) {
+void PeerCalls::send_request(const NodeId& to, const NodeId& about, PeerService service,
+                             std::string_view body, CallTimeout timeout, Done done) {
   const uint64_t id = next_id_++;
   const char of = static_cast<char>(service);
   const bool up = links_.up(to);
   const uint64_t now = loop_.clock().monotonic_us();
-  if (now < asked_[to].leaves_until_us || !send(to, question, id, {&of, 1}, body)) {
+  if (now < peers_[to].draining_until_us || !send(to, request_message, id, {&of, 1}, body)) {
     return done(std::unexpected(CallFailure::not_sent));
   }
-  const uint64_t deadline_us = now + patience.timeout_us + CallTimeout::travel_us(body.size());
-  Asked& asked = asked_[to];
-  if (asked.open++ == 0) asked.waiting_us = now;
-  open_.emplace(id, Open{to, about, deadline_us, up, patience.ends_with_health, std::move(done)});
-  watch(deadline_us);
-  watch_silence();
+  const uint64_t deadline_us = now + timeout.timeout_us + CallTimeout::travel_us(body.size());
+  PeerState& state = peers_[to];
+  if (state.open++ == 0) state.waiting_us = now;
+  open_.emplace(id,
+                OpenCall{to, about, deadline_us, up, timeout.ends_with_health, std::move(done)});
+  arm_deadline_timer(deadline_us);
+  arm_silence_timer();
 }
 
-// Also of those that wait for a connection: they may still leave.
+// Calls that still wait for a connection fail with no_response, too, because they may yet be sent.
 void PeerCalls::give_up_on(const NodeId& node) {
-  std::vector<uint64_t> given_up;
+  std::vector<uint64_t> abandoned;
   for (const auto& [id, open] : open_) {
     const bool concerned = open.to == node || open.about == node;
-    if (open.ends_with_health && concerned) given_up.push_back(id);
+    if (open.ends_with_health && concerned) abandoned.push_back(id);
   }
-  for (const uint64_t id : given_up) finish(id, std::unexpected(CallFailure::no_response));
+  for (const uint64_t id : abandoned) finish(id, std::unexpected(CallFailure::no_response));
 }
 
-// What a node sends arrives in order: its answer comes behind all its questions.
-void PeerCalls::drain(std::function<void()> heard) {
+// A node's messages arrive in order, so its response to the drain follows all its earlier requests.
+void PeerCalls::drain(std::function<void()> drained) {
   std::vector<NodeId> nodes;
-  for (const auto& [node, asked] : asked_) {
+  for (const auto& [node, state] : peers_) {
     if (links_.up(node)) nodes.push_back(node);
   }
   const auto missing = std::make_shared<size_t>(nodes.size() + 1);
-  const auto one_less = [missing, heard = std::move(heard)] {
-    if (--*missing == 0) heard();
+  const auto one_less = [missing, drained = std::move(drained)] {
+    if (--*missing == 0) drained();
   };
   for (const NodeId& node : nodes) {
     call(node, PeerService::drain, {}, kDrainUs, [one_less](const Response&) { one_less(); });
@@ -107,9 +109,9 @@ void PeerCalls::drain(std::function<void()> heard) {
 
 void PeerCalls::finish(uint64_t id, Response result) {
   const auto at = open_.find(id);
-  if (at == open_.end()) return;  // nobody waits for it any more
+  if (at == open_.end()) return;  // the call has failed already
   Done done = std::move(at->second.done);
-  size_t& still_open = asked_[at->second.to].open;
+  size_t& still_open = peers_[at->second.to].open;
   QUORATE_ASSERT(still_open > 0);
   --still_open;
   open_.erase(at);
@@ -122,7 +124,7 @@ void PeerCalls::on_up(const NodeId& node) {
 }
 
 void PeerCalls::on_down(const NodeId& node, const std::string& reason) {
-  asked_[node].leaves_until_us = 0;
+  peers_[node].draining_until_us = 0;
   std::vector<std::pair<uint64_t, bool>> lost;
   for (const auto& [id, open] : open_) {
     if (open.to == node) lost.emplace_back(id, open.sent);
@@ -130,92 +132,93 @@ void PeerCalls::on_down(const NodeId& node, const std::string& reason) {
   for (const auto& [id, sent] : lost) {
     finish(id, std::unexpected(sent ? CallFailure::no_response : CallFailure::not_sent));
   }
-  look_for_detour(node);
+  check_link(node);
   directory_.on_down(node, reason);
 }
 
-// Answers that were on their way will not come, others soon.
+// The node's incoming connection has closed or was replaced. Responses in flight on it are lost,
+// and any others will arrive soon, so the deadlines are shortened.
 void PeerCalls::on_unheard(const NodeId& node) {
-  if (!std::exchange(asked_[node].has_connected, true)) return;
-  const uint64_t until_us = loop_.clock().monotonic_us() + kAnswerAnewUs;
+  if (!std::exchange(peers_[node].has_connected, true)) return;
+  const uint64_t until_us = loop_.clock().monotonic_us() + kReconnectGraceUs;
   for (auto& [id, open] : open_) {
     if (open.to == node) open.deadline_us = std::min(open.deadline_us, until_us);
   }
-  watch(until_us);
+  arm_deadline_timer(until_us);
 }
 
-void PeerCalls::watch(uint64_t deadline_us) {
-  if (watched_us_ <= deadline_us) return;
-  watched_us_ = deadline_us;
+void PeerCalls::arm_deadline_timer(uint64_t deadline_us) {
+  if (timer_due_us_ <= deadline_us) return;
+  timer_due_us_ = deadline_us;
   const uint64_t now = loop_.clock().monotonic_us();
-  timer_ = loop_.start_timer(deadline_us - std::min(deadline_us, now), 0,
-                             [this] { give_up_late_ones(); });
+  timer_ =
+      loop_.start_timer(deadline_us - std::min(deadline_us, now), 0, [this] { expire_calls(); });
 }
 
-void PeerCalls::give_up_late_ones() {
+void PeerCalls::expire_calls() {
   const uint64_t now = loop_.clock().monotonic_us();
   std::vector<uint64_t> late;
   uint64_t next_us = UINT64_MAX;
   for (const auto& [id, open] : open_) {
     uint64_t deadline_us = open.deadline_us;
-    if (deadline_us <= now) deadline_us = std::max(deadline_us, put_off_until_us(open));
+    if (deadline_us <= now) deadline_us = std::max(deadline_us, extended_deadline_us(open));
     if (deadline_us <= now) {
       late.push_back(id);
     } else {
       next_us = std::min(next_us, deadline_us);
     }
   }
-  watched_us_ = UINT64_MAX;
-  if (next_us != UINT64_MAX) watch(next_us);
-  // Not yet connected is not "not sent": it may still leave.
+  timer_due_us_ = UINT64_MAX;
+  if (next_us != UINT64_MAX) arm_deadline_timer(next_us);
+  // A request that still waits for its connection may yet be sent, so it cannot fail with not_sent.
   for (const uint64_t id : late) finish(id, std::unexpected(CallFailure::no_response));
 }
 
-// Large answers that come together at a slow node take their time, and are not worth less for it.
-uint64_t PeerCalls::put_off_until_us(const Open& open) const {
-  const Asked& asked = asked_.at(open.to);
-  if (!asked.delivers_us) return 0;
-  return std::min(*asked.delivers_us + kDeliveryPauseUs,
+// Large responses that arrive together at a slow node take long, but are still useful.
+uint64_t PeerCalls::extended_deadline_us(const OpenCall& open) const {
+  const PeerState& state = peers_.at(open.to);
+  if (!state.delivers_us) return 0;
+  return std::min(*state.delivers_us + kDeliveryPauseUs,
                   open.deadline_us + CallTimeout::travel_us(kMessageBodyBytesMax));
 }
 
-void PeerCalls::watch_silence() {
-  constexpr uint64_t kLookUs = kSilenceUs / 4;
-  if (silence_ != nullptr) return;
-  silence_ = loop_.start_timer(kLookUs, 0, [this] {
-    const auto timer = std::move(silence_);
-    look_at_nodes();
-    if (!open_.empty()) watch_silence();
+void PeerCalls::arm_silence_timer() {
+  constexpr uint64_t kSilenceCheckUs = kSilenceUs / 4;
+  if (silence_timer_ != nullptr) return;
+  silence_timer_ = loop_.start_timer(kSilenceCheckUs, 0, [this] {
+    const auto timer = std::move(silence_timer_);
+    check_silence();
+    if (!open_.empty()) arm_silence_timer();
   });
 }
 
-void PeerCalls::look_at_nodes() {
+void PeerCalls::check_silence() {
   const uint64_t now = loop_.clock().monotonic_us();
   std::vector<NodeId> silent;
-  for (auto& [node, asked] : asked_) {
-    if (asked.open == 0) continue;
+  for (auto& [node, state] : peers_) {
+    if (state.open == 0) continue;
     const uint64_t bytes = links_.large_frame_bytes(node);
-    if (bytes > asked.large_frame_bytes) {
-      asked.heard_us = now;
-      asked.delivers_us = now;
+    if (bytes > state.large_frame_bytes) {
+      state.received_us = now;
+      state.delivers_us = now;
     }
-    asked.large_frame_bytes = bytes;
-    const uint64_t since_us = std::max(asked.heard_us, asked.waiting_us);
+    state.large_frame_bytes = bytes;
+    const uint64_t since_us = std::max(state.received_us, state.waiting_us);
     if (now >= since_us + kSilenceUs) silent.push_back(node);
   }
   for (const NodeId& node : silent) {
-    if (!asked_[node].detour) directory_.on_silent(node);
-    look_for_detour(node);
+    if (!peers_[node].detour) directory_.on_silent(node);
+    check_link(node);
   }
 }
 
-// ---- around broken links
+// ---- relaying around broken links
 
-std::optional<NodeId> PeerCalls::way_around(const NodeId& node) {
-  std::vector<NodeId> ways = directory_.ways_around(node);
-  std::erase_if(ways, [this](const NodeId& way) { return asked_[way].detour; });
-  if (ways.empty()) return std::nullopt;
-  return ways[asked_[node].way % ways.size()];
+std::optional<NodeId> PeerCalls::choose_relay(const NodeId& node) {
+  std::vector<NodeId> relays = directory_.ways_around(node);
+  std::erase_if(relays, [this](const NodeId& via) { return peers_[via].detour; });
+  if (relays.empty()) return std::nullopt;
+  return relays[peers_[node].relay_choice % relays.size()];
 }
 
 size_t PeerCalls::queued_bytes(const NodeId& node) const {
@@ -226,77 +229,84 @@ size_t PeerCalls::queued_bytes(const NodeId& node) const {
   return bytes;
 }
 
-// The node is silent, or cannot be connected to. It may be busy, or gone. The link is broken only
-// if the node answers another one, and not this one in the time that what is on its way may take.
-void PeerCalls::look_for_detour(const NodeId& node) {
-  Asked& asked = asked_[node];
+// Called when the node is silent or cannot be connected to, which may only mean that it is busy or
+// down. The link counts as broken if the node responds to a relayed probe, but not to a direct one
+// within the time that the queued bytes may take.
+void PeerCalls::check_link(const NodeId& node) {
+  PeerState& state = peers_[node];
   const uint64_t now = loop_.clock().monotonic_us();
-  if (asked.detour) return;
-  const bool only_others = asked.reached_us > asked.tried_us && asked.answered_us < asked.tried_us;
+  if (state.detour) return;
+  const bool only_others =
+      state.reached_us > state.probed_us && state.responded_us < state.probed_us;
   const uint64_t due_us =
-      asked.reached_us + kDetourUs + CallTimeout::travel_us(asked.queued_bytes + kSocketBytesMax);
+      state.reached_us + kDetourUs + CallTimeout::travel_us(state.queued_bytes + kSocketBytesMax);
   if (only_others && now < due_us + 10 * kDetourUs) {
-    return now < due_us ? void() : take_detour(node);
+    return now < due_us ? void() : start_relaying(node);
   }
-  if (now < asked.tried_us + 3 * kDetourUs) return;
-  asked.tried_us = now;
-  asked.reached_us = 0;
-  asked.queued_bytes = queued_bytes(node);
-  const auto way = way_around(node);
-  if (!way) return;
-  ask(node, node, PeerService::probe, {}, kDetourUs, [](const Response&) {});
-  relay(*way, node, PeerService::probe, {}, kDetourUs, [this, node](const Response& answer) {
-    const bool reached = !answer && answer.error() == CallFailure::unknown_service;
-    if (reached) asked_[node].reached_us = loop_.clock().monotonic_us();
+  if (now < state.probed_us + 3 * kDetourUs) return;
+  state.probed_us = now;
+  state.reached_us = 0;
+  state.queued_bytes = queued_bytes(node);
+  const auto via = choose_relay(node);
+  if (!via) return;
+  send_request(node, node, PeerService::probe, {}, kDetourUs, [](const Response&) {});
+  relay(*via, node, PeerService::probe, {}, kDetourUs, [this, node](const Response& response) {
+    const bool reached = !response && response.error() == CallFailure::unknown_service;
+    if (reached) peers_[node].reached_us = loop_.clock().monotonic_us();
   });
 }
 
-void PeerCalls::take_detour(const NodeId& node) {
-  asked_[node].detour = true;
-  spdlog::warn("Node {} answers others, but not this one, which asks it through them now",
-               object::node_id_text(node).substr(0, 12));
-  if (trial_ == nullptr) try_broken_links();
-  links_.drop(node, "it does not answer");  // what waits for an answer is asked again
+void PeerCalls::start_relaying(const NodeId& node) {
+  peers_[node].detour = true;
+  spdlog::warn(
+      "Node {} responds to other nodes but not to this one; requests to it are now relayed",
+      object::node_id_text(node).substr(0, 12));
+  if (probe_timer_ == nullptr) probe_broken_links();
+  links_.drop(node, "it does not answer");  // fails the open calls, so that their callers retry
 }
 
-void PeerCalls::try_broken_links() {
-  trial_ = loop_.start_timer(kDetourUs, 0, [this] {
-    const auto timer = std::move(trial_);
+void PeerCalls::probe_broken_links() {
+  probe_timer_ = loop_.start_timer(kDetourUs, 0, [this] {
+    const auto timer = std::move(probe_timer_);
     std::vector<NodeId> broken;
-    for (auto& [node, asked] : asked_) {
-      asked.detour = asked.detour && directory_.address_of(node);  // else it is no member any more
-      if (asked.detour) broken.push_back(node);
+    for (auto& [node, state] : peers_) {
+      state.detour = state.detour && directory_.address_of(node);  // false for a former member
+      if (state.detour) broken.push_back(node);
     }
     for (const NodeId& node : broken) {
-      ask(node, node, PeerService::probe, {}, kDetourUs, [this, node](const Response& answer) {
-        if (!answer && answer.error() != CallFailure::unknown_service) return;
-        asked_[node].detour = false;
-        spdlog::info("Node {} answers again", object::node_id_text(node).substr(0, 12));
-      });
+      send_request(
+          node, node, PeerService::probe, {}, kDetourUs, [this, node](const Response& response) {
+            if (!response && response.error() != CallFailure::unknown_service) return;
+            peers_[node].detour = false;
+            spdlog::info("Node {} answers again", object::node_id_text(node).substr(0, 12));
+          });
     }
-    if (!broken.empty()) try_broken_links();
+    if (!broken.empty()) probe_broken_links();
   });
 }
 
-// Question: node, timeout varint, service, body. Answer: 0 and the body, or 1 + CallFailure.
-void PeerCalls::relay(const NodeId& way, const NodeId& to, PeerService service,
-                      std::string_view body, CallTimeout patience, Done done) {
-  std::string question(to.begin(), to.end());
-  object::ByteWriter out(question);
-  out.varint(patience.timeout_us);
+// request  = target node, timeout varint, service u8, body
+// response = 0 followed by the body, or 1 + CallFailure
+void PeerCalls::relay(const NodeId& via, const NodeId& to, PeerService service,
+                      std::string_view body, CallTimeout timeout, Done done) {
+  std::string request(to.begin(), to.end());
+  object::ByteWriter out(request);
+  out.varint(timeout.timeout_us);
   out.byte(std::to_underlying(service));
   out.raw(body);
-  ask(way, to, PeerService::relay, question, patience,
-      [this, to, done = std::move(done)](Response answer) mutable {
-        if (answer && answer->starts_with('\0')) return done(answer->substr(1));
-        auto failure = answer ? CallFailure::no_response : answer.error();
-        if (!answer && failure == CallFailure::unknown_service) failure = CallFailure::not_sent;
-        const char outcome = answer && !answer->empty() ? answer->front() : '\0';
-        const bool told = outcome > 0 && outcome <= kFailuresMax;
-        if (told) failure = static_cast<CallFailure>(outcome - 1);
-        if (failure != CallFailure::unknown_service) ++asked_[to].way;  // another one may reach it
-        done(std::unexpected(failure));
-      });
+  send_request(via, to, PeerService::relay, request, timeout,
+               [this, to, done = std::move(done)](Response response) mutable {
+                 if (response && response->starts_with('\0')) return done(response->substr(1));
+                 auto failure = response ? CallFailure::no_response : response.error();
+                 if (!response && failure == CallFailure::unknown_service)
+                   failure = CallFailure::not_sent;
+                 const char outcome = response && !response->empty() ? response->front() : '\0';
+                 const bool has_failure = outcome > 0 && outcome <= kFailuresMax;
+                 if (has_failure) failure = static_cast<CallFailure>(outcome - 1);
+                 // Try another relay next time.
+                 if (failure != CallFailure::unknown_service) ++peers_[to].relay_choice;
+                 done(std::unexpected(failure));
+               });
 }
 
 void PeerCalls::serve_relays() {
@@ -306,66 +316,69 @@ void PeerCalls::serve_relays() {
     std::ranges::copy(in.raw(to.size()), to.begin());
     const uint64_t timeout_us = in.varint();
     if (!in.ok() || in.remaining() == 0) return;
-    std::string question(from.begin(), from.end());
-    question += body.substr(body.size() - in.remaining());
-    ask(to, to, PeerService::relayed, question, std::min(timeout_us, kRelayedUsMax),
-        [reply](const Response& answer) {
-          std::string outcome(1, '\0');
-          if (!answer) outcome[0] = static_cast<char>(1 + static_cast<uint8_t>(answer.error()));
-          if (answer) outcome += *answer;
-          reply(outcome);
-        });
+    std::string request(from.begin(), from.end());
+    request += body.substr(body.size() - in.remaining());
+    send_request(to, to, PeerService::relayed, request, std::min(timeout_us, kRelayedUsMax),
+                 [reply](const Response& response) {
+                   std::string outcome(1, '\0');
+                   if (!response)
+                     outcome[0] = static_cast<char>(1 + static_cast<uint8_t>(response.error()));
+                   if (response) outcome += *response;
+                   reply(outcome);
+                 });
   });
   serve(PeerService::relayed, [this](const NodeId& from, std::string_view body, Reply reply) {
-    NodeId asker{};
-    if (body.size() <= asker.size()) return;
-    std::ranges::copy(body.substr(0, asker.size()), asker.begin());
-    body.remove_prefix(asker.size());
+    NodeId origin{};
+    if (body.size() <= origin.size()) return;
+    std::ranges::copy(body.substr(0, origin.size()), origin.begin());
+    body.remove_prefix(origin.size());
     const auto number = static_cast<uint8_t>(body.front());
     const Service& service = services_[number];
     if (!service || PeerService{number} >= PeerService::relay ||
-        directory_.ways_around(asker).empty()) {
-      send(from, unknown, reply.id_, {}, {});
+        directory_.ways_around(origin).empty()) {
+      send(from, unknown_service_message, reply.id_, {}, {});
       return;
     }
-    service(asker, body.substr(1), reply);
+    service(origin, body.substr(1), reply);
   });
 }
 
-// ---- serving
+// ---- handling requests
 
 void PeerCalls::on_message(const NodeId& from, uint8_t type, std::string_view body) {
-  if (type != question && type != answered && type != unknown) return;  // of a later release
-  asked_[from].heard_us = loop_.clock().monotonic_us();
+  if (type != request_message && type != response_message && type != unknown_service_message)
+    return;  // sent by a later release
+  peers_[from].received_us = loop_.clock().monotonic_us();
   object::ByteReader in(body);
   const uint64_t id = in.fixed64();
   if (!in.ok()) return;
   const std::string_view rest = body.substr(body.size() - in.remaining());
-  if (type == question) return serve_question(from, id, rest);
-  asked_[from].answered_us = asked_[from].heard_us;
-  if (answers_for_another(from, id)) return;
-  finish(id, type == answered ? Response(rest) : std::unexpected(CallFailure::unknown_service));
+  if (type == request_message) return serve_request(from, id, rest);
+  peers_[from].responded_us = peers_[from].received_us;
+  if (is_from_wrong_node(from, id)) return;
+  finish(id,
+         type == response_message ? Response(rest) : std::unexpected(CallFailure::unknown_service));
 }
 
-// Nobody answers what others were asked.
-bool PeerCalls::answers_for_another(const NodeId& from, uint64_t id) {
+// A node must not be able to complete a call that was made to another node.
+bool PeerCalls::is_from_wrong_node(const NodeId& from, uint64_t id) {
   const auto at = open_.find(id);
   return at != open_.end() && at->second.to != from;
 }
 
-void PeerCalls::serve_question(const NodeId& from, uint64_t id, std::string_view rest) {
+void PeerCalls::serve_request(const NodeId& from, uint64_t id, std::string_view rest) {
   if (rest.empty()) return;
   const Service& service = services_[static_cast<uint8_t>(rest.front())];
   if (!service) {
-    send(from, unknown, id, {}, {});
+    send(from, unknown_service_message, id, {}, {});
     return;
   }
   ++served_;
   service(from, rest.substr(1), Reply(*this, from, id));
 }
 
-void PeerCalls::answer(const NodeId& to, uint64_t id, std::string_view body) {
-  send(to, answered, id, {}, body);
+void PeerCalls::respond(const NodeId& to, uint64_t id, std::string_view body) {
+  send(to, response_message, id, {}, body);
 }
 
 }  // namespace quorate::cluster

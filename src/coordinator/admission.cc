@@ -12,13 +12,14 @@
 namespace quorate::coordinator {
 namespace {
 
-constexpr uint64_t kRoomLookUs = 500'000;
-// Without a turn. Shards have one every 100 ms at least, and no node takes over sooner.
+constexpr uint64_t kSendWindowCheckUs = 500'000;
+// A gap between turns of this length counts as a pause. A shard runs a turn at least every 100 ms,
+// and no node takes over sooner than this.
 constexpr uint64_t kPauseUs = cluster::PeerCalls::kSilenceUs;
 
 bool is_blind() { return runtime::mutant(runtime::Mutant::blind_coordinator); }
 
-// In a moment all nodes know that this one is impaired, and another one leads.
+// The client should retry: soon all nodes know that this one is impaired, and another coordinates.
 runtime::Status can_store(const storage::ShardStore& store) {
   if (store.write_refusal().empty()) return {};
   return runtime::fail("TRYAGAIN this node can store nothing");
@@ -26,21 +27,23 @@ runtime::Status can_store(const storage::ShardStore& store) {
 
 }  // namespace
 
+// The state of one key of a ticket.
 struct Admission::Progress {
   object::Key key;
-  uint32_t generation = 0;  // of its slot, at the last look
-  bool loaded = false;      // if it is not in memory then, it does not exist
-  bool read = false;        // this node has what a read quorum has
+  uint32_t generation = 0;  // the slot's generation at the last check
+  bool loaded = false;      // if set, a key that is not in memory does not exist
+  bool read = false;        // the local copy is as new as that of a read quorum
   bool lease_awaited = false;
-  bool asks_all = true;  // that have promised its slot
+  bool reads_all = true;  // the quorum read includes every replica that has promised the slot
 };
 
+// A command that waits to be admitted.
 struct Admission::Ticket {
   boost::container::small_vector<Progress, 1> keys;
   Need need = Need::read;
   QuorumChoice own;
   ShardCoordinator::Run run;
-  bool only_room = false;  // of when_send_window_opens()
+  bool only_send_window = false;  // the ticket comes from when_send_window_opens()
   runtime::Status status;
   size_t waits = 0;
 
@@ -55,12 +58,12 @@ struct Admission::LargeRead {
 };
 
 Admission::Admission(Parts parts) : parts_(parts) {
-  parts_.replicator.on_send_window_open([this] { let_waiters_in(); });
+  parts_.replicator.on_send_window_open([this] { admit_send_window_waiters(); });
 }
 
-// If this process was stopped, or got no processor, others may have coordinated its slots since the
-// last turn. Nothing in its view says so, and old requests in its sockets come first.
-void Admission::look_for_pause() {
+// If this process was stopped or got no CPU time, other nodes may have coordinated its slots since
+// the last turn. The view does not show that yet, and old requests in the sockets are read first.
+void Admission::check_for_pause() {
   const uint64_t now = parts_.coordinator.loop().clock().monotonic_us();
   if (now < last_turn_us_ + kPauseUs) [[likely]]
     return;
@@ -69,7 +72,7 @@ void Admission::look_for_pause() {
 }
 
 void Admission::end_turn() {
-  look_for_pause();
+  check_for_pause();
   last_turn_us_ = parts_.coordinator.loop().clock().monotonic_us();
   if (!large_reads_.empty()) end_large_reads();
 }
@@ -85,7 +88,7 @@ void Admission::end_large_reads() {
   });
 }
 
-// ---- what this node has
+// ---- whether the local copy is current
 
 bool Admission::has_everything(const object::Key& key, Certainty wanted) const {
   const uint16_t slot = key.slot;
@@ -96,9 +99,10 @@ bool Admission::has_everything(const object::Key& key, Certainty wanted) const {
   if (wanted == Certainty::to_change) {
     return parts_.settled.settled(slot) && view_->stand_ins(key).empty();
   }
-  if (!parts_.leases.hold(slot, now_us()) || !lease_counts(key)) return false;
+  if (!parts_.leases.holds(slot, now_us()) || !lease_counts(key)) return false;
   const Replicator& replicator = parts_.replicator;
-  const bool copied = !replicator.is_under_way(slot) && parts_.reads.two_are_enough(slot) &&
+  const bool copied = !replicator.has_pending_changes(slot) &&
+                      parts_.reads.two_copies_are_quorum(slot) &&
                       replicator.has_delivered_earlier_incarnations();
   // A collection that keeps changing may be the same on no two replicas.
   return copied || (wanted == Certainty::to_read && is_collection(key) &&
@@ -117,7 +121,7 @@ bool Admission::lease_counts(const object::Key& key) const {
 }
 
 bool Admission::shows_uncopied(const object::Key& key) const {
-  return parts_.replicator.is_under_way(key.slot) && is_collection(key) &&
+  return parts_.replicator.has_pending_changes(key.slot) && is_collection(key) &&
          !parts_.replicator.has_too_few_copies(key.slot);
 }
 
@@ -132,25 +136,25 @@ bool Admission::has_expired(const object::Key& key) const {
   return storage::is_visible(entry) && entry->expiry_ms() != 0 && !entry->live_at(store.due_ms());
 }
 
-// ---- the short ways
+// ---- fast paths
 
 bool Admission::pass(const object::Key& key, Need need, QuorumChoice own) {
   if (closed_ || view_->alone() || !parts_.coordinator.ready({&key, 1})) return false;
   if (need != Need::change) {
     return need == Need::read && own.empty() && has_everything(key, Certainty::to_read);
   }
-  look_for_pause();
+  check_for_pause();
   const bool passes = !is_blind() && has_everything(key, Certainty::to_change) &&
                       view_->healthy_replicas(key.slot) >= own.in(view_->quorum()).write &&
-                      can_store(parts_.coordinator.store()) && room_waiters_.empty() &&
-                      parts_.replicator.has_room(key.slot);
+                      can_store(parts_.coordinator.store()) && send_window_waiters_.empty() &&
+                      parts_.replicator.send_window_open(key.slot);
   if (passes) parts_.replicator.rely(key.slot);
   return passes;
 }
 
 bool Admission::rely_on(std::span<const uint16_t> slots) {
   if (view_->alone()) return true;
-  look_for_pause();
+  check_for_pause();
   const bool all =
       can_store(parts_.coordinator.store()) && std::ranges::all_of(slots, [&](uint16_t slot) {
         return view_->self_coordinates(slot) && parts_.settled.settled(slot) &&
@@ -160,39 +164,40 @@ bool Admission::rely_on(std::span<const uint16_t> slots) {
   return all;
 }
 
-// To bring up all slots may take a while: those that commands wait for go first.
+// Settling all slots may take a while, so those that commands wait for go first.
 void Admission::hurry(uint16_t slot) {
   if (parts_.settled.settled(slot)) return;
   parts_.settled.hurry(slot);
   parts_.puller.hurry(slot);
 }
 
-// ---- the way of a ticket
+// ---- the slow path
 
 void Admission::admit(std::span<const object::Key> keys, Need need, QuorumChoice own,
                       ShardCoordinator::Run run) {
   const auto ticket = std::make_shared<Ticket>();
   for (const object::Key& key : keys) {
     ticket->keys.push_back({key});
-    // One key must not leave memory while another one is waited for.
+    // A loaded key must not leave memory while the command waits for another key.
     if (keys.size() > 1) parts_.coordinator.store().keep(key.slot);
   }
   ticket->need = need;
   ticket->own = own;
   ticket->run = std::move(run);
-  if (!ticket->changes() || (room_waiters_.empty() && has_room(*ticket))) return look(ticket);
-  room_waiters_.push_back(ticket);
-  watch_waiters();
+  if (!ticket->changes() || (send_window_waiters_.empty() && send_window_open(*ticket)))
+    return check(ticket);
+  send_window_waiters_.push_back(ticket);
+  arm_send_window_timer();
 }
 
-// All keys wait at the same time.
-void Admission::look(const TicketRef& ticket) {
+// Checks all keys and starts their waits in parallel. Finishes the ticket if none has to wait.
+void Admission::check(const TicketRef& ticket) {
   for (bool waited = true; waited && ticket->status;) {
-    look_for_pause();
+    check_for_pause();
     waited = false;
     ticket->waits = 1;
     for (Progress& at : ticket->keys) {
-      if (ticket->status && look_at_key(ticket, at)) waited = true;
+      if (ticket->status && check_key(ticket, at)) waited = true;
     }
     if (--ticket->waits != 0) return;
   }
@@ -201,7 +206,7 @@ void Admission::look(const TicketRef& ticket) {
 
 void Admission::resume(const TicketRef& ticket) {
   QUORATE_ASSERT(ticket->waits > 0);
-  if (--ticket->waits == 0) look(ticket);
+  if (--ticket->waits == 0) check(ticket);
 }
 
 void Admission::finish(Ticket& ticket) {
@@ -215,7 +220,7 @@ void Admission::finish(Ticket& ticket) {
   for (const Progress& at : ticket.keys) parts_.coordinator.store().let_go(at.key.slot);
 }
 
-bool Admission::look_at_key(const TicketRef& ticket, Progress& at) {
+bool Admission::check_key(const TicketRef& ticket, Progress& at) {
   const object::Key& key = at.key;
   ticket->status = refusal(*ticket, key);
   if (!ticket->status) return false;
@@ -226,7 +231,7 @@ bool Admission::look_at_key(const TicketRef& ticket, Progress& at) {
   }
   at.loaded = true;
   if (view_->alone()) return false;
-  // Stand-ins promise nothing: what other nodes write meanwhile becomes siblings.
+  // Stand-ins give no promises. Concurrent writes at other nodes become siblings.
   if (!ticket->changes() || has_stand_ins(*ticket, key)) return await_read(ticket, at);
   const bool settled = parts_.settled.settled(key.slot) || is_blind();
   if (!settled && !parts_.settled.promised(key.slot)) return await_promise(ticket, at);
@@ -235,7 +240,7 @@ bool Admission::look_at_key(const TicketRef& ticket, Progress& at) {
   // Another node may have changed the key between two promises.
   if (at.generation != before) {
     at.read = false;
-    at.asks_all = true;
+    at.reads_all = true;
   }
   hurry(key.slot);
   return await_read(ticket, at);
@@ -297,7 +302,8 @@ bool Admission::belongs_to_coordinator(const Ticket& ticket, const object::Key& 
          (leases.has_lease_from_coordinator(key.slot) || is_collection(key));
 }
 
-// Only for a collection, which replicas may never agree on while it changes.
+// Only a read of a collection waits for the lease, because a quorum may never agree on a collection
+// that keeps changing.
 bool Admission::await_lease(const TicketRef& ticket, Progress& at) {
   const uint16_t slot = at.key.slot;
   const bool may_come = !at.lease_awaited && parts_.settled.may_settle(slot) &&
@@ -330,7 +336,7 @@ bool Admission::await_quorum(const TicketRef& ticket, Progress& at, unsigned rea
                                 settled.may_settle(slot);
     const bool promised_anew = ticket->changes() && !has_stand_ins(*ticket, at.key) &&
                                at.generation != settled.generation(slot);
-    at.asks_all = false;  // a replica that has promised may be gone again
+    at.reads_all = false;  // a replica that has promised may be gone again
     const bool fewer_suffice = read_quorum(*ticket, at) < read;
     if (!lease_may_come && !promised_anew && !fewer_suffice) ticket->status = std::move(agreed);
     resume(ticket);
@@ -346,16 +352,16 @@ unsigned Admission::read_quorum(const Ticket& ticket, const Progress& at) const 
   if (!ticket.changes() || parts_.settled.settled(at.key.slot)) return wanted.read;
   // A client that lowers only W wants to write where other replicas cannot be reached.
   const unsigned healthy = view_->healthy_replicas(at.key.slot);
-  const bool gives_way = ticket.own.read == 0 && wanted.write < view_->quorum().write;
+  const bool lowers_read = ticket.own.read == 0 && wanted.write < view_->quorum().write;
   const unsigned enough =
-      gives_way ? std::min(wanted.read, std::max(wanted.write, healthy)) : wanted.read;
+      lowers_read ? std::min(wanted.read, std::max(wanted.write, healthy)) : wanted.read;
   // The last coordinator may be the only replica with its last changes.
-  return at.asks_all ? std::max(healthy, enough) : enough;
+  return at.reads_all ? std::max(healthy, enough) : enough;
 }
 
 // ---- refusals
 
-// Commands on several keys do not use them.
+// Commands on several keys do not use stand-ins.
 bool Admission::has_stand_ins(const Ticket& ticket, const object::Key& key) const {
   return ticket.keys.size() == 1 && !view_->stand_ins(key).empty();
 }
@@ -409,7 +415,7 @@ runtime::Status Admission::has_all_keys(const object::SlotSet& slots, QuorumChoi
     return runtime::fail("TRYAGAIN this node does not coordinate all of the slots");
   }
   if (view_->alone() || runtime::mutant(runtime::Mutant::unsettled_slots_read)) return {};
-  look_for_pause();
+  check_for_pause();
   object::SlotSet unsettled = slots;
   unsettled.remove(parts_.settled.all());
   const unsigned needed = own.in(view_->quorum()).read;
@@ -447,40 +453,42 @@ runtime::Status Admission::may_change(const object::SlotSet& slots) const {
   return status ? enough_replicas(slots) : status;
 }
 
-// ---- room
+// ---- flow control
 
-bool Admission::has_room(const Ticket& ticket) const {
-  return std::ranges::all_of(
-      ticket.keys, [this](const Progress& at) { return parts_.replicator.has_room(at.key.slot); });
+bool Admission::send_window_open(const Ticket& ticket) const {
+  return std::ranges::all_of(ticket.keys, [this](const Progress& at) {
+    return parts_.replicator.send_window_open(at.key.slot);
+  });
 }
 
 void Admission::when_send_window_opens(uint16_t slot, runtime::Task task) {
-  if (room_waiters_.empty() && parts_.replicator.has_room(slot)) return task();
+  if (send_window_waiters_.empty() && parts_.replicator.send_window_open(slot)) return task();
   const auto ticket = std::make_shared<Ticket>();
   ticket->keys.push_back({object::Key{{}, 0, slot, 0}});
-  ticket->only_room = true;
+  ticket->only_send_window = true;
   ticket->run = [task = std::move(task)](const runtime::Status&) mutable { task(); };
-  room_waiters_.push_back(ticket);
-  watch_waiters();
+  send_window_waiters_.push_back(ticket);
+  arm_send_window_timer();
 }
 
-// What one waiter changes counts at once against the room of the next.
-void Admission::let_waiters_in() {
-  while (!room_waiters_.empty() && has_room(*room_waiters_.front())) {
-    const TicketRef ticket = std::move(room_waiters_.front());
-    room_waiters_.pop_front();
-    ticket->only_room ? ticket->run({}) : look(ticket);
+// The changes of one waiter count against the send window before the next waiter is checked.
+void Admission::admit_send_window_waiters() {
+  while (!send_window_waiters_.empty() && send_window_open(*send_window_waiters_.front())) {
+    const TicketRef ticket = std::move(send_window_waiters_.front());
+    send_window_waiters_.pop_front();
+    ticket->only_send_window ? ticket->run({}) : check(ticket);
   }
-  watch_waiters();
+  arm_send_window_timer();
 }
 
-// A replica that acknowledges nothing any more stops counting after a while.
-void Admission::watch_waiters() {
-  if (room_waiters_.empty()) return room_timer_.reset();
-  if (room_timer_ != nullptr) return;
-  room_timer_ = parts_.coordinator.loop().start_timer(kRoomLookUs, 0, [this] {
-    const auto timer = std::move(room_timer_);
-    let_waiters_in();
+// The waiters need a timer, because a stalled replica stops counting after a while without any
+// event.
+void Admission::arm_send_window_timer() {
+  if (send_window_waiters_.empty()) return send_window_timer_.reset();
+  if (send_window_timer_ != nullptr) return;
+  send_window_timer_ = parts_.coordinator.loop().start_timer(kSendWindowCheckUs, 0, [this] {
+    const auto timer = std::move(send_window_timer_);
+    admit_send_window_waiters();
   });
 }
 

@@ -50,10 +50,10 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
       bulk_(cluster::PeerCalls::Parts{parts.loop, parts.connector, parts.random, bulk_directory_},
             with_lane(settings.links, cluster::PeerLane::bulk, settings.shard, settings.shards)),
       promises_(SlotPromises::Parts{
-          parts.loop, parts.random, [this](const NodeId& node) { tell(node); },
+          parts.loop, parts.random, [this](const NodeId& node) { send_doubt(node); },
           [this] {
             return !recovers_transactions() && !replica_reads_.grants().fenced() &&
-                   replicator_.has_delivered(turn_of_loss_, SettledSlots::kPatienceUs);
+                   replicator_.has_delivered(turn_of_loss_, SettledSlots::kWaitUs);
           },
           [this] { return before_promises_(); }}),
       lease_grantor_(parts.loop, promises_, settings.shard, settings.shards),
@@ -78,8 +78,8 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
       settled_(settling(parts.loop), settings.shard, settings.shards),
       leases_(
           parts.loop, settled_,
-          [this](const NodeId& replica, const auto& question, auto done) {
-            ask_for_leases(replica, question, std::move(done));
+          [this](const NodeId& replica, const auto& request, auto done) {
+            request_leases(replica, request, std::move(done));
           },
           settings.shard, settings.shards),
       replica_reads_({parts.loop, parts.random, calls_, parts.coordinator.store(), parts.actors,
@@ -99,7 +99,7 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
           [this](uint16_t slot) { renew(slot); }) {
   serve_promises();
   coordinator_.set_barrier(&replicator_);
-  // Until the first view names the coordinators.
+  // No key may expire or be evicted until the first view names the coordinators.
   coordinator_.store().restrict_removals([](uint16_t, Removal) { return false; });
 }
 
@@ -107,17 +107,18 @@ SettledSlots::Parts ShardCluster::settling(runtime::Loop& loop) {
   return {loop,
           [this](const NodeId& replica, auto what, std::span<const uint16_t> slots, auto done) {
             before_promises_();
-            calls_.call(replica, cluster::PeerService::promise, SlotPromises::question(what, slots),
+            calls_.call(replica, cluster::PeerService::promise,
+                        SlotPromises::encode_request(what, slots),
                         cluster::CallTimeout::while_healthy(kPromiseTimeoutUs),
-                        [count = slots.size(), done = std::move(done)](auto answer) mutable {
-                          if (!answer) return done(std::nullopt);
-                          done(SlotPromises::response_of(*answer, count));
+                        [count = slots.size(), done = std::move(done)](auto response) mutable {
+                          if (!response) return done(std::nullopt);
+                          done(SlotPromises::decode_response(*response, count));
                         });
           },
           [this](uint16_t slot, SettledSlots::Done done) {
             if (settles_) settle(slot, std::move(done));
           },
-          [this](const NodeId& node) { tell(node); },
+          [this](const NodeId& node) { send_doubt(node); },
           [this](uint16_t slot) { return !recovers_transactions() && promises_.claim(slot); }};
 }
 
@@ -126,12 +127,12 @@ bool ShardCluster::recovers_transactions() {
   return coordinator_.store().commit_records().recovering();
 }
 
-void ShardCluster::ask_for_leases(const NodeId& replica, const CoordinatorLeaseRequest& question,
+void ShardCluster::request_leases(const NodeId& replica, const CoordinatorLeaseRequest& request,
                                   CoordinatorLeaseHolder::Refused done) {
-  calls_.call(replica, cluster::PeerService::coordinator_lease, lease_grantor_.encode(question),
+  calls_.call(replica, cluster::PeerService::coordinator_lease, lease_grantor_.encode(request),
               cluster::CallTimeout::while_healthy(SlotPromises::kLeaseUs),
-              [this, done = std::move(done)](cluster::PeerCalls::Response answer) mutable {
-                done(answer ? lease_grantor_.decode_refused(*answer) : std::nullopt);
+              [this, done = std::move(done)](cluster::PeerCalls::Response response) mutable {
+                done(response ? lease_grantor_.decode_refused(*response) : std::nullopt);
               });
 }
 
@@ -143,16 +144,16 @@ void ShardCluster::serve_promises() {
                });
   calls_.serve(cluster::PeerService::promise,
                [this](const NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply) {
-                 if (const auto answer = promises_.serve(from, body)) reply(*answer);
+                 if (const auto response = promises_.serve(from, body)) reply(*response);
                });
   calls_.serve(cluster::PeerService::coordinator_lease,
                [this](const NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply) {
-                 if (const auto answer = lease_grantor_.grant(from, body)) reply(*answer);
+                 if (const auto response = lease_grantor_.grant(from, body)) reply(*response);
                });
 }
 
-// That it should not rely on what this node promised, and ask again.
-void ShardCluster::tell(const NodeId& node) {
+// Tells the node not to rely on this node's promises any longer, and to request new ones.
+void ShardCluster::send_doubt(const NodeId& node) {
   calls_.call(node, cluster::PeerService::doubt_promises, {}, kPromiseTimeoutUs,
               [](const auto&) {});
 }
@@ -163,7 +164,7 @@ void ShardCluster::accept(cluster::PeerLane lane, std::unique_ptr<runtime::Strea
 }
 
 void ShardCluster::part() {
-  // What was answered in this turn.
+  // Send the responses of this turn first.
   calls_.flush();
   bulk_.flush();
   calls_.links().shut();
@@ -203,26 +204,26 @@ void ShardCluster::set_view(std::shared_ptr<const ClusterView> view) {
              : [this](uint16_t slot, Removal why) { return may_remove(slot, why); });
   promises_.set_view(view_);
   lease_grantor_.set_view(view_);
-  if (before != nullptr) follow_health(*before);
+  if (before != nullptr) apply_health_changes(*before);
   settled_.set_view(view_);
   leases_.set_view(view_);
   replica_reads_.set_view(view_);
   handoff_.offer_hints(*view_, before.get());
   transfer_.set_view(view_);
   removals_.set_view(view_);
-  admission_.let_waiters_in();
-  tell_liveness();
+  admission_.admit_send_window_waiters();
+  report_liveness();
 }
 
 // A node that was down may not know a key's new expiry: it must not remove the key for all.
 bool ShardCluster::may_remove(uint16_t slot, Removal why) {
   if (!view_->self_coordinates(slot)) return false;
   if (why == Removal::evicted) return true;
-  admission_.look_for_pause();
+  admission_.check_for_pause();
   return settled_.settled(slot);
 }
 
-// Whether another node coordinates what this one did.
+// Whether this node no longer coordinates some slot that it coordinated in `before`.
 bool ShardCluster::loses_slots(const ClusterView& before) const {
   for (unsigned number = 0; number < object::kSlots; ++number) {
     const auto slot = static_cast<uint16_t>(number);
@@ -231,14 +232,15 @@ bool ShardCluster::loses_slots(const ClusterView& before) const {
   return false;
 }
 
-void ShardCluster::follow_health(const ClusterView& before) {
+void ShardCluster::apply_health_changes(const ClusterView& before) {
   const uint64_t now_us = coordinator_.loop().clock().monotonic_us();
   for (const ClusterView::Node& node : before.members()) {
     const ClusterView::Place now = view_->find(node.id);
     const auto is_gone = [](const ClusterView::Node& of) {
       return of.removed() || of.liveness == cluster::Liveness::dead;
     };
-    // Should it come back, TCP would wait for as long as it was away before it tries again.
+    // If the node came back, TCP's backoff would delay the old connection for about as long as the
+    // node was down.
     if (now != ClusterView::kNobody && is_gone(view_->member(now)) && !is_gone(node)) {
       for (cluster::PeerCalls* const calls : {&calls_, &bulk_}) {
         calls->links().drop(node.id, "it is dead or being removed");
@@ -247,7 +249,8 @@ void ShardCluster::follow_health(const ClusterView& before) {
     if (now == ClusterView::kNobody || view_->member(now).healthy() == node.healthy()) continue;
     for (cluster::PeerCalls* const calls : {&calls_, &bulk_}) {
       if (node.healthy()) {
-        calls->give_up_on(node.id);  // one that has left in order still answers what it was asked
+        // A node that shuts down cleanly still responds to the remaining calls.
+        calls->give_up_on(node.id);
       } else if (!has_young_link(calls->links(), node.id, now_us)) {
         calls->links().renew(node.id);
       }
@@ -257,7 +260,7 @@ void ShardCluster::follow_health(const ClusterView& before) {
 
 std::optional<NodeId> ShardCluster::route(uint16_t slot, Access access, QuorumChoice own) const {
   if (alone_) return {};
-  // With R = 1 only the coordinator knows what is still on its way to W replicas.
+  // With R = 1, only the coordinator knows which changes have not reached W replicas yet.
   const cluster::Quorum wanted = own.in(view_->quorum());
   const bool anywhere = wanted.read > 1 || wanted.read + wanted.write <= wanted.replicas;
   if (access == Access::read && anywhere && view_->self_is_alive()) {
@@ -292,10 +295,11 @@ bool ShardCluster::prefers_replica(const object::Key& key, bool reads_string,
          (reads_string && !leases.has_lease_from_coordinator(key.slot));
 }
 
-// Returning ends once: a member that appears later does not make this node give up its slots. A new
-// node is returning from the first page that it fetches, so that the slots of an empty cluster do
-// not change hands needlessly. The control thread may have declared it returning before that.
-void ShardCluster::tell_liveness() {
+// Reports changes of this shard's liveness. The state `returning` ends only once, so a member that
+// appears later does not make this node give up its slots. A new node is returning only from the
+// first page that it fetches, so that the slots of an empty cluster do not change coordinators
+// needlessly. The control thread may have declared it returning before that.
+void ShardCluster::report_liveness() {
   using cluster::Liveness;
   caught_up_ = caught_up_ || (view_ != nullptr && !catch_up_.behind());
   const bool lacks_keys = !caught_up_ && pages_at_join_ != puller_.pages();
@@ -307,7 +311,7 @@ void ShardCluster::tell_liveness() {
 
 void ShardCluster::end_turn() {
   admission_.end_turn();
-  tell_liveness();
+  report_liveness();
   replica_reads_.end_turn();
   if (alone_) return;
   reads_.end_turn();
@@ -319,15 +323,16 @@ void ShardCluster::end_turn() {
 }
 
 std::vector<NodeId> ShardCluster::healthy_among(std::span<const ClusterView::Place> holders) const {
-  std::vector<NodeId> well;
+  std::vector<NodeId> nodes;
   for (const ClusterView::Place place : holders) {
     const ClusterView::Node& node = view_->member(place);
-    if (place != view_->self() && node.healthy()) well.push_back(node.id);
+    if (place != view_->self() && node.healthy()) nodes.push_back(node.id);
   }
-  return well;
+  return nodes;
 }
 
-// From all that promised: a copy counts there because nothing was missed since.
+// The slot is pulled from every replica that promised it, because a promise only vouches for the
+// time after it was given.
 void ShardCluster::settle(uint16_t slot, repair::SlotPuller::Done done) {
   // A joining node knows less than this one.
   std::vector<NodeId> others =
@@ -338,21 +343,21 @@ void ShardCluster::settle(uint16_t slot, repair::SlotPuller::Done done) {
   puller_.pull(slot, std::move(others), std::move(done));
 }
 
-// Every other replica has all that was here, so one of them is enough.
+// Every other replica has all that this node had, so one source is enough.
 void ShardCluster::renew(uint16_t slot) {
   storage::ShardStore& store = coordinator_.store();
   const std::vector<NodeId> others = healthy_among(view_->preference_list(slot));
   if (others.empty() || !renewing_.insert(slot).second) return;
   if (!store.is_lost(slot)) {
-    spdlog::warn("Slot {} has a damaged row: it is brought from other nodes", slot);
+    spdlog::warn("Slot {} has a damaged row: it is pulled from other nodes", slot);
     store.drop_slot(slot);
-    settled_.doubt_all();  // this node must not answer for it alone
+    settled_.doubt_all();  // this node must not serve the slot without a quorum
   }
-  // Another one each time: one may be damaged, too.
+  // Rotate through the sources, because one of them may be damaged, too.
   const NodeId& from = others[renewals_++ % others.size()];
   puller_.pull(slot, from, [this, slot](const runtime::Status& status) {
     renewing_.erase(slot);
-    if (status) coordinator_.store().mended(slot);  // else SlotSweep asks for it again
+    if (status) coordinator_.store().mended(slot);  // otherwise SlotSweep retries
   });
 }
 
@@ -369,7 +374,7 @@ runtime::Status ShardCluster::judge(const cluster::PeerHello& peer) {
   if (view_ == nullptr || view_->find(peer.node) == ClusterView::kNobody) {
     return runtime::fail("it is no member of this cluster");
   }
-  // It may know only rings that are no longer in use.
+  // A removed member may know only rings that are no longer in use.
   if (view_->member(view_->find(peer.node)).removed()) {
     return runtime::fail("it is being removed from this cluster");
   }

@@ -19,7 +19,7 @@ TEST(ChangeMessage, IsReadAsItWasWritten) {
   EXPECT_EQ(read->promise, 12345U);
   EXPECT_EQ(read->relied, message.relied);
   EXPECT_TRUE(read->is_copy);
-  EXPECT_FALSE(read->has_answers);
+  EXPECT_FALSE(read->has_responses);
   EXPECT_EQ(read->batch, "batch");
   std::string shortest;
   encode_head({}, shortest);
@@ -39,7 +39,7 @@ TEST(ChangeMessage, OfAnOlderReleaseMayBringAnswers) {
   out.raw("batch");
   const auto read = decode_message(bytes);
   ASSERT_TRUE(read);
-  EXPECT_TRUE(read->is_copy && read->has_answers);
+  EXPECT_TRUE(read->is_copy && read->has_responses);
   EXPECT_EQ(read->batch, "batch");
 }
 

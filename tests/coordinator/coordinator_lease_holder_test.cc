@@ -29,12 +29,12 @@ class CoordinatorLeaseHolderTest : public SettledRig {
   bool holds_all() {
     const uint64_t now = loop_->clock().monotonic_us();
     return std::ranges::all_of(coordinated(),
-                               [&](uint16_t slot) { return leases_.hold(slot, now); });
+                               [&](uint16_t slot) { return leases_.holds(slot, now); });
   }
   bool holds_any() {
     const uint64_t now = loop_->clock().monotonic_us();
     return std::ranges::any_of(coordinated(),
-                               [&](uint16_t slot) { return leases_.hold(slot, now); });
+                               [&](uint16_t slot) { return leases_.holds(slot, now); });
   }
 
   struct LeaseAsked {
@@ -61,7 +61,7 @@ TEST_F(CoordinatorLeaseHolderTest, HoldsWhatOneOtherReplicaLeases) {
       if (!view_->self_coordinates(slot)) return slot;
     }
   }();
-  EXPECT_FALSE(leases_.hold(elsewhere, loop_->clock().monotonic_us()));
+  EXPECT_FALSE(leases_.holds(elsewhere, loop_->clock().monotonic_us()));
 }
 
 TEST_F(CoordinatorLeaseHolderTest, EndsWithItsTimeUnlessItIsRenewed) {
@@ -70,12 +70,12 @@ TEST_F(CoordinatorLeaseHolderTest, EndsWithItsTimeUnlessItIsRenewed) {
   world_.run_for(SlotPromises::kLeaseUs / 2);
   answer();
   const uint16_t slot = *coordinated().begin();
-  EXPECT_TRUE(leases_.hold(slot, asked_us + SlotPromises::kLeaseUs / 2));
-  EXPECT_FALSE(leases_.hold(slot, asked_us + SlotPromises::kLeaseUs))
+  EXPECT_TRUE(leases_.holds(slot, asked_us + SlotPromises::kLeaseUs / 2));
+  EXPECT_FALSE(leases_.holds(slot, asked_us + SlotPromises::kLeaseUs))
       << "it counts since asked for";
   leases_.end_turn();
   answer();
-  EXPECT_TRUE(leases_.hold(slot, asked_us + SlotPromises::kLeaseUs));
+  EXPECT_TRUE(leases_.holds(slot, asked_us + SlotPromises::kLeaseUs));
 }
 
 TEST_F(CoordinatorLeaseHolderTest, NotWhatAllRefuseOrDoNotAnswer) {
@@ -84,7 +84,7 @@ TEST_F(CoordinatorLeaseHolderTest, NotWhatAllRefuseOrDoNotAnswer) {
   SlotSet refused;
   refused.add(slot);
   answer(refused);
-  EXPECT_FALSE(leases_.hold(slot, loop_->clock().monotonic_us()));
+  EXPECT_FALSE(leases_.holds(slot, loop_->clock().monotonic_us()));
   EXPECT_TRUE(holds_any());
   world_.run_for(SlotPromises::kLeaseUs);
   leases_.end_turn();
@@ -110,7 +110,7 @@ TEST_F(CoordinatorLeaseHolderTest, AnUnsettledSlotEndsAllUntilTheNextRound) {
   EXPECT_GT(released, 0U);
   answer();
   const uint64_t now = loop_->clock().monotonic_us();
-  for (const uint16_t slot : before) EXPECT_EQ(leases_.hold(slot, now), settled().contains(slot));
+  for (const uint16_t slot : before) EXPECT_EQ(leases_.holds(slot, now), settled().contains(slot));
 }
 
 TEST_F(CoordinatorLeaseHolderTest, WhoWaitsIsToldWhenItIsHeldOrCannotBe) {

@@ -230,17 +230,17 @@ TEST_F(ReplicatorTest, HasNoRoomWhileHalfOfWhatMayWaitDoes) {
   const uint16_t slot = object::key_slot("a");
   int told = 0;
   replicator_->on_send_window_open([&] { ++told; });
-  EXPECT_TRUE(replicator_->has_room(slot));
+  EXPECT_TRUE(replicator_->send_window_open(slot));
   bool in_turn = true;
   set("a", std::string(3000, 'v'));
-  rig_.shards[0].loop->post([&] { in_turn = replicator_->has_room(slot); });
+  rig_.shards[0].loop->post([&] { in_turn = replicator_->send_window_open(slot); });
   rig_.world.run_for(kSecond / 10);
   EXPECT_FALSE(in_turn) << "what the turn has changed counts before it is sent";
-  EXPECT_FALSE(replicator_->has_room(slot));
+  EXPECT_FALSE(replicator_->send_window_open(slot));
   EXPECT_EQ(told, 0);
   rig_.world.run_for(kSecond / 2);
   EXPECT_EQ(told, 1);
-  EXPECT_TRUE(replicator_->has_room(slot));
+  EXPECT_TRUE(replicator_->send_window_open(slot));
   set("a", "small");
   rig_.world.run_for(kSecond);
   EXPECT_EQ(told, 1) << "nobody has asked since";
@@ -252,9 +252,9 @@ TEST_F(ReplicatorTest, DoesNotWaitForWhoDoesNotKeepUpAtAll) {
   set("a", std::string(3000, 'v'));
   rig_.world.run_for(kSecond);
   const uint16_t slot = object::key_slot("a");
-  EXPECT_FALSE(replicator_->has_room(slot));
+  EXPECT_FALSE(replicator_->send_window_open(slot));
   rig_.world.run_for(kSecond);
-  EXPECT_TRUE(replicator_->has_room(slot)) << "it has acknowledged nothing for long";
+  EXPECT_TRUE(replicator_->send_window_open(slot)) << "it has acknowledged nothing for long";
   EXPECT_FALSE(replicator_->behind(id_of(kOther)));
 }
 
@@ -263,11 +263,11 @@ TEST_F(ReplicatorTest, DoesNotWaitForWhoIsDown) {
   set("a", std::string(3000, 'v'));
   rig_.world.run_for(kSecond / 10);
   const uint16_t slot = object::key_slot("a");
-  EXPECT_FALSE(replicator_->has_room(slot));
+  EXPECT_FALSE(replicator_->send_window_open(slot));
   auto map = std::make_shared<ReplicaMap>(*map_of(1));
   map->down = {true};
   replicator_->set_map(map);
-  EXPECT_TRUE(replicator_->has_room(slot));
+  EXPECT_TRUE(replicator_->send_window_open(slot));
 }
 
 // More changes than are brought to hand together, of every kind that travels by itself and one that

@@ -99,7 +99,7 @@ class SettledRig : public testing::Test {
 
   struct Question {
     object::NodeId to{};
-    SlotPromises::Ask what = SlotPromises::Ask::ready;
+    SlotPromises::RequestKind what = SlotPromises::RequestKind::ready;
     std::vector<uint16_t> slots;
     SettledSlots::Promised done;
   };
@@ -117,7 +117,7 @@ class SettledRig : public testing::Test {
   std::set<uint16_t> leased_;
   uint64_t number_ = 0;
   SettledSlots slots_{{*loop_,
-                       [this](const object::NodeId& to, SlotPromises::Ask what,
+                       [this](const object::NodeId& to, SlotPromises::RequestKind what,
                               std::span<const uint16_t> slots, auto done) {
                          const std::vector<uint16_t> all(slots.begin(), slots.end());
                          questions_.push_back({to, what, all, std::move(done)});

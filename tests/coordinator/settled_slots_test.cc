@@ -13,7 +13,7 @@ namespace {
 using cluster::id_of;
 using object::NodeId;
 
-constexpr uint64_t kLongAgoUs = 10 * SettledSlots::kPatienceUs;
+constexpr uint64_t kLongAgoUs = 10 * SettledSlots::kWaitUs;
 
 class SettledSlotsTest : public SettledRig {};
 
@@ -137,11 +137,12 @@ TEST_F(SettledSlotsTest, AsksForPromisesWhenAllAreReady) {
   const uint16_t slot = *coordinated().begin();
   const unsigned other = holds(2, slot) ? 2 : 3;
   refusing_.insert({id_of(other), slot});
-  for (const Question& question : questions_) EXPECT_EQ(question.what, SlotPromises::Ask::ready);
+  for (const Question& question : questions_)
+    EXPECT_EQ(question.what, SlotPromises::RequestKind::ready);
   answer_some();
   std::set<uint16_t> asked;
   for (const Question& question : questions_) {
-    if (question.what == SlotPromises::Ask::promise) {
+    if (question.what == SlotPromises::RequestKind::promise) {
       asked.insert(question.slots.begin(), question.slots.end());
     }
   }
@@ -191,10 +192,10 @@ TEST_F(SettledSlotsTest, ACommandMayWaitForAPromise) {
   EXPECT_TRUE(slots_.worth_waiting(slot));
   slots_.when_promised(slot, [&] { ++done; });
   finish_all();
-  world_.run_for(SettledSlots::kPatienceUs * 4 / 5);
+  world_.run_for(SettledSlots::kWaitUs * 4 / 5);
   finish_all();
   EXPECT_EQ(done, 1U);
-  world_.run_for(SettledSlots::kPatienceUs * 2 / 5);
+  world_.run_for(SettledSlots::kWaitUs * 2 / 5);
   EXPECT_EQ(done, 2U);
   EXPECT_FALSE(slots_.worth_waiting(slot));
   slots_.doubt(id_of(other));
@@ -207,7 +208,7 @@ TEST_F(SettledSlotsTest, ASlotThatComesFromAnotherOneIsWorthWaitingFor) {
   publish();
   finish_all();
   const auto before = coordinated();
-  world_.run_for(2 * SettledSlots::kPatienceUs);
+  world_.run_for(2 * SettledSlots::kWaitUs);
   fall_ill(2);
   unsigned gained = 0;
   for (const uint16_t slot : coordinated()) {

@@ -50,9 +50,9 @@ class SlotPromisesTest : public testing::Test {
     }
   }
   SlotPromises::Response ask(unsigned from, const std::vector<uint16_t>& slots,
-                             SlotPromises::Ask what = SlotPromises::Ask::promise) {
-    const auto body = promises_.serve(id_of(from), SlotPromises::question(what, slots));
-    const auto answer = SlotPromises::response_of(body.value_or(""), slots.size());
+                             SlotPromises::RequestKind what = SlotPromises::RequestKind::promise) {
+    const auto body = promises_.serve(id_of(from), SlotPromises::encode_request(what, slots));
+    const auto answer = SlotPromises::decode_response(body.value_or(""), slots.size());
     EXPECT_TRUE(answer) << "from " << from;
     return answer.value_or(SlotPromises::Response{});
   }
@@ -103,13 +103,14 @@ TEST_F(SlotPromisesTest, PromisesASlotToWhomItSeesCoordinateIt) {
   EXPECT_FALSE(kept(2, answer.number, third));
   EXPECT_FALSE(kept(3, answer.number, second));
   EXPECT_FALSE(kept(2, 0, second));
-  const auto stranger = SlotPromises::question(SlotPromises::Ask::promise, {{second}});
+  const auto stranger =
+      SlotPromises::encode_request(SlotPromises::RequestKind::promise, {{second}});
   EXPECT_FALSE(promises_.serve(id_of(9), stranger));
 }
 
 TEST_F(SlotPromisesTest, WhoIsAskedWhetherItIsReadyPromisesNothing) {
   const uint16_t second = slot_of(2), third = slot_of(3);
-  const auto ready = ask(2, {second, third}, SlotPromises::Ask::ready);
+  const auto ready = ask(2, {second, third}, SlotPromises::RequestKind::ready);
   EXPECT_EQ(ready.promised, (std::vector<bool>{true, false}));
   EXPECT_FALSE(kept(2, ready.number, second));
   EXPECT_FALSE(kept(2, ready.number, second));
@@ -118,7 +119,7 @@ TEST_F(SlotPromisesTest, WhoIsAskedWhetherItIsReadyPromisesNothing) {
 TEST_F(SlotPromisesTest, NothingBeforeWhatThisNodeChangedHasReachedOthers) {
   const uint16_t slot = slot_of(2);
   at_rest_ = false;
-  for (const auto what : {SlotPromises::Ask::ready, SlotPromises::Ask::promise}) {
+  for (const auto what : {SlotPromises::RequestKind::ready, SlotPromises::RequestKind::promise}) {
     EXPECT_EQ(ask(2, {slot}, what).promised, std::vector<bool>{false});
   }
   at_rest_ = true;
@@ -215,8 +216,8 @@ TEST_F(SlotPromisesTest, AnotherLifeHasPromisedNothing) {
   const uint64_t number = ask(2, {slot}).number;
   SlotPromises next({*loop_, *random_, [](const NodeId&) {}, [] { return true; }});
   next.set_view(view_);
-  const auto body =
-      next.serve(id_of(2), SlotPromises::question(SlotPromises::Ask::promise, {{slot}}));
+  const auto body = next.serve(
+      id_of(2), SlotPromises::encode_request(SlotPromises::RequestKind::promise, {{slot}}));
   ASSERT_TRUE(body);
   EXPECT_FALSE(next.kept(id_of(2), number, {{slot}}));
 }
@@ -227,17 +228,17 @@ TEST_F(SlotPromisesTest, RefusesWhatItCannotRead) {
   object::ByteWriter(beyond).byte(1);
   object::ByteWriter(beyond).varint(object::kSlots);
   EXPECT_FALSE(promises_.serve(id_of(2), beyond));
-  const auto body =
-      promises_.serve(id_of(2), SlotPromises::question(SlotPromises::Ask::promise, {{slot_of(2)}}));
+  const auto body = promises_.serve(
+      id_of(2), SlotPromises::encode_request(SlotPromises::RequestKind::promise, {{slot_of(2)}}));
   ASSERT_TRUE(body);
-  EXPECT_FALSE(SlotPromises::response_of(*body, 2));
-  EXPECT_FALSE(SlotPromises::response_of(*body, 0));
-  EXPECT_FALSE(SlotPromises::response_of("", 0));
+  EXPECT_FALSE(SlotPromises::decode_response(*body, 2));
+  EXPECT_FALSE(SlotPromises::decode_response(*body, 0));
+  EXPECT_FALSE(SlotPromises::decode_response("", 0));
 }
 
 TEST_F(SlotPromisesTest, LeasesOnlyWhatIsPromised) {
   const uint16_t slot = slot_of(2);
-  const uint64_t number = ask(2, {slot}, SlotPromises::Ask::ready).number;
+  const uint64_t number = ask(2, {slot}, SlotPromises::RequestKind::ready).number;
   EXPECT_FALSE(lease(2, number, slot));
   const uint64_t promise = ask(2, {slot}).number;
   EXPECT_TRUE(lease(2, promise, slot));
@@ -259,7 +260,7 @@ TEST_F(SlotPromisesTest, ALeasedSlotIsPromisedToNobodyElse) {
   EXPECT_TRUE(lease(2, promise, slot));
   publish({2});
   EXPECT_TRUE(lease(2, promise, slot)) << "nobody else wants it";
-  EXPECT_EQ(ask(3, {slot}, SlotPromises::Ask::ready).promised, std::vector<bool>{false});
+  EXPECT_EQ(ask(3, {slot}, SlotPromises::RequestKind::ready).promised, std::vector<bool>{false});
   world_.run_for(SlotPromises::kLeaseUs / 2);
   EXPECT_FALSE(lease(2, promise, slot)) << "the other one does";
   EXPECT_EQ(ask(3, {slot}).promised, std::vector<bool>{false});

@@ -1,17 +1,19 @@
-// PeerCalls: questions to other nodes and their answers, over the links of one lane.
+// PeerCalls is the RPC layer between nodes: it sends requests and responses over the links of one
+// lane (docs/internals/cluster.md). peer_service.h lists the kinds of requests.
 //
-// call() sends a question to a service of another node and calls back exactly once: with the
-// answer, or with what became of it. What matters to callers that must not do a thing twice is kept
-// apart: `not_sent` says that the other node never saw the question, `no_response` that it may have
-// (its connection ended, the deadline passed, or it does not seem well any more). A service answers
-// when it can, from a later turn if it likes; an answer that comes after the caller gave up is
-// dropped. Questions to one node arrive in the order in which they were asked as long as its
-// connection lasts; answers come in any order. An answer may also come by another way than the
-// reply, inside of a question of the node that was asked: whichever is first ends the call.
+// call() sends a request to a service of another node and calls back exactly once, with the
+// response or with a failure. The failure tells a caller whether it is safe to retry: after
+// `not_sent` the other node never saw the request, and after `no_response` it may have (the
+// connection ended, the deadline passed, or the node is no longer healthy). A service may respond
+// in a later turn. A response that arrives after the call has failed is dropped. Requests to one
+// node arrive in order as long as its connection lasts; responses arrive in any order.
 //
-// Bodies of questions and answers are the services' own matter. A node that does not know a service
-// answers so, and the caller is told: two releases share a cluster. Thread: that of the loop.
-// Units: microseconds, bytes. See docs/internals/cluster.md.
+// If a node responds to other nodes but not to this one, requests to it are relayed through a third
+// node until the direct link works again.
+//
+// Each service defines the bodies of its own messages. A node that does not know a service responds
+// with `unknown_service`, which lets two releases share a cluster. Thread: the loop's. Units:
+// microseconds, bytes.
 #pragma once
 
 #include <array>
@@ -33,11 +35,11 @@ namespace quorate::cluster {
 
 enum class CallFailure : uint8_t {
   not_sent,         // the node cannot be reached, or does not keep up
-  no_response,      // it may have seen the question
-  unknown_service,  // it has seen it and has done nothing
+  no_response,      // the node may have received the request
+  unknown_service,  // the node received the request and did nothing
 };
 
-// Which nodes may connect, and their addresses.
+// Tells PeerCalls which nodes may connect and where they are, and receives connection events.
 class PeerDirectory {
  public:
   virtual ~PeerDirectory() = default;
@@ -45,28 +47,30 @@ class PeerDirectory {
   virtual runtime::Status judge(const PeerHello& peer) = 0;
   virtual void on_up(const object::NodeId& /*node*/) {}
   virtual void on_down(const object::NodeId& /*node*/, const std::string& /*reason*/) {}
-  // Questions wait for the node, which has said nothing at all for PeerCalls::kSilenceUs. Again and
-  // again while that is so.
+  // Requests to the node are open, and nothing has arrived from it for PeerCalls::kSilenceUs. This
+  // is called repeatedly while that lasts.
   virtual void on_silent(const object::NodeId& /*node*/) {}
-  // Members that seem well, beside this node and that one; none if that one does not, or is no
-  // member.
+  // Returns the other healthy members, which could relay requests to the node. The result is empty
+  // if the node itself is not a healthy member.
   virtual std::vector<object::NodeId> ways_around(const object::NodeId& /*node*/) { return {}; }
 };
 
-// How long a question waits, and as long again as its bytes take at kSlowestBytesPerUs. While large
-// messages of the node that was asked keep coming, the answer may be one of them or stand behind
-// them: then as long again as the largest message takes, at most.
+// The timeout of a call. The time that the request's bytes take at kSlowestBytesPerUs is added to
+// it. While large messages keep arriving from the target, the response may be one of them or be
+// queued behind them, so the deadline is extended by at most the travel time of the largest
+// possible message.
 struct CallTimeout {
   static constexpr uint64_t kSlowestBytesPerUs = 16;
   static uint64_t travel_us(size_t bytes) { return bytes / kSlowestBytesPerUs; }
 
-  // NOLINTNEXTLINE(google-explicit-constructor): a time is what most have to say.
-  CallTimeout(uint64_t of_us) : timeout_us(of_us) {}
-  // Also no longer than until give_up_on(): for questions that another node can answer instead.
+  // NOLINTNEXTLINE(google-explicit-constructor): most callers pass only a duration.
+  CallTimeout(uint64_t duration_us) : timeout_us(duration_us) {}
+  // Such a call also fails when give_up_on() is called for its target. Use it for requests that
+  // another node could serve instead.
   static CallTimeout while_healthy(uint64_t timeout_us) {
-    CallTimeout patience(timeout_us);
-    patience.ends_with_health = true;
-    return patience;
+    CallTimeout timeout(timeout_us);
+    timeout.ends_with_health = true;
+    return timeout;
   }
 
   uint64_t timeout_us;
@@ -75,11 +79,13 @@ struct CallTimeout {
 
 class PeerCalls final : private PeerLinksOwner {
  public:
+  // A node with open requests that sends nothing for this long is reported as silent.
   static constexpr uint64_t kSilenceUs = 400'000;
-  // Large messages of a node that has sent nothing of them for so long do not keep coming.
+  // Deadlines are no longer extended once no part of a large message has arrived for this long.
   static constexpr uint64_t kDeliveryPauseUs = 1'000'000;
   static constexpr uint64_t kDrainUs = 500'000;
-  // A node that answers another one, but not this one for so long, is asked through that.
+  // Requests are relayed if their target responds to another node, but not to this one for this
+  // long.
   static constexpr uint64_t kDetourUs = 1'000'000;
 
   struct Parts {
@@ -89,12 +95,13 @@ class PeerCalls final : private PeerLinksOwner {
     PeerDirectory& directory;
   };
 
-  // The way back to the asking node. To be used once, on the loop's thread, while the PeerCalls
-  // lives; a question that is never answered ends at its caller's deadline.
+  // Sends the response to a request. Call it at most once, on the loop's thread, while the
+  // PeerCalls exists. A request that gets no response times out at its sender.
   class Reply {
    public:
-    void operator()(std::string_view body) const { calls_->answer(to_, id_, body); }
-    // For what is large: calls `run`, which answers, when it delays little else; see PeerLinks.
+    void operator()(std::string_view body) const { calls_->respond(to_, id_, body); }
+    // Defers a large response: calls `run`, which responds, when that will delay little other
+    // traffic (see PeerLinks).
     void when_free(std::move_only_function<void()> run) const {
       calls_->links_.when_free(to_, std::move(run));
     }
@@ -107,7 +114,7 @@ class PeerCalls final : private PeerLinksOwner {
     object::NodeId to_;
     uint64_t id_;
   };
-  // `body` is valid until this returns.
+  // The handler of a service. `body` is valid until the handler returns.
   using Service =
       std::function<void(const object::NodeId& from, std::string_view body, Reply reply)>;
   using Response = std::expected<std::string_view, CallFailure>;
@@ -119,31 +126,31 @@ class PeerCalls final : private PeerLinksOwner {
   PeerCalls& operator=(const PeerCalls&) = delete;
 
   PeerLinks& links() { return links_; }
-  // Before the first question can arrive. REQUIRES: it is not served yet.
+  // Registers a handler. Call it before the first request can arrive. REQUIRES: the service has no
+  // handler yet.
   void serve(PeerService service, Service handler);
   // `done` may be called before this returns, with not_sent.
   void call(const object::NodeId& to, PeerService service, std::string_view body,
-            CallTimeout patience, Done done);
-  // The node has stopped being healthy: questions that wait for it only while it is have
-  // no_response.
+            CallTimeout timeout, Done done);
+  // Fails the calls to or through the node that were made with CallTimeout::while_healthy(), with
+  // no_response. Call it when the node stops being healthy.
   void give_up_on(const object::NodeId& node);
-  // This node will stop: the others are asked to ask it nothing more. `heard` is called once, when
-  // all they have asked before has come, or they have said nothing for kDrainUs.
-  void drain(std::function<void()> heard);
-  // At the end of each turn: one write for each node.
+  // Tells all connected nodes to send no more requests, because this node is shutting down.
+  // `drained` is called once, when all their earlier requests have arrived or kDrainUs has passed.
+  void drain(std::function<void()> drained);
+  // Sends the buffered messages, with one write per node. Call it at the end of each turn.
   void flush() { links_.flush(); }
 
-  // Random, other than that of earlier lives.
   size_t open_calls() const { return open_.size(); }
-  uint64_t served() const { return served_; }  // questions of others
+  uint64_t served() const { return served_; }  // requests handled for other nodes
 
  private:
-  enum Type : uint8_t { question = 1, answered = 2, unknown = 3 };
-  struct Open {
+  enum Type : uint8_t { request_message = 1, response_message = 2, unknown_service_message = 3 };
+  struct OpenCall {
     object::NodeId to{};
-    object::NodeId about{};  // the same, or the node that is asked through it
+    object::NodeId about{};  // the final target; it differs from `to` if `to` relays
     uint64_t deadline_us = 0;
-    bool sent = false;  // or waiting for its connection
+    bool sent = false;  // false while it waits for its connection
     bool ends_with_health = false;
     Done done;
   };
@@ -158,63 +165,63 @@ class PeerCalls final : private PeerLinksOwner {
   void on_down(const object::NodeId& node, const std::string& reason) override;
   void on_unheard(const object::NodeId& node) override;
 
-  void ask(const object::NodeId& to, const object::NodeId& about, PeerService service,
-           std::string_view body, CallTimeout patience, Done done);
-  std::optional<object::NodeId> way_around(const object::NodeId& node);
-  void relay(const object::NodeId& way, const object::NodeId& to, PeerService service,
-             std::string_view body, CallTimeout patience, Done done);
+  void send_request(const object::NodeId& to, const object::NodeId& about, PeerService service,
+                    std::string_view body, CallTimeout timeout, Done done);
+  std::optional<object::NodeId> choose_relay(const object::NodeId& node);
+  void relay(const object::NodeId& via, const object::NodeId& to, PeerService service,
+             std::string_view body, CallTimeout timeout, Done done);
   void serve_relays();
-  void look_for_detour(const object::NodeId& node);
-  void take_detour(const object::NodeId& node);
-  void try_broken_links();
+  void check_link(const object::NodeId& node);
+  void start_relaying(const object::NodeId& node);
+  void probe_broken_links();
   size_t queued_bytes(const object::NodeId& node) const;
-  void serve_question(const object::NodeId& from, uint64_t id, std::string_view rest);
-  bool answers_for_another(const object::NodeId& from, uint64_t id);
-  void answer(const object::NodeId& to, uint64_t id, std::string_view body);
-  // `service`: the byte of a question, nothing of others.
+  void serve_request(const object::NodeId& from, uint64_t id, std::string_view rest);
+  bool is_from_wrong_node(const object::NodeId& from, uint64_t id);
+  void respond(const object::NodeId& to, uint64_t id, std::string_view body);
+  // `service` is the service byte of a request, and empty for other types.
   bool send(const object::NodeId& to, Type type, uint64_t id, std::string_view service,
             std::string_view body);
   void finish(uint64_t id, Response result);
-  void give_up_late_ones();
-  void watch(uint64_t deadline_us);
-  void watch_silence();
-  void look_at_nodes();
-  uint64_t put_off_until_us(const Open& open) const;
+  void expire_calls();
+  void arm_deadline_timer(uint64_t deadline_us);
+  void arm_silence_timer();
+  void check_silence();
+  uint64_t extended_deadline_us(const OpenCall& open) const;
 
   runtime::Loop& loop_;
   PeerDirectory& directory_;
   std::array<Service, 256> services_;
-  // In the order of asking. Numbers begin anywhere, so that an answer to an earlier life is not
-  // taken for one to this.
-  boost::unordered_flat_map<uint64_t, Open> open_;
-  // What is known of a node that was asked or heard of. Open questions to one that stands still may
-  // be hundreds of thousands: whether it is silent must not take a look at each.
-  struct Asked {
-    uint64_t heard_us = 0;    // the last message
-    uint64_t waiting_us = 0;  // since when there are open ones, if there are
+  // The open calls by id. Ids start at a random number, so that a response to an earlier
+  // incarnation of this node matches none of them.
+  boost::unordered_flat_map<uint64_t, OpenCall> open_;
+  // What is known about a node that messages were exchanged with. A stalled node may have hundreds
+  // of thousands of open calls, so detecting its silence must not iterate over them.
+  struct PeerState {
+    uint64_t received_us = 0;  // when its last message arrived
+    uint64_t waiting_us = 0;   // since when calls to it have been open without a break
     size_t open = 0;
-    uint64_t large_frame_bytes = 0;       // at the last look
-    std::optional<uint64_t> delivers_us;  // when there were last more of them
-    uint64_t leaves_until_us = 0;         // it is asked nothing, unless it connects anew
-    uint64_t answered_us = 0;             // the last answer
-    // When it was last tried whether it answers this node, when it answered another one since, and
-    // what waited to be sent to it.
-    uint64_t tried_us = 0, reached_us = 0;
+    uint64_t large_frame_bytes = 0;       // received from it as of the last check
+    std::optional<uint64_t> delivers_us;  // when that count last grew
+    uint64_t draining_until_us = 0;       // it is draining: no requests until then, or a reconnect
+    uint64_t responded_us = 0;            // when its last response arrived
+    // When the direct link was last probed, when the node then responded to a relayed probe, and
+    // how many bytes were queued for it at the time of the probe.
+    uint64_t probed_us = 0, reached_us = 0;
     size_t queued_bytes = 0;
-    bool has_connected = false;  // ever
-    size_t way = 0;              // around, of those there are
-    bool detour = false;         // it is asked through others
+    bool has_connected = false;  // at least once
+    size_t relay_choice = 0;     // selects one of the possible relays
+    bool detour = false;         // requests to it are relayed
   };
-  boost::unordered_flat_map<object::NodeId, Asked, NodeIdHash> asked_;
-  std::unique_ptr<runtime::Timer> silence_;  // while there are open ones
-  std::unique_ptr<runtime::Timer> trial_;    // while there are detours
-  const uint64_t life_;
-  uint64_t next_id_ = life_;
-  std::string head_;  // of a message that is being sent
+  boost::unordered_flat_map<object::NodeId, PeerState, NodeIdHash> peers_;
+  std::unique_ptr<runtime::Timer> silence_timer_;  // runs while calls are open
+  std::unique_ptr<runtime::Timer> probe_timer_;    // runs while requests to some node are relayed
+  const uint64_t first_id_;
+  uint64_t next_id_ = first_id_;
+  std::string head_;  // scratch space for the header of an outgoing message
   std::unique_ptr<runtime::Timer> timer_;
-  uint64_t watched_us_ = UINT64_MAX;  // when it is due
+  uint64_t timer_due_us_ = UINT64_MAX;  // when timer_ fires
   uint64_t served_ = 0;
-  PeerLinks links_;  // the first to go
+  PeerLinks links_;  // declared last, so that it is destroyed first
 };
 
 }  // namespace quorate::cluster

@@ -1,17 +1,18 @@
-// Admission: decides when a command may use its keys in a cluster (docs/internals/cluster.md, "A
+// Admission decides when a command may use its keys in a cluster (docs/internals/cluster.md, "A
 // request").
 //
-// admit() looks at each key, waits for what is missing, and looks again until nothing is:
+// admit() checks each key, waits for whatever is missing, and checks again until nothing is:
 //
-//   replicas do not keep up (changes)           wait for room, in the order of arrival
+//   replicas do not keep up (writes)            wait for the send window, in order of arrival
 //   another node coordinates, too few replicas  refuse
 //   read leases are being revoked               wait until they have ended
-//   the key is on disk or behind a gate         load it
-//   the slot is not promised (changes)          wait for the promises
-//   this node may lack something of the key     read it from a quorum
+//   the key is on disk or locked                load it, or wait for the lock
+//   the slot is not promised (writes)           wait for the promises
+//   the local copy of the key may be stale      run a quorum read
 //
-// Invariant: `run` is called in the same turn as the last look, so all of this holds when the
-// command runs. Errors: the whole text of a reply; the command must not run. Thread: the shard's.
+// Invariant: `run` is called in the same turn as the last check, so all conditions hold when the
+// command runs. Errors: the message is the complete error reply, and the command must not run.
+// Thread: the shard's.
 #pragma once
 
 #include <cstdint>
@@ -41,17 +42,20 @@ class Admission {
  public:
   enum class Need : uint8_t {
     read,
-    // In a settled slot this asks no replica. The copies of the change show whether the promises
-    // held, so a command that changes nothing has shown nothing: it needs the third kind.
+    // In a settled slot, a change needs no quorum read: the replicas' acknowledgements prove that
+    // their promises held. A command that may end up changing nothing gets no such proof, so it
+    // needs read_and_change.
     change,
     read_and_change,
   };
-  // How sure this node must be that it has every acknowledged change. At the coordinator each
-  // includes those before. A read lease gives another replica the last two.
+  // How sure this node must be that it has every acknowledged change of a key. At the coordinator,
+  // each level includes the previous ones. At another replica, a read lease provides the last two.
   enum class Certainty : uint8_t {
     to_change,  // the slot is settled
-    to_read,    // and leased; of a collection the reply must still wait, if shows_uncopied()
-    to_answer,  // and all that is here has its copies
+    // It is also leased. A reply about a collection must still wait if shows_uncopied().
+    to_read,
+    // In addition, no local change of the slot lacks its quorum.
+    to_answer,
   };
   struct Parts {
     ShardCoordinator& coordinator;
@@ -69,32 +73,35 @@ class Admission {
   // REQUIRES: the parts outlive it.
   explicit Admission(Parts parts);
 
-  // Before the parts have it, because they may end waits; then let_waiters_in(). REQUIRES: called
-  // before all that follows.
+  // Call it before the parts get the view, because they may wake waiters, and call
+  // admit_send_window_waiters() afterwards. REQUIRES: called before any of the methods below.
   void set_view(std::shared_ptr<const cluster::ClusterView> view) { view_ = std::move(view); }
-  // Calls `task`, at once or later, when the replicas of the slot have room for more changes.
+  // Calls `task`, at once or later, when the send window of the slot's replicas is open.
   void when_send_window_opens(uint16_t slot, runtime::Task task);
-  // Changes that wait for room go on, as far as there is some.
-  void let_waiters_in();
-  // The node will stop: everything is refused from now on.
+  // Resumes the writes that wait for the send window, as far as it is open.
+  void admit_send_window_waiters();
+  // Refuses all commands from now on, because the node is shutting down.
   void close() { closed_ = true; }
-  // To be called when requests have come: a lease counts if it held at some time after that.
+  // Call it when new requests have arrived. A lease counts for them if it was valid at any time
+  // after that.
   void requests_came() { now_us_ = 0; }
-  // Unsettles all slots if the shard has had no turn for so long that others may have taken over.
-  void look_for_pause();
+  // Unsettles all slots if the shard has not run for so long that other nodes may have taken over.
+  void check_for_pause();
   void end_turn();
 
-  // Calls `run`, perhaps at once. REQUIRES: the keys are of this shard, and their names stay until
-  // then.
+  // Calls `run` when the command may run or is refused, possibly at once. REQUIRES: the keys belong
+  // to this shard, and their names stay valid until then.
   void admit(std::span<const object::Key> keys, Need need, QuorumChoice own,
              ShardCoordinator::Run run);
-  // The short way for what need not wait: true admits the command, false says to ask admit().
+  // The fast path. It returns true if the command may run now; otherwise the caller uses admit().
   bool pass(const object::Key& key, Need need, QuorumChoice own);
-  // For an operation that holds keys of these slots: true if it may use them in this turn.
+  // Returns true if a transaction that has locked keys in these slots may change them in this turn.
+  // The turn then relies on the slots' promises.
   bool rely_on(std::span<const uint16_t> slots);
 
+  // Whether the local copy of the key is known to be current, without a quorum read.
   bool has_everything(const object::Key& key, Certainty wanted) const;
-  // Whether a read that asked no replica may show a change that has not its copies yet.
+  // Whether a read without a quorum may show a change that has not committed yet.
   bool shows_uncopied(const object::Key& key) const;
 
   // Succeeds if this shard has every acknowledged key of its part of these slots. The error is
@@ -104,9 +111,9 @@ class Admission {
   static constexpr std::string_view kUnsettled =
       "TRYAGAIN the coordinator of some slots is still catching up with their replicas";
 
-  // Why these slots cannot be flushed here and now.
+  // Fails with the reason if this node cannot flush the slots now.
   runtime::Status may_change(const object::SlotSet& slots) const;
-  // Why they cannot be changed at any node.
+  // Fails if some slot has too few healthy replicas for a write at any node.
   runtime::Status enough_replicas(const object::SlotSet& slots) const;
 
  private:
@@ -115,11 +122,11 @@ class Admission {
   struct Ticket;
   using TicketRef = std::shared_ptr<Ticket>;
 
-  void look(const TicketRef& ticket);
+  void check(const TicketRef& ticket);
   void resume(const TicketRef& ticket);
   void finish(Ticket& ticket);
-  // Each returns whether the ticket waits now.
-  bool look_at_key(const TicketRef& ticket, Progress& at);
+  // Each of these returns whether the ticket now waits.
+  bool check_key(const TicketRef& ticket, Progress& at);
   bool await_revocation(const TicketRef& ticket, Progress& at);
   bool await_load(const TicketRef& ticket, Progress& at);
   bool await_promise(const TicketRef& ticket, Progress& at);
@@ -136,19 +143,19 @@ class Admission {
   bool lease_counts(const object::Key& key) const;
   bool is_collection(const object::Key& key) const;
   bool has_expired(const object::Key& key) const;
-  bool has_room(const Ticket& ticket) const;
-  void watch_waiters();
+  bool send_window_open(const Ticket& ticket) const;
+  void arm_send_window_timer();
   void end_large_reads();
   void hurry(uint16_t slot);
 
   const Parts parts_;
   std::shared_ptr<const cluster::ClusterView> view_;
   bool closed_ = false;
-  mutable uint64_t now_us_ = 0;  // 0: to be read
+  mutable uint64_t now_us_ = 0;  // cached; 0 if the clock must be read
   uint64_t last_turn_us_ = 0;
   std::vector<std::shared_ptr<LargeRead>> large_reads_;
-  std::deque<TicketRef> room_waiters_;
-  std::unique_ptr<runtime::Timer> room_timer_;  // while there are any
+  std::deque<TicketRef> send_window_waiters_;
+  std::unique_ptr<runtime::Timer> send_window_timer_;  // runs while there are such waiters
 };
 
 }  // namespace quorate::coordinator

@@ -1,12 +1,12 @@
-// ShardCluster: one shard's part in the cluster: where a request for a slot runs, and what it must
-// wait for there (docs/internals/cluster.md, "A request").
+// ShardCluster is one shard's part of the cluster. It owns and connects the classes of this module:
+// peer calls, replication, quorum reads, promises, leases, anti-entropy and rebalancing
+// (docs/internals/cluster.md, "A request").
 //
-// It joins the view, the calls to other nodes, the replication of changes and the quorum reads of a
-// shard. While the node is alone, nothing of it costs anything: alone() is one load. Ask
-// route() where a request runs, then, there, admission() when.
+// To run a request, call route() to find the node that runs it, and on that node use admission() to
+// find out when it may run. A lone node pays only for alone(), which is a single load.
 //
-// Thread: the shard's. Shards of two nodes talk to each other one to one: nodes with different
-// numbers of shards do not (their handshake is refused).
+// Thread: the shard's. Each shard talks only to the shard with the same number on other nodes, so
+// the handshake refuses a node with a different number of shards.
 #pragma once
 
 #include <boost/unordered/unordered_flat_set.hpp>
@@ -51,21 +51,23 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
     ActorDirectory& directory;
   };
   struct Settings {
-    cluster::PeerLinksSettings links;  // lane and index are set here
+    cluster::PeerLinksSettings links;  // ShardCluster fills in the lane and its index
     unsigned shard = 0, shards = 1;
     ReplicatorSettings replicator = {};
     QuorumReadSettings reads = {};
     repair::SlotSource::Settings source = {};
     repair::RangeSource::Settings ranges = {};
-    // The slots that the node coordinates; else they are only promised, and every change is
-    // preceded by a read.
+    // Whether the node settles the slots that it coordinates. If not, they are only promised, and
+    // every change is preceded by a quorum read.
     bool settles = true;
-    // While this node joins: the stage under that ring is done, as far as this shard goes.
+    // Called while a member joins or leaves, when this shard has finished the stage under that
+    // ring.
     std::function<void(uint64_t ring_digest)> on_transferred = {};
-    // The node's connection has ended, or it leaves questions waiting and says nothing else. Called
-    // again while it is so.
+    // Called when the connection to a node has ended, or when the node has open requests and sends
+    // nothing. It is called repeatedly while that lasts.
     std::function<void(const object::NodeId& node)> on_silent = {};
-    // The shard has caught up after its start (alive), or cannot store (impaired), or can again.
+    // Called when the shard has caught up after its start (alive), cannot store changes (impaired),
+    // or can again.
     std::function<void(cluster::Liveness)> on_liveness = {};
   };
 
@@ -73,32 +75,33 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   ShardCluster(Parts parts, Settings settings);
   ~ShardCluster() override;
 
-  // A connection of a lane of this shard was accepted.
+  // Takes over an accepted connection for one of this shard's lanes.
   void accept(cluster::PeerLane lane, std::unique_ptr<runtime::Stream> stream);
-  // The node will stop: it takes nothing on any more. What is under way goes on. `heard` is called
-  // when nothing more comes from other nodes (PeerCalls::drain).
-  void leave(std::function<void()> heard) {
+  // Drains the shard for a shutdown: it refuses new commands and gives up its leases, while work in
+  // flight continues. `drained` is called when no more requests will arrive from other nodes
+  // (PeerCalls::drain).
+  void leave(std::function<void()> drained) {
     admission_.close();
     leases_.give_up();
     replica_reads_.set_enabled(false);
-    calls_.drain(std::move(heard));
+    calls_.drain(std::move(drained));
   }
-  // Nothing comes from others any more.
+  // Sends what is buffered, and closes all peer connections.
   void part();
   void set_view(std::shared_ptr<const cluster::ClusterView> view);
-  // With what links that begin now show that this node belongs here.
+  // Sets the credentials for new peer connections.
   void set_proof(const cluster::PeerProof& proof) {
     for (cluster::PeerCalls* calls : {&calls_, &bulk_}) calls->links().set_proof(proof);
   }
-  // Null before the first.
+  // Returns null before the first call of set_view().
   const std::shared_ptr<const cluster::ClusterView>& view() const { return view_; }
   bool alone() const { return alone_; }
   // Whether the shard has fetched what the other members had when this node started or joined.
   bool caught_up() const { return caught_up_; }
 
-  // Nothing if a request for the slot runs on this node.
+  // Returns the node that should run a request for the slot, or nothing if that is this node.
   std::optional<object::NodeId> route(uint16_t slot, Access access, QuorumChoice own = {}) const;
-  // The same for a request about one key, which may have stand-ins (ClusterView::stand_ins).
+  // Does the same for a request on one key, which may have stand-ins (ClusterView::stand_ins).
   std::optional<object::NodeId> route(const object::Key& key, Access access,
                                       QuorumChoice own) const;
   // Whether a read of the key should be tried at this node, if it is a replica, before the
@@ -108,22 +111,22 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
     const cluster::ClusterView::Place place = view_->find(node);
     return place != cluster::ClusterView::kNobody && view_->member(place).healthy();
   }
-  // Whether it answers, though it may be able to store nothing.
+  // Whether the node responds to requests, even if it cannot store changes.
   bool seems_there(const object::NodeId& node) const {
     const cluster::ClusterView::Place place = view_->find(node);
     return place != cluster::ClusterView::kNobody && view_->member(place).answers();
   }
-  // Called before a slot may come to have another coordinator. Returns the slots that this node
-  // does not promise yet.
-  void before_promises(SlotPromises::Withheld called) { before_promises_ = std::move(called); }
+  // Sets a hook that runs before a slot can get another coordinator. The hook returns the slots
+  // that this node must not promise yet.
+  void before_promises(SlotPromises::Withheld hook) { before_promises_ = std::move(hook); }
   // Whether this node stores keys as a stand-in for other nodes (hinted_handoff.h).
   bool keeps_hints() const;
-  // Sends what the turn has asked; after ShardCoordinator::end_turn().
+  // Sends the turn's peer requests. Call it after ShardCoordinator::end_turn().
   void end_turn();
 
-  // Brings the slot up to all other replicas that are healthy, and to R - 1 in any case: then every
-  // write that W of N had is here. Says nothing of what they accept afterwards. REQUIRES: a view
-  // has come, in which this node holds the slot.
+  // Pulls the slot from all other healthy replicas, and fails if there are fewer than R - 1. On
+  // success this node has every write that had W copies; changes that the replicas accept later are
+  // not covered. REQUIRES: a view is set, in which this node is a replica of the slot.
   void settle(uint16_t slot, repair::SlotPuller::Done done);
 
   Admission& admission() { return admission_; }
@@ -140,11 +143,12 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   CopyWaits& copy_waits() { return copy_waits_; }
   const SettledSlots& settled() const { return settled_; }
   const SlotTransfer& transfer() const { return transfer_; }
-  // REQUIRES: a view has come.
+  // REQUIRES: a view is set.
   ClusterStats stats() const;
 
  private:
-  // What the links of bulk go by. That they are silent or end says nothing of a node.
+  // The directory for the bulk lane. It ignores silence and lost connections, which on that lane
+  // say nothing about a node's health.
   class BulkDirectory final : public cluster::PeerDirectory {
    public:
     explicit BulkDirectory(ShardCluster& of) : of_(of) {}
@@ -173,8 +177,7 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
     range_source_.on_connected(node);
   }
   void on_down(const object::NodeId& node, const std::string& reason) override {
-    // Nothing else shows that it has begun another life: nothing goes over a link of bulk
-    // for hours.
+    // Bulk links may be idle for hours, so nothing else would reveal that the node has restarted.
     bulk_.links().drop(node, reason);
     on_silent(node);
   }
@@ -204,20 +207,20 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   using Removal = storage::ShardStore::Removal;
   bool may_remove(uint16_t slot, Removal why);
   void serve_promises();
-  void tell_liveness();
+  void report_liveness();
   bool recovers_transactions();
-  // Other nodes.
+  // Returns the healthy ones, without this node.
   std::vector<object::NodeId> healthy_among(
       std::span<const cluster::ClusterView::Place> holders) const;
-  // Drops a slot with damaged rows and brings it from another replica.
+  // Drops a slot with damaged rows and pulls it from another replica.
   void renew(uint16_t slot);
   bool loses_slots(const cluster::ClusterView& before) const;
-  void tell(const object::NodeId& node);
-  void ask_for_leases(const object::NodeId& replica, const CoordinatorLeaseRequest& question,
+  void send_doubt(const object::NodeId& node);
+  void request_leases(const object::NodeId& replica, const CoordinatorLeaseRequest& request,
                       CoordinatorLeaseHolder::Refused done);
   SettledSlots::Parts settling(runtime::Loop& loop);
-  // Of those whose health has changed since the view before this one.
-  void follow_health(const cluster::ClusterView& before);
+  // Updates the links and the open calls of members whose health differs from the previous view.
+  void apply_health_changes(const cluster::ClusterView& before);
 
   ShardCoordinator& coordinator_;
   const unsigned shards_;
@@ -226,16 +229,17 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   SlotPromises::Withheld before_promises_ = [] { return std::vector<uint16_t>(); };
   const std::function<void(cluster::Liveness)> on_liveness_;
   cluster::Liveness liveness_ = cluster::Liveness::returning;
-  bool reports_catching_up_ = false;  // when it ends, even if the liveness is the same
+  // Report the end of the catch-up, even if the liveness is unchanged.
+  bool reports_catching_up_ = false;
   bool caught_up_ = false;
-  std::optional<uint64_t>
-      pages_at_join_;  // SlotPuller::pages() when this empty shard joined others
+  std::optional<uint64_t> pages_at_join_;
   bool alone_ = true;
-  // The last one changed in under another ring, and before other nodes coordinated slots of this.
+  // The last turn with changes under the previous ring, and the last one before this node lost the
+  // coordination of some slot.
   uint64_t turn_of_ring_ = 0, turn_of_loss_ = 0;
   BulkDirectory bulk_directory_{*this};
   cluster::PeerCalls calls_;
-  cluster::PeerCalls bulk_;  // pages of slots
+  cluster::PeerCalls bulk_;  // the bulk lane, which carries pages of slots
   SlotPromises promises_;
   CoordinatorLeaseGrantor lease_grantor_;
   Replicator replicator_;
@@ -257,7 +261,7 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   Admission admission_;
   SlotTransfer transfer_;
   SlotSweep removals_;
-  boost::unordered_flat_set<uint16_t> renewing_;  // slots, while they are brought
+  boost::unordered_flat_set<uint16_t> renewing_;  // damaged slots that are being pulled
   size_t renewals_ = 0;
 };
 

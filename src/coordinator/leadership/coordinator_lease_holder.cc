@@ -12,7 +12,7 @@ using object::SlotSet;
 
 void CoordinatorLeaseHolder::set_view(std::shared_ptr<const ClusterView> view) {
   view_ = std::move(view);
-  rounds_ = {};  // others are to be asked, or more
+  rounds_ = {};  // the new view may need grants from other replicas, or from more
   slots_of_.assign(view_->members().size(), {});
   for (unsigned slot = shard_; slot < object::kSlots; slot += shards_) {
     const auto number = static_cast<uint16_t>(slot);
@@ -23,7 +23,7 @@ void CoordinatorLeaseHolder::set_view(std::shared_ptr<const ClusterView> view) {
   if (view_->alone()) release_waiters(loop_.clock().latest_us());
 }
 
-bool CoordinatorLeaseHolder::hold(uint16_t slot, uint64_t now_us) const {
+bool CoordinatorLeaseHolder::holds(uint16_t slot, uint64_t now_us) const {
   if (given_up_) return false;
   return std::ranges::any_of(rounds_, [&](const Round& round) {
     return round.held.contains(slot) && is_valid(round, now_us);
@@ -42,17 +42,18 @@ void CoordinatorLeaseHolder::end_turn() {
 
 bool CoordinatorLeaseHolder::is_due(uint64_t now_us) const {
   const Round& last = rounds_[last_ % rounds_.size()];
-  if (last.number == 0 || now_us >= last.asked_us + kRenewUs) return true;
+  if (last.number == 0 || now_us >= last.requested_us + kRenewUs) return true;
   const SettledSlots::Statistics& now = settled_.statistics();
   const bool fewer = now.unsettled != last.unsettled;
-  const bool urgent = fewer || std::ranges::any_of(waiters_, [&](const Waiter& waiter) {
-                        return settled_.settled(waiter.slot) && !last.asked.contains(waiter.slot);
-                      });
+  const bool urgent =
+      fewer || std::ranges::any_of(waiters_, [&](const Waiter& waiter) {
+        return settled_.settled(waiter.slot) && !last.requested.contains(waiter.slot);
+      });
   if (urgent && last.open == 0) return true;
-  return (fewer || now.settled != last.settled) && now_us >= last.asked_us + kNextUs;
+  return (fewer || now.settled != last.settled) && now_us >= last.requested_us + kNextUs;
 }
 
-// A node that has just joined may be unknown here.
+// This uses the configured N, because a node that has just joined may not be known here yet.
 unsigned CoordinatorLeaseHolder::needed() const {
   const unsigned others = view_->quorum().replicas - 1;
   return std::min(view_->configured().replicas - view_->quorum().write, others);
@@ -61,36 +62,38 @@ unsigned CoordinatorLeaseHolder::needed() const {
 void CoordinatorLeaseHolder::renew(uint64_t now_us) {
   Round& round = rounds_[++last_ % rounds_.size()];
   round.number = last_;
-  round.asked_us = now_us;
+  round.requested_us = now_us;
   round.settled = settled_.statistics().settled;
   round.unsettled = settled_.statistics().unsettled;
-  round.asked = given_up_ ? SlotSet() : settled_.all();
+  round.requested = given_up_ ? SlotSet() : settled_.all();
   const unsigned needed = this->needed();
-  round.held = needed == 0 ? round.asked : SlotSet();
+  round.held = needed == 0 ? round.requested : SlotSet();
   round.granted.assign(needed, {});
   round.open = 0;
   const auto members = view_->members();
   for (size_t place = 0; place < members.size(); ++place) {
     if (place == view_->self() || !members[place].healthy()) continue;
     SlotSet slots = slots_of_[place];
-    slots.keep(round.asked);
-    ask(round, static_cast<ClusterView::Place>(place), slots);
+    slots.keep(round.requested);
+    request_from(round, static_cast<ClusterView::Place>(place), slots);
   }
 }
 
-void CoordinatorLeaseHolder::ask(Round& round, ClusterView::Place replica, const SlotSet& slots) {
+void CoordinatorLeaseHolder::request_from(Round& round, ClusterView::Place replica,
+                                          const SlotSet& slots) {
   const object::NodeId& id = view_->member(replica).id;
-  CoordinatorLeaseRequest question{settled_.number_of(id), slots, std::exchange(asked_[id], slots)};
-  question.released.remove(slots);
-  if (question.kept.empty() && question.released.empty()) return;
+  CoordinatorLeaseRequest request{settled_.number_of(id), slots,
+                                  std::exchange(last_requested_[id], slots)};
+  request.released.remove(slots);
+  if (request.kept.empty() && request.released.empty()) return;
   ++round.open;
-  ask_(id, question, [this, number = round.number, slots](const auto& refused) {
-    answered(number, slots, refused);
+  send_request_(id, request, [this, number = round.number, slots](const auto& refused) {
+    on_response(number, slots, refused);
   });
 }
 
-void CoordinatorLeaseHolder::answered(uint64_t number, const SlotSet& slots,
-                                      const std::optional<SlotSet>& refused) {
+void CoordinatorLeaseHolder::on_response(uint64_t number, const SlotSet& slots,
+                                         const std::optional<SlotSet>& refused) {
   Round& round = rounds_[number % rounds_.size()];
   if (round.number != number) return;
   QUORATE_ASSERT(round.open > 0);
@@ -107,9 +110,9 @@ void CoordinatorLeaseHolder::answered(uint64_t number, const SlotSet& slots,
   if (!round.granted.empty()) round.held = round.granted.back();
 }
 
-// For a while until the slot is settled, and as long for an answer then.
+// A waiter waits up to kRenewUs for the slot to be settled, and then as long again for the grants.
 bool CoordinatorLeaseHolder::waits(Waiter& waiter, uint64_t now_us) const {
-  if (given_up_ || view_->alone() || hold(waiter.slot, now_us)) return false;
+  if (given_up_ || view_->alone() || holds(waiter.slot, now_us)) return false;
   const bool settled = settled_.settled(waiter.slot);
   if (settled != std::exchange(waiter.settled, settled)) waiter.since_us = now_us;
   return settled_.may_settle(waiter.slot) && now_us < waiter.since_us + kRenewUs;
@@ -121,7 +124,7 @@ void CoordinatorLeaseHolder::release_waiters(uint64_t now_us) {
       waiters_.push_back(std::move(waiter));
       continue;
     }
-    loop_.post([done = std::move(waiter.done), held = hold(waiter.slot, now_us)]() mutable {
+    loop_.post([done = std::move(waiter.done), held = holds(waiter.slot, now_us)]() mutable {
       done(held);
     });
   }

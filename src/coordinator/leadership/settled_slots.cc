@@ -18,7 +18,7 @@ bool same_replicas(const ClusterView& now, const ClusterView& before, uint16_t s
   });
 }
 
-// By place in `now`: whether the member is new, or its health is not what it was.
+// Returns, for each place in `now`, whether the member is new or its health has changed.
 std::vector<bool> members_in_doubt(const ClusterView& now, const ClusterView& before) {
   std::vector<bool> doubtful(now.members().size());
   for (size_t place = 0; place < doubtful.size(); ++place) {
@@ -41,7 +41,7 @@ SettledSlots::SettledSlots(Parts parts, unsigned shard, unsigned shards)
 
 void SettledSlots::set_view(std::shared_ptr<const ClusterView> view) {
   const std::shared_ptr<const ClusterView> before = std::exchange(view_, std::move(view));
-  if (view_->alone()) return;  // nobody to ask; whoever comes changes the ring
+  if (view_->alone()) return;  // a node that joins later changes the ring
   retry_us_ = kRetryFirstUs;
   const bool same_ring = before != nullptr && before->ring_digest() == view_->ring_digest();
   const auto kept = [&](uint16_t slot) {
@@ -53,14 +53,14 @@ void SettledSlots::set_view(std::shared_ptr<const ClusterView> view) {
   for (unsigned number = shard_; number < object::kSlots; number += shards_) {
     const auto slot = static_cast<uint16_t>(number);
     const auto in_doubt = [&](auto place) { return doubtful[place]; };
-    if (!kept(slot)) since_us_[slot] = 0;  // others learn of the new ring from now on
+    if (!kept(slot)) since_us_[slot] = 0;  // restart the wait: others are just learning the ring
     if (!kept(slot) || std::ranges::any_of(view_->replicas(slot), in_doubt)) unsettle(slot);
   }
   for (size_t place = 0; before != nullptr && place < doubtful.size(); ++place) {
-    if (doubtful[place] && place != view_->self()) parts_.tell(view_->members()[place].id);
+    if (doubtful[place] && place != view_->self()) parts_.notify(view_->members()[place].id);
   }
   start();
-  // For slots that another node coordinates now nobody waits here.
+  // Wake the commands that wait for slots which another node coordinates now.
   if (!waiters_.empty()) parts_.loop.post([this] { release_waiters(); });
 }
 
@@ -103,7 +103,7 @@ void SettledSlots::unsettle(uint16_t slot) {
   settled_.remove(slot);
   promised_.reset(slot);
   preferred_.reset(slot);
-  // Who is asked may be gone, and nobody waits for it.
+  // A running pull stops counting towards the limit, because its source may be down.
   if (settling_[slot]) --settling_count_;
   settling_.reset(slot);
   if (queued_[slot] || !view_->self_coordinates(slot)) return;
@@ -112,42 +112,44 @@ void SettledSlots::unsettle(uint16_t slot) {
 }
 
 void SettledSlots::start() {
-  // Many at a time: each batch is a message to every replica.
-  if (starting_ || under_way_ > kAtATimeMax / 2) return;
+  // Wait until a large batch is possible, because each batch is a message to every replica.
+  if (starting_ || slots_in_flight_ > kAtATimeMax / 2) return;
   starting_ = true;
-  while (!queue_.empty() && under_way_ < kAtATimeMax) {
+  while (!queue_.empty() && slots_in_flight_ < kAtATimeMax) {
     auto batch = std::make_shared<Batch>();
-    for (; !queue_.empty() && under_way_ < kAtATimeMax; queue_.pop_front()) {
+    for (; !queue_.empty() && slots_in_flight_ < kAtATimeMax; queue_.pop_front()) {
       const uint16_t slot = queue_.front();
-      if (!queued_[slot]) continue;  // it was asked for ahead of its turn
+      if (!queued_[slot]) continue;  // it was moved to the front and requested already
       queued_.reset(slot);
       if (!view_->self_coordinates(slot)) continue;
       if (!parts_.claim(slot)) {
         try_later(slot);
         continue;
       }
-      ++under_way_;
+      ++slots_in_flight_;
       batch->slots.push_back({slot, generation_[slot]});
     }
-    ask(batch);
+    request_promises(batch);
   }
   starting_ = false;
 }
 
-void SettledSlots::ask(const std::shared_ptr<Batch>& batch) {
+void SettledSlots::request_promises(const std::shared_ptr<Batch>& batch) {
   batch->refused.assign(batch->slots.size(), false);
   batch->missing = 1;
   const auto members = view_->members();
   for (size_t place = 0; place < members.size(); ++place) {
     const bool other = place != view_->self();
-    if (other && members[place].healthy()) ask(batch, static_cast<ClusterView::Place>(place));
+    if (other && members[place].healthy())
+      request_promises(batch, static_cast<ClusterView::Place>(place));
   }
-  if (--batch->missing == 0) asked(*batch);
+  if (--batch->missing == 0) on_batch_complete(*batch);
 }
 
-void SettledSlots::ask(const std::shared_ptr<Batch>& batch, ClusterView::Place replica) {
+void SettledSlots::request_promises(const std::shared_ptr<Batch>& batch,
+                                    ClusterView::Place replica) {
   std::vector<uint16_t> slots;
-  std::vector<size_t> places;  // in the batch
+  std::vector<size_t> places;  // the index of each slot in the batch
   for (size_t i = 0; i < batch->slots.size(); ++i) {
     if (!view_->holds(batch->slots[i].slot, replica)) continue;
     slots.push_back(batch->slots[i].slot);
@@ -156,58 +158,60 @@ void SettledSlots::ask(const std::shared_ptr<Batch>& batch, ClusterView::Place r
   if (slots.empty()) return;
   ++batch->missing;
   const object::NodeId id = view_->member(replica).id;
-  parts_.ask(id, batch->what, slots, [this, batch, id, places = std::move(places)](auto answer) {
-    for (size_t i = 0; i < places.size(); ++i) {
-      if (!answer || !answer->promised[i]) batch->refused[places[i]] = true;
-    }
-    const bool promises = batch->what == SlotPromises::Ask::promise;
-    if (answer && promises) next_numbers_[id] = answer->number;
-    if (--batch->missing == 0) asked(*batch);
-  });
+  parts_.send_request(id, batch->what, slots,
+                      [this, batch, id, places = std::move(places)](auto response) {
+                        for (size_t i = 0; i < places.size(); ++i) {
+                          if (!response || !response->promised[i]) batch->refused[places[i]] = true;
+                        }
+                        const bool promises = batch->what == SlotPromises::RequestKind::promise;
+                        if (response && promises) next_numbers_[id] = response->number;
+                        if (--batch->missing == 0) on_batch_complete(*batch);
+                      });
 }
 
-void SettledSlots::asked(const Batch& batch) {
+void SettledSlots::on_batch_complete(const Batch& batch) {
   auto agreed = std::make_shared<Batch>();
   for (size_t i = 0; i < batch.slots.size(); ++i) {
-    const Moment moment = batch.slots[i];
-    if (!is_current(moment)) continue;
+    const SlotVersion version = batch.slots[i];
+    if (!is_current(version)) continue;
     if (!batch.refused[i]) {
-      agreed->slots.push_back(moment);
+      agreed->slots.push_back(version);
       continue;
     }
-    try_later(moment.slot);
+    try_later(version.slot);
   }
-  const bool promises = batch.what == SlotPromises::Ask::promise;
-  QUORATE_ASSERT(under_way_ >= batch.slots.size());
-  under_way_ -= batch.slots.size() - (promises ? 0 : agreed->slots.size());
+  const bool promises = batch.what == SlotPromises::RequestKind::promise;
+  QUORATE_ASSERT(slots_in_flight_ >= batch.slots.size());
+  slots_in_flight_ -= batch.slots.size() - (promises ? 0 : agreed->slots.size());
   if (promises) {
     fresh_.insert(fresh_.end(), agreed->slots.begin(), agreed->slots.end());
     promised_queue_.insert(promised_queue_.end(), agreed->slots.begin(), agreed->slots.end());
     settle_some();
   } else if (!agreed->slots.empty()) {
-    agreed->what = SlotPromises::Ask::promise;
-    ask(agreed);
+    agreed->what = SlotPromises::RequestKind::promise;
+    request_promises(agreed);
   }
   start();
 }
 
-// To bring slots up takes long if much has been missed; meanwhile the others are promised.
+// Pulls take long if much was missed, so they have their own limit, and do not delay the promises
+// of other slots.
 void SettledSlots::settle_some() {
   if (std::exchange(settling_some_, true)) return;
   while (!promised_queue_.empty() && settling_count_ < kAtATimeMax) {
-    const Moment moment = promised_queue_.front();
+    const SlotVersion version = promised_queue_.front();
     promised_queue_.pop_front();
-    if (is_current(moment) && !settled_.contains(moment.slot) && !settling_[moment.slot])
-      settle(moment);
+    if (is_current(version) && !settled_.contains(version.slot) && !settling_[version.slot])
+      settle(version);
   }
   settling_some_ = false;
 }
 
-void SettledSlots::settle(Moment moment) {
-  settling_.set(moment.slot);
+void SettledSlots::settle(SlotVersion version) {
+  settling_.set(version.slot);
   ++settling_count_;
-  parts_.settle(moment.slot,
-                [this, moment](const runtime::Status& status) { ended(moment, status); });
+  parts_.settle(version.slot,
+                [this, version](const runtime::Status& status) { on_pulled(version, status); });
 }
 
 void SettledSlots::hurry(uint16_t slot) {
@@ -215,16 +219,16 @@ void SettledSlots::hurry(uint16_t slot) {
     settle({slot, generation_[slot]});
 }
 
-void SettledSlots::ended(Moment moment, const runtime::Status& status) {
-  if (!is_current(moment)) return settle_some();
-  settling_.reset(moment.slot);
+void SettledSlots::on_pulled(SlotVersion version, const runtime::Status& status) {
+  if (!is_current(version)) return settle_some();
+  settling_.reset(version.slot);
   --settling_count_;
   if (status) {
-    moment.settled = true;
-    fresh_.push_back(moment);
+    version.settled = true;
+    fresh_.push_back(version);
   } else {
-    unsettled_.push_back(moment);  // and still promised
-    failing_.set(moment.slot);
+    unsettled_.push_back(version);  // and still promised
+    failing_.set(version.slot);
     retry_later();
   }
   settle_some();
@@ -232,38 +236,38 @@ void SettledSlots::ended(Moment moment, const runtime::Status& status) {
 
 void SettledSlots::take_effect() {
   numbers_ = next_numbers_;
-  for (const Moment& moment : fresh_) {
-    if (moment.generation != generation_[moment.slot]) continue;
-    promised_.set(moment.slot);
-    if (!moment.settled) continue;
-    settled_.add(moment.slot);
+  for (const SlotVersion& version : fresh_) {
+    if (version.generation != generation_[version.slot]) continue;
+    promised_.set(version.slot);
+    if (!version.settled) continue;
+    settled_.add(version.slot);
     ++statistics_.settled;
   }
   fresh_.clear();
   if (!waiters_.empty()) parts_.loop.post([this] { release_waiters(); });
 }
 
-// ---- who waits
+// ---- waiting commands
 
-// Whether it was unsettled a moment ago.
+// Whether this node coordinates the slot, and it was unsettled less than kWaitUs ago.
 bool SettledSlots::is_fresh(uint16_t slot) const {
   return view_ != nullptr && view_->self_coordinates(slot) &&
-         parts_.loop.clock().monotonic_us() < since_us_[slot] + kPatienceUs;
+         parts_.loop.clock().monotonic_us() < since_us_[slot] + kWaitUs;
 }
 
 void SettledSlots::when_promised(uint16_t slot, runtime::Task task) {
-  const uint64_t until_us = since_us_[slot] + kPatienceUs;
+  const uint64_t until_us = since_us_[slot] + kWaitUs;
   waiters_.push_back({slot, std::move(task)});
-  // To ask for all slots takes a while, so those that commands wait for go first.
+  // Requesting promises for all slots takes a while, so those that commands wait for go first.
   if (queued_[slot] && !preferred_[slot]) {
     preferred_.set(slot);
     queue_.push_front(slot);
   }
-  if (patience_ != nullptr && patience_until_us_ <= until_us) return;
-  patience_until_us_ = until_us;
+  if (wait_timer_ != nullptr && wait_timer_due_us_ <= until_us) return;
+  wait_timer_due_us_ = until_us;
   const uint64_t now = parts_.loop.clock().monotonic_us();
-  patience_ = parts_.loop.start_timer(until_us - std::min(until_us, now), 0, [this] {
-    const auto timer = std::move(patience_);
+  wait_timer_ = parts_.loop.start_timer(until_us - std::min(until_us, now), 0, [this] {
+    const auto timer = std::move(wait_timer_);
     release_waiters();
   });
 }
@@ -296,7 +300,8 @@ void SettledSlots::retry_later() {
   retry_ = parts_.loop.start_timer(delay_us, 0, [this] {
     const auto timer = std::move(retry_);
     for (const uint16_t failed : std::exchange(failed_, {})) queue_.push_back(failed);
-    for (const Moment& moment : std::exchange(unsettled_, {})) promised_queue_.push_back(moment);
+    for (const SlotVersion& version : std::exchange(unsettled_, {}))
+      promised_queue_.push_back(version);
     failing_.reset();
     start();
     settle_some();

@@ -25,24 +25,24 @@ uint16_t SlotPromises::party(const NodeId& node) {
   return static_cast<uint16_t>(parties_.size() - 1);
 }
 
-std::string SlotPromises::question(Ask ask, std::span<const uint16_t> slots) {
+std::string SlotPromises::encode_request(RequestKind kind, std::span<const uint16_t> slots) {
   std::string body;
   object::ByteWriter out(body);
-  out.byte(static_cast<uint8_t>(ask));
+  out.byte(static_cast<uint8_t>(kind));
   for (const uint16_t slot : slots) out.varint(slot);
   return body;
 }
 
-std::optional<std::string> SlotPromises::serve(const NodeId& from, std::string_view question) {
+std::optional<std::string> SlotPromises::serve(const NodeId& from, std::string_view request) {
   if (view_ == nullptr || view_->find(from) == cluster::ClusterView::kNobody) return std::nullopt;
   const auto place = view_->find(from);
   const uint16_t to = party(from);
-  object::ByteReader in(question);
-  const uint8_t ask = in.byte();
-  if (ask > static_cast<uint8_t>(Ask::promise)) return std::nullopt;
-  const bool promises = ask == static_cast<uint8_t>(Ask::promise);
+  object::ByteReader in(request);
+  const uint8_t kind = in.byte();
+  if (kind > static_cast<uint8_t>(RequestKind::promise)) return std::nullopt;
+  const bool promises = kind == static_cast<uint8_t>(RequestKind::promise);
   const auto withheld = parts_.withheld ? parts_.withheld() : std::vector<uint16_t>();
-  const bool at_rest = parts_.at_rest();
+  const bool changes_delivered = parts_.changes_delivered();
   if (promises) ++last_;
   const uint32_t number = last_;
   std::string body;
@@ -52,7 +52,7 @@ std::optional<std::string> SlotPromises::serve(const NodeId& from, std::string_v
     const uint64_t slot = in.varint();
     if (!in.ok() || slot >= object::kSlots) return std::nullopt;
     const auto of = static_cast<uint16_t>(slot);
-    const bool willing = at_rest && std::ranges::find(withheld, of) == withheld.end();
+    const bool willing = changes_delivered && std::ranges::find(withheld, of) == withheld.end();
     const bool granted = willing && view_->coordinator(of) == place && (to_[of] == to || claim(of));
     if (granted && promises) {
       to_[slot] = to;
@@ -64,14 +64,14 @@ std::optional<std::string> SlotPromises::serve(const NodeId& from, std::string_v
   return in.ok() ? std::optional(std::move(body)) : std::nullopt;
 }
 
-std::optional<SlotPromises::Response> SlotPromises::response_of(std::string_view body,
-                                                                size_t slots) {
+std::optional<SlotPromises::Response> SlotPromises::decode_response(std::string_view body,
+                                                                    size_t slots) {
   object::ByteReader in(body);
-  Response answer;
-  answer.number = in.fixed64();
-  for (size_t i = 0; i < slots; ++i) answer.promised.push_back(in.byte() == 1);
-  if (!in.finished() || answer.number == 0) return std::nullopt;
-  return answer;
+  Response response;
+  response.number = in.fixed64();
+  for (size_t i = 0; i < slots; ++i) response.promised.push_back(in.byte() == 1);
+  if (!in.finished() || response.number == 0) return std::nullopt;
+  return response;
 }
 
 bool SlotPromises::kept(const NodeId& to, uint64_t number, std::span<const uint16_t> slots) const {
@@ -92,13 +92,13 @@ void SlotPromises::applied(const object::Change& change, const NodeId& from, boo
   const auto coordinator = view_->coordinator(change.slot);
   const bool replaced = coordinator != cluster::ClusterView::kNobody &&
                         view_->member(coordinator).id != parties_[to].id;
-  if (replaced || number <= parties_[to].told) return;
-  parties_[to].told = last_;
-  parts_.tell(parties_[to].id);
+  if (replaced || number <= parties_[to].notified) return;
+  parties_[to].notified = last_;
+  parts_.notify(parties_[to].id);
 }
 
-// Whether the node may have taken itself for the coordinator. Who coordinates sloppy keys expects
-// that others may have changed them.
+// Whether the sender may have acted as the slot's coordinator. Sloppy keys do not count, because
+// their coordinator expects other nodes to change them.
 bool SlotPromises::is_of_rival(const object::Change& change, const NodeId& from,
                                bool repairs) const {
   const bool flush = object::is_flush(change.kind);
@@ -109,7 +109,7 @@ bool SlotPromises::is_of_rival(const object::Change& change, const NodeId& from,
          !view_->member(sender).answers();
 }
 
-// The promise; the lease stands.
+// Ends the promise. A lease on the slot stays valid.
 void SlotPromises::end(uint16_t slot) {
   numbers_[slot] = kVoid;
   if (!leased(slot)) to_[slot] = kNobody;

@@ -8,11 +8,11 @@ ShardCoordinator::ShardCoordinator(runtime::Loop& loop, storage::ShardStore& sto
                                    const object::ActorTable& actors)
     : loop_(loop), store_(store), keys_(store, actors) {
   store.take_turns_by([this](uint16_t slot, runtime::Task task) {
-    gates_.arrive([this, slot, task = std::move(task)]() mutable {
-      gates_.acquire(slot, {}, [this, slot, task = std::move(task)]() mutable {
+    lock_table_.arrive([this, slot, task = std::move(task)]() mutable {
+      lock_table_.acquire(slot, {}, [this, slot, task = std::move(task)]() mutable {
         task();
-        gates_.release(slot);
-        gates_.depart();
+        lock_table_.release(slot);
+        lock_table_.depart();
       });
     });
   });
@@ -20,28 +20,29 @@ ShardCoordinator::ShardCoordinator(runtime::Loop& loop, storage::ShardStore& sto
 
 bool ShardCoordinator::ready_slowly(std::span<const object::Key> keys) const {
   for (const object::Key& key : keys) {
-    if (!store_.shape().owns(key.slot) || gates_.closed(key)) return false;
+    if (!store_.shape().owns(key.slot) || lock_table_.closed(key)) return false;
     if (store_.needs_load(key)) return false;
   }
   return true;
 }
 
 void ShardCoordinator::when_ready(const object::Key& key, Run run) {
-  if (!gates_.closed(key)) return admitted(key, std::move(run));
-  gates_.wait(key, [this, key, run = std::move(run)]() mutable { admitted(key, std::move(run)); });
+  if (!lock_table_.closed(key)) return admitted(key, std::move(run));
+  lock_table_.wait(key,
+                   [this, key, run = std::move(run)]() mutable { admitted(key, std::move(run)); });
 }
 
 void ShardCoordinator::admitted(const object::Key& key, Run run) {
   if (!store_.needs_load(key)) return run({});
-  gates_.enter(key.slot);
+  lock_table_.enter(key.slot);
   store_.load(key, [this, slot = key.slot, run = std::move(run)](runtime::Status status) mutable {
     run(std::move(status));
-    gates_.leave(slot);
+    lock_table_.leave(slot);
   });
 }
 
 void ShardCoordinator::after_turn(runtime::Executor& receiver, runtime::Task task) {
-  held_.push_back({store_.journal().end_position(), &receiver, std::move(task)});
+  deferred_replies_.push_back({store_.journal().end_position(), &receiver, std::move(task)});
 }
 
 void ShardCoordinator::after_journal(runtime::Task task) {
@@ -52,15 +53,15 @@ void ShardCoordinator::when_synced(runtime::Task task) {
   sync_waiters_.emplace_back(store_.journal().end_position(), std::move(task));
   after_journal([this] {
     store_.journal().request_sync();
-    loop_.post([this] { release_committed(); });  // in case that there is nothing to be synced
+    loop_.post([this] { release_committed(); });  // in case nothing needs to be synced
   });
 }
 
 runtime::Status ShardCoordinator::end_turn() {
   runtime::Status status = store_.end_turn();
-  // What could not be written must not reach others either: it will be with a later turn.
+  // Changes that could not be written must not reach other nodes either. A later turn sends them.
   if (barrier_ != nullptr && status) barrier_->end_turn(store_.journal().written_position());
-  if (!held_.empty() || !journal_waiters_.empty()) release_committed();
+  if (!deferred_replies_.empty() || !journal_waiters_.empty()) release_committed();
   return status;
 }
 
@@ -76,9 +77,9 @@ void ShardCoordinator::release_committed() {
   release(journal_waiters_, journaled());
   if (!sync_waiters_.empty()) release(sync_waiters_, store_.journal().synced_position());
   const uint64_t position = answerable();
-  while (!held_.empty() && held_.front().position <= position) {
-    held_.front().receiver->post(std::move(held_.front().task));
-    held_.pop_front();
+  while (!deferred_replies_.empty() && deferred_replies_.front().position <= position) {
+    deferred_replies_.front().receiver->post(std::move(deferred_replies_.front().task));
+    deferred_replies_.pop_front();
   }
 }
 

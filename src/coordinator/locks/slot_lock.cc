@@ -6,46 +6,47 @@
 
 namespace quorate::coordinator {
 
-SlotLock::SlotLock(ShardCoordinator& home, std::span<const object::Key> keys,
+SlotLock::SlotLock(ShardCoordinator& origin, std::span<const object::Key> keys,
                    SlotLockTable::Stay stay)
-    : home_(home), stay_(stay) {
-  visits_.resize(home.shards().size());
+    : origin_(origin), stay_(stay) {
+  visits_.resize(origin.shards().size());
   for (const object::Key& key : keys) {
-    Visit& visit = visits_[home.shard_of(key.slot)];
-    visit.shard = home.shards()[home.shard_of(key.slot)];
+    Visit& visit = visits_[origin.shard_of(key.slot)];
+    visit.shard = origin.shards()[origin.shard_of(key.slot)];
     visit.keys.push_back(key);
     visit.slots.push_back(key.slot);
   }
-  // Who wants all slots must wait for a long one before it has those of the first shard.
-  if (stay == SlotLockTable::Stay::extended) visits_[0].shard = home.shards()[0];
+  // A long transaction always registers on the first shard, so that a request for all slots waits
+  // for it before locking that shard.
+  if (stay == SlotLockTable::Stay::extended) visits_[0].shard = origin.shards()[0];
   std::erase_if(visits_, [](const Visit& visit) { return visit.shard == nullptr; });
   for (Visit& visit : visits_) {
     std::ranges::sort(visit.slots);
     visit.slots.erase(std::unique(visit.slots.begin(), visit.slots.end()), visit.slots.end());
   }
-  take_number();
+  assign_transaction_id();
 }
 
-SlotLock::SlotLock(ShardCoordinator& home) : home_(home), whole_(true) {
-  for (ShardCoordinator* shard : home.shards()) visits_.emplace_back().shard = shard;
-  take_number();
+SlotLock::SlotLock(ShardCoordinator& origin) : origin_(origin), all_slots_(true) {
+  for (ShardCoordinator* shard : origin.shards()) visits_.emplace_back().shard = shard;
+  assign_transaction_id();
 }
 
-// What other nodes have already must not be undone here.
-void SlotLock::take_number() {
-  if (!home_.store().replicated()) number_ = home_.next_transaction_id();
+// A replicated store uses no id, because recovery must not undo changes that other nodes have.
+void SlotLock::assign_transaction_id() {
+  if (!origin_.store().replicated()) transaction_id_ = origin_.next_transaction_id();
 }
 
 void SlotLock::take(bool writes, Taken taken) {
   writes_ = writes;
   taken_ = std::move(taken);
-  visit_next(home_);
+  visit_next(origin_);
 }
 
 void SlotLock::visit_next(ShardCoordinator& from) {
   if (next_ == visits_.size()) {
-    if (&from != &home_) {
-      return home_.loop().post([self = shared_from_this()] { self->visit_next(self->home_); });
+    if (&from != &origin_) {
+      return origin_.loop().post([self = shared_from_this()] { self->visit_next(self->origin_); });
     }
     const auto failed = std::ranges::find_if(visits_, [](const Visit& of) { return !of.status; });
     return std::exchange(taken_, nullptr)(
@@ -58,7 +59,7 @@ void SlotLock::visit_next(ShardCoordinator& from) {
 
 void SlotLock::arrive(Visit& visit) {
   auto admitted = [self = shared_from_this(), &visit] { self->acquire_next(visit); };
-  if (whole_) return visit.shard->lock_table().acquire_all(std::move(admitted));
+  if (all_slots_) return visit.shard->lock_table().acquire_all(std::move(admitted));
   visit.shard->lock_table().arrive(std::move(admitted), stay_);
 }
 
@@ -76,7 +77,7 @@ void SlotLock::load_all(Visit& visit) {
   if (writes_ && !store.write_refusal().empty()) {
     visit.status = std::unexpected(runtime::Error{EROFS, store.write_refusal()});
   }
-  if (whole_) store.begin_part(number_);
+  if (all_slots_) store.begin_part(transaction_id_);
   visit.loading = 1;
   const auto one_loaded = [this, &visit] {
     if (--visit.loading == 0) visit_next(*visit.shard);
@@ -100,7 +101,7 @@ void SlotLock::keep_keys() {
       lock_table.keep(visit.kept);
       for (const uint16_t slot : visit.slots) lock_table.release(slot);
     };
-    visit.shard == &home_ ? keep() : visit.shard->loop().post(keep);
+    visit.shard == &origin_ ? keep() : visit.shard->loop().post(keep);
   }
 }
 
@@ -108,7 +109,7 @@ bool SlotLock::end(bool changed) {
   changed = changed || std::ranges::any_of(visits_, &Visit::changed);
   bool on_connection_shard = false;
   for (Visit& visit : visits_) {
-    if (visit.shard == &home_) {
+    if (visit.shard == &origin_) {
       on_connection_shard = true;
       release(visit, changed);
     } else {
@@ -116,16 +117,18 @@ bool SlotLock::end(bool changed) {
           [self = shared_from_this(), &visit, changed] { self->release(visit, changed); });
     }
   }
-  // The answer leaves when one journal says that it is done: this one.
-  if (changed && number_ != 0 && !on_connection_shard) home_.store().end_transaction(number_);
+  // The reply is sent once one journal records the end of the transaction, and that is the
+  // origin's.
+  if (changed && transaction_id_ != 0 && !on_connection_shard)
+    origin_.store().end_transaction(transaction_id_);
   return changed;
 }
 
 void SlotLock::release(Visit& visit, bool changed) {
   ShardCoordinator& shard = *visit.shard;
-  if (whole_) changed = shard.store().end_part() || changed;
-  if (changed && number_ != 0) shard.store().end_transaction(number_);
-  if (whole_) return shard.lock_table().release_all();
+  if (all_slots_) changed = shard.store().end_part() || changed;
+  if (changed && transaction_id_ != 0) shard.store().end_transaction(transaction_id_);
+  if (all_slots_) return shard.lock_table().release_all();
   for (const uint16_t slot : visit.slots) {
     shard.store().unpin(slot);
     if (visit.kept.empty()) shard.lock_table().release(slot);

@@ -8,29 +8,29 @@
 namespace quorate::coordinator {
 
 void SlotLockTable::enter(uint16_t slot) {
-  ++gates_[slot].in_flight;
+  ++slots_[slot].in_flight;
   ++inside_;
 }
 
 void SlotLockTable::leave(uint16_t slot) {
-  const auto at = gates_.find(slot);
-  QUORATE_ASSERT(at != gates_.end() && at->second.in_flight > 0);
+  const auto at = slots_.find(slot);
+  QUORATE_ASSERT(at != slots_.end() && at->second.in_flight > 0);
   --at->second.in_flight;
-  pump(slot);
-  left();
+  grant_waiters(slot);
+  on_departure();
 }
 
 void SlotLockTable::wait(const object::Key& key, runtime::Task command) {
   Waiting waiting{.task = std::move(command), .slot = key.slot, .keys = {id_of(key)}};
-  if (!shut_) return queue(std::move(waiting));
+  if (!blocks_all_) return queue(std::move(waiting));
   arrivals_.push_back(
       {[this, waiting = std::move(waiting)]() mutable { queue(std::move(waiting)); }});
 }
 
 void SlotLockTable::queue(Waiting waiting) {
   const uint16_t slot = waiting.slot;
-  gates_[slot].queue.push_back(std::move(waiting));
-  pump(slot);
+  slots_[slot].queue.push_back(std::move(waiting));
+  grant_waiters(slot);
 }
 
 void SlotLockTable::arrive(runtime::Task admitted, Stay stay) {
@@ -40,18 +40,18 @@ void SlotLockTable::arrive(runtime::Task admitted, Stay stay) {
                          admitted();
                        },
                        false, stay});
-  pump_arrivals();
+  grant_arrivals();
 }
 
 void SlotLockTable::depart(Stay stay) {
   if (stay == Stay::extended) --long_inside_;
-  left();
+  on_departure();
 }
 
-void SlotLockTable::left() {
+void SlotLockTable::on_departure() {
   QUORATE_ASSERT(inside_ > 0);
   --inside_;
-  if (!arrivals_.empty()) pump_arrivals();
+  if (!arrivals_.empty()) grant_arrivals();
 }
 
 void SlotLockTable::acquire(uint16_t slot, std::span<const object::Key> keys,
@@ -64,55 +64,56 @@ void SlotLockTable::acquire(uint16_t slot, std::span<const object::Key> keys,
 }
 
 void SlotLockTable::release(uint16_t slot) {
-  const auto at = gates_.find(slot);
-  QUORATE_ASSERT(at != gates_.end() && at->second.held);
+  const auto at = slots_.find(slot);
+  QUORATE_ASSERT(at != slots_.end() && at->second.held);
   at->second.held = false;
-  pump(slot);
+  grant_waiters(slot);
 }
 
 void SlotLockTable::keep(const KeyIds& keys) {
-  for (const uint64_t key : keys) ++kept_[key].times;
+  for (const uint64_t key : keys) ++key_locks_[key].times;
 }
 
-// Who waited for a key came before all that wait for its slot now.
+// The waiters for a key go to the front of their slot's queue, because they arrived first.
 void SlotLockTable::let_go(const KeyIds& keys) {
   for (const uint64_t key : keys) {
-    const auto at = kept_.find(key);
-    QUORATE_ASSERT(at != kept_.end());
+    const auto at = key_locks_.find(key);
+    QUORATE_ASSERT(at != key_locks_.end());
     if (--at->second.times != 0) continue;
     std::deque<Waiting> waiting = std::move(at->second.queue);
-    kept_.erase(at);
+    key_locks_.erase(at);
     std::vector<uint16_t> slots;
     for (; !waiting.empty(); waiting.pop_back()) {
       slots.push_back(waiting.back().slot);
-      gates_[slots.back()].queue.push_front(std::move(waiting.back()));
+      slots_[slots.back()].queue.push_front(std::move(waiting.back()));
     }
-    for (const uint16_t slot : slots) pump(slot);
+    for (const uint16_t slot : slots) grant_waiters(slot);
   }
 }
 
 void SlotLockTable::acquire_all(runtime::Task granted) {
   arrivals_.push_back({std::move(granted), true});
-  pump_arrivals();
+  grant_arrivals();
 }
 
 void SlotLockTable::release_all() {
   QUORATE_ASSERT(all_held_);
   all_held_ = false;
-  pump_arrivals();
+  grant_arrivals();
 }
 
-// Lets in whoever is next. Tasks may change the gates, so nothing is kept across a call.
-void SlotLockTable::pump(uint16_t slot) {
-  auto at = gates_.find(slot);
-  if (at == gates_.end() || at->second.pumping) return;
-  at->second.pumping = true;
+// Runs the waiters of the slot in order. A task may change the table, so no iterator is kept across
+// a call.
+void SlotLockTable::grant_waiters(uint16_t slot) {
+  auto at = slots_.find(slot);
+  if (at == slots_.end() || at->second.granting) return;
+  at->second.granting = true;
   while (!at->second.held && !at->second.queue.empty()) {
     Waiting& next = at->second.queue.front();
     const auto key =
-        std::ranges::find_if(next.keys, [&](uint64_t id) { return kept_.contains(id); });
+        std::ranges::find_if(next.keys, [&](uint64_t id) { return key_locks_.contains(id); });
     if (key != next.keys.end()) {
-      kept_[*key].queue.push_back(std::move(next));
+      key_locks_[*key].queue.push_back(std::move(next));
       at->second.queue.pop_front();
       continue;
     }
@@ -121,16 +122,16 @@ void SlotLockTable::pump(uint16_t slot) {
     runtime::Task task = std::move(next.task);
     at->second.queue.pop_front();
     task();
-    at = gates_.find(slot);
+    at = slots_.find(slot);
   }
-  at->second.pumping = false;
-  const Gate& gate = at->second;
-  if (!gate.held && gate.in_flight == 0 && gate.queue.empty()) gates_.erase(at);
+  at->second.granting = false;
+  const SlotState& state = at->second;
+  if (!state.held && state.in_flight == 0 && state.queue.empty()) slots_.erase(at);
 }
 
-void SlotLockTable::pump_arrivals() {
-  shut_ = true;
-  if (std::exchange(pumping_arrivals_, true)) return;
+void SlotLockTable::grant_arrivals() {
+  blocks_all_ = true;
+  if (std::exchange(granting_arrivals_, true)) return;
   while (!all_held_ && !arrivals_.empty()) {
     auto next = arrivals_.begin();
     if (next->exclusive && inside_ != 0) {
@@ -142,11 +143,11 @@ void SlotLockTable::pump_arrivals() {
     all_held_ = next->exclusive;
     runtime::Task task = std::move(next->task);
     arrivals_.erase(next);
-    shut_ = is_shut();
+    blocks_all_ = should_block_all();
     task();
   }
-  pumping_arrivals_ = false;
-  shut_ = is_shut();
+  granting_arrivals_ = false;
+  blocks_all_ = should_block_all();
 }
 
 }  // namespace quorate::coordinator

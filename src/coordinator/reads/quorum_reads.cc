@@ -16,18 +16,19 @@ namespace {
 using cluster::ClusterView;
 using object::NodeId;
 
-// `later`: it differs, and what is there did not fit into this answer.
+// The result for one key. `later` means that it differs, but its state did not fit into the
+// response.
 enum class Compared : uint8_t { same = 0, differs = 1, later = 2 };
-// Of the same byte: who answers is behind.
+// This bit of the result byte says that the responding replica is behind.
 constexpr uint8_t kBehind = 0x80;
 
-// A key that changes faster than replicas can be asked about it.
+// Limits the restarts for a key that changes faster than its replicas can be compared.
 constexpr unsigned kAttemptsMax = 64;
-// When nothing was late lately, and when something was.
+// The period of the hedge timer, normally and within kLatelyUs of a hedged request.
 constexpr uint64_t kHedgeTimerUs = 20'000, kHedgeTimerLatelyUs = 4'000;
 constexpr uint64_t kLatelyUs = 1'000'000;
-constexpr uint64_t kAskAgainUs = 20'000;
-constexpr uint64_t kUnwellTimeoutUs = 400'000;
+constexpr uint64_t kReadRestartUs = 20'000;
+constexpr uint64_t kUnhealthyTimeoutUs = 400'000;
 
 bool is_healthy(const ClusterView& view, const NodeId& id) {
   const ClusterView::Place place = view.find(id);
@@ -36,26 +37,27 @@ bool is_healthy(const ClusterView& view, const NodeId& id) {
 
 }  // namespace
 
+// One attempt at the quorum read of one key.
 struct QuorumReads::Check {
   explicit Check(const object::Key& of) : name(of.name.begin(), of.name.end()), key(of) {
     key.name = {name.data(), name.size()};
   }
-  // Questions and what follows them may outlive the command.
+  // The check owns a copy of the name, because its requests and repairs may outlive the command.
   const boost::container::small_vector<char, 48> name;
   object::Key key;
   unsigned quorum = 0;  // R
   ShardCoordinator::Run done;
-  uint64_t digest = 0;   // what the others are asked about
-  unsigned missing = 0;  // of their answers
-  unsigned open = 0;     // questions that may still bring one
-  unsigned besides = 0;  // of those missing, more than a quorum needs
+  uint64_t digest = 0;   // the local digest, which the replicas compare with theirs
+  unsigned missing = 0;  // agreeing responses that are still needed
+  unsigned open = 0;     // requests that may still bring such a response
+  unsigned extra = 0;    // how many of `missing` exceed the quorum, because a replica is behind
   boost::container::small_vector<ClusterView::Place, 4> candidates;
-  size_t next = 0;  // of them
+  size_t next = 0;  // the next candidate to send a request to
   std::shared_ptr<const ClusterView> view;
   unsigned attempts = 0;
   bool differed = false;
-  bool waits() const { return done && missing > 0; }  // for an answer
-  // Who was sent what is here, and what that was.
+  bool waits() const { return done && missing > 0; }  // for a response
+  // The replicas that were sent the local state, each with the digest of that state.
   boost::container::small_vector<std::pair<NodeId, uint64_t>, 2> offered;
 };
 
@@ -71,7 +73,7 @@ void QuorumReads::set_view(std::shared_ptr<const ClusterView> view) {
   response_times_.keep([this](const NodeId& id) { return is_healthy(*view_, id); });
 }
 
-// ---- asking
+// ---- reading
 
 void QuorumReads::check(const object::Key& key, unsigned read_quorum, ShardCoordinator::Run done) {
   ++statistics_.checks;
@@ -88,8 +90,8 @@ uint64_t QuorumReads::digest_of(const object::Key& key) const {
   const storage::Entry* const entry = store.find(key);
   if (entry == nullptr) return 0;
   if (const uint64_t shown = store.digest_of(*entry); shown != 0) return shown;
-  // What a flush took, or all have forgotten, is a tombstone on one replica, and nothing on
-  // another.
+  // A key that was flushed, or whose tombstone is no longer needed, may be a tombstone on one
+  // replica and absent on another. Both must have the same digest.
   const bool needless =
       store.flushes_cover(key.slot, key.db, entry->dot()) || !store.keeps(key.slot, *entry);
   return needless ? 0 : parts_.actors.digest(entry->dot());
@@ -98,7 +100,7 @@ uint64_t QuorumReads::digest_of(const object::Key& key) const {
 void QuorumReads::begin(const CheckRef& check) {
   check->view = view_;
   check->digest = digest_of(check->key);
-  // What replicas disagreed on must come to be what a write quorum has.
+  // A value on which replicas disagreed must reach a write quorum before it is returned.
   const uint16_t slot = check->key.slot;
   const auto stand_ins = view_->stand_ins(check->key);
   const bool both = stand_ins.empty() && (check->differed || view_->handing_over());
@@ -120,31 +122,31 @@ void QuorumReads::begin(const CheckRef& check) {
     }
   }
   if (is_behind(slot)) {
-    const auto well = static_cast<unsigned>(std::ranges::count_if(
+    const auto healthy_candidates = static_cast<unsigned>(std::ranges::count_if(
         check->candidates,
         [this](ClusterView::Place place) { return view_->member(place).healthy(); }));
-    check->besides = well - std::min(well, check->missing);
-    check->missing += check->besides;
-    if (check->besides != 0) ++statistics_.asked_besides;
+    check->extra = healthy_candidates - std::min(healthy_candidates, check->missing);
+    check->missing += check->extra;
+    if (check->extra != 0) ++statistics_.asked_besides;
   }
   if (check->missing == 0) return agreed(check);
   for (unsigned i = check->missing; i > 0; --i) {
-    if (!ask_next(check)) return fail(check);
+    if (!request_next(check)) return fail(check);
   }
 }
 
-// So many of the slot's replicas, whichever they are, that a quorum of either ring is among them.
+// Returns how many of the slot's replicas, chosen arbitrarily, contain a quorum of both rings.
 unsigned QuorumReads::any_of_both(uint16_t slot, unsigned quorum) const {
   const unsigned copies = view_->quorum().replicas;
   const auto all = static_cast<unsigned>(view_->replicas(slot).size());
   return all - (copies - std::min(quorum, copies));
 }
 
-bool QuorumReads::two_are_enough(uint16_t slot) const {
+bool QuorumReads::two_copies_are_quorum(uint16_t slot) const {
   return view_->quorum().write <= 2 && view_->other_list(slot).empty();
 }
 
-bool QuorumReads::ask_next(const CheckRef& check) {
+bool QuorumReads::request_next(const CheckRef& check) {
   if (check->next == check->candidates.size()) return false;
   const NodeId& to = check->view->member(check->candidates[check->next++]).id;
   auto at = std::ranges::find_if(batches_, [&](const auto& batch) { return batch->to == to; });
@@ -159,22 +161,24 @@ bool QuorumReads::next_is_healthy(const Check& check) const {
          is_healthy(*view_, check.view->member(check.candidates[check.next]).id);
 }
 
-// The one whose answer comes next is behind.
-void QuorumReads::ask_besides(const CheckRef& check) {
+// Requires one more response, because the one that is being processed is from a replica that is
+// behind.
+void QuorumReads::require_extra_response(const CheckRef& check) {
   if (!check->waits()) return;
   if (next_is_healthy(*check)) {
-    ask_next(check);
-  } else if (check->open <= check->missing) {  // else one more was asked already, being late
+    request_next(check);
+  } else if (check->open <= check->missing) {  // otherwise a hedged request provides it
     return;
   }
   ++check->missing;
-  ++check->besides;
+  ++check->extra;
   ++statistics_.asked_besides;
 }
 
 void QuorumReads::end_turn() {
-  if (!under_way_.empty()) hedge_late_ones();
-  // Who cannot be reached is replaced at once.
+  if (!in_flight_.empty()) hedge_late_batches();
+  // A request that cannot be sent fails at once and adds a batch for the next replica, hence the
+  // loop.
   while (!batches_.empty()) {
     for (const BatchRef& batch : std::exchange(batches_, {})) send(batch);
   }
@@ -188,42 +192,43 @@ void QuorumReads::send(const BatchRef& batch) {
     out.sized(check->key.name);
     out.fixed64(check->digest);
   }
-  batch->asked_us = parts_.coordinator.loop().clock().monotonic_us();
-  // One that is not well is asked only for want of others, and may answer all the same.
-  const uint64_t patience_us =
-      is_healthy(*view_, batch->to) ? settings_.response_timeout_us : kUnwellTimeoutUs;
+  batch->sent_us = parts_.coordinator.loop().clock().monotonic_us();
+  // An unhealthy replica is used only for lack of others. It may still respond, but gets less time.
+  const uint64_t timeout_us =
+      is_healthy(*view_, batch->to) ? settings_.response_timeout_us : kUnhealthyTimeoutUs;
   parts_.calls.call(
       batch->to, cluster::PeerService::quorum_read, body,
-      cluster::CallTimeout::while_healthy(patience_us),
-      [this, batch](cluster::PeerCalls::Response answer) { answered(*batch, answer); });
+      cluster::CallTimeout::while_healthy(timeout_us),
+      [this, batch](cluster::PeerCalls::Response response) { on_response(*batch, response); });
   if (batch->checks.empty()) return;
-  under_way_.push_back(batch);
-  watch();
+  in_flight_.push_back(batch);
+  arm_hedge_timer();
 }
 
-// A busy shard looks at the end of its turns. The timer is for one that has none: to wait with a
-// time that is nearer than the kernel's next tick costs each wait half a microsecond and more.
-void QuorumReads::watch() {
-  if (hedge_ != nullptr || under_way_.empty()) return;
+// A busy shard checks for late batches at the end of each turn; the timer is for an idle one. Its
+// period is coarse, because a timeout before the kernel's next tick adds half a microsecond or more
+// to every poll.
+void QuorumReads::arm_hedge_timer() {
+  if (hedge_ != nullptr || in_flight_.empty()) return;
   const uint64_t now = parts_.coordinator.loop().clock().monotonic_us();
   const bool lately = hedged_us_ != 0 && now < hedged_us_ + kLatelyUs;
   const uint64_t delay_us =
       std::max(lately ? kHedgeTimerLatelyUs : kHedgeTimerUs, response_times_.hedge_delay_us());
   hedge_ = parts_.coordinator.loop().start_timer(delay_us, 0, [this] {
     const auto timer = std::move(hedge_);
-    hedge_late_ones();
-    watch();
+    hedge_late_batches();
+    arm_hedge_timer();
   });
 }
 
-// Most are answered by the time they are looked at.
-void QuorumReads::hedge_late_ones() {
+// Most batches are complete by the time they are checked here.
+void QuorumReads::hedge_late_batches() {
   const uint64_t now = parts_.coordinator.loop().clock().monotonic_us();
   const uint64_t delay_us = response_times_.hedge_delay_us();
-  for (; !under_way_.empty(); under_way_.pop_front()) {
-    const Batch& oldest = *under_way_.front();
+  for (; !in_flight_.empty(); in_flight_.pop_front()) {
+    const Batch& oldest = *in_flight_.front();
     if (oldest.checks.empty()) continue;
-    if (now < oldest.asked_us + delay_us) return;
+    if (now < oldest.sent_us + delay_us) return;
     hedge(oldest);
   }
 }
@@ -231,17 +236,17 @@ void QuorumReads::hedge_late_ones() {
 void QuorumReads::hedge(const Batch& batch) {
   for (const CheckRef& check : batch.checks) {
     if (!check->waits() || !next_is_healthy(*check)) continue;
-    ask_next(check);
+    request_next(check);
     hedged_us_ = parts_.coordinator.loop().clock().monotonic_us();
     ++statistics_.hedged;
   }
 }
 
-void QuorumReads::answered(Batch& batch, cluster::PeerCalls::Response answer) {
+void QuorumReads::on_response(Batch& batch, cluster::PeerCalls::Response response) {
   const std::vector<CheckRef> checks = std::exchange(batch.checks, {});
-  object::ByteReader in(answer ? *answer : std::string_view());
-  if (answer) {
-    const uint64_t took_us = parts_.coordinator.loop().clock().monotonic_us() - batch.asked_us;
+  object::ByteReader in(response ? *response : std::string_view());
+  if (response) {
+    const uint64_t took_us = parts_.coordinator.loop().clock().monotonic_us() - batch.sent_us;
     latency_.record(took_us, checks.size());
     response_times_.record(batch.to, took_us);
   }
@@ -251,10 +256,10 @@ void QuorumReads::answered(Batch& batch, cluster::PeerCalls::Response answer) {
     parts_.coordinator.store().prefetch_ahead(
         i, checks.size(), storage::ShardStore::For::look_up,
         [&](size_t j) -> const auto& { return checks[j]->key; });
-    const uint8_t said = in.byte();
-    const auto compared = static_cast<Compared>(said & ~kBehind);
+    const uint8_t result = in.byte();
+    const auto compared = static_cast<Compared>(result & ~kBehind);
     const uint64_t theirs = compared == Compared::differs ? in.fixed64() : 0;
-    if (in.ok() && (said & kBehind) != 0) ask_besides(check);
+    if (in.ok() && (result & kBehind) != 0) require_extra_response(check);
     if (!in.ok()) {
       no_response(check);
     } else if (compared == Compared::same) {
@@ -266,34 +271,34 @@ void QuorumReads::answered(Batch& batch, cluster::PeerCalls::Response answer) {
     }
   }
   if (differing.empty()) return;
-  merge_states(batch.to, answer->substr(answer->size() - in.remaining()), std::move(differing));
+  merge_states(batch.to, response->substr(response->size() - in.remaining()), std::move(differing));
 }
 
-// `differing`: the checks, each with the other replica's digest. A large collection is pulled in
-// ranges, for which no other key waits.
+// Merges a replica's states into the local keys. `differing` pairs each check with the replica's
+// digest. A large collection is pulled in ranges, and no other key waits for it.
 void QuorumReads::merge_states(const NodeId& from, std::string_view states,
                                std::vector<std::pair<CheckRef, uint64_t>> differing) {
-  const auto go_on = [this, from](const std::pair<CheckRef, uint64_t>& of, bool merged) {
+  const auto resume = [this, from](const std::pair<CheckRef, uint64_t>& of, bool merged) {
     merged ? compare_again(from, of.first, of.second) : no_response(of.first);
   };
   for (const repair::KeyName& large : repair::announced_keys(states)) {
     std::erase_if(differing, [&](const auto& of) {
       if (of.first->key.db != large.db || of.first->key.name != large.name) return false;
       parts_.range_puller.pull(large, from,
-                               [=](const auto& status) { go_on(of, status.has_value()); });
+                               [=](const auto& status) { resume(of, status.has_value()); });
       return true;
     });
   }
-  parts_.replicator.apply(from, states, [go_on, differing = std::move(differing)](auto applied) {
-    for (const auto& of : differing) go_on(of, applied == repair::ReplicaAccess::Applied::yes);
+  parts_.replicator.apply(from, states, [resume, differing = std::move(differing)](auto applied) {
+    for (const auto& of : differing) resume(of, applied == repair::ReplicaAccess::Applied::yes);
   });
 }
 
 void QuorumReads::no_response(const CheckRef& check) {
   if (!check->waits()) return;
   --check->open;
-  if (ask_next(check) || check->open >= check->missing) return;
-  check->besides != 0 ? restart_later(check) : fail(check);
+  if (request_next(check) || check->open >= check->missing) return;
+  check->extra != 0 ? restart_later(check) : fail(check);
 }
 
 void QuorumReads::one_agrees(const CheckRef& check) {
@@ -302,7 +307,8 @@ void QuorumReads::one_agrees(const CheckRef& check) {
   if (--check->missing == 0) agreed(check);
 }
 
-// What the other one has is merged here. Has it all that is here?
+// The replica's state is merged into the local key. If the two still differ, the replica lacks
+// something, and is repaired in turn.
 void QuorumReads::compare_again(const NodeId& from, const CheckRef& check, uint64_t theirs) {
   if (!check->done) return;
   parts_.coordinator.when_ready(
@@ -312,9 +318,10 @@ void QuorumReads::compare_again(const NodeId& from, const CheckRef& check, uint6
         check->differed = true;
         const bool spared = runtime::mutant(runtime::Mutant::write_back_removed);
         const uint64_t ours = digest_of(check->key);
-        if (spared || ours == theirs) return even_out(check, ours);
-        // One of them has nothing of the key, even now that each has told the other of its flushes:
-        // a tombstone that is not needed any more there, or a row that a disk has lost.
+        if (spared || ours == theirs) return after_repair(check, ours);
+        // One side may have nothing of the key even after the two have exchanged their flushes: its
+        // tombstone is no longer needed, or a disk has lost the row. So each state is offered only
+        // once.
         const bool missing = theirs == 0;
         if (missing || (ours == 0 && check->digest == 0)) {
           if (std::ranges::count(check->offered, std::pair(from, ours)) != 0)
@@ -324,17 +331,17 @@ void QuorumReads::compare_again(const NodeId& from, const CheckRef& check, uint6
         const bool shown = storage::is_visible(parts_.coordinator.store().find(check->key));
         std::string scratch;
         const auto state = state_of(check->key, from, scratch);
-        if (!state) return even_out(check, ours);
+        if (!state) return after_repair(check, ours);
         write_back(from, check, *state, [this, check, missing, shown, ours](bool applied) {
           if (!applied) return no_response(check);
           if (missing && shown) return restart(check);
-          even_out(check, ours);
+          after_repair(check, ours);
         });
       });
 }
 
-// What brings another replica's key up to this one's. Of a key that is absent only flushes can say
-// that it was removed.
+// Returns the change that brings another replica's key up to date with the local one. If the key is
+// absent here, only the slot's flushes can show that it was removed.
 std::optional<object::Change> QuorumReads::state_of(const object::Key& key, const NodeId& to,
                                                     std::string& scratch) const {
   const storage::ShardStore& store = parts_.coordinator.store();
@@ -342,7 +349,7 @@ std::optional<object::Change> QuorumReads::state_of(const object::Key& key, cons
     auto change = store.state_of(key, scratch, parts_.range_source.ranges_for(to));
     return change ? change : store.flushes_of(key.slot, key.db, scratch);
   } catch (const storage::UnreadableSegment&) {
-    return std::nullopt;  // the digests go on differing
+    return std::nullopt;  // the digests keep differing
   }
 }
 
@@ -351,7 +358,7 @@ void QuorumReads::write_back(const NodeId& to, const CheckRef& check, const obje
   ++statistics_.repaired_there;
   if (state.kind == object::ChangeKind::range) {
     // The replica may lack much of it, while another has it all.
-    if (next_is_healthy(*check)) ask_next(check);
+    if (next_is_healthy(*check)) request_next(check);
     return parts_.range_puller.push({state.db, std::string(state.key)}, to, std::move(done));
   }
   object::ChangeWriter writer(parts_.actors);
@@ -361,14 +368,14 @@ void QuorumReads::write_back(const NodeId& to, const CheckRef& check, const obje
   parts_.replicator.push(to, body, std::move(done));
 }
 
-// The one that differed has what is here. Enough, if only one was to be asked and W is two; else
-// all are asked again.
-void QuorumReads::even_out(const CheckRef& check, uint64_t digest) {
+// The replica that differed now has the local state. That is enough if it was the only one needed
+// and W is at most two. Otherwise the read starts again.
+void QuorumReads::after_repair(const CheckRef& check, uint64_t digest) {
   if (!check->done) return;
   parts_.coordinator.when_ready(check->key, [this, check, digest](const runtime::Status& status) {
     if (!status) return fail(check);
     const bool enough =
-        check->missing == 1 && check->quorum <= 2 && two_are_enough(check->key.slot);
+        check->missing == 1 && check->quorum <= 2 && two_copies_are_quorum(check->key.slot);
     if (enough) check->digest = digest;
     if (enough) return one_agrees(check);
     restart(check);
@@ -378,7 +385,7 @@ void QuorumReads::even_out(const CheckRef& check, uint64_t digest) {
 void QuorumReads::restart(const CheckRef& check) {
   if (!check->done) return;
   if (++check->attempts > kAttemptsMax) return fail(check);
-  // Answers still under way are about another digest: they must not count.
+  // Responses in flight refer to the old digest. A new Check keeps them from counting.
   auto again = std::make_shared<Check>(check->key);
   again->quorum = check->quorum;
   again->attempts = check->attempts;
@@ -388,13 +395,13 @@ void QuorumReads::restart(const CheckRef& check) {
   begin(again);
 }
 
-// Whom it was well to ask besides is not well any more, or does not know this node yet: soon one of
-// them learns so.
+// The extra replica did not respond: it is no longer healthy, or does not know this node yet.
+// Gossip will soon correct one of the two views, so the read is retried after a delay.
 void QuorumReads::restart_later(const CheckRef& check) {
   later_.push_back(check);
-  if (ask_again_ != nullptr) return;
-  ask_again_ = parts_.coordinator.loop().start_timer(kAskAgainUs, 0, [this] {
-    const auto timer = std::move(ask_again_);
+  if (restart_timer_ != nullptr) return;
+  restart_timer_ = parts_.coordinator.loop().start_timer(kReadRestartUs, 0, [this] {
+    const auto timer = std::move(restart_timer_);
     for (const CheckRef& due : std::exchange(later_, {})) restart(due);
   });
 }
@@ -408,11 +415,11 @@ void QuorumReads::agreed(const CheckRef& check) {
   });
 }
 
-// What has come meanwhile was made here, and will be answered for when it has its copies, or is
-// where it came from as well: two have it.
+// The key may have changed during the read. A local change is safe, because the reply waits for its
+// commit. A change from another node is on two replicas, which may be enough.
 void QuorumReads::agreed_and_ready(const CheckRef& check) {
   if (digest_of(check->key) == check->digest) return finish(check, {});
-  if (!two_are_enough(check->key.slot)) {
+  if (!two_copies_are_quorum(check->key.slot)) {
     check->differed = true;
     return restart(check);
   }
@@ -445,9 +452,9 @@ void QuorumReads::finish(const CheckRef& check, const runtime::Status& status) {
   done(status);
 }
 
-// ---- answering
+// ---- responding
 
-// One message of questions, until all keys have been looked at.
+// The state of one request, which lives until all its keys have been compared.
 class QuorumReads::Serving : public std::enable_shared_from_this<Serving> {
  public:
   Serving(QuorumReads& reads, const NodeId& from, std::string_view body,
@@ -461,23 +468,23 @@ class QuorumReads::Serving : public std::enable_shared_from_this<Serving> {
       const uint64_t db = in.varint();
       const std::string_view name = in.sized();
       const uint64_t digest = in.fixed64();
-      if (!in.ok() || db >= shape.databases) return;  // its deadline tells the asker
+      if (!in.ok() || db >= shape.databases) return;  // the request times out at its sender
       const auto key = object::Key::of(name, static_cast<uint16_t>(db), shape.hash_seed);
       if (!shape.owns(key.slot)) return;
-      questions_.push_back({.key = key, .digest = digest});
+      keys_.push_back({.key = key, .digest = digest});
     }
     if (!in.ok()) return;
-    missing_ = questions_.size() + 1;
-    for (size_t i = 0; i < questions_.size(); ++i) {
-      store().prefetch_ahead(i, questions_.size(), storage::ShardStore::For::look_up,
-                             [this](size_t j) -> const auto& { return questions_[j].key; });
-      look(i);
+    missing_ = keys_.size() + 1;
+    for (size_t i = 0; i < keys_.size(); ++i) {
+      store().prefetch_ahead(i, keys_.size(), storage::ShardStore::For::look_up,
+                             [this](size_t j) -> const auto& { return keys_[j].key; });
+      load_key(i);
     }
     one_done();
   }
 
  private:
-  struct Question {
+  struct RequestedKey {
     object::Key key;
     uint64_t digest = 0, ours = 0;
     bool later = false;
@@ -485,50 +492,50 @@ class QuorumReads::Serving : public std::enable_shared_from_this<Serving> {
 
   storage::ShardStore& store() { return reads_.parts_.coordinator.store(); }
 
-  void look(size_t i) {
-    const object::Key& key = questions_[i].key;
-    if (reads_.parts_.coordinator.ready({&key, 1})) return looked(i, true);
+  void load_key(size_t i) {
+    const object::Key& key = keys_[i].key;
+    if (reads_.parts_.coordinator.ready({&key, 1})) return compare_key(i, true);
     reads_.parts_.coordinator.when_ready(
         key, [self = shared_from_this(), i](const runtime::Status& status) {
-          self->looked(i, status.has_value());
+          self->compare_key(i, status.has_value());
         });
   }
-  void looked(size_t i, bool at_hand) {
-    Question& question = questions_[i];
-    failed_ = failed_ || !at_hand;
-    if (at_hand) {
-      question.ours = reads_.digest_of(question.key);
-      question.later =
-          question.ours != question.digest && states_.bytes() > reads_.settings_.states_bytes_max;
-      if (question.ours != question.digest && !question.later) {
+  void compare_key(size_t i, bool loaded) {
+    RequestedKey& requested = keys_[i];
+    failed_ = failed_ || !loaded;
+    if (loaded) {
+      requested.ours = reads_.digest_of(requested.key);
+      requested.later =
+          requested.ours != requested.digest && states_.bytes() > reads_.settings_.states_bytes_max;
+      if (requested.ours != requested.digest && !requested.later) {
         std::string scratch;
-        if (const auto state = reads_.state_of(question.key, from_, scratch)) states_.add(*state);
+        if (const auto state = reads_.state_of(requested.key, from_, scratch)) states_.add(*state);
       }
     }
     one_done();
   }
   void one_done() {
     if (--missing_ != 0 || failed_) return;
-    // "The same" is a promise to have it.
+    // The response `same` vouches for a durable copy, so it waits for the journal.
     reads_.parts_.coordinator.after_journal([self = shared_from_this()] { self->await_holders(); });
   }
-  // The asker may return what it learns here, so no holder of a read lease may lack it.
+  // The requester may return what it learns here, so no holder of a read lease may lack it.
   void await_holders() {
-    if (runtime::mutant(runtime::Mutant::quorum_read_outruns_holders)) return answer();
+    if (runtime::mutant(runtime::Mutant::quorum_read_outruns_holders)) return respond();
     std::vector<uint16_t> slots;
-    slots.reserve(questions_.size());
-    for (const Question& question : questions_) slots.push_back(question.key.slot);
-    reads_.parts_.replicator.after_holders(slots, [self = shared_from_this()] { self->answer(); });
+    slots.reserve(keys_.size());
+    for (const RequestedKey& requested : keys_) slots.push_back(requested.key.slot);
+    reads_.parts_.replicator.after_holders(slots, [self = shared_from_this()] { self->respond(); });
   }
-  void answer() {
+  void respond() {
     std::string body;
     object::ByteWriter out(body);
-    for (const Question& question : questions_) {
-      const bool same = question.ours == question.digest;
-      const Compared differs = question.later ? Compared::later : Compared::differs;
+    for (const RequestedKey& requested : keys_) {
+      const bool same = requested.ours == requested.digest;
+      const Compared differs = requested.later ? Compared::later : Compared::differs;
       const auto compared = static_cast<uint8_t>(same ? Compared::same : differs);
-      out.byte(compared | (reads_.is_behind(question.key.slot) ? kBehind : 0));
-      if (!same && !question.later) out.fixed64(question.ours);
+      out.byte(compared | (reads_.is_behind(requested.key.slot) ? kBehind : 0));
+      if (!same && !requested.later) out.fixed64(requested.ours);
     }
     states_.finish(body);
     reply_(body);
@@ -538,7 +545,7 @@ class QuorumReads::Serving : public std::enable_shared_from_this<Serving> {
   const NodeId from_;
   const std::string body_;
   cluster::PeerCalls::Reply reply_;
-  std::vector<Question> questions_;
+  std::vector<RequestedKey> keys_;
   object::ChangeWriter states_;
   size_t missing_ = 0;
   bool failed_ = false;

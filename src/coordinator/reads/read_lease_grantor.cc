@@ -55,14 +55,14 @@ void ReadLeaseGrantor::set_enabled(bool enabled) {
 void ReadLeaseGrantor::on_connected(const NodeId& node) {
   parts_.calls.call(
       node, cluster::PeerService::read_lease_notice, encode(LeaseNotice{}), kReadLeaseUs * 100,
-      [this, node](cluster::PeerCalls::Response answer) { note_release(node, answer); });
+      [this, node](cluster::PeerCalls::Response response) { note_lease_support(node, response); });
 }
 
-void ReadLeaseGrantor::note_release(const NodeId& node,
-                                    const cluster::PeerCalls::Response& answer) {
-  if (answer) {
+void ReadLeaseGrantor::note_lease_support(const NodeId& node,
+                                          const cluster::PeerCalls::Response& response) {
+  if (response) {
     older_.erase(node);
-  } else if (answer.error() == cluster::CallFailure::unknown_service) {
+  } else if (response.error() == cluster::CallFailure::unknown_service) {
     older_.insert(node);
     fence();
   }
@@ -92,7 +92,7 @@ void ReadLeaseGrantor::serve(const NodeId& from, std::string_view body,
   });
   response.term = holder.term;
   response.sequence = parts_.replicator.turn_of_last_change() + announced();
-  response.committed = holder.told = committed();
+  response.committed = holder.notified = committed();
   response.actor = *parts_.actors.actor(actor);
   reply(encode(response));
 }
@@ -136,7 +136,8 @@ ReadLeaseGrantor::Holder& ReadLeaseGrantor::extend(const NodeId& node) {
       parts_.replicator.set_lease_holder(node, true);
     }
   }
-  // Timers count from the start of the turn, which may have begun before the holder asked.
+  // Timers count from the start of the turn, which may have begun before the holder sent its
+  // request.
   const runtime::Clock& clock = parts_.loop.clock();
   const uint64_t late_us = clock.latest_us() - clock.monotonic_us();
   holder.expiry = parts_.loop.start_timer(kReadLeaseUs + late_us, 0, [this, node] {
@@ -184,11 +185,12 @@ void ReadLeaseGrantor::revoke(const NodeId& node) {
 
 // A call that fails at once leaves the holder in place, so callers may iterate over the holders.
 void ReadLeaseGrantor::send_revocation(const NodeId& node, uint64_t term) {
-  auto done = [this, node, term](cluster::PeerCalls::Response answer) {
-    note_release(node, answer);
+  auto done = [this, node, term](cluster::PeerCalls::Response response) {
+    note_lease_support(node, response);
     Holder* const holder = find(node, term);
     if (holder == nullptr) return;
-    if (answer || answer.error() == cluster::CallFailure::unknown_service) return end_term(node);
+    if (response || response.error() == cluster::CallFailure::unknown_service)
+      return end_term(node);
     holder->retry = parts_.loop.start_timer(kRevokeAgainUs, 0, [this, holder, node, term] {
       const auto timer = std::move(holder->retry);
       send_revocation(node, term);
@@ -213,11 +215,11 @@ uint64_t ReadLeaseGrantor::announce(std::span<const object::Key> keys, runtime::
     holder.announcements.insert(number);
     parts_.calls.call(
         node, cluster::PeerService::read_lease_notice, encode(notice), kReadLeaseUs,
-        [this, node, number, term = holder.term](cluster::PeerCalls::Response answer) {
-          Holder* const asked = find(node, term);
-          if (asked == nullptr) return;
-          if (!answer) return revoke(node);
-          asked->announcements.erase(number);
+        [this, node, number, term = holder.term](cluster::PeerCalls::Response response) {
+          Holder* const notified_holder = find(node, term);
+          if (notified_holder == nullptr) return;
+          if (!response) return revoke(node);
+          notified_holder->announcements.erase(number);
         });
   }
   wait({0, number, std::move(done)});
@@ -242,15 +244,15 @@ uint64_t ReadLeaseGrantor::committed() {
 // A revoked holder may lack merged changes, so it learns of no further commit.
 LeaseStamp ReadLeaseGrantor::stamp(const NodeId& holder, uint64_t turn) {
   Holder& to = holders_.at(holder);
-  if (!to.revoked) to.told = committed();
-  return {to.term, turn + announced(), to.told};
+  if (!to.revoked) to.notified = committed();
+  return {to.term, turn + announced(), to.notified};
 }
 
-void ReadLeaseGrantor::tell_commit() {
+void ReadLeaseGrantor::notify_commit() {
   const uint64_t sequence = committed();
   for (auto& [node, holder] : holders_) {
-    if (holder.revoked || holder.told >= sequence) continue;
-    holder.told = sequence;
+    if (holder.revoked || holder.notified >= sequence) continue;
+    holder.notified = sequence;
     parts_.calls.call(node, cluster::PeerService::read_lease_notice,
                       encode(LeaseNotice{LeaseNotice::Kind::commit, holder.term, sequence}),
                       kReadLeaseUs, [](const auto&) {});
@@ -259,13 +261,13 @@ void ReadLeaseGrantor::tell_commit() {
 
 void ReadLeaseGrantor::end_turn() {
   const uint64_t sequence = committed();
-  const auto is_untold = [sequence](const auto& holder) {
-    return !holder.second.revoked && holder.second.told < sequence;
+  const auto needs_notice = [sequence](const auto& holder) {
+    return !holder.second.revoked && holder.second.notified < sequence;
   };
-  if (commit_timer_ == nullptr && std::ranges::any_of(holders_, is_untold)) {
+  if (commit_timer_ == nullptr && std::ranges::any_of(holders_, needs_notice)) {
     commit_timer_ = parts_.loop.start_timer(kCommitNoticeUs, 0, [this] {
       const auto timer = std::move(commit_timer_);
-      tell_commit();
+      notify_commit();
     });
   }
   std::erase_if(waiters_, [this](Waiter& waiter) {

@@ -47,10 +47,10 @@ struct ReadLeaseHolder::Lease {
 
   object::NodeId grantor{};
   object::SlotSet eligible;            // the grantor coordinates them, and this shard is a replica
-  object::SlotSet requested;           // and neither verified nor merged into since
-  object::SlotSet differing;           // to be reported
+  object::SlotSet requested;           // requested, and neither verified nor merged into since
+  object::SlotSet differing;           // their clocks differed; the next request reports them
   std::optional<LeaseResponse> grant;  // kept until its sequence number commits
-  bool asking = false;
+  bool requesting = false;
   uint64_t drops = 0;
   uint64_t next_request_us = 0, wanted_until_us = 0;
 };
@@ -139,7 +139,7 @@ size_t ReadLeaseHolder::held_slots() const {
   return slots;
 }
 
-// ---- asking
+// ---- requesting
 
 void ReadLeaseHolder::end_turn() {
   const uint64_t now = parts_.loop.clock().monotonic_us();
@@ -148,9 +148,9 @@ void ReadLeaseHolder::end_turn() {
     if (lease == nullptr) continue;
     if (std::exchange(lease->was_read, false)) lease->wanted_until_us = now + kReadLeaseIdleUs;
     const bool due = now >= lease->next_request_us && now < lease->wanted_until_us;
-    if (due && !lease->asking && !parts_.catch_up.behind()) request(*lease);
+    if (due && !lease->requesting && !parts_.catch_up.behind()) request(*lease);
     if (lease->term != 0 && now >= lease->wanted_until_us) release(*lease);
-    active_ = active_ || lease->term != 0 || lease->asking;
+    active_ = active_ || lease->term != 0 || lease->requesting;
   }
 }
 
@@ -164,18 +164,18 @@ void ReadLeaseHolder::request(Lease& lease) {
   }
   const uint64_t now = parts_.loop.clock().monotonic_us();
   lease.next_request_us = now + kReadLeaseRenewalUs;
-  lease.asking = true;
+  lease.requesting = true;
   parts_.calls.call(lease.grantor, cluster::PeerService::read_lease, encode(request), kReadLeaseUs,
-                    [this, &lease, now, drops = lease.drops](cluster::PeerCalls::Response answer) {
-                      lease.asking = false;
-                      auto response = answer ? decode_lease_response(*answer) : std::nullopt;
+                    [this, &lease, now, drops = lease.drops](cluster::PeerCalls::Response result) {
+                      lease.requesting = false;
+                      auto response = result ? decode_lease_response(*result) : std::nullopt;
                       if (response && drops == lease.drops) {
                         granted(lease, now, std::move(*response));
                       }
                     });
 }
 
-void ReadLeaseHolder::granted(Lease& lease, uint64_t asked_us, LeaseResponse response) {
+void ReadLeaseHolder::granted(Lease& lease, uint64_t requested_us, LeaseResponse response) {
   if (response.term == 0) return lease.drop();
   if (std::exchange(lease.term, response.term) != response.term) {
     // Writes did not wait for this replica between the two terms.
@@ -184,7 +184,7 @@ void ReadLeaseHolder::granted(Lease& lease, uint64_t asked_us, LeaseResponse res
     lease.committed = lease.last_pending = 0;
     lease.pending.assign(kPendingCells, 0);
   }
-  lease.until_us = asked_us + kReadLeaseUsableUs;
+  lease.until_us = requested_us + kReadLeaseUsableUs;
   const uint64_t committed = response.committed;
   if (!response.slots.empty()) lease.grant = std::move(response);
   commit(lease, committed);
@@ -199,7 +199,7 @@ void ReadLeaseHolder::release(Lease& lease) {
                     encode(LeaseRequest{0, term, {}, {}}), kReadLeaseUs, [](const auto&) {});
 }
 
-// ---- following the coordinator
+// ---- tracking the coordinator's commits
 
 void ReadLeaseHolder::commit(Lease& lease, uint64_t sequence) {
   lease.committed = std::max(lease.committed, sequence);

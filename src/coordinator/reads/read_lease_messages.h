@@ -20,10 +20,10 @@
 
 namespace quorate::coordinator {
 
-// Asks for a lease, or renews it.
+// Requests a lease, or renews it.
 struct LeaseRequest {
   uint64_t ring_digest = 0;
-  uint64_t released_term = 0;  // if not 0, the holder gives up this lease and asks for nothing
+  uint64_t released_term = 0;  // if not 0, the holder gives up this lease and requests nothing
   object::SlotSet wanted;      // to be added to the lease
   object::SlotSet differing;   // the coordinator should pull these from the replica
 };

@@ -16,23 +16,23 @@ using cluster::PeerCalls;
 constexpr uint64_t kTimeoutUs = 5'000'000;
 constexpr uint64_t kCacheTickUs = 100'000;
 constexpr unsigned kCacheTicksPerPass = SlotSweep::kEveryUs / kCacheTickUs;  // at most
-// A cache passes through its slots once in so many changes as its limit has KiB. Half of them leave
-// a tombstone of about 64 bytes, so these take 3 % of the limit.
+// A cache cycles through its slots once in as many changes as its memory limit has KiB. Half of the
+// changes leave a tombstone of about 64 bytes, so tombstones take 3 % of the limit.
 constexpr uint64_t kCacheBytesPerChange = 1024;
 constexpr size_t kSweptSlotsPerTurn = 64;
 constexpr uint64_t kSweepTurnUs = 1000;
 
-struct Said {
+struct SweepResponse {
   std::vector<repair::Compared> slots;
-  repair::CompareRequest ahead;  // what it has beyond the clocks that it covers
+  repair::CompareRequest ahead;  // the member's dots beyond the clocks that it covers
 };
 
-std::optional<Said> decode_answer(std::string_view body, size_t slots) {
+std::optional<SweepResponse> decode_sweep_response(std::string_view body, size_t slots) {
   auto compared = repair::decode_compared(body.substr(0, slots), slots);
   if (!compared) return std::nullopt;
   auto ahead = repair::decode_compare(body.substr(slots));
   if (!ahead) return std::nullopt;
-  return Said{*std::move(compared), *std::move(ahead)};
+  return SweepResponse{*std::move(compared), *std::move(ahead)};
 }
 
 uint64_t dots_in(const object::CausalContext& clock) {
@@ -56,7 +56,7 @@ SlotSweep::SlotSweep(runtime::Loop& loop, PeerCalls& calls, storage::ShardStore&
       regular_{store.shape().shard},
       cache_{store.shape().shard},
       swept_(store.shape().slots()),
-      timer_(loop.start_timer(kEveryUs, kEveryUs, [this] { look(); })) {}
+      timer_(loop.start_timer(kEveryUs, kEveryUs, [this] { tick(); })) {}
 
 void SlotSweep::set_view(std::shared_ptr<const ClusterView> view) {
   if (view_ == nullptr || view_->ring_digest() != view->ring_digest()) {
@@ -64,7 +64,7 @@ void SlotSweep::set_view(std::shared_ptr<const ClusterView> view) {
     cache_.noted.clear();
   }
   view_ = std::move(view);
-  follow_settings();
+  apply_settings();
 }
 
 bool SlotSweep::all_healthy() const {
@@ -74,21 +74,21 @@ bool SlotSweep::all_healthy() const {
   });
 }
 
-void SlotSweep::look() {
-  // Slots that were dropped for their damage and have not come back yet.
+void SlotSweep::tick() {
+  // Retry the slots that were dropped because of damage and have not been pulled yet.
   for (const auto& [slot, lost] : std::vector(store_.damaged().begin(), store_.damaged().end())) {
     if (lost && view_ != nullptr && held_here(slot)) renew_(slot);
   }
-  follow_settings();
+  apply_settings();
   if (!all_healthy() || !regular_.round.expired()) return regular_.noted.clear();
-  if (!regular_.noted.empty()) ask(regular_);
+  if (!regular_.noted.empty()) send_round(regular_);
   note_slots();
   const auto is_damaged = [this](const auto& of) { return store_.is_damaged(of.slot); };
   const bool urgent = std::ranges::any_of(regular_.noted, is_damaged);
-  if (urgent && regular_.round.expired()) ask(regular_);
+  if (urgent && regular_.round.expired()) send_round(regular_);
 }
 
-uint16_t SlotSweep::take_slot(Series& series) const {
+uint16_t SlotSweep::next_slot_of(Series& series) const {
   const auto slot = static_cast<uint16_t>(series.next_slot);
   series.next_slot += store_.shape().shards;
   if (series.next_slot >= object::kSlots) series.next_slot = store_.shape().shard;
@@ -100,7 +100,7 @@ void SlotSweep::note_slots() {
   auto& noted = regular_.noted;
   for (unsigned left = store_.shape().slots(); left > 0 && noted.size() < repair::kComparedSlotsMax;
        --left) {
-    const uint16_t slot = take_slot(regular_);
+    const uint16_t slot = next_slot_of(regular_);
     const storage::SlotClocks& clocks = store_.clocks();
     const bool wanted = held_here(slot) ? has_tombstones(slot, kWorthReading)
                                         : store_.has_keys(slot) || !clocks.clock(slot).empty();
@@ -108,16 +108,16 @@ void SlotSweep::note_slots() {
   }
 }
 
-void SlotSweep::follow_settings() {
+void SlotSweep::apply_settings() {
   if (view_ == nullptr || view_->alone() || !storage::is_cache(store_.settings())) {
     cache_.noted.clear();
     cache_timer_.reset();
   } else if (cache_timer_ == nullptr) {
-    cache_timer_ = loop_.start_timer(kCacheTickUs, kCacheTickUs, [this] { look_at_cache(); });
+    cache_timer_ = loop_.start_timer(kCacheTickUs, kCacheTickUs, [this] { tick_cache(); });
   }
 }
 
-void SlotSweep::look_at_cache() {
+void SlotSweep::tick_cache() {
   const uint64_t slots = store_.shape().slots();
   const uint64_t changes = store_.changes() - std::exchange(cache_changes_, store_.changes());
   const uint64_t changes_per_pass = store_.memory_bytes_max() / kCacheBytesPerChange + 1;
@@ -126,7 +126,7 @@ void SlotSweep::look_at_cache() {
   if (!all_healthy()) return cache_.noted.clear();
   if (!cache_.noted.empty()) {
     if (++cache_waited_ticks_ < cache_delay_ticks_ || !cache_.round.expired()) return;
-    ask(cache_);
+    send_round(cache_);
   }
   // Each round makes the other members sync their journals, so rounds are few and large.
   if (cache_slots_due_ >= std::min(slots, repair::kComparedSlotsMax)) note_cache_slots();
@@ -136,7 +136,7 @@ void SlotSweep::note_cache_slots() {
   constexpr Threshold kWorthWalking{.tombstones = 1, .entries_per_tombstone = 64};
   for (; cache_slots_due_ > 0 && cache_.noted.size() < repair::kComparedSlotsMax;
        --cache_slots_due_) {
-    const uint16_t slot = take_slot(cache_);
+    const uint16_t slot = next_slot_of(cache_);
     if (held_here(slot) && !store_.is_damaged(slot) && has_tombstones(slot, kWorthWalking)) {
       cache_.noted.push_back({slot, store_.clocks().clock(slot)});
     }
@@ -144,7 +144,7 @@ void SlotSweep::note_cache_slots() {
   cache_waited_ticks_ = 0;
 }
 
-// Whether it has enough of them that no round has dealt with.
+// Whether the slot has enough tombstones that no round has dealt with.
 bool SlotSweep::has_tombstones(uint16_t slot, Threshold threshold) const {
   const auto& shape = store_.shape();
   uint64_t entries = 0, live = 0;
@@ -158,54 +158,57 @@ bool SlotSweep::has_tombstones(uint16_t slot, Threshold threshold) const {
   const uint64_t kept = last.checkpoints == checkpoints ? last.kept : 0;
   const uint64_t enough = std::max(threshold.tombstones, entries / threshold.entries_per_tombstone);
   if (entries < live + kept + enough) return false;
-  // Else the next checkpoint erases what could go.
+  // If the clock is unchanged since the last sweep, the next checkpoint erases all that can be
+  // removed.
   return dots_in(store_.clocks().clock(slot)) != last.dots;
 }
 
-void SlotSweep::ask(Series& series) {
+void SlotSweep::send_round(Series& series) {
   std::vector<repair::SlotClock> slots = std::exchange(series.noted, {});
   std::ranges::sort(slots, {}, &repair::SlotClock::slot);
   for (repair::SlotClock& of : slots) {
-    if (store_.is_damaged(of.slot)) of.clock = store_.clocks().clock(of.slot);  // it must be exact
+    // It must be current.
+    if (store_.is_damaged(of.slot)) of.clock = store_.clocks().clock(of.slot);
   }
-  const std::string question = encode_compare(slots, actors_, repair::Lacking::asked);
+  const std::string request = encode_compare(slots, actors_, repair::Lacking::asked);
   const auto round = std::make_shared<Round>();
   series.round = round;
   round->of_cache = &series == &cache_;
   round->ring_digest = view_->ring_digest();
-  round->may_go.assign(slots.size(), true);
+  round->may_sweep.assign(slots.size(), true);
   round->slots = std::move(slots);
   round->missing = view_->members().size() - 1;
   for (const ClusterView::Node& node : view_->members()) {
     const ClusterView::Place place = view_->find(node.id);
     if (place == view_->self()) continue;
-    calls_.call(node.id, cluster::PeerService::pull_slot, question, kTimeoutUs,
-                [this, round, place](const PeerCalls::Response& answer) {
-                  answered(round, place, answer);
+    calls_.call(node.id, cluster::PeerService::pull_slot, request, kTimeoutUs,
+                [this, round, place](const PeerCalls::Response& response) {
+                  on_response(round, place, response);
                 });
   }
 }
 
-void SlotSweep::answered(const std::shared_ptr<Round>& of, ClusterView::Place member,
-                         const PeerCalls::Response& answer) {
+void SlotSweep::on_response(const std::shared_ptr<Round>& of, ClusterView::Place member,
+                            const PeerCalls::Response& response) {
   using repair::Compared;
   Round& round = *of;
   if (round.ring_digest != view_->ring_digest()) return;
-  const auto said_all = answer ? decode_answer(*answer, round.slots.size()) : std::nullopt;
+  const auto decoded =
+      response ? decode_sweep_response(*response, round.slots.size()) : std::nullopt;
   bool lacks_hints = false;
   size_t lacking = 0;
   for (size_t i = 0; i < round.slots.size(); ++i) {
     const uint16_t slot = round.slots[i].slot;
-    const Compared said = said_all ? said_all->slots[i] : Compared::more;
+    const Compared result = decoded ? decoded->slots[i] : Compared::more;
     const bool holds = view_->holds(slot, member);
-    const bool harmless = !holds && (said == Compared::nothing || !held_here(slot));
-    round.may_go[i] = round.may_go[i] && (said == Compared::covered || harmless);
-    lacks_hints = lacks_hints || (holds && !held_here(slot) && said != Compared::covered);
-    lacking += holds && said != Compared::covered ? 1 : 0;
+    const bool harmless = !holds && (result == Compared::nothing || !held_here(slot));
+    round.may_sweep[i] = round.may_sweep[i] && (result == Compared::covered || harmless);
+    lacks_hints = lacks_hints || (holds && !held_here(slot) && result != Compared::covered);
+    lacking += holds && result != Compared::covered ? 1 : 0;
   }
-  round.too_early = round.too_early || (said_all && 2 * lacking > round.slots.size());
-  if (said_all) keep_what_is_late(round, said_all->ahead);
-  if (said_all && lacks_hints && view_->conflict_policies().any_sloppy()) {
+  round.too_early = round.too_early || (decoded && 2 * lacking > round.slots.size());
+  if (decoded) keep_slots_with_late_changes(round, decoded->ahead);
+  if (decoded && lacks_hints && view_->conflict_policies().any_sloppy()) {
     offer_(view_->member(member).id);
   }
   if (--round.missing != 0) return;
@@ -213,32 +216,32 @@ void SlotSweep::answered(const std::shared_ptr<Round>& of, ClusterView::Place me
     const unsigned ticks = round.too_early ? 2 * cache_delay_ticks_ : cache_delay_ticks_ / 2;
     cache_delay_ticks_ = std::clamp(ticks, 1U, kCacheTicksPerPass);
   }
-  let_go_in_new_turn(of);
+  sweep_in_new_turn(of);
 }
 
 // A change that was made without knowledge of a removal may still need its tombstone (counter.h).
-void SlotSweep::keep_what_is_late(Round& round, const repair::CompareRequest& ahead) {
+void SlotSweep::keep_slots_with_late_changes(Round& round, const repair::CompareRequest& ahead) {
   const auto handles = repair::handles_of(ahead.actors, actors_);
   for (const repair::SlotClock& of : ahead.slots) {
     const auto at = std::ranges::lower_bound(round.slots, of.slot, {}, &repair::SlotClock::slot);
     if (at == round.slots.end() || at->slot != of.slot) continue;
     if (!held_here(of.slot) || store_.is_damaged(of.slot)) continue;
     if (!repair::has_all(store_, of, handles))
-      round.may_go[static_cast<size_t>(at - round.slots.begin())] = false;
+      round.may_sweep[static_cast<size_t>(at - round.slots.begin())] = false;
   }
 }
 
-void SlotSweep::let_go_in_new_turn(const std::shared_ptr<Round>& round) {
+void SlotSweep::sweep_in_new_turn(const std::shared_ptr<Round>& round) {
   loop_.post([this, round] {
     round->turn_slots = kSweptSlotsPerTurn;
     round->turn_until_us = loop_.turn_us() + kSweepTurnUs;
-    let_go(round);
+    sweep(round);
   });
 }
 
-// One slot after the other.
-void SlotSweep::let_go(const std::shared_ptr<Round>& round) {
-  while (round->next < round->slots.size() && !round->may_go[round->next]) ++round->next;
+// Sweeps the round's slots one at a time.
+void SlotSweep::sweep(const std::shared_ptr<Round>& round) {
+  while (round->next < round->slots.size() && !round->may_sweep[round->next]) ++round->next;
   const bool changed = round->ring_digest != view_->ring_digest() || !all_healthy();
   if (round->next == round->slots.size() || changed) return;
   const repair::SlotClock& of = round->slots[round->next++];
@@ -251,14 +254,14 @@ void SlotSweep::let_go(const std::shared_ptr<Round>& round) {
       store_.drop_slot(of.slot);
       store_.mended(of.slot);
     }
-    return let_go_in_new_turn(round);
+    return sweep_in_new_turn(round);
   }
   store_.forget_removals(of.slot, of.clock, [this, &of, round](size_t kept) {
     swept_[of.slot / store_.shape().shards] = {
         dots_in(of.clock), static_cast<uint32_t>(kept),
         static_cast<uint32_t>(store_.statistics().checkpoints_completed)};
     const bool turn_is_over = --round->turn_slots == 0 || loop_.turn_us() > round->turn_until_us;
-    turn_is_over ? let_go_in_new_turn(round) : let_go(round);
+    turn_is_over ? sweep_in_new_turn(round) : sweep(round);
   });
 }
 

@@ -23,26 +23,26 @@ SlotTransfer::SlotTransfer(Parts parts, unsigned shard, unsigned shards)
 void SlotTransfer::serve(std::string_view body, cluster::PeerCalls::Reply reply) {
   object::ByteReader in(body);
   const uint64_t digest = in.fixed64();
-  if (!in.finished()) return;  // its deadline tells the asker
+  if (!in.finished()) return;  // the request times out at its sender
   const bool all_here = progress_.stage == Stage::none || progress_.stage == Stage::done;
-  const bool along =
-      view_ != nullptr && view_->ring_digest() == digest && all_here && parts_.at_rest();
-  const char byte = along ? 1 : 0;
+  const bool confirms =
+      view_ != nullptr && view_->ring_digest() == digest && all_here && parts_.changes_delivered();
+  const char byte = confirms ? 1 : 0;
   reply({&byte, 1});
 }
 
 void SlotTransfer::set_view(std::shared_ptr<const ClusterView> view) {
   const auto before = std::exchange(view_, std::move(view));
-  const bool conducted = std::exchange(conducts_, coordinates_stages());
+  const bool was_in_charge = std::exchange(in_charge_, coordinates_stages());
   const bool same_ring = before != nullptr && before->ring_digest() == view_->ring_digest();
-  if (same_ring && conducted == conducts_) return look_again();
+  if (same_ring && was_in_charge == in_charge_) return recheck_members();
   ++attempt_;
   progress_ = {.failed = progress_.failed};
   pulling_.end();
   retry_.reset();
   has_own_ = view_->mover() == view_->self() || !view_->handing_over();
   if (coordinates_stages() && has_own_) return begin();
-  // All go along with the joining or leaving by now.
+  // By the handover, all members have confirmed the join or leave.
   if (view_->handing_over() && view_->self() != ClusterView::kNobody) pull_slots();
 }
 
@@ -51,54 +51,54 @@ bool SlotTransfer::coordinates_stages() const {
          view_->member(view_->mover()).conductor == view_->self_id();
 }
 
-// ---- members that go along
+// ---- confirming the ring
 
 void SlotTransfer::begin() {
   progress_.stage = Stage::confirming;
-  along_.clear();
-  asked_.clear();
+  confirmed_.clear();
+  requested_.clear();
   note_unconfirmed();
   if (unconfirmed_.empty()) return all_confirmed();
   confirm();
 }
 
-// A dead member that is being removed need not go along: it is refused (ShardCluster::judge) until
-// it has come back and knows of this.
+// A dead member that is being removed need not confirm. Its connections are refused
+// (ShardCluster::judge) until it has come back and learned of its removal.
 void SlotTransfer::note_unconfirmed() {
   unconfirmed_.clear();
   for (const ClusterView::Node& node : view_->members()) {
     const bool other = node.id != view_->self_id();
-    const bool is_along = std::ranges::find(along_, node.id) != along_.end();
+    const bool is_confirmed = std::ranges::find(confirmed_, node.id) != confirmed_.end();
     const bool holds = node.status != MemberStatus::joining && !node.removed();
-    if (other && !is_along && holds) unconfirmed_.push_back(node.id);
+    if (other && !is_confirmed && holds) unconfirmed_.push_back(node.id);
   }
 }
 
-void SlotTransfer::look_again() {
+void SlotTransfer::recheck_members() {
   if (progress_.stage != Stage::confirming) return;
   note_unconfirmed();
   unconfirmed_.empty() ? all_confirmed() : confirm();
 }
 
 void SlotTransfer::confirm() {
-  std::string question;
-  object::ByteWriter(question).fixed64(view_->ring_digest());
+  std::string request;
+  object::ByteWriter(request).fixed64(view_->ring_digest());
   for (const NodeId& member : std::vector(unconfirmed_)) {
-    if (std::ranges::find(asked_, member) != asked_.end()) continue;
-    asked_.push_back(member);
-    parts_.calls.call(member, cluster::PeerService::confirm_stage, question, kRetryUs * 10,
-                      [this, member, attempt = attempt_](cluster::PeerCalls::Response answer) {
+    if (std::ranges::find(requested_, member) != requested_.end()) continue;
+    requested_.push_back(member);
+    parts_.calls.call(member, cluster::PeerService::confirm_stage, request, kRetryUs * 10,
+                      [this, member, attempt = attempt_](cluster::PeerCalls::Response response) {
                         if (!is_current(attempt)) return;
-                        confirmed(member, answer && *answer == std::string_view("\1", 1));
+                        confirmed(member, response && *response == std::string_view("\1", 1));
                       });
   }
 }
 
-void SlotTransfer::confirmed(const NodeId& member, bool goes_along) {
-  std::erase(asked_, member);
-  if (!goes_along) return retry_later();
+void SlotTransfer::confirmed(const NodeId& member, bool has_confirmed) {
+  std::erase(requested_, member);
+  if (!has_confirmed) return retry_later();
   std::erase(unconfirmed_, member);
-  along_.push_back(member);
+  confirmed_.push_back(member);
   if (unconfirmed_.empty() && progress_.stage == Stage::confirming) all_confirmed();
 }
 
@@ -111,7 +111,7 @@ void SlotTransfer::pull_slots() {
   progress_.stage = Stage::pulling;
   waiting_.clear();
   failed_.clear();
-  under_way_ = 0;
+  pulls_in_flight_ = 0;
   for (unsigned number = shard_; number < object::kSlots; number += shards_) {
     const auto slot = static_cast<uint16_t>(number);
     if (lacks(slot)) waiting_.push_back(slot);
@@ -123,7 +123,7 @@ void SlotTransfer::pull_slots() {
 
 // ---- slots
 
-// Of a slot, those that held it before the member came.
+// Returns the replicas that the slot had before the join or leave.
 std::span<const ClusterView::Place> SlotTransfer::holders(uint16_t slot) const {
   return view_->handing_over() ? view_->other_list(slot) : view_->preference_list(slot);
 }
@@ -134,7 +134,8 @@ bool SlotTransfer::lacks(uint16_t slot) const {
          std::ranges::find(before, view_->self()) == before.end();
 }
 
-// An impaired node can still send. Different slots begin with different ones, so that all do.
+// An impaired node can still send slots. Each slot starts with a different source, to spread the
+// load.
 std::vector<NodeId> SlotTransfer::sources_of(uint16_t slot) const {
   std::vector<NodeId> sources;
   for (const ClusterView::Place place : holders(slot)) {
@@ -147,11 +148,11 @@ std::vector<NodeId> SlotTransfer::sources_of(uint16_t slot) const {
 }
 
 void SlotTransfer::start_slots() {
-  if (std::exchange(starting_, true)) return;  // a slot has failed at once: the loop goes on
-  while (under_way_ < kAtATimeMax && !waiting_.empty()) {
+  if (std::exchange(starting_, true)) return;  // reentered by a pull that failed at once
+  while (pulls_in_flight_ < kAtATimeMax && !waiting_.empty()) {
     const uint16_t slot = waiting_.front();
     waiting_.pop_front();
-    ++under_way_;
+    ++pulls_in_flight_;
     std::vector<NodeId> sources = sources_of(slot);
     const cluster::Quorum& quorum = view_->quorum();
     if (sources.size() + quorum.write <= quorum.replicas) {
@@ -164,12 +165,12 @@ void SlotTransfer::start_slots() {
                        });
   }
   starting_ = false;
-  const bool all = under_way_ == 0 && waiting_.empty() && failed_.empty();
+  const bool all = pulls_in_flight_ == 0 && waiting_.empty() && failed_.empty();
   if (all && progress_.stage == Stage::pulling) finish();
 }
 
 void SlotTransfer::pulled(uint16_t slot, const runtime::Status& status) {
-  --under_way_;
+  --pulls_in_flight_;
   if (status) {
     ++progress_.pulled;
     pulling_.advance(1);

@@ -13,9 +13,9 @@ namespace {
 using cluster::ClusterView;
 using object::NodeId;
 
-enum class Question : uint8_t { probe = 0, catch_up = 1 };
+enum class CatchUpRequest : uint8_t { probe = 0, catch_up = 1 };
 
-// A node that is about to get its slots (slot_transfer.h) need not get them twice.
+// A joining node gets its slots from SlotTransfer, and need not pull them twice.
 bool joins(const ClusterView& view) {
   return view.self() != ClusterView::kNobody &&
          view.member(view.self()).status == cluster::MemberStatus::joining;
@@ -30,15 +30,15 @@ CatchUp::CatchUp(Parts parts, unsigned shard, unsigned shards)
                            cluster::PeerCalls::Reply reply) { serve(from, body, reply); });
 }
 
-// ---- a life begins
+// ---- the first rounds after a start
 
 void CatchUp::set_view(std::shared_ptr<const ClusterView> view) {
   view_ = std::move(view);
-  meet();
-  look_whether_behind();
+  start_first_rounds();
+  update_behind();
 }
 
-void CatchUp::meet() {
+void CatchUp::start_first_rounds() {
   if (joins(*view_)) return;
   for (const ClusterView::Node& node : view_->members()) {
     if (!node.healthy() || view_->find(node.id) == view_->self()) continue;
@@ -56,7 +56,7 @@ bool CatchUp::waits_for(const ClusterView::Node& node) const {
   return counts && at != first_.end() && (at->second->missing != 0 || at->second->failed != 0);
 }
 
-void CatchUp::look_whether_behind() {
+void CatchUp::update_behind() {
   behind_ = std::ranges::any_of(view_->members(),
                                 [this](const ClusterView::Node& node) { return waits_for(node); });
 }
@@ -66,59 +66,60 @@ bool CatchUp::has_met(const NodeId& node) const {
   return at != first_.end() && at->second->missing == 0 && at->second->failed == 0;
 }
 
-// ---- another one asks
+// ---- rounds that other nodes request
 
-std::string CatchUp::probe() { return {static_cast<char>(Question::probe)}; }
+std::string CatchUp::encode_probe() { return {static_cast<char>(CatchUpRequest::probe)}; }
 
-std::string CatchUp::question(uint64_t round) {
+std::string CatchUp::encode_request(uint64_t round) {
   std::string body;
   object::ByteWriter out(body);
-  out.byte(static_cast<uint8_t>(Question::catch_up));
+  out.byte(static_cast<uint8_t>(CatchUpRequest::catch_up));
   out.fixed64(round);
   return body;
 }
 
-std::optional<CatchUp::Response> CatchUp::response_of(std::string_view body) {
+std::optional<CatchUp::Response> CatchUp::decode_response(std::string_view body) {
   if (body.size() != 1) return std::nullopt;
-  const auto answer = static_cast<Response>(body.front());
-  if (answer > Response::done) return std::nullopt;
-  return answer;
+  const auto response = static_cast<Response>(body.front());
+  if (response > Response::done) return std::nullopt;
+  return response;
 }
 
 void CatchUp::serve(const NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply) {
   object::ByteReader in(body);
-  const uint8_t question = in.byte();
-  Response answer = Response::there;
-  if (question == static_cast<uint8_t>(Question::catch_up)) {
+  const uint8_t kind = in.byte();
+  Response response = Response::reachable;
+  if (kind == static_cast<uint8_t>(CatchUpRequest::catch_up)) {
     const uint64_t round = in.fixed64();
     if (!in.finished()) return;
-    answer = work_on(from, round);
-  } else if (question != static_cast<uint8_t>(Question::probe) || !in.finished()) {
+    response = handle_round(from, round);
+  } else if (kind != static_cast<uint8_t>(CatchUpRequest::probe) || !in.finished()) {
     return;
   }
-  const char byte = static_cast<char>(answer);
+  const char byte = static_cast<char>(response);
   reply({&byte, 1});
 }
 
-CatchUp::Response CatchUp::work_on(const NodeId& from, uint64_t number) {
+CatchUp::Response CatchUp::handle_round(const NodeId& from, uint64_t number) {
   if (view_ == nullptr || view_->find(from) == ClusterView::kNobody) return Response::working;
   if (joins(*view_)) return Response::working;
-  RoundRef& round = asked_[from];
+  RoundRef& round = requested_[from];
   if (round != nullptr && round->number == number) {
     if (round->missing != 0) return Response::working;
     if (round->failed == 0) return Response::done;
   }
-  // Pulls of an earlier round that still go on count for no round.
+  // Pulls of an earlier round may still be running. They do not count for the new one.
   round = std::make_shared<Round>(Round{from, number});
   start(round);
   return Response::working;
 }
 
-// ----
+// ---- pulling
 
 void CatchUp::start(const RoundRef& round) {
   const auto self = view_->self(), other = view_->find(round->from);
-  const bool stands_in = view_->conflict_policies().any_sloppy();  // and may keep something
+  // So it may have hints for any slot.
+  const bool stands_in = view_->conflict_policies().any_sloppy();
   std::vector<uint16_t> slots;
   for (unsigned slot = shard_; slot < object::kSlots; slot += shards_) {
     const auto number = static_cast<uint16_t>(slot);
@@ -137,19 +138,19 @@ void CatchUp::start(const RoundRef& round) {
 void CatchUp::pulled(const RoundRef& round, const runtime::Status& status) {
   const std::string name = object::node_id_text(round->from).substr(0, 12);
   if (!status && round->failed++ == 0) {
-    spdlog::warn("A slot cannot be brought up to node {}: {}", name, status.error().message);
+    spdlog::warn("A slot cannot be pulled from node {}: {}", name, status.error().message);
   }
   progress_.advance(1);
   QUORATE_ASSERT(round->missing > 0);
   if (--round->missing != 0) return;
-  look_whether_behind();
+  update_behind();
   const auto level = round->failed == 0 ? spdlog::level::debug : spdlog::level::warn;
-  spdlog::log(level, "Compared {} slots with node {}: {} are not up to it", round->slots, name,
+  spdlog::log(level, "Compared {} slots with node {}: {} could not be pulled", round->slots, name,
               round->failed);
   if (round->number != 0 || round->failed == 0 || retry_ != nullptr) return;
   retry_ = loop_.start_timer(kRetryUs, 0, [this] {
     const auto timer = std::move(retry_);
-    meet();
+    start_first_rounds();
   });
 }
 

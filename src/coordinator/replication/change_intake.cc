@@ -12,10 +12,11 @@
 
 namespace quorate::coordinator {
 
-// Some changes of a batch, brought to hand together. A replica applies what it is sent to keys all
-// over memory, and would wait for each of them in turn. So a few are read first, their cells are
-// prefetched, then their entries, and only then are they applied (ARCHITECTURE.md). Only changes
-// that view nothing but the batch go in: those up to ChangeKind::remove.
+// ChangeChunk collects a few changes of a batch, so that their keys can be prefetched together. The
+// keys are scattered over memory, and applying them one by one would stall on a cache miss for
+// each. So the table cells are prefetched first, then the entries, and only then are the changes
+// applied (ARCHITECTURE.md). A chunk accepts only the kinds up to ChangeKind::remove, which point
+// into nothing but the batch.
 class ChangeChunk {
  public:
   struct Item {
@@ -24,12 +25,13 @@ class ChangeChunk {
     boost::container::small_vector<object::Dot, 2> superseded;
   };
 
-  static bool takes(const object::Change& change) {
+  static bool accepts(const object::Change& change) {
     return change.kind <= object::ChangeKind::remove;
   }
   bool full() const { return size_ == items_.size(); }
 
-  // REQUIRES: takes(change), !full(); the batch that it views stays until clear().
+  // REQUIRES: accepts(change), !full(), and the batch that the change points into stays valid until
+  // clear().
   void add(const object::Change& change, const object::Key& key) {
     QUORATE_ASSERT(!full());
     Item& item = items_[size_++];
@@ -48,7 +50,7 @@ class ChangeChunk {
   void clear() { size_ = 0; }
 
  private:
-  // What they prefetch, some 600 bytes each, must not push each other out of the core's own caches.
+  // Each item prefetches about 600 bytes, and all of them must fit into the core's private caches.
   static constexpr size_t kItems = 32;
 
   std::array<Item, kItems> items_;
@@ -61,7 +63,7 @@ struct ChangeIntake::Flush {
   ShardCoordinator::Run done;
 };
 
-// One batch, until all of it is applied.
+// The state of one batch, which lives until all its changes are applied.
 class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
  public:
   Batch(ChangeIntake& intake, const ChangeSender& from, std::string_view body, Done done)
@@ -82,7 +84,7 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
   }
 
  private:
-  // It is read later, for once.
+  // Copies the body in the rare case that it is decoded later, after new actors were persisted.
   void keep_body() {
     kept_body_ = body_;
     reader_.emplace(std::move(*object::ChangeReader::open(kept_body_)));
@@ -99,36 +101,36 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
       if (!more) return refuse(more.error().message);
       if (!*more) break;
       if (!shape.owns(change.slot) || change.db >= shape.databases) {
-        return refuse("it is of a slot or database that is not here");
+        return refuse("a change names a slot or database that this shard does not have");
       }
-      const bool takes = ChangeChunk::takes(change);
-      if (takes) chunk.add(change, key_of(change));
-      if (!takes || chunk.full()) take_all(chunk);
+      const bool chunked = ChangeChunk::accepts(change);
+      if (chunked) chunk.add(change, key_of(change));
+      if (!chunked || chunk.full()) apply_chunk(chunk);
       if (object::is_flush(change.kind)) {
-        take_flush(change);
-      } else if (!takes) {
-        take(change, key_of(change));
+        apply_flush(change);
+      } else if (!chunked) {
+        apply_change(change, key_of(change));
       }
     }
-    take_all(chunk);
+    apply_chunk(chunk);
     one_done({});
   }
 
-  void take_all(ChangeChunk& chunk) {
+  void apply_chunk(ChangeChunk& chunk) {
     chunk.prefetch(intake_.store());
-    for (const auto& item : chunk.items()) take(item.change, item.key);
+    for (const auto& item : chunk.items()) apply_change(item.change, item.key);
     chunk.clear();
   }
 
-  void take(const object::Change& change, const object::Key& key) {
+  void apply_change(const object::Change& change, const object::Key& key) {
     const bool ready = intake_.coordinator_.ready({&key, 1});
     if (ready && !intake_.must_wait(change, from_))
-      return note(intake_.apply(from_, change, key.hash));
+      return keep_first_error(intake_.apply(from_, change, key.hash));
     ++missing_;
-    take_later(std::make_shared<object::KeptChange>(change));
+    apply_later(std::make_shared<object::KeptChange>(change));
   }
 
-  void take_later(const std::shared_ptr<object::KeptChange>& kept) {
+  void apply_later(const std::shared_ptr<object::KeptChange>& kept) {
     intake_.coordinator_.when_ready(
         key_of(kept->change), [self = shared_from_this(), kept](const runtime::Status& status) {
           const object::Change& change = kept->change;
@@ -136,14 +138,14 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
             const uint64_t hash = self->key_of(change).hash;
             return self->one_done(status ? self->intake_.apply(self->from_, change, hash) : status);
           }
-          self->wait(kept, [self, kept] { self->take_later(kept); });
+          self->wait(kept, [self, kept] { self->apply_later(kept); });
         });
   }
 
-  void take_flush(const object::Change& change) {
+  void apply_flush(const object::Change& change) {
     const bool waits = intake_.must_wait(change, from_);
     if (!waits && !intake_.store().flush_needs_keys(change)) {
-      return note(intake_.apply(from_, change, 0));
+      return keep_first_error(intake_.apply(from_, change, 0));
     }
     ++missing_;
     auto kept = std::make_shared<object::KeptChange>(change);
@@ -157,8 +159,8 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
                          }});
   }
 
-  void wait(const std::shared_ptr<object::KeptChange>& kept, runtime::Task go_on) {
-    intake_.waiting_.push_back({from_, kept, std::move(go_on)});
+  void wait(const std::shared_ptr<object::KeptChange>& kept, runtime::Task resume) {
+    intake_.waiting_.push_back({from_, kept, std::move(resume)});
   }
 
   object::Key key_of(const object::Change& change) {
@@ -166,11 +168,11 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
     return {change.key, object::key_hash(change.key, seed), change.slot, change.db};
   }
 
-  void note(const runtime::Status& status) {
+  void keep_first_error(const runtime::Status& status) {
     if (!status && status_) status_ = status;
   }
   void one_done(const runtime::Status& status) {
-    note(status);
+    keep_first_error(status);
     QUORATE_ASSERT(missing_ > 0);
     if (--missing_ != 0) return;
     if (!status_) return end(Applied::later);
@@ -187,7 +189,7 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
 
   ChangeIntake& intake_;
   const ChangeSender from_;
-  const std::string_view body_;  // until start() returns
+  const std::string_view body_;  // valid until start() returns
   std::string kept_body_;
   bool interned_ = false;
   Done done_;
@@ -197,16 +199,16 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
 };
 
 ChangeIntake::ChangeIntake(ShardCoordinator& coordinator, ActorDirectory& directory,
-                           Promises* promises, Heard heard)
+                           Promises* promises, OnApplied on_applied)
     : coordinator_(coordinator),
       directory_(directory),
       promises_(promises),
-      heard_(std::move(heard)),
+      on_applied_(std::move(on_applied)),
       chunk_(std::make_unique<ChangeChunk>()) {}
 
 ChangeIntake::~ChangeIntake() = default;
 
-void ChangeIntake::take(const ChangeSender& from, std::string_view batch, Done done) {
+void ChangeIntake::apply_batch(const ChangeSender& from, std::string_view batch, Done done) {
   std::make_shared<Batch>(*this, from, batch, std::move(done))->start();
 }
 
@@ -214,7 +216,7 @@ runtime::Status ChangeIntake::apply(const ChangeSender& from, const object::Chan
                                     uint64_t hash, bool all_loaded) {
   const uint64_t position = store().journal().end_position();
   auto status = store().apply(change, all_loaded);
-  if (status) heard_(change, hash, from, store().journal().end_position() != position);
+  if (status) on_applied_(change, hash, from, store().journal().end_position() != position);
   return status;
 }
 
@@ -222,14 +224,14 @@ void ChangeIntake::end_turn() {
   if (waiting_.empty() || std::ranges::all_of(waiting_, [this](auto& of) { return waits(of); })) {
     return;
   }
-  coordinator_.loop().post([this] { go_on(); });
+  coordinator_.loop().post([this] { resume_waiting(); });
 }
 
 bool ChangeIntake::waits(const Waiting& of) const { return must_wait(of.kept->change, of.from); }
 
-void ChangeIntake::go_on() {
+void ChangeIntake::resume_waiting() {
   for (Waiting& of : std::exchange(waiting_, {})) {
-    waits(of) ? waiting_.push_back(std::move(of)) : of.go_on();
+    waits(of) ? waiting_.push_back(std::move(of)) : of.resume();
   }
 }
 
@@ -256,12 +258,13 @@ void ChangeIntake::load_for_flush(uint64_t from) {
 void ChangeIntake::flush_loaded(const runtime::Status& status) {
   const std::unique_ptr<Flush> flush = std::move(flushes_.front());
   const object::Change& change = flush->kept->change;
-  // What is not in memory now cannot be read.
+  // All keys that can be read are in memory now.
   runtime::Status applied = status ? apply(flush->from, change, 0, true) : status;
   store().unpin(change.slot);
   flush->done(std::move(applied));
   flushes_.pop_front();
-  // In a turn of its own: what came into memory for this one may leave before more comes.
+  // The next flush starts in a new turn, so that the keys loaded for this one can leave memory
+  // first.
   flushing_ = !flushes_.empty();
   if (flushing_) coordinator_.loop().post([this] { next_flush(); });
 }

@@ -1,10 +1,13 @@
-// ChangeIntake: applies batches of other nodes' changes to this shard.
+// ChangeIntake applies batches of changes from other nodes to this shard.
 //
-// A change whose key is not in memory waits until it is; a flush that does not cover all that is
-// here waits until all keys of its (slot, db) are, which are loaded in portions, one flush after
-// the other, so that at most one slot is held in memory for it. The rest of a batch does not wait:
-// the order of changes does not matter. So does a change of a slot of which another node still
-// holds a lease (coordinator_lease_holder.h). Thread: the shard's.
+// Changes commute, so one that has to wait does not delay the rest of its batch. A change waits
+// - until its key is loaded into memory and is not locked;
+// - until another node's lease on its slot has ended (slot_promises.h);
+// - if it is a flush that does not cover all local keys, until all keys of its slot and database
+//   are loaded. Such flushes run one at a time, so that at most one slot is pinned in memory for
+//   them.
+//
+// Thread: the shard's.
 #pragma once
 
 #include <deque>
@@ -23,18 +26,18 @@ class ChangeIntake {
  public:
   using Applied = repair::ReplicaAccess::Applied;
   using Done = std::move_only_function<void(Applied)>;
-  using Heard = std::function<void(const object::Change&, uint64_t key_hash,
-                                   const ChangeSender& from, bool is_new)>;
+  using OnApplied = std::function<void(const object::Change&, uint64_t key_hash,
+                                       const ChangeSender& from, bool is_new)>;
 
-  // `heard` is told of every change that was applied, also those that changed nothing, and who sent
-  // it. The parts outlive this; nobody may have given promises.
+  // `on_applied` is called for every applied change, even one that the store had already.
+  // `promises` may be null. REQUIRES: the coordinator, the directory and the promises outlive it.
   ChangeIntake(ShardCoordinator& coordinator, ActorDirectory& directory, Promises* promises,
-               Heard heard);
+               OnApplied on_applied);
   ~ChangeIntake();
 
-  // `done` is told when the journal has all of the batch.
-  void take(const ChangeSender& from, std::string_view batch, Done done);
-  // Goes on soon with what need not wait for a lease any more.
+  // Applies the batch, and calls `done` when the journal has all of it, or when it has failed.
+  void apply_batch(const ChangeSender& from, std::string_view batch, Done done);
+  // Schedules the changes that no longer have to wait for a lease.
   void end_turn();
 
  private:
@@ -43,7 +46,7 @@ class ChangeIntake {
   struct Waiting {
     ChangeSender from;
     std::shared_ptr<object::KeptChange> kept;
-    runtime::Task go_on;
+    runtime::Task resume;
   };
 
   storage::ShardStore& store() { return coordinator_.store(); }
@@ -53,7 +56,7 @@ class ChangeIntake {
     return promises_ != nullptr && promises_->must_wait(change, from);
   }
   bool waits(const Waiting& of) const;
-  void go_on();
+  void resume_waiting();
   void queue_flush(Flush flush);
   void next_flush();
   void load_for_flush(uint64_t from);
@@ -62,11 +65,11 @@ class ChangeIntake {
   ShardCoordinator& coordinator_;
   ActorDirectory& directory_;
   Promises* const promises_;
-  const Heard heard_;
-  const std::unique_ptr<ChangeChunk> chunk_;  // of the batch that is being read
+  const OnApplied on_applied_;
+  const std::unique_ptr<ChangeChunk> chunk_;  // scratch space for the batch that is being decoded
   std::deque<std::unique_ptr<Flush>> flushes_;
-  bool flushing_ = false;         // the first of them
-  std::vector<Waiting> waiting_;  // for leases
+  bool flushing_ = false;         // the first of flushes_ is running
+  std::vector<Waiting> waiting_;  // changes that wait for a lease to end
 };
 
 }  // namespace quorate::coordinator

@@ -44,7 +44,7 @@ std::optional<ChangeMessage> decode_message(std::string_view bytes) {
     in.varint();
   }
   if ((flags & kStampFlag) != 0) message.stamp = {in.varint(), in.varint(), in.varint()};
-  message.has_answers = !in.sized().empty();
+  message.has_responses = !in.sized().empty();
   if (!in.ok()) return std::nullopt;
   message.batch = bytes.substr(bytes.size() - in.remaining());
   return message;

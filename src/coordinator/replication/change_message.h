@@ -1,12 +1,13 @@
-// A message of changes between replicas: what stands before the batch (object/change.h).
+// ChangeMessage is the request of PeerService::replicate: a header, followed by a batch of changes
+// (object/change.h).
 //
-//   message = promise varint, relied varint, slot varint …, flags, copy, stamp, answers, batch
-//   copy    = fixed64, varint; present with a flag below 2^55: it may count in a write quorum
-//   stamp   = term, sequence, committed, all varints; present with flag 2^55, for a lease holder
-//   answers = sized
+//   message   = promise varint, relied varint, slot varint …, flags, copy, stamp, responses, batch
+//   copy      = fixed64, varint; present with a flag below 2^55: it may count in a write quorum
+//   stamp     = term, sequence, committed, all varints; present with flag 2^55, for a lease holder
+//   responses = sized
 //
-// Releases up to 0.1 number their messages in `flags`, and send answers to questions of the
-// receiver along, which they give themselves if they are told `unanswered`. Thread: any.
+// Releases up to 0.1 put a message number into `flags`, and piggyback responses to the receiver's
+// requests. They send those responses separately if the verdict is `unanswered`. Thread: any.
 #pragma once
 
 #include <cstdint>
@@ -21,17 +22,17 @@
 namespace quorate::coordinator {
 
 struct ChangeMessage {
-  uint64_t promise = 0;          // that the sender relies on; 0: none …
-  std::vector<uint16_t> relied;  // … for these slots
-  bool is_copy = false;          // of a change that the sender makes now; else it repairs
-  bool has_answers = false;      // of an older release
+  uint64_t promise = 0;          // the receiver's promise that the sender relies on, or 0
+  std::vector<uint16_t> relied;  // the slots for which that promise must hold
+  bool is_copy = false;          // true if it may count towards a write quorum, false for a repair
+  bool has_responses = false;    // an old release piggybacked responses
   std::string_view batch;
   LeaseStamp stamp = {};
 };
 
-// All but the batch, which is to be appended.
+// Appends the header to `out`. The caller appends the batch.
 void encode_head(const ChangeMessage& message, std::string& out);
-// Nothing if it is malformed. Views `bytes`.
+// Returns nothing if the message is malformed. The batch points into `bytes`.
 std::optional<ChangeMessage> decode_message(std::string_view bytes);
 
 }  // namespace quorate::coordinator

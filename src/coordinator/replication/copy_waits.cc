@@ -9,7 +9,7 @@
 namespace quorate::coordinator {
 namespace {
 
-constexpr uint64_t kResponseTimeoutUs = 2'000'000;  // beside what the question waits for
+constexpr uint64_t kResponseTimeoutUs = 2'000'000;  // added to the request's own timeout
 
 }  // namespace
 
@@ -18,14 +18,14 @@ CopyWaits::CopyWaits(runtime::Loop& loop, cluster::PeerCalls& calls, Replicator&
   calls_.serve(
       cluster::PeerService::count_copies,
       [this](const object::NodeId&, std::string_view body, cluster::PeerCalls::Reply reply) {
-        const auto question = decode(body);
-        if (!question) return;
-        count(*question, [reply](unsigned copies) {
+        const auto request = decode(body);
+        if (!request) return;
+        count(*request, [reply](unsigned copies) {
           const char byte = static_cast<char>(copies);
           reply({&byte, 1});
         });
       });
-  replicator_.on_acknowledged([this](uint64_t first, uint64_t end) { heard(first, end); });
+  replicator_.on_acknowledged([this](uint64_t first, uint64_t end) { wake_waiters(first, end); });
 }
 
 CopyWaits::~CopyWaits() { replicator_.on_acknowledged(nullptr); }
@@ -38,14 +38,14 @@ void CopyWaits::wait(Needs needs, uint64_t turn, uint64_t timeout_us, Done done)
   if (reached(needs, turn)) return done(true);
   const auto at = waiters_.emplace(turn, Waiter{std::move(needs), std::move(done), nullptr});
   at->second.timer = loop_.start_timer(timeout_us, 0, [this, at] {
-    Waiter waiter = std::move(at->second);  // with the timer that calls
+    Waiter waiter = std::move(at->second);  // keeps the running timer alive
     waiters_.erase(at);
     waiter.done(false);
   });
 }
 
-// Only turns in [first, end) have come to be on one more replica.
-void CopyWaits::heard(uint64_t first, uint64_t end) {
+// Only the turns in [first, end) have gained a copy.
+void CopyWaits::wake_waiters(uint64_t first, uint64_t end) {
   std::vector<Done> reached_now;
   const auto last = waiters_.lower_bound(end);
   for (auto at = waiters_.lower_bound(first); at != last;) {
@@ -61,35 +61,35 @@ void CopyWaits::heard(uint64_t first, uint64_t end) {
 
 // ---- WAIT
 
-std::string CopyWaits::encode(const Question& question) {
+std::string CopyWaits::encode(const Question& request) {
   std::string bytes;
   object::ByteWriter out(bytes);
-  out.byte(static_cast<uint8_t>(question.wanted));
-  out.varint(question.timeout_us);
-  question.slots.encode(bytes);
+  out.byte(static_cast<uint8_t>(request.wanted));
+  out.varint(request.timeout_us);
+  request.slots.encode(bytes);
   return bytes;
 }
 
 std::optional<CopyWaits::Question> CopyWaits::decode(std::string_view bytes) {
   object::ByteReader in(bytes);
-  Question question;
-  question.wanted = in.byte();
-  question.timeout_us = in.varint();
+  Question request;
+  request.wanted = in.byte();
+  request.timeout_us = in.varint();
   const auto slots = object::SlotSet::decode(in);
-  if (!slots || slots->empty() || !in.finished() || question.timeout_us > kRequestTimeoutUs)
+  if (!slots || slots->empty() || !in.finished() || request.timeout_us > kRequestTimeoutUs)
     return {};
-  question.slots = *slots;
-  return question;
+  request.slots = *slots;
+  return request;
 }
 
-// Replicas acknowledge in the order of turns: who has the last one that was opened has all before.
-void CopyWaits::count(const Question& question, Counted done) {
+// Replicas acknowledge turns in order, so one that has the last opened turn has all earlier ones.
+void CopyWaits::count(const Question& request, Counted done) {
   const uint64_t turn = replicator_.write_quorum().last_turn();
   Needs needs;
-  for (const uint16_t slot : replicator_.one_of_each_group(question.slots)) {
-    needs.push_back({slot, question.wanted});
+  for (const uint16_t slot : replicator_.one_of_each_group(request.slots)) {
+    needs.push_back({slot, request.wanted});
   }
-  wait(needs, turn, question.timeout_us, [this, needs, turn, done = std::move(done)](bool) mutable {
+  wait(needs, turn, request.timeout_us, [this, needs, turn, done = std::move(done)](bool) mutable {
     unsigned least = UINT8_MAX;
     for (const Need& need : needs)
       least = std::min(least, replicator_.write_quorum().copies(need.slot, turn));
@@ -97,12 +97,12 @@ void CopyWaits::count(const Question& question, Counted done) {
   });
 }
 
-void CopyWaits::ask(const object::NodeId& node, const Question& question, Responded done) {
-  calls_.call(node, cluster::PeerService::count_copies, encode(question),
-              cluster::CallTimeout::while_healthy(question.timeout_us + kResponseTimeoutUs),
-              [done = std::move(done)](cluster::PeerCalls::Response answer) mutable {
-                if (!answer || answer->size() != 1) return done({});
-                done(static_cast<uint8_t>(answer->front()));
+void CopyWaits::ask(const object::NodeId& node, const Question& request, Responded done) {
+  calls_.call(node, cluster::PeerService::count_copies, encode(request),
+              cluster::CallTimeout::while_healthy(request.timeout_us + kResponseTimeoutUs),
+              [done = std::move(done)](cluster::PeerCalls::Response response) mutable {
+                if (!response || response->size() != 1) return done({});
+                done(static_cast<uint8_t>(response->front()));
               });
 }
 

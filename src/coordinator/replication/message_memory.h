@@ -1,9 +1,9 @@
-// MessageMemory: strings that have done their service, for those to come.
+// MessageMemory is a pool of string buffers for replication messages.
 //
-// A message of a turn takes some tens or hundreds of KiB, and lives for a round trip. Memory of
-// that size that is given back to the allocator is soon given back to the kernel, and costs a fault
-// for each of its pages when it is wanted again: under a pipelined load a seventh of a shard's
-// time. What was given back last is taken first: it is likely to be in the cache. Thread: one.
+// The message of a turn takes tens or hundreds of KiB and lives for one round trip. The allocator
+// soon returns freed blocks of that size to the kernel, so each new one costs a page fault per
+// page: a seventh of a shard's time under a pipelined load. The pool is LIFO, because the buffer
+// that was returned last is most likely to be in the cache. Thread: one.
 #pragma once
 
 #include <cstddef>
@@ -15,10 +15,10 @@ namespace quorate::coordinator {
 
 class MessageMemory {
  public:
-  // Beyond that, in bytes of capacity, memory goes to the allocator.
+  // Buffers beyond a total capacity of `bytes_max` are freed.
   explicit MessageMemory(std::size_t bytes_max = std::size_t{4} << 20) : bytes_max_(bytes_max) {}
 
-  // Empty, with the capacity of some former one.
+  // Returns an empty string, with the capacity of a pooled buffer if there is one.
   [[nodiscard]] std::string take() {
     if (kept_.empty()) return {};
     std::string taken = std::move(kept_.back());
@@ -32,8 +32,8 @@ class MessageMemory {
     used.clear();
     kept_.push_back(std::move(used));
   }
-  // Does not leave a short message much more memory than it needs: it may stay, for a replica that
-  // does not answer, and what stays is counted by its size.
+  // Moves a short message out of a much larger buffer. The message may stay queued for an
+  // unresponsive replica, and queues are limited by size, not by capacity.
   void fit(std::string& message) {
     if (message.capacity() <= 2 * message.size() + kSlackBytes) return;
     std::string exact(message);
@@ -46,7 +46,7 @@ class MessageMemory {
   static constexpr std::size_t kSlackBytes = 4096;
 
   std::size_t bytes_max_;
-  std::size_t bytes_ = 0;  // capacity of all that is kept
+  std::size_t bytes_ = 0;  // the total capacity of kept_
   std::vector<std::string> kept_;
 };
 

@@ -10,7 +10,7 @@ namespace {
 
 using cluster::ClusterView;
 using Peer = ReplicaMap::Peer;
-// Of replicas, one for each list.
+// One set of replicas for each preference list of a slot.
 using Sets = std::vector<std::vector<Peer>>;
 
 // Makes a ReplicaMap of a view.
@@ -37,7 +37,7 @@ class MapMaker {
  private:
   static constexpr Peer kNew = UINT32_MAX, kSelf = UINT32_MAX - 1;
 
-  // The replicas get changes, too, when they are well again.
+  // The regular replicas are in the group, too, so that they get changes once they are healthy.
   void add_stand_ins(uint16_t slot, std::span<const ClusterView::Place> stand_ins) {
     auto& groups = map_->sloppy_group_of_slot;
     if (groups.empty()) groups.assign(object::kSlots, ReplicaMap::kNoGroup);
@@ -70,7 +70,7 @@ class MapMaker {
     return others;
   }
 
-  // Of a list without this node W others are needed.
+  // A list that does not contain this node needs W other copies instead of W - 1.
   ReplicaMap::Group group_of(const Sets& sets) const {
     ReplicaMap::Group group;
     for (auto others : sets) {

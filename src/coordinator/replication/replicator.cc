@@ -17,11 +17,11 @@ namespace {
 using object::NodeId;
 using Requirement = ReplicaMap::Requirement;
 
-constexpr unsigned kQuestionsPerPace = 16, kPacesMax = 6;
-constexpr size_t kQuestionBytesMax = cluster::kMessageBodyBytesMax - 1024;
+constexpr unsigned kRequestsPerBackoff = 16, kBackoffsMax = 6;
+constexpr size_t kChangeMessageBytesMax = cluster::kMessageBodyBytesMax - 1024;
 
-// Of a message towards unacknowledged_bytes_max: one or two with the largest values there are must
-// not make a replica fall behind.
+// How much a message counts towards unacknowledged_bytes_max. One or two messages with the largest
+// possible values must not make a replica fall behind.
 size_t weight_of(size_t message_bytes) {
   constexpr size_t kMessageWeightMax = size_t{32} << 20;
   return std::min(message_bytes, kMessageWeightMax);
@@ -50,7 +50,7 @@ Replicator::Replicator(Parts parts, ReplicatorSettings settings)
 
 Replicator::~Replicator() = default;
 
-// ---- own changes
+// ---- sending local changes
 
 Replicator::PeerIndex Replicator::peer_index(const NodeId& node) {
   const auto at = std::ranges::find_if(peers_, [&](const auto& peer) { return peer->id == node; });
@@ -76,16 +76,16 @@ void Replicator::set_map(std::shared_ptr<const ReplicaMap> map) {
   tracker_.set_groups(map_, std::move(groups));
   for (size_t i = 0; i < map_->peers.size(); ++i) {
     const PeerIndex peer = peer_index(map_->peers[i]);
-    // A replica that is back is asked at once, however long it was away.
+    // A replica that is up again starts a new round without backoff, however long it was down.
     const bool back = tracker_.is_down(peer) && !map_->down[i];
     tracker_.set_down(peer, map_->down[i]);
     const bool is_new = before == nullptr ||
                         std::ranges::find(before->peers, map_->peers[i]) == before->peers.end();
-    // It is sent changes from now on: a join may end before the first question would be asked.
+    // A new replica gets changes at once, because its join may end before the first probe is due.
     if (is_new && peers_[peer]->is_probing()) resume_sending(peer);
     if (is_new || (back && peers_[peer]->progress.is_behind())) begin_round(peer);
   }
-  // What waits for a node that has left goes. If that node comes back, it catches up.
+  // Drop the queues of nodes that are no longer replicas. If such a node returns, it catches up.
   for (size_t i = 0; i < peers_.size(); ++i) {
     Peer& peer = *peers_[i];
     if (std::ranges::find(map_->peers, peer.id) != map_->peers.end()) continue;
@@ -98,7 +98,7 @@ void Replicator::set_map(std::shared_ptr<const ReplicaMap> map) {
   release_replies();
 }
 
-// A group's quorums, as this turn's changes need them.
+// Appends the group's requirements, lowered to what this turn's changes need.
 void Replicator::add_quorums(uint16_t number, std::vector<Requirement>& quorums) const {
   QUORATE_ASSERT(in_turn_[number] != 0);
   const ReplicaMap::Group& group = tracker_.groups()[number];
@@ -146,26 +146,26 @@ void Replicator::end_turn(uint64_t position) {
   }
   turn_groups_.clear();
   const uint64_t now = parts_.loop.clock().monotonic_us();
-  // A reply that waits for a turn waits for those before it, too.
+  // Deadlines ascend, because a reply that waits for a turn also waits for all earlier ones.
   turn_deadline_us_ = std::max(turn_deadline_us_, now + write_timeout_us());
   update_holder_limit();
   const uint64_t turn = tracker_.open(position, groups, turn_deadline_us_);
   opened_us_.push_back(now);
   record_latencies();
   for (PeerIndex peer = 0; peer < peers_.size(); ++peer) {
-    if (!peers_[peer]->changes.empty()) send(peer, turn);
+    if (!peers_[peer]->changes.empty()) queue_turn(peer, turn);
   }
-  watch_deadline();
+  arm_deadline_timer();
 }
 
-// For this turn: large values take longer.
+// The timeout of the current turn, which grows with the size of its largest message.
 uint64_t Replicator::write_timeout_us() const {
   size_t bytes = 0;
   for (const auto& peer : peers_) bytes = std::max(bytes, peer->changes.bytes());
   return settings_.write_timeout_us + cluster::CallTimeout::travel_us(bytes);
 }
 
-void Replicator::send(PeerIndex index, uint64_t turn) {
+void Replicator::queue_turn(PeerIndex index, uint64_t turn) {
   Peer& peer = *peers_[index];
   const bool relies = !peer.relied.empty();
   QUORATE_ASSERT(!relies || parts_.promises != nullptr);
@@ -180,17 +180,18 @@ void Replicator::send(PeerIndex index, uint64_t turn) {
   QUORATE_ASSERT(peer.queue.empty() || peer.queue.back().turn < turn);
   peer.queued_bytes += message.body.size();
   peer.queued_weight += weight_of(message.body.size());
-  const bool too_long = message.body.size() > kQuestionBytesMax;
+  const bool too_long = message.body.size() > kChangeMessageBytesMax;
   peer.queue.push_back(std::move(message));
   peer.progress.set_first_unacknowledged(peer.queue.front().turn);
-  const size_t bytes_max = is_away(index) ? memory_share() : settings_.unacknowledged_bytes_max;
+  const size_t bytes_max =
+      is_unresponsive(index) ? memory_share() : settings_.unacknowledged_bytes_max;
   if (too_long || peer.queued_weight > bytes_max) {
-    return fall_behind(index, "too much waits for it");
+    return fall_behind(index, "too many changes are queued for it");
   }
-  ask(index, peer.queue.back());
+  send_message(index, peer.queue.back());
 }
 
-// What precedes the batch.
+// Returns a buffer with the message's header, to which the batch is appended.
 std::string Replicator::begin_message(PeerIndex index, uint64_t turn, uint64_t promise,
                                       bool counts) {
   Peer& peer = *peers_[index];
@@ -201,29 +202,30 @@ std::string Replicator::begin_message(PeerIndex index, uint64_t turn, uint64_t p
   if (promise != 0) message.relied.swap(peer.relied);
   std::string body = memory_->take();
   encode_head(message, body);
-  if (promise != 0) message.relied.swap(peer.relied);  // its memory is kept
+  if (promise != 0) message.relied.swap(peer.relied);  // keeps the vector's capacity
   peer.relied.clear();
   return body;
 }
 
-void Replicator::ask(PeerIndex index, Message& message) {
+void Replicator::send_message(PeerIndex index, Message& message) {
   QUORATE_ASSERT(message.state == Message::State::queued);
   message.state = Message::State::in_flight;
   parts_.calls.call(peers_[index]->id, cluster::PeerService::replicate, message.body,
                     settings_.response_timeout_us,
-                    [this, index, turn = message.turn](cluster::PeerCalls::Response answer) {
-                      answered(index, turn, answer);
+                    [this, index, turn = message.turn](cluster::PeerCalls::Response response) {
+                      on_response(index, turn, response);
                     });
 }
 
-void Replicator::answered(PeerIndex index, uint64_t turn, cluster::PeerCalls::Response answer) {
+void Replicator::on_response(PeerIndex index, uint64_t turn,
+                             cluster::PeerCalls::Response response) {
   Peer& peer = *peers_[index];
   const auto at = std::ranges::lower_bound(peer.queue, turn, {}, &Message::turn);
   if (at == peer.queue.end() || at->turn != turn) return;
   QUORATE_ASSERT(at->state == Message::State::in_flight);
   at->state = Message::State::queued;
   const auto verdict =
-      answer && answer->size() == 1 ? static_cast<Verdict>(answer->front()) : Verdict::later;
+      response && response->size() == 1 ? static_cast<Verdict>(response->front()) : Verdict::later;
   switch (verdict) {
     case Verdict::unpromised:
       tracker_.rejected(index, turn);
@@ -234,7 +236,7 @@ void Replicator::answered(PeerIndex index, uint64_t turn, cluster::PeerCalls::Re
     case Verdict::unanswered:
       return acknowledged(index, *at);
     case Verdict::malformed:
-      fall_behind(index, "it cannot read them");
+      fall_behind(index, "it cannot decode them");
       return release_replies();
     case Verdict::later:
       break;
@@ -269,12 +271,12 @@ void Replicator::acknowledged(PeerIndex index, Message& message) {
                                                             : peer.queue.front().turn);
   if (tracker_.holds_lease(index)) update_holder_limit();
   tracker_.acknowledged(index, up_to);
-  if (heard_) heard_(first, peer.progress.first_unacknowledged());
+  if (on_acknowledged_) on_acknowledged_(first, peer.progress.first_unacknowledged());
   release_replies();
-  if (std::exchange(room_asked_for_, false) && room_told_) room_told_();
+  if (std::exchange(send_window_was_full_, false) && on_send_window_open_) on_send_window_open_();
 }
 
-// What may wait for one replica, as a part of what the keys may take.
+// Limits one replica's queue to a fraction of the shard's memory limit.
 size_t Replicator::memory_share() const {
   constexpr uint64_t kMemoryDivisor = 8;
   const uint64_t memory = parts_.coordinator.store().settings().memory_bytes_max;
@@ -282,7 +284,7 @@ size_t Replicator::memory_share() const {
   return memory == 0 ? bytes_max : std::min<size_t>(bytes_max, memory / kMemoryDivisor);
 }
 
-bool Replicator::is_away(PeerIndex index) const {
+bool Replicator::is_unresponsive(PeerIndex index) const {
   const Peer& peer = *peers_[index];
   if (tracker_.is_down(index) || peer.is_probing()) return true;
   if (peer.queue.empty()) return false;
@@ -290,19 +292,19 @@ bool Replicator::is_away(PeerIndex index) const {
   return parts_.loop.clock().monotonic_us() > since_us + settings_.stalled_us;
 }
 
-bool Replicator::has_room_for(PeerIndex index) const {
+bool Replicator::peer_window_open(PeerIndex index) const {
   const Peer& peer = *peers_[index];
   const size_t waiting = peer.queued_weight + peer.changes.bytes();
   return waiting <= std::min(settings_.unacknowledged_bytes_max / 2, memory_share()) ||
-         is_away(index);
+         is_unresponsive(index);
 }
 
-bool Replicator::has_room(uint16_t slot) const {
+bool Replicator::send_window_open(uint16_t slot) const {
   const uint16_t number = widest_group(slot);
   if (number == ReplicaMap::kNoGroup) return true;
   for (const PeerIndex peer : tracker_.groups()[number].peers) {
-    if (has_room_for(peer)) continue;
-    room_asked_for_ = true;
+    if (peer_window_open(peer)) continue;
+    send_window_was_full_ = true;
     return false;
   }
   return true;
@@ -310,7 +312,8 @@ bool Replicator::has_room(uint16_t slot) const {
 
 std::vector<uint16_t> Replicator::one_of_each_group(const object::SlotSet& slots) const {
   std::vector<uint16_t> chosen;
-  std::vector<bool> known(tracker_.groups().size() + 1);  // the last: slots that are not held here
+  // The last element stands for slots that are not stored here.
+  std::vector<bool> known(tracker_.groups().size() + 1);
   for (unsigned number = 0; number < object::kSlots; ++number) {
     const auto slot = static_cast<uint16_t>(number);
     if (!slots.contains(slot)) continue;
@@ -321,14 +324,14 @@ std::vector<uint16_t> Replicator::one_of_each_group(const object::SlotSet& slots
   return chosen;
 }
 
-bool Replicator::has_delivered(uint64_t turn, uint64_t patience_us) const {
+bool Replicator::has_delivered(uint64_t turn, uint64_t timeout_us) const {
   if (turn == 0) return true;
   if (tracker_.first_pending_turn() <= turn) return false;
   const uint64_t now = parts_.loop.clock().monotonic_us();
   for (PeerIndex index = 0; index < peers_.size(); ++index) {
     const Peer& peer = *peers_[index];
     if (tracker_.is_down(index) || peer.queue.empty() || peer.queue.front().turn > turn) continue;
-    if (now - peer.queue.front().since_us <= patience_us) return false;
+    if (now - peer.queue.front().since_us <= timeout_us) return false;
   }
   return true;
 }
@@ -347,7 +350,7 @@ bool Replicator::has_delivered_timed_out() const {
 }
 
 bool Replicator::has_delivered_earlier_incarnations() const {
-  if (earlier_lives_delivered_) [[likely]]
+  if (earlier_incarnations_delivered_) [[likely]]
     return true;
   bool to_all = true;
   for (PeerIndex index = 0; index < peers_.size(); ++index) {
@@ -358,26 +361,26 @@ bool Replicator::has_delivered_earlier_incarnations() const {
       return false;
     }
   }
-  earlier_lives_delivered_ = to_all;
+  earlier_incarnations_delivered_ = to_all;
   return true;
 }
 
-// A connection is made only when something is sent.
+// Resending needs a timer, because a connection is only opened when there is something to send.
 void Replicator::retry_later(PeerIndex index) {
   Peer& peer = *peers_[index];
   if (peer.retry != nullptr) return;
   peer.retry = parts_.loop.start_timer(settings_.retry_us, 0, [this, index] {
     const auto timer = std::move(peers_[index]->retry);
-    ask_again(index);
+    resend(index);
   });
 }
 
-void Replicator::ask_again(PeerIndex index) {
+void Replicator::resend(PeerIndex index) {
   for (size_t i = 0; i < peers_[index]->queue.size(); ++i) {
     Message& message = peers_[index]->queue[i];
     if (message.state != Message::State::queued) continue;
-    ask(index, message);
-    if (peers_[index]->retry != nullptr) return;  // it cannot be reached
+    send_message(index, message);
+    if (peers_[index]->retry != nullptr) return;  // the replica is unreachable
   }
 }
 
@@ -388,7 +391,7 @@ void Replicator::set_lease_holder(const NodeId& node, bool holds) {
   tracker_.set_lease_holder(peer_index(node), holds);
   update_holder_limit();
   if (holds) return;
-  if (heard_) heard_(0, UINT64_MAX);
+  if (on_acknowledged_) on_acknowledged_(0, UINT64_MAX);
   release_replies();
 }
 
@@ -418,7 +421,7 @@ bool Replicator::keeps_up(const NodeId& node) const {
 
 void Replicator::fall_behind(PeerIndex index, const char* why) {
   Peer& peer = *peers_[index];
-  if (!peer.queue.empty()) {  // else it loses nothing
+  if (!peer.queue.empty()) {  // otherwise it loses no change
     spdlog::warn("Node {} gets no more changes until it can catch up: {}",
                  object::node_id_text(peer.id).substr(0, 12), why);
     ++statistics_.fell_behind;
@@ -445,44 +448,48 @@ void Replicator::offer(const NodeId& node) {
 void Replicator::begin_round(PeerIndex index) {
   Peer& peer = *peers_[index];
   peer.requests = 0;
-  // Distinct in all lives of this node, if they do not begin in the same millisecond.
+  // The number is unique across incarnations of this node, unless two begin a round in the same
+  // millisecond.
   peer.round = (parts_.loop.clock().wall_ms() << 16) + ++rounds_ % (1u << 16);
   catch_up_later(index);
 }
 
 void Replicator::catch_up_later(PeerIndex index) {
-  // A replica that cannot catch up is not to be kept busy trying.
-  const unsigned doublings = std::min(peers_[index]->requests++ / kQuestionsPerPace, kPacesMax);
+  // Back off, so that a replica that cannot catch up is not kept busy trying.
+  const unsigned doublings =
+      std::min(peers_[index]->requests++ / kRequestsPerBackoff, kBackoffsMax);
   const uint64_t delay_us = settings_.catch_up_us << doublings;
   peers_[index]->catch_up = parts_.loop.start_timer(delay_us, 0, [this, index] {
     const auto timer = std::move(peers_[index]->catch_up);
-    bring_up(index);
+    request_catch_up(index);
   });
 }
 
-void Replicator::bring_up(PeerIndex index) {
+void Replicator::request_catch_up(PeerIndex index) {
   const Peer& peer = *peers_[index];
-  const std::string question = peer.is_probing() ? CatchUp::probe() : CatchUp::question(peer.round);
-  parts_.calls.call(peer.id, cluster::PeerService::catch_up, question, settings_.catch_up_us,
-                    [this, index, round = peer.round](cluster::PeerCalls::Response answer) {
-                      told(index, round, answer);
+  const std::string request =
+      peer.is_probing() ? CatchUp::encode_probe() : CatchUp::encode_request(peer.round);
+  parts_.calls.call(peer.id, cluster::PeerService::catch_up, request, settings_.catch_up_us,
+                    [this, index, round = peer.round](cluster::PeerCalls::Response response) {
+                      on_catch_up_response(index, round, response);
                     });
 }
 
-void Replicator::told(PeerIndex index, uint64_t round, cluster::PeerCalls::Response answer) {
+void Replicator::on_catch_up_response(PeerIndex index, uint64_t round,
+                                      cluster::PeerCalls::Response response) {
   Peer& peer = *peers_[index];
   if (round != peer.round) return;
-  const auto told = answer ? CatchUp::response_of(*answer) : std::nullopt;
-  if (told && peer.is_probing()) {
+  const auto result = response ? CatchUp::decode_response(*response) : std::nullopt;
+  if (result && peer.is_probing()) {
     resume_sending(index);
     peer.requests = 0;
-    return bring_up(index);
+    return request_catch_up(index);
   }
-  if (told != CatchUp::Response::done || peer.is_probing()) return catch_up_later(index);
+  if (result != CatchUp::Response::done || peer.is_probing()) return catch_up_later(index);
   peer.offered = false;
   const bool was_behind = peer.progress.is_behind();
   peer.progress.become_replicating();
-  if (heard_) heard_(0, UINT64_MAX);
+  if (on_acknowledged_) on_acknowledged_(0, UINT64_MAX);
   if (!was_behind) return;
   spdlog::info("Node {} has caught up", object::node_id_text(peer.id).substr(0, 12));
 }
@@ -520,7 +527,7 @@ ClusterStats::Peer Replicator::stats_of(const NodeId& node) const {
   return stats;
 }
 
-void Replicator::watch_deadline() {
+void Replicator::arm_deadline_timer() {
   const uint64_t due_us = tracker_.next_deadline_us();
   if (deadline_ != nullptr || due_us == UINT64_MAX) return;
   const uint64_t now = parts_.loop.clock().monotonic_us();
@@ -528,42 +535,43 @@ void Replicator::watch_deadline() {
     const auto timer = std::move(deadline_);
     tracker_.expire(parts_.loop.clock().monotonic_us());
     release_replies();
-    watch_deadline();
+    arm_deadline_timer();
   });
 }
 
-// ---- changes of others
+// ---- receiving changes
 
 void Replicator::serve(const NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply) {
-  const auto answer = [reply](Verdict verdict) {
+  const auto respond = [reply](Verdict verdict) {
     const char byte = static_cast<char>(verdict);
     reply({&byte, 1});
   };
   auto message = decode_message(body);
-  if (!message) return answer(Verdict::malformed);
+  if (!message) return respond(Verdict::malformed);
   if (leases_ != nullptr) leases_->received(from, message->stamp);
-  intake_->take(
+  intake_->apply_batch(
       {from, !message->is_copy, message->stamp}, message->batch,
-      [this, from, answer, promise = message->promise, relied = std::move(message->relied),
-       has_answers = message->has_answers, is_copy = message->is_copy](Applied applied) {
-        if (applied == Applied::malformed) return answer(Verdict::malformed);
-        if (applied == Applied::later) return answer(Verdict::later);
-        // Now: in the time it took to load a key, another one may have been promised it.
+      [this, from, respond, promise = message->promise, relied = std::move(message->relied),
+       has_responses = message->has_responses, is_copy = message->is_copy](Applied applied) {
+        if (applied == Applied::malformed) return respond(Verdict::malformed);
+        if (applied == Applied::later) return respond(Verdict::later);
+        // The promise is checked only now, because the slot may have been promised to another node
+        // while a key was being loaded.
         const bool kept = promise == 0 || (parts_.promises != nullptr &&
                                            parts_.promises->kept(from, promise, relied));
-        const Verdict verdict = !kept         ? Verdict::unpromised
-                                : has_answers ? Verdict::unanswered
-                                              : Verdict::applied;
-        if (leases_ == nullptr) return answer(verdict);
+        const Verdict verdict = !kept           ? Verdict::unpromised
+                                : has_responses ? Verdict::unanswered
+                                                : Verdict::applied;
+        if (leases_ == nullptr) return respond(verdict);
         // A read repair may return a change of this node that has not committed.
         const uint64_t turn = is_copy ? 0 : tracker_.last_turn();
-        leases_->after_holders(turn, [answer, verdict] { answer(verdict); });
+        leases_->after_holders(turn, [respond, verdict] { respond(verdict); });
       });
 }
 
 void Replicator::apply(const NodeId& from, std::string_view batch,
                        std::move_only_function<void(Applied)> done) {
-  intake_->take({from, true}, batch, std::move(done));
+  intake_->apply_batch({from, true}, batch, std::move(done));
 }
 
 void Replicator::push(const NodeId& to, std::string_view batch,
@@ -572,9 +580,9 @@ void Replicator::push(const NodeId& to, std::string_view batch,
   encode_head({}, body);
   body.append(batch);
   parts_.calls.call(to, cluster::PeerService::replicate, body, settings_.write_timeout_us,
-                    [done = std::move(done)](cluster::PeerCalls::Response answer) mutable {
-                      done(answer && answer->size() == 1 &&
-                           static_cast<Verdict>(answer->front()) == Verdict::applied);
+                    [done = std::move(done)](cluster::PeerCalls::Response response) mutable {
+                      done(response && response->size() == 1 &&
+                           static_cast<Verdict>(response->front()) == Verdict::applied);
                     });
 }
 

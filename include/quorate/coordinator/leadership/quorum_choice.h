@@ -1,6 +1,6 @@
-// What a request needs of replicas: Access, and QuorumChoice, what a connection or a call asks for
-// in place of the cluster's R and W (docs/internals/cluster.md). Both travel with the request.
-// Thread: values.
+// Access says whether a request reads or writes. QuorumChoice holds the R and W that a connection
+// or a single command uses instead of the cluster's (docs/internals/cluster.md). Both are forwarded
+// with the request. Thread: any; they are plain values.
 #pragma once
 
 #include <algorithm>
@@ -13,14 +13,14 @@ namespace quorate::coordinator {
 enum class Access : uint8_t { read, change };
 
 struct QuorumChoice {
-  uint8_t read = 0, write = 0;  // 0: the cluster's
+  uint8_t read = 0, write = 0;  // 0 means the cluster's value
 
   bool empty() const { return read == 0 && write == 0; }
-  // What `closer` says, and for the rest this.
+  // Returns this choice, overridden by the values that `closer` sets.
   QuorumChoice with(QuorumChoice closer) const {
     return {closer.read != 0 ? closer.read : read, closer.write != 0 ? closer.write : write};
   }
-  // The cluster's quorum with these choices, which are no more than its replicas.
+  // Applies this choice to the cluster's quorum. Neither R nor W can exceed N.
   cluster::Quorum in(cluster::Quorum quorum) const {
     if (read != 0) quorum.read = std::min<unsigned>(read, quorum.replicas);
     if (write != 0) quorum.write = std::min<unsigned>(write, quorum.replicas);

@@ -1,12 +1,14 @@
-// SettledSlots: the slots of which this node, coordinating them, has every acknowledged change, so
-// that a command need not ask other replicas before it changes a key (docs/internals/cluster.md).
+// SettledSlots tracks the slots that this node coordinates and of which it has every acknowledged
+// change. A command changes a key in such a slot without a quorum read (docs/internals/cluster.md,
+// "Settled slots"). Settling a slot corresponds to phase 1 of Multi-Paxos.
 //
-// A slot is `promised` once all other healthy replicas have promised it (slot_promises.h), and
-// `settled` once it was also brought up to them. Whatever may mean that another node coordinated it
-// unsettles it; then this node asks for it again.
+// A slot is `promised` once all other healthy replicas have promised it to this node
+// (slot_promises.h), and `settled` once this node has also pulled their changes. Any sign that
+// another node may have coordinated the slot unsettles it, and this node then requests new
+// promises.
 //
 // Invariant: slots become promised and settled only between turns, because all changes of a turn
-// leave with the same numbers of promises. Thread: the shard's.
+// are sent with the same promise numbers. Thread: the shard's.
 #pragma once
 
 #include <bitset>
@@ -30,60 +32,60 @@ namespace quorate::coordinator {
 
 class SettledSlots {
  public:
-  // How long a slot is worth waiting for from when it was unsettled: until others have learned of a
-  // node that comes back and takes itself for the coordinator, which takes them up to a second.
-  static constexpr uint64_t kPatienceUs = 1'000'000;
+  // How long commands wait for a slot, counted from when it was unsettled. Other nodes take up to a
+  // second to learn that a node has come back and considers itself the coordinator.
+  static constexpr uint64_t kWaitUs = 1'000'000;
 
   using Done = std::move_only_function<void(runtime::Status)>;
-  // Nothing if there was no answer.
+  // The argument is empty if the replica did not respond.
   using Promised = std::move_only_function<void(std::optional<SlotPromises::Response>)>;
   struct Parts {
     runtime::Loop& loop;
-    // Asks a replica to promise slots, or whether it is ready to.
-    std::function<void(const object::NodeId& replica, SlotPromises::Ask what,
+    // Requests promises for the slots from a replica, or checks whether it is ready to give them.
+    std::function<void(const object::NodeId& replica, SlotPromises::RequestKind what,
                        std::span<const uint16_t> slots, Promised done)>
-        ask;
-    // Brings a slot up to its other replicas, as many as a settled one needs.
+        send_request;
+    // Pulls a slot from as many other replicas as settling requires.
     std::function<void(uint16_t slot, Done done)> settle;
-    // Tells a node that this one has changed its mind about its health.
-    std::function<void(const object::NodeId& node)> tell;
+    // Notifies a node that its health has changed in this node's view.
+    std::function<void(const object::NodeId& node)> notify;
     // Whether this node may coordinate the slot: it has not leased it to another one.
     std::function<bool(uint16_t slot)> claim;
   };
   struct Statistics {
-    uint64_t settled = 0;  // slots, each time
+    uint64_t settled = 0;  // how often a slot became settled
     uint64_t unsettled = 0;
-    uint64_t failed = 0;  // attempts
+    uint64_t failed = 0;  // failed attempts
     uint64_t doubts = 0;
   };
 
-  // Of one shard of `shards`. REQUIRES: the loop outlives it; nothing that settle() was given is
-  // called afterwards.
+  // Works for shard number `shard` of `shards`. REQUIRES: the loop outlives it, and no callback
+  // that was passed to the parts runs after its destruction.
   SettledSlots(Parts parts, unsigned shard, unsigned shards);
 
-  // After what ask(), settle() and tell() use has it.
+  // REQUIRES: the objects behind the parts' functions have the view already.
   void set_view(std::shared_ptr<const cluster::ClusterView> view);
-  // A command wants the slot settled: if it is promised, it need not wait for those before it.
+  // Starts to settle a promised slot at once, ahead of the queue, because a command waits for it.
   void hurry(uint16_t slot);
-  // The other node may have coordinated what both hold.
+  // Unsettles all slots that are shared with the node, because it may have coordinated them.
   void doubt(const object::NodeId& node);
-  // Any other node may have coordinated any slot.
+  // Unsettles all slots, because any node may have coordinated any of them.
   void doubt_all();
-  // The replica does not keep the promise of that number. Says nothing of later promises: what was
-  // sent before them may be answered after them, thousands of messages to a node that was away for
-  // long.
+  // The replica has reported that the promise of that number no longer holds. The report is ignored
+  // if a later promise exists: a node that was down for long may still respond to thousands of
+  // messages that were sent before that promise.
   void broken(const object::NodeId& replica, uint64_t number);
 
-  // Changes of the turn have left.
+  // Call it after the turn's changes were sent.
   void end_turn() {
     if (!fresh_.empty()) take_effect();
   }
 
   bool settled(uint16_t slot) const { return settled_.contains(slot); }
   const object::SlotSet& all() const { return settled_; }
-  // By every other replica that is healthy.
+  // Whether every other healthy replica has promised the slot.
   bool promised(uint16_t slot) const { return promised_[slot]; }
-  // Changes whenever the slot is unsettled.
+  // Returns a number that changes whenever the slot is unsettled.
   uint32_t generation(uint16_t slot) const { return generation_[slot]; }
   // Whether it is settled or may soon be.
   bool may_settle(uint16_t slot) const { return settled_.contains(slot) || is_fresh(slot); }
@@ -91,7 +93,7 @@ class SettledSlots {
   bool worth_waiting(uint16_t slot) const { return !promised_[slot] && is_fresh(slot); }
   // Calls `task` when the slot is promised or not worth waiting for any more.
   void when_promised(uint16_t slot, runtime::Task task);
-  // Of the last promise that the replica gave for slots that were settled before this turn; 0 if
+  // Returns the number of the replica's last promise that took effect before this turn, or 0 if
   // there is none.
   uint64_t number_of(const object::NodeId& replica) const;
   size_t count() const { return settled_.size(); }
@@ -99,39 +101,40 @@ class SettledSlots {
 
  private:
   static constexpr unsigned kAtATimeMax = 1024;
-  // Between attempts, first and at most: commands wait for what changes hands.
+  // The first and the longest delay between attempts. The first is short because commands wait
+  // while a slot changes its coordinator.
   static constexpr uint64_t kRetryFirstUs = 10'000, kRetryUs = 200'000;
 
-  // A slot as it was when something began.
-  struct Moment {
+  // A slot with the generation that it had when a request or a pull began.
+  struct SlotVersion {
     uint16_t slot = 0;
     uint32_t generation = 0;
-    bool settled = false;  // else promised
+    bool settled = false;  // false if it is only promised
   };
   struct Waiter {
     uint16_t slot = 0;
     runtime::Task task;
   };
   struct Batch {
-    SlotPromises::Ask what = SlotPromises::Ask::ready;
-    std::vector<Moment> slots;
+    SlotPromises::RequestKind what = SlotPromises::RequestKind::ready;
+    std::vector<SlotVersion> slots;
     std::vector<bool> refused;  // by some replica
-    size_t missing = 0;         // answers
+    size_t missing = 0;         // responses that have not arrived
   };
 
   bool is_fresh(uint16_t slot) const;
   void unsettle(uint16_t slot);
   void start();
-  void ask(const std::shared_ptr<Batch>& batch);
-  void ask(const std::shared_ptr<Batch>& batch, cluster::ClusterView::Place replica);
-  void asked(const Batch& batch);
+  void request_promises(const std::shared_ptr<Batch>& batch);
+  void request_promises(const std::shared_ptr<Batch>& batch, cluster::ClusterView::Place replica);
+  void on_batch_complete(const Batch& batch);
   void settle_some();
-  void settle(Moment moment);
-  // Else the slot has been queued again, or is another's.
-  bool is_current(const Moment& moment) const {
-    return moment.generation == generation_[moment.slot];
+  void settle(SlotVersion version);
+  // If this is false, the slot has been queued again or has another coordinator.
+  bool is_current(const SlotVersion& version) const {
+    return version.generation == generation_[version.slot];
   }
-  void ended(Moment moment, const runtime::Status& status);
+  void on_pulled(SlotVersion version, const runtime::Status& status);
   void take_effect();
   void try_later(uint16_t slot);
   void retry_later();
@@ -143,21 +146,21 @@ class SettledSlots {
   object::SlotSet settled_;
   std::bitset<object::kSlots> promised_;
   std::bitset<object::kSlots> queued_;     // in queue_ or failed_
-  std::bitset<object::kSlots> preferred_;  // put at the front of queue_ since it was unsettled
+  std::bitset<object::kSlots> preferred_;  // moved to the front of queue_ since it was unsettled
   std::vector<uint32_t> generation_;       // counts how often a slot was unsettled
-  std::vector<uint64_t> since_us_;         // by slot: when it was unsettled first since it is here
-  std::vector<Waiter> waiters_;            // in the order of asking
-  std::unique_ptr<runtime::Timer> patience_;
-  uint64_t patience_until_us_ = 0;
-  std::vector<Moment> fresh_;                                  // from the next turn on
+  std::vector<uint64_t> since_us_;         // by slot: when its current unsettled period began
+  std::vector<Waiter> waiters_;            // in order of arrival
+  std::unique_ptr<runtime::Timer> wait_timer_;
+  uint64_t wait_timer_due_us_ = 0;
+  std::vector<SlotVersion> fresh_;  // these take effect at the end of the turn
   std::map<object::NodeId, uint64_t> numbers_, next_numbers_;  // by replica
   std::deque<uint16_t> queue_;
-  std::vector<uint16_t> failed_;   // to be asked for again
-  std::vector<Moment> unsettled_;  // to be settled again
-  size_t under_way_ = 0;
-  std::deque<Moment> promised_queue_;     // to be settled
-  std::bitset<object::kSlots> settling_;  // since they were unsettled last
-  std::bitset<object::kSlots> failing_;   // in unsettled_
+  std::vector<uint16_t> failed_;        // their promises must be requested again
+  std::vector<SlotVersion> unsettled_;  // their pulls must be retried
+  size_t slots_in_flight_ = 0;
+  std::deque<SlotVersion> promised_queue_;  // promised slots that wait to be pulled
+  std::bitset<object::kSlots> settling_;    // a pull of the current generation is running
+  std::bitset<object::kSlots> failing_;     // in unsettled_
   size_t settling_count_ = 0;
   bool settling_some_ = false;
   bool starting_ = false;

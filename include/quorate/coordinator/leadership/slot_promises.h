@@ -1,13 +1,16 @@
-// SlotPromises: what this replica has promised and leased to the coordinators of its slots
-// (docs/internals/cluster.md, "Settled slots" and "Leases"; Lamport, "Paxos Made Simple", 2001,
-// section 3).
+// SlotPromises records the promises and leases that this replica has given to the coordinators of
+// its slots, and enforces them (docs/internals/cluster.md, "Settled slots" and "Leases"; Lamport,
+// "Paxos Made Simple", 2001, section 3). As in Paxos, a promise names the one coordinator whose
+// changes this replica counts towards a write quorum. settled_slots.h is the coordinator's side,
+// and coordinator_lease_grantor.h decides on leases.
 //
 // Invariants:
-// - A promise ends when this replica gives the next one, changes the slot itself, or takes a change
-//   from another node. Repairs end it only if their sender may take itself for the coordinator.
-// - Only promised slots are leased. A lease lasts for its time, also if the promise ends before.
-// - Numbers of promises grow. Each life of a replica draws their upper half at random, so that a
-//   number of an earlier life never counts.
+// - A promise ends when this replica gives the next one, changes the slot itself, or applies a
+//   change from another node. A repair ends it only if the sender may consider itself the
+//   coordinator.
+// - Only promised slots are leased. A lease lasts its full time, even if the promise ends earlier.
+// - Promise numbers grow. Each incarnation of a replica picks their upper half at random, so that a
+//   number from an earlier incarnation never counts.
 //
 // Thread: the shard's.
 #pragma once
@@ -33,23 +36,27 @@ namespace quorate::coordinator {
 
 class SlotPromises {
  public:
-  // Not longer than it takes others to find a coordinator dead: they wait for it, too.
+  // A new coordinator must wait for a lease to end, so a lease is no longer than the time that it
+  // takes to detect a dead coordinator.
   static constexpr uint64_t kLeaseUs = 400'000;
 
   using Withheld = std::function<std::vector<uint16_t>()>;
   struct Parts {
     runtime::Loop& loop;
     runtime::Random& random;
-    // Tells a node that promises to it have ended.
-    std::function<void(const object::NodeId& node)> tell;
-    // Whether what this node changed while it coordinated more slots has reached others.
-    std::function<bool()> at_rest;
-    Withheld withheld = nullptr;  // slots that are not to be promised now
+    // Notifies a node that promises to it have ended.
+    std::function<void(const object::NodeId& node)> notify;
+    // Whether the changes that this node made in slots that it no longer coordinates have reached
+    // the other replicas. No promise is given before that.
+    std::function<bool()> changes_delivered;
+    Withheld withheld = nullptr;  // returns the slots that must not be promised now
   };
-  enum class Ask : uint8_t { ready = 0, promise = 1 };
+  // A coordinator first checks that all replicas are ready to promise, which binds none of them.
+  enum class RequestKind : uint8_t { ready = 0, promise = 1 };
   struct Response {
     uint64_t number = 0;
-    std::vector<bool> promised;  // or ready to be; of the slots asked for, in their order
+    // For each requested slot, in order: whether it is promised, or ready to be.
+    std::vector<bool> promised;
   };
 
   // REQUIRES: the parts outlive it.
@@ -57,11 +64,12 @@ class SlotPromises {
 
   void set_view(std::shared_ptr<const cluster::ClusterView> view) { view_ = std::move(view); }
 
-  // Promises what it can of the slots. `question` is question()'s, the answer is for response_of();
-  // nothing if it cannot be read.
-  std::optional<std::string> serve(const object::NodeId& from, std::string_view question);
-  static std::string question(Ask ask, std::span<const uint16_t> slots);
-  static std::optional<Response> response_of(std::string_view body, size_t slots);
+  // Handles a request from encode_request(): promises as many of the slots as it can, and returns
+  // the response for decode_response(). Returns nothing if the request is malformed or the sender
+  // is not a member.
+  std::optional<std::string> serve(const object::NodeId& from, std::string_view request);
+  static std::string encode_request(RequestKind kind, std::span<const uint16_t> slots);
+  static std::optional<Response> decode_response(std::string_view body, size_t slots);
 
   // Records that CoordinatorLeaseGrantor has leased the slot until kLeaseUs after `now_us`, to the
   // node that it is promised to. REQUIRES: the slot is promised.
@@ -72,8 +80,8 @@ class SlotPromises {
   bool is_claimed(uint16_t slot, uint64_t now_us) const {
     return claimed_[slot] && now_us < until_us_[slot] + kLeaseUs;
   }
-  // Whether this node may coordinate the slot: no other one relies on its lease. If one does it
-  // gets no other lease until this node has had time to ask again.
+  // Returns true if the slot is not leased, so that a new coordinator may take it. Otherwise it
+  // blocks renewals of the lease for long enough that the claimant can try again.
   bool claim(uint16_t slot) {
     if (!leased(slot)) return true;
     claimed_.set(slot);
@@ -83,8 +91,9 @@ class SlotPromises {
   bool leased(uint16_t slot) const {
     return to_[slot] != kNobody && until_us_[slot] > parts_.loop.clock().monotonic_us();
   }
-  // Whether a change that has come from a node may not be applied yet, since another one may still
-  // answer reads of the slot by itself. The node has made it now, or `repairs` what is here.
+  // Whether a change from a node must wait, because another node may still serve reads of the slot
+  // under its lease. `repairs` is true for anti-entropy and read repair, and false for a new
+  // change.
   bool must_wait(const object::Change& change, const object::NodeId& from, bool repairs) {
     const uint16_t to = to_[change.slot];
     const bool may = to == kNobody || parties_[to].id == from;
@@ -96,13 +105,15 @@ class SlotPromises {
   bool is_promised_to(uint16_t slot, const object::NodeId& node) const {
     return to_[slot] != kNobody && parties_[to_[slot]].id == node && numbers_[slot] != kVoid;
   }
-  // Whether all of the slots are promised to the node since the promise of that number or before.
+  // Whether all the slots have been promised to the node without a break since the promise of that
+  // number.
   bool kept(const object::NodeId& to, uint64_t number, std::span<const uint16_t> slots) const;
-  // This node has changed something of the slot: it alone coordinates it now.
+  // Ends the slot's promise, because this node has changed the slot as its coordinator.
   void changed_here(uint16_t slot) {
     if (to_[slot] != kNobody) end(slot);
   }
-  // A change that has come from a node was applied. `repairs`: as above.
+  // Ends the slot's promise if the applied change came from a rival coordinator. `repairs` is the
+  // same as in must_wait().
   void applied(const object::Change& change, const object::NodeId& from, bool repairs);
 
  private:
@@ -111,7 +122,7 @@ class SlotPromises {
 
   struct Party {
     object::NodeId id{};
-    uint32_t told = 0;  // it knows that promises up to this one may have ended
+    uint32_t notified = 0;  // it was notified that promises up to this number may have ended
   };
 
   uint16_t party(const object::NodeId& node);
@@ -122,16 +133,15 @@ class SlotPromises {
   void end(uint16_t slot);
 
   const Parts parts_;
-  const uint64_t incarnation_;  // the upper half of all numbers
+  const uint64_t incarnation_;  // the upper half of all promise numbers
   uint32_t last_ = 0;
   std::shared_ptr<const cluster::ClusterView> view_;
-  std::vector<Party> parties_;  // all there ever were
-  // By slot. Each change that comes reads the node that its slot is promised to, and nothing else
-  // here.
-  std::vector<uint16_t> to_;             // in parties_; that it is promised or leased to
-  std::vector<uint32_t> numbers_;        // the lower halves
-  std::vector<uint64_t> until_us_;       // it is leased
-  std::bitset<object::kSlots> claimed_;  // by another node than the one to which it is leased
+  std::vector<Party> parties_;  // every node that has requested a promise; never removed
+  // These are indexed by slot. They are separate arrays because applying a change reads only to_.
+  std::vector<uint16_t> to_;  // the index in parties_ of the node that has the promise or the lease
+  std::vector<uint32_t> numbers_;        // the lower half of the promise's number, or kVoid
+  std::vector<uint64_t> until_us_;       // when the lease ends
+  std::bitset<object::kSlots> claimed_;  // a node other than the lease holder wants the slot
 };
 
 }  // namespace quorate::coordinator

@@ -1,13 +1,15 @@
-// ShardCoordinator: brings a command and its keys together on one shard.
+// ShardCoordinator schedules the commands of one shard, on a lone node as well as in a cluster. It
+// delays a command until its keys are available, and its reply until its changes are durable.
 //
-// A command on resident keys of this shard with no gate closed runs at once; ready() is that
-// question. Any other waits for when_ready() (one key of this shard) or for a SlotLock (several
-// keys, any shards): what is cold is loaded, and the slots' gates open.
+// A command runs at once if its keys belong to this shard, are in memory and are not locked;
+// ready() checks that. Any other command waits through when_ready() (one key of this shard) or a
+// SlotLock (several keys on any shards), which load cold keys and wait for locks.
 //
-// What leaves a shard for another one must not be seen before the journal has it: answers to other
-// shards go through after_turn(), which holds them until the turn's batch is written (and, under
-// appendfsync always, synced). Thread: the shard's; shards reach each other only through their
-// loops. See ARCHITECTURE.md and docs/internals/cluster.md.
+// No other shard may see a result before the journal has it. So replies to other shards go through
+// after_turn(), which keeps them until the turn's batch is written, is synced under appendfsync
+// always, and in a cluster is no longer pending (replication/write_quorum_tracker.h). Thread: the
+// shard's; shards reach each other only through their loops. See ARCHITECTURE.md and
+// docs/internals/cluster.md.
 #pragma once
 
 #include <algorithm>
@@ -28,13 +30,14 @@
 
 namespace quorate::coordinator {
 
-// What beside the own journal an answer must wait for: copies on other nodes.
+// WriteBarrier makes replies wait for replication in addition to the local journal.
 class WriteBarrier {
  public:
   virtual ~WriteBarrier() = default;
   // The turn's changes were written to the journal, which now ends at `position`.
   virtual void end_turn(uint64_t position) = 0;
-  // Up to where in the journal changes have enough copies, or never will have.
+  // Returns the journal position from which changes still wait for their write quorum. Every change
+  // before it has committed or timed out.
   virtual uint64_t pending_from() const = 0;
 };
 
@@ -45,46 +48,48 @@ class ShardCoordinator {
   ShardCoordinator(runtime::Loop& loop, storage::ShardStore& store,
                    const object::ActorTable& actors);
 
-  // All shards of the process, in order, this one among them. Before the first command.
+  // Sets all shards of the process, in order and including this one. Call it before the first
+  // command.
   void connect(std::vector<ShardCoordinator*> shards) { shards_ = std::move(shards); }
 
   runtime::Loop& loop() { return loop_; }
   storage::ShardStore& store() { return store_; }
   KeySpace& keys() { return keys_; }
-  SlotLockTable& lock_table() { return gates_; }
+  SlotLockTable& lock_table() { return lock_table_; }
   const std::vector<ShardCoordinator*>& shards() const { return shards_; }
   unsigned shard_of(uint16_t slot) const {
     return shards_.size() == 1 ? 0 : slot % static_cast<unsigned>(shards_.size());
   }
 
-  // Of an operation that begins here: no other one of this process has it.
-  uint64_t next_transaction_id() { return ++operations_ * shards_.size() + store_.shape().shard; }
+  // Returns an id for a transaction that begins on this shard. It is unique within the process.
+  uint64_t next_transaction_id() { return ++transactions_ * shards_.size() + store_.shape().shard; }
 
   // Whether a command on these keys can run here and now.
   bool ready(std::span<const object::Key> keys) const {
-    if (gates_.idle() && store_.cold_rows() == 0 && shards_.size() == 1) [[likely]]
+    if (lock_table_.idle() && store_.cold_rows() == 0 && shards_.size() == 1) [[likely]]
       return true;
     return ready_slowly(keys);
   }
 
-  // Runs `run` once `key` is resident and its slot's gate is open, in the order of the calls per
-  // key; at once if that is now. An error says that the key could not be loaded. `key.name` must
-  // stay until then.
+  // Runs `run` once `key` is in memory and not locked, at once if that is the case now. Calls for
+  // the same key run in order. An error means that the key could not be loaded. REQUIRES:
+  // `key.name` stays valid until then.
   void when_ready(const object::Key& key, Run run);
 
-  // Posts `task` to `receiver` when everything this shard has changed so far may be answered for.
+  // Posts `task` to `receiver` once replies may show everything that this shard has changed so far.
   void after_turn(runtime::Executor& receiver, runtime::Task task);
-  // Calls `task` here when the journal has everything this shard has changed so far, as durably as
-  // appendfsync says; other nodes are not waited for.
+  // Calls `task` on this shard once the journal has everything that was changed so far, as durably
+  // as appendfsync demands. It does not wait for other nodes.
   void after_journal(runtime::Task task);
-  // The same when the disk has it, whatever appendfsync says.
+  // Like after_journal(), but waits for an fsync whatever appendfsync says.
   void when_synced(runtime::Task task);
-  // Outlives this, or is taken back with null.
+  // REQUIRES: the barrier outlives this object, or is reset to null first.
   void set_barrier(WriteBarrier* barrier) { barrier_ = barrier; }
-  // Writes the journal and lets go what after_turn() held. Replies to clients may leave up to
-  // answerable().
+  // Writes the turn's batch to the journal, hands the turn to the barrier, and runs the tasks that
+  // need not wait any longer.
   runtime::Status end_turn();
-  // Journal position up to which changes may be answered for.
+  // The journal position up to which replies may show changes. A reply about a change that has
+  // timed out must be replaced by an error (WriteQuorumTracker::timed_out).
   uint64_t answerable() const {
     if (barrier_ == nullptr || runtime::mutant(runtime::Mutant::reply_before_copies)) [[likely]]
       return journaled();
@@ -92,7 +97,8 @@ class ShardCoordinator {
   }
   void set_syncs_always(bool on) { syncs_always_ = on; }
   bool syncs_always() const { return syncs_always_; }
-  // To be called when the journal's synced position or what is decided has advanced.
+  // Runs the tasks that need not wait any longer. Call it when the journal's synced position or the
+  // barrier's pending_from() has advanced.
   void release_committed();
 
  private:
@@ -103,7 +109,7 @@ class ShardCoordinator {
     return syncs_always_ ? store_.journal().synced_position() : store_.journal().written_position();
   }
 
-  struct Held {
+  struct DeferredReply {
     uint64_t position = 0;
     runtime::Executor* receiver = nullptr;
     runtime::Task task;
@@ -112,15 +118,15 @@ class ShardCoordinator {
   runtime::Loop& loop_;
   storage::ShardStore& store_;
   KeySpace keys_;
-  SlotLockTable gates_;
+  SlotLockTable lock_table_;
   std::vector<ShardCoordinator*> shards_;
-  std::deque<Held> held_;
-  using Waiters = std::deque<std::pair<uint64_t, runtime::Task>>;  // by position
+  std::deque<DeferredReply> deferred_replies_;
+  using Waiters = std::deque<std::pair<uint64_t, runtime::Task>>;  // ordered by journal position
   void release(Waiters& waiters, uint64_t position);
   Waiters journal_waiters_, sync_waiters_;
   WriteBarrier* barrier_ = nullptr;
   bool syncs_always_ = false;
-  uint64_t operations_ = 0;
+  uint64_t transactions_ = 0;
 };
 
 }  // namespace quorate::coordinator

@@ -1,14 +1,13 @@
-// SlotLock: the slots of an operation's keys, on all shards of the process, held for it alone; or
-// all slots there are, for one whose keys are not known beforehand.
+// SlotLock locks the slots of a transaction's keys exclusively, on all shards of the process. For a
+// transaction whose keys are not known in advance, it locks all slots.
 //
-// take() visits the shards of the keys in order. On each it acquires the gates of the slots and
-// loads what is cold. When all are held, the operation works on them, through work_on(), and then
-// ends, which releases them all. So no client sees it half done. On a lone node it has a number:
-// the journals say which changes are its, so that a crash leaves all of them or none
-// (ShardStore::begin_part).
+// take() visits the shards of the keys in order. On each it locks the slots and loads the cold
+// keys. The transaction then runs through work_on(), and end() releases all locks, so no client
+// sees it half done. On a lone node the transaction has an id, which marks its changes in the
+// journals, so that a crash leaves either all of them or none (ShardStore::begin_part).
 //
-// Thread: the home shard's, but for work_on(). While a visit is under way its shard alone touches
-// it.
+// Thread: that of the origin shard, which created the lock, except for work_on(). During a visit,
+// only the visited shard touches the object.
 #pragma once
 
 #include <algorithm>
@@ -29,56 +28,57 @@ class SlotLock : public std::enable_shared_from_this<SlotLock> {
   using Taken =
       std::move_only_function<void(const runtime::Status&, const std::shared_ptr<SlotLock>&)>;
 
-  // What `keys` view must stay until all slots are held.
-  SlotLock(ShardCoordinator& home, std::span<const object::Key> keys,
+  // REQUIRES: the names that `keys` point to stay valid until all slots are locked.
+  SlotLock(ShardCoordinator& origin, std::span<const object::Key> keys,
            SlotLockTable::Stay stay = SlotLockTable::Stay::brief);
-  // Of all slots. Loads nothing.
-  explicit SlotLock(ShardCoordinator& home);
+  // Locks all slots, and loads no keys.
+  explicit SlotLock(ShardCoordinator& origin);
 
-  // Calls `taken` with this once all slots are held, here, perhaps at once. Until then it owns
-  // itself: what `taken` owns need not. An error says that a key could not be loaded or, EROFS for
-  // an operation that writes, that a shard refuses writes: then release them all without a change.
+  // Calls `taken` on the origin shard once all slots are locked, possibly at once. The lock keeps
+  // itself alive until then, so `taken` need not own it. An error means that a key could not be
+  // loaded or, with EROFS if `writes` is set, that a shard refuses writes. The caller must then
+  // call end() without changing anything.
   void take(bool writes, Taken taken);
-  // Calls `work`, which may change keys that are held, on the thread of that shard.
+  // Calls `work`, which may change locked keys. REQUIRES: called on the thread of `shard`.
   template <class Work>
   void work_on(ShardCoordinator& shard, Work&& work) {
     const auto visit = std::ranges::find(visits_, &shard, &Visit::shard);
-    if (whole_ || number_ == 0 || visit == visits_.end()) return work();
-    shard.store().begin_part(number_);
+    if (all_slots_ || transaction_id_ == 0 || visit == visits_.end()) return work();
+    shard.store().begin_part(transaction_id_);
     work();
     visit->changed = shard.store().end_part() || visit->changed;
   }
-  // The operation takes long: from now on others wait for its keys, no longer for their slots.
+  // Narrows the lock from the slots to the keys, for a transaction that takes long.
   void keep_keys();
-  // Releases all slots. REQUIRES: all work has ended, and its changes may be answered for. Returns
-  // whether the operation has changed something; then it may be answered for after this turn. One
-  // that holds all slots is told by `changed`.
+  // Releases all locks, and returns whether the transaction changed anything. If so, its reply may
+  // be sent after this turn. A transaction that locked all slots passes in `changed` whether it
+  // did. REQUIRES: all work has ended, and replies may show its changes.
   bool end(bool changed = false);
 
  private:
-  // What is held on one shard.
+  // The part of the lock that is on one shard.
   struct Visit {
     ShardCoordinator* shard = nullptr;
     std::vector<object::Key> keys;
-    std::vector<uint16_t> slots;  // ascending, each once
+    std::vector<uint16_t> slots;  // ascending, without duplicates
     size_t acquired = 0, loading = 0;
     runtime::Status status;
     bool changed = false;
-    SlotLockTable::KeyIds kept;  // instead of the slots
+    SlotLockTable::KeyIds kept;  // after keep_keys(), these are locked instead of the slots
   };
 
-  void take_number();
-  // On the thread of `from`.
+  void assign_transaction_id();
+  // Runs on the thread of `from`.
   void visit_next(ShardCoordinator& from);
   void arrive(Visit& visit);
   void acquire_next(Visit& visit);
   void load_all(Visit& visit);
   void release(Visit& visit, bool changed);
 
-  ShardCoordinator& home_;
+  ShardCoordinator& origin_;
   const SlotLockTable::Stay stay_ = SlotLockTable::Stay::brief;
-  uint64_t number_ = 0;  // 0: other nodes have its changes, too
-  bool whole_ = false;   // all slots
+  uint64_t transaction_id_ = 0;  // 0 in a cluster, where other nodes have the changes, too
+  bool all_slots_ = false;       // all slots are locked
   bool writes_ = false;
   Taken taken_;
   std::vector<Visit> visits_;

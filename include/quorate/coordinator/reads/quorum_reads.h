@@ -1,14 +1,16 @@
-// QuorumReads: before a command uses a key, makes sure that this node has what a read quorum has
-// (docs/internals/cluster.md, "A request").
+// QuorumReads implements Dynamo's quorum read with read repair. Before a command uses a key, it
+// makes sure that the local copy is as new as that of a read quorum (docs/internals/cluster.md, "A
+// request").
 //
-// check() compares the key with R - 1 other replicas, the slot's coordinator first. What differs is
-// merged, here and there, before the check ends: so later readers, anywhere, find at least what
-// this command saw. A replica that is late or silent is replaced by the next one
-// (response_times.h). If there are too few the check fails, and the command must not run.
+// check() sends the key's digest to R - 1 other replicas, the slot's coordinator first. If a
+// replica differs, both sides merge the other's versions before the check ends (read repair;
+// sending the local state is called write-back). So any later read, at any node, finds at least
+// what this command saw. If a replica is late or silent, a hedged request goes to the next one
+// (response_times.h). If too few replicas respond, the check fails and the command must not run.
 //
-// An answer of a replica that is behind (catch_up.h) does not count: another one is asked, too, if
-// one seems well. If this node is behind it asks all healthy replicas. Thread: the shard's. Units:
-// microseconds.
+// The response of a replica that is behind (catch_up.h) does not count if another healthy replica
+// can be added. If this node is behind, it reads from all healthy replicas. Thread: the shard's.
+// Units: microseconds.
 #pragma once
 
 #include <cstdint>
@@ -34,9 +36,9 @@
 namespace quorate::coordinator {
 
 struct QuorumReadSettings {
-  // Then nothing is expected of a replica any more, nor once it is not healthy.
+  // A request fails after this long, or as soon as its replica is no longer healthy.
   uint64_t response_timeout_us = 5'000'000;
-  // Of an answer, beyond which it brings no further key: those are asked about once more.
+  // A response of this size gets no further key states. The remaining keys are requested again.
   size_t states_bytes_max = size_t{64} << 20;
 };
 
@@ -53,9 +55,9 @@ class QuorumReads {
   };
   struct Statistics {
     uint64_t checks = 0;
-    uint64_t repaired_here = 0, repaired_there = 0;  // keys, by what a check found
-    uint64_t hedged = 0;                             // keys that one replica more was asked about
-    uint64_t asked_besides = 0;                      // keys, because a replica was behind
+    uint64_t repaired_here = 0, repaired_there = 0;  // keys that read repair updated
+    uint64_t hedged = 0;                             // keys for which a hedged request was sent
+    uint64_t asked_besides = 0;  // keys that needed an extra replica, because one was behind
     uint64_t failed = 0;
   };
 
@@ -66,17 +68,18 @@ class QuorumReads {
 
   void set_view(std::shared_ptr<const cluster::ClusterView> view);
 
-  // Calls `done` when a quorum agrees with what is here, at once if it takes no other replica. The
-  // error begins with NOQUORUM. REQUIRES: this node is a replica of the key, which is resident or
-  // absent; `key.name` stays until then.
+  // Calls `done` when a quorum agrees with the local copy, at once if no other replica is needed.
+  // The error begins with NOQUORUM or TRYAGAIN. REQUIRES: this node is a replica of the key, the
+  // key is in memory or does not exist, and `key.name` stays valid until then.
   void check(const object::Key& key, unsigned read_quorum, ShardCoordinator::Run done);
-  // Sends what the turn has asked.
+  // Sends the turn's requests, one batch per replica.
   void end_turn();
-  // Whether a node with all that two replicas have has what a write quorum has.
-  bool two_are_enough(uint16_t slot) const;
+  // Whether two copies make a write quorum of the slot, so that a value on this node and one other
+  // needs no further write-back.
+  bool two_copies_are_quorum(uint16_t slot) const;
 
   const Statistics& statistics() const { return statistics_; }
-  // From a question to its answer, of each key.
+  // The time from a request to its response, recorded once per key.
   const LatencyHistogram& latency() const { return latency_; }
 
  private:
@@ -84,29 +87,30 @@ class QuorumReads {
   using CheckRef = std::shared_ptr<Check>;
   struct Batch {
     object::NodeId to{};
-    std::vector<CheckRef> checks;  // until it is answered
-    uint64_t asked_us = 0;
+    std::vector<CheckRef> checks;  // empty once the response has arrived
+    uint64_t sent_us = 0;
   };
   using BatchRef = std::shared_ptr<Batch>;
   class Serving;
 
-  // Whether this node may lack what was acknowledged: its copy proves nothing.
+  // Whether this node may lack acknowledged changes, so that its copy must not count.
   bool is_behind(uint16_t slot) const {
     return parts_.catch_up.behind() || parts_.coordinator.store().is_lost(slot);
   }
-  // What the key shows here, as a number. Equal ones mean equal versions: a dot names one change of
-  // one key, and is the same dot everywhere, whatever handle its actor has here. A tombstone has a
-  // dot as well; only a node that never heard of a key, has flushed or has reaped it, has 0.
+  // Returns a digest of the key's local versions. Equal digests mean equal versions, because a dot
+  // names one change of one key and hashes the same on every node. A tombstone has a dot, too. The
+  // digest is 0 only if this node never had the key, has flushed it, or no longer needs its
+  // tombstone.
   uint64_t digest_of(const object::Key& key) const;
   void begin(const CheckRef& check);
-  bool ask_next(const CheckRef& check);
-  void ask_besides(const CheckRef& check);
+  bool request_next(const CheckRef& check);
+  void require_extra_response(const CheckRef& check);
   bool next_is_healthy(const Check& check) const;
   void send(const BatchRef& batch);
-  void watch();
-  void hedge_late_ones();
+  void arm_hedge_timer();
+  void hedge_late_batches();
   void hedge(const Batch& batch);
-  void answered(Batch& batch, cluster::PeerCalls::Response answer);
+  void on_response(Batch& batch, cluster::PeerCalls::Response response);
   void merge_states(const object::NodeId& from, std::string_view states,
                     std::vector<std::pair<CheckRef, uint64_t>> differing);
   void compare_again(const object::NodeId& from, const CheckRef& check, uint64_t theirs);
@@ -114,7 +118,7 @@ class QuorumReads {
                                          std::string& scratch) const;
   void write_back(const object::NodeId& to, const CheckRef& check, const object::Change& state,
                   std::move_only_function<void(bool applied)> done);
-  void even_out(const CheckRef& check, uint64_t digest);
+  void after_repair(const CheckRef& check, uint64_t digest);
   bool holder_may_lack(const object::Key& key) const;
   void restart(const CheckRef& check);
   void restart_later(const CheckRef& check);
@@ -130,12 +134,12 @@ class QuorumReads {
   const Parts parts_;
   const QuorumReadSettings settings_;
   std::shared_ptr<const cluster::ClusterView> view_;
-  std::vector<BatchRef> batches_;          // of this turn
-  std::deque<BatchRef> under_way_;         // in the order of asking, perhaps answered
-  std::unique_ptr<runtime::Timer> hedge_;  // while something is under way
+  std::vector<BatchRef> batches_;          // collected in this turn
+  std::deque<BatchRef> in_flight_;         // in order of sending; some may be complete
+  std::unique_ptr<runtime::Timer> hedge_;  // runs while batches are in flight
   std::vector<CheckRef> later_;
-  std::unique_ptr<runtime::Timer> ask_again_;  // while there are such
-  uint64_t hedged_us_ = 0;                     // last; 0: never
+  std::unique_ptr<runtime::Timer> restart_timer_;  // runs while later_ has checks to restart
+  uint64_t hedged_us_ = 0;                         // when the last hedged request was sent, or 0
   ResponseTimes response_times_;
   Statistics statistics_;
   LatencyHistogram latency_;

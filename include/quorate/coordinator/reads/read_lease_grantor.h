@@ -1,15 +1,17 @@
-// ReadLeaseGrantor: the coordinator's side of read leases (docs/internals/cluster.md, "Read
-// leases").
+// ReadLeaseGrantor is the coordinator's side of read leases: it grants them to other replicas, and
+// revokes them (docs/internals/cluster.md, "Read leases"). A holder (read_lease_holder.h) serves
+// reads from its own copy, without a quorum.
 //
 // Invariant: while a replica holds a lease on a slot, this node reveals no state of the slot that
 // the holder lacks, unless the holder knows that the key is pending.
-// - Own changes commit only when every holder has applied them (Replicator::set_lease_holder).
+// - This node's changes commit only when every holder has applied them (WriteQuorumTracker).
 // - Keys that a distributed transaction will change are announced first.
 // - Any other change of the slot revokes the leases, and this node is fenced() until they end.
 //
-// Turns and announcements are numbered in one sequence, and holders are told up to which number
-// everything has committed. A term identifies one uninterrupted lease; it ends when it expires, or
-// when the holder confirms that it has given it up. Thread: the shard's. Units: microseconds.
+// Turns and announcements are numbered in one sequence, and holders are notified up to which number
+// everything has committed. A turn that timed out counts as committed here once all holders have
+// it. A term identifies one uninterrupted lease; it ends when it expires, or when the holder
+// confirms that it has given it up. Thread: the shard's. Units: microseconds.
 #pragma once
 
 #include <cstdint>
@@ -48,7 +50,7 @@ inline bool allows_read_leases(const cluster::ClusterView& view) {
          view.mover() == cluster::ClusterView::kNobody;
 }
 
-// What both sides of the protocol use. All of it outlives them.
+// The objects that both sides of the protocol use. REQUIRES: they outlive both.
 struct ReadLeaseParts {
   runtime::Loop& loop;
   runtime::Random& random;
@@ -72,7 +74,7 @@ class ReadLeaseGrantor {
   // The first view fences the node, because its previous incarnation may have granted leases.
   void set_view(std::shared_ptr<const cluster::ClusterView> view);
   void set_enabled(bool enabled);
-  // The node may run another release than before.
+  // Checks whether the node supports read leases, since it may have restarted with another release.
   void on_connected(const object::NodeId& node);
   // REQUIRES: called after the turn's changes were sent.
   void end_turn();
@@ -90,7 +92,7 @@ class ReadLeaseGrantor {
   uint64_t announce(std::span<const object::Key> keys, runtime::Task done);
   void end_announcement(uint64_t number);
 
-  // For the message that carries the turn to a holder.
+  // Returns the stamp for the message that carries the turn to a holder.
   LeaseStamp stamp(const object::NodeId& holder, uint64_t turn);
 
   size_t holders() const { return holders_.size(); }
@@ -100,14 +102,15 @@ class ReadLeaseGrantor {
   struct Holder {
     uint64_t term = 0;
     object::SlotSet slots;
-    bool revoked = false;              // and it has not confirmed that yet
-    uint64_t told = 0;                 // the highest committed number that it was sent
-    std::set<uint64_t> announcements;  // that it has not confirmed
+    bool revoked = false;              // the revocation is sent, but not confirmed yet
+    uint64_t notified = 0;             // the highest committed number that it was sent
+    std::set<uint64_t> announcements;  // those that it has not confirmed
     std::unique_ptr<runtime::Timer> expiry, retry;
   };
   struct Announcement {
-    uint64_t turn = 0;                // the last one before it
-    uint64_t last_turn = UINT64_MAX;  // that may change its keys; unknown until it ends
+    uint64_t turn = 0;  // the last turn before the announcement
+    // The last turn that may change its keys. It is unknown until the announcement ends.
+    uint64_t last_turn = UINT64_MAX;
   };
   struct Waiter {
     uint64_t turn = 0, announcement = 0;
@@ -123,13 +126,13 @@ class ReadLeaseGrantor {
   void revoke_all();
   void fence();
   void send_revocation(const object::NodeId& node, uint64_t term);
-  void note_release(const object::NodeId& node, const cluster::PeerCalls::Response& answer);
+  void note_lease_support(const object::NodeId& node, const cluster::PeerCalls::Response& response);
   // Null unless the node holds a lease of that term.
   Holder* find(const object::NodeId& node, uint64_t term);
   void end_term(const object::NodeId& node);
   uint64_t announced() const { return retired_ + announcements_.size(); }
   uint64_t committed();
-  void tell_commit();
+  void notify_commit();
   bool must_wait(const Waiter& waiter) const;
   void wait(Waiter waiter);
 
@@ -139,10 +142,10 @@ class ReadLeaseGrantor {
   bool fenced_ = false;
   uint64_t last_term_;
   std::map<object::NodeId, Holder> holders_;
-  std::set<object::NodeId> older_;  // run a release without read leases
+  std::set<object::NodeId> older_;  // nodes whose release has no read leases
   object::SlotSet pulling_;
   std::deque<Announcement> announcements_;  // the first has not committed
-  uint64_t retired_ = 0;                    // announcements before it
+  uint64_t retired_ = 0;                    // the number of announcements before those
   std::vector<Waiter> waiters_;
   std::unique_ptr<runtime::Timer> commit_timer_;
   uint64_t revocations_ = 0;

@@ -1,6 +1,7 @@
-// ReadLeaseHolder: the replica's side of read leases (docs/internals/cluster.md, "Read leases").
+// ReadLeaseHolder is the replica's side of read leases (docs/internals/cluster.md, "Read leases").
+// A replica that serves reads requests a lease from each coordinator (read_lease_grantor.h), and
+// renews it ten times a second. Under the lease it reads its own copy, without a quorum.
 //
-// A replica that serves reads asks each coordinator for a lease, and renews it ten times a second.
 // Invariant: a slot is held only while it equals the coordinator's copy, apart from pending keys.
 // - A granted slot is held once the grant's sequence number has committed and the clocks agree.
 // - A key is pending from a change or an announcement until the coordinator reports its commit.
@@ -39,11 +40,11 @@ class ReadLeaseHolder {
   void set_enabled(bool enabled);
   void end_turn();
 
-  // Whether this node may ask for leases at all.
+  // Whether this node may request leases at all.
   bool usable() const { return usable_; }
   // Whether the local copy of the key is the latest committed one. If there is no lease yet, one is
-  // requested. REQUIRES: the key is of this shard; `now_us` is not before the client's request
-  // came.
+  // requested. REQUIRES: the key belongs to this shard, and `now_us` is not earlier than the
+  // arrival of the client's request.
   bool may_read(const object::Key& key, uint64_t now_us);
   // Whether the slot's coordinator has granted a lease that is still valid, on any of its slots.
   bool has_lease_from_coordinator(uint16_t slot) const;
@@ -65,7 +66,7 @@ class ReadLeaseHolder {
   Lease* find(const object::NodeId& grantor, uint64_t term) const;
   void serve(const object::NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply);
   void request(Lease& lease);
-  void granted(Lease& lease, uint64_t asked_us, LeaseResponse response);
+  void granted(Lease& lease, uint64_t requested_us, LeaseResponse response);
   void commit(Lease& lease, uint64_t sequence);
   void verify_new_slots(Lease& lease);
   void release(Lease& lease);

@@ -1,9 +1,9 @@
-// UseReports: tells the other replicas of a key that it was used here, so that LRU and LFU
+// UseReports notifies the other replicas of a key that it was used here, so that LRU and LFU
 // eviction, OBJECT IDLETIME and OBJECT FREQ count the commands at all nodes.
 //
 // Only a key's coordinator evicts it, but under LRU and LFU all replicas get the reports: any of
-// them may be the coordinator after a failover. A report is a hint, and a lost one is not sent
-// again. Older releases answer that they do not know the service.
+// them may be the coordinator after a failover. Reports are best effort, and a lost one is not sent
+// again. Older releases respond that they do not know the service.
 //
 //     request = (db varint, key sized, uses varint) …          response: empty
 //
@@ -31,7 +31,7 @@ class UseReports final : private storage::UseObserver {
  public:
   // A batch is sent this long after its first use, and has each key once.
   static constexpr uint64_t kBatchUs = 50'000;
-  // So many keys of a batch are reported at once; others only once per period.
+  // Up to this many keys of a batch are reported on every use, and the others once per period.
   static constexpr size_t kPromptKeys = 512;
   // Longer keys are not reported.
   static constexpr size_t kKeyBytesMax = size_t{64} << 10;

@@ -1,13 +1,14 @@
-// SlotSweep: lets go what is no longer needed here: removed keys (docs/internals/merging.md,
-// "Tombstones and flushes"), slots that other nodes hold now, and slots with a damaged row, to be
-// brought anew.
+// SlotSweep is the garbage collector of a shard in a cluster. It removes tombstones
+// (docs/internals/merging.md, "Tombstones and flushes"), drops slots of which this node is no
+// longer a replica, and drops slots with a damaged row, which are then pulled again.
 //
-// Of each it first asks whether the other members have on disk all that the slot's clock here says.
-// All members must be well: one that is away may still have what was removed, or need what is here.
+// For each slot it first checks that the other members have on disk everything that the local slot
+// clock covers. All members must be healthy, because one that is down may still have a removed key,
+// or may need the local data.
 //
-// A cache removes a key for each one that it stores, and keeps the tombstones in memory. So it has
-// a second series of rounds, for tombstones only, whose pace follows the rate of changes.
-// Thread: the shard's.
+// A cache evicts a key for each one that it stores, and keeps the tombstones in memory. So it runs
+// a second series of rounds, for tombstones only, whose pace follows the rate of changes. Thread:
+// the shard's.
 #pragma once
 
 #include <cstddef>
@@ -28,8 +29,8 @@ class SlotSweep {
  public:
   static constexpr uint64_t kEveryUs = 10'000'000;
 
-  // `offer` asks a node to catch up with what is here; `renew` drops a slot and brings it from
-  // other replicas, which have all of it. REQUIRES: all outlive it.
+  // `offer` tells a node to catch up with this one. `renew` drops a slot and pulls it from the
+  // other replicas, which have all of it. REQUIRES: the references outlive it.
   SlotSweep(runtime::Loop& loop, cluster::PeerCalls& calls, storage::ShardStore& store,
             const object::ActorTable& actors, std::function<void(const object::NodeId&)> offer,
             std::function<void(uint16_t slot)> renew);
@@ -37,43 +38,45 @@ class SlotSweep {
   void set_view(std::shared_ptr<const cluster::ClusterView> view);
 
  private:
+  // One request to all members about a list of slots, and the sweep of those slots that follows.
   struct Round {
     std::vector<repair::SlotClock> slots;
     uint64_t ring_digest = 0;
-    std::vector<bool> may_go;  // by slot
-    size_t missing = 0;        // answers
+    std::vector<bool> may_sweep;  // for each of `slots`: no response so far forbids sweeping it
+    size_t missing = 0;           // responses that have not arrived
     bool of_cache = false;
     bool too_early = false;      // a replica did not have the changes of most slots yet
-    size_t next = 0;             // slot to be let go
-    size_t turn_slots = 0;       // that may still be let go in this turn, …
-    uint64_t turn_until_us = 0;  // … and until when
+    size_t next = 0;             // the index of the next slot to sweep
+    size_t turn_slots = 0;       // how many more slots this turn may sweep
+    uint64_t turn_until_us = 0;  // when this turn must stop sweeping
   };
-  // Rounds that follow one another through the slots.
+  // A series of rounds that cycles through the slots.
   struct Series {
     unsigned next_slot = 0;
-    std::vector<repair::SlotClock> noted = {};  // for the next round
-    std::weak_ptr<Round> round = {};            // the last one
+    std::vector<repair::SlotClock> noted = {};  // the slots and clocks of the next round
+    std::weak_ptr<Round> round = {};            // the last round; expired once it has ended
   };
-  // Fewer tombstones, or fewer than one in so many entries, are not worth a walk of their slot.
+  // A slot is not worth scanning if it has fewer than `tombstones` tombstones, or fewer than one
+  // per `entries_per_tombstone` entries.
   struct Threshold {
     uint64_t tombstones = 0, entries_per_tombstone = 0;
   };
 
   bool all_healthy() const;
   bool held_here(uint16_t slot) const { return view_->holds(slot, view_->self()); }
-  void look();
+  void tick();
   void note_slots();
-  void follow_settings();
-  void look_at_cache();
+  void apply_settings();
+  void tick_cache();
   void note_cache_slots();
-  uint16_t take_slot(Series& series) const;
-  void ask(Series& series);
+  uint16_t next_slot_of(Series& series) const;
+  void send_round(Series& series);
   bool has_tombstones(uint16_t slot, Threshold threshold) const;
-  void answered(const std::shared_ptr<Round>& round, cluster::ClusterView::Place member,
-                const cluster::PeerCalls::Response& answer);
-  void keep_what_is_late(Round& round, const repair::CompareRequest& ahead);
-  void let_go_in_new_turn(const std::shared_ptr<Round>& round);
-  void let_go(const std::shared_ptr<Round>& round);
+  void on_response(const std::shared_ptr<Round>& round, cluster::ClusterView::Place member,
+                   const cluster::PeerCalls::Response& response);
+  void keep_slots_with_late_changes(Round& round, const repair::CompareRequest& ahead);
+  void sweep_in_new_turn(const std::shared_ptr<Round>& round);
+  void sweep(const std::shared_ptr<Round>& round);
 
   runtime::Loop& loop_;
   cluster::PeerCalls& calls_;
@@ -84,13 +87,15 @@ class SlotSweep {
   std::shared_ptr<const cluster::ClusterView> view_;
   Series regular_, cache_;
   uint64_t cache_changes_ = 0;    // the store's count at the last tick
-  uint64_t cache_slots_due_ = 0;  // to be looked at
-  // Between noting a round's clocks and asking for them, so that the replicas have the changes.
+  uint64_t cache_slots_due_ = 0;  // how many slots are due to be checked
+  // The delay between noting a round's clocks and sending them, which lets the replicas get the
+  // changes.
   unsigned cache_delay_ticks_ = 1, cache_waited_ticks_ = 0;
+  // The result of a slot's last sweep.
   struct Swept {
-    uint64_t dots = 0;         // in the clock that all had
-    uint32_t kept = 0;         // tombstones that could not go yet, …
-    uint32_t checkpoints = 0;  // … until another checkpoint has completed
+    uint64_t dots = 0;         // the number of dots in the clock that all members covered
+    uint32_t kept = 0;         // tombstones that must stay until the next checkpoint completes
+    uint32_t checkpoints = 0;  // the count of completed checkpoints at that time
   };
   std::vector<Swept> swept_;  // by slot
   std::unique_ptr<runtime::Timer> timer_, cache_timer_;

@@ -1,9 +1,10 @@
-// SlotTransfer: a node that joins gets its slots (docs/internals/cluster.md, "Joining"). A node
-// that leaves conducts its stages in the same way.
+// SlotTransfer moves slots to this node while a member joins or leaves, and runs the stages of that
+// change if this node is in charge of it (docs/internals/cluster.md, "Joining").
 //
-// In each stage the node asks every member that holds slots whether it goes along, until all do.
-// While it joins it then pulls its slots from all nodes that held them and answer, N - W + 1 at
-// least: so it misses no write that has its W copies. done() is told at the end of the stage.
+// In each stage, the node in charge polls every member that stores slots until all have confirmed
+// the new ring. A joining node then pulls its slots from all their previous replicas that respond,
+// and from at least N - W + 1 of them, so it misses no write that has W copies. Parts::done is
+// called at the end of the stage.
 //
 // Thread: the shard's. Units: microseconds.
 #pragma once
@@ -26,32 +27,32 @@ namespace quorate::coordinator {
 class SlotTransfer {
  public:
   static constexpr uint64_t kRetryUs = 200'000;
-  static constexpr size_t kAtATimeMax = 256;  // slots
+  static constexpr size_t kAtATimeMax = 256;  // slots that are pulled concurrently
 
   enum class Stage : uint8_t { none, confirming, pulling, done };
   struct Progress {
     Stage stage = Stage::none;
-    size_t slots = 0, pulled = 0;  // to be taken over
-    uint64_t failed = 0;           // attempts, ever
+    size_t slots = 0, pulled = 0;  // slots to take over, and how many of them are here
+    uint64_t failed = 0;           // failed pulls, under all rings
   };
   struct Parts {
     runtime::Loop& loop;
     cluster::PeerCalls& calls;
     repair::SlotPuller& puller;
-    // Whether what this node changed under other rings has its copies.
-    std::function<bool()> at_rest;
-    // May be null.
+    // Whether the changes that this node made under earlier rings have reached their replicas.
+    std::function<bool()> changes_delivered;
+    // Called when a stage that this node is in charge of has ended. It may be null.
     std::function<void(uint64_t ring_digest)> done;
   };
 
-  // Of one shard of `shards`. Serves PeerService::confirm_stage from now on. REQUIRES: the parts
-  // outlive it.
+  // Works for shard number `shard` of `shards`, and serves PeerService::confirm_stage from now on.
+  // REQUIRES: the parts outlive it.
   SlotTransfer(Parts parts, unsigned shard, unsigned shards);
   SlotTransfer(const SlotTransfer&) = delete;
   SlotTransfer& operator=(const SlotTransfer&) = delete;
 
   void set_view(std::shared_ptr<const cluster::ClusterView> view);
-  // Under this ring.
+  // Returns the progress under the current ring.
   const Progress& progress() const { return progress_; }
   runtime::ProgressStats pulling() const { return pulling_.stats(); }
   uint64_t ring_digest() const { return view_ == nullptr ? 0 : view_->ring_digest(); }
@@ -61,11 +62,11 @@ class SlotTransfer {
   void begin();
   bool is_current(uint64_t attempt) const { return attempt == attempt_; }
   void note_unconfirmed();
-  void look_again();
+  void recheck_members();
   void confirm();
-  void confirmed(const object::NodeId& member, bool goes_along);
+  void confirmed(const object::NodeId& member, bool has_confirmed);
   void all_confirmed();
-  bool coordinates_stages() const;  // this node does
+  bool coordinates_stages() const;  // whether this node is in charge of the join or leave
   std::span<const cluster::ClusterView::Place> holders(uint16_t slot) const;
   bool lacks(uint16_t slot) const;
   void pull_slots();
@@ -80,16 +81,17 @@ class SlotTransfer {
   std::shared_ptr<const cluster::ClusterView> view_;
   Progress progress_;
   runtime::Progress pulling_{parts_.loop.clock(), "Taking over slots", "slots"};
-  uint64_t attempt_ = 0;  // what is under way for another is void
-  bool conducts_ = false;
-  std::vector<object::NodeId> along_;        // joining nodes that go along
-  std::vector<object::NodeId> unconfirmed_;  // of those that hold slots
-  std::vector<object::NodeId> asked_;        // of them
-  std::deque<uint16_t> waiting_;             // slots
+  uint64_t attempt_ = 0;  // callbacks of earlier attempts are ignored
+  bool in_charge_ = false;
+  std::vector<object::NodeId> confirmed_;    // members that have confirmed the ring
+  std::vector<object::NodeId> unconfirmed_;  // members with slots that have not
+  std::vector<object::NodeId> requested_;    // members with a request in flight
+  std::deque<uint16_t> waiting_;             // slots that are still to be pulled
   std::vector<uint16_t> failed_;
-  size_t under_way_ = 0;
-  bool starting_ = false;  // slots
-  // If this node conducts the leaving of another: whether it has the slots that it gets itself.
+  size_t pulls_in_flight_ = 0;
+  bool starting_ = false;  // start_slots() is running
+  // If this node is in charge of another node's leaving, this says whether it has pulled the slots
+  // that it gains itself.
   bool has_own_ = false;
   std::unique_ptr<runtime::Timer> retry_;
 };

@@ -1,10 +1,11 @@
-// CatchUp: brings this node up to other replicas (docs/internals/cluster.md, "Catching up"): to
-// each of them once when a life begins, and to any that says that this node has missed changes.
+// CatchUp runs anti-entropy for a replica that may have missed changes: it pulls all slots that
+// this node shares with another (docs/internals/cluster.md, "Catching up"). It does so once with
+// each member after a start, and whenever a member reports that this node has missed changes.
 //
-// Such a replica asks until this node answers that it is done (Replicator). So nothing need be
-// remembered: after a start, or if a slot could not be pulled, the next question begins anew. As
-// long as this node has not caught up with some healthy member it is behind(): a quorum that counts
-// it proves nothing. Thread: the shard's. Units: microseconds.
+// That member's Replicator repeats its request until this node responds `done`. So no state needs
+// to be persisted: after a restart or a failed pull, the next request starts a new round. Until the
+// first round with every healthy member is complete, this node is behind(), and its copy must not
+// count in a read quorum. Thread: the shard's. Units: microseconds.
 #pragma once
 
 #include <cstdint>
@@ -25,57 +26,58 @@ namespace quorate::coordinator {
 class CatchUp {
  public:
   static constexpr uint64_t kRetryUs = 2'000'000;
-  enum class Response : uint8_t { there = 0, working = 1, done = 2 };
+  enum class Response : uint8_t { reachable = 0, working = 1, done = 2 };
 
   struct Parts {
     runtime::Loop& loop;
     cluster::PeerCalls& calls;
     repair::SlotPuller& puller;
   };
-  // Of one shard of `shards`. Serves PeerService::catch_up from now on. REQUIRES: the parts outlive
-  // it.
+  // Works for shard number `shard` of `shards`, and serves PeerService::catch_up from now on.
+  // REQUIRES: the parts outlive it.
   CatchUp(Parts parts, unsigned shard, unsigned shards);
   CatchUp(const CatchUp&) = delete;
   CatchUp& operator=(const CatchUp&) = delete;
 
   void set_view(std::shared_ptr<const cluster::ClusterView> view);
-  // Whether all that the node had of shared slots when it was first met in this life is here.
+  // Whether the first round with the node since this process started has succeeded.
   bool has_met(const object::NodeId& node) const;
-  // Whether there is a member of the last view, healthy and not joining, of which that is not so.
+  // Whether the first round with some healthy member that is not joining has not succeeded yet.
   bool behind() const { return behind_; }
   // A slot counts once for each node that it is pulled from.
   runtime::ProgressStats progress() const { return progress_.stats(); }
 
-  // "Are you there?", and "catch up with me": `round` names what the sender dropped, so that an
-  // answer to an earlier question is not taken for one to this.
-  static std::string probe();
-  static std::string question(uint64_t round);
-  // Nothing if it cannot be read.
-  static std::optional<Response> response_of(std::string_view body);
+  // Encode the two requests. A probe only checks that the node is reachable. The other request
+  // tells it to catch up with the sender; `round` identifies the gap in replication, so that an
+  // earlier catch-up is not mistaken for this one.
+  static std::string encode_probe();
+  static std::string encode_request(uint64_t round);
+  // Returns nothing for a malformed response.
+  static std::optional<Response> decode_response(std::string_view body);
 
  private:
-  // All slots that are shared with another node, pulled once each.
+  // One pull of every slot that is shared with another node.
   struct Round {
     object::NodeId from{};
-    uint64_t number = 0;  // the sender's; 0: of the first meeting
+    uint64_t number = 0;  // chosen by the sender; 0 for the first round after a start
     size_t slots = 0, missing = 0, failed = 0;
   };
   using RoundRef = std::shared_ptr<Round>;
 
   void serve(const object::NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply);
-  Response work_on(const object::NodeId& from, uint64_t round);
-  void meet();
+  Response handle_round(const object::NodeId& from, uint64_t round);
+  void start_first_rounds();
   void start(const RoundRef& round);
   void pulled(const RoundRef& round, const runtime::Status& status);
   bool waits_for(const cluster::ClusterView::Node& node) const;
-  void look_whether_behind();
+  void update_behind();
 
   runtime::Loop& loop_;
   repair::SlotPuller& puller_;
   const unsigned shard_, shards_;
   std::shared_ptr<const cluster::ClusterView> view_;
-  std::map<object::NodeId, RoundRef> asked_;  // the last of each node that ever asked
-  std::map<object::NodeId, RoundRef> first_;  // of each node that was met
+  std::map<object::NodeId, RoundRef> requested_;  // the last round that each node requested
+  std::map<object::NodeId, RoundRef> first_;      // the first round with each node
   std::unique_ptr<runtime::Timer> retry_;
   runtime::Progress progress_{loop_.clock(), "Catching up", "slots"};
   bool behind_ = false;

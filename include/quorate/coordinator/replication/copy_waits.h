@@ -1,10 +1,10 @@
-// CopyWaits: what waits until so many other replicas have what a shard has changed: replies to
-// writes with a W of their own (docs/internals/cluster.md), and WAIT.
+// CopyWaits holds the requests that wait for a number of copies other than the cluster's W: writes
+// with a W of their own, and WAIT (docs/internals/cluster.md, "Own quorums and WAIT").
 //
-// A waiter names slots and how many replicas beside this node must have, durably, every change of
-// each made here up to a turn (WriteQuorumTracker::is_committed). It is called once: when all have
-// that, or when its time has passed. An acknowledgement looks only at those waiters whose turn it
-// is news for. Thread: the shard's. Units: microseconds.
+// A waiter names slots, a turn, and how many other replicas must have stored the slots' changes up
+// to that turn. WriteQuorumTracker::is_committed decides whether they have. The waiter is called
+// exactly once: when they have, or when its timeout passes. An acknowledgement only checks the
+// waiters of the turns that it covers. Thread: the shard's. Units: microseconds.
 #pragma once
 
 #include <boost/container/small_vector.hpp>
@@ -29,18 +29,20 @@ class CopyWaits {
   using Needs = boost::container::small_vector<Need, 4>;
   using Done = std::move_only_function<void(bool reached)>;
 
-  static constexpr uint64_t kRequestTimeoutUs = 10'000'000;  // a question waits no longer
+  // The longest wait that a peer may request.
+  static constexpr uint64_t kRequestTimeoutUs = 10'000'000;
 
+  // A request to count the copies of some slots, for WAIT.
   struct Question {
     object::SlotSet slots;
-    unsigned wanted = 0;      // copies; as long as there are fewer, the answer waits
-    uint64_t timeout_us = 0;  // for so long
+    unsigned wanted = 0;      // the response is delayed while there are fewer copies
+    uint64_t timeout_us = 0;  // the limit of that delay
   };
-  static std::string encode(const Question& question);
+  static std::string encode(const Question& request);
   static std::optional<Question> decode(std::string_view bytes);
 
-  // Serves PeerService::count_copies from now on. REQUIRES: all outlive it, and the replicator has
-  // no other listener.
+  // Serves PeerService::count_copies from now on. REQUIRES: all arguments outlive it, and nothing
+  // else uses Replicator::on_acknowledged().
   CopyWaits(runtime::Loop& loop, cluster::PeerCalls& calls, Replicator& replicator);
   ~CopyWaits();
   CopyWaits(const CopyWaits&) = delete;
@@ -49,13 +51,13 @@ class CopyWaits {
   // `done` may be called before this returns.
   void wait(Needs needs, uint64_t turn, uint64_t timeout_us, Done done);
   bool reached(const Needs& needs, uint64_t turn) const;
-  // How many other replicas have all that was changed here in the slots up to now. `done` may be
-  // called before this returns.
+  // Counts the other replicas that have all changes that this shard has made in the slots so far.
+  // `done` may be called before this returns.
   using Counted = std::move_only_function<void(unsigned copies)>;
-  void count(const Question& question, Counted done);
-  // The same for what another node changed; nothing if it does not answer.
+  void count(const Question& request, Counted done);
+  // Runs count() on another node. `done` gets nothing if that node does not respond.
   using Responded = std::move_only_function<void(std::optional<unsigned> copies)>;
-  void ask(const object::NodeId& node, const Question& question, Responded done);
+  void ask(const object::NodeId& node, const Question& request, Responded done);
   size_t size() const { return waiters_.size(); }
 
  private:
@@ -66,7 +68,7 @@ class CopyWaits {
   };
   using Waiters = std::multimap<uint64_t, Waiter>;  // by turn
 
-  void heard(uint64_t first, uint64_t end);
+  void wake_waiters(uint64_t first, uint64_t end);
 
   runtime::Loop& loop_;
   cluster::PeerCalls& calls_;

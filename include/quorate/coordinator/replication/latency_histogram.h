@@ -1,8 +1,8 @@
-// LatencyHistogram: how long things took, in eight buckets for each power of two.
+// LatencyHistogram is a log-linear histogram of durations, with eight buckets per power of two.
 //
-// Any percentile is within 1/8 of the true value and never below it. Fixed size; recording
-// allocates nothing, adding two makes one of both. Thread: any one. Units: microseconds, up to 2^32
-// (71 minutes; more counts as that).
+// A percentile is at most 1/8 above the true value, and never below it. The size is fixed, so
+// recording does not allocate. Thread: any one. Units: microseconds, up to 2^32 (71 minutes);
+// longer durations count as that.
 #pragma once
 
 #include <algorithm>

@@ -1,4 +1,5 @@
-// What replication needs from read leases (coordinator/reads/replica_reads.h). Thread: the shard's.
+// ReadLeaseObserver is the interface through which Replicator calls the read lease protocol
+// (reads/replica_reads.h). Thread: the shard's.
 #pragma once
 
 #include <cstdint>
@@ -13,14 +14,15 @@ namespace quorate::coordinator {
 struct LeaseStamp {
   uint64_t term = 0;       // identifies the lease; 0 if the receiver holds none
   uint64_t sequence = 0;   // the number of the turn
-  uint64_t committed = 0;  // everything up to this number has committed
+  uint64_t committed = 0;  // everything up to this number has committed or timed out
 
   friend bool operator==(const LeaseStamp&, const LeaseStamp&) = default;
 };
 
 struct ChangeSender {
   object::NodeId node{};
-  bool repairs = false;  // it brings this node up to others; else it has made the change now
+  // True for anti-entropy and read repair, false for a new change of the sender.
+  bool repairs = false;
   LeaseStamp stamp = {};
 };
 

@@ -1,9 +1,9 @@
-// ReplicaMap: which nodes hold what beside this one, as replication needs it.
+// ReplicaMap says, for each slot, which other nodes get this node's changes and how many of them
+// make a write quorum. It is computed from a ClusterView (docs/internals/cluster.md).
 //
-// Slots with the same lists of others are one group. Changes of a group's slots are sent to all of
-// them, and need W copies in each list: of the ring that is in use and, while a member comes, of
-// the other one (docs/internals/cluster.md). Thread: immutable once made, any thread. See
-// docs/internals/cluster.md.
+// Slots with the same other replicas form a group. While a member joins or leaves, a slot has two
+// preference lists, one per ring. A change then goes to the nodes of both, and needs W copies in
+// each, as in Raft's joint consensus. Thread: any; a map is immutable.
 #pragma once
 
 #include <algorithm>
@@ -29,17 +29,18 @@ struct ReplicaMap {
 
     friend bool operator==(const Requirement&, const Requirement&) = default;
   };
+  // The write quorum of one preference list.
   struct Quorum {
-    Requirement others;  // how many of them make W
-    bool own = true;     // this node's copy counts, too
+    Requirement others;
+    bool own = true;  // this node is in the list, so its copy counts
   };
   struct Group {
-    boost::container::small_vector<Peer, 4> peers;  // all that are sent changes
+    boost::container::small_vector<Peer, 4> peers;  // every node that is sent the changes
     boost::container::small_vector<Quorum, 2> quorums;
 
-    // Of the first quorum, the own one included.
+    // The number of copies that the first quorum needs, the local one included.
     unsigned copies_max() const { return quorums.front().others.needed + 1; }
-    // A quorum for changes that need only so many copies.
+    // Returns the requirement for changes that need only `copies` instead of copies_max().
     Requirement lowered(const Quorum& quorum, unsigned copies) const {
       const unsigned less = copies_max() - std::min(copies_max(), copies);
       const unsigned needed = quorum.others.needed;
@@ -47,27 +48,27 @@ struct ReplicaMap {
     }
   };
 
-  std::vector<object::NodeId> peers;  // by Peer
-  std::vector<bool> down;             // by Peer: not seen as healthy
+  std::vector<object::NodeId> peers;  // indexed by Peer
+  std::vector<bool> down;             // indexed by Peer; true if the node is not healthy
   std::vector<Group> groups;
-  std::vector<uint16_t> group_of_slot;  // kNoGroup: of slots that this node does not hold
-  // Of sloppy keys, by slot, while this node leads any of them with stand-ins
-  // (ClusterView::stand_ins); kNoGroup: they are as others of the slot.
+  std::vector<uint16_t> group_of_slot;  // kNoGroup if this node is not a replica of the slot
+  // The group for the sloppy keys of each slot in which this node is the first stand-in
+  // (ClusterView::stand_ins). kNoGroup means that they go where the slot's other keys go.
   std::vector<uint16_t> sloppy_group_of_slot;
-  std::shared_ptr<const cluster::ClusterView> view;  // null unless there are such
+  std::shared_ptr<const cluster::ClusterView> view;  // null if no slot has a sloppy group
 
   uint16_t group_of(const object::Change& change) const {
     if (view == nullptr) [[likely]]
       return group_of_slot[change.slot];
     return group_of_sloppy(change);
   }
-  // Of all that changes of the slot may be sent to.
+  // Returns the group with every node that a change of the slot may be sent to.
   uint16_t widest_group(uint16_t slot) const {
     const uint16_t sloppy = view == nullptr ? kNoGroup : sloppy_group_of_slot[slot];
     return sloppy == kNoGroup ? group_of_slot[slot] : sloppy;
   }
 
-  // W is the cluster's.
+  // Builds the map for the view, with the cluster's W.
   static std::shared_ptr<const ReplicaMap> of(std::shared_ptr<const cluster::ClusterView> view);
 
  private:

@@ -1,15 +1,15 @@
-// Replicator: sends every change of a shard's own to the other replicas of its slot, and applies
-// theirs (docs/internals/cluster.md, "A request").
+// Replicator sends the changes that a shard makes to the other replicas of their slots, and applies
+// the changes that other nodes send (docs/internals/cluster.md, "A request").
 //
-// What a turn has changed goes to each other replica in one message (change_message.h), once the
-// journal has it. A replica answers when its own journal has all of the message, as durably as
-// appendfsync says. decided() is the position of the own journal up to which W copies are known,
-// the own one included, or were given up; answers may not leave before.
+// Once the local journal has the changes of a turn, they go to each replica in one message
+// (change_message.h). A replica acknowledges the message when its own journal has all of it, as
+// durably as appendfsync demands. Replicator reports each acknowledgement to WriteQuorumTracker,
+// which decides whether the turn is committed.
 //
-// A message that is not acknowledged is sent again when the connection is back: applying a change
-// twice is applying it once. A replica that leaves more than `unacknowledged_bytes_max` waiting
-// falls behind: it is told nothing more until it is there again, then asked to catch up
-// (catch_up.h). It is behind() until it says that it has.
+// An unacknowledged message is sent again when the connection is back; applying a change is
+// idempotent. A replica with more than `unacknowledged_bytes_max` in its queue falls behind: it is
+// sent nothing until it responds to a probe, and is then told to catch up (catch_up.h).
+// replica_progress.h describes these states.
 //
 // Thread: the shard's. Units: bytes, microseconds.
 #pragma once
@@ -44,42 +44,44 @@
 namespace quorate::coordinator {
 
 struct ReplicatorSettings {
+  // A turn that has no quorum after this long times out.
   uint64_t write_timeout_us = 2'000'000;
-  uint64_t response_timeout_us = 30'000'000;  // then a message is sent again
-  uint64_t retry_us = 200'000;                // when a replica cannot be reached
-  // For each replica. A message counts as 32 MiB at most, however large its values. Less where the
-  // shard has little memory (Replicator::memory_share).
+  uint64_t response_timeout_us = 30'000'000;  // after this, a message is sent again
+  uint64_t retry_us = 200'000;  // the delay before resending to an unreachable replica
+  // The limit of each replica's queue. A message counts as at most 32 MiB, however large its values
+  // are. The limit is lower if the shard has little memory (Replicator::memory_share).
   size_t unacknowledged_bytes_max = size_t{64} << 20;
+  // Writes are not throttled for a replica that has acknowledged nothing for this long.
   uint64_t stalled_us = 1'500'000;
-  uint64_t catch_up_us = 1'000'000;  // between questions to a replica that fell behind
+  uint64_t catch_up_us = 1'000'000;  // the interval between catch-up requests to a replica
   size_t recent_dots = repair::RecentDots::kCapacity;
 };
 
-// Turns actors that peers name into handles of the own table.
+// Translates the actors that peers name into handles of the local ActorTable.
 class ActorDirectory {
  public:
   virtual ~ActorDirectory() = default;
-  // Calls `done` with a handle for each actor, in their order, at once if all are known; else when
-  // the new ones have been persisted. An error says that they could not be.
+  // Calls `done` with one handle per actor, in the same order. It does so at once if all are known,
+  // and otherwise when the new ones are persisted. An error means that persisting failed.
   using Done = repair::ReplicaAccess::Interned;
   virtual void intern(std::vector<object::Actor> actors, Done done) = 0;
 };
 
-// The promises between this node and other replicas (slot_promises.h, settled_slots.h), as
-// Replicator needs them.
+// What Replicator needs to know about promises: those given to this node as a coordinator
+// (settled_slots.h), and those that it gave as a replica (slot_promises.h).
 class Promises {
  public:
   virtual ~Promises() = default;
-  // Of the last promise that the replica gave to this node; 0: none that counts.
+  // Returns the number of the replica's last promise to this node, or 0 if no promise is valid.
   virtual uint64_t number_of(const object::NodeId& replica) const = 0;
-  // The replica says that the promise of that number does not hold.
+  // The replica has reported that the promise of that number no longer holds.
   virtual void broken_by(const object::NodeId& replica, uint64_t number) = 0;
-  // Whether what this node promised to the other one holds.
+  // Whether this node's promise of that number to the other node still holds for all the slots.
   virtual bool kept(const object::NodeId& to, uint64_t number,
                     std::span<const uint16_t> slots) const = 0;
-  // Whether a change may not be applied yet.
+  // Whether the change must wait for another node's lease to end before it is applied.
   virtual bool must_wait(const object::Change& change, const ChangeSender& from) = 0;
-  // This node has changed something of the slot.
+  // This node has made a change in the slot.
   virtual void changed_here(uint16_t slot) = 0;
   // A change of another node was applied.
   virtual void applied(const object::Change& change, const ChangeSender& from) = 0;
@@ -92,9 +94,13 @@ class Replicator final : public storage::ChangeObserver,
                          public WriteBarrier,
                          public repair::ReplicaAccess {
  public:
-  // What became of changes that were to be applied; the answer to a message.
-  // `unpromised`: applied, but another node may have changed the slot unbeknown to the sender.
-  // `unanswered`: applied, but the answers that an older release sent along were not given.
+  // The one-byte response to a message of changes.
+  //   applied     The replica's journal has the changes.
+  //   malformed   The replica cannot decode them.
+  //   later       It could not apply them now; the sender retries.
+  //   unpromised  It applied them, but another node may have changed the slot without the sender's
+  //               knowledge, so the copy does not count towards the quorum.
+  //   unanswered  It applied them, but ignored the responses that an old release piggybacked.
   enum class Verdict : uint8_t { applied, malformed, later, unpromised, unanswered };
 
   struct Parts {
@@ -103,10 +109,10 @@ class Replicator final : public storage::ChangeObserver,
     ShardCoordinator& coordinator;
     const object::ActorTable& actors;
     ActorDirectory& directory;
-    Promises* promises = nullptr;  // null: there are none
+    Promises* promises = nullptr;  // null if promises are not used
   };
   struct Statistics {
-    uint64_t changes_sent = 0, changes_applied = 0;  // sent: each once, to however many
+    uint64_t changes_sent = 0, changes_applied = 0;  // a change counts once for all replicas
     uint64_t fell_behind = 0;
   };
 
@@ -114,25 +120,28 @@ class Replicator final : public storage::ChangeObserver,
   Replicator(Parts parts, ReplicatorSettings settings);
   ~Replicator() override;
 
-  // Takes effect for changes made from now on. What is under way stays so.
+  // Sets the replicas for changes made from now on. Pending turns keep their quorums.
   void set_map(std::shared_ptr<const ReplicaMap> map);
 
-  // Only replicas that keep their promise of the slot count as copies of what this turn changes.
+  // Declares that this turn relies on the slot's promises: only replicas whose promise still holds
+  // count towards its quorum.
   void rely(uint16_t slot);
-  // Whether something that was changed here in the slot may not have its copies yet; or will not
-  // have them soon, since it was to have fewer than others (lower_write_quorum).
-  bool is_under_way(uint16_t slot) const {
+  // Whether a local change in the slot may still lack its quorum.
+  bool has_pending_changes(uint16_t slot) const {
     return turn_of_slot_[slot] >= tracker_.first_pending_turn();
   }
+  // Whether the slot's last local change was made with a lowered W (lower_write_quorum), so that it
+  // may not have the cluster's W copies any time soon.
   bool has_too_few_copies(uint16_t slot) const { return turn_of_slot_[slot] == kTooFewCopies; }
   uint64_t changes_made() const { return statistics_.changes_sent; }
 
   // REQUIRES: the observer outlives all messages.
   void set_lease_observer(ReadLeaseObserver& observer) { leases_ = &observer; }
-  // No turn is decided before every holder of a read lease has acknowledged it.
+  // While a node holds a read lease, no turn commits before that node has acknowledged it.
+  // REQUIRES: a lease observer is set.
   void set_lease_holder(const object::NodeId& node, bool holds);
-  // Runs `task` once no holder lacks anything that is here of the slots. REQUIRES: their changes
-  // have been sent.
+  // Runs `task` once every holder of a read lease has all local changes of the slots. REQUIRES:
+  // those changes have been sent.
   void after_holders(std::span<const uint16_t> slots, runtime::Task task);
   // Whether the node has missed no turn, and acknowledges about as quickly as the others.
   bool keeps_up(const object::NodeId& node) const;
@@ -160,51 +169,54 @@ class Replicator final : public storage::ChangeObserver,
   // Former names of write_quorum() and pending_from().
   const WriteQuorumTracker& window() const { return tracker_; }
   uint64_t decided() const { return pending_from(); }
-  // Of the shard's latest changes, own and applied.
+  // The dots of the shard's latest changes, both local and received.
   const repair::RecentDots& recent() const { return recent_; }
-  // Sends a batch of changes once; `applied` says whether the node is known to have them.
+  // Sends a batch of changes as a repair, without retries. `applied` is true if the node confirmed
+  // that it has them.
   void push(const object::NodeId& to, std::string_view batch,
             std::move_only_function<void(bool applied)> done);
 
-  // The node's connection can be used again: what it has not acknowledged is sent once more.
-  void on_up(const object::NodeId& node) { ask_again(peer_index(node)); }
-  // Whether the replicas of the slot keep up with what is changed here: less than half of what they
-  // may leave unacknowledged waits for each. Not asked of a replica that is down, has fallen
-  // behind, or has acknowledged nothing for stalled_us: it must fall behind rather than hold up the
-  // others.
-  bool has_room(uint16_t slot) const;
-  // Is told, once, when something was acknowledged after has_room() has been false. Another map may
-  // make room, too.
-  void on_send_window_open(std::function<void()> told) { room_told_ = std::move(told); }
-  // Asks the node, until it has done so, to catch up with what is here.
+  // Resends the node's unacknowledged messages. Call it when the connection is usable again.
+  void on_up(const object::NodeId& node) { resend(peer_index(node)); }
+  // Flow control: whether every replica of the slot has less than half its limit in its queue. A
+  // replica that is down, is being probed, or has acknowledged nothing for stalled_us is ignored:
+  // it should fall behind rather than delay the writes.
+  bool send_window_open(uint16_t slot) const;
+  // Sets the callback for the first acknowledgement after send_window_open() has returned false. A
+  // new map may open the window, too, without this callback.
+  void on_send_window_open(std::function<void()> callback) {
+    on_send_window_open_ = std::move(callback);
+  }
+  // Tells the node to catch up with this one, and repeats that until it has done so.
   void offer(const object::NodeId& node);
   // Whether the node missed changes that will not be sent again, and has not caught up since.
   bool behind(const object::NodeId& node) const;
 
-  // What is changed from now on needs no more than W copies, the own one included, until this is
-  // called with kWriteQuorumOfCluster.
+  // Changes from now on commit with `write` copies, the local one included, if that is less than
+  // the cluster's W. Passing kWriteQuorumOfCluster restores the cluster's W.
   static constexpr unsigned kWriteQuorumOfCluster = UINT8_MAX;
   void lower_write_quorum(unsigned write) { needed_max_ = write - 1; }
-  // Number of the turn in which what has been changed so far leaves, or left.
+  // The number of the turn that carries the latest change. That turn may not be opened yet.
   uint64_t turn_of_last_change() const {
-    const bool under_way = !turn_groups_.empty() || !quorums_before_.empty();
-    return tracker_.last_turn() + (under_way ? 1 : 0);
+    const bool has_unsent = !turn_groups_.empty() || !quorums_before_.empty();
+    return tracker_.last_turn() + (has_unsent ? 1 : 0);
   }
-  // Whether all that was changed here up to the turn has its copies, and is at every healthy
-  // replica. One that has acknowledged nothing for longer than the patience is not waited for.
-  bool has_delivered(uint64_t turn, uint64_t patience_us = UINT64_MAX) const;
-  // The same of changes that were given up, and of what only this node's disk had at its start.
+  // Whether no turn up to this one is pending, and every healthy replica has acknowledged them all.
+  // A replica whose oldest unacknowledged message is older than `timeout_us` is not waited for.
+  bool has_delivered(uint64_t turn, uint64_t timeout_us = UINT64_MAX) const;
+  // Whether every healthy replica has the changes that timed out.
   bool has_delivered_timed_out() const;
+  // Whether every healthy replica has the changes that this node stored before it started.
   bool has_delivered_earlier_incarnations() const;
-  // Of the slots, one for each set of other replicas.
+  // Picks one of the slots for each distinct set of replicas.
   std::vector<uint16_t> one_of_each_group(const object::SlotSet& slots) const;
-  // Is told of turns [first, end) that a replica has now, too.
-  using Heard = std::function<void(uint64_t first, uint64_t end)>;
-  void on_acknowledged(Heard heard) { heard_ = std::move(heard); }
+  // Receives the range [first, end) of turns that may have gained a copy.
+  using AcknowledgementListener = std::function<void(uint64_t first, uint64_t end)>;
+  void on_acknowledged(AcknowledgementListener listener) { on_acknowledged_ = std::move(listener); }
   const Statistics& statistics() const { return statistics_; }
-  // Until turns of changes had their copies, or were given up.
+  // The time from opening a turn until it committed or timed out.
   const LatencyHistogram& latency() const { return latency_; }
-  // What the node has not acknowledged yet.
+  // Returns the size and the age of the node's queue.
   ClusterStats::Peer stats_of(const object::NodeId& node) const;
 
  private:
@@ -258,52 +270,55 @@ class Replicator final : public storage::ChangeObserver,
   void update_holder_limit();
   void add_quorums(uint16_t number, std::vector<ReplicaMap::Requirement>& quorums) const;
   uint64_t write_timeout_us() const;
-  void send(PeerIndex index, uint64_t turn);
-  void ask(PeerIndex index, Message& message);
-  void ask_again(PeerIndex index);
-  void answered(PeerIndex index, uint64_t turn, cluster::PeerCalls::Response answer);
+  void queue_turn(PeerIndex index, uint64_t turn);
+  void send_message(PeerIndex index, Message& message);
+  void resend(PeerIndex index);
+  void on_response(PeerIndex index, uint64_t turn, cluster::PeerCalls::Response response);
   void acknowledged(PeerIndex index, Message& message);
   void retry_later(PeerIndex index);
   void fall_behind(PeerIndex index, const char* why);
   void resume_sending(PeerIndex index);
   void begin_round(PeerIndex index);
   void catch_up_later(PeerIndex index);
-  void bring_up(PeerIndex index);
-  void told(PeerIndex index, uint64_t round, cluster::PeerCalls::Response answer);
-  bool has_room_for(PeerIndex index) const;
-  // Whether nothing waits for the peer: it is down, or has acknowledged nothing for long.
-  bool is_away(PeerIndex index) const;
+  void request_catch_up(PeerIndex index);
+  void on_catch_up_response(PeerIndex index, uint64_t round, cluster::PeerCalls::Response response);
+  bool peer_window_open(PeerIndex index) const;
+  // Whether writes should not be throttled for the peer: it is down, being probed, or stalled.
+  bool is_unresponsive(PeerIndex index) const;
   size_t memory_share() const;
-  void watch_deadline();
+  void arm_deadline_timer();
   void release_replies();
   void record_latencies();
 
   const Parts parts_;
   const ReplicatorSettings settings_;
   std::unique_ptr<ChangeIntake> intake_;
-  std::unique_ptr<MessageMemory> memory_;  // of messages that were acknowledged
+  std::unique_ptr<MessageMemory> memory_;  // reuses the buffers of acknowledged messages
   repair::RecentDots recent_{settings_.recent_dots};
   uint64_t rounds_ = 0;
   std::shared_ptr<const ReplicaMap> map_;
   WriteQuorumTracker tracker_;
   std::vector<std::unique_ptr<Peer>> peers_;  // by PeerIndex; never removed
-  std::vector<uint64_t> turn_of_slot_ = std::vector<uint64_t>(object::kSlots);  // last changed in
-  uint64_t turn_deadline_us_ = 0;                                               // of the last one
-  std::vector<uint16_t> turn_groups_;                    // changed in this turn
-  std::vector<uint8_t> in_turn_;                         // by group: copies needed, own too
-  std::vector<ReplicaMap::Requirement> quorums_before_;  // … under maps before
-  mutable uint64_t timed_out_delivered_ = 0;             // the last such turn
-  mutable bool earlier_lives_delivered_ = false;         // to all replicas
+  // The last turn that changed each slot, or kTooFewCopies.
+  std::vector<uint64_t> turn_of_slot_ = std::vector<uint64_t>(object::kSlots);
+  uint64_t turn_deadline_us_ = 0;      // the deadline of the last opened turn
+  std::vector<uint16_t> turn_groups_;  // the groups that this turn has changed
+  // By group: the copies that this turn needs, the local one included.
+  std::vector<uint8_t> in_turn_;
+  // The requirements of changes that this turn made under earlier maps.
+  std::vector<ReplicaMap::Requirement> quorums_before_;
+  mutable uint64_t timed_out_delivered_ = 0;             // caches has_delivered_timed_out()
+  mutable bool earlier_incarnations_delivered_ = false;  // to all replicas, none being down
   unsigned needed_max_ = kWriteQuorumOfCluster - 1;
   ReadLeaseObserver* leases_ = nullptr;
-  Heard heard_;
-  std::function<void()> room_told_;
-  mutable bool room_asked_for_ = false;  // has_room() was false
+  AcknowledgementListener on_acknowledged_;
+  std::function<void()> on_send_window_open_;
+  mutable bool send_window_was_full_ = false;  // send_window_open() returned false
   std::unique_ptr<runtime::Timer> deadline_;
   Statistics statistics_;
   LatencyHistogram latency_;
-  std::deque<uint64_t> opened_us_;  // of turns that are not decided
-  uint64_t first_opened_ = 1;       // number of the first of them
+  std::deque<uint64_t> opened_us_;  // when each pending turn was opened
+  uint64_t first_opened_ = 1;       // the number of the first of those turns
 };
 
 }  // namespace quorate::coordinator

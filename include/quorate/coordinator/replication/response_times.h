@@ -1,11 +1,11 @@
-// ResponseTimes: how long other replicas took to answer lately, and so how long a question waits
-// for one of them before another one is asked as well (a hedged request).
+// ResponseTimes tracks the recent response times of other replicas, and derives the delay after
+// which a quorum read sends a hedged request to one more replica.
 //
-// The delay is the p95 of the replica that is quickest by it, of its last kWindow answers or more:
-// one that is slow at all times is not the measure, whatever its share of the questions. Until
-// a replica has answered so often it is kFirstUs. Fixed size for each replica; recording allocates
-// nothing but for a new one. Thread: the shard's. Units: microseconds. See
-// docs/internals/cluster.md. Source: Dean and Barroso, The Tail at Scale (2013).
+// The delay is the lowest p95 of any replica, each taken over at least kWindow responses. So a
+// replica that is always slow does not raise it, however many requests it gets. The delay is
+// kFirstUs until some replica has responded that often. Recording allocates only for a new replica.
+// Thread: the shard's. Units: microseconds. See docs/internals/cluster.md. Source: Dean and
+// Barroso, The Tail at Scale (2013).
 #pragma once
 
 #include <algorithm>
@@ -32,7 +32,7 @@ class ResponseTimes {
     recent.times = {};
     choose();
   }
-  // Replicas for which `stays(id)` is false are no measure any more.
+  // Forgets the replicas for which `stays(id)` is false.
   template <typename Stays>
   void keep(Stays&& stays) {
     std::erase_if(replicas_, [&](const auto& of) { return !stays(of.first); });
@@ -43,7 +43,7 @@ class ResponseTimes {
 
  private:
   struct Recent {
-    LatencyHistogram times;  // since p95_us was taken
+    LatencyHistogram times;  // recorded since p95_us was computed
     uint64_t p95_us = UINT64_MAX;
   };
 

@@ -1,7 +1,7 @@
 // WriteQuorumTracker decides when a quorum write is committed, so that it may be acknowledged to
 // the client (docs/internals/cluster.md). No other class makes that decision: Replicator reports
 // the replicas' acknowledgements to it, and ShardCoordinator and CopyWaits only hold back replies
-// until it has an outcome.
+// until it has an outcome. Under appendfsync always, replies also wait for the local fsync.
 //
 // The unit of commit is a turn: all changes that the shard made in one pass of its event loop. A
 // turn is opened once the local journal has it, and is then in one of three states:

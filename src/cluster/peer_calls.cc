@@ -48,7 +48,7 @@ bool PeerCalls::send(const NodeId& to, Type type, uint64_t id, std::string_view 
   writer.fixed64(id);
   writer.raw(service);
   const bool awaited = type != request_message;  // the caller learns if a request is not sent
-  return links_.send(to, type, head_, body, awaited ? Need::awaited : Need::has_failure);
+  return links_.send(to, type, head_, body, awaited ? Need::awaited : Need::told);
 }
 
 // ---- sending requests

@@ -151,7 +151,7 @@ class ShardRig {
     ShardCoordinator& coordinator = *shard.coordinator;
     coordinator.set_syncs_always(options_.policy == storage::SyncPolicy::always);
     shard.loop->set_turn_end([&coordinator] { (void)coordinator.end_turn(); });
-    shard.store->on_synced([&coordinator] { coordinator.release_committed(); });
+    shard.store->on_synced([&coordinator] { coordinator.release_waiters(); });
   }
 };
 

@@ -30,14 +30,14 @@ TEST(Behind, WhatOneNodeHadIsReadThroughThoseThatHaveJustJoinedIt) {
       ASSERT_EQ(cluster.run(through, {"GET", key_of(i)}), redis::bulk(std::to_string(i)))
           << "seed " << seed << ", key " << i << " through " << through;
     }
-    EXPECT_GT(cluster.node(2).shards()[0].cluster->reads().statistics().asked_besides, 0U);
+    EXPECT_GT(cluster.node(2).shards()[0].cluster->reads().statistics().extra_requests, 0U);
     cluster.world().run_for(20 * kSecond);
     for (unsigned node = 0; node < 3; ++node) {
       auto& shard = cluster.node(node).shards()[0];
       EXPECT_FALSE(shard.cluster->catch_up().behind()) << node;
-      const uint64_t before = shard.cluster->reads().statistics().asked_besides;
+      const uint64_t before = shard.cluster->reads().statistics().extra_requests;
       ASSERT_EQ(cluster.run(node, {"GET", key_of(7)}), redis::bulk("7"));
-      EXPECT_EQ(shard.cluster->reads().statistics().asked_besides, before) << node;
+      EXPECT_EQ(shard.cluster->reads().statistics().extra_requests, before) << node;
     }
   }
 }

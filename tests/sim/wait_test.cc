@@ -114,7 +114,7 @@ TEST_F(Waiting, OfAConnectionThatEndedIsForgotten) {
 
 TEST(WaitQuestions, AreReadWithSuspicion) {
   using coordinator::CopyWaits;
-  CopyWaits::Question question;
+  CopyWaits::CountRequest question;
   question.wanted = 2;
   question.timeout_us = 12345;
   EXPECT_FALSE(CopyWaits::decode(CopyWaits::encode(question))) << "no slots";

@@ -216,7 +216,7 @@ void flush_shard(ShardEngine& engine, const Databases& databases, const object::
   engine.coordinator().after_turn(
       engine.loop(), [&engine, begin, end, done = std::move(done)]() mutable {
         const auto* const cluster = engine.shard_cluster();
-        done(cluster == nullptr || !cluster->replicator().window().given_up(begin, end));
+        done(cluster == nullptr || !cluster->replicator().write_quorum().timed_out(begin, end));
       });
 }
 

@@ -53,7 +53,7 @@ void ShardCoordinator::when_synced(runtime::Task task) {
   sync_waiters_.emplace_back(store_.journal().end_position(), std::move(task));
   after_journal([this] {
     store_.journal().request_sync();
-    loop_.post([this] { release_committed(); });  // in case nothing needs to be synced
+    loop_.post([this] { release_waiters(); });  // in case nothing needs to be synced
   });
 }
 
@@ -61,7 +61,7 @@ runtime::Status ShardCoordinator::end_turn() {
   runtime::Status status = store_.end_turn();
   // Changes that could not be written must not reach other nodes either. A later turn sends them.
   if (barrier_ != nullptr && status) barrier_->end_turn(store_.journal().written_position());
-  if (!deferred_replies_.empty() || !journal_waiters_.empty()) release_committed();
+  if (!deferred_replies_.empty() || !journal_waiters_.empty()) release_waiters();
   return status;
 }
 
@@ -73,7 +73,7 @@ void ShardCoordinator::release(Waiters& waiters, uint64_t position) {
   }
 }
 
-void ShardCoordinator::release_committed() {
+void ShardCoordinator::release_waiters() {
   release(journal_waiters_, journaled());
   if (!sync_waiters_.empty()) release(sync_waiters_, store_.journal().synced_position());
   const uint64_t position = answerable();

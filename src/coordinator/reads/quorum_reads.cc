@@ -127,7 +127,7 @@ void QuorumReads::begin(const CheckRef& check) {
         [this](ClusterView::Place place) { return view_->member(place).healthy(); }));
     check->extra = healthy_candidates - std::min(healthy_candidates, check->missing);
     check->missing += check->extra;
-    if (check->extra != 0) ++statistics_.asked_besides;
+    if (check->extra != 0) ++statistics_.extra_requests;
   }
   if (check->missing == 0) return agreed(check);
   for (unsigned i = check->missing; i > 0; --i) {
@@ -172,7 +172,7 @@ void QuorumReads::require_extra_response(const CheckRef& check) {
   }
   ++check->missing;
   ++check->extra;
-  ++statistics_.asked_besides;
+  ++statistics_.extra_requests;
 }
 
 void QuorumReads::end_turn() {

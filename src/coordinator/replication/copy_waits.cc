@@ -61,7 +61,7 @@ void CopyWaits::wake_waiters(uint64_t first, uint64_t end) {
 
 // ---- WAIT
 
-std::string CopyWaits::encode(const Question& request) {
+std::string CopyWaits::encode(const CountRequest& request) {
   std::string bytes;
   object::ByteWriter out(bytes);
   out.byte(static_cast<uint8_t>(request.wanted));
@@ -70,9 +70,9 @@ std::string CopyWaits::encode(const Question& request) {
   return bytes;
 }
 
-std::optional<CopyWaits::Question> CopyWaits::decode(std::string_view bytes) {
+std::optional<CopyWaits::CountRequest> CopyWaits::decode(std::string_view bytes) {
   object::ByteReader in(bytes);
-  Question request;
+  CountRequest request;
   request.wanted = in.byte();
   request.timeout_us = in.varint();
   const auto slots = object::SlotSet::decode(in);
@@ -83,7 +83,7 @@ std::optional<CopyWaits::Question> CopyWaits::decode(std::string_view bytes) {
 }
 
 // Replicas acknowledge turns in order, so one that has the last opened turn has all earlier ones.
-void CopyWaits::count(const Question& request, Counted done) {
+void CopyWaits::count(const CountRequest& request, Counted done) {
   const uint64_t turn = replicator_.write_quorum().last_turn();
   Needs needs;
   for (const uint16_t slot : replicator_.one_of_each_group(request.slots)) {
@@ -97,7 +97,7 @@ void CopyWaits::count(const Question& request, Counted done) {
   });
 }
 
-void CopyWaits::ask(const object::NodeId& node, const Question& request, Responded done) {
+void CopyWaits::count_at(const object::NodeId& node, const CountRequest& request, Responded done) {
   calls_.call(node, cluster::PeerService::count_copies, encode(request),
               cluster::CallTimeout::while_healthy(request.timeout_us + kResponseTimeoutUs),
               [done = std::move(done)](cluster::PeerCalls::Response response) mutable {

@@ -501,7 +501,7 @@ bool Replicator::behind(const NodeId& node) const {
 
 void Replicator::release_replies() {
   record_latencies();
-  parts_.coordinator.release_committed();
+  parts_.coordinator.release_waiters();
 }
 
 void Replicator::record_latencies() {

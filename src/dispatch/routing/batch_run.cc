@@ -201,7 +201,7 @@ void BatchRun::run(size_t i, const runtime::Status& status) {
 void BatchRun::start_in_cluster() {
   engine_.shard_cluster()->admission().requests_came();
   resolved_ = std::min(engine_.store().journal().written_position(),
-                       engine_.shard_cluster()->replicator().decided());
+                       engine_.shard_cluster()->replicator().pending_from());
   link_requests_of_keys();
   for (size_t i = 0; i < size(); ++i) {
     if (!states_[i].has_predecessor) start_chain(i);
@@ -376,9 +376,9 @@ void BatchRun::await_commit(Group group) {
 void BatchRun::committed(Group group, uint64_t end) {
   if (!in_cluster_) return end_group(group);
   GroupState& state = groups_[group];
-  const auto& window = engine_.shard_cluster()->replicator().window();
-  state.uncertain = window.given_up(begin_, end);
-  state.reads_uncertain = window.given_up(resolved_, end);
+  const auto& write_quorum = engine_.shard_cluster()->replicator().write_quorum();
+  state.uncertain = write_quorum.timed_out(begin_, end);
+  state.reads_uncertain = write_quorum.timed_out(resolved_, end);
   if (state.own != nullptr) return await_own_quorums(group);
   receiver_ == &engine_.loop() ? end_group(group) : post_end(group);
 }

@@ -87,7 +87,7 @@ uint64_t WaitRequest::request_timeout_us() const {
 
 void WaitRequest::send_request(size_t i) {
   const Part& part = parts_[i];
-  CopyWaits::Question request{part.slots, 0, 0};
+  CopyWaits::CountRequest request{part.slots, 0, 0};
   if (part.responded) {
     request.wanted = part.copies + 1;
     request.timeout_us = request_timeout_us();
@@ -98,7 +98,7 @@ void WaitRequest::send_request(size_t i) {
       self->engine_.loop().post([self, i, copies] { self->on_response(i, copies); });
     };
     CopyWaits& waits = engine->shard_cluster()->copy_waits();
-    node ? waits.ask(*node, request, respond) : waits.count(request, respond);
+    node ? waits.count_at(*node, request, respond) : waits.count(request, respond);
   };
   if (part.shard == engine_.shard()) return work();
   engine_.engine(part.shard).loop().post(work);

@@ -403,8 +403,8 @@ class TransactionParticipant::Step : public std::enable_shared_from_this<Step> {
   void respond_when_replicated(uint64_t begin) {
     const uint64_t end = engine_.store().journal().end_position();
     engine_.coordinator().after_turn(engine_.loop(), [self = shared_from_this(), begin, end] {
-      const auto& window = self->engine_.shard_cluster()->replicator().window();
-      self->respond(window.given_up(begin, end) ? Outcome::uncertain : Outcome::done);
+      const auto& write_quorum = self->engine_.shard_cluster()->replicator().write_quorum();
+      self->respond(write_quorum.timed_out(begin, end) ? Outcome::uncertain : Outcome::done);
     });
   }
 

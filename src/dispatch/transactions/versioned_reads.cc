@@ -64,7 +64,7 @@ class LocalReads : public std::enable_shared_from_this<LocalReads> {
         reads_(std::move(reads)),
         done_(std::move(done)),
         committed_(std::min(engine.store().journal().written_position(),
-                            cluster_.replicator().decided())) {}
+                            cluster_.replicator().pending_from())) {}
 
   void start() {
     for (KeyRead* const key : reads_.keys) {
@@ -138,7 +138,7 @@ class LocalReads : public std::enable_shared_from_this<LocalReads> {
     const uint64_t end = engine_.store().journal().end_position();
     engine_.coordinator().after_turn(engine_.loop(), [self = shared_from_this(), end] {
       if (self->awaits_commit_ &&
-          self->cluster_.replicator().window().given_up(self->committed_, end)) {
+          self->cluster_.replicator().write_quorum().timed_out(self->committed_, end)) {
         self->result_.add(read_failure(kReadUncommitted));
       }
       self->finish();

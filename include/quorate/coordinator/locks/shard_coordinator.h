@@ -99,7 +99,7 @@ class ShardCoordinator {
   bool syncs_always() const { return syncs_always_; }
   // Runs the tasks that need not wait any longer. Call it when the journal's synced position or the
   // barrier's pending_from() has advanced.
-  void release_committed();
+  void release_waiters();
 
  private:
   bool ready_slowly(std::span<const object::Key> keys) const;

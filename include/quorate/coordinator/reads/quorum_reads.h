@@ -57,7 +57,7 @@ class QuorumReads {
     uint64_t checks = 0;
     uint64_t repaired_here = 0, repaired_there = 0;  // keys that read repair updated
     uint64_t hedged = 0;                             // keys for which a hedged request was sent
-    uint64_t asked_besides = 0;  // keys that needed an extra replica, because one was behind
+    uint64_t extra_requests = 0;  // keys that needed an extra replica, because one was behind
     uint64_t failed = 0;
   };
 

@@ -33,13 +33,13 @@ class CopyWaits {
   static constexpr uint64_t kRequestTimeoutUs = 10'000'000;
 
   // A request to count the copies of some slots, for WAIT.
-  struct Question {
+  struct CountRequest {
     object::SlotSet slots;
     unsigned wanted = 0;      // the response is delayed while there are fewer copies
     uint64_t timeout_us = 0;  // the limit of that delay
   };
-  static std::string encode(const Question& request);
-  static std::optional<Question> decode(std::string_view bytes);
+  static std::string encode(const CountRequest& request);
+  static std::optional<CountRequest> decode(std::string_view bytes);
 
   // Serves PeerService::count_copies from now on. REQUIRES: all arguments outlive it, and nothing
   // else uses Replicator::on_acknowledged().
@@ -54,10 +54,10 @@ class CopyWaits {
   // Counts the other replicas that have all changes that this shard has made in the slots so far.
   // `done` may be called before this returns.
   using Counted = std::move_only_function<void(unsigned copies)>;
-  void count(const Question& request, Counted done);
+  void count(const CountRequest& request, Counted done);
   // Runs count() on another node. `done` gets nothing if that node does not respond.
   using Responded = std::move_only_function<void(std::optional<unsigned> copies)>;
-  void ask(const object::NodeId& node, const Question& request, Responded done);
+  void count_at(const object::NodeId& node, const CountRequest& request, Responded done);
   size_t size() const { return waiters_.size(); }
 
  private:

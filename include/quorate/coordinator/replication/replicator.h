@@ -166,9 +166,6 @@ class Replicator final : public storage::ChangeObserver,
   }
 
   const WriteQuorumTracker& write_quorum() const { return tracker_; }
-  // Former names of write_quorum() and pending_from().
-  const WriteQuorumTracker& window() const { return tracker_; }
-  uint64_t decided() const { return pending_from(); }
   // The dots of the shard's latest changes, both local and received.
   const repair::RecentDots& recent() const { return recent_; }
   // Sends a batch of changes as a repair, without retries. `applied` is true if the node confirmed

@@ -110,8 +110,6 @@ class WriteQuorumTracker {
   // Whether a change at a position in (after, end] has timed out. Only the last kRemembered runs of
   // such turns are remembered.
   bool timed_out(uint64_t after, uint64_t end) const;
-  // The former name of timed_out().
-  bool given_up(uint64_t after, uint64_t end) const { return timed_out(after, end); }
   // If no turn is pending, this is the number that the next turn will get.
   uint64_t first_pending_turn() const { return first_; }
   // The turn that was opened last, or 0 if none was.

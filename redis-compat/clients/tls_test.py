@@ -292,8 +292,8 @@ class OutgoingConnections(replication_case.ReplicationCase):
         with master.connect() as there, replica.connect() as here:
             there.call("SET", "key", "value")
             here.call("REPLICAOF", "127.0.0.1", port)
-            wait_until("the refusal", lambda: "cannot be followed" in replica.log())
-            self.assertRegex(replica.log(), "cannot be followed.*certificate")
+            wait_until("the refusal", lambda: "cannot be replicated" in replica.log())
+            self.assertRegex(replica.log(), "cannot be replicated.*certificate")
             settings = [word for pair in self.client_files for word in pair]
             self.assertEqual(here.call("CONFIG", "SET", *settings), b"OK")
             wait_until("the key", lambda: here.call("GET", "key") == b"value")

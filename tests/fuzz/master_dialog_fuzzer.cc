@@ -17,14 +17,14 @@ using quorate::redis::StreamPosition;
 
 class Heard final : public MasterProtocol::Listener {
  public:
-  void keys_begin(const StreamPosition& behind, std::optional<uint64_t> bytes) override {
+  void on_rdb_begin(const StreamPosition& behind, std::optional<uint64_t> bytes) override {
     text += "k" + std::to_string(behind.offset) + behind.replication_id;
     marked = !bytes;
   }
-  void keys_come(std::string_view rdb) override { text += rdb; }
-  void keys_end() override {}
-  void stream_goes_on(const std::string& id) override { text += "g" + id; }
-  void stream_comes(std::string_view bytes) override { text += bytes; }
+  void on_rdb_bytes(std::string_view rdb) override { text += rdb; }
+  void on_rdb_end() override {}
+  void on_partial_resync(const std::string& id) override { text += "g" + id; }
+  void on_stream_bytes(std::string_view bytes) override { text += bytes; }
 
   std::string text;
   bool marked = false;

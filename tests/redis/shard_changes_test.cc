@@ -74,7 +74,7 @@ class Changes : public testing::TestWithParam<uint64_t> {
         }
       }
     }
-    changes_.taken();
+    changes_.acknowledge_batch();
   }
 
   // What the key shows, in an order that both servers have.
@@ -246,9 +246,9 @@ class LargeChanges : public Changes {
 
 TEST_F(LargeChanges, BusyQueuesArriveAfterACopyWithoutEverBeingQuiet) {
   send();
-  changes_.begin_copy();
+  changes_.begin_full_sync();
   for (unsigned i = 1; i <= 2 * kLarge; ++i) {
-    if (i == 5) changes_.end_copy();
+    if (i == 5) changes_.end_full_sync();
     const std::string id = std::to_string(kLarge + i) + "-1";
     run({"RPUSH", "list", id});
     run({"LPOP", "list"});
@@ -282,10 +282,10 @@ TEST_F(LargeChanges, ExpiriesOfFieldsFollowACopyInPieces) {
 
 TEST_F(LargeChanges, AReplicaThatJoinsDuringATransferGetsAllPieces) {
   for (int i = 0; i < 5; ++i) send_batch();
-  changes_.begin_copy();
+  changes_.begin_full_sync();
   replica_.run({"FLUSHALL"});
   send();
-  changes_.end_copy();
+  changes_.end_full_sync();
   send();
   expect_all_same();
 }

@@ -95,25 +95,25 @@ void join_stream(CommandContext& context, std::string_view replication_id, uint6
   ShardEngine& home = context.engine;
   const auto finish = shared_finish(context);
   const std::string_view address = client.peer_address;
-  NewReader reader{.client = client.id,
-                   .shard = home.shard(),
-                   .address = std::string(address.substr(0, address.rfind(':'))),
-                   .port = client.listening_port,
-                   .replication_id = std::string(replication_id),
-                   .offset = offset,
-                   .early = replication_id.empty()};
-  reader.answer = [&home, finish](const std::string& text) {
+  NewReplica replica{.client = client.id,
+                     .shard = home.shard(),
+                     .address = std::string(address.substr(0, address.rfind(':'))),
+                     .port = client.listening_port,
+                     .replication_id = std::string(replication_id),
+                     .offset = offset,
+                     .legacy_sync = replication_id.empty()};
+  replica.answer = [&home, finish](const std::string& text) {
     home.loop().post([finish, text] { (*finish)([&](ReplyWriter& reply) { reply.raw(text); }); });
   };
-  SyncRequest request{reader.address, reader.port, reader.replication_id, failover};
+  SyncRequest request{replica.address, replica.port, replica.replication_id, failover};
   if (request.ip.starts_with('[')) request.ip = request.ip.substr(1, request.ip.size() - 2);
-  admit_replica(home, request, [&home, &client, reader](const std::string& error) {
-    if (!error.empty()) return reader.answer("-" + error + "\r\n");
+  admit_replica(home, request, [&home, &client, replica](const std::string& error) {
+    if (!error.empty()) return replica.answer("-" + error + "\r\n");
     if (home.clients().state_of(client.id) == nullptr) return;  // It has disconnected meanwhile.
     client.replicates = true;
     client.replies = Replies::none;  // to what it sends from now on
     ShardEngine& first = home.engine(0);
-    first.loop().post([&first, reader] { first.outgoing().join(reader); });
+    first.loop().post([&first, replica] { first.outgoing().join(replica); });
   });
 }
 

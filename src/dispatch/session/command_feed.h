@@ -1,6 +1,6 @@
 // CommandFeed replays the commands from another server's files, in order. It suits a load that
 // starts over if it is interrupted; a replication stream, which must not, is replayed by
-// psync/replica/stream_feed.h.
+// psync/replica/stream_applier.h.
 //
 // The commands are routed like those of any client (dispatch/session/local_client.h), but have
 // fewer restrictions. They may exceed `maxmemory`. A transaction may select databases and use

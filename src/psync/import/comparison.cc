@@ -26,7 +26,7 @@
 namespace quorate::redis {
 namespace {
 
-constexpr uint64_t kSecondLookUs = 2'000'000;
+constexpr uint64_t kRecheckDelayUs = 2'000'000;
 constexpr uint64_t kSamplingUs = 5'000'000, kSamplingPauseUs = 1000;
 constexpr size_t kSuspectsMax = 1'000'000;
 
@@ -69,9 +69,9 @@ class Suspect {
   std::string error_;
 };
 
-runtime::Result<std::vector<KeySample>> read_samples(const TypeTable& types, Work& work,
+runtime::Result<std::vector<KeySample>> read_samples(const TypeTable& types, Worker& worker,
                                                      RemoteServer& server, const KeyPage& page) {
-  auto values = read_values(types, work, server, page.db, page.keys);
+  auto values = read_values(types, worker, server, page.db, page.keys);
   if (!values) return std::unexpected(values.error());
   std::vector<KeySample> samples;
   samples.reserve(values->size());
@@ -91,47 +91,47 @@ class Comparison {
  public:
   explicit Comparison(const Copying& copying) : copying_(copying) {}
 
-  runtime::Status run(Work& work) {
-    const auto both = read_topologies(work, copying_);
+  runtime::Status run(Worker& worker) {
+    const auto both = read_topologies(worker, copying_);
     if (!both) return std::unexpected(both.error());
     for (const Side side : {Side::source, Side::target}) {
-      auto status = for_each_page(work, copying_, *both, side,
-                                  [this, side](Work& own, Servers& servers, const KeyPage& page) {
+      auto status = for_each_page(worker, copying_, *both, side,
+                                  [this, side](Worker& own, Servers& servers, const KeyPage& page) {
                                     return compare(own, servers, page, side);
                                   });
       if (!status) return status;
     }
     copying_.say(
         fmt::format("{} keys compared, {} to be looked at again", compared_, suspects_.size()));
-    if (auto status = examine_suspects(work, *both); !status) return status;
+    if (auto status = examine_suspects(worker, *both); !status) return status;
     for (const auto& [key, suspect] : suspects_) judge(name_of_key(key.first, key.second), suspect);
-    compare_libraries(work, *both);
+    compare_libraries(worker, *both);
     return conclude(copying_, {&different_, &not_compared_, &libraries_});
   }
 
  private:
-  // Of the target only keys are of interest that the source does not have.
-  runtime::Status compare(Work& work, Servers& servers, const KeyPage& page, Side side) {
+  // Of the target's keys, only those that the source lacks remain to be compared.
+  runtime::Status compare(Worker& worker, Servers& servers, const KeyPage& page, Side side) {
     if (side == Side::source) {
       compared_ += page.keys.size();
-      return look(work, servers, page);
+      return compare_page(worker, servers, page);
     }
-    Questions questions;
-    for (const std::string& key : page.keys) questions.add({"PTTL", key});
-    const auto replies = servers.source.ask(work, page.db, questions);
+    Pipeline pipeline;
+    for (const std::string& key : page.keys) pipeline.add({"PTTL", key});
+    const auto replies = servers.source.execute(worker, page.db, pipeline);
     if (!replies) return std::unexpected(replies.error());
     KeyPage alone{.db = page.db};
     for (size_t i = 0; i < page.keys.size(); ++i) {
       if (integer_in_reply((*replies)->each[i]).value_or(-2) == -2)
         alone.keys.push_back(page.keys[i]);
     }
-    return alone.keys.empty() ? runtime::Status() : look(work, servers, alone);
+    return alone.keys.empty() ? runtime::Status() : compare_page(worker, servers, alone);
   }
 
-  runtime::Status look(Work& work, Servers& servers, const KeyPage& page) {
-    const auto before = read_samples(copying_.types, work, servers.source, page);
+  runtime::Status compare_page(Worker& worker, Servers& servers, const KeyPage& page) {
+    const auto before = read_samples(copying_.types, worker, servers.source, page);
     if (!before) return std::unexpected(before.error());
-    const auto target = read_samples(copying_.types, work, servers.target, page);
+    const auto target = read_samples(copying_.types, worker, servers.target, page);
     if (!target) return std::unexpected(target.error());
     KeyPage unequal{.db = page.db};
     std::vector<size_t> places;
@@ -144,7 +144,7 @@ class Comparison {
       }
     }
     if (places.empty()) return {};
-    const auto after = read_samples(copying_.types, work, servers.source, unequal);
+    const auto after = read_samples(copying_.types, worker, servers.source, unequal);
     if (!after) return std::unexpected(after.error());
     for (size_t i = 0; i < places.size(); ++i) {
       const size_t at = places[i];
@@ -157,12 +157,12 @@ class Comparison {
     return runtime::fail(fmt::format("more than {} keys differ", kSuspectsMax));
   }
 
-  runtime::Status examine_suspects(Work& work, const Topologies& both) {
+  runtime::Status examine_suspects(Worker& worker, const Topologies& both) {
     if (suspects_.empty()) return {};
-    work.sleep(kSecondLookUs);
+    worker.sleep(kRecheckDelayUs);
     Servers servers(both);
-    const VisitPage visit = [this](Work& own, Servers& of, const KeyPage& page) {
-      return look(own, of, page);
+    const VisitPage visit = [this](Worker& own, Servers& of, const KeyPage& page) {
+      return compare_page(own, of, page);
     };
     uint64_t deadline_us = 0;  // It is set after the first round, which reads all suspects.
     for (;;) {
@@ -171,16 +171,16 @@ class Comparison {
       uint64_t keys = 0;
       for (const KeyPage& page : pages) {
         keys += page.keys.size();
-        if (auto status = visit_parts(work, servers, page, visit); !status) return status;
+        if (auto status = visit_parts(worker, servers, page, visit); !status) return status;
       }
-      const uint64_t now_us = work.loop().clock().monotonic_us();
+      const uint64_t now_us = worker.loop().clock().monotonic_us();
       if (deadline_us == 0) {
         deadline_us = now_us + kSamplingUs;
         continue;
       }
       const uint64_t pause_us = keys * 1'000'000 / copying_.keys_per_second + kSamplingPauseUs;
       if (now_us + pause_us >= deadline_us) return {};
-      work.sleep(pause_us);
+      worker.sleep(pause_us);
     }
   }
 
@@ -209,9 +209,9 @@ class Comparison {
   }
 
   // Libraries belong to no database. If only one database is compared, the target may have more.
-  void compare_libraries(Work& work, const Topologies& both) {
-    const auto source = read_libraries(work, both.source);
-    const auto target = read_libraries(work, both.target);
+  void compare_libraries(Worker& worker, const Topologies& both) {
+    const auto source = read_libraries(worker, both.source);
+    const auto target = read_libraries(worker, both.target);
     if (!source || !target) {
       return libraries_.add("Not compared: the functions: " +
                             (source ? target : source).error().message);

@@ -64,23 +64,23 @@ bool is_same_expiry(uint64_t one_ms, uint64_t other_ms) {
   return std::max(one_ms, other_ms) - std::min(one_ms, other_ms) <= kExpiryToleranceMs;
 }
 
-runtime::Result<std::vector<CopiedValue>> read_values(const TypeTable& types, Work& work,
+runtime::Result<std::vector<CopiedValue>> read_values(const TypeTable& types, Worker& worker,
                                                       RemoteServer& server, unsigned db,
                                                       const std::vector<std::string>& keys) {
   constexpr int64_t kNoSuchKey = -2;
-  Questions questions;
+  Pipeline pipeline;
   for (const std::string& key : keys) {
-    questions.add({"DUMP", key});
-    questions.add({"PTTL", key});
+    pipeline.add({"DUMP", key});
+    pipeline.add({"PTTL", key});
   }
-  const auto replies = server.ask(work, db, questions);
+  const auto replies = server.execute(worker, db, pipeline);
   if (!replies) return std::unexpected(replies.error());
-  const uint64_t now_ms = work.loop().clock().monotonic_us() / 1000;
+  const uint64_t now_ms = worker.loop().clock().monotonic_us() / 1000;
   const SendCommand send =
       [&](std::span<const std::string_view> command) -> runtime::Result<std::string> {
-    Questions single;
+    Pipeline single;
     single.add(command);
-    const auto reply = server.ask(work, db, single);
+    const auto reply = server.execute(worker, db, single);
     if (!reply) return std::unexpected(reply.error());
     return std::move((*reply)->text);
   };

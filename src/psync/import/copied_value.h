@@ -24,7 +24,7 @@ inline constexpr uint64_t kExpiryToleranceMs = 2000;
 
 // Returns one value for each key. It fails only if the connection does. A problem with one key is
 // reported in that key's value.
-runtime::Result<std::vector<CopiedValue>> read_values(const TypeTable& types, Work& work,
+runtime::Result<std::vector<CopiedValue>> read_values(const TypeTable& types, Worker& worker,
                                                       RemoteServer& server, unsigned db,
                                                       const std::vector<std::string>& keys);
 

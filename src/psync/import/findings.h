@@ -1,5 +1,5 @@
-// Findings: the reasons of one kind why a copy is not complete, or two servers are not equal.
-// All are counted, and the first hundred are printed. Thread: one.
+// Findings collects the problems of one kind that an import or a comparison has found. All are
+// counted, and the first hundred are printed. Thread: one at a time.
 #pragma once
 
 #include <cstddef>

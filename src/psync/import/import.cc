@@ -35,16 +35,17 @@ class Import {
   explicit Import(const Copying& copying)
       : copying_(copying),
         began_us_(now_us()),
-        progress_(copying.loop.start_timer(kProgressUs, kProgressUs, [this] { say_progress(); })) {}
+        progress_(
+            copying.loop.start_timer(kProgressUs, kProgressUs, [this] { print_progress(); })) {}
 
   // The copy is known to be complete only when a pass finds that nothing has changed.
-  runtime::Status run(Work& work) {
-    const auto both = read_topologies(work, copying_);
+  runtime::Status run(Worker& worker) {
+    const auto both = read_topologies(worker, copying_);
     if (!both) return std::unexpected(both.error());
     while (pass_ < 2 || (pass_ < kImportPassesMax && changed_.count() != 0)) {
-      if (auto status = run_pass(work, *both); !status) return status;
+      if (auto status = run_pass(worker, *both); !status) return status;
     }
-    if (auto status = copy_libraries(work, *both); !status) return status;
+    if (auto status = copy_libraries(worker, *both); !status) return status;
     report();
     return conclude(copying_, {&failed_, &changed_, &failed_libraries_});
   }
@@ -61,34 +62,34 @@ class Import {
   struct Restore {
     std::string_view key = {};
     Copy copy = {};
-    bool is_change = false;  // Otherwise only the order of elements or the like is new.
+    bool is_change = false;  // False if only the encoding differs, such as the order of elements.
   };
 
-  runtime::Status run_pass(Work& work, const Topologies& both) {
+  runtime::Status run_pass(Worker& worker, const Topologies& both) {
     ++pass_;
     seen_ = 0;
     failed_.clear();
     changed_.clear();
     if (pass_ == 2) copying_.say("All keys were read once. What has changed meanwhile follows");
-    auto status = for_each_page(work, copying_, both, Side::source,
-                                [this](Work& own, Servers& servers, const KeyPage& page) {
+    auto status = for_each_page(worker, copying_, both, Side::source,
+                                [this](Worker& own, Servers& servers, const KeyPage& page) {
                                   return copy(own, servers, page);
                                 });
     const auto gone = [this](const auto& of) { return of.second.pass < pass_; };
     if (!status || std::ranges::none_of(copies_, gone)) return status;
-    status = for_each_page(work, copying_, both, Side::target,
-                           [this](Work& own, Servers& servers, const KeyPage& page) {
+    status = for_each_page(worker, copying_, both, Side::target,
+                           [this](Worker& own, Servers& servers, const KeyPage& page) {
                              return remove_gone(own, servers, page);
                            });
     boost::unordered::erase_if(copies_, gone);
     return status;
   }
 
-  runtime::Status copy(Work& work, Servers& servers, const KeyPage& page) {
-    const auto values = read_values(copying_.types, work, servers.source, page.db, page.keys);
+  runtime::Status copy(Worker& worker, Servers& servers, const KeyPage& page) {
+    const auto values = read_values(copying_.types, worker, servers.source, page.db, page.keys);
     if (!values) return std::unexpected(values.error());
     seen_ += page.keys.size();
-    Questions writes;
+    Pipeline writes;
     std::vector<Restore> restores;
     for (size_t i = 0; i < page.keys.size(); ++i) {
       const CopiedValue& value = (*values)[i];
@@ -107,7 +108,7 @@ class Import {
       const Restore restore{page.keys[i],
                             {payload_hash, digest, value.expiry_ms, pass_},
                             before.digest != digest || !same_expiry};
-      const auto reply = restore_in_pieces(work, servers.target, page.db, page.keys[i], value);
+      const auto reply = restore_in_pieces(worker, servers.target, page.db, page.keys[i], value);
       if (!reply) return std::unexpected(reply.error());
       if (!reply->empty()) {
         note(page.db, restore, *reply);
@@ -118,7 +119,7 @@ class Import {
                   value.payload, "REPLACE"});
     }
     if (restores.empty()) return {};
-    const auto replies = servers.target.ask(work, page.db, writes);
+    const auto replies = servers.target.execute(worker, page.db, writes);
     if (!replies) return std::unexpected(replies.error());
     for (size_t i = 0; i < restores.size(); ++i) note(page.db, restores[i], (*replies)->each[i]);
     return {};
@@ -126,7 +127,7 @@ class Import {
 
   // Returns the reply to the last piece that was sent. It is empty if the value needs a plain
   // RESTORE, because it is small or the target has refused the first piece, as a Redis does.
-  runtime::Result<std::string> restore_in_pieces(Work& work, RemoteServer& target, unsigned db,
+  runtime::Result<std::string> restore_in_pieces(Worker& worker, RemoteServer& target, unsigned db,
                                                  std::string_view key, const CopiedValue& value) {
     if (value.payload.size() <= kImportPieceBytes) return std::string();
     const auto opened = open_payload(value.payload);
@@ -142,8 +143,8 @@ class Import {
       if (piece.is_whole()) return std::string();
       if (!input.ok()) piece.payload.clear();  // The target refuses it and removes the key.
       const std::string ttl = std::to_string(piece.last ? ttl_ms_until(value.expiry_ms) : 0);
-      const auto replies = target.ask(
-          work, db, {"DYN.RESTORE", key, ttl, piece.payload, piece.position(), "REPLACE"});
+      const auto replies = target.execute(
+          worker, db, {"DYN.RESTORE", key, ttl, piece.payload, piece.position(), "REPLACE"});
       if (!replies) return std::unexpected(replies.error());
       const std::string_view reply = (*replies)->each[0];
       if (piece.first && is_error(reply)) return std::string();
@@ -164,17 +165,17 @@ class Import {
   }
 
   // Removes the keys that were copied, were not found in this pass, and are gone at the source.
-  runtime::Status remove_gone(Work& work, Servers& servers, const KeyPage& page) {
+  runtime::Status remove_gone(Worker& worker, Servers& servers, const KeyPage& page) {
     std::vector<std::string_view> missed, gone;
-    Questions questions, removals;
+    Pipeline pipeline, removals;
     for (const std::string& key : page.keys) {
       const auto copy = copies_.find(hash_of(key, page.db));
       if (copy == copies_.end() || copy->second.pass == pass_) continue;
       missed.emplace_back(key);
-      questions.add({"PTTL", key});
+      pipeline.add({"PTTL", key});
     }
     if (missed.empty()) return {};
-    const auto ttls = servers.source.ask(work, page.db, questions);
+    const auto ttls = servers.source.execute(worker, page.db, pipeline);
     if (!ttls) return std::unexpected(ttls.error());
     for (size_t i = 0; i < missed.size(); ++i) {
       Copy& copy = copies_[hash_of(missed[i], page.db)];
@@ -190,7 +191,7 @@ class Import {
       removals.add({"DEL", missed[i]});
     }
     if (gone.empty()) return {};
-    const auto removed = servers.target.ask(work, page.db, removals);
+    const auto removed = servers.target.execute(worker, page.db, removals);
     if (!removed) return std::unexpected(removed.error());
     for (size_t i = 0; i < gone.size(); ++i) {
       if (integer_in_reply((*removed)->each[i])) {
@@ -203,18 +204,18 @@ class Import {
     return {};
   }
 
-  runtime::Status copy_libraries(Work& work, const Topologies& both) {
-    const auto libraries = read_libraries(work, both.source);
+  runtime::Status copy_libraries(Worker& worker, const Topologies& both) {
+    const auto libraries = read_libraries(worker, both.source);
     if (!libraries) {
       failed_libraries_.add("Not copied: the functions: " + libraries.error().message);
       return {};
     }
     if (libraries->empty()) return {};
-    Questions loads;
+    Pipeline loads;
     for (const auto& [name, code] : *libraries) loads.add({"FUNCTION", "LOAD", "REPLACE", code});
     for (const ServerUrl& url : both.target.nodes) {
       RemoteServer node(*copying_.target.connector, url);
-      const auto replies = node.ask(work, 0, loads);
+      const auto replies = node.execute(worker, 0, loads);
       if (!replies) return std::unexpected(replies.error());
       size_t next = 0;
       for (const auto& [name, code] : *libraries) {
@@ -236,7 +237,7 @@ class Import {
     changed_.add("Still being written: " + name_of_key(db, key));
   }
 
-  void say_progress() {
+  void print_progress() {
     copying_.say(fmt::format("Pass {}: {} keys read, {} copied in all", pass_, seen_, copied_));
   }
   void report() {
@@ -259,7 +260,7 @@ class Import {
   boost::unordered_flat_map<uint64_t, Copy> copies_;
   unsigned pass_ = 0;
   uint64_t seen_ = 0, copied_ = 0, copied_again_ = 0, removed_ = 0;
-  // Of the current pass: the next one tries these keys again.
+  // These two cover only the current pass, because the next one retries their keys.
   Findings failed_{"keys could not be copied"};
   Findings changed_{"keys changed during the last pass: stop the writes and import again"};
   Findings failed_libraries_{"errors in copying functions"};

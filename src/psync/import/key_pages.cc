@@ -11,36 +11,36 @@
 namespace quorate::redis {
 namespace {
 
-constexpr size_t kWorks = 4;
+constexpr size_t kWorkers = 4;
 constexpr std::string_view kKeysAtATime = "512";
 
-// What the works of one server share.
+// Scans one node and hands its pages to several workers, within the rate limit.
 class PageQueue {
  public:
   PageQueue(std::vector<unsigned> databases, uint64_t keys_per_second)
       : databases_(std::move(databases)), keys_per_second_(keys_per_second) {}
 
-  // Nothing: there are no more, or another work has failed.
-  std::optional<KeyPage> next(Work& work, RemoteServer& server) {
+  // Returns nothing when the scan is complete or a worker has failed.
+  std::optional<KeyPage> next(Worker& worker, RemoteServer& server) {
     while (scanning_) {
-      waiting_.push_back(&work);
-      work.wait();
+      waiting_.push_back(&worker);
+      worker.wait();
     }
     std::optional<KeyPage> page;
     scanning_ = true;
-    while (status && !page && !databases_.empty()) page = scan(work, server);
+    while (status && !page && !databases_.empty()) page = scan(worker, server);
     scanning_ = false;
-    for (Work* const each : std::exchange(waiting_, {})) each->go_on();
-    if (page) keep_pace(work, page->keys.size());
+    for (Worker* const each : std::exchange(waiting_, {})) each->wake();
+    if (page) throttle(worker, page->keys.size());
     return page;
   }
 
   runtime::Status status;
 
  private:
-  std::optional<KeyPage> scan(Work& work, RemoteServer& server) {
+  std::optional<KeyPage> scan(Worker& worker, RemoteServer& server) {
     const auto reply =
-        server.ask(work, databases_.front(), {"SCAN", cursor_, "COUNT", kKeysAtATime});
+        server.execute(worker, databases_.front(), {"SCAN", cursor_, "COUNT", kKeysAtATime});
     if (!reply || is_error((*reply)->text)) {
       status = reply ? runtime::fail(server.url().address() + ": " +
                                      std::string(reason_of((*reply)->text)))
@@ -63,43 +63,43 @@ class PageQueue {
     return page.keys.empty() ? std::nullopt : std::optional(std::move(page));
   }
 
-  void keep_pace(Work& work, size_t keys) {
-    const uint64_t now = work.loop().clock().monotonic_us();
+  void throttle(Worker& worker, size_t keys) {
+    const uint64_t now = worker.loop().clock().monotonic_us();
     const uint64_t begin = std::max(now, free_at_us_);
     free_at_us_ = begin + keys * 1'000'000 / std::max<uint64_t>(keys_per_second_, 1);
-    if (begin > now) work.sleep(begin - now);
+    if (begin > now) worker.sleep(begin - now);
   }
 
   std::vector<unsigned> databases_;
   const uint64_t keys_per_second_;
   std::string cursor_ = "0";
   bool scanning_ = false;
-  std::vector<Work*> waiting_;
+  std::vector<Worker*> waiting_;
   uint64_t free_at_us_ = 0;
 };
 
-runtime::Result<PageQueue> queue_of(Work& work, const Copying& copying, RemoteServer& node) {
+runtime::Result<PageQueue> queue_of(Worker& worker, const Copying& copying, RemoteServer& node) {
   const std::optional<unsigned> db = copying.source.url.db;
   if (db) return PageQueue({*db}, copying.keys_per_second);
-  auto databases = databases_of_node(work, node);
+  auto databases = databases_of_node(worker, node);
   if (!databases) return std::unexpected(databases.error());
   return PageQueue(*std::move(databases), copying.keys_per_second);
 }
 
-runtime::Status visit_node(Work& work, const Copying& copying, const Topologies& both, Side side,
-                           const ServerUrl& node, const VisitPage& visit) {
+runtime::Status visit_node(Worker& worker, const Copying& copying, const Topologies& both,
+                           Side side, const ServerUrl& node, const VisitPage& visit) {
   const bool of_source = side == Side::source;
   const ServerUrl& source = of_source ? node : copying.source.url;
   const ServerUrl& target = of_source ? copying.target.url : node;
   RemoteServer scanned(*(of_source ? copying.source : copying.target).connector, node);
-  auto queue = queue_of(work, copying, scanned);
+  auto queue = queue_of(worker, copying, scanned);
   if (!queue) return std::unexpected(queue.error());
-  size_t running = kWorks;
-  std::list<Work> works;
-  for (size_t i = 0; i < kWorks; ++i) {
-    works.emplace_back(
-        work.loop(),
-        [&](Work& own) {
+  size_t running = kWorkers;
+  std::list<Worker> workers;
+  for (size_t i = 0; i < kWorkers; ++i) {
+    workers.emplace_back(
+        worker.loop(),
+        [&](Worker& own) {
           Servers servers(both, source, target);
           RemoteServer& keys = of_source ? servers.source : servers.target;
           while (const auto page = queue->next(own, keys)) {
@@ -109,33 +109,34 @@ runtime::Status visit_node(Work& work, const Copying& copying, const Topologies&
         },
         [&] {
           --running;
-          work.go_on();
+          worker.wake();
         });
   }
-  while (running != 0) work.wait();
+  while (running != 0) worker.wait();
   return queue->status;
 }
 
 }  // namespace
 
-runtime::Result<Topologies> read_topologies(Work& work, const Copying& copying) {
-  auto source = read_topology(work, copying.source);
+runtime::Result<Topologies> read_topologies(Worker& worker, const Copying& copying) {
+  auto source = read_topology(worker, copying.source);
   if (!source) return std::unexpected(source.error());
-  auto target = read_topology(work, copying.target);
+  auto target = read_topology(worker, copying.target);
   if (!target) return std::unexpected(target.error());
   return Topologies{*std::move(source), *std::move(target)};
 }
 
-runtime::Status for_each_page(Work& work, const Copying& copying, const Topologies& both, Side side,
-                              const VisitPage& visit) {
+runtime::Status for_each_page(Worker& worker, const Copying& copying, const Topologies& both,
+                              Side side, const VisitPage& visit) {
   const Topology& scanned = side == Side::source ? both.source : both.target;
   for (const ServerUrl& node : scanned.nodes) {
-    if (auto visited = visit_node(work, copying, both, side, node, visit); !visited) return visited;
+    if (auto visited = visit_node(worker, copying, both, side, node, visit); !visited)
+      return visited;
   }
-  return check_scan_was_complete(work, scanned);
+  return check_scan_was_complete(worker, scanned);
 }
 
-runtime::Status visit_parts(Work& work, Servers& servers, const KeyPage& page,
+runtime::Status visit_parts(Worker& worker, Servers& servers, const KeyPage& page,
                             const VisitPage& visit) {
   constexpr uint64_t kPartBytes = 4 << 20;
   for (size_t at = 0; at < page.keys.size();) {
@@ -143,7 +144,7 @@ runtime::Status visit_parts(Work& work, Servers& servers, const KeyPage& page,
     const uint64_t before = servers.source.received_bytes();
     const auto first = page.keys.begin() + static_cast<ptrdiff_t>(at);
     const auto last = page.keys.begin() + static_cast<ptrdiff_t>(end);
-    if (auto visited = visit(work, servers, {page.db, {first, last}}); !visited) return visited;
+    if (auto visited = visit(worker, servers, {page.db, {first, last}}); !visited) return visited;
     const uint64_t each = (servers.source.received_bytes() - before) / (end - at) + 1;
     servers.keys_at_once = std::clamp<uint64_t>(kPartBytes / each, 1, 8 * servers.keys_at_once);
     at = end;

@@ -1,7 +1,7 @@
-// KeyPages: every key of a server, some at a time, for several works at once.
+// Functions that SCAN all keys of a server and pass them, page by page, to several workers.
 //
-// Each work has its own connections. The works together take no more keys a second than they may.
-// A Redis Cluster is read node by node. Thread: that of the loop.
+// Each worker has its own connections, and all of them share one limit of keys per second. A Redis
+// Cluster is scanned node by node. Thread: that of the loop.
 #pragma once
 
 #include <cstdint>
@@ -26,11 +26,11 @@ struct Topologies {
   Topology source, target;
 };
 
-runtime::Result<Topologies> read_topologies(Work& work, const Copying& copying);
+runtime::Result<Topologies> read_topologies(Worker& worker, const Copying& copying);
 
-// The connections of one work. REQUIRES: the topologies outlive it.
+// The connections of one worker. REQUIRES: the topologies outlive them.
 struct Servers {
-  // To the nodes that the URLs name.
+  // Connects to the nodes that the URLs name.
   explicit Servers(const Topologies& both)
       : Servers(both, both.source.server.url, both.target.server.url) {}
   Servers(const Topologies& both, const ServerUrl& source_node, const ServerUrl& target_node)
@@ -38,19 +38,20 @@ struct Servers {
         target(*both.target.server.connector, target_node, both.target.nodes) {}
 
   RemoteServer source, target;
-  size_t keys_at_once = 16;  // that are asked for
+  size_t keys_at_once = 16;  // How many values are read at once. visit_parts() adapts it.
 };
 
 enum class Side : uint8_t { source, target };
 
-using VisitPage = std::function<runtime::Status(Work&, Servers&, const KeyPage&)>;
+using VisitPage = std::function<runtime::Status(Worker&, Servers&, const KeyPage&)>;
 
-// Succeeds only if every key was visited that was there all the time. A key may be visited twice.
-runtime::Status for_each_page(Work& work, const Copying& copying, const Topologies& both, Side side,
-                              const VisitPage& visit);
+// Succeeds only if it has visited every key that existed during the whole scan. A key may be
+// visited twice.
+runtime::Status for_each_page(Worker& worker, const Copying& copying, const Topologies& both,
+                              Side side, const VisitPage& visit);
 
 // Visits the page in parts whose values take a few megabytes.
-runtime::Status visit_parts(Work& work, Servers& servers, const KeyPage& page,
+runtime::Status visit_parts(Worker& worker, Servers& servers, const KeyPage& page,
                             const VisitPage& visit);
 
 }  // namespace quorate::redis

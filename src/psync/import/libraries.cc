@@ -21,14 +21,14 @@ bool has_no_libraries(std::string_view refusal, std::string_view memory_info) {
 
 }  // namespace
 
-runtime::Result<LibraryCodes> read_libraries(Work& work, const Topology& topology) {
+runtime::Result<LibraryCodes> read_libraries(Worker& worker, const Topology& topology) {
   LibraryCodes libraries;
   for (const ServerUrl& url : topology.nodes) {
     RemoteServer node(*topology.server.connector, url);
-    Questions questions;
-    questions.add({"FUNCTION", "LIST", "WITHCODE"});
-    questions.add({"INFO", "memory"});
-    const auto replies = node.ask(work, 0, questions);
+    Pipeline pipeline;
+    pipeline.add({"FUNCTION", "LIST", "WITHCODE"});
+    pipeline.add({"INFO", "memory"});
+    const auto replies = node.execute(worker, 0, pipeline);
     if (!replies) return std::unexpected(replies.error());
     const std::string_view list = (*replies)->each[0];
     if (!is_array(list) && !has_no_libraries(list, (*replies)->each[1])) {

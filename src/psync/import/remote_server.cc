@@ -20,13 +20,13 @@ bool has_unknown_host(std::string_view address) {
   return host.empty() || host == "?";
 }
 
-// Copies the replies, which may view other texts, into the text of `answers`.
-void take_over_replies(Answers& answers) {
+// Copies the replies, which may be views of other texts, into PipelineReplies::text.
+void take_over_replies(PipelineReplies& result) {
   std::string text;
-  for (const std::string_view reply : answers.each) text += reply;
-  answers.text = std::move(text);
-  std::string_view rest = answers.text;
-  for (std::string_view& reply : answers.each) {
+  for (const std::string_view reply : result.each) text += reply;
+  result.text = std::move(text);
+  std::string_view rest = result.text;
+  for (std::string_view& reply : result.each) {
     reply = rest.substr(0, reply.size());
     rest.remove_prefix(reply.size());
   }
@@ -49,61 +49,61 @@ ServerUrl url_of_node(const ServerUrl& sender, std::string_view address) {
 
 RemoteServer::~RemoteServer() { drop(); }
 
-runtime::Result<std::unique_ptr<Answers>> RemoteServer::ask(Work& work, unsigned db,
-                                                            const Questions& questions) {
-  auto answers = ask_here(work, db, questions);
-  if (!answers || std::ranges::none_of((*answers)->each, is_redirection)) return answers;
-  const runtime::Status followed = follow_redirections(work, db, questions, **answers);
+runtime::Result<std::unique_ptr<PipelineReplies>> RemoteServer::execute(Worker& worker, unsigned db,
+                                                                        const Pipeline& pipeline) {
+  auto result = execute_here(worker, db, pipeline);
+  if (!result || std::ranges::none_of((*result)->each, is_redirection)) return result;
+  const runtime::Status followed = follow_redirections(worker, db, pipeline, **result);
   if (!followed) return std::unexpected(followed.error());
-  return answers;
+  return result;
 }
 
-runtime::Result<std::unique_ptr<Answers>> RemoteServer::ask_here(Work& work, unsigned db,
-                                                                 const Questions& questions) {
-  for (unsigned tries = 1;; ++tries) {
-    runtime::Status status = stream_ != nullptr ? runtime::Status() : connect(work);
+runtime::Result<std::unique_ptr<PipelineReplies>> RemoteServer::execute_here(
+    Worker& worker, unsigned db, const Pipeline& pipeline) {
+  for (unsigned attempt_number = 1;; ++attempt_number) {
+    runtime::Status status = stream_ != nullptr ? runtime::Status() : connect(worker);
     if (status && selected_ != db) {
-      Questions select;
+      Pipeline select;
       select.add({"SELECT", std::to_string(db)});
-      status = exchange(work, select);
+      status = exchange(worker, select);
       if (status && is_error(replies_->text)) {
         return refusal("SELECT " + std::to_string(db), replies_->text);
       }
       if (status) selected_ = db;
     }
-    if (status) status = exchange(work, questions);
+    if (status) status = exchange(worker, pipeline);
     if (status) return std::move(replies_);
     drop();
-    if (refused_ || !reached_ || tries == kTries) {
+    if (refused_ || !reached_ || attempt_number == kAttemptsMax) {
       return runtime::fail(url_.address() + ": " + status.error().message);
     }
-    work.sleep(kAgainUs);
+    worker.sleep(kRetryDelayUs);
   }
 }
 
-runtime::Status RemoteServer::connect(Work& work) {
+runtime::Status RemoteServer::connect(Worker& worker) {
   std::optional<runtime::Result<std::unique_ptr<runtime::Stream>>> made;
   const auto pending = connector_.connect_tcp(url_.host, url_.port, kConnectUs, [&](auto stream) {
     made = std::move(stream);
-    work.go_on();
+    worker.wake();
   });
-  while (!made) work.wait();
+  while (!made) worker.wait();
   if (!*made) return std::unexpected(made->error());
   stream_ = std::move(**made);
   stream_->start(*this);
   selected_ = 0;
-  return greet(work);
+  return log_in(worker);
 }
 
-runtime::Status RemoteServer::greet(Work& work) {
-  Questions questions;
+runtime::Status RemoteServer::log_in(Worker& worker) {
+  Pipeline pipeline;
   if (!url_.user.empty()) {
-    questions.add({"AUTH", url_.user, url_.password});
+    pipeline.add({"AUTH", url_.user, url_.password});
   } else if (!url_.password.empty()) {
-    questions.add({"AUTH", url_.password});
+    pipeline.add({"AUTH", url_.password});
   }
-  questions.add({"PING"});
-  if (auto status = exchange(work, questions); !status) {
+  pipeline.add({"PING"});
+  if (auto status = exchange(worker, pipeline); !status) {
     if (reached_ || url_.tls) return status;
     return runtime::fail(status.error().message + "; if this port needs TLS, use rediss://");
   }
@@ -118,27 +118,27 @@ runtime::Status RemoteServer::greet(Work& work) {
   return {};
 }
 
-runtime::Status RemoteServer::exchange(Work& work, const Questions& questions) {
-  replies_ = std::make_unique<Answers>();
+runtime::Status RemoteServer::exchange(Worker& worker, const Pipeline& pipeline) {
+  replies_ = std::make_unique<PipelineReplies>();
   parsed_ = 0;
-  missing_ = questions.count();
-  work_ = &work;
-  const size_t sent = stream_->try_write(questions.text);
-  unsent_ = questions.text.substr(sent);
+  missing_ = pipeline.count();
+  worker_ = &worker;
+  const size_t sent = stream_->try_write(pipeline.text);
+  unsent_ = pipeline.text.substr(sent);
   if (!unsent_.empty()) stream_->write(unsent_);
   bool late = false;
-  uint64_t heard = received_bytes_;
-  const auto timer = work.loop().start_timer(kResponseTimeoutUs, kResponseTimeoutUs, [&] {
-    late = std::exchange(heard, received_bytes_) == received_bytes_;
-    if (late) work.go_on();
+  uint64_t bytes_before = received_bytes_;
+  const auto timer = worker.loop().start_timer(kResponseTimeoutUs, kResponseTimeoutUs, [&] {
+    late = std::exchange(bytes_before, received_bytes_) == received_bytes_;
+    if (late) worker.wake();
   });
-  while (missing_ != 0 && stream_ != nullptr && !late) work.wait();
-  work_ = nullptr;
+  while (missing_ != 0 && stream_ != nullptr && !late) worker.wait();
+  worker_ = nullptr;
   if (late) return runtime::fail("it does not answer");
   if (stream_ == nullptr) return runtime::fail(close_reason_);
-  // Only now the text stays where it is.
+  // The views are created only now, when the text can no longer be reallocated.
   std::string_view rest = replies_->text;
-  for (size_t i = 0; i < questions.count(); ++i) {
+  for (size_t i = 0; i < pipeline.count(); ++i) {
     const size_t size = reply_bytes(rest);
     replies_->each.push_back(rest.substr(0, size));
     rest.remove_prefix(size);
@@ -147,37 +147,38 @@ runtime::Status RemoteServer::exchange(Work& work, const Questions& questions) {
 }
 
 // A request that is still redirected after the last attempt keeps the redirection as its reply.
-runtime::Status RemoteServer::follow_redirections(Work& work, unsigned db,
-                                                  const Questions& questions, Answers& answers) {
+runtime::Status RemoteServer::follow_redirections(Worker& worker, unsigned db,
+                                                  const Pipeline& pipeline,
+                                                  PipelineReplies& result) {
   const size_t attempts = 5 + 2 * nodes_.size();
-  std::vector<std::unique_ptr<Answers>> kept;
-  std::vector<bool> asking(questions.count());  // The key has left the owner of its slot.
+  std::vector<std::unique_ptr<PipelineReplies>> kept;
+  std::vector<bool> asking(pipeline.count());  // The key has left the owner of its slot.
   for (size_t attempt = 0; attempt < attempts; ++attempt) {
     std::map<RemoteServer*, std::vector<size_t>> redirected;
-    for (size_t i = 0; i < questions.count(); ++i) {
-      if (!is_redirection(answers.each[i])) continue;
-      if (answers.each[i].starts_with("-ASK ")) asking[i] = true;
-      redirected[&node_named_in(answers.each[i], attempt)].push_back(i);
+    for (size_t i = 0; i < pipeline.count(); ++i) {
+      if (!is_redirection(result.each[i])) continue;
+      if (result.each[i].starts_with("-ASK ")) asking[i] = true;
+      redirected[&node_named_in(result.each[i], attempt)].push_back(i);
     }
     if (redirected.empty()) break;
     for (const auto& [node, places] : redirected) {
-      Questions again;
+      Pipeline again;
       for (const size_t i : places) {
         if (asking[i]) again.add({"ASKING"});
-        again.text += questions.each(i);
+        again.text += pipeline.each(i);
         again.ends.push_back(again.text.size());
       }
-      auto replies = node->ask_here(work, db, again);
+      auto replies = node->execute_here(worker, db, again);
       if (!replies) return std::unexpected(replies.error());
       size_t next = 0;
       for (const size_t i : places) {
         if (asking[i]) ++next;
-        answers.each[i] = (*replies)->each[next++];
+        result.each[i] = (*replies)->each[next++];
       }
       kept.push_back(*std::move(replies));
     }
   }
-  take_over_replies(answers);
+  take_over_replies(result);
   return {};
 }
 
@@ -202,23 +203,24 @@ void RemoteServer::on_read(size_t size) {
   received_bytes_ += size;
   if (replies_ == nullptr) return;
   replies_->text.append(read_.data(), size);
-  if (!replies_->text.ends_with('\n')) return;  // where every reply ends
+  if (!replies_->text.ends_with('\n')) return;  // Every reply ends with a newline.
   while (missing_ != 0) {
     const size_t reply = reply_bytes(std::string_view(replies_->text).substr(parsed_));
     if (reply == 0) return;
     parsed_ += reply;
     --missing_;
   }
-  if (work_ != nullptr) work_->go_on();
+  if (worker_ != nullptr) worker_->wake();
 }
 
 void RemoteServer::on_closed() {
   close_reason_ = runtime::close_reason(*stream_);
   stream_ = nullptr;
-  if (work_ != nullptr) work_->go_on();
+  if (worker_ != nullptr) worker_->wake();
 }
 
-// The stream ends on a later turn, when this may be gone.
+// The stream is destroyed without close(), which would complete in a later turn, when this object
+// may be gone.
 void RemoteServer::drop() {
   unsent_.clear();
   stream_ = nullptr;

@@ -1,9 +1,10 @@
-// RemoteServer: a connection to a Redis, a Valkey or a Quorate, as one of its clients.
+// RemoteServer is a client connection to a Redis, a Valkey or a Quorate.
 //
-// It connects when there is something to ask, and asks again after the connection has broken: so
-// only commands may be asked that can be repeated. It follows the MOVED and ASK redirections
-// of a Redis Cluster. Errors: the server cannot be reached at first, or for half a minute later, or
-// does not let this client in. Thread: that of the loop, one Work at a time.
+// It connects on first use, and resends the commands if the connection breaks, so all commands must
+// be idempotent. It follows the MOVED and ASK redirections of a Redis Cluster.
+//
+// Errors: the first connection fails, the server is later unreachable for half a minute, or it
+// refuses the credentials. Thread: that of the loop, one Worker at a time.
 #pragma once
 
 #include <cstddef>
@@ -24,22 +25,22 @@
 #include "quorate/runtime/error.h"
 #include "quorate/runtime/stream.h"
 
-#include "psync/import/work.h"
+#include "psync/import/worker.h"
 
 namespace quorate::redis {
 
 // Commands that are sent together.
-struct Questions {
+struct Pipeline {
   std::string text = {};
-  std::vector<size_t> ends = {};  // of each in `text`
+  std::vector<size_t> ends = {};  // Where each command ends in `text`.
 
   size_t count() const { return ends.size(); }
-  void add(std::span<const std::string_view> words) {
-    append_command(text, words);
+  void add(std::span<const std::string_view> arguments) {
+    append_command(text, arguments);
     ends.push_back(text.size());
   }
-  void add(std::initializer_list<std::string_view> words) {
-    add(std::span(words.begin(), words.size()));
+  void add(std::initializer_list<std::string_view> arguments) {
+    add(std::span(arguments.begin(), arguments.size()));
   }
   std::string_view each(size_t i) const {
     const size_t begin = i == 0 ? 0 : ends[i - 1];
@@ -47,15 +48,15 @@ struct Questions {
   }
 };
 
-struct Answers {
+struct PipelineReplies {
   std::string text;
-  std::vector<std::string_view> each;  // of `text`
+  std::vector<std::string_view> each;  // Views of `text`, one for each command.
 };
 
-// Says why `reply` is not what `command` should have answered.
+// Describes why `reply` is not what `command` should have returned.
 std::string failure_of(std::string_view command, std::string_view reply);
 
-// The node that `sender` calls "host:port". If the host is unknown it is that of the sender.
+// Returns the URL of the node that `sender` calls "host:port". An unknown host is the sender's.
 ServerUrl url_of_node(const ServerUrl& sender, std::string_view address);
 
 class RemoteServer final : private runtime::StreamHandler {
@@ -70,24 +71,24 @@ class RemoteServer final : private runtime::StreamHandler {
 
   const ServerUrl& url() const { return url_; }
   uint64_t received_bytes() const { return received_bytes_; }
-  // The error for a reply that is of no use.
+  // Returns the error for a refusal or a malformed reply.
   std::unexpected<runtime::Error> refusal(std::string_view command, std::string_view reply) const {
     return runtime::fail(url_.address() + ": " + failure_of(command, reply));
   }
-  // `db`: where the commands are executed.
-  runtime::Result<std::unique_ptr<Answers>> ask(Work& work, unsigned db,
-                                                const Questions& questions);
-  runtime::Result<std::unique_ptr<Answers>> ask(Work& work, unsigned db,
-                                                std::initializer_list<std::string_view> command) {
-    Questions questions;
-    questions.add(command);
-    return ask(work, db, questions);
+  // Executes the commands in database `db`, and suspends the worker until all replies have arrived.
+  runtime::Result<std::unique_ptr<PipelineReplies>> execute(Worker& worker, unsigned db,
+                                                            const Pipeline& pipeline);
+  runtime::Result<std::unique_ptr<PipelineReplies>> execute(
+      Worker& worker, unsigned db, std::initializer_list<std::string_view> command) {
+    Pipeline pipeline;
+    pipeline.add(command);
+    return execute(worker, db, pipeline);
   }
 
  private:
   static constexpr uint64_t kConnectUs = 5'000'000, kResponseTimeoutUs = 60'000'000,
-                            kAgainUs = 1'000'000;
-  static constexpr unsigned kTries = 30;
+                            kRetryDelayUs = 1'000'000;
+  static constexpr unsigned kAttemptsMax = 30;
   static constexpr size_t kReadBytes = size_t{64} << 10;
 
   // StreamHandler
@@ -96,31 +97,31 @@ class RemoteServer final : private runtime::StreamHandler {
   void on_drained() override { unsent_.clear(); }
   void on_closed() override;
 
-  runtime::Status connect(Work& work);
-  runtime::Status greet(Work& work);
-  runtime::Status exchange(Work& work, const Questions& questions);
-  runtime::Result<std::unique_ptr<Answers>> ask_here(Work& work, unsigned db,
-                                                     const Questions& questions);
-  runtime::Status follow_redirections(Work& work, unsigned db, const Questions& questions,
-                                      Answers& answers);
+  runtime::Status connect(Worker& worker);
+  runtime::Status log_in(Worker& worker);
+  runtime::Status exchange(Worker& worker, const Pipeline& pipeline);
+  runtime::Result<std::unique_ptr<PipelineReplies>> execute_here(Worker& worker, unsigned db,
+                                                                 const Pipeline& pipeline);
+  runtime::Status follow_redirections(Worker& worker, unsigned db, const Pipeline& pipeline,
+                                      PipelineReplies& result);
   RemoteServer& node_named_in(std::string_view redirection, size_t attempt);
   void drop();
 
   runtime::Connector& connector_;
   const ServerUrl url_;
   const std::span<const ServerUrl> nodes_;
-  Work* work_ = nullptr;  // that waits for replies
+  Worker* worker_ = nullptr;  // The worker that waits for replies.
   std::unique_ptr<runtime::Stream> stream_;
   std::string close_reason_;
-  bool reached_ = false;  // It has answered once.
-  bool refused_ = false;  // by the server: to ask again is of no use
+  bool reached_ = false;  // The server has replied at least once.
+  bool refused_ = false;  // The server has refused the login, so a retry is useless.
   unsigned selected_ = 0;
   std::string unsent_;
-  std::unique_ptr<Answers> replies_;
+  std::unique_ptr<PipelineReplies> replies_;
   size_t parsed_ = 0, missing_ = 0;
   uint64_t received_bytes_ = 0;
   std::map<std::string, std::unique_ptr<RemoteServer>, std::less<>> others_;  // by address
-  std::vector<char> read_ = std::vector<char>(kReadBytes);  // The stack of a work is small.
+  std::vector<char> read_ = std::vector<char>(kReadBytes);  // A worker's stack is too small.
 };
 
 }  // namespace quorate::redis

@@ -15,8 +15,8 @@ bool read_number(std::string_view text, Number& number) {
   return error == std::errc{} && at == end && !text.empty();
 }
 
-// %40 stands for an @. Nothing: two hex digits are missing.
-std::optional<std::string> plain(std::string_view text) {
+// Decodes percent escapes, such as %40 for @. Returns nothing if an escape is malformed.
+std::optional<std::string> percent_decoded(std::string_view text) {
   std::string result;
   for (size_t i = 0; i < text.size(); ++i) {
     if (text[i] != '%') {
@@ -40,12 +40,13 @@ std::string_view cut(std::string_view& rest, size_t end) {
   return before;
 }
 
-// `url` has the user and password of the configuration.
+// Parses "[user:]password". On entry, `url` has the user and password of the configuration.
 bool read_user(std::string_view text, ServerUrl& url) {
   const bool has_colon = text.contains(':');
   const bool names_user = has_colon || !url.password.empty();
-  const auto first = plain(has_colon ? cut(text, text.find(':')) : std::exchange(text, {}));
-  const auto second = plain(text);
+  const auto first =
+      percent_decoded(has_colon ? cut(text, text.find(':')) : std::exchange(text, {}));
+  const auto second = percent_decoded(text);
   if (!first || !second) return false;
   const std::string user = names_user ? *first : std::string();
   const std::string& password = names_user ? *second : *first;

@@ -18,12 +18,12 @@ constexpr std::string_view kQuorateInfoField = "\nquorate_version:";
 
 // Whether each node holds only the keys of its own slots. A node of a Quorate cluster serves all
 // keys unless it has cluster-enabled yes. HELLO needs no permission, but Redis 5 lacks it.
-runtime::Result<bool> is_sharded(Work& work, RemoteServer& server) {
-  Questions questions;
-  questions.add({"HELLO", "2"});
-  questions.add({"INFO", "server"});
-  questions.add({"INFO", "cluster"});
-  const auto replies = server.ask(work, 0, questions);
+runtime::Result<bool> is_sharded(Worker& worker, RemoteServer& server) {
+  Pipeline pipeline;
+  pipeline.add({"HELLO", "2"});
+  pipeline.add({"INFO", "server"});
+  pipeline.add({"INFO", "cluster"});
+  const auto replies = server.execute(worker, 0, pipeline);
   if (!replies) return std::unexpected(replies.error());
   const std::string_view mode = text_in_reply(field_in_reply((*replies)->each[0], "mode"));
   const std::string_view cluster = (*replies)->each[2];
@@ -104,7 +104,7 @@ std::string_view own_line_in(std::string_view cluster_nodes) {
 // Connects to the master and fills in `url` and `cluster_nodes`. A master without an endpoint is
 // looked for at the host of the URL, unless several masters have its port, and then at its own
 // addresses. The node that answers there must have the master's ID.
-runtime::Status locate_master(Work& work, const ServerAccess& server, bool shares_port,
+runtime::Status locate_master(Worker& worker, const ServerAccess& server, bool shares_port,
                               SlotMaster& master) {
   const bool announced = !master.endpoint.empty();
   std::vector<std::string> hosts = announced ? std::vector{master.endpoint} : master.other_hosts;
@@ -115,7 +115,7 @@ runtime::Status locate_master(Work& work, const ServerAccess& server, bool share
     master.url.host = host;
     master.url.port = master.port;
     RemoteServer node(*server.connector, master.url);
-    const auto reply = node.ask(work, 0, {"CLUSTER", "NODES"});
+    const auto reply = node.execute(worker, 0, {"CLUSTER", "NODES"});
     if (!reply) {
       reason = reply.error().message;
       continue;
@@ -156,7 +156,7 @@ void add_migrations(const std::vector<SlotMaster>& masters, Topology& topology) 
   }
 }
 
-// The numbers behind "db" in INFO keyspace.
+// Returns the numbers that follow "db" in INFO keyspace.
 std::vector<unsigned> databases_in(std::string_view info) {
   std::vector<unsigned> databases;
   for (size_t at = info.find("\ndb"); at != info.npos; at = info.find("\ndb", at + 1)) {
@@ -166,15 +166,15 @@ std::vector<unsigned> databases_in(std::string_view info) {
 }
 
 // Selects one database after the other until the server has no further one.
-runtime::Result<std::vector<unsigned>> probe_databases(Work& work, RemoteServer& node) {
+runtime::Result<std::vector<unsigned>> probe_databases(Worker& worker, RemoteServer& node) {
   constexpr unsigned kDatabasesMax = 65536;
   std::vector<unsigned> databases{0};
   for (unsigned db = 1; db <= kDatabasesMax; ++db) {
-    Questions questions;
-    questions.add({"SELECT", std::to_string(db)});
-    questions.add({"DBSIZE"});
-    questions.add({"SELECT", "0"});
-    const auto replies = node.ask(work, 0, questions);
+    Pipeline pipeline;
+    pipeline.add({"SELECT", std::to_string(db)});
+    pipeline.add({"DBSIZE"});
+    pipeline.add({"SELECT", "0"});
+    const auto replies = node.execute(worker, 0, pipeline);
     if (!replies) return std::unexpected(replies.error());
     const std::string_view selected = (*replies)->each[0];
     if (selected.contains("out of range") || selected.contains("in cluster mode")) return databases;
@@ -187,12 +187,12 @@ runtime::Result<std::vector<unsigned>> probe_databases(Work& work, RemoteServer&
 
 }  // namespace
 
-runtime::Result<Topology> read_topology(Work& work, const ServerAccess& server) {
+runtime::Result<Topology> read_topology(Worker& worker, const ServerAccess& server) {
   RemoteServer first(*server.connector, server.url);
-  const auto sharded = is_sharded(work, first);
+  const auto sharded = is_sharded(worker, first);
   if (!sharded) return std::unexpected(sharded.error());
   if (!*sharded) return Topology{.server = server, .nodes = {server.url}};
-  const auto slots = first.ask(work, 0, {"CLUSTER", "SLOTS"});
+  const auto slots = first.execute(worker, 0, {"CLUSTER", "SLOTS"});
   if (!slots) return std::unexpected(slots.error());
   if (is_error((*slots)->text)) return first.refusal("CLUSTER SLOTS", (*slots)->text);
   Topology topology{.server = server};
@@ -200,7 +200,7 @@ runtime::Result<Topology> read_topology(Work& work, const ServerAccess& server) 
   if (!masters) return std::unexpected(masters.error());
   for (SlotMaster& master : *masters) {
     const bool shares_port = std::ranges::count(*masters, master.port, &SlotMaster::port) > 1;
-    const runtime::Status located = locate_master(work, server, shares_port, master);
+    const runtime::Status located = locate_master(worker, server, shares_port, master);
     if (!located) return std::unexpected(located.error());
     topology.nodes.push_back(master.url);
   }
@@ -208,14 +208,14 @@ runtime::Result<Topology> read_topology(Work& work, const ServerAccess& server) 
   return topology;
 }
 
-runtime::Status check_scan_was_complete(Work& work, const Topology& before) {
+runtime::Status check_scan_was_complete(Worker& worker, const Topology& before) {
   const std::string address = before.server.url.address();
   if (before.unassigned_slots != 0) {
     return runtime::fail(fmt::format("{}: {} slots have no master, so their keys were not read",
                                      address, before.unassigned_slots));
   }
   if (before.slot_state.empty()) return {};
-  const auto now = read_topology(work, before.server);
+  const auto now = read_topology(worker, before.server);
   if (!now) return std::unexpected(now.error());
   if (now->slot_state == before.slot_state) return {};
   return runtime::fail(address +
@@ -224,15 +224,15 @@ runtime::Status check_scan_was_complete(Work& work, const Topology& before) {
 }
 
 // INFO keyspace of a Quorate counts only the keys that the node stores, not all that it serves.
-runtime::Result<std::vector<unsigned>> databases_of_node(Work& work, RemoteServer& node) {
-  Questions questions;
-  questions.add({"INFO", "server"});
-  questions.add({"INFO", "keyspace"});
-  const auto replies = node.ask(work, 0, questions);
+runtime::Result<std::vector<unsigned>> databases_of_node(Worker& worker, RemoteServer& node) {
+  Pipeline pipeline;
+  pipeline.add({"INFO", "server"});
+  pipeline.add({"INFO", "keyspace"});
+  const auto replies = node.execute(worker, 0, pipeline);
   if (!replies) return std::unexpected(replies.error());
   const std::string_view keyspace = (*replies)->each[1];
   if (!keyspace.contains("# Keyspace") || (*replies)->each[0].contains(kQuorateInfoField)) {
-    return probe_databases(work, node);
+    return probe_databases(worker, node);
   }
   return databases_in(keyspace);
 }

@@ -1,6 +1,6 @@
-// Topology: the nodes that together hold all keys of a server or of a Redis Cluster.
+// A Topology lists the nodes that together store all keys of a server or of a Redis Cluster.
 //
-// Thread: that of the works. Source: the documentation of CLUSTER SLOTS and CLUSTER NODES.
+// Thread: that of the loop. Source: the documentation of CLUSTER SLOTS and CLUSTER NODES.
 #pragma once
 
 #include <cstdint>
@@ -25,12 +25,12 @@ struct Topology {
 };
 
 // Errors: a node cannot be reached, or does not say what is needed to find all nodes.
-runtime::Result<Topology> read_topology(Work& work, const ServerAccess& server);
+runtime::Result<Topology> read_topology(Worker& worker, const ServerAccess& server);
 
 // Fails if a scan of `before.nodes` that has just ended may have missed keys.
-runtime::Status check_scan_was_complete(Work& work, const Topology& before);
+runtime::Status check_scan_was_complete(Worker& worker, const Topology& before);
 
-// The databases in which the node has keys. Empty ones may be among them.
-runtime::Result<std::vector<unsigned>> databases_of_node(Work& work, RemoteServer& node);
+// Returns the databases in which the node has keys. The result may include empty ones.
+runtime::Result<std::vector<unsigned>> databases_of_node(Worker& worker, RemoteServer& node);
 
 }  // namespace quorate::redis

@@ -10,8 +10,9 @@
 namespace quorate::redis {
 namespace {
 
-constexpr uint64_t kNewsWithinUs = 200'000;         // an answer waits so long for news
-constexpr uint64_t kAskerForgottenUs = 10'000'000;  // a node that asks no more
+constexpr uint64_t kLongPollUs = 200'000;  // The longest time that a response waits for changes.
+// A subscriber expires after this time without a request.
+constexpr uint64_t kSubscriberExpiryUs = 10'000'000;
 constexpr uint8_t kPiecesPaused = 2;
 
 std::optional<uint16_t> read_database(object::ByteReader& in, unsigned databases) {
@@ -52,17 +53,17 @@ std::string ChangesRequest::encode() const {
 
 std::optional<ChangesRequest> ChangesRequest::decode(std::string_view bytes, unsigned databases) {
   object::ByteReader in(bytes);
-  ChangesRequest question;
-  question.number = in.fixed64();
+  ChangesRequest request;
+  request.number = in.fixed64();
   const uint8_t state = in.byte();
-  question.pieces_paused = state == kPiecesPaused;
-  question.copying = state != 0 && !question.pieces_paused;
+  request.pieces_paused = state == kPiecesPaused;
+  request.copying = state != 0 && !request.pieces_paused;
   auto all = read_databases(in, databases);
   if (!all) return std::nullopt;
-  question.all = *std::move(all);
-  if (in.finished()) return question;
-  question.slots = object::SlotSet::decode(in);
-  return question.slots && in.finished() ? std::optional(std::move(question)) : std::nullopt;
+  request.all = *std::move(all);
+  if (in.finished()) return request;
+  request.slots = object::SlotSet::decode(in);
+  return request.slots && in.finished() ? std::optional(std::move(request)) : std::nullopt;
 }
 
 std::string ChangesResponse::encode() const {
@@ -83,14 +84,14 @@ std::string ChangesResponse::encode() const {
 
 std::optional<ChangesResponse> ChangesResponse::decode(std::string_view bytes, unsigned databases) {
   object::ByteReader in(bytes);
-  ChangesResponse answer;
-  answer.lost = in.byte() != 0;
-  answer.copying = in.byte() != 0;
+  ChangesResponse response;
+  response.lost = in.byte() != 0;
+  response.copying = in.byte() != 0;
   if (!in.ok()) return std::nullopt;
-  if (in.finished()) return answer;
+  if (in.finished()) return response;
   auto flushed = read_databases(in, databases);
   if (!flushed) return std::nullopt;
-  answer.batch.emplace().flushed = *std::move(flushed);
+  response.batch.emplace().flushed = *std::move(flushed);
   while (!in.finished()) {
     const auto db = read_database(in, databases);
     if (!db) return std::nullopt;
@@ -99,26 +100,26 @@ std::optional<ChangesResponse> ChangesResponse::decode(std::string_view bytes, u
     commands.text = in.sized();
     commands.newer = in.sized();
     if (!in.ok()) return std::nullopt;
-    answer.batch->parts.push_back({*db, std::move(commands)});
+    response.batch->parts.push_back({*db, std::move(commands)});
   }
-  return answer;
+  return response;
 }
 
-// ---- who hears of changes
+// ---- local subscribers
 
 ChangeFeeds::ChangeFeeds(ShardEngine& engine) : engine_(engine) {}
 
-// They say that they end.
+// Each ShardChanges calls remove() from its destructor, so they must be destroyed first.
 ChangeFeeds::~ChangeFeeds() {
   sources = nullptr;
-  askers_.clear();
+  subscribers_.clear();
 }
 
 void ChangeFeeds::add(ShardChanges& changes) {
   changes_.push_back(&changes);
   engine_.store().tell_of_writes(
       [this](storage::RecordType type, const object::Key& key, std::string_view element) {
-        for (ShardChanges* const each : changes_) each->hear(type, key, element);
+        for (ShardChanges* const each : changes_) each->on_write(type, key, element);
       });
 }
 
@@ -127,58 +128,58 @@ void ChangeFeeds::remove(ShardChanges& changes) {
   if (changes_.empty()) engine_.store().tell_of_writes(nullptr);
 }
 
-// ---- other nodes
+// ---- subscribers on other nodes
 
 void ChangeFeeds::serve(cluster::PeerCalls& calls) {
   calls.serve(cluster::PeerService::change_feed,
               [this](const object::NodeId& from, std::string_view bytes, Reply reply) {
-                auto question = ChangesRequest::decode(bytes, engine_.settings().databases);
-                if (question) asked(from, *std::move(question), reply);
+                auto request = ChangesRequest::decode(bytes, engine_.settings().databases);
+                if (request) on_request(from, *std::move(request), reply);
               });
 }
 
-void ChangeFeeds::asked(const object::NodeId& from, ChangesRequest question, Reply reply) {
-  Asker& asker = askers_[from];
-  if (question.slots) {
-    asker = {};
-    asker.number = question.number;
-    asker.changes = std::make_unique<ShardChanges>(engine_, *question.slots,
-                                                   [this, from](ShardChanges::Batch batch) {
-                                                     askers_.at(from).batch = std::move(batch);
-                                                     answer(from);
-                                                   });
+void ChangeFeeds::on_request(const object::NodeId& from, ChangesRequest request, Reply reply) {
+  Subscriber& subscriber = subscribers_[from];
+  if (request.slots) {
+    subscriber = {};
+    subscriber.number = request.number;
+    subscriber.changes = std::make_unique<ShardChanges>(
+        engine_, *request.slots, [this, from](ShardChanges::Batch batch) {
+          subscribers_.at(from).batch = std::move(batch);
+          respond(from);
+        });
   }
-  bool lost = asker.changes == nullptr || asker.number != question.number;
-  for (const uint16_t db : question.all) lost = lost || !asker.changes->note_all(db);
+  bool lost = subscriber.changes == nullptr || subscriber.number != request.number;
+  for (const uint16_t db : request.all) lost = lost || !subscriber.changes->note_all(db);
   if (lost) {
-    askers_.erase(from);
+    subscribers_.erase(from);
     return reply(ChangesResponse{.lost = true}.encode());
   }
-  ShardChanges& changes = *asker.changes;
-  const bool turned = changes.copying() != question.copying;
-  if (turned) question.copying ? changes.begin_copy() : changes.end_copy();
-  changes.pause_pieces(question.pieces_paused);
-  if (std::exchange(asker.sent, false)) changes.taken();
-  asker.reply = reply;
-  if (turned || asker.batch) return answer(from);
-  asker.timer = engine_.loop().start_timer(kNewsWithinUs, 0, [this, from] { answer(from); });
+  ShardChanges& changes = *subscriber.changes;
+  const bool toggled = changes.copying() != request.copying;
+  if (toggled) request.copying ? changes.begin_full_sync() : changes.end_full_sync();
+  changes.pause_pieces(request.pieces_paused);
+  if (std::exchange(subscriber.sent, false)) changes.acknowledge_batch();
+  subscriber.reply = reply;
+  if (toggled || subscriber.batch) return respond(from);
+  subscriber.timer = engine_.loop().start_timer(kLongPollUs, 0, [this, from] { respond(from); });
 }
 
-void ChangeFeeds::answer(const object::NodeId& to) {
-  Asker& asker = askers_.at(to);
-  if (!asker.reply) return;
-  ChangesResponse answer{.copying = asker.changes->copying()};
-  answer.batch = std::exchange(asker.batch, std::nullopt);
-  answer.lost = answer.batch && answer.batch->lost;
-  asker.sent = answer.batch.has_value();
-  const Reply reply = *std::exchange(asker.reply, std::nullopt);
-  reply(answer.encode());
-  // The timer may be what calls.
-  engine_.loop().post([old = std::move(asker.timer)] {});
-  asker.timer = engine_.loop().start_timer(kAskerForgottenUs, 0, [this, to] {
+void ChangeFeeds::respond(const object::NodeId& to) {
+  Subscriber& subscriber = subscribers_.at(to);
+  if (!subscriber.reply) return;
+  ChangesResponse response{.copying = subscriber.changes->copying()};
+  response.batch = std::exchange(subscriber.batch, std::nullopt);
+  response.lost = response.batch && response.batch->lost;
+  subscriber.sent = response.batch.has_value();
+  const Reply reply = *std::exchange(subscriber.reply, std::nullopt);
+  reply(response.encode());
+  // This may run inside the timer's callback, so the timer is destroyed later.
+  engine_.loop().post([old = std::move(subscriber.timer)] {});
+  subscriber.timer = engine_.loop().start_timer(kSubscriberExpiryUs, 0, [this, to] {
     engine_.loop().post([this, to] {
-      const auto at = askers_.find(to);
-      if (at != askers_.end() && !at->second.reply) askers_.erase(at);
+      const auto at = subscribers_.find(to);
+      if (at != subscribers_.end() && !at->second.reply) subscribers_.erase(at);
     });
   });
 }

@@ -8,37 +8,38 @@
 namespace quorate::redis {
 namespace {
 
-constexpr uint64_t kChangesWithinUs = 10'000'000;
-constexpr size_t kOwnSource = 0;  // the source that is this node
+constexpr uint64_t kPollTimeoutUs = 10'000'000;
+constexpr size_t kOwnSource = 0;  // The source number of the local shard.
 
 }  // namespace
 
-// One question is always under way, unless a batch is to be taken in first.
+// Long-polls another node for changes. One request is always in flight, except while a batch awaits
+// its acknowledgement.
 class ChangeSources::Remote {
  public:
-  using Take = std::function<void(ShardChanges::Batch)>;
+  using Deliver = std::function<void(ShardChanges::Batch)>;
 
-  Remote(ShardEngine& engine, uint64_t number, RemoteSlots of, Take take)
-      : engine_(engine), of_(std::move(of)), take_(std::move(take)) {
+  Remote(ShardEngine& engine, uint64_t number, RemoteSlots of, Deliver deliver)
+      : engine_(engine), source_(std::move(of)), deliver_(std::move(deliver)) {
     next_.number = number;
-    next_.slots = of_.slots;
+    next_.slots = source_.slots;
     check_piece_support(engine, [this, alive = std::weak_ptr(alive_)](bool supported) {
       if (!alive.expired()) can_pause_ = supported;
     });
-    ask();
+    poll();
   }
 
-  void ask() {
+  void poll() {
     engine_.shard_cluster()->calls().call(
-        of_.node, cluster::PeerService::change_feed, next_.encode(),
-        cluster::CallTimeout::while_healthy(kChangesWithinUs),
-        [this, alive = std::weak_ptr(alive_)](cluster::PeerCalls::Response answer) {
-          if (!alive.expired()) answered(answer);
+        source_.node, cluster::PeerService::change_feed, next_.encode(),
+        cluster::CallTimeout::while_healthy(kPollTimeoutUs),
+        [this, alive = std::weak_ptr(alive_)](cluster::PeerCalls::Response response) {
+          if (!alive.expired()) on_response(response);
         });
     next_.slots.reset();
     next_.all.clear();
   }
-  void copy(bool on, runtime::Task begun = nullptr) {
+  void set_full_sync(bool on, runtime::Task begun = nullptr) {
     next_.copying = on;
     begun_ = std::move(begun);
   }
@@ -46,25 +47,25 @@ class ChangeSources::Remote {
   void note_all(uint16_t db) { next_.all.push_back(db); }
 
  private:
-  void answered(const cluster::PeerCalls::Response& bytes) {
-    std::optional<ChangesResponse> answer;
-    if (bytes) answer = ChangesResponse::decode(*bytes, engine_.settings().databases);
-    if (!answer || answer->lost) {
+  void on_response(const cluster::PeerCalls::Response& bytes) {
+    std::optional<ChangesResponse> response;
+    if (bytes) response = ChangesResponse::decode(*bytes, engine_.settings().databases);
+    if (!response || response->lost) {
       ShardChanges::Batch nothing;
       nothing.lost = true;
-      return take_(std::move(nothing));
+      return deliver_(std::move(nothing));
     }
-    if (answer->batch) {
-      take_(*std::move(answer->batch));
+    if (response->batch) {
+      deliver_(*std::move(response->batch));
     } else {
-      ask();
+      poll();
     }
-    if (answer->copying && begun_) std::exchange(begun_, nullptr)();
+    if (response->copying && begun_) std::exchange(begun_, nullptr)();
   }
 
   ShardEngine& engine_;
-  const RemoteSlots of_;
-  const Take take_;
+  const RemoteSlots source_;
+  const Deliver deliver_;
   ChangesRequest next_;
   bool can_pause_ = false;
   runtime::Task begun_;
@@ -72,10 +73,10 @@ class ChangeSources::Remote {
 };
 
 ChangeSources::ChangeSources(ShardEngine& engine, uint64_t number,
-                             const std::vector<RemoteSlots>& elsewhere, const Send& send)
+                             const std::vector<RemoteSlots>& remote_slots, const Send& send)
     : number_(number) {
   object::SlotSet own = object::SlotSet::all();
-  for (const RemoteSlots& of : elsewhere) {
+  for (const RemoteSlots& of : remote_slots) {
     own.remove(of.slots);
     const size_t source = remote_.size() + 1;
     remote_.push_back(std::make_unique<Remote>(
@@ -88,25 +89,25 @@ ChangeSources::ChangeSources(ShardEngine& engine, uint64_t number,
 
 ChangeSources::~ChangeSources() = default;
 
-void ChangeSources::taken(size_t source) {
-  source == kOwnSource ? own_->taken() : remote_[source - 1]->ask();
+void ChangeSources::acknowledge_batch(size_t source) {
+  source == kOwnSource ? own_->acknowledge_batch() : remote_[source - 1]->poll();
 }
 
-void ChangeSources::begin_copy(runtime::Task begun) {
-  own_->begin_copy();
+void ChangeSources::begin_full_sync(runtime::Task begun) {
+  own_->begin_full_sync();
   if (remote_.empty()) return begun();
   begun_ = std::move(begun);
   missing_ = remote_.size();
   for (const auto& each : remote_) {
-    each->copy(true, [this] {
+    each->set_full_sync(true, [this] {
       if (--missing_ == 0) std::exchange(begun_, nullptr)();
     });
   }
 }
 
-void ChangeSources::end_copy() {
-  own_->end_copy();
-  for (const auto& each : remote_) each->copy(false);
+void ChangeSources::end_full_sync() {
+  own_->end_full_sync();
+  for (const auto& each : remote_) each->set_full_sync(false);
 }
 
 void ChangeSources::pause_pieces(bool paused) {

@@ -14,27 +14,29 @@ namespace quorate::redis {
 namespace {
 
 constexpr uint64_t kStreamTickUs = 1'000'000;
-constexpr uint64_t kPingS = 10;    // as Redis by default
-constexpr uint64_t kKeptS = 3600;  // without a reader; likewise
-// The slots of a database are flushed one by one, on several nodes.
+constexpr uint64_t kPingS = 10;  // The default of Redis's repl-ping-replica-period.
+// The stream ends after this time without replicas, which is the default of repl-backlog-ttl.
+constexpr uint64_t kBacklogTtlS = 3600;
+// The slots of a database are flushed one by one, on several nodes. FLUSHDB is sent once no slot
+// has been flushed for this long.
 constexpr uint64_t kFlushQuietUs = 20'000;
-// Pieces of large keys wait while a reader has this much of the stream still to read.
+// Pieces of large keys are paused while a replica has this much of the stream still to read.
 constexpr uint64_t kPieceWindowBytes = uint64_t{8} << 20;
 
-// Who replicates a Redis tries again then.
+// A Redis replica retries after this error code.
 constexpr std::string_view kOutOfReach =
     "-LOADING a part of the cluster's keys cannot be reached now\r\n";
 
 }  // namespace
 
 ReplicationStream::ReplicationStream(ShardEngine& engine)
-    : engine_(engine), readers_(engine, log_, [this] { pace_pieces(); }) {
+    : engine_(engine), replicas_(engine, backlog_, [this] { pace_pieces(); }) {
   id_ = engine.control().info().run_id;
 }
 
-std::optional<std::vector<RemoteSlots>> ReplicationStream::elsewhere() const {
-  std::vector<RemoteSlots> elsewhere;
-  if (!engine_.clustered()) return elsewhere;
+std::optional<std::vector<RemoteSlots>> ReplicationStream::remote_slots() const {
+  std::vector<RemoteSlots> remote_slots;
+  if (!engine_.clustered()) return remote_slots;
   const cluster::ClusterView& view = engine_.cluster().view();
   for (unsigned number = 0; number < object::kSlots; ++number) {
     const auto slot = static_cast<uint16_t>(number);
@@ -42,76 +44,77 @@ std::optional<std::vector<RemoteSlots>> ReplicationStream::elsewhere() const {
     const auto place = view.coordinator(slot);
     if (place == cluster::ClusterView::kNobody) return std::nullopt;
     const object::NodeId& node = view.member(place).id;
-    auto at = std::ranges::find(elsewhere, node, &RemoteSlots::node);
-    if (at == elsewhere.end()) at = elsewhere.insert(at, {node, {}});
+    auto at = std::ranges::find(remote_slots, node, &RemoteSlots::node);
+    if (at == remote_slots.end()) at = remote_slots.insert(at, {node, {}});
     at->slots.add(slot);
   }
-  return elsewhere;
+  return remote_slots;
 }
 
-// ---- readers
+// ---- replicas
 
-void ReplicationStream::join(NewReader reader) {
+void ReplicationStream::join(NewReplica replica) {
   if (!running_) {
-    auto now = elsewhere();
-    if (!now) return reader.answer(std::string(kOutOfReach));
-    elsewhere_ = *std::move(now);
+    auto now = remote_slots();
+    if (!now) return replica.answer(std::string(kOutOfReach));
+    remote_slots_ = *std::move(now);
   }
-  const bool goes_on = running_ && !reader.early && reader.replication_id == id_ &&
-                       reader.offset >= log_.begin() && reader.offset <= log_.end();
-  readers_.add(reader);
-  if (goes_on) {
-    ++resumptions_;
-    spdlog::info("The replica at {} goes on at {}", reader.address, reader.offset);
-    reader.answer("+CONTINUE " + id_ + "\r\n");
-    readers_.begin_at(reader.client, reader.offset);
-    return readers_.send_stream(reader.client);
+  const bool partial = running_ && !replica.legacy_sync && replica.replication_id == id_ &&
+                       replica.offset >= backlog_.begin() && replica.offset <= backlog_.end();
+  replicas_.add(replica);
+  if (partial) {
+    ++partial_syncs_;
+    spdlog::info("The replica at {} resumes with a partial resynchronisation at offset {}",
+                 replica.address, replica.offset);
+    replica.answer("+CONTINUE " + id_ + "\r\n");
+    replicas_.begin_at(replica.client, replica.offset);
+    return replicas_.send_stream(replica.client);
   }
-  ++copies_;
-  if (!reader.early && reader.replication_id != "?") ++refused_resumptions_;
-  spdlog::info("The replica at {} gets all keys", reader.address);
-  waiting_.push_back(std::move(reader));
+  ++full_syncs_;
+  if (!replica.legacy_sync && replica.replication_id != "?") ++refused_partial_syncs_;
+  spdlog::info("The replica at {} gets a full resynchronisation", replica.address);
+  waiting_.push_back(std::move(replica));
   if (!running_) start();
-  if (!making_copy_) begin_copy();
+  if (!writing_rdb_) begin_full_sync();
 }
 
 void ReplicationStream::start() {
   running_ = true;
   ++number_;
   databases_ = engine_.databases();
-  read_last_s_ = seconds_;
+  last_replica_s_ = seconds_;
   for (unsigned shard = 0; shard < engine_.shards(); ++shard) {
     ShardEngine& there = engine_.engine(shard);
     const uint64_t number = number_;
     auto send = [this, shard, number](size_t source, ShardChanges::Batch batch) {
       engine_.loop().post([this, shard, number, source, batch = std::move(batch)] {
-        if (running_ && number == number_) take(shard, source, batch);
+        if (running_ && number == number_) on_batch(shard, source, batch);
       });
     };
-    on_shard(there, [&there, number, send = std::move(send), elsewhere = elsewhere_] {
+    on_shard(there, [&there, number, send = std::move(send), remote_slots = remote_slots_] {
       there.change_feeds().sources =
-          std::make_unique<ChangeSources>(there, number, elsewhere, send);
+          std::make_unique<ChangeSources>(there, number, remote_slots, send);
     });
   }
   second_ = engine_.loop().start_timer(kStreamTickUs, kStreamTickUs, [this] { each_second(); });
 }
 
-// On the own one at once, as ShardEngine::on_every_shard() does.
+// Runs `work` on that shard: at once if it is this one, as ShardEngine::on_every_shard() does.
 void ReplicationStream::on_shard(ShardEngine& there, const std::function<void()>& work) {
   &there == &engine_ ? work() : there.loop().post(work);
 }
 
-// Readers that come again get all keys.
+// Ends the stream and disconnects all replicas. They then need a full resynchronisation.
 void ReplicationStream::end() {
   if (!running_) return;
-  running_ = making_copy_ = pieces_paused_ = false;
-  readers_.close_all();
+  running_ = writing_rdb_ = pieces_paused_ = false;
+  replicas_.close_all();
   waiting_.clear();
-  copying_.clear();
+  syncing_.clear();
   flushed_.clear();
-  // One of the timers may call this.
-  engine_.loop().post([flush = std::move(flush_timer_), second = std::move(second_)] {});
-  log_ = {};
+  // This may run inside a callback of one of the timers, so they are destroyed later.
+  engine_.loop().post([note_flush = std::move(flush_timer_), second = std::move(second_)] {});
+  backlog_ = {};
   id_ = cluster::random_hex(engine_.random(), 20);
   for (unsigned shard = 0; shard < engine_.shards(); ++shard) {
     ShardEngine& there = engine_.engine(shard);
@@ -119,66 +122,67 @@ void ReplicationStream::end() {
   }
 }
 
-// ---- copies
+// ---- full resynchronisation
 
-void ReplicationStream::begin_copy() {
-  making_copy_ = true;
+void ReplicationStream::begin_full_sync() {
+  writing_rdb_ = true;
   engine_.on_every_shard_async<bool>(
       [](ShardEngine& each, ShardEngine::Continuation<bool> begun) {
         if (each.change_feeds().sources == nullptr) return;  // the stream has ended
-        each.change_feeds().sources->begin_copy(
+        each.change_feeds().sources->begin_full_sync(
             [begun = std::move(begun)]() mutable { begun(true); });
       },
       [this, number = number_](const auto&) {
-        // Behind what the shards have sent before.
+        // Posting puts this after the batches that the shards have already sent.
         engine_.loop().post([this, number] {
-          if (running_ && number == number_) copy_begun();
+          if (running_ && number == number_) write_rdb();
         });
       });
 }
 
-// What the shards had sent before is in the log; what comes now may be in the copy, too.
-void ReplicationStream::copy_begun() {
-  const uint64_t offset = log_.end();
+// All earlier batches are now in the backlog. The changes in later ones may be in the RDB file too.
+void ReplicationStream::write_rdb() {
+  const uint64_t offset = backlog_.end();
   selected_.reset();
   libraries_ = engine_.cluster().view().function_libraries().get();
   if (!engine_.functions().all().empty()) append_functions();
-  for (const NewReader& reader : std::exchange(waiting_, {})) {
+  for (const NewReplica& replica : std::exchange(waiting_, {})) {
     const std::string at = id_ + " " + std::to_string(offset);
-    reader.answer(reader.early ? "" : "+FULLRESYNC " + at + "\r\n");
-    readers_.begin_at(reader.client, offset);
-    copying_.push_back(reader.client);
+    replica.answer(replica.legacy_sync ? "" : "+FULLRESYNC " + at + "\r\n");
+    replicas_.begin_at(replica.client, offset);
+    syncing_.push_back(replica.client);
   }
   ServerControl& control = engine_.control();
   control.executor().post([this, &control, number = number_] {
-    control.make_dump(DumpFor::replica, [this, number](auto copy) {
-      engine_.loop().post([this, number, copy = std::move(copy)]() mutable {
-        if (running_ && number == number_) copy_made(std::move(copy));
+    control.make_dump(DumpFor::replica, [this, number](auto rdb) {
+      engine_.loop().post([this, number, rdb = std::move(rdb)]() mutable {
+        if (running_ && number == number_) on_rdb_written(std::move(rdb));
       });
     });
   });
 }
 
-void ReplicationStream::copy_made(runtime::Result<std::shared_ptr<runtime::File>> copy) {
+void ReplicationStream::on_rdb_written(runtime::Result<std::shared_ptr<runtime::File>> rdb) {
   engine_.on_every_shard<bool>(
       [](ShardEngine& each) {
-        if (each.change_feeds().sources != nullptr) each.change_feeds().sources->end_copy();
+        if (each.change_feeds().sources != nullptr) each.change_feeds().sources->end_full_sync();
         return true;
       },
       [](const auto&) {});
-  if (!copy) spdlog::error("No copy of the keys for replicas: {}", copy.error().message);
-  for (const uint64_t client : std::exchange(copying_, {})) {
-    copy ? readers_.send_copy(client, *copy) : readers_.close(client);
+  if (!rdb)
+    spdlog::error("The RDB file for replicas could not be written: {}", rdb.error().message);
+  for (const uint64_t client : std::exchange(syncing_, {})) {
+    rdb ? replicas_.send_rdb(client, *rdb) : replicas_.close(client);
   }
-  making_copy_ = false;
-  if (!waiting_.empty()) begin_copy();
+  writing_rdb_ = false;
+  if (!waiting_.empty()) begin_full_sync();
 }
 
 // ---- the stream
 
-void ReplicationStream::take(unsigned shard, size_t source, const ShardChanges::Batch& batch) {
+void ReplicationStream::on_batch(unsigned shard, size_t source, const ShardChanges::Batch& batch) {
   if (batch.lost) {
-    spdlog::warn("Some changes could not be heard of: replicas of this node get all keys anew");
+    spdlog::warn("Changes were lost: replicas of this node need a full resynchronisation");
     return end();
   }
   // A flush while the link is down begins a full resynchronisation. Passing it on would leave the
@@ -186,21 +190,22 @@ void ReplicationStream::take(unsigned shard, size_t source, const ShardChanges::
   const auto& master = engine_.cluster().view().followed();
   if (!batch.flushed.empty() && master &&
       !engine_.role().master_link().is_link_up(master->linked)) {
-    spdlog::warn("The master's keys are loaded anew: replicas of this node are disconnected");
+    spdlog::warn("Resynchronising with the master: replicas of this node are disconnected");
     return end();
   }
   ShardEngine& there = engine_.engine(shard);
   there.loop().post([&there, source, number = number_] {
     const auto& sources = there.change_feeds().sources;
-    if (sources != nullptr && sources->number() == number) sources->taken(source);
+    if (sources != nullptr && sources->number() == number) sources->acknowledge_batch(source);
   });
-  for (const uint16_t db : batch.flushed) flush(db);
+  for (const uint16_t db : batch.flushed) note_flush(db);
   append(batch);
-  news();
+  send_and_trim();
 }
 
-// A batch takes effect at once, so no reader sees half of a transaction on one shard. What older
-// servers refuse must stand alone: it would end the whole batch.
+// A batch is wrapped in MULTI and EXEC, so that no replica shows half of a transaction of one
+// shard. Commands that older servers refuse follow the EXEC, because they would abort the whole
+// batch.
 void ReplicationStream::append(const ShardChanges::Batch& batch) {
   size_t count = 0;
   for (const ShardChanges::Part& part : batch.parts) count += part.commands.count;
@@ -208,20 +213,20 @@ void ReplicationStream::append(const ShardChanges::Batch& batch) {
   for (const auto& [db, commands] : batch.parts) {
     if (commands.text.empty()) continue;
     select(db);
-    log_.append(commands.text);
+    backlog_.append(commands.text);
   }
   if (count > 1) append({"EXEC"});
   for (const auto& [db, commands] : batch.parts) {
     if (commands.newer.empty()) continue;
     select(db);
-    log_.append(commands.newer);
+    backlog_.append(commands.newer);
   }
 }
 
 void ReplicationStream::append(std::initializer_list<std::string_view> command) {
   std::string bytes;
   append_command(bytes, command);
-  log_.append(bytes);
+  backlog_.append(bytes);
 }
 
 void ReplicationStream::select(uint16_t db) {
@@ -231,17 +236,17 @@ void ReplicationStream::select(uint16_t db) {
 
 void ReplicationStream::cluster_changed() {
   if (!running_) return;
-  if (elsewhere() != elsewhere_) {
-    spdlog::warn("Slots have moved between nodes: replicas of this one get all keys anew");
+  if (remote_slots() != remote_slots_) {
+    spdlog::warn("Slots have moved: replicas of this node need a full resynchronisation");
     return end();
   }
   if (databases_ != engine_.databases()) {
-    if (making_copy_) return end();  // which numbers does it have?
+    if (writing_rdb_) return end();  // The RDB file might have either numbering.
     append_swaps();
   }
   const void* const libraries = engine_.cluster().view().function_libraries().get();
   if (std::exchange(libraries_, libraries) != libraries) append_functions();
-  news();
+  send_and_trim();
 }
 
 void ReplicationStream::append_swaps() {
@@ -254,7 +259,7 @@ void ReplicationStream::append_swaps() {
   }
 }
 
-// Redis before 7.0 refuses that, and has no functions.
+// Redis before 7.0 has no functions and refuses this command.
 void ReplicationStream::append_functions() {
   RdbOutput output;
   for (const auto& [name, library] : engine_.functions().all()) {
@@ -266,15 +271,16 @@ void ReplicationStream::append_functions() {
 
 // ---- flushes
 
-void ReplicationStream::flush(uint16_t db) {
+void ReplicationStream::note_flush(uint16_t db) {
   flushed_[db] = engine_.loop().clock().monotonic_us();
   if (flush_timer_ != nullptr) return;
   flush_timer_ =
-      engine_.loop().start_timer(kFlushQuietUs, kFlushQuietUs, [this] { flush_quiet(); });
+      engine_.loop().start_timer(kFlushQuietUs, kFlushQuietUs, [this] { append_flushes(); });
 }
 
-// What is there now, or was not flushed, is sent again.
-void ReplicationStream::flush_quiet() {
+// Sends FLUSHDB for each database whose slot flushes have stopped. The keys that it has now,
+// because they are new or were not flushed, are then sent again.
+void ReplicationStream::append_flushes() {
   const uint64_t now = engine_.loop().clock().monotonic_us();
   std::vector<uint16_t> quiet;
   for (const auto& [db, at] : flushed_) {
@@ -293,28 +299,28 @@ void ReplicationStream::flush_quiet() {
           const bool old = !running_ || number != number_;
           if (old || std::ranges::find(all, false) == all.end()) return;
           spdlog::warn(
-              "A part of a database was flushed: replicas get "
-              "all keys anew");
+              "A part of a database was flushed: replicas need "
+              "a full resynchronisation");
           end();
         });
   }
   const auto ended = flushed_.empty() ? std::move(flush_timer_) : nullptr;
-  news();
+  send_and_trim();
 }
 
-// ---- time
+// ---- flow control and periodic work
 
-void ReplicationStream::news() {
-  readers_.send_news();
-  const uint64_t kept = std::min(log_.end(), engine_.settings().replication_backlog_bytes);
-  log_.forget_before(std::min(log_.end() - kept, readers_.first_needed()));
+void ReplicationStream::send_and_trim() {
+  replicas_.send_appended();
+  const uint64_t kept = std::min(backlog_.end(), engine_.settings().replication_backlog_bytes);
+  backlog_.discard_before(std::min(backlog_.end() - kept, replicas_.first_needed()));
   pace_pieces();
 }
 
-// Without this a key of several GB would pile up in the log, and exceed the output limit of
-// readers.
+// Pauses the pieces of large keys while replicas lag. Otherwise a key of several GB would pile up
+// in the backlog and exceed their output limit.
 void ReplicationStream::pace_pieces() {
-  const uint64_t unread = log_.end() - std::min(log_.end(), readers_.first_needed());
+  const uint64_t unread = backlog_.end() - std::min(backlog_.end(), replicas_.first_needed());
   const bool paused = unread > (pieces_paused_ ? kPieceWindowBytes / 2 : kPieceWindowBytes);
   if (std::exchange(pieces_paused_, paused) == paused) return;
   for (unsigned shard = 0; shard < engine_.shards(); ++shard) {
@@ -328,22 +334,22 @@ void ReplicationStream::pace_pieces() {
 
 void ReplicationStream::each_second() {
   ++seconds_;
-  readers_.each_second();
-  if (!readers_.empty()) read_last_s_ = seconds_;
-  if (seconds_ - read_last_s_ > kKeptS) return end();
-  if (seconds_ % kPingS == 0 && !readers_.empty()) append({"PING"});
-  news();
+  replicas_.each_second();
+  if (!replicas_.empty()) last_replica_s_ = seconds_;
+  if (seconds_ - last_replica_s_ > kBacklogTtlS) return end();
+  if (seconds_ % kPingS == 0 && !replicas_.empty()) append({"PING"});
+  send_and_trim();
 }
 
 ReplicationStreamStats ReplicationStream::stats() const {
   return {.replication_id = id_,
           .running = running_,
-          .first_offset = log_.begin(),
-          .offset = log_.end(),
-          .copies = copies_,
-          .resumptions = resumptions_,
-          .refused_resumptions = refused_resumptions_,
-          .readers = readers_.stats()};
+          .first_offset = backlog_.begin(),
+          .offset = backlog_.end(),
+          .copies = full_syncs_,
+          .resumptions = partial_syncs_,
+          .refused_resumptions = refused_partial_syncs_,
+          .readers = replicas_.stats()};
 }
 
 }  // namespace quorate::redis

@@ -18,10 +18,10 @@ using storage::ElementType;
 using storage::Entry;
 using storage::RecordType;
 
-// What comes within this time is sent together.
-constexpr uint64_t kGatheredUs = 1000;
+// Changes within this time are sent in one batch.
+constexpr uint64_t kBatchDelayUs = 1000;
 constexpr size_t kBatchBytesMax = size_t{1} << 20;
-// A list or stream above this waits for the end of a copy.
+// A list or stream above this size is not sent until the RDB file for a replica is complete.
 constexpr size_t kSmallBytesMax = size_t{64} << 10;
 constexpr size_t kDbBytes = 2;
 
@@ -60,15 +60,15 @@ ShardChanges::~ShardChanges() { engine_.change_feeds().remove(*this); }
 
 // ---- changes
 
-void ShardChanges::hear(RecordType type, const object::Key& key, std::string_view element) {
+void ShardChanges::on_write(RecordType type, const object::Key& key, std::string_view element) {
   if (!slots_.contains(key.slot)) return;
   if (key.name.empty() && type == RecordType::flush) {
     if (std::ranges::find(flushed_, key.db) == flushed_.end()) flushed_.push_back(key.db);
-    return wake();
+    return schedule_send();
   }
   if (type == RecordType::dropped) {
     lost_ = true;
-    return wake();
+    return schedule_send();
   }
   const bool of_key = type == RecordType::put || type == RecordType::remove ||
                       type == RecordType::merged || type == RecordType::joined;
@@ -77,7 +77,7 @@ void ShardChanges::hear(RecordType type, const object::Key& key, std::string_vie
     note(key, element);
   } catch (const storage::UnreadableSegment&) {
     lost_ = true;  // The write goes on, and the replica starts over.
-    wake();
+    schedule_send();
   }
 }
 
@@ -94,7 +94,7 @@ void ShardChanges::note(const object::Key& key, std::string_view element) {
   }
   const auto at = change.elements.lower_bound(element);
   if (at != change.elements.end() && at->first == element) return;
-  change.elements.emplace_hint(at, element, ordered && has(key, *entry, element));
+  change.elements.emplace_hint(at, element, ordered && has_element(key, *entry, element));
   if (!ordered) return;
   const coordinator::KeyRef ref{key, entry, true};
   type_ops_in(engine_, ref.type())
@@ -106,12 +106,13 @@ ShardChanges::Change& ShardChanges::change_of(const object::Key& key) {
   const auto [at, fresh] = changes_.try_emplace(id_);
   if (fresh) {
     order_.push_back(id_);
-    wake();
+    schedule_send();
   }
   return at->second;
 }
 
-bool ShardChanges::has(const object::Key& key, Entry& entry, std::string_view element) const {
+bool ShardChanges::has_element(const object::Key& key, Entry& entry,
+                               std::string_view element) const {
   const coordinator::KeyRef ref{key, &entry, true};
   return engine_.coordinator().keys().element(ref, element).has_value();
 }
@@ -141,9 +142,9 @@ bool ShardChanges::note_all(uint16_t db) {
   return all;
 }
 
-// ---- copies
+// ---- full resynchronisation
 
-void ShardChanges::begin_copy() {
+void ShardChanges::begin_full_sync() {
   copying_ = true;
   // The new replica has missed the pieces so far.
   if (transfer_) change_of(key_of(transfer_->id, engine_.hash_seed())).whole = true;
@@ -157,34 +158,35 @@ void ShardChanges::begin_copy() {
   }
 }
 
-void ShardChanges::end_copy() {
+void ShardChanges::end_full_sync() {
   copying_ = false;
   for (const std::string& id : postponed_) change_of(key_of(id, engine_.hash_seed()));
-  if (has_piece_to_send()) wake();
+  if (has_piece_to_send()) schedule_send();
 }
 
 void ShardChanges::pause_pieces(bool paused) {
   paused_ = paused;
-  if (has_piece_to_send()) wake();
+  if (has_piece_to_send()) schedule_send();
 }
 
 // ---- sending
 
-void ShardChanges::wake() {
-  if (sending_ || std::exchange(woken_, true)) return;
-  engine_.run_after(kGatheredUs, [this, alive = std::weak_ptr(alive_)] {
+void ShardChanges::schedule_send() {
+  if (sending_ || std::exchange(send_scheduled_, true)) return;
+  engine_.run_after(kBatchDelayUs, [this, alive = std::weak_ptr(alive_)] {
     if (!alive.expired()) send();
   });
 }
 
-void ShardChanges::taken() {
+void ShardChanges::acknowledge_batch() {
   sending_ = false;
-  if (!order_.empty() || !flushed_.empty() || lost_ || has_piece_to_send()) wake();
+  if (!order_.empty() || !flushed_.empty() || lost_ || has_piece_to_send()) schedule_send();
 }
 
 void ShardChanges::send() {
-  woken_ = false;
-  if (sending_) return;  // what has expired while that was written comes next
+  send_scheduled_ = false;
+  // Keys that expired while the batch in flight was built go into the next one.
+  if (sending_) return;
   Batch batch;
   batch.flushed = std::exchange(flushed_, {});
   batch.lost = std::exchange(lost_, false);
@@ -196,7 +198,7 @@ void ShardChanges::send() {
     }
     if (has_piece_to_send()) write_piece(batch);
   } catch (const storage::UnreadableSegment&) {
-    batch.lost = true;  // the replica starts over, and its new copy reports the error
+    batch.lost = true;  // The replica resynchronises, and writing its RDB file reports the error.
   }
   if (batch.parts.empty() && batch.flushed.empty() && !batch.lost) return;
   sending_ = true;
@@ -212,7 +214,7 @@ void ShardChanges::write(Batch& batch, const std::string& id) {
     return load(key, id);
   }
   KeyChanges changes = std::move(at->second);
-  changes_.erase(at);  // what has expired is removed only now
+  changes_.erase(at);  // This comes first, because opening an expired key records a new change.
   coordinator::KeySpace& space = engine_.coordinator().keys();
   add_to_batch(batch, key.db, [&](KeyCommands& commands) {
     if (transfer_ && transfer_->id == id) {
@@ -223,7 +225,7 @@ void ShardChanges::write(Batch& batch, const std::string& id) {
       changes.whole = true;
     }
     if (postponed_.erase(id) != 0) changes.whole = true;
-    if (must_wait(key, changes) ||
+    if (must_postpone(key, changes) ||
         !write_commands(commands, engine_.commands().types(), space, key, changes))
       postponed_.insert(id);
   });
@@ -257,7 +259,7 @@ void ShardChanges::write_piece(Batch& batch) {
   });
 }
 
-bool ShardChanges::must_wait(const object::Key& key, const KeyChanges& changes) const {
+bool ShardChanges::must_postpone(const object::Key& key, const KeyChanges& changes) const {
   const Entry* const entry = copying_ && changes.whole ? engine_.store().find(key) : nullptr;
   return storage::is_visible(entry) &&
          type_ops_in(engine_, storage::type_of(entry->state())).ordered &&
@@ -267,15 +269,15 @@ bool ShardChanges::must_wait(const object::Key& key, const KeyChanges& changes) 
 void ShardChanges::load(const object::Key& key, const std::string& id) {
   engine_.store().load(key, [this, id, alive = std::weak_ptr(alive_)](const auto& status) {
     if (alive.expired()) return;
-    if (!status) {  // nobody can read it
+    if (!status) {  // The key is unreadable.
       changes_.erase(id);
       postponed_.erase(id);
       if (transfer_ && transfer_->id == id) lost_ = true;
-      return wake();
+      return schedule_send();
     }
     changes_.at(id).loading = false;
     order_.push_back(id);
-    wake();
+    schedule_send();
   });
 }
 

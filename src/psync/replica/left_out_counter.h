@@ -1,4 +1,4 @@
-// LeftOutCounter: adds the commands of a master that were left out to the cluster's count
+// LeftOutCounter adds the master's commands that could not be applied to the cluster's count
 // (cluster/left_out.h).
 //
 // Each update rewrites the member list of every node, so the first command is saved at once and
@@ -23,7 +23,7 @@ class LeftOutCounter {
       : engine_(engine), saved_(std::move(saved)) {}
 
   void count();
-  // Starts to save what is counted without waiting for the next second.
+  // Starts to save the count now, without waiting for the next second.
   void save();
   // Whether commands were left out while the cluster's count is still 0.
   bool is_unreported() const;

@@ -13,14 +13,14 @@ namespace {
 
 constexpr size_t kMarkBytes = 40;
 
-std::string encoded(std::initializer_list<std::string_view> words) {
+std::string encoded(std::initializer_list<std::string_view> arguments) {
   std::string bytes;
-  append_command(bytes, words);
+  append_command(bytes, arguments);
   return bytes;
 }
 
-// Safe to be logged.
-std::string shown(std::string_view text) {
+// Escapes the text so that it is safe to log.
+std::string escaped(std::string_view text) {
   std::string safe = quoted(text);
   return safe.substr(1, safe.size() - 2);
 }
@@ -47,24 +47,24 @@ MasterProtocol::MasterProtocol(const Introduction& introduction, std::optional<S
     : listener_(listener), from_(std::move(from)) {
   const auto& [user, password, port] = introduction;
   if (!password.empty()) {
-    greetings_.push_back(user.empty() ? encoded({"AUTH", password})
+    handshake_.push_back(user.empty() ? encoded({"AUTH", password})
                                       : encoded({"AUTH", user, password}));
   }
-  greetings_.push_back(encoded({"PING"}));
-  greetings_.push_back(encoded({"REPLCONF", "listening-port", std::to_string(port)}));
-  greetings_.push_back(encoded({"REPLCONF", "capa", "eof", "capa", "psync2"}));
-  // Without it Valkey 9 leaves out when fields of hashes expire. Redis does not know it.
-  greetings_.push_back(encoded({"REPLCONF", "version", "9.0.0"}));
-  greetings_.push_back(encoded({"INFO", "server"}));
-  ask_next();
+  handshake_.push_back(encoded({"PING"}));
+  handshake_.push_back(encoded({"REPLCONF", "listening-port", std::to_string(port)}));
+  handshake_.push_back(encoded({"REPLCONF", "capa", "eof", "capa", "psync2"}));
+  // Without this, Valkey 9 omits the expiry times of hash fields. Redis refuses the option.
+  handshake_.push_back(encoded({"REPLCONF", "version", "9.0.0"}));
+  handshake_.push_back(encoded({"INFO", "server"}));
+  send_next();
 }
 
-void MasterProtocol::ask_next() {
-  if (greeted_ < greetings_.size()) {
-    output_ += greetings_[greeted_];
+void MasterProtocol::send_next() {
+  if (handshake_step_ < handshake_.size()) {
+    output_ += handshake_[handshake_step_];
     return;
   }
-  stage_ = Stage::asking;
+  stage_ = Stage::psync;
   const std::string id = from_ ? from_->replication_id : "?";
   output_ += encoded({"PSYNC", id, from_ ? std::to_string(from_->offset + 1) : "-1"});
 }
@@ -76,23 +76,23 @@ void MasterProtocol::acknowledge(uint64_t offset) {
 runtime::Status MasterProtocol::receive(std::string_view bytes) {
   while (!bytes.empty()) {
     if (stage_ == Stage::stream) {
-      listener_.stream_comes(bytes);
+      listener_.on_stream_bytes(bytes);
       return {};
     }
-    if (stage_ == Stage::keys_marked) {
-      take_marked(bytes);
+    if (stage_ == Stage::rdb_marked) {
+      read_marked_rdb(bytes);
       return {};
     }
     if (stage_ == Stage::info) {
-      take_info(bytes);
+      read_info(bytes);
       continue;
     }
-    if (stage_ == Stage::keys_counted) {
-      const auto size = static_cast<size_t>(std::min<uint64_t>(key_bytes_left_, bytes.size()));
-      listener_.keys_come(bytes.substr(0, size));
+    if (stage_ == Stage::rdb_sized) {
+      const auto size = static_cast<size_t>(std::min<uint64_t>(rdb_bytes_left_, bytes.size()));
+      listener_.on_rdb_bytes(bytes.substr(0, size));
       bytes.remove_prefix(size);
-      key_bytes_left_ -= size;
-      if (key_bytes_left_ == 0) end_keys();
+      rdb_bytes_left_ -= size;
+      if (rdb_bytes_left_ == 0) end_rdb();
       continue;
     }
     const size_t end = bytes.find('\n');
@@ -102,50 +102,50 @@ runtime::Status MasterProtocol::receive(std::string_view bytes) {
     bytes.remove_prefix(end + 1);
     if (line_.ends_with('\r')) line_.pop_back();
     const std::string line = std::exchange(line_, {});
-    // Empty ones only say that the master is there.
+    // Empty lines are keepalives.
     if (line.empty()) continue;
-    if (auto taken = take_line(line); !taken) return taken;
+    if (auto status = on_line(line); !status) return status;
   }
   return {};
 }
 
-runtime::Status MasterProtocol::take_line(std::string_view line) {
+runtime::Status MasterProtocol::on_line(std::string_view line) {
   switch (stage_) {
-    case Stage::greeting:
-      return take_greeting(line);
-    case Stage::asking:
-      return take_sync_answer(line);
+    case Stage::handshake:
+      return on_handshake_reply(line);
+    case Stage::psync:
+      return on_psync_reply(line);
     default:
-      return take_keys_head(line);
+      return on_rdb_header(line);
   }
 }
 
-runtime::Status MasterProtocol::take_greeting(std::string_view line) {
-  if (greeted_ + 1 == greetings_.size()) return take_info_head(line);
-  const bool about_replica = greetings_[greeted_].find("REPLCONF") != std::string::npos;
+runtime::Status MasterProtocol::on_handshake_reply(std::string_view line) {
+  if (handshake_step_ + 1 == handshake_.size()) return on_info_header(line);
+  const bool about_replica = handshake_[handshake_step_].find("REPLCONF") != std::string::npos;
   const bool refused = line.starts_with('-');
-  // Older masters do not know all of REPLCONF, and need not.
+  // Older masters do not know every REPLCONF option, which is harmless.
   const bool serious = !about_replica || line.starts_with("-NOAUTH") || line.starts_with("-NOPERM");
-  // What is wrong with AUTH may name the password.
-  const bool about_password = greetings_[greeted_].find("AUTH") != std::string::npos;
+  // The error for AUTH may contain the password, so only its code is reported.
+  const bool about_password = handshake_[handshake_step_].find("AUTH") != std::string::npos;
   if (refused && about_password) {
-    return runtime::fail("AUTH is answered with " + shown(next_word(line)).substr(1));
+    return runtime::fail("AUTH is answered with " + escaped(next_word(line)).substr(1));
   }
-  if (refused && serious) return runtime::fail(shown(line.substr(1)));
+  if (refused && serious) return runtime::fail(escaped(line.substr(1)));
   if (!refused && !line.starts_with('+')) {
     return runtime::fail("this is no master: it answers " + quoted(line));
   }
-  ++greeted_;
-  ask_next();
+  ++handshake_step_;
+  send_next();
   return {};
 }
 
 // A user for replication often lacks the permission for INFO, so any reply will do.
-runtime::Status MasterProtocol::take_info_head(std::string_view line) {
-  ++greeted_;
+runtime::Status MasterProtocol::on_info_header(std::string_view line) {
+  ++handshake_step_;
   const auto bytes = line.starts_with('$') ? number_in(line.substr(1)) : std::nullopt;
   if (bytes.value_or(0) == 0) {
-    ask_next();
+    send_next();
     return {};
   }
   if (*bytes > kInfoBytesMax) return runtime::fail("the master's reply to INFO is too long");
@@ -154,7 +154,7 @@ runtime::Status MasterProtocol::take_info_head(std::string_view line) {
   return {};
 }
 
-void MasterProtocol::take_info(std::string_view& bytes) {
+void MasterProtocol::read_info(std::string_view& bytes) {
   const size_t size = std::min(info_bytes_ - line_.size(), bytes.size());
   line_ += bytes.substr(0, size);
   bytes.remove_prefix(size);
@@ -164,63 +164,64 @@ void MasterProtocol::take_info(std::string_view& bytes) {
   // cluster.
   master_is_shard_ = info.find("_mode:cluster") != std::string::npos &&
                      info.find("quorate_version:") == std::string::npos;
-  ask_next();
+  send_next();
 }
 
-runtime::Status MasterProtocol::take_sync_answer(std::string_view line) {
-  const std::string_view answer = next_word(line);
-  if (answer == "+CONTINUE" && from_) {
+runtime::Status MasterProtocol::on_psync_reply(std::string_view line) {
+  const std::string_view reply = next_word(line);
+  if (reply == "+CONTINUE" && from_) {
     const std::string id(line.empty() ? std::string_view(from_->replication_id) : next_word(line));
     stage_ = Stage::stream;
-    listener_.stream_goes_on(id);
+    listener_.on_partial_resync(id);
     return {};
   }
-  if (answer == "+FULLRESYNC") {
-    behind_keys_ = {};
-    behind_keys_.replication_id = next_word(line);
+  if (reply == "+FULLRESYNC") {
+    after_rdb_ = {};
+    after_rdb_.replication_id = next_word(line);
     const auto offset = number_in(next_word(line));
-    if (offset && !behind_keys_.replication_id.empty()) {
-      behind_keys_.offset = *offset;
-      stage_ = Stage::keys_head;
+    if (offset && !after_rdb_.replication_id.empty()) {
+      after_rdb_.offset = *offset;
+      stage_ = Stage::rdb_header;
       return {};
     }
   }
-  if (!answer.starts_with('-')) return runtime::fail("the master does not understand PSYNC");
-  return runtime::fail(shown(answer.substr(1)) + " " + shown(line));
+  if (!reply.starts_with('-')) return runtime::fail("the master does not understand PSYNC");
+  return runtime::fail(escaped(reply.substr(1)) + " " + escaped(line));
 }
 
-runtime::Status MasterProtocol::take_keys_head(std::string_view line) {
+runtime::Status MasterProtocol::on_rdb_header(std::string_view line) {
   constexpr std::string_view kMarked = "$EOF:";
   if (line.starts_with(kMarked) && line.size() == kMarked.size() + kMarkBytes) {
     mark_ = line.substr(kMarked.size());
-    stage_ = Stage::keys_marked;
-    listener_.keys_begin(behind_keys_, std::nullopt);
+    stage_ = Stage::rdb_marked;
+    listener_.on_rdb_begin(after_rdb_, std::nullopt);
     return {};
   }
   const auto bytes = line.starts_with('$') ? number_in(line.substr(1)) : std::nullopt;
   if (!bytes || *bytes == 0) {
     return runtime::fail("the master sends no keys, but " + quoted(line));
   }
-  key_bytes_left_ = *bytes;
-  stage_ = Stage::keys_counted;
-  listener_.keys_begin(behind_keys_, bytes);
+  rdb_bytes_left_ = *bytes;
+  stage_ = Stage::rdb_sized;
+  listener_.on_rdb_begin(after_rdb_, bytes);
   return {};
 }
 
-// The mark is the last that comes before the first acknowledgement.
-void MasterProtocol::take_marked(std::string_view bytes) {
-  held_ += bytes;
-  const bool ended = held_.ends_with(mark_);
-  const size_t keys = held_.size() - std::min(held_.size(), kMarkBytes);
-  if (keys != 0) listener_.keys_come(std::string_view(held_).substr(0, keys));
-  held_.erase(0, keys);
-  if (ended) end_keys();
+// In a diskless transfer the mark is the last thing that the master sends before the first REPLCONF
+// ACK, so only the end of the input needs to be checked.
+void MasterProtocol::read_marked_rdb(std::string_view bytes) {
+  tail_ += bytes;
+  const bool ended = tail_.ends_with(mark_);
+  const size_t rdb_bytes = tail_.size() - std::min(tail_.size(), kMarkBytes);
+  if (rdb_bytes != 0) listener_.on_rdb_bytes(std::string_view(tail_).substr(0, rdb_bytes));
+  tail_.erase(0, rdb_bytes);
+  if (ended) end_rdb();
 }
 
-void MasterProtocol::end_keys() {
-  held_.clear();
+void MasterProtocol::end_rdb() {
+  tail_.clear();
   stage_ = Stage::stream;
-  listener_.keys_end();
+  listener_.on_rdb_end();
 }
 
 }  // namespace quorate::redis

@@ -1,14 +1,15 @@
-// MasterProtocol: what a replica and its master say to each other, without a socket.
+// MasterProtocol is the replica's end of the replication protocol, as a state machine without I/O.
+// It performs the handshake and splits the master's bytes into the RDB file and the stream.
 //
 //   replica                                master
 //   AUTH, PING, REPLCONF …  ────────────>  <────────────  +OK, +PONG
 //   INFO server             ────────────>  <────────────  its mode, or an error
 //   PSYNC id offset         ────────────>  <────────────  +CONTINUE, the stream
-//                                   or     <────────────  +FULLRESYNC id offset, all keys as an RDB
+//                                   or     <────────────  +FULLRESYNC id offset, an RDB file
 //   REPLCONF ACK offset     ────────────>  <────────────  then the stream
 //
-// Errors: what the master refuses, and what is no answer, ends it with one line that says so.
-// Source: Redis 7.2 replication.c. Thread: one connection's.
+// Errors: a refusal or a malformed reply ends the protocol with a one-line error. Source: Redis 7.2
+// replication.c. Thread: that of the connection.
 #pragma once
 
 #include <cstddef>
@@ -27,74 +28,68 @@ namespace quorate::redis {
 
 class MasterProtocol {
  public:
-  // Views last until the call returns.
+  // The views that a listener gets are valid only during the call.
   class Listener {
    public:
     virtual ~Listener() = default;
-    // The master sends all keys, and then what follows that position. `bytes`: of the RDB; nothing:
-    // its end will show.
-    virtual void keys_begin(const StreamPosition& behind, std::optional<uint64_t> bytes) = 0;
-    virtual void keys_come(std::string_view rdb) = 0;
-    virtual void keys_end() = 0;
-    // The stream goes on at the position that was asked for, under this id.
-    virtual void stream_goes_on(const std::string& replication_id) = 0;
-    virtual void stream_comes(std::string_view bytes) = 0;
+    // A full resynchronisation begins: the master sends an RDB file and then the stream from
+    // `position`. `bytes` is the size of the file, which is unknown in a diskless transfer.
+    virtual void on_rdb_begin(const StreamPosition& position, std::optional<uint64_t> bytes) = 0;
+    virtual void on_rdb_bytes(std::string_view rdb) = 0;
+    virtual void on_rdb_end() = 0;
+    // The master continues the stream at the requested position, under this replication ID.
+    virtual void on_partial_resync(const std::string& replication_id) = 0;
+    virtual void on_stream_bytes(std::string_view bytes) = 0;
   };
   struct Introduction {
-    std::string user, password;  // empty: none
-    uint16_t port = 0;           // that clients of this node use
+    std::string user, password;  // empty if there are none
+    uint16_t port = 0;           // this node's client port
   };
 
-  // `from`: where the stream is to go on; nothing: all keys are wanted.
+  // `from` is the position for a partial resynchronisation. Without it a full one is requested.
   MasterProtocol(const Introduction& introduction, std::optional<StreamPosition> from,
                  Listener& listener);
 
-  // What is to be sent now; empty once it was taken.
+  // Returns the bytes that must be sent to the master, and clears them.
   std::string take_output() { return std::exchange(output_, {}); }
-  // The error says what the master has answered; then nothing more may come.
+  // Processes bytes from the master. After an error it must not be called again.
   runtime::Status receive(std::string_view bytes);
-  // Once the stream goes on or all keys have come.
+  // Queues REPLCONF ACK. REQUIRES: the master has continued the stream, or has sent the whole RDB
+  // file.
   void acknowledge(uint64_t offset);
   // Whether the master is a node of a Redis Cluster; false if it refuses INFO. Valid from the first
   // call of the listener.
   bool master_is_shard() const { return master_is_shard_; }
 
  private:
-  enum class Stage : uint8_t {
-    greeting,
-    info,
-    asking,
-    keys_head,
-    keys_counted,
-    keys_marked,
-    stream
-  };
+  enum class Stage : uint8_t { handshake, info, psync, rdb_header, rdb_sized, rdb_marked, stream };
 
   static constexpr size_t kLineBytesMax = 4096, kInfoBytesMax = size_t{64} << 10;
 
-  void ask_next();
-  runtime::Status take_line(std::string_view line);
-  runtime::Status take_greeting(std::string_view line);
-  runtime::Status take_info_head(std::string_view line);
-  void take_info(std::string_view& bytes);
-  runtime::Status take_sync_answer(std::string_view line);
-  runtime::Status take_keys_head(std::string_view line);
-  void take_marked(std::string_view bytes);
-  void end_keys();
+  void send_next();
+  runtime::Status on_line(std::string_view line);
+  runtime::Status on_handshake_reply(std::string_view line);
+  runtime::Status on_info_header(std::string_view line);
+  void read_info(std::string_view& bytes);
+  runtime::Status on_psync_reply(std::string_view line);
+  runtime::Status on_rdb_header(std::string_view line);
+  void read_marked_rdb(std::string_view bytes);
+  void end_rdb();
 
   Listener& listener_;
   const std::optional<StreamPosition> from_;
-  std::vector<std::string> greetings_;  // requests, one after the other
-  size_t greeted_ = 0;
-  Stage stage_ = Stage::greeting;
+  // The commands of the handshake, which are sent one at a time.
+  std::vector<std::string> handshake_;
+  size_t handshake_step_ = 0;
+  Stage stage_ = Stage::handshake;
   std::string output_;
-  std::string line_;       // the part that has come
-  size_t info_bytes_ = 0;  // of the reply to INFO
+  std::string line_;       // The incomplete line or INFO reply received so far.
+  size_t info_bytes_ = 0;  // The size of the reply to INFO.
   bool master_is_shard_ = false;
-  StreamPosition behind_keys_;   // where the stream begins
-  uint64_t key_bytes_left_ = 0;  // of keys_counted
-  std::string mark_;             // … that ends keys_marked
-  std::string held_;             // what has come last of these, and may be the mark
+  StreamPosition after_rdb_;     // Where the stream begins after the RDB file.
+  uint64_t rdb_bytes_left_ = 0;  // Used in Stage::rdb_sized.
+  std::string mark_;             // The delimiter that ends Stage::rdb_marked.
+  std::string tail_;  // The last bytes received in that stage, which may be the delimiter.
 };
 
 }  // namespace quorate::redis

@@ -46,7 +46,7 @@ RdbDownload::RdbDownload(runtime::Loop& loop, std::unique_ptr<runtime::Executor>
       disk_(std::move(disk)) {}
 
 RdbDownload::~RdbDownload() {
-  if (leaves_) return;
+  if (keeps_file_) return;
   disk_->post([output = output_] { std::ignore = output->files.remove(output->path); });
 }
 

@@ -1,8 +1,8 @@
-// RdbDownload: takes an RDB to disk as it comes from a master, without holding up the shard. The
-// file goes with this, unless leave() was called.
+// RdbDownload writes a master's RDB file to disk as it arrives, without blocking the shard. The
+// destructor removes the file, unless keep_file() was called.
 //
-// Errors: the first one is what finish() is told. Thread: the loop's; the file is written on a
-// thread of its own.
+// Errors: finish() reports the first one. Thread: the loop's; the file is written on a thread of
+// its own.
 #pragma once
 
 #include <cstddef>
@@ -20,14 +20,15 @@ namespace quorate::redis {
 
 class RdbDownload {
  public:
-  // `disk` writes it. `written`: some of what waited has been. REQUIRES: loop and files outlive it.
+  // `disk` runs the writes, and `written` is called whenever waiting_bytes() has decreased.
+  // REQUIRES: `loop` and `files` outlive this object.
   RdbDownload(runtime::Loop& loop, std::unique_ptr<runtime::Executor> disk,
               runtime::FileSystem& files, std::string path, std::function<void()> written);
 
   ~RdbDownload();
 
-  // For the next start, which begins to load it anew.
-  void leave() { leaves_ = true; }
+  // Keeps the file for the next start of the node, which loads it again.
+  void keep_file() { keeps_file_ = true; }
   void write(std::string_view bytes);
   size_t waiting_bytes() const { return waiting_bytes_; }
   // `done` is called on the loop once all is written, with the database in which the master's
@@ -36,7 +37,7 @@ class RdbDownload {
   void finish(Finished done);
 
  private:
-  struct Output;  // of the other thread
+  struct Output;  // Used only on the disk thread.
 
   void send_piece();
 
@@ -45,9 +46,9 @@ class RdbDownload {
   const std::shared_ptr<Output> output_;
   std::string piece_;
   size_t waiting_bytes_ = 0;
-  bool leaves_ = false;
+  bool keeps_file_ = false;
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>();
-  const std::unique_ptr<runtime::Executor> disk_;  // the first to go
+  const std::unique_ptr<runtime::Executor> disk_;  // Declared last, so that it is destroyed first.
 };
 
 }  // namespace quorate::redis

@@ -61,8 +61,9 @@ class PositionRead final : public LocalClient {
   std::optional<StreamPosition> position_;
 };
 
-// A master that has become a replica presents its own replication ID. So do its other replicas,
-// which only their address tells apart; that is known if REPLICAOF has named an IP address.
+// Whether the request comes from our own master. A master that has become a replica presents its
+// own replication ID, but so do its other replicas. Only the address tells them apart, and that is
+// known if REPLICAOF has named an IP address.
 bool is_from_master(const SyncRequest& request, const FollowedMaster& master,
                     const StreamPosition& position) {
   if (request.listening_port != master.port) return false;

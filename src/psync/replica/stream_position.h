@@ -1,4 +1,5 @@
-// StreamPosition: a place in the stream of commands that a master sends to its replicas.
+// StreamPosition is a position in the replication stream of a master: what a replica needs for a
+// partial resynchronisation.
 //
 // Thread: values.
 #pragma once
@@ -12,20 +13,21 @@
 namespace quorate::redis {
 
 struct StreamPosition {
-  std::string replication_id;  // of the stream: 40 hex digits
-  uint64_t offset = 0;         // bytes before it
-  uint16_t db = 0;             // selected there
+  std::string replication_id;  // 40 hex digits
+  uint64_t offset = 0;         // The number of bytes of the stream before this position.
+  uint16_t db = 0;             // The database that the stream has selected at this position.
 
   friend bool operator==(const StreamPosition&, const StreamPosition&) = default;
 };
 
-// As it is kept in the key space: "order db offset id".
+// Returns the form that is stored in the keyspace: "order db offset id".
 inline std::string encode_position(const StreamPosition& position, uint64_t order) {
   return std::to_string(order) + " " + std::to_string(position.db) + " " +
          std::to_string(position.offset) + " " + position.replication_id;
 }
 
-// Nothing if it is none, or was kept under another order (cluster::FollowedMaster).
+// Returns nothing if the text is malformed, or was stored under another REPLICAOF
+// (cluster::FollowedMaster::order).
 inline std::optional<StreamPosition> decode_position(std::string_view text, uint64_t order) {
   StreamPosition position;
   const char* at = text.data();

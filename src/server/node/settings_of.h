@@ -8,7 +8,7 @@
 #include "quorate/cluster/peer_links.h"
 #include "quorate/dispatch/engine/engine_settings.h"
 #include "quorate/protocol/table/command_table.h"
-#include "quorate/psync/replica/follower.h"
+#include "quorate/psync/replica/master_link.h"
 #include "quorate/runtime/error.h"
 #include "quorate/server/config/config.h"
 #include "quorate/server/membership/cluster_control.h"
@@ -18,7 +18,7 @@
 namespace quorate::server {
 
 redis::EngineSettings engine_settings(const Config& config);
-redis::FollowerSettings follower_settings(const Config& config);
+redis::MasterLinkSettings master_link_settings(const Config& config);
 // Sizes are divided among the shards.
 storage::StoreSettings store_settings(const Config& config, unsigned shards);
 storage::SyncPolicy sync_policy(const Config& config);

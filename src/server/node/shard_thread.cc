@@ -45,14 +45,14 @@ runtime::Result<std::unique_ptr<ShardThread>> ShardThread::make(
     shard->join_peers(shared, shape);
     shard->cluster_->replica_reads().set_enabled(config.read_leases);
   }
-  if (shape.shard == 0) shard->make_follower(shared, journal_options.directory);
+  if (shape.shard == 0) shard->make_master_link(shared, journal_options.directory);
   if (shape.shard == 0 && config.http_port != 0)
     shard->site_ = redis::HttpSite::make(shard->engine());
   return shard;
 }
 
-void ShardThread::make_follower(const Shared& shared, const std::string& directory) {
-  follower_ = redis::Follower::make(
+void ShardThread::make_master_link(const Shared& shared, const std::string& directory) {
+  master_link_ = redis::MasterLink::make(
       {engine(), shared.files, directory,
        [] { return runtime::make_worker_thread("master-keys", runtime::Priority::background); },
        [this](bool tls) { return connector_to_master(tls); }, shared.publish_master_link});
@@ -95,7 +95,7 @@ ShardThread::~ShardThread() {
   // Sockets and timers close through the loop, so it is destroyed last.
   stop_deadline_.reset();
   site_.reset();
-  follower_.reset();
+  master_link_.reset();
   master_connector_.reset();
   assembly_.reset();
   cluster_.reset();
@@ -145,7 +145,7 @@ void ShardThread::set_view(const std::shared_ptr<const redis::ClusterReplies>& v
   loop_->post([this, view] {
     assembly_->set_cluster(view);
     if (cluster_ != nullptr) set_view_of_cluster(view->shared_view());
-    if (follower_ != nullptr) follower_->set_view(*view->shared_view());
+    if (master_link_ != nullptr) master_link_->set_view(*view->shared_view());
   });
 }
 
@@ -164,12 +164,12 @@ void ShardThread::set_proof(const cluster::PeerProof& proof) {
 
 void ShardThread::apply(const Config& config, unsigned shards) {
   loop_->post([this, engine = engine_settings(config), store = store_settings(config, shards),
-               policy = sync_policy(config), follower = follower_settings(config), tls = config.tls,
-               read_leases = config.read_leases] {
+               policy = sync_policy(config), link_settings = master_link_settings(config),
+               tls = config.tls, read_leases = config.read_leases] {
     assembly_->apply(engine);
     if (cluster_ != nullptr) cluster_->replica_reads().set_enabled(read_leases);
     tls_ = tls;
-    if (follower_ != nullptr) follower_->apply(follower);
+    if (master_link_ != nullptr) master_link_->apply(link_settings);
     store_->settings() = store;
     store_->journal().set_policy(policy);
     coordinator_->set_syncs_always(policy == storage::SyncPolicy::always);

@@ -15,7 +15,7 @@
 #include "quorate/coordinator/shard_cluster.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/http/http_site.h"
-#include "quorate/psync/replica/follower.h"
+#include "quorate/psync/replica/master_link.h"
 #include "quorate/runtime/random.h"
 #include "quorate/runtime/uv_loop.h"
 #include "quorate/server/config/config.h"
@@ -93,7 +93,7 @@ class ShardThread {
   void join_peers(const Shared& shared, const storage::ShardStore::Shape& shape);
   void set_view_of_cluster(const std::shared_ptr<const cluster::ClusterView>& view);
   void end_when_durable(std::function<void(bool clean)> end);
-  void make_follower(const Shared& shared, const std::string& directory);
+  void make_master_link(const Shared& shared, const std::string& directory);
   runtime::Result<runtime::Connector*> connector_to_master(bool tls);
 
   unsigned shard_;
@@ -107,7 +107,7 @@ class ShardThread {
   std::unique_ptr<ShardAssembly> assembly_;
   runtime::TlsSettings tls_;
   std::unique_ptr<runtime::Connector> master_connector_;  // null until TLS is needed
-  std::unique_ptr<redis::Follower> follower_;             // only on shard 0
+  std::unique_ptr<redis::MasterLink> master_link_;        // only on shard 0
   std::unique_ptr<redis::HttpSite> site_;                 // only on shard 0, with an http-port
   std::unique_ptr<runtime::Timer> stop_deadline_;
   bool stopping_ = false;

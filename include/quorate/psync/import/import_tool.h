@@ -1,7 +1,8 @@
-// Copying all keys from another server, and comparing two servers, as a client of both: for what
-// cannot be followed (redis/following), and to see that all is there.
+// The entry points of quorate-server --import and --compare. Both work as ordinary clients of a
+// source and a target server. --import copies all keys from a server that does not allow PSYNC, and
+// --compare verifies that a migration is complete.
 //
-// Thread: that of the loop, which must run until `done` was called.
+// Thread: that of the loop, which must run until `done` has been called.
 #pragma once
 
 #include <cstdint>
@@ -26,6 +27,7 @@ struct Copying {
   TypeTable types;
   ServerAccess source, target;
   uint64_t keys_per_second = 50'000;  // at least 1
+  // Prints a line of progress or a finding.
   std::function<void(const std::string& line)> say;
 };
 
@@ -33,10 +35,10 @@ using CopyingDone = std::function<void(runtime::Status)>;
 
 // Copies the source's keys and functions to the target, and overwrites those with the same names.
 // Further passes copy what has changed meanwhile. Succeeds only if everything was copied and the
-// last pass found no change; what is not known to be complete is named.
+// last pass found no change. Otherwise it prints what may be incomplete.
 void import_keys(const Copying& copying, CopyingDone done);
 
-// Succeeds only if every key and function library was seen to be equal. The others are named.
+// Succeeds only if every key and function library was seen to be equal. It prints the others.
 void compare_keys(const Copying& copying, CopyingDone done);
 
 }  // namespace quorate::redis

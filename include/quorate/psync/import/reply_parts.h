@@ -1,5 +1,5 @@
-// Takes apart the RESP2 replies of another server. A reply of an unexpected shape gives an empty
-// result. Results are views of the reply. Thread: values.
+// Functions that parse the RESP2 replies of another server. A reply of an unexpected shape gives an
+// empty result. Results are views of the reply. Thread: values.
 #pragma once
 
 #include <cstdint>

@@ -1,6 +1,6 @@
-// Where another server is, and the user to log in as: redis://[[user:]password@]host[:port][/db],
-// or rediss:// for TLS, as redis-cli reads them. valkey:// and valkeys:// mean the same.
-// Thread: values.
+// ServerUrl is the address of another server and the credentials for it. The syntax is that of
+// redis-cli: redis://[[user:]password@]host[:port][/db], or rediss:// for TLS. valkey:// and
+// valkeys:// mean the same. Thread: values.
 #pragma once
 
 #include <cstdint>
@@ -15,11 +15,11 @@ namespace quorate::redis {
 struct ServerUrl {
   std::string host;
   uint16_t port = 6379;
-  std::string user = {}, password = {};  // empty: none is given
-  std::optional<unsigned> db = {};       // nothing: all of them
+  std::string user = {}, password = {};  // empty if not given
+  std::optional<unsigned> db = {};       // Without it, all databases are meant.
   bool tls = false;
 
-  std::string address() const;  // for people
+  std::string address() const;  // Returns "host:port", for messages.
 };
 
 // The user and password of the configuration are used if the URL has no password. If there is such

@@ -1,16 +1,19 @@
-// ChangeFeeds: where the changes of a shard go: to the stream of this node, and to other nodes
-// that replicate slots which they do not hold themselves.
+// ChangeFeeds distributes the writes of one shard to its subscribers (shard_changes.h): the
+// replication stream of this node, and the streams of other nodes. Another node subscribes if it
+// has Redis replicas and does not store all slots itself.
 //
-// Another node asks for them shard by shard, each time for the next batch
-// (PeerService::change_feed):
+// That node long-polls each shard for the next batch (PeerService::change_feed):
 //
-//   question = number fixed64, copying u8, all varint n * db varint, [slots]  slots: at first
-//   answer   = lost u8, copying u8, [batch]                                   without news: no
-//   batch
+//   request  = number fixed64, copying u8, all varint n * db varint, [slots]
+//   response = lost u8, copying u8, [batch]
 //
-// `all`: databases of which it wants every key. A node that does not know the number, or cannot
-// tell everything, says `lost`. In a question, `copying` is 2 to pause the pieces of large keys.
-// The answer waits until there is news, for a moment at most. Thread: the shard's.
+// Only the first request has `slots`. `all` lists the databases of which every key must be sent
+// again. In a request, `copying` is 1 during a full resynchronisation, and 2 to pause the pieces of
+// large keys. The response is delayed until there are changes, and has no batch if none occur
+// within 0.2 s. It has `lost` set if the node does not know the stream's number or cannot deliver
+// every change.
+//
+// Thread: the shard's.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>
@@ -28,9 +31,9 @@ namespace quorate::redis {
 
 class ChangeSources;
 
-// What the two ends say to each other.
+// The messages of PeerService::change_feed.
 struct ChangesRequest {
-  uint64_t number = 0;  // of the stream that the changes are for
+  uint64_t number = 0;  // Identifies the subscriber's replication stream.
   bool copying = false;
   bool pieces_paused = false;  // Release 0.4.0 and older would take this for `copying`.
   std::vector<uint16_t> all = {};
@@ -53,37 +56,38 @@ class ChangeFeeds {
   explicit ChangeFeeds(ShardEngine& engine);
   ~ChangeFeeds();
 
-  // Answers other nodes. REQUIRES: `calls` outlives it.
+  // Serves the requests of other nodes. REQUIRES: `calls` outlives this object.
   void serve(cluster::PeerCalls& calls);
 
   void add(ShardChanges& changes);
   void remove(ShardChanges& changes);
-  // A copy of the key lacks what RDB 9 leaves out.
+  // Records that the RDB file for a replica omits details of the key, because RDB version 9 cannot
+  // express them.
   void note_details(const object::Key& key) {
     for (ShardChanges* const each : changes_) each->note_details(key);
   }
 
-  // Those of the stream that this node sends; null while nobody replicates it.
+  // The sources of this node's replication stream. It is null while that stream is not running.
   std::unique_ptr<ChangeSources> sources;
 
  private:
   using Reply = cluster::PeerCalls::Reply;
-  // Another node that asks.
-  struct Asker {
+  // Another node that polls this shard for changes.
+  struct Subscriber {
     uint64_t number = 0;
     std::unique_ptr<ShardChanges> changes;
-    std::optional<Reply> reply;                // that it waits for
-    std::optional<ShardChanges::Batch> batch;  // that it has not been sent
-    bool sent = false;                         // it has had one in the last answer
-    std::unique_ptr<runtime::Timer> timer;     // to answer without news, then to forget it
+    std::optional<Reply> reply;                // Completes its pending request.
+    std::optional<ShardChanges::Batch> batch;  // The batch that it has yet to be sent.
+    bool sent = false;                         // The last response carried a batch.
+    std::unique_ptr<runtime::Timer> timer;  // Ends the long poll, and later expires the subscriber.
   };
 
-  void asked(const object::NodeId& from, ChangesRequest question, Reply reply);
-  void answer(const object::NodeId& to);
+  void on_request(const object::NodeId& from, ChangesRequest request, Reply reply);
+  void respond(const object::NodeId& to);
 
   ShardEngine& engine_;
   std::vector<ShardChanges*> changes_;
-  boost::unordered_flat_map<object::NodeId, Asker, cluster::NodeIdHash> askers_;
+  boost::unordered_flat_map<object::NodeId, Subscriber, cluster::NodeIdHash> subscribers_;
 };
 
 }  // namespace quorate::redis

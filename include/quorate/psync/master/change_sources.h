@@ -1,5 +1,6 @@
-// ChangeSources: all changes of one shard number for the stream that this node sends: its own
-// shard, and the same shard of nodes that hold slots which this node does not (change_feeds.h).
+// ChangeSources collects the changes of one shard number for this node's replication stream. Its
+// sources are the local shard and, for the slots that this node does not store, the shard with the
+// same number on their coordinators (change_feeds.h).
 //
 // Thread: the shard's.
 #pragma once
@@ -17,7 +18,7 @@
 
 namespace quorate::redis {
 
-// Another node that is asked for the changes of these slots.
+// Slots that this node does not store, and the node that it polls for their changes.
 struct RemoteSlots {
   object::NodeId node = {};
   object::SlotSet slots = {};
@@ -27,18 +28,19 @@ struct RemoteSlots {
 
 class ChangeSources {
  public:
-  // `source`: of whom the batch is, for taken().
+  // Delivers a batch. Its source sends no further one until acknowledge_batch(source) is called.
   using Send = std::function<void(size_t source, ShardChanges::Batch batch)>;
 
-  ChangeSources(ShardEngine& engine, uint64_t number, const std::vector<RemoteSlots>& elsewhere,
+  ChangeSources(ShardEngine& engine, uint64_t number, const std::vector<RemoteSlots>& remote_slots,
                 const Send& send);
   ~ChangeSources();
 
-  uint64_t number() const { return number_; }  // of the stream
-  void taken(size_t source);
-  // `begun`: every source knows that keys are being copied, and has sent what there was before.
-  void begin_copy(runtime::Task begun);
-  void end_copy();
+  uint64_t number() const { return number_; }  // Identifies the replication stream.
+  void acknowledge_batch(size_t source);
+  // Starts a full resynchronisation. `begun` runs once every source knows of it and has delivered
+  // its earlier batches.
+  void begin_full_sync(runtime::Task begun);
+  void end_full_sync();
   void pause_pieces(bool paused);
   bool note_all(uint16_t db);
 
@@ -49,7 +51,7 @@ class ChangeSources {
   std::unique_ptr<ShardChanges> own_;
   std::vector<std::unique_ptr<Remote>> remote_;
   runtime::Task begun_;
-  size_t missing_ = 0;  // that have not begun
+  size_t missing_ = 0;  // The number of remote sources that have not confirmed begin_full_sync().
 };
 
 }  // namespace quorate::redis

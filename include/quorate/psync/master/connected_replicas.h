@@ -1,8 +1,9 @@
-// Readers: the servers and tools that replicate this node, and how far each has read the stream.
+// ConnectedReplicas tracks the Redis replicas and tools that replicate this node, and writes the
+// RDB file and the replication stream to their connections.
 //
-// A reader first gets a copy of all keys, then the stream from where that began. It is sent one
-// piece at a time, the next one when its connection has taken the last: what it has not read yet
-// waits in the log, once for all readers. One that stays behind by more than
+// After a full resynchronisation a replica gets the stream from the offset at which that began. It
+// is sent one block at a time, the next one when its connection has accepted the last. Unsent bytes
+// stay in the backlog, which all replicas share. A replica that lags by more than
 // client-output-buffer-limit allows is disconnected.
 //
 // Thread: that of shard 0. Connections may belong to any shard.
@@ -24,21 +25,22 @@
 namespace quorate::redis {
 
 // A client that has sent SYNC or PSYNC.
-struct NewReader {
+struct NewReplica {
   uint64_t client = 0;
   unsigned shard = 0;  // its connection's
   std::string address = {};
-  uint16_t port = 0;                             // where it listens, as it says
-  std::string replication_id = {};               // of the stream that it has read before, if any
-  uint64_t offset = 0;                           // the next byte that it wants
-  bool early = false;                            // SYNC: it is told neither id nor offset
-  std::function<void(std::string)> answer = {};  // may be called on any thread, once
+  uint16_t port = 0;                // From REPLCONF listening-port.
+  std::string replication_id = {};  // The ID of the stream that it replicated before, if any.
+  uint64_t offset = 0;              // The offset of the next byte that it needs.
+  bool legacy_sync = false;         // It has sent SYNC, whose reply has neither ID nor offset.
+  // Sends the reply. It is called once, on any thread.
+  std::function<void(std::string)> answer = {};
 };
 
-// Pieces of a file, until its end (Session::send_from).
+// A source for Session::send_from that reads a file piece by piece.
 class FilePieces {
  public:
-  // `sent` is told whether all was read.
+  // Called at the end, with whether the whole file could be read.
   using Sent = std::function<void(bool whole)>;
   FilePieces(std::shared_ptr<runtime::File> file, uint64_t bytes, Sent sent)
       : file_(std::move(file)), bytes_(bytes), sent_(std::move(sent)) {}
@@ -54,53 +56,54 @@ class FilePieces {
 
 class ConnectedReplicas {
  public:
-  // `advanced` is called when a reader has taken more of the stream.
-  ConnectedReplicas(ShardEngine& engine, ReplicationBacklog& log, std::function<void()> advanced)
-      : engine_(engine), log_(log), advanced_(std::move(advanced)) {}
+  // `advanced` is called when a replica's connection has accepted more of the stream.
+  ConnectedReplicas(ShardEngine& engine, ReplicationBacklog& backlog,
+                    std::function<void()> advanced)
+      : engine_(engine), backlog_(backlog), advanced_(std::move(advanced)) {}
 
-  bool empty() const { return readers_.empty(); }
-  // It gets no more than signs of life until send_copy() or send_stream().
-  void add(const NewReader& reader);
-  void left(uint64_t client) { readers_.erase(client); }
+  bool empty() const { return replicas_.empty(); }
+  // Registers a replica. It gets only keepalive newlines until send_rdb() or send_stream().
+  void add(const NewReplica& replica);
+  void left(uint64_t client) { replicas_.erase(client); }
   void close(uint64_t client);
   void close_all();
 
-  // The copy, then the stream from that offset on.
-  void send_copy(uint64_t client, std::shared_ptr<runtime::File> copy);
+  // Sends the RDB file, and then the stream from the offset that begin_at() has set.
+  void send_rdb(uint64_t client, std::shared_ptr<runtime::File> rdb);
   void begin_at(uint64_t client, uint64_t offset);
   void send_stream(uint64_t client);
 
-  // More has come to the log.
-  void send_news();
+  // Sends what has been appended to the backlog.
+  void send_appended();
   void acknowledged(uint64_t client, uint64_t offset);
   void each_second();
-  // What must stay in the log.
+  // The lowest offset that some replica still needs, or UINT64_MAX if there is none.
   uint64_t first_needed() const;
   std::vector<ReplicationStreamStats::Reader> stats() const;
 
  private:
   using Stage = ReplicationStreamStats::Reader::Stage;
-  struct Reader {
+  struct Replica {
     unsigned shard;
     std::string address;
     uint16_t port;
     Stage stage = Stage::waits;
-    uint64_t next = UINT64_MAX;  // offset of what it has not been sent
+    uint64_t next = UINT64_MAX;  // The offset of the next byte to send.
     bool sending = false;
-    uint64_t acknowledged = 0, heard_us = 0;
-    uint64_t behind_since_us = 0;  // beyond the soft limit
+    uint64_t acknowledged = 0, last_ack_us = 0;
+    uint64_t behind_since_us = 0;  // When it exceeded the soft limit; 0 while it is below.
   };
 
-  void send(uint64_t client, Reader& reader);
-  bool stays_behind(Reader& reader) const;
+  void send(uint64_t client, Replica& replica);
+  bool exceeds_output_limit(Replica& replica) const;
   uint64_t now_us() const { return engine_.loop().clock().monotonic_us(); }
-  // Runs `work` with the client's session, if there still is one, on its thread.
+  // Runs `work` on the thread of the client's session, unless the session has ended.
   void with_session(uint64_t client, unsigned shard, std::function<void(Session&)> work);
 
   ShardEngine& engine_;
-  ReplicationBacklog& log_;
+  ReplicationBacklog& backlog_;
   const std::function<void()> advanced_;
-  std::map<uint64_t, Reader> readers_;  // by client
+  std::map<uint64_t, Replica> replicas_;  // by client ID
 };
 
 }  // namespace quorate::redis

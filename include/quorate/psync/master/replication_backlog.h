@@ -1,4 +1,7 @@
-// ReplicationBacklog: the last part of a stream of bytes, by their offsets. Thread: one at a time.
+// ReplicationBacklog keeps the most recent bytes of the replication stream, addressed by offset. It
+// serves partial resynchronisations and is also the output buffer of all Redis replicas.
+//
+// Thread: one at a time.
 #pragma once
 
 #include <algorithm>
@@ -12,7 +15,7 @@ namespace quorate::redis {
 
 class ReplicationBacklog {
  public:
-  // Of the first byte that is kept, and of the next one to come.
+  // The offsets of the first byte that is kept, and of the next byte to be appended.
   uint64_t begin() const { return end_ - bytes_; }
   uint64_t end() const { return end_; }
 
@@ -23,7 +26,8 @@ class ReplicationBacklog {
     bytes_ += bytes.size();
     end_ += bytes.size();
   }
-  // What comes from there on, up to a block. REQUIRES: begin() <= from < end().
+  // Returns the bytes from that offset to the end of their block. REQUIRES: begin() <= from <
+  // end().
   std::string_view read(uint64_t from) const {
     uint64_t at = begin();
     for (const std::string& block : blocks_) {
@@ -32,8 +36,8 @@ class ReplicationBacklog {
     }
     return {};
   }
-  // Forgets whole blocks before that offset.
-  void forget_before(uint64_t offset) {
+  // Discards the blocks that lie entirely before that offset.
+  void discard_before(uint64_t offset) {
     while (!blocks_.empty() && begin() + blocks_.front().size() <= offset) {
       bytes_ -= blocks_.front().size();
       blocks_.pop_front();

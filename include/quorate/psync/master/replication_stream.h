@@ -1,16 +1,18 @@
-// ReplicationStream: what a Redis, a Valkey or a tool gets that replicates this node: a copy of all
-// keys, then a stream of commands that repeats every change.
+// ReplicationStream is the master side of Redis replication. It serves SYNC and PSYNC to a Redis, a
+// Valkey or a tool that replicates this node, and produces the stream of commands for them.
 //
-//   a reader asks     every shard notes changes from now on (shard_changes.h)
-//   copy              a client of this node writes all keys into an RDB file (dump_client.h)
-//   stream            from where the copy began; it makes up for what has changed meanwhile
+// A full resynchronisation has three steps:
+//   1. Every shard starts to record its changes (shard_changes.h).
+//   2. An internal client writes all keys to an RDB file (dump_client.h), which the replica gets.
+//   3. The replica gets the stream from the offset of step 1. The file is no point-in-time
+//      snapshot, but the stream corrects every key that changed while the file was written.
 //
-// The stream goes on while nobody reads it, so that a reader whose connection breaks can go on,
-// too. After a restart of the node, or when slots that it does not hold are coordinated by
-// another one, the stream is a new one, and readers get all keys anew. One of several databases is
-// known there by the number that clients know.
+// The stream continues for an hour without replicas, so that a replica whose connection broke can
+// resume with a partial resynchronisation. A new stream, with a new replication ID, begins when the
+// node restarts or when slots that it does not store get another coordinator. All replicas then
+// need a full resynchronisation. The stream names databases by their shown numbers.
 //
-// Thread: that of shard 0. The engine outlives it. Source: Redis 7.2 replication.c.
+// Thread: that of shard 0. The engine outlives this object. Source: Redis 7.2 replication.c.
 #pragma once
 
 #include <cstdint>
@@ -34,53 +36,56 @@ class ReplicationStream {
  public:
   explicit ReplicationStream(ShardEngine& engine);
 
-  void join(NewReader reader);
-  void left(uint64_t client) { readers_.left(client); }
-  void acknowledged(uint64_t client, uint64_t offset) { readers_.acknowledged(client, offset); }
-  // The engine has another view of the cluster.
+  // Serves SYNC or PSYNC with a partial resynchronisation if possible, or else with a full one.
+  void join(NewReplica replica);
+  void left(uint64_t client) { replicas_.left(client); }
+  void acknowledged(uint64_t client, uint64_t offset) { replicas_.acknowledged(client, offset); }
+  // Called when the engine has a new view of the cluster.
   void cluster_changed();
   ReplicationStreamStats stats() const;
 
  private:
-  // Where the slots are that this node does not hold. Nothing: some cannot be reached.
-  std::optional<std::vector<RemoteSlots>> elsewhere() const;
+  // Returns the slots that this node does not store, by coordinator. Returns nothing if one of them
+  // has no coordinator.
+  std::optional<std::vector<RemoteSlots>> remote_slots() const;
   void start();
   void end();
   void on_shard(ShardEngine& there, const std::function<void()>& work);
-  void begin_copy();
-  void copy_begun();
-  void copy_made(runtime::Result<std::shared_ptr<runtime::File>> copy);
+  void begin_full_sync();
+  void write_rdb();
+  void on_rdb_written(runtime::Result<std::shared_ptr<runtime::File>> rdb);
 
-  void take(unsigned shard, size_t source, const ShardChanges::Batch& batch);
+  void on_batch(unsigned shard, size_t source, const ShardChanges::Batch& batch);
   void append(const ShardChanges::Batch& batch);
   void append(std::initializer_list<std::string_view> command);
   void select(uint16_t db);
   void append_swaps();
   void append_functions();
-  void flush(uint16_t db);
-  void flush_quiet();
-  void news();
+  void note_flush(uint16_t db);
+  void append_flushes();
+  void send_and_trim();
   void pace_pieces();
   void each_second();
 
   ShardEngine& engine_;
-  ReplicationBacklog log_;
-  ConnectedReplicas readers_;
-  std::string id_;       // of the stream
-  uint64_t number_ = 0;  // of streams so far: what comes from the shards for an earlier one is old
+  ReplicationBacklog backlog_;
+  ConnectedReplicas replicas_;
+  std::string id_;       // the replication ID
+  uint64_t number_ = 0;  // Counts the streams, so that batches of an earlier one are ignored.
   bool running_ = false;
-  std::vector<RemoteSlots> elsewhere_;  // that the shards ask other nodes for
-  std::optional<uint16_t> selected_;    // in the stream, as it is shown
-  cluster::DatabaseMap databases_;      // as readers know them
-  const void* libraries_ = nullptr;     // that they were told of
-  std::vector<NewReader> waiting_;      // for the next copy
-  std::vector<uint64_t> copying_;       // that get the one that is being made
-  bool making_copy_ = false;
+  std::vector<RemoteSlots> remote_slots_;  // The slots whose changes come from other nodes.
+  std::optional<uint16_t> selected_;       // The shown number of the last SELECT in the stream.
+  cluster::DatabaseMap databases_;         // The database map as the replicas know it.
+  const void* libraries_ = nullptr;        // Identifies the function libraries that were last sent.
+  std::vector<NewReplica> waiting_;        // The replicas that wait for the next RDB file.
+  std::vector<uint64_t> syncing_;  // The clients that get the RDB file that is being written.
+  bool writing_rdb_ = false;
   bool pieces_paused_ = false;
-  std::map<uint16_t, uint64_t> flushed_;  // databases, and when the last of their slots was
+  // The databases that await a FLUSHDB in the stream, each with the time of its latest slot flush.
+  std::map<uint16_t, uint64_t> flushed_;
   std::unique_ptr<runtime::Timer> flush_timer_, second_;
-  uint64_t seconds_ = 0, read_last_s_ = 0;
-  uint64_t copies_ = 0, resumptions_ = 0, refused_resumptions_ = 0;
+  uint64_t seconds_ = 0, last_replica_s_ = 0;
+  uint64_t full_syncs_ = 0, partial_syncs_ = 0, refused_partial_syncs_ = 0;
 };
 
 }  // namespace quorate::redis

@@ -1,21 +1,22 @@
-// ShardChanges: which keys of a shard have changed since they were sent to the servers that
-// replicate the cluster, and the commands that repeat it there.
+// ShardChanges records which keys of a shard have changed since they were last sent to Redis
+// replicas, and turns them into batches of commands for the replication stream.
 //
-// What is sent is the state, not the command that made it: so changes that other nodes have made,
-// or merged, count as well, and a key that changes often is sent once for many changes. The
-// commands of a batch are those of one moment of the shard. The next batch follows when the last
-// one was taken in; meanwhile changes add up here.
+// Replication is state-based: a batch carries the current state of a key, not the command that
+// changed it. So it also covers changes that other nodes have made or that were merged, and a key
+// that changes often is sent once for many changes. A batch reflects one moment of the shard. Only
+// one batch is in flight; until it is acknowledged, changes accumulate here.
 //
-//   shard                          shard 0 (through change_sources.h)
-//   hear() … send() ── Batch ────> ReplicationStream
-//                  <── taken() ───
+//   shard                                     shard 0 (through change_sources.h)
+//   on_write() … send() ──────── Batch ─────> ReplicationStream
+//                   <── acknowledge_batch() ──
 //
-// Copies. While the keys are copied for a new follower it is unknown which changes its copy has. So
-// lists and streams, whose changes must not be repeated twice, are sent as a whole then, large ones
-// at the end.
+// During a full resynchronisation it is unknown which changes the RDB file includes. Changes to
+// lists and streams are not idempotent, so these keys are then sent whole, and large ones only
+// after the file is complete.
 //
-// A large collection that must be sent as a whole is postponed, and then sent by a KeyTransfer: one
-// key at a time and one piece in each batch, but not during a copy or while replicas are behind.
+// A large collection that must be sent whole is postponed, and then sent by a KeyTransfer: one key
+// at a time and one piece in each batch, but not during a full resynchronisation or while replicas
+// lag.
 //
 // Thread: the shard's.
 #pragma once
@@ -44,41 +45,42 @@ class ShardEngine;
 class ShardChanges {
  public:
   struct Part {
-    uint16_t db = 0;  // as it is stored
+    uint16_t db = 0;  // the stored number
     KeyCommands commands = {};
   };
   struct Batch {
     std::vector<Part> parts;
-    std::vector<uint16_t> flushed;  // databases of which keys were flushed
-    bool lost = false;              // slots have gone to other nodes
+    std::vector<uint16_t> flushed;  // The databases in which slots were flushed.
+    bool lost = false;  // Changes are missing, for example because slots have moved to other nodes.
     size_t bytes = 0;
   };
   using Send = std::function<void(Batch)>;
 
-  // From now on, of these slots. Any number of them may be at work.
+  // Starts to record the changes of these slots. A shard may have any number of instances.
   ShardChanges(ShardEngine& engine, const object::SlotSet& slots, Send send);
   ~ShardChanges();
   ShardChanges(const ShardChanges&) = delete;
   ShardChanges& operator=(const ShardChanges&) = delete;
 
-  // Before the change is stored (storage::HearWrite).
-  void hear(storage::RecordType type, const object::Key& key, std::string_view element);
-  // The last batch was taken in.
-  void taken();
+  // Called before the store applies a change (storage::HearWrite).
+  void on_write(storage::RecordType type, const object::Key& key, std::string_view element);
+  // Confirms that the last batch was consumed, so that the next one may be sent.
+  void acknowledge_batch();
 
   bool copying() const { return copying_; }
-  void begin_copy();
-  void end_copy();
+  void begin_full_sync();
+  void end_full_sync();
   // No pieces are sent while this is set. Changes still are.
   void pause_pieces(bool paused);
-  // A copy of the key lacks what RDB 9 leaves out.
+  // Records that the RDB file for a replica omits details of the key, because RDB version 9 cannot
+  // express them.
   void note_details(const object::Key& key);
-  // Notes every key of the database. False if some are not in memory.
+  // Marks every key of the database as changed. Returns false if some keys are not in memory.
   bool note_all(uint16_t db);
 
  private:
   struct Change : KeyChanges {
-    bool loading = false;  // is read from disk, and sent then
+    bool loading = false;  // The key is being read from disk, and is sent afterwards.
   };
   using Changes = std::unordered_map<std::string, Change>;
   struct Transfer {
@@ -88,11 +90,11 @@ class ShardChanges {
 
   void note(const object::Key& key, std::string_view element);
   Change& change_of(const object::Key& key);
-  bool has(const object::Key& key, storage::Entry& entry, std::string_view element) const;
-  void wake();
+  bool has_element(const object::Key& key, storage::Entry& entry, std::string_view element) const;
+  void schedule_send();
   void send();
   void write(Batch& batch, const std::string& id);
-  bool must_wait(const object::Key& key, const KeyChanges& changes) const;
+  bool must_postpone(const object::Key& key, const KeyChanges& changes) const;
   bool has_piece_to_send() const;
   void write_piece(Batch& batch);
   void load(const object::Key& key, const std::string& id);
@@ -100,18 +102,18 @@ class ShardChanges {
   ShardEngine& engine_;
   const object::SlotSet slots_;
   const Send send_;
-  // By database, two bytes, and name.
+  // Indexed by key ID: two bytes for the database, followed by the key's name.
   Changes changes_;
-  std::deque<std::string> order_;     // in which they are sent
+  std::deque<std::string> order_;     // The key IDs in the order in which they are sent.
   std::set<std::string> postponed_;   // Keys that are still to be sent as a whole.
   std::optional<Transfer> transfer_;  // Its key is not in `postponed_`.
-  std::string last_transferred_;      // The postponed keys take turns, in the order of their ids.
+  std::string last_transferred_;  // Postponed keys are sent round-robin, in the order of their IDs.
   std::vector<uint16_t> flushed_;
   bool lost_ = false;
   bool copying_ = false;
   bool paused_ = false;
-  bool woken_ = false;    // send() will be called
-  bool sending_ = false;  // a batch is on its way
+  bool send_scheduled_ = false;  // A call of send() is scheduled.
+  bool sending_ = false;         // A batch is in flight.
   std::string id_;
   std::shared_ptr<ShardChanges*> alive_ = std::make_shared<ShardChanges*>(this);
 };

@@ -1,11 +1,11 @@
 // Decides whether a server may replicate this cluster, which may itself be a replica.
 //
-// While the cluster follows a master, SYNC and PSYNC are refused
+// While the cluster replicates a master, SYNC and PSYNC are refused
 //   - if the link to that master is down, because the keys may be stale or partly loaded;
 //   - if they come from that master, because each server would replace the keys of the other.
 // The exception is PSYNC with the argument FAILOVER, by which a master hands its role over: it
-// promotes the cluster. Any node decides alike, since it reads the stream's position from the key
-// space. Thread: the engine's. Source: syncCommand in Redis 7.2 replication.c.
+// promotes the cluster. Every node decides alike, since it reads the stream position from the
+// keyspace. Thread: the engine's. Source: syncCommand in Redis 7.2 replication.c.
 #pragma once
 
 #include <cstdint>

@@ -1,10 +1,10 @@
 // What a replica says to its master, and what it takes from the answers, however they are cut.
+#include "psync/replica/master_protocol.h"
+
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <string>
 #include <vector>
-
-#include "psync/replica/master_protocol.h"
 
 namespace quorate::redis {
 namespace {
@@ -16,16 +16,16 @@ const std::string kId(40, 'a'), kMark(40, 'm');
 // Tells it as text.
 class Heard final : public MasterProtocol::Listener {
  public:
-  void keys_begin(const StreamPosition& behind, std::optional<uint64_t> bytes) override {
+  void on_rdb_begin(const StreamPosition& behind, std::optional<uint64_t> bytes) override {
     text += "keys behind " + std::to_string(behind.offset) + " of " + behind.replication_id[0] +
             (bytes ? ", " + std::to_string(*bytes) : "") + ": ";
   }
-  void keys_come(std::string_view rdb) override { text += rdb; }
-  void keys_end() override { text += " end; "; }
-  void stream_goes_on(const std::string& id) override {
+  void on_rdb_bytes(std::string_view rdb) override { text += rdb; }
+  void on_rdb_end() override { text += " end; "; }
+  void on_partial_resync(const std::string& id) override {
     text += std::string("goes on as ") + id[0] + ": ";
   }
-  void stream_comes(std::string_view bytes) override { text += bytes; }
+  void on_stream_bytes(std::string_view bytes) override { text += bytes; }
 
   std::string text;
 };

@@ -1,5 +1,5 @@
-// Work: one of several things that are done at the same time on one loop, written as if it were
-// alone. While it waits, for instance for a reply, the others go on. Thread: that of the loop.
+// A Worker is a fiber on an event loop, which lets the tools use blocking-style code. While one
+// worker waits, for example for a reply, the others run. Thread: that of the loop.
 #pragma once
 
 #include <cstddef>
@@ -15,12 +15,13 @@
 
 namespace quorate::redis {
 
-class Work {
+class Worker {
  public:
   static constexpr size_t kStackBytes = size_t{256} << 10;
 
-  // Begins on a later turn. `ended` is called on one behind the end, and may destroy this.
-  Work(runtime::Loop& loop, std::function<void(Work&)> run, runtime::Task ended)
+  // Starts `run` in a later turn. `ended` is called in a turn after `run` has returned, and may
+  // destroy this object.
+  Worker(runtime::Loop& loop, std::function<void(Worker&)> run, runtime::Task ended)
       : loop_(loop),
         ended_(std::move(ended)),
         fiber_(kStackBytes, [this, run = std::move(run)] { run(*this); }) {
@@ -28,14 +29,15 @@ class Work {
   }
 
   runtime::Loop& loop() { return loop_; }
-  // Until go_on() is called, or was. It may be called more often than is waited for: look at what
-  // was waited for. REQUIRES: called by the work.
+  // Suspends the worker until wake() is called, or returns at once if it has been called already.
+  // Wake-ups may be spurious, so the caller must check its condition again. REQUIRES: called by
+  // this worker.
   void wait() {
     if (std::exchange(called_, false)) return;
     waits_ = true;
     fiber_.leave();
   }
-  void go_on() {
+  void wake() {
     if (std::exchange(waits_, false)) {
       resume();
     } else {
@@ -46,7 +48,7 @@ class Work {
     bool over = false;
     const auto timer = loop_.start_timer(us, 0, [&] {
       over = true;
-      go_on();
+      wake();
     });
     while (!over) wait();
   }
@@ -70,11 +72,11 @@ void run_job(std::shared_ptr<Job> job, runtime::Loop& loop,
              std::function<void(runtime::Status)> done) {
   struct Running {
     runtime::Status status;
-    std::optional<Work> work;
+    std::optional<Worker> worker;
   };
   const auto running = std::make_shared<Running>();
-  running->work.emplace(
-      loop, [job, &status = running->status](Work& work) { status = job->run(work); },
+  running->worker.emplace(
+      loop, [job, &status = running->status](Worker& worker) { status = job->run(worker); },
       [running, done = std::move(done)] { done(running->status); });
 }
 

@@ -1,5 +1,5 @@
 // A master's stream takes effect once, and the keys say how far it has come.
-#include "psync/replica/stream_feed.h"
+#include "psync/replica/stream_applier.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -21,7 +21,7 @@ using testing::HasSubstr;
 constexpr uint64_t kOrder = 4, kFeedId = 1'000'000;
 const StreamPosition kBegin{std::string(40, 'a'), 1000, 0};
 
-class StreamFeedTest : public testing::TestWithParam<unsigned> {
+class StreamApplierTest : public testing::TestWithParam<unsigned> {
  protected:
   // What a feed knows and says, which may be gone.
   struct Heard {
@@ -32,8 +32,8 @@ class StreamFeedTest : public testing::TestWithParam<unsigned> {
     std::string refused, failed;
   };
 
-  StreamFeed& open(Heard& heard, uint64_t order = kOrder) {
-    StreamFeed::Handler handler;
+  StreamApplier& open(Heard& heard, uint64_t order = kOrder) {
+    StreamApplier::Handler handler;
     handler.found = [&heard](auto position) {
       heard.looked = true;
       heard.found = std::move(position);
@@ -44,19 +44,19 @@ class StreamFeedTest : public testing::TestWithParam<unsigned> {
     };
     handler.refused = [&heard](const std::string& why) { heard.refused += why; };
     handler.failed = [&heard](const runtime::Error& error) { heard.failed = error.message; };
-    auto feed = std::make_unique<StreamFeed>(harness_.engine(), order, std::move(handler));
-    StreamFeed& opened = *feed;
+    auto feed = std::make_unique<StreamApplier>(harness_.engine(), order, std::move(handler));
+    StreamApplier& opened = *feed;
     harness_.engine().sessions().open(std::move(feed), kFeedId + ++feeds_, InternalClient::yes);
     EXPECT_TRUE(harness_.run_until([&] { return heard.looked; }));
     return opened;
   }
   // Gives it these commands, in pieces, and waits until all have taken effect.
-  void repeat(StreamFeed& feed, Heard& heard, const std::vector<Words>& commands) {
+  void repeat(StreamApplier& feed, Heard& heard, const std::vector<Words>& commands) {
     std::string stream;
     for (const Words& command : commands) stream += encode_request(command);
     sent_ += stream.size();
     for (size_t at = 0; at < stream.size(); at += 50) {
-      feed.take(std::string_view(stream).substr(at, 50));
+      feed.receive(std::string_view(stream).substr(at, 50));
       harness_.run_until([] { return true; });
     }
     const uint64_t end = kBegin.offset + sent_;
@@ -68,11 +68,11 @@ class StreamFeedTest : public testing::TestWithParam<unsigned> {
   uint64_t feeds_ = 0, sent_ = 0;
 };
 
-INSTANTIATE_TEST_SUITE_P(Shards, StreamFeedTest, testing::Values(1u, 3u));
+INSTANTIATE_TEST_SUITE_P(Shards, StreamApplierTest, testing::Values(1u, 3u));
 
-TEST_P(StreamFeedTest, GoesOnBehindWhatTookEffect) {
+TEST_P(StreamApplierTest, GoesOnBehindWhatTookEffect) {
   Heard first, second, other;
-  StreamFeed& feed = open(first);
+  StreamApplier& feed = open(first);
   EXPECT_EQ(first.found, std::nullopt);
   feed.begin(kBegin);
   repeat(feed, first,
@@ -89,9 +89,9 @@ TEST_P(StreamFeedTest, GoesOnBehindWhatTookEffect) {
   EXPECT_EQ(run({"DBSIZE"}), ":2\r\n");
 }
 
-TEST_P(StreamFeedTest, StopsWhenAnotherNodeHasGoneOn) {
+TEST_P(StreamApplierTest, StopsWhenAnotherNodeHasGoneOn) {
   Heard heard;
-  StreamFeed& feed = open(heard);
+  StreamApplier& feed = open(heard);
   feed.begin(kBegin);
   repeat(feed, heard, {{"INCR", "n"}});
   run({"SET", std::string(kOwnKey), "another's"});
@@ -100,9 +100,9 @@ TEST_P(StreamFeedTest, StopsWhenAnotherNodeHasGoneOn) {
   EXPECT_EQ(run({"GET", "n"}), "$1\r\n1\r\n");
 }
 
-TEST_P(StreamFeedTest, CommandsAboutAllKeysRunAlone) {
+TEST_P(StreamApplierTest, CommandsAboutAllKeysRunAlone) {
   Heard heard, again;
-  StreamFeed& feed = open(heard);
+  StreamApplier& feed = open(heard);
   feed.begin(kBegin);
   repeat(feed, heard,
          {{"SET", "a", "0"},
@@ -120,9 +120,9 @@ TEST_P(StreamFeedTest, CommandsAboutAllKeysRunAlone) {
   EXPECT_EQ(again.found->offset, kBegin.offset + sent_);
 }
 
-TEST_P(StreamFeedTest, LeavesOutWhatItDoesNotKnow) {
+TEST_P(StreamApplierTest, LeavesOutWhatItDoesNotKnow) {
   Heard heard;
-  StreamFeed& feed = open(heard);
+  StreamApplier& feed = open(heard);
   feed.begin(kBegin);
   run({"SET", "text", "x"});
   repeat(feed, heard,
@@ -133,9 +133,9 @@ TEST_P(StreamFeedTest, LeavesOutWhatItDoesNotKnow) {
   EXPECT_EQ(run({"GET", "n"}), "$1\r\n1\r\n");
 }
 
-TEST_P(StreamFeedTest, DoesNotLeaveOutTheSameCommandAgainAfterARestart) {
+TEST_P(StreamApplierTest, DoesNotLeaveOutTheSameCommandAgainAfterARestart) {
   Heard heard, again;
-  StreamFeed& feed = open(heard);
+  StreamApplier& feed = open(heard);
   feed.begin(kBegin);
   repeat(feed, heard, {{"JSON.SET", "j", "$", "1"}});
   EXPECT_THAT(heard.refused, HasSubstr("JSON.SET"));
@@ -145,9 +145,9 @@ TEST_P(StreamFeedTest, DoesNotLeaveOutTheSameCommandAgainAfterARestart) {
   EXPECT_EQ(again.found->offset, kBegin.offset + sent_);
 }
 
-TEST_P(StreamFeedTest, AppliesTrimmingAsAMasterPropagatesIt) {
+TEST_P(StreamApplierTest, AppliesTrimmingAsAMasterPropagatesIt) {
   Heard heard;
-  StreamFeed& feed = open(heard);
+  StreamApplier& feed = open(heard);
   feed.begin(kBegin);
   repeat(feed, heard,
          {{"XADD", "s", "1-1", "a", "b"},

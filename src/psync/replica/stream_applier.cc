@@ -1,4 +1,4 @@
-#include "psync/replica/stream_feed.h"
+#include "psync/replica/stream_applier.h"
 
 #include <algorithm>
 #include <iterator>
@@ -16,13 +16,13 @@
 namespace quorate::redis {
 namespace {
 
-// Of a transaction, unless the master's own is larger.
+// The limits of one transaction. A transaction of the master may exceed them.
 constexpr size_t kCommandsMax = 1000, kBytesMax = size_t{1} << 20;
-// What has taken effect is dropped from the front when it is so much.
-constexpr size_t kPassedBytesMax = size_t{4} << 20;
+// Applied commands are dropped from the front of the buffer when they reach this size.
+constexpr size_t kAppliedBytesMax = size_t{4} << 20;
 
-// Whether the same command may be taken later.
-bool is_passing(std::string_view error) {
+// Whether the same command may succeed later.
+bool is_transient(std::string_view error) {
   constexpr std::string_view kCodes[] = {"BUSY",     "CLUSTERDOWN", "LOADING",  "MISCONF",
                                          "NOQUORUM", "OOM",         "TRYAGAIN", "UNCERTAIN"};
   return std::ranges::find(kCodes, error.substr(0, error.find(' '))) != std::end(kCodes);
@@ -30,59 +30,59 @@ bool is_passing(std::string_view error) {
 
 }  // namespace
 
-void StreamFeed::begin(const StreamPosition& position) {
+void StreamApplier::begin(const StreamPosition& position) {
   position_ = position;
-  keep_anew_ = encode_position(position, order_) != kept_;
+  must_store_ = encode_position(position, order_) != stored_;
   go_on();
 }
 
-void StreamFeed::take(std::string_view bytes) {
+void StreamApplier::receive(std::string_view bytes) {
   if (stopped_) return;
   stream_ += bytes;
   parse();
   go_on();
 }
 
-void StreamFeed::stop() {
+void StreamApplier::stop() {
   stopped_ = true;
   close();
 }
 
-void StreamFeed::fail(std::string reason) {
+void StreamApplier::fail(std::string reason) {
   if (std::exchange(stopped_, true)) return;
   close();
   handler_.failed(runtime::Error{0, std::move(reason)});
 }
 
-// ---- what has come
+// ---- parsing
 
-void StreamFeed::parse() {
+void StreamApplier::parse() {
   while (!stopped_ && parsed_ < stream_.size()) {
     const ParseStatus status = parser_.parse(std::string_view(stream_).substr(parsed_));
     if (status == ParseStatus::incomplete) return;
     if (status == ParseStatus::error) {
       return fail("the master sends what is no command: " + std::string(parser_.error()));
     }
-    Command command = look_at(parser_.args());
+    Command command = classify(parser_.args());
     command.bytes = parser_.consumed();
     parsed_ += command.bytes;
     commands_.push_back(command);
-    if (command.kind == Kind::begins) in_transaction_ = true;
-    if (command.kind == Kind::ends) in_transaction_ = false;
+    if (command.kind == Kind::multi) in_transaction_ = true;
+    if (command.kind == Kind::exec) in_transaction_ = false;
     if (in_transaction_) continue;
-    whole_ = commands_.size();
-    whole_end_ = parsed_;
+    complete_ = commands_.size();
+    complete_end_ = parsed_;
   }
 }
 
-StreamFeed::Command StreamFeed::look_at(Args command) {
+StreamApplier::Command StreamApplier::classify(Args command) {
   if (command.empty() || same_name(command[0], "PING")) return {.kind = Kind::silent};
   if (same_name(command[0], "REPLCONF")) {
     const bool asks = command.size() > 1 && same_name(command[1], "GETACK");
     return {.kind = Kind::silent, .asks_offset = asks};
   }
-  if (same_name(command[0], "MULTI")) return {.kind = Kind::begins};
-  if (same_name(command[0], "EXEC")) return {.kind = Kind::ends};
+  if (same_name(command[0], "MULTI")) return {.kind = Kind::multi};
+  if (same_name(command[0], "EXEC")) return {.kind = Kind::exec};
   const CommandSpec* const spec = engine_.commands().find(command);
   KeyIndexes keys;
   const bool known = spec != nullptr && spec->arity_fits(command.size()) &&
@@ -108,107 +108,109 @@ StreamFeed::Command StreamFeed::look_at(Args command) {
 
 // ---- requests
 
-void StreamFeed::make_requests() {
+void StreamApplier::make_requests() {
   if (stopped_ || unanswered() != 0) return;
-  answers_.clear();
-  answered_ = 0;
-  if (!found_) return ask_for_position();
+  expected_.clear();
+  replies_seen_ = 0;
+  if (!found_) return read_position();
   if (!position_) return;
-  if (keep_anew_) return repeat_together(0);
-  while (!stopped_ && whole_ > 0) {
+  if (must_store_) return apply_batch(0);
+  while (!stopped_ && complete_ > 0) {
     const Kind first = commands_.front().kind;
-    if (first == Kind::alone) return repeat_alone();
-    const size_t count = first == Kind::select ? 1 : together();
+    if (first == Kind::alone) return apply_alone();
+    const size_t count = first == Kind::select ? 1 : batch_size();
     const auto end = commands_.begin() + static_cast<ptrdiff_t>(count);
     // The position also moves past an unknown command, or a restart would count it again.
     const bool changes = std::any_of(commands_.begin(), end, [](const Command& command) {
       return command.kind == Kind::plain || command.kind == Kind::unknown;
     });
-    if (changes) return repeat_together(count);
-    pass(count);
+    if (changes) return apply_batch(count);
+    advance(count);
   }
 }
 
-void StreamFeed::ask(std::initializer_list<std::string_view> words, Response answer) {
-  request(words);
-  answers_.push_back(answer);
+void StreamApplier::send_command(std::initializer_list<std::string_view> arguments,
+                                 Expected expected) {
+  request(arguments);
+  expected_.push_back(expected);
 }
 
-void StreamFeed::select(uint16_t db) {
-  if (std::exchange(selected_, db) != db) ask({"SELECT", std::to_string(db)});
+void StreamApplier::select(uint16_t db) {
+  if (std::exchange(selected_, db) != db) send_command({"SELECT", std::to_string(db)});
 }
 
-// From here on another node that repeats the stream is noticed.
-void StreamFeed::ask_for_position() {
+// Reads and watches the stored position, to detect another node that applies the same stream.
+void StreamApplier::read_position() {
   select(0);
-  ask({"WATCH", kOwnKey});
-  ask({"GET", kOwnKey}, Response::position);
+  send_command({"WATCH", kOwnKey});
+  send_command({"GET", kOwnKey}, Expected::position);
 }
 
-// How many of the commands can be one transaction.
-size_t StreamFeed::together() const {
+// Returns how many commands from the front fit into one transaction.
+size_t StreamApplier::batch_size() const {
   size_t count = 0, bytes = 0;
-  bool within = false;  // a transaction of the master
-  for (; count < whole_; ++count) {
+  bool within = false;  // Inside a transaction of the master.
+  for (; count < complete_; ++count) {
     const Command& command = commands_[count];
     if (command.kind == Kind::select || command.kind == Kind::alone) break;
     if (!within && (count >= kCommandsMax || bytes >= kBytesMax)) break;
-    if (command.kind == Kind::begins) within = true;
-    if (command.kind == Kind::ends) within = false;
+    if (command.kind == Kind::multi) within = true;
+    if (command.kind == Kind::exec) within = false;
     bytes += command.bytes;
   }
   return count;
 }
 
-void StreamFeed::repeat_together(size_t count) {
-  StreamPosition behind = *position_;
-  select(behind.db);
-  ask({"MULTI"});
+void StreamApplier::apply_batch(size_t count) {
+  StreamPosition after = *position_;
+  select(after.db);
+  send_command({"MULTI"});
   size_t at = begin_;
   for (size_t i = 0; i < count; ++i) {
     const Command& command = commands_[i];
     if (command.kind == Kind::plain) {
       if (command.rewritten) {
         RequestParser parser;
-        request(*client_form_of(words_at(at, parser)));
+        request(*client_form_of(arguments_at(at, parser)));
       } else {
         encoded_request(std::string_view(stream_).substr(at, command.bytes));
       }
-      answers_.push_back(Response::any);
+      expected_.push_back(Expected::any);
     }
     at += command.bytes;
   }
-  behind.offset += at - begin_;
-  repeating_ = count;
-  keeping_ = encode_position(behind, order_);
-  ask({"SET", kOwnKey, keeping_});
-  if (behind.db != 0) {  // it belongs to the first one
-    ask({"COPY", kOwnKey, kOwnKey, "DB", "0", "REPLACE"});
-    ask({"DEL", kOwnKey});
+  after.offset += at - begin_;
+  applying_ = count;
+  storing_ = encode_position(after, order_);
+  send_command({"SET", kOwnKey, storing_});
+  if (after.db != 0) {  // The position is stored in database 0.
+    send_command({"COPY", kOwnKey, kOwnKey, "DB", "0", "REPLACE"});
+    send_command({"DEL", kOwnKey});
   }
-  ask({"EXEC"}, Response::transaction);
-  ask_for_position();
+  send_command({"EXEC"}, Expected::transaction);
+  read_position();
 }
 
-// SWAPDB twice would be none: should this node end before the position is kept again, there is
-// none, and all keys come anew.
-void StreamFeed::repeat_alone() {
+// Applies a command that cannot be part of a transaction. If it is not idempotent, as SWAPDB is
+// not, the stored position is deleted first. A crash before the next position is stored then causes
+// a full resynchronisation.
+void StreamApplier::apply_alone() {
   const std::string_view command = std::string_view(stream_).substr(begin_, commands_[0].bytes);
   if (commands_[0].unrepeatable) {
     select(0);
-    ask({"DEL", kOwnKey});
+    send_command({"DEL", kOwnKey});
   }
   select(position_->db);
   encoded_request(command);
-  answers_.push_back(Response::lone);
-  repeating_ = 1;
+  expected_.push_back(Expected::lone);
+  applying_ = 1;
   may_be_gone_ = true;
-  ask({"UNWATCH"});
-  ask_for_position();
+  send_command({"UNWATCH"});
+  read_position();
 }
 
-// They have taken effect, or have none.
-void StreamFeed::pass(size_t count) {
+// Moves the position past `count` commands, which have been applied or have no effect.
+void StreamApplier::advance(size_t count) {
   bool asked = false;
   for (size_t i = 0; i < count; ++i) {
     const Command& command = commands_.front();
@@ -218,11 +220,11 @@ void StreamFeed::pass(size_t count) {
     asked = asked || command.asks_offset;
     commands_.pop_front();
   }
-  whole_ -= count;
-  if (begin_ == stream_.size() || begin_ >= kPassedBytesMax) {
+  complete_ -= count;
+  if (begin_ == stream_.size() || begin_ >= kAppliedBytesMax) {
     stream_.erase(0, begin_);
     parsed_ -= begin_;
-    whole_end_ -= begin_;
+    complete_end_ -= begin_;
     begin_ = 0;
   }
   handler_.applied(position_->offset, asked);
@@ -230,69 +232,69 @@ void StreamFeed::pass(size_t count) {
 
 // ---- replies
 
-void StreamFeed::replied(std::string_view reply) {
+void StreamApplier::replied(std::string_view reply) {
   if (stopped_) return;
-  switch (answers_[answered_++]) {
-    case Response::any:
+  switch (expected_[replies_seen_++]) {
+    case Expected::any:
       if (is_error(reply)) fail(std::string(reason_of(reply)));
       return;
-    case Response::position:
-      return take_position(reply);
-    case Response::transaction:
-      return take_transaction(reply);
-    case Response::lone:
-      if (is_error(reply) && is_passing(reason_of(reply)))
+    case Expected::position:
+      return on_position_reply(reply);
+    case Expected::transaction:
+      return on_exec_reply(reply);
+    case Expected::lone:
+      if (is_error(reply) && is_transient(reason_of(reply)))
         return fail(std::string(reason_of(reply)));
       if (is_error(reply)) report(reason_of(reply), begin_);
-      keep_anew_ = true;
-      return pass(std::exchange(repeating_, 0));
+      must_store_ = true;
+      return advance(std::exchange(applying_, 0));
   }
 }
 
-void StreamFeed::take_position(std::string_view reply) {
+void StreamApplier::on_position_reply(std::string_view reply) {
   if (is_error(reply)) return fail(std::string(reason_of(reply)));
   ReplyReader reader(reply);
-  const std::string kept(reply.starts_with("$-1") ? std::string_view() : reader.bulk());
-  const bool gone = std::exchange(may_be_gone_, false) && kept.empty();
+  const std::string stored(reply.starts_with("$-1") ? std::string_view() : reader.bulk());
+  const bool gone = std::exchange(may_be_gone_, false) && stored.empty();
   if (!std::exchange(found_, true)) {
-    kept_ = kept;
-    return handler_.found(decode_position(kept, order_));
+    stored_ = stored;
+    return handler_.found(decode_position(stored, order_));
   }
-  if (kept != kept_ && !gone) return fail("another node has gone on with the master's stream");
-  kept_ = kept;
+  if (stored != stored_ && !gone) return fail("another node has gone on with the master's stream");
+  stored_ = stored;
 }
 
-void StreamFeed::take_transaction(std::string_view reply) {
+void StreamApplier::on_exec_reply(std::string_view reply) {
   if (is_error(reply)) return fail(std::string(reason_of(reply)));
   if (reply.starts_with("*-1")) return fail("another node has gone on with the master's stream");
   reply.remove_prefix(reply.find('\n') + 1);
-  for (size_t i = 0, at = begin_; i < repeating_; at += commands_[i++].bytes) {
+  for (size_t i = 0, at = begin_; i < applying_; at += commands_[i++].bytes) {
     if (commands_[i].kind == Kind::unknown) {
       RequestParser parser;
-      handler_.refused("The master has sent the command " + quoted(words_at(at, parser)[0]) +
+      handler_.refused("The master has sent the command " + quoted(arguments_at(at, parser)[0]) +
                        ", which this version does not know: it is left out");
     }
     if (commands_[i].kind != Kind::plain) continue;
     if (is_error(reply)) report(reason_of(reply), at);
     reply.remove_prefix(reply_bytes(reply));
   }
-  kept_ = keeping_;
-  keep_anew_ = false;
-  pass(std::exchange(repeating_, 0));
+  stored_ = storing_;
+  must_store_ = false;
+  advance(std::exchange(applying_, 0));
 }
 
-// The command that begins at this offset of stream_. Valid until the parser's next use.
-Args StreamFeed::words_at(size_t at, RequestParser& parser) const {
+// Parses the command at this offset of stream_. The result is valid until the parser's next use.
+Args StreamApplier::arguments_at(size_t at, RequestParser& parser) const {
   parser.limits().bulk_bytes_max = INT64_MAX;
   parser.parse(std::string_view(stream_).substr(at));
   return parser.args();
 }
 
-void StreamFeed::report(std::string_view error, size_t at) {
+void StreamApplier::report(std::string_view error, size_t at) {
   RequestParser parser;
-  const Args words = words_at(at, parser);
-  handler_.refused("The master's command " + quoted(words[0]) +
-                   (words.size() > 1 ? " " + quoted(words[1]) : std::string()) +
+  const Args arguments = arguments_at(at, parser);
+  handler_.refused("The master's command " + quoted(arguments[0]) +
+                   (arguments.size() > 1 ? " " + quoted(arguments[1]) : std::string()) +
                    " was refused here and is left out: " + std::string(error));
 }
 

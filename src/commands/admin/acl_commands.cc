@@ -58,7 +58,7 @@ constexpr std::array<std::string_view, 26> kAclHelp{
 
 // ---- changes
 
-// The user's rules with further ones. The error is the text behind "ERR ".
+// Applies further rules to the user's rules. An error is the text that follows "ERR " in the reply.
 runtime::Result<std::string> with_rules(const std::string& name, const std::string* rules,
                                         const std::vector<std::string>& further,
                                         const ShardEngine& engine, bool all_channels) {
@@ -122,7 +122,7 @@ void acl_setuser_command(CommandContext& context) {
     return context.reply.error("ERR Usernames can't contain spaces or null characters");
   }
   const Args rules = context.args.subspan(3);
-  // On the control thread, where no other change comes between.
+  // This runs on the control thread, which serialises all changes of users.
   auto change = [name, &engine = context.engine,
                  rules = std::vector<std::string>(rules.begin(), rules.end()),
                  all_channels = context.engine.settings().all_channels,
@@ -158,7 +158,7 @@ void acl_load_command(CommandContext& context) {
     const auto lines = engine.control().settings().read_users();
     if (!lines) return std::unexpected(lines.error());
     auto changes = read_users(*lines, "aclfile", all_channels, engine.commands());
-    // Who is not in the file is deleted.
+    // Users that are not in the file are deleted.
     if (changes) {
       for (const auto& [name, rules] : users) changes->emplace(name, std::string());
     }

@@ -23,7 +23,7 @@
 namespace quorate::redis {
 namespace {
 
-// A line of CLIENT LIST and the client it speaks of.
+// A client ID and its line of CLIENT LIST.
 using ClientLine = std::pair<uint64_t, std::string>;
 using ClientLines = std::vector<ClientLine>;
 
@@ -34,7 +34,7 @@ ClientType type_of(const ClientState& client) {
   return client.topics != nullptr ? ClientType::subscriber : ClientType::normal;
 }
 
-// Of clients of one type, or of all.
+// Returns the lines of the shard's clients of that type, or of all of them.
 ClientLines lines_of(ShardEngine& engine, std::optional<ClientType> type) {
   ClientLines lines;
   const uint64_t now_ms = engine.loop().clock().wall_ms();
@@ -46,7 +46,7 @@ ClientLines lines_of(ShardEngine& engine, std::optional<ClientType> type) {
   return lines;
 }
 
-// Answers what `text` makes of the lines of every client of the process, in the order of their ids.
+// Collects the lines of the node's clients in the order of their IDs, and replies with text(lines).
 void reply_lines(CommandContext& context, std::function<std::string(const ClientLines&)> text,
                  std::optional<ClientType> type = {}) {
   context.engine.on_every_shard<ClientLines>(
@@ -104,8 +104,8 @@ void list_by_type(CommandContext& context) {
   reply_lines(context, all_lines, type);
 }
 
-// Whom CLIENT KILL ends.
-struct Victims {
+// The filters of CLIENT KILL.
+struct KillFilter {
   std::optional<uint64_t> id;
   std::optional<ClientType> type;
   std::string address, local_address, user;  // empty: any
@@ -113,7 +113,7 @@ struct Victims {
   uint64_t now_ms = 0;
   uint64_t age_s = 0;  // MAXAGE: clients that are younger are spared
 
-  bool has(const ClientState& client, uint64_t caller) const {
+  bool matches(const ClientState& client, uint64_t caller) const {
     if (spares_caller && client.id == caller) return false;
     if ((now_ms - std::min(now_ms, client.connected_ms)) / 1000 < age_s) return false;
     const ClientType of = type_of(client);
@@ -124,42 +124,42 @@ struct Victims {
   }
 };
 
-// Takes in one filter; the error if it is none.
-std::optional<std::string> add_filter(const AclUsers& users, Victims& victims,
+// Adds one filter. Returns the error reply if it is invalid.
+std::optional<std::string> add_filter(const AclUsers& users, KillFilter& filter,
                                       std::string_view name, std::string_view value) {
   if (same_name(name, "ID")) {
     const auto id = object::parse_integer(value);
     if (!id || *id < 1) return "ERR client-id should be greater than 0";
-    victims.id = static_cast<uint64_t>(*id);
+    filter.id = static_cast<uint64_t>(*id);
   } else if (same_name(name, "MAXAGE")) {
     const auto age_s = object::parse_integer(value);
     if (!age_s) return "ERR maxage is not an integer or out of range";
     if (*age_s < 1) return "ERR maxage should be greater than 0";
-    victims.age_s = static_cast<uint64_t>(*age_s);
+    filter.age_s = static_cast<uint64_t>(*age_s);
   } else if (same_name(name, "TYPE")) {
-    victims.type = client_type(value);
-    if (!victims.type) return "ERR Unknown client type '" + std::string(value) + "'";
+    filter.type = client_type(value);
+    if (!filter.type) return "ERR Unknown client type '" + std::string(value) + "'";
   } else if (same_name(name, "ADDR")) {
-    victims.address = value;
+    filter.address = value;
   } else if (same_name(name, "LADDR")) {
-    victims.local_address = value;
+    filter.local_address = value;
   } else if (same_name(name, "USER")) {
     if (users.find(value) == nullptr) return "ERR No such user '" + std::string(value) + "'";
-    victims.user = value;
+    filter.user = value;
   } else if (same_name(name, "SKIPME") && (same_name(value, "YES") || same_name(value, "NO"))) {
-    victims.spares_caller = same_name(value, "YES");
+    filter.spares_caller = same_name(value, "YES");
   } else {
     return std::string(kSyntaxError);
   }
   return std::nullopt;
 }
 
-// Returns how many there were; the caller itself ends when it has been answered.
-int64_t kill_clients(ShardEngine& engine, const Victims& victims, uint64_t caller) {
+// Returns the number of matching clients. The caller's own connection is closed after the reply.
+int64_t kill_clients(ShardEngine& engine, const KillFilter& filter, uint64_t caller) {
   std::vector<std::shared_ptr<Session>> found;
   for (const auto& [id, session] : engine.sessions()) {
     if (session->client().is_internal) continue;
-    if (victims.has(session->client(), caller)) found.push_back(session);
+    if (filter.matches(session->client(), caller)) found.push_back(session);
   }
   for (const auto& session : found) {
     if (session->client().id != caller) session->close();
@@ -234,7 +234,8 @@ constexpr std::array<std::string_view, 56> kClientHelp{
     "    Prints this help.",
 };
 
-// There is one, "redirect": no node sends clients elsewhere as a replica would.
+// The only capability is "redirect". It has no effect, because no node redirects clients to a
+// master.
 void client_capa_command(CommandContext& context) { context.reply.ok(); }
 
 void client_getname_command(CommandContext& context) {
@@ -254,29 +255,29 @@ void client_id_command(CommandContext& context) {
 
 void client_info_command(CommandContext& context) {
   const auto session = context.engine.sessions().find(context.client->id);
-  if (session == nullptr) return context.reply.null();  // ended during EXEC
+  if (session == nullptr) return context.reply.null();  // It disconnected during EXEC.
   context.reply.verbatim("txt", client_line(context.engine, *session, context.now_ms()));
 }
 
 void client_kill_command(CommandContext& context) {
   const Args args = context.args;
   const bool by_address = args.size() == 3;
-  Victims victims;
-  victims.now_ms = context.now_ms();
+  KillFilter filter;
+  filter.now_ms = context.now_ms();
   if (by_address) {
-    victims.address = args[2];
-    victims.spares_caller = false;
+    filter.address = args[2];
+    filter.spares_caller = false;
   } else if (args.size() % 2 != 0) {
     return context.reply.error(kSyntaxError);
   }
   for (size_t at = 2; !by_address && at < args.size(); at += 2) {
-    const auto error = add_filter(context.engine.users(), victims, args[at], args[at + 1]);
+    const auto error = add_filter(context.engine.users(), filter, args[at], args[at + 1]);
     if (error) return context.reply.error(*error);
   }
   ClientState& caller = *context.client;
-  const bool kills_caller = victims.has(caller, caller.id);
+  const bool kills_caller = filter.matches(caller, caller.id);
   context.engine.on_every_shard<int64_t>(
-      [victims, id = caller.id](ShardEngine& engine) { return kill_clients(engine, victims, id); },
+      [filter, id = caller.id](ShardEngine& engine) { return kill_clients(engine, filter, id); },
       [by_address, kills_caller, &caller,
        finish = std::make_shared<Finish>(context.defer())](const std::vector<int64_t>& killed) {
         const int64_t all = std::accumulate(killed.begin(), killed.end(), int64_t{0});
@@ -331,7 +332,7 @@ void client_unpause_command(CommandContext& context) {
   do_on_all_shards(context, [](ShardEngine& engine) { engine.sessions().pause().end(); });
 }
 
-// Answers only ON (Session::run_requests).
+// Only CLIENT REPLY ON gets a reply (Session::run_requests).
 void client_reply_command(CommandContext& context) {
   ClientState& client = *context.client;
   const std::string_view mode = context.args[2];

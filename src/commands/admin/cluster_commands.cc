@@ -1,5 +1,5 @@
-// CLUSTER and its subcommands. What they say comes from the view that the shard has; what changes
-// the cluster goes to the control thread. Source: Redis 7.2 cluster.c.
+// CLUSTER and its subcommands. Queries read the shard's ClusterView, and changes run on the control
+// thread. Source: Redis 7.2 cluster.c.
 #include <algorithm>
 #include <array>
 #include <fmt/format.h>
@@ -84,8 +84,8 @@ constexpr Refused kRefused[] = {
 
 using Make = ClusterReplies::Text (ClusterReplies::*)(const ClusterReplies::Asker&) const;
 
-// Clients that ask a lone node whether it is a cluster would treat it as one, and use fewer keys
-// at once and database 0 alone.
+// Writes an error reply unless the node presents itself as a cluster. A lone node does not, because
+// clients would then restrict their multi-key commands and use only database 0.
 bool is_cluster(CommandContext& context) {
   const bool is = context.engine.is_cluster();
   if (!is) context.reply.error("ERR This instance has cluster support disabled");
@@ -106,7 +106,7 @@ void reply_shared(CommandContext& context, Make make) {
 }
 
 std::string info_text(const ClusterView& view, const ClusterTraffic& traffic) {
-  // By liveness of their coordinators.
+  // The number of slots, by the liveness of their coordinator.
   std::array<unsigned, static_cast<size_t>(cluster::Liveness::dead) + 1> slots{};
   std::set<ClusterView::Place> coordinators;
   for (unsigned slot = 0; slot < object::kSlots; ++slot) {
@@ -134,7 +134,7 @@ std::string info_text(const ClusterView& view, const ClusterTraffic& traffic) {
       traffic.messages_sent, traffic.messages_received);
 }
 
-// Collects `wanted` answers of the shard that owns the slot.
+// Runs `work` on the shard that owns the slot, and replies with its result.
 template <class Result>
 void on_slots_shard(CommandContext& context, uint16_t slot,
                     std::function<void(ShardEngine&, ShardEngine::Continuation<Result>)> work,
@@ -302,7 +302,7 @@ void cluster_forget_command(CommandContext& context) {
       reply_status);
 }
 
-// What it keeps for others must not go with it.
+// A node may not leave while it stores hints, which would be lost with it.
 void dyn_leave_command(CommandContext& context) {
   context.engine.on_every_shard<bool>(
       [](ShardEngine& engine) {
@@ -331,7 +331,7 @@ void cluster_replicas_command(CommandContext& context) {
   context.reply.array(0);
 }
 
-// It is on disk before anyone acts upon it.
+// There is nothing to do: the member list is always saved before it takes effect.
 void cluster_saveconfig_command(CommandContext& context) { context.reply.ok(); }
 
 void cluster_refused_command(CommandContext& context) {
@@ -343,7 +343,7 @@ void cluster_refused_command(CommandContext& context) {
       fmt::format("ERR CLUSTER {} has no meaning here: {}", upper, refused->reason));
 }
 
-// Every node serves every key: this matters only where cluster-enabled asks for redirections.
+// Every node serves every key, so this matters only if cluster-enabled turns redirections on.
 void readonly_command(CommandContext& context) {
   set_of_cluster(context, context.client->reads_replicas, true);
 }

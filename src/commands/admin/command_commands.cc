@@ -1,4 +1,5 @@
-// COMMAND and its subcommands: the command table, told to clients. Source: Redis 7.2 server.c.
+// COMMAND and its subcommands, which describe the command table to clients. Source: Redis 7.2
+// server.c.
 #include <array>
 
 #include "quorate/dispatch/engine/help.h"

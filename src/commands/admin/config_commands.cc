@@ -1,5 +1,5 @@
-// CONFIG and its subcommands. The settings live on the control thread, so every answer comes from
-// there. Source: Redis 7.2 config.c.
+// CONFIG and its subcommands. The settings belong to the control thread, so they are read and
+// changed there. Source: Redis 7.2 config.c.
 #include <array>
 #include <memory>
 #include <optional>
@@ -39,7 +39,7 @@ constexpr std::array<std::string_view, 8> kConfigHelp{
 using Words = std::vector<std::string>;
 using Pairs = std::vector<std::pair<std::string, std::string>>;
 
-// What follows CONFIG GET or SET, to be taken to the control thread.
+// Copies the arguments after CONFIG GET or SET, for use on the control thread.
 Words arguments_of(const CommandContext& context) {
   const Args args = context.args.subspan(kArgumentsBegin);
   return {args.begin(), args.end()};
@@ -60,8 +60,9 @@ runtime::Status change(Settings& settings, const Words& words) {
   return settings.set(changes);
 }
 
-// If requirepass changes, and the default user has rules that say what his password is. In a
-// cluster another node may have changed it.
+// Returns the new value of requirepass if it must also be written to stored ACL rules of the
+// default user. In a cluster that includes an unchanged value, since another node may have changed
+// the rules.
 std::optional<std::string> new_password(const CommandContext& context) {
   if (!context.engine.cluster().view().users()->contains(kDefaultUser)) return std::nullopt;
   for (size_t i = kArgumentsBegin; i < context.args.size(); i += 2) {
@@ -74,7 +75,7 @@ std::optional<std::string> new_password(const CommandContext& context) {
   return std::nullopt;
 }
 
-// Sets all that the command sets, and changes these rules.
+// Applies all settings of the command, and puts the password into the default user's rules.
 void change_password(CommandContext& context, const std::string& password) {
   auto change_both =
       [&engine = context.engine, changes = arguments_of(context),

@@ -19,7 +19,7 @@ namespace {
 
 constexpr int64_t kNewestProtocol = 3;
 
-// False: the error is written.
+// Returns false after writing an error reply.
 bool authenticate(CommandContext& context, std::string_view name, std::string_view password) {
   const AclUsers& users = context.engine.users();
   auto user = users.find(name);
@@ -98,7 +98,7 @@ void reply_hello(CommandContext& context) {
 void ping_command(CommandContext& context) {
   if (context.args.size() > 2) return reply_wrong_arity(context);
   if (context.client != nullptr && is_subscriber(*context.client) && !context.reply.resp3()) {
-    context.reply.array(2);  // as the messages that the client reads
+    context.reply.array(2);  // A subscriber expects the shape of a message.
     context.reply.bulk("pong");
     return context.reply.bulk(context.args.size() == 2 ? context.args[1] : std::string_view());
   }
@@ -167,7 +167,8 @@ void select_command(CommandContext& context) {
   context.reply.ok();
 }
 
-// The library's name and version stay: they are still what is behind the connection.
+// The name and version of the client library stay, because the same library still uses the
+// connection.
 void reset_command(CommandContext& context) {
   ClientState& client = *context.client;
   client.db = context.engine.databases().stored(uint16_t{0});

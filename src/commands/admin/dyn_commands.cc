@@ -1,5 +1,5 @@
-// What Quorate's own commands tell operators of the cluster, and the quorums of a connection.
-// See docs/internals/cluster.md.
+// The DYN.* commands with which operators inspect and repair the cluster, and DYN.QUORUM, which
+// sets the quorums of a connection. See docs/internals/cluster.md.
 #include <algorithm>
 #include <fmt/format.h>
 #include <iterator>
@@ -45,7 +45,8 @@ bool same_list(const ClusterView& view, uint16_t a, uint16_t b) {
   return std::ranges::equal(view.preference_list(a), view.preference_list(b));
 }
 
-// What this node has of the key, which is in memory if it could be read.
+// Describes this node's copy of the key for DYN.WHY. `read` is the result of loading it into
+// memory.
 std::string describe(ShardEngine& engine, const object::Key& key, unsigned protocol,
                      const runtime::Status& read) {
   const ClusterView& view = engine.cluster().view();
@@ -78,30 +79,30 @@ std::string describe(ShardEngine& engine, const object::Key& key, unsigned proto
   return std::string(out.view());
 }
 
-// What each node says, perhaps of a key.
-struct Accounts {
-  Accounts(CommandContext& context, std::string_view of)
+// Collects one report from each node, optionally about a key, and replies with the array of them.
+struct NodeReports {
+  NodeReports(CommandContext& context, std::string_view of)
       : finish(context.defer()),
         is_part(context.slots != nullptr),
         name(of),
         key(object::Key::of(name, context.db, context.engine.hash_seed())),
         missing(is_part ? 1 : 2) {}
-  // Asks the other nodes.
-  static std::shared_ptr<Accounts> begin(CommandContext& context, std::string_view key = {},
-                                         uint64_t timeout_us = kNodeAnswerUs) {
-    const auto accounts = std::make_shared<Accounts>(context, key);
-    if (accounts->is_part) return accounts;
+  // Sends the command to the other nodes, unless it has come from one.
+  static std::shared_ptr<NodeReports> begin(CommandContext& context, std::string_view key = {},
+                                            uint64_t timeout_us = kNodeAnswerUs) {
+    const auto reports = std::make_shared<NodeReports>(context, key);
+    if (reports->is_part) return reports;
     ask_other_nodes(
         context.engine, context.request(),
-        [accounts](const NodeReplies& others) {
-          accounts->others = others;
-          accounts->one_came();
+        [reports](const NodeReplies& others) {
+          reports->others = others;
+          reports->on_report();
         },
         timeout_us);
-    return accounts;
+    return reports;
   }
 
-  void one_came() {
+  void on_report() {
     if (--missing != 0) return;
     finish([this](ReplyWriter& reply) {
       if (!is_part) reply.array(1 + others.size());
@@ -111,15 +112,15 @@ struct Accounts {
   }
 
   Finish finish;
-  const bool is_part;  // for another node, which puts them together
+  const bool is_part;  // Another node has sent the command, and assembles the reports.
   const std::string name;
   const object::Key key;
-  int missing;  // this node's, and those of all others
+  int missing;  // Counts this node's report as one, and those of all other nodes as one.
   std::string own;
   NodeReplies others;
 };
 
-// What this node keeps for members that are away, or have not taken it yet.
+// Reports the hints that this node holds for members that are down or have not received them yet.
 std::string hints_of(ShardEngine& engine, const coordinator::ClusterStats& stats,
                      unsigned protocol) {
   using Peer = coordinator::ClusterStats::Peer;
@@ -144,23 +145,23 @@ std::string hints_of(ShardEngine& engine, const coordinator::ClusterStats& stats
 }
 
 void dyn_hints_command(CommandContext& context) {
-  using Facts = coordinator::ClusterStats;
-  context.engine.on_every_shard<Facts>(
+  using Stats = coordinator::ClusterStats;
+  context.engine.on_every_shard<Stats>(
       [](ShardEngine& engine) {
-        return engine.clustered() ? engine.shard_cluster()->stats() : Facts();
+        return engine.clustered() ? engine.shard_cluster()->stats() : Stats();
       },
-      [accounts = Accounts::begin(context), &engine = context.engine,
-       protocol = context.request().protocol](const std::vector<Facts>& shards) {
-        Facts all;
-        for (const Facts& shard : shards) all.add(shard);
-        accounts->own = hints_of(engine, all, protocol);
-        accounts->one_came();
+      [reports = NodeReports::begin(context), &engine = context.engine,
+       protocol = context.request().protocol](const std::vector<Stats>& shards) {
+        Stats all;
+        for (const Stats& shard : shards) all.add(shard);
+        reports->own = hints_of(engine, all, protocol);
+        reports->on_report();
       });
 }
 
 void dyn_progress_command(CommandContext& context) {
-  const auto tell = [accounts = Accounts::begin(context),
-                     protocol = context.request().protocol](const NodeStats& stats) {
+  const auto report = [reports = NodeReports::begin(context),
+                       protocol = context.request().protocol](const NodeStats& stats) {
     const std::vector<LongWork> all = long_work(stats);
     OutputBuffer out;
     ReplyWriter reply(out, protocol);
@@ -179,10 +180,10 @@ void dyn_progress_command(CommandContext& context) {
       reply.bulk("seconds-left");
       left ? reply.integer(static_cast<int64_t>(*left)) : reply.null();
     }
-    accounts->own = out.view();
-    accounts->one_came();
+    reports->own = out.view();
+    reports->on_report();
   };
-  gather_node_stats(context.engine, KeysOf::node, tell);
+  gather_node_stats(context.engine, KeysOf::node, report);
 }
 
 void dyn_repair_command(CommandContext& context) {
@@ -207,7 +208,7 @@ void dyn_repair_command(CommandContext& context) {
         }
         engine.shard_cluster()->comparison().compare(std::move(slots), std::move(done));
       },
-      [accounts = Accounts::begin(context, {}, kRepairUs), &engine = context.engine,
+      [reports = NodeReports::begin(context, {}, kRepairUs), &engine = context.engine,
        protocol = context.request().protocol](const std::vector<Report>& shards) {
         Report all;
         for (const Report& shard : shards) all.add(shard);
@@ -219,28 +220,28 @@ void dyn_repair_command(CommandContext& context) {
         write_number(reply, "keys", all.keys);
         write_number(reply, "differing", all.differing);
         write_number(reply, "left-out", all.left_out);
-        accounts->own = out.view();
-        accounts->one_came();
+        reports->own = out.view();
+        reports->on_report();
       });
 }
 
 void dyn_why_command(CommandContext& context) {
-  ShardEngine& home = context.engine;
-  auto accounts = Accounts::begin(context, context.args[1]);
-  ShardEngine& engine = home.engine(home.coordinator().shard_of(accounts->key.slot));
-  auto look = [accounts = std::move(accounts), &home, &engine,
-               protocol = context.request().protocol]() mutable {
-    const object::Key& key = accounts->key;
+  ShardEngine& origin = context.engine;
+  auto reports = NodeReports::begin(context, context.args[1]);
+  ShardEngine& engine = origin.engine(origin.coordinator().shard_of(reports->key.slot));
+  auto inspect = [reports = std::move(reports), &origin, &engine,
+                  protocol = context.request().protocol]() mutable {
+    const object::Key& key = reports->key;
     engine.coordinator().when_ready(
-        key, [accounts = std::move(accounts), &home, &engine, protocol](const auto& read) mutable {
-          std::string own = describe(engine, accounts->key, protocol, read);
-          home.loop().post([accounts = std::move(accounts), own = std::move(own)]() mutable {
-            accounts->own = std::move(own);
-            accounts->one_came();
+        key, [reports = std::move(reports), &origin, &engine, protocol](const auto& read) mutable {
+          std::string own = describe(engine, reports->key, protocol, read);
+          origin.loop().post([reports = std::move(reports), own = std::move(own)]() mutable {
+            reports->own = std::move(own);
+            reports->on_report();
           });
         });
   };
-  engine.loop().post(std::move(look));
+  engine.loop().post(std::move(inspect));
 }
 
 void dyn_members_command(CommandContext& context) {
@@ -314,7 +315,7 @@ void dyn_preflist_command(CommandContext& context) {
   }
 }
 
-// As options are checked before any takes effect, so both numbers are.
+// Both numbers are validated before either takes effect.
 void dyn_quorum_command(CommandContext& context) {
   const Args args = context.args;
   coordinator::QuorumChoice& own = context.client->quorums;

@@ -205,9 +205,9 @@ void ShardStats::add(const ShardStats& other) {
 
 namespace {
 
-using Counts = std::vector<KeyCounts>;  // by database
+using Counts = std::vector<KeyCounts>;  // indexed by database
 
-// The part of an answer (Gather::sums): the members of each database's counts.
+// A node's response (Gather::sums) has this many integers for each database.
 constexpr size_t kCountsMembers = 4;
 void reply_key_counts(CommandContext& context) {
   context.engine.on_every_shard<Counts>(
@@ -236,10 +236,10 @@ void reply_key_counts(CommandContext& context) {
       });
 }
 
-// Replaces what this node has by what the cluster has, as far as it can be reached.
+// Replaces this node's key counts by those of the cluster, leaving out unreachable nodes.
 void with_keys_of_cluster(ShardEngine& engine, ShardStats shards,
                           std::move_only_function<void(ShardStats)> done) {
-  Request request;  // its one argument is static
+  Request request;  // Its only argument has static storage.
   request.spec = engine.commands().find("info");
   request.args = {&request.spec->name, 1};
   GatheredRequest::start(

@@ -1,4 +1,4 @@
-// The sections of INFO about other nodes.
+// The sections of INFO about the cluster.
 #include "commands/admin/info_cluster.h"
 
 #include <algorithm>
@@ -9,7 +9,7 @@
 namespace quorate::redis {
 namespace {
 
-// As Redis writes the fields of its section Latencystats.
+// Uses the format of Redis's section Latencystats.
 std::string percentiles(const coordinator::LatencyHistogram& of) {
   return fmt::format("p50={},p99={},p99.9={}", of.percentile_us(0.5), of.percentile_us(0.99),
                      of.percentile_us(0.999));
@@ -54,8 +54,8 @@ void write_quorum(const NodeStats& stats, InfoSection& out) {
   out.field("latency_percentiles_usec_quorum_write", percentiles(cluster.write_latency));
 }
 
-// What is kept for members that cannot be reached, until they can: queues in memory, and keys for
-// which this node stands in.
+// Hints are what this node holds for unreachable members until they return: queued changes in
+// memory, and the keys for which it stands in.
 void write_hints(const NodeStats& stats, InfoSection& out) {
   uint64_t targets = 0, bytes = 0, oldest_us = 0, dropped = 0, keys = 0;
   for (const auto& peer : stats.shards.cluster.peers) {

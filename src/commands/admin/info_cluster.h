@@ -1,4 +1,5 @@
-// The sections of INFO about other nodes: Cluster, Quorum, Hints, Peers. Thread: any shard's.
+// Writes the sections of INFO about the cluster: Cluster, Quorum, Hints and Peers. Thread: any
+// shard's.
 #pragma once
 
 #include "quorate/commands/admin/info.h"

@@ -20,7 +20,7 @@ constexpr std::string_view kNoReplicationId = "000000000000000000000000000000000
 
 std::string_view ok_or_err(bool ok) { return ok ? "ok" : "err"; }
 
-constexpr int kTimerHz = 10;  // Redis's by default: nothing here runs at such a rate
+constexpr int kTimerHz = 10;  // The default of Redis. No timer here runs at this rate.
 
 void write_server(const NodeStats& stats, InfoSection& out) {
   const ServerInfo& server = stats.server;
@@ -89,7 +89,7 @@ void write_memory(const NodeStats& stats, InfoSection& out) {
   out.field("allocator_active", memory.active);
   out.field("allocator_resident", memory.mapped);
   out.size("total_system_memory", runtime::physical_memory());
-  out.size("used_memory_lua", stats.shards.lua_bytes);  // functions run there, too
+  out.size("used_memory_lua", stats.shards.lua_bytes);  // This includes functions.
   out.field("used_memory_vm_eval", stats.shards.lua_bytes);
   out.field("used_memory_vm_functions", 0);
   out.size("used_memory_vm_total", stats.shards.lua_bytes);
@@ -143,7 +143,7 @@ void write_loading(const NodeStats& stats, InfoSection& out) {
             elapsed_s == 0 ? 1 : elapsed_s * left / static_cast<int64_t>(loading.loaded_bytes + 1));
 }
 
-// The journal is what Redis calls the AOF, a checkpoint a rewrite of it.
+// The journal is reported as Redis's AOF, and a checkpoint as an AOF rewrite.
 void write_persistence(const NodeStats& stats, InfoSection& out) {
   const ShardStats& shards = stats.shards;
   const uint64_t completed = shards.store.checkpoints_completed;
@@ -273,30 +273,31 @@ int64_t seconds_since(const NodeStats& stats, uint64_t moment_ms) {
   return moment_ms == 0 ? -1 : over(stats.now_ms, moment_ms) / 1000;
 }
 
-// Of the Redis that the cluster follows. What only the node knows that does so is 0 elsewhere.
+// Writes the fields about the cluster's Redis master. Those that only the node with the link knows
+// are 0 on other nodes.
 void write_master(const NodeStats& stats, InfoSection& out) {
   using Link = MasterLinkStats::Link;
-  const MasterLinkStats& following = stats.shards.following;
-  const bool elsewhere = following.link == Link::none;
-  const bool up = following.is_link_up(stats.view.followed()->linked);
-  const bool syncs = following.link == Link::syncing || following.link == Link::loading;
+  const MasterLinkStats& master_link = stats.shards.following;
+  const bool elsewhere = master_link.link == Link::none;
+  const bool up = master_link.is_link_up(stats.view.followed()->linked);
+  const bool syncs = master_link.link == Link::syncing || master_link.link == Link::loading;
   out.field("master_host", stats.view.followed()->host);
   out.field("master_port", stats.view.followed()->port);
   out.field("master_link_status", up ? "up" : "down");
-  out.field("master_last_io_seconds_ago", up ? seconds_since(stats, following.heard_ms) : -1);
+  out.field("master_last_io_seconds_ago", up ? seconds_since(stats, master_link.heard_ms) : -1);
   out.field("master_sync_in_progress", syncs ? 1 : 0);
-  out.field("slave_read_repl_offset", following.read_offset);
-  out.field("slave_repl_offset", following.offset);
+  out.field("slave_read_repl_offset", master_link.read_offset);
+  out.field("slave_repl_offset", master_link.offset);
   if (syncs) {
-    const int64_t left = over(following.sync_bytes_all, following.sync_bytes);
-    out.field("master_sync_total_bytes", following.sync_bytes_all);
-    out.field("master_sync_read_bytes", following.sync_bytes);
+    const int64_t left = over(master_link.sync_bytes_all, master_link.sync_bytes);
+    out.field("master_sync_total_bytes", master_link.sync_bytes_all);
+    out.field("master_sync_read_bytes", master_link.sync_bytes);
     out.field("master_sync_left_bytes", left);
-    out.ratio("master_sync_perc", percent(following.sync_bytes, following.sync_bytes_all));
-    out.field("master_sync_last_io_seconds_ago", seconds_since(stats, following.heard_ms));
+    out.ratio("master_sync_perc", percent(master_link.sync_bytes, master_link.sync_bytes_all));
+    out.field("master_sync_last_io_seconds_ago", seconds_since(stats, master_link.heard_ms));
   }
   if (!up && !elsewhere) {
-    out.field("master_link_down_since_seconds", seconds_since(stats, following.down_since_ms));
+    out.field("master_link_down_since_seconds", seconds_since(stats, master_link.down_since_ms));
   }
   // A Sentinel promotes no replica of priority 0. The value in the stock redis.conf is no sign that
   // the operator wants a failover to move the clients to Quorate.
@@ -314,29 +315,29 @@ std::string_view stage_text(ReplicationStreamStats::Reader::Stage stage) {
   return stage == Stage::waits ? "wait_bgsave" : stage == Stage::copies ? "send_bulk" : "online";
 }
 
-void write_readers(const ReplicationStreamStats& outgoing, InfoSection& out) {
+void write_replicas(const ReplicationStreamStats& outgoing, InfoSection& out) {
   out.field("connected_slaves", outgoing.readers.size());
   for (size_t i = 0; i < outgoing.readers.size(); ++i) {
-    const ReplicationStreamStats::Reader& reader = outgoing.readers[i];
+    const ReplicationStreamStats::Reader& replica = outgoing.readers[i];
     out.field(fmt::format("slave{}", i),
-              fmt::format("ip={},port={},state={},offset={},lag={}", reader.address, reader.port,
-                          stage_text(reader.stage), reader.offset, reader.lag_s));
+              fmt::format("ip={},port={},state={},offset={},lag={}", replica.address, replica.port,
+                          stage_text(replica.stage), replica.offset, replica.lag_s));
   }
 }
 
-// Of a node that both follows and is followed the stream that it sends.
+// A node that is both a replica and a master reports the ID and offset of the stream that it sends.
 void write_replication(const NodeStats& stats, InfoSection& out) {
-  const MasterLinkStats& following = stats.shards.following;
+  const MasterLinkStats& master_link = stats.shards.following;
   const ReplicationStreamStats& outgoing = stats.shards.outgoing;
   const bool sends = outgoing.running;
-  const std::string& id = sends ? outgoing.replication_id : following.replication_id;
+  const std::string& id = sends ? outgoing.replication_id : master_link.replication_id;
   out.field("role", stats.view.followed() ? "slave" : "master");
   if (stats.view.followed()) write_master(stats, out);
-  write_readers(outgoing, out);
+  write_replicas(outgoing, out);
   out.field("master_failover_state", "no-failover");
   out.field("master_replid", id.empty() ? stats.server.run_id : id);
   out.field("master_replid2", kNoReplicationId);
-  out.field("master_repl_offset", sends ? outgoing.offset : following.offset);
+  out.field("master_repl_offset", sends ? outgoing.offset : master_link.offset);
   out.field("second_repl_offset", -1);
   out.field("repl_backlog_active", sends ? 1 : 0);
   out.field("repl_backlog_size", stats.settings.replication_backlog_bytes);
@@ -351,12 +352,12 @@ void write_cpu(const NodeStats& stats, InfoSection& out) {
   out.seconds("used_cpu_user", stats.cpu.user_s);
   out.seconds("used_cpu_sys_children", 0);
   out.seconds("used_cpu_user_children", 0);
-  // The thread that runs Redis's commands: here that is the work of all.
+  // Redis runs commands on its main thread. Here all threads run them.
   out.seconds("used_cpu_sys_main_thread", stats.cpu.system_s);
   out.seconds("used_cpu_user_main_thread", stats.cpu.user_s);
 }
 
-void write_modules(const NodeStats& /*facts*/, InfoSection& /*out*/) {}
+void write_modules(const NodeStats& /*stats*/, InfoSection& /*out*/) {}
 
 template <class Write>
 void for_each_command(const CommandTable& commands, const Write& write) {
@@ -429,7 +430,7 @@ void write_keyspace(const NodeStats& stats, InfoSection& out) {
 
 struct SectionSpec {
   std::string_view title;
-  std::string_view other_name;  // that INFO takes too
+  std::string_view alias;  // An alias that INFO also accepts.
   bool by_default;
   void (*write)(const NodeStats&, InfoSection&);
 };
@@ -461,7 +462,7 @@ bool asks_for(std::span<const std::string> names, const SectionSpec& section) {
     if (same_name(name, "all") || same_name(name, "everything")) return true;
     if (same_name(name, "default")) return section.by_default;
     return same_name(name, section.title) ||
-           (!section.other_name.empty() && same_name(name, section.other_name));
+           (!section.alias.empty() && same_name(name, section.alias));
   });
 }
 

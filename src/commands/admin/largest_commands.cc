@@ -1,4 +1,4 @@
-// DYN.LARGEST: the keys that take most of this node's memory.
+// DYN.LARGEST, which lists the keys that use the most memory on this node.
 #include <algorithm>
 #include <memory>
 #include <string>
@@ -15,7 +15,7 @@
 namespace quorate::redis {
 namespace {
 
-constexpr int64_t kLargestNormally = 10, kLargestMax = 100;
+constexpr int64_t kLargestDefault = 10, kLargestMax = 100;
 
 struct LargeKey {
   uint64_t bytes = 0;
@@ -31,21 +31,21 @@ void keep_largest(LargeKeys& keys, LargeKey key, size_t count) {
   if (keys.size() > count) keys.pop_back();
 }
 
-// Looks at the entries of a shard, some in each turn. It reads nothing from the disk.
+// Scans the entries of a shard, a limited number in each turn. It reads nothing from disk.
 class LargestSearch : public std::enable_shared_from_this<LargestSearch> {
  public:
   LargestSearch(ShardEngine& engine, size_t count, ShardEngine::Continuation<LargeKeys> done)
       : engine_(engine), count_(count), done_(std::move(done)), slot_(engine.shard()) {}
 
-  void go_on() {
+  void resume() {
     const storage::Table& table = engine_.store().table();
-    for (budget_ = kPerTurn; db_ < table.databases(); next_place()) {
-      const auto look = [this](uint64_t hash, const storage::Entry* entry) {
-        return look_at(hash, *entry);
+    for (budget_ = kPerTurn; db_ < table.databases(); next_slot()) {
+      const auto visit = [this](uint64_t hash, const storage::Entry* entry) {
+        return visit_entry(hash, *entry);
       };
-      if (budget_ != 0 && table.visit_slot(db_, static_cast<uint16_t>(slot_), hash_, look))
+      if (budget_ != 0 && table.visit_slot(db_, static_cast<uint16_t>(slot_), hash_, visit))
         continue;
-      return engine_.loop().post([self = shared_from_this()] { self->go_on(); });
+      return engine_.loop().post([self = shared_from_this()] { self->resume(); });
     }
     done_(std::move(found_));
   }
@@ -53,7 +53,7 @@ class LargestSearch : public std::enable_shared_from_this<LargestSearch> {
  private:
   static constexpr size_t kPerTurn = 1000;  // entries and slots
 
-  void next_place() {
+  void next_slot() {
     budget_ -= std::min<size_t>(budget_, 1);
     hash_ = 0;
     slot_ += static_cast<unsigned>(engine_.shards());
@@ -62,8 +62,8 @@ class LargestSearch : public std::enable_shared_from_this<LargestSearch> {
     ++db_;
   }
 
-  bool look_at(uint64_t hash, const storage::Entry& entry) {
-    if (budget_ == 0 && hash != hash_) {  // keys with one hash are met in one turn
+  bool visit_entry(uint64_t hash, const storage::Entry& entry) {
+    if (budget_ == 0 && hash != hash_) {  // Keys with the same hash are visited in one turn.
       hash_ = hash;
       return false;
     }
@@ -105,7 +105,7 @@ void reply_largest(ReplyWriter& reply, const LargeKeys& keys, const ShardEngine&
 
 void dyn_largest_command(CommandContext& context) {
   if (context.args.size() > 2) return context.reply.error(kSyntaxError);
-  const auto wanted = context.args.size() == 2 ? integer_argument(context, 1) : kLargestNormally;
+  const auto wanted = context.args.size() == 2 ? integer_argument(context, 1) : kLargestDefault;
   if (!wanted) return;
   if (*wanted < 1 || *wanted > kLargestMax) {
     return context.reply.error("ERR count must be between 1 and " + std::to_string(kLargestMax));
@@ -113,7 +113,7 @@ void dyn_largest_command(CommandContext& context) {
   const auto count = static_cast<size_t>(*wanted);
   context.engine.on_every_shard_async<LargeKeys>(
       [count](ShardEngine& engine, ShardEngine::Continuation<LargeKeys> done) {
-        std::make_shared<LargestSearch>(engine, count, std::move(done))->go_on();
+        std::make_shared<LargestSearch>(engine, count, std::move(done))->resume();
       },
       [count, &engine = context.engine,
        finish = std::make_shared<Finish>(context.defer())](std::vector<LargeKeys> shards) {

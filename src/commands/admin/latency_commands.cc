@@ -1,4 +1,5 @@
-// LATENCY: what took long on this node. Source: Redis 7.2 latency.c.
+// LATENCY and its subcommands, which report the latency spikes of this node. Source: Redis 7.2
+// latency.c.
 #include <algorithm>
 #include <array>
 #include <fmt/format.h>
@@ -39,12 +40,12 @@ constexpr std::array<std::string_view, 14> kLatencyHelp{
     "    command names.",
 };
 
-// Calls `answer` with the events of all shards.
+// Merges the events of all shards, and lets `write_reply` reply with them.
 void with_events(CommandContext& context,
-                 std::function<void(const LatencyEvents&, ReplyWriter&)> answer) {
+                 std::function<void(const LatencyEvents&, ReplyWriter&)> write_reply) {
   context.engine.on_every_shard<LatencyEvents>(
       [](ShardEngine& engine) { return engine.times().events(); },
-      [answer = std::move(answer),
+      [write_reply = std::move(write_reply),
        finish = std::make_shared<Finish>(context.defer())](std::vector<LatencyEvents> shards) {
         std::map<std::string, std::vector<LatencyEvent::Spike>> spikes;
         for (const LatencyEvents& events : shards) {
@@ -62,7 +63,7 @@ void with_events(CommandContext& context,
             all[name].longest_ms = std::max(all[name].longest_ms, event.longest_ms);
           }
         }
-        (*finish)([&](ReplyWriter& reply) { answer(all, reply); });
+        (*finish)([&](ReplyWriter& reply) { write_reply(all, reply); });
       });
 }
 
@@ -85,7 +86,7 @@ std::string diagnosis(const LatencyEvents& events, uint64_t threshold_ms) {
   return text + "\nSLOWLOG GET shows which commands they were.\n";
 }
 
-// How long ago, in as few letters as fit a column: "5s", "12m", "3h", "2d".
+// Formats an age compactly: "5s", "12m", "3h", "2d".
 std::string age(uint64_t seconds) {
   for (const auto& [unit, length] : {std::pair('d', 86'400), {'h', 3'600}, {'m', 60}}) {
     const auto unit_s = static_cast<uint64_t>(length);
@@ -140,7 +141,7 @@ void reply_histogram(const coordinator::LatencyHistogram& times, ReplyWriter& re
   }
 }
 
-// Of these commands and their subcommands; all, if none is named.
+// Returns the named commands and their subcommands, or all commands if none is named.
 std::vector<const CommandSpec*> commands_named(const CommandTable& commands, Args names) {
   std::vector<const CommandSpec*> found;
   const auto add = [&](const CommandSpec& spec) {

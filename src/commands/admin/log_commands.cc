@@ -1,5 +1,5 @@
-// SLOWLOG and COMMANDLOG: commands of this node that took long, or were or answered much. Source:
-// Redis 7.2 slowlog.c; the documentation of Valkey 9.1.
+// SLOWLOG and COMMANDLOG, which list this node's slow commands, large requests and large replies.
+// Source: Redis 7.2 slowlog.c; the documentation of Valkey 9.1.
 #include <algorithm>
 #include <array>
 #include <functional>
@@ -51,7 +51,7 @@ constexpr std::array<std::string_view, 12> kCommandLogHelp{
     "    Reset the specified type of commandlog.",
 };
 
-// The last argument's; nothing: the error is written.
+// Parses the last argument as the type of log. Returns nothing after writing an error reply.
 std::optional<CommandLog> log_argument(CommandContext& context) {
   constexpr std::array<std::string_view, kCommandLogs> kNames{"slow", "large-request",
                                                               "large-reply"};
@@ -94,7 +94,7 @@ void reply_log(CommandContext& context, CommandLog log, int64_t count) {
       });
 }
 
-// The number in that argument; nothing: the error is written.
+// Parses the number of entries to show. Returns nothing after writing an error reply.
 std::optional<int64_t> shown_argument(CommandContext& context, size_t index) {
   const auto wanted = object::parse_integer(context.args[index]);
   if (wanted && *wanted >= -1) return wanted;

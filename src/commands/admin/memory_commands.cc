@@ -1,5 +1,5 @@
-// MEMORY and its subcommands, but for MEMORY USAGE, which is about a key (object_commands.cc).
-// Source: Redis 7.2 object.c.
+// MEMORY and its subcommands, except for MEMORY USAGE, which is in object_commands.cc. Source:
+// Redis 7.2 object.c.
 #include <algorithm>
 #include <array>
 #include <fmt/format.h>
@@ -44,25 +44,25 @@ struct MemoryUse {
   uint64_t clients = 0;
   ShardStats shards;
 
-  // As in INFO.
+  // The same as used_memory_dataset in INFO.
   uint64_t dataset() const { return std::min(shards.table_bytes, process.allocated); }
 };
 
-// Calls `answer` with what the whole process uses.
+// Collects the memory use of the whole process, and lets `write_reply` reply with it.
 void with_memory_use(CommandContext& context,
-                     std::function<void(const MemoryUse&, ReplyWriter&)> answer) {
+                     std::function<void(const MemoryUse&, ReplyWriter&)> write_reply) {
   context.engine.on_every_shard<ShardStats>(
       shard_stats,
-      [answer = std::move(answer), &control = context.engine.control(),
+      [write_reply = std::move(write_reply), &control = context.engine.control(),
        finish = std::make_shared<Finish>(context.defer())](std::vector<ShardStats> shards) {
         for (size_t i = 1; i < shards.size(); ++i) shards[0].add(shards[i]);
         const MemoryUse use{control.memory(), control.info().startup_bytes,
                             control.connections().connected, std::move(shards[0])};
-        (*finish)([&](ReplyWriter& reply) { answer(use, reply); });
+        (*finish)([&](ReplyWriter& reply) { write_reply(use, reply); });
       });
 }
 
-// A field of MEMORY STATS is a count, a ratio or, of a database, a map of counts.
+// Writes integer fields of MEMORY STATS.
 void reply_fields(ReplyWriter& reply,
                   std::initializer_list<std::pair<std::string_view, uint64_t>> fields) {
   for (const auto& [name, value] : fields) {
@@ -76,7 +76,8 @@ void reply_ratio(ReplyWriter& reply, std::string_view name, double ratio) {
   reply.double_(ratio);
 }
 
-// Expiry times and slots are in the cells and entries themselves.
+// Expiry times and slots have no overhead of their own, because they are stored in cells and
+// entries.
 void reply_databases(const ShardStats& shards, ReplyWriter& reply) {
   for (size_t db = 0; db < shards.databases.size(); ++db) {
     const size_t stored = shards.map.stored(db);
@@ -133,36 +134,37 @@ void reply_memory_stats(const MemoryUse& use, ReplyWriter& reply) {
   reply.integer(over(process.resident, used));
 }
 
-// From which shares on Redis speaks of a problem. Source: Redis 7.2 getMemoryDoctorReport.
+// The thresholds are those of Redis. Source: Redis 7.2 getMemoryDoctorReport.
 std::string memory_diagnosis(const MemoryUse& use) {
   constexpr uint64_t kLittle = 5 << 20, kMuchLost = 10 << 20, kClientBytes = 200 << 10;
   const MemoryStats& process = use.process;
   if (process.allocated < kLittle) return "There is hardly anything in memory yet.\n";
   std::string text;
-  const auto tell_if = [&](bool found, std::string_view advice) {
+  const auto report_if = [&](bool found, std::string_view advice) {
     if (found) fmt::format_to(std::back_inserter(text), "* {}\n", advice);
   };
   const auto loses = [&](uint64_t a, uint64_t b, double ratio) {
     return quotient(a, b) > ratio && over(a, b) > static_cast<int64_t>(kMuchLost);
   };
-  tell_if(
+  report_if(
       quotient(process.peak, process.allocated) > 1.5,
       "Peak: there was half as much again in memory, or more. Part of what was freed may still be "
       "held of the system; MEMORY PURGE gives it back.");
-  tell_if(
+  report_if(
       loses(process.active, process.allocated, 1.1),
       "Fragmentation: more than a tenth of the allocator's pages is free space between values.");
-  tell_if(
+  report_if(
       loses(process.mapped, process.active, 1.1),
       "Free pages: the allocator holds pages that are free. It gives them back after ten seconds, "
       "at once after MEMORY PURGE.");
-  tell_if(
+  report_if(
       loses(process.resident, process.mapped, 1.1),
       "Beyond the allocator: the process holds much memory that is not the allocator's, as pages "
       "of the files that keys on disk are read from.");
-  tell_if(use.clients > 0 && use.shards.client_bytes / use.clients > kClientBytes,
-          "Clients: their buffers take more than 200 KiB each. CLIENT LIST shows whose (tot-mem).");
-  tell_if(
+  report_if(
+      use.clients > 0 && use.shards.client_bytes / use.clients > kClientBytes,
+      "Clients: their buffers take more than 200 KiB each. CLIENT LIST shows whose (tot-mem).");
+  report_if(
       use.shards.cold_keys > 0 && process.limit != 0 && process.allocated * 10 > process.limit * 9,
       "Maxmemory: it is nearly reached, and some keys are on disk only. Commands on them wait for "
       "the disk.");
@@ -179,7 +181,7 @@ void memory_doctor_command(CommandContext& context) {
   });
 }
 
-// The control thread does what may take long.
+// This may take long, so it runs on the control thread.
 void memory_malloc_stats_command(CommandContext& context) {
   ask_control(
       context, [](ServerControl&) { return runtime::allocator_report(); },

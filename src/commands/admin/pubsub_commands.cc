@@ -1,4 +1,4 @@
-// PUBLISH, SUBSCRIBE and their kin. Source: Redis 7.2 pubsub.c.
+// The Pub/Sub commands. Source: Redis 7.2 pubsub.c.
 #include <algorithm>
 #include <array>
 #include <cstdlib>
@@ -48,7 +48,7 @@ void subscribe(CommandContext& context, Topic topic, std::string_view kind) {
   }
 }
 
-// Without names, from all.
+// Without names, it unsubscribes the client from everything of that topic.
 void unsubscribe(CommandContext& context, Topic topic, std::string_view kind) {
   const ClientState& client = *context.client;
   std::vector<std::string> names(context.args.begin() + 1, context.args.end());
@@ -75,7 +75,7 @@ void publish(CommandContext& context, Topic topic) {
   if (context.slots == nullptr) tell_other_nodes(context.engine, args);
 }
 
-// The names in an array of bulks that another node has answered.
+// Adds the names in another node's response, which is an array of bulk strings.
 void add_names(std::string_view reply, std::set<std::string, std::less<>>& names) {
   const auto line = [&reply] {
     const std::string_view text = reply.substr(0, reply.find('\r'));
@@ -91,7 +91,7 @@ void add_names(std::string_view reply, std::set<std::string, std::less<>>& names
   }
 }
 
-// The active channels of all nodes.
+// Replies with the active channels of all nodes.
 void reply_channels(CommandContext& context, Topic topic) {
   if (context.args.size() > 3) return reply_wrong_arity(context);
   std::set<std::string, std::less<>> names;
@@ -111,8 +111,8 @@ void reply_channels(CommandContext& context, Topic topic) {
                   });
 }
 
-// How many clients of all nodes listen to each of the channels. Another node answers the numbers
-// alone.
+// Replies with the number of subscribers of each channel on all nodes. A response to another node
+// has only the numbers.
 void reply_counts(CommandContext& context, Topic topic) {
   const Args names = context.args.subspan(2);
   std::vector<uint64_t> counts;

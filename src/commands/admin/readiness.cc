@@ -7,7 +7,8 @@
 namespace quorate::redis {
 namespace {
 
-// Some slot is enough: if only a part has lost its quorum, all nodes must go on serving the rest.
+// One slot with a quorum is enough: if only some slots have lost theirs, all nodes must keep
+// serving the rest.
 bool reaches_a_quorum(const cluster::ClusterView& view) {
   const unsigned needed = std::max(view.quorum().read, view.quorum().write);
   for (uint16_t slot = 0; slot < object::kSlots; ++slot) {

@@ -1,5 +1,5 @@
-// REPLICAOF, ROLE and DYN.LEFTOUT: the Redis that the cluster follows. Source: Redis 7.2
-// replication.c.
+// REPLICAOF, ROLE and DYN.LEFTOUT, which control the cluster as a replica of a Redis master. The
+// link itself is in psync/replica/master_link.cc. Source: Redis 7.2 replication.c.
 #include <algorithm>
 #include <cctype>
 #include <charconv>
@@ -39,7 +39,7 @@ void change_and_reply(CommandContext& context, SettingsChange change) {
 
 // The promotion is checked on the control thread, which has by then recorded every write that this
 // node has acknowledged.
-void follow(CommandContext& context, const std::string& host, uint16_t port) {
+void set_master(CommandContext& context, const std::string& host, uint16_t port) {
   const ClientState* const client = context.client;  // `finish` keeps its session alive
   const bool by_sentinel =
       client != nullptr && is_demotion_by_sentinel(*client, context.spec, context.args);
@@ -75,7 +75,7 @@ void replicaof_command(CommandContext& context) {
   if (followed && followed->host == host && followed->port == *port) {
     return context.reply.simple("OK Already connected to specified master");
   }
-  follow(context, std::string(host), static_cast<uint16_t>(*port));
+  set_master(context, std::string(host), static_cast<uint16_t>(*port));
 }
 
 void dyn_leftout_command(CommandContext& context) {
@@ -95,7 +95,7 @@ void dyn_leftout_command(CommandContext& context) {
 
 std::string_view state_text(const FollowedMaster& master, MasterLinkStats::Link link) {
   switch (link) {
-    case MasterLinkStats::Link::none:  // another node follows it
+    case MasterLinkStats::Link::none:  // Another node runs the link.
       return master.linked ? "connected" : "connect";
     case MasterLinkStats::Link::connecting:
       return "connecting";
@@ -120,11 +120,11 @@ void reply_as_master(CommandContext& context) {
           reply.bulk("master");
           reply.integer(static_cast<int64_t>(outgoing.offset));
           reply.array(outgoing.readers.size());
-          for (const ReplicationStreamStats::Reader& reader : outgoing.readers) {
+          for (const ReplicationStreamStats::Reader& replica : outgoing.readers) {
             reply.array(3);
-            reply.bulk(reader.address);
-            reply.bulk(std::to_string(reader.port));
-            reply.bulk(std::to_string(reader.offset));
+            reply.bulk(replica.address);
+            reply.bulk(std::to_string(replica.port));
+            reply.bulk(std::to_string(replica.offset));
           }
         });
       });

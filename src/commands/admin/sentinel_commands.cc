@@ -1,8 +1,9 @@
-// SENTINEL, for clients that ask Sentinels where the master is. At `sentinel-port` every node names
-// the same member as the master, until that fails: some clients change their master whenever two
-// Sentinels differ. There are no replicas, since every node says that it is a master if it is
-// asked. At other ports there is no such command. Source: Redis 7.2 sentinel.c, which has more
-// fields.
+// SENTINEL, for clients that discover their master through Redis Sentinel. The command exists only
+// at `sentinel-port`.
+//
+// Every node names the same member as the master until that member fails, because some clients
+// switch masters whenever two Sentinels disagree. No replicas are listed, since every node reports
+// the role master. Source: Redis 7.2 sentinel.c, which has more fields.
 #include <algorithm>
 #include <fmt/format.h>
 #include <string>
@@ -23,7 +24,7 @@ namespace {
 
 using cluster::ClusterView;
 
-// Whether the client is at that port, and this node one of the cluster.
+// Writes an error reply unless the client is connected to sentinel-port and this node is a member.
 bool is_sentinel(CommandContext& context) {
   const bool is = context.engine.is_sentinel_for(*context.client) &&
                   context.engine.cluster().view().self() != ClusterView::kNobody;
@@ -53,7 +54,7 @@ bool serves(const ShardEngine& engine) {
   return !engine.availability().loading() && sees_quorum(engine.cluster().view());
 }
 
-// The first that is well.
+// The first healthy member is presented as the master.
 ClusterView::Place master_of(const ClusterView& view) {
   for (ClusterView::Place place = 0; place < view.members().size(); ++place) {
     const ClusterView::Node& node = view.member(place);
@@ -113,7 +114,7 @@ void sentinel_ckquorum_command(CommandContext& context) {
       usable));
 }
 
-// Who cannot serve sends the client to the next Sentinel.
+// A node that cannot serve replies with null, so that the client tries the next Sentinel.
 void sentinel_address_command(CommandContext& context) {
   if (!is_sentinel(context)) return;
   if (!serves(context.engine) || !names_master(context)) return context.reply.null_array();

@@ -1,5 +1,5 @@
-// Commands about the server as a whole: saving, stopping, its time, debugging.
-// Source: Redis 7.2 rdb.c, db.c and debug.c.
+// Commands about the server as a whole: saving, loading, shutdown, time and debugging. Source:
+// Redis 7.2 rdb.c, db.c and debug.c.
 #include <algorithm>
 #include <array>
 #include <cmath>
@@ -99,7 +99,7 @@ void accept_partial_load(CommandContext& context) {
   change_settings(
       context.engine,
       [load = view.load(), self = view.self_id()](const cluster::MemberList& members) {
-        std::vector<cluster::Setting> ended;  // unless another load has begun meanwhile
+        std::vector<cluster::Setting> ended;  // It stays empty if another load has begun meanwhile.
         const auto now = cluster::LoadState::of(members);
         if (now && (now->failed || now == load)) {
           ended.push_back(cluster::LoadState::none(members, self));
@@ -141,7 +141,7 @@ void bgsave_command(CommandContext& context) {
       });
 }
 
-// Rows are what Redis calls the base of the AOF.
+// Starts a checkpoint. The rows on disk correspond to the base file of Redis's AOF.
 void bgrewriteaof_command(CommandContext& context) {
   context.engine.on_every_shard<bool>(
       [](ShardEngine& engine) {
@@ -200,8 +200,8 @@ void shutdown_command(CommandContext& context) {
   if (!parse_shutdown(context.args, options)) return context.reply.error(kSyntaxError);
   if (options.abort) return context.reply.error("ERR No shutdown in progress.");
   ServerControl& control = context.engine.control();
-  // Nothing that the client sends behind it runs. Without a dump that was asked for the server goes
-  // on.
+  // The client's later commands do not run. If a required save fails, the server keeps running,
+  // unless FORCE was given.
   context.client->shuts_down = true;
   control.executor().post([&control, &loop = context.engine.loop(), options,
                            client = context.client,

@@ -1,5 +1,5 @@
-// Values with their causal contexts: the interface of the Dynamo paper to versions that were
-// written without knowledge of each other. See docs/internals/merging.md and
+// DYN.GET, DYN.PUT, DYN.DEL and DYN.SIBLINGS: the get and put interface of the Dynamo paper, which
+// exposes concurrent versions and their causal contexts. See docs/internals/merging.md and
 // docs/internals/cluster.md.
 #include <algorithm>
 #include <fmt/format.h>
@@ -31,7 +31,8 @@ std::string token_of(CommandContext& context, const CausalContext& seen) {
                                             {context.db, context.keys[0].name});
 }
 
-// Dots of actors nobody has told this node of are beyond all that it shows: they cover nothing.
+// Decodes the context token. Dots of actors that this node does not know are dropped, because they
+// cover no version that it stores. Returns nothing after writing an error reply.
 std::optional<CausalContext> context_argument(CommandContext& context) {
   const auto given = context.engine.context_seal().open(context.args[kContextArgument],
                                                         {context.db, context.keys[0].name});
@@ -42,7 +43,7 @@ std::optional<CausalContext> context_argument(CommandContext& context) {
 
 bool is_due(uint64_t expiry_ms, uint64_t now_ms) { return expiry_ms != 0 && expiry_ms <= now_ms; }
 
-// Nobody is shown what has expired, and a write need not have seen it.
+// Adds the expired versions to the context. Clients never see them, so any write supersedes them.
 CausalContext with_expired(CausalContext seen, const Object& object, uint64_t now_ms) {
   for (const object::Element& element : object.elements) {
     for (const Version& version : element.versions) {
@@ -52,13 +53,13 @@ CausalContext with_expired(CausalContext seen, const Object& object, uint64_t no
   return seen;
 }
 
-// Then the newest value is all there is, whatever a client has seen.
+// Under last-write-wins only the newest value counts, whatever the client has seen.
 bool last_write_wins(const CommandContext& context) {
   const auto& policies = context.engine.cluster().view().conflict_policies();
   return policies.last_wins(context.keys[0].name);
 }
 
-// What a write with this context supersedes.
+// Returns the context of the versions that a write with the given context supersedes.
 CausalContext superseded(CommandContext& context, const KeyRef& key, CausalContext given) {
   if (last_write_wins(context)) given.join(context.space.seen(key));
   return given;
@@ -72,8 +73,8 @@ std::vector<object::SiblingValue> values_of(CommandContext& context, const Objec
   return values;
 }
 
-// Whether the key would have more siblings, or more bytes of them, than it may. `left` are those
-// that a new value joins.
+// Writes an error reply and returns true if the key would exceed the limit on the number or the
+// size of its siblings. `left` has the versions that the new value does not supersede.
 bool refuses_sibling(CommandContext& context, const Object& object, const Object& left,
                      std::string_view value) {
   const EngineSettings& settings = context.engine.settings();
@@ -154,7 +155,7 @@ void dyn_put_command(CommandContext& context) {
   KeyRef& key = *string;
   const Object object = context.space.object(key);
   CausalContext seen = with_expired(superseded(context, key, *given), object, context.now_ms());
-  // Expired, but still there.
+  // The key has expired but has not been removed yet.
   if (!key.exists && storage::is_visible(key.entry)) seen.join(context.space.seen(key));
   const Object left = object::uncovered_part(object, seen);
   const std::string_view value = context.args[kValueArgument];
@@ -165,8 +166,8 @@ void dyn_put_command(CommandContext& context) {
   }
   if (object::count_values(left) != 0) ++statistics.siblings_made;
   context.space.put_beside(key, value, expiry_ms, seen);
-  // The new version stands for all that it superseded. What this node does not know it did not:
-  // others may.
+  // In the new context, the new dot represents all versions that it has superseded. Dots that this
+  // node has not seen were not superseded here and stay, since other replicas may have them.
   CausalContext after = given->without(context.space.store().clocks().clock(key.key.slot));
   after.add(key.entry->dot());
   context.reply.bulk(token_of(context, after));

@@ -1,5 +1,5 @@
-// CLUSTER SLOT-STATS: how many keys the slots have that this node coordinates. Source: the
-// documentation of Valkey 9.1, as it answers with cluster-slot-stats-enabled no.
+// CLUSTER SLOT-STATS, which reports the number of keys in each slot that this node coordinates.
+// Source: the documentation of Valkey 9.1, for cluster-slot-stats-enabled no.
 #include <algorithm>
 #include <memory>
 #include <optional>
@@ -77,7 +77,7 @@ std::optional<SlotQuery> order_query(CommandContext& context) {
   return query;
 }
 
-// Of the slots that this shard has and this node coordinates.
+// Counts only the slots that this shard owns and this node coordinates.
 std::vector<SlotCount> count_keys_per_slot(ShardEngine& engine, uint16_t db,
                                            const SlotQuery& query) {
   std::vector<SlotCount> counted;

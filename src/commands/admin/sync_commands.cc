@@ -1,5 +1,6 @@
-// REPLCONF, SYNC and PSYNC: what a server or tool sends that replicates this node, or gets a copy
-// of all keys (redis-cli --rdb). Source: Redis 7.2 replication.c.
+// REPLCONF, SYNC and PSYNC, which Redis replicas and tools send to replicate this node or to
+// download an RDB file (redis-cli --rdb). The stream itself is in
+// psync/master/replication_stream.cc. Source: Redis 7.2 replication.c.
 #include <algorithm>
 #include <memory>
 #include <span>
@@ -17,11 +18,11 @@
 namespace quorate::redis {
 namespace {
 
-// Ends on its session's thread, whoever has it last.
+// Returns a Finish that is destroyed on its session's thread, whichever thread drops it last.
 std::shared_ptr<Finish> shared_finish(CommandContext& context) {
   auto finish = std::make_unique<Finish>(context.defer());
-  return {finish.release(), [&home = context.engine](Finish* last) {
-            home.loop().post([ended = std::unique_ptr<Finish>(last)] {});
+  return {finish.release(), [&origin = context.engine](Finish* last) {
+            origin.loop().post([ended = std::unique_ptr<Finish>(last)] {});
           }};
 }
 
@@ -39,7 +40,7 @@ void replconf_command(CommandContext& context) {
   if (args.size() % 2 == 0) return context.reply.error(kSyntaxError);
   for (size_t i = 1; i < args.size(); i += 2) {
     const std::string_view value = args[i + 1];
-    if (same_name(args[i], "ACK")) {  // which has no answer
+    if (same_name(args[i], "ACK")) {  // It gets no reply.
       return acknowledge(context.engine.engine(0), client.id, value);
     }
     if (same_name(args[i], "listening-port")) {
@@ -53,7 +54,7 @@ void replconf_command(CommandContext& context) {
   context.reply.ok();
 }
 
-// ---- a copy, and no more
+// ---- an RDB file only (REPLCONF rdb-only)
 
 void send_dump(ShardEngine& engine, uint64_t client, Finish& finish, const std::string& head,
                runtime::Result<std::shared_ptr<runtime::File>> dump) {
@@ -72,11 +73,11 @@ void send_dump(ShardEngine& engine, uint64_t client, Finish& finish, const std::
   }));
 }
 
-// `head`: what stands before the file.
-void send_copy_only(CommandContext& context, const std::string& head) {
+// `head` is sent before the file.
+void send_rdb_only(CommandContext& context, const std::string& head) {
   ServerControl& control = context.engine.control();
   const auto finish = shared_finish(context);
-  context.client->replies = Replies::none;  // to what it sends from now on
+  context.client->replies = Replies::none;  // Its later commands get no replies.
   control.executor().post(
       [&control, &engine = context.engine, client = context.client->id, finish, head] {
         control.make_dump(DumpFor::tool, [&engine, client, finish, head](auto dump) {
@@ -87,50 +88,50 @@ void send_copy_only(CommandContext& context, const std::string& head) {
       });
 }
 
-// ---- a copy and the stream
+// ---- replication
 
 void join_stream(CommandContext& context, std::string_view replication_id, uint64_t offset,
                  bool failover) {
   ClientState& client = *context.client;  // `finish` keeps its session alive
-  ShardEngine& home = context.engine;
+  ShardEngine& origin = context.engine;
   const auto finish = shared_finish(context);
   const std::string_view address = client.peer_address;
   NewReplica replica{.client = client.id,
-                     .shard = home.shard(),
+                     .shard = origin.shard(),
                      .address = std::string(address.substr(0, address.rfind(':'))),
                      .port = client.listening_port,
                      .replication_id = std::string(replication_id),
                      .offset = offset,
                      .legacy_sync = replication_id.empty()};
-  replica.answer = [&home, finish](const std::string& text) {
-    home.loop().post([finish, text] { (*finish)([&](ReplyWriter& reply) { reply.raw(text); }); });
+  replica.answer = [&origin, finish](const std::string& text) {
+    origin.loop().post([finish, text] { (*finish)([&](ReplyWriter& reply) { reply.raw(text); }); });
   };
   SyncRequest request{replica.address, replica.port, replica.replication_id, failover};
   if (request.ip.starts_with('[')) request.ip = request.ip.substr(1, request.ip.size() - 2);
-  admit_replica(home, request, [&home, &client, replica](const std::string& error) {
+  admit_replica(origin, request, [&origin, &client, replica](const std::string& error) {
     if (!error.empty()) return replica.answer("-" + error + "\r\n");
-    if (home.clients().state_of(client.id) == nullptr) return;  // It has disconnected meanwhile.
+    if (origin.clients().state_of(client.id) == nullptr) return;  // It has disconnected meanwhile.
     client.replicates = true;
-    client.replies = Replies::none;  // to what it sends from now on
-    ShardEngine& first = home.engine(0);
+    client.replies = Replies::none;  // Its later commands get no replies.
+    ShardEngine& first = origin.engine(0);
     first.loop().post([&first, replica] { first.outgoing().join(replica); });
   });
 }
 
 void sync_command(CommandContext& context) {
-  if (context.client->wants_dump_only) return send_copy_only(context, "");
+  if (context.client->wants_dump_only) return send_rdb_only(context, "");
   join_stream(context, {}, 0, false);
 }
 
 void psync_command(CommandContext& context) {
   if (context.client->wants_dump_only) {
     const std::string& id = context.engine.control().info().run_id;
-    return send_copy_only(context, "+FULLRESYNC " + id + " 0\r\n");
+    return send_rdb_only(context, "+FULLRESYNC " + id + " 0\r\n");
   }
   const auto offset = integer_argument(context, 2);
   if (!offset) return;
   const bool failover = context.args.size() > 3 && same_name(context.args[3], "FAILOVER");
-  // It names the first byte that it lacks, and counts from 1.
+  // PSYNC names the first byte that the replica lacks, counting from 1.
   join_stream(context, context.args[1], *offset < 1 ? 0 : static_cast<uint64_t>(*offset - 1),
               failover);
 }

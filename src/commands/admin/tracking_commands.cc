@@ -1,4 +1,5 @@
-// CLIENT TRACKING and what belongs to it. Source: Redis 7.2 networking.c and tracking.c.
+// CLIENT TRACKING and the other subcommands for client-side caching. Source: Redis 7.2 networking.c
+// and tracking.c.
 #include <algorithm>
 #include <memory>
 #include <optional>
@@ -21,7 +22,7 @@ struct TrackingOptions {
   std::vector<std::string> prefixes;
 };
 
-// Nothing if they are none; then the error is written.
+// Returns nothing after writing an error reply.
 std::optional<TrackingOptions> parse_tracking(CommandContext& context) {
   TrackingOptions options;
   ClientTracking& wanted = options.wanted;
@@ -54,7 +55,8 @@ std::optional<TrackingOptions> parse_tracking(CommandContext& context) {
   return options;
 }
 
-// Why these options do not fit together, or to what the client tracks already; empty if they do.
+// Returns the error if the options conflict with each other or with the client's current mode, and
+// otherwise an empty text.
 std::string_view conflict(const TrackingOptions& options, const ClientTracking* now) {
   const ClientTracking& wanted = options.wanted;
   if (!wanted.broadcast && !options.prefixes.empty()) {
@@ -81,7 +83,7 @@ bool overlap(std::string_view one, std::string_view other) {
   return one.starts_with(other) || other.starts_with(one);
 }
 
-// Of two that overlap; empty if none do.
+// Returns the error for the first two prefixes that overlap, or an empty text.
 std::string overlap_error(const std::vector<std::string>& prefixes, const ClientTracking* now) {
   const auto text = [](std::string_view prefix, std::string_view which, std::string_view other) {
     return "ERR Prefix '" + std::string(prefix) + "' overlaps with " + std::string(which) +
@@ -103,12 +105,12 @@ std::string overlap_error(const std::vector<std::string>& prefixes, const Client
 void start_tracking(ShardEngine& engine, uint64_t id, ClientTracking wanted,
                     const std::shared_ptr<Finish>& finish) {
   const auto session = engine.sessions().find(id);
-  if (session == nullptr) return;  // it has gone meanwhile
+  if (session == nullptr) return;  // It has disconnected meanwhile.
   engine.tracking().start(session->client(), std::move(wanted),
                           [finish] { (*finish)([](ReplyWriter& reply) { reply.ok(); }); });
 }
 
-// Once the shard of the client that is told instead is known.
+// Finds the shard of the client that receives the invalidations, and then starts tracking.
 void start_redirected(CommandContext& context, ClientTracking wanted) {
   context.engine.on_every_shard<bool>(
       [to = wanted.redirect](ShardEngine& each) { return each.sessions().contains(to); },

@@ -14,16 +14,16 @@
 namespace quorate::redis {
 namespace {
 
-// Gives the user the same rules on other nodes: all of them, since a node may have heard of the
-// change already.
-void tell_of_user(ShardEngine& engine, const std::string& name,
-                  std::move_only_function<void(const NodeReplies&)> done) {
+// Sends the user's rules to the other nodes. It sends all rules and not only the change, because a
+// node may have received the change by gossip already.
+void broadcast_user(ShardEngine& engine, const std::string& name,
+                    std::move_only_function<void(const NodeReplies&)> done) {
   const auto user = engine.users().find(name);
   const std::string rules = user == nullptr ? "off" : user->text();
-  std::vector<std::string_view> words{"acl", "setuser", name, "reset"};
-  std::ranges::copy(rules_in(rules), std::back_inserter(words));
+  std::vector<std::string_view> arguments{"acl", "setuser", name, "reset"};
+  std::ranges::copy(rules_in(rules), std::back_inserter(arguments));
   Request request;
-  request.args = words;
+  request.args = arguments;
   request.spec = engine.commands().find(request.args);
   ask_other_nodes(engine, request, std::move(done));
 }
@@ -31,15 +31,15 @@ void tell_of_user(ShardEngine& engine, const std::string& name,
 }  // namespace
 
 void change_user(CommandContext& context, const std::string& name, TextChange change) {
-  auto changed = [&engine = context.engine, name, is_asked = context.slots != nullptr,
+  auto changed = [&engine = context.engine, name, from_node = context.slots != nullptr,
                   finish = context.defer()](const auto& changes) mutable {
     if (!changes) {
       return finish([&](ReplyWriter& reply) { reply.error("ERR " + changes.error().message); });
     }
-    auto answer = [finish = std::move(finish)](const NodeReplies&) mutable {
+    auto reply_ok = [finish = std::move(finish)](const NodeReplies&) mutable {
       finish([](ReplyWriter& reply) { reply.ok(); });
     };
-    is_asked ? answer({}) : tell_of_user(engine, name, std::move(answer));
+    from_node ? reply_ok({}) : broadcast_user(engine, name, std::move(reply_ok));
   };
   change_texts_here(context.engine, cluster::TextKind::user, std::move(change), std::move(changed));
 }

@@ -1,4 +1,4 @@
-// How the rules of a user change. Thread: the shard's.
+// Changes the rules of an ACL user throughout the cluster. Thread: the shard's.
 #pragma once
 
 #include <string>
@@ -8,7 +8,7 @@
 
 namespace quorate::redis {
 
-// On all nodes that can be reached, then replies OK.
+// Applies the change on this node and on all reachable nodes, and then replies OK.
 void change_user(CommandContext& context, const std::string& name, TextChange change);
 
 }  // namespace quorate::redis

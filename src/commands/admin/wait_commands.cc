@@ -39,7 +39,7 @@ bool may_wait(const CommandContext& context) {
   return context.make_deferred && context.client != nullptr && context.client->id != 0;
 }
 
-// Calls `synced` when the disk has all that this node has written so far.
+// Calls `synced` when everything that this node has written so far is synced to disk.
 void sync_node(ShardEngine& engine, std::function<void()> synced) {
   engine.on_every_shard_async<bool>(
       [](ShardEngine& each, ShardEngine::Continuation<bool> done) {
@@ -48,11 +48,11 @@ void sync_node(ShardEngine& engine, std::function<void()> synced) {
       [synced = std::move(synced)](const auto&) { synced(); });
 }
 
-// What a WAITAOF under way knows, once all nodes have synced or failed to.
+// A pending WAITAOF. It replies once all nodes have synced or failed to.
 struct SyncedCopies {
   Finish finish;
   unsigned copies = 0;
-  size_t missing = 2;  // this node, and the others
+  size_t missing = 2;  // Counts this node as one, and all other nodes as one.
 
   void one_ended() {
     if (--missing != 0) return;
@@ -66,7 +66,7 @@ struct SyncedCopies {
 
 constexpr uint64_t kSyncUs = 5'000'000;
 
-// Every node syncs, so it need not be known which has which copy.
+// Every node syncs, so there is no need to know which nodes store the client's writes.
 void sync_all(ShardEngine& engine, const Request& request, unsigned copies, Finish finish) {
   const auto synced = std::make_shared<SyncedCopies>(std::move(finish), copies);
   sync_node(engine, [synced] { synced->one_ended(); });
@@ -99,7 +99,7 @@ void wait_command(CommandContext& context) {
 }
 
 void waitaof_command(CommandContext& context) {
-  if (context.slots != nullptr) {  // another node's client waits
+  if (context.slots != nullptr) {  // The request comes from another node.
     return sync_node(context.engine, [finish = std::make_shared<Finish>(context.defer())] {
       (*finish)([](ReplyWriter& reply) { reply.integer(1); });
     });

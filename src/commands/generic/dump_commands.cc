@@ -1,4 +1,5 @@
-// DUMP and RESTORE. Source: Redis 7.2 cluster.c.
+// DUMP and RESTORE, and DYN.DUMP and DYN.RESTORE, which transfer large values in pieces. Source:
+// Redis 7.2 cluster.c.
 #include <algorithm>
 #include <boost/unordered/unordered_flat_set.hpp>
 #include <optional>
@@ -29,7 +30,7 @@ struct RestoreOptions {
   std::optional<int64_t> idle_s, frequency;
 };
 
-// The number behind an option; nothing if it is none from 0 to `most`: then the error is written.
+// Parses an option's value, from 0 to `most`. Returns nothing after writing an error reply.
 std::optional<int64_t> option_value(CommandContext& context, size_t at, int64_t most,
                                     std::string_view error) {
   const auto value = integer_argument(context, at);
@@ -38,7 +39,7 @@ std::optional<int64_t> option_value(CommandContext& context, size_t at, int64_t 
   return std::nullopt;
 }
 
-// Nothing: the error is written.
+// Returns nothing after writing an error reply.
 std::optional<RestoreOptions> restore_options(CommandContext& context, size_t first) {
   const Args args = context.args;
   RestoreOptions options;
@@ -64,15 +65,15 @@ std::optional<RestoreOptions> restore_options(CommandContext& context, size_t fi
   return options;
 }
 
-// Looks at a whole value before any of it is kept: Redis takes no empty collection and none in
-// which something stands twice.
+// Validates a whole value before any of it is stored. Redis refuses empty collections and duplicate
+// elements.
 class ValueCheck final : public RdbVisitor {
  public:
   ValueCheck(const RdbOps& ops, uint64_t text_bytes_max)
       : text_bytes_max_(text_bytes_max), unique_elements_(ops.unique_elements) {}
 
   bool passed() const { return good_ && parts_ > 0; }
-  // Fields or members; 0 for a list or stream.
+  // The number of fields or members; 0 for a list or stream.
   size_t names() const { return names_.size(); }
 
   void string(std::string_view text) override { count(text); }
@@ -122,7 +123,7 @@ void set_access(CommandContext& context, const KeyRef& key, const RestoreOptions
   const storage::EvictionSettings& eviction = context.engine.store().settings().eviction;
   const uint64_t now_ms = context.now_ms();
   if (eviction.uses_lfu() && options.frequency) {
-    // The minute, and the counter below it.
+    // The high bits hold the minute, and the low byte the counter.
     const uint32_t minute = storage::initial_access(eviction, now_ms) & ~uint32_t{UINT8_MAX};
     key.entry->set_access(minute | static_cast<uint32_t>(*options.frequency));
   } else if (!eviction.uses_lfu() && options.idle_s) {
@@ -132,7 +133,7 @@ void set_access(CommandContext& context, const KeyRef& key, const RestoreOptions
   }
 }
 
-// A moment beyond what Redis can say is past there, too.
+// A time that overflows int64_t counts as past, as it does in Redis.
 bool is_past_expiry(const CommandContext& context, uint64_t expiry_ms) {
   return expiry_ms > INT64_MAX || (expiry_ms != 0 && expiry_ms <= context.due_ms());
 }
@@ -187,8 +188,8 @@ RdbKey file_key(const KeyRef& key, RdbEncoding encoding) {
   return {.name = std::string(key.key.name), .encoding = encoding, .expiry_ms = key.expiry_ms()};
 }
 
-// The reply: the head if the cursor is empty, the number of items, their bytes, and the next
-// cursor, which is empty after the last piece.
+// The reply has four parts: the key's header (only if the cursor is empty), the number of items,
+// their bytes, and the next cursor, which is empty after the last piece.
 void dump_piece(CommandContext& context, const KeyRef& key, RdbEncoding encoding,
                 std::string_view from) {
   PieceCursor cursor{.encoding = encoding};
@@ -220,13 +221,13 @@ void dump_piece(CommandContext& context, const KeyRef& key, RdbEncoding encoding
   context.reply.bulk(next.take());
 }
 
-// The key as it stands in an RDB file. EARLY: in one of version 9. SMALL: for a large collection
-// the reply is an integer instead, which is the version of a list or stream and otherwise 0. FROM:
-// a piece of a collection.
+// Returns the key as it is encoded in an RDB file. EARLY selects RDB version 9. With SMALL, the
+// reply for a large collection is an integer instead: the version of a list or stream, and
+// otherwise 0. FROM returns one piece of a collection.
 void dyn_dump_command(CommandContext& context) {
   const auto options = dump_options(context.args);
   if (!options) return context.reply.error(kSyntaxError);
-  const KeyRef key = context.open(0);  // no hit: clients have no part in it
+  const KeyRef key = context.open(0);  // This internal read is not counted as a keyspace hit.
   if (!key.exists) return context.reply.null();
   const TypeOps& type = type_ops_of(context, key);
   if (options->cursor && type.tag == storage::ElementType::string) return context.reply.null();
@@ -256,7 +257,7 @@ struct RestoreValue {
   size_t names = 0;  // ValueCheck::names()
 };
 
-// Nothing: the error is written.
+// Returns nothing after writing an error reply.
 std::optional<RestoreValue> value_to_restore(CommandContext& context,
                                              const RestoreOptions& options) {
   const auto ttl_ms = option_value(context, 2, INT64_MAX, "ERR Invalid TTL value, must be >= 0");

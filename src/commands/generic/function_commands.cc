@@ -1,5 +1,5 @@
-// FUNCTION: the libraries of functions of the whole cluster; FCALL is in script_commands.cc.
-// Source: Redis 7.2 functions.c.
+// FUNCTION and its subcommands, which manage the cluster's function libraries. FCALL is in
+// script_commands.cc. Source: Redis 7.2 functions.c.
 #include <algorithm>
 #include <array>
 #include <memory>
@@ -27,7 +27,7 @@
 namespace quorate::redis {
 namespace {
 
-using LibraryChanges = cluster::SharedTexts;  // without code: deleted
+using LibraryChanges = cluster::SharedTexts;  // Empty code deletes a library.
 using LoadedLibraries = std::vector<std::shared_ptr<const FunctionLibrary>>;
 
 constexpr std::array<std::string_view, 37> kFunctionHelp{
@@ -98,7 +98,7 @@ std::optional<RestorePolicy> restore_policy(CommandContext& context) {
   return std::nullopt;
 }
 
-// The libraries of a payload. The error is the text of a reply.
+// Compiles the libraries in a FUNCTION DUMP payload. An error is the text of an error reply.
 runtime::Result<LoadedLibraries> load_payload(ShardEngine& engine, std::string_view payload) {
   const auto bytes = open_payload(payload);
   if (!bytes) return runtime::fail("ERR DUMP payload version or checksum are wrong");
@@ -116,7 +116,7 @@ runtime::Result<LoadedLibraries> load_payload(ShardEngine& engine, std::string_v
   return libraries;
 }
 
-// Why they cannot be added to those there are; nothing if they can.
+// Returns the error reply if the libraries collide with existing ones.
 std::optional<std::string> collision(ShardEngine& engine, const LoadedLibraries& libraries,
                                      RestorePolicy policy) {
   if (policy == RestorePolicy::flush) return std::nullopt;
@@ -161,7 +161,7 @@ void write_library(ReplyWriter& reply, const FunctionLibrary& library, bool with
   reply.bulk(library.code);
 }
 
-// A script that is busy.
+// A running script that has exceeded the busy threshold.
 struct BusyScript {
   bool is_function = false;
   std::string name;

@@ -76,7 +76,7 @@ void expire(CommandContext& context, TimeForm form) {
   context.reply.integer(1);
 }
 
-// Answers when the key expires, in `form`.
+// Replies with the key's expiry time, in `form`.
 void reply_expiry(CommandContext& context, TimeForm form) {
   const KeyRef key = examine_key(context, 0);
   if (!key.exists) return context.reply.integer(kNoKey);
@@ -91,9 +91,10 @@ enum class Existing : uint8_t { replaced, kept };
 
 enum class Source : uint8_t { kept, removed };
 
-// The value of the first key, or the part of it that is here, goes to the second. Whether it did.
-bool give_value(CommandContext& context, KeyRef& from, Existing existing, Source source) {
-  if (!from.exists) return context.goes_on();  // its time has come meanwhile
+// Copies or moves the value of the first key to the second key, and returns whether it did. A large
+// remote value arrives in parts, and this runs once for each.
+bool transfer_value(CommandContext& context, KeyRef& from, Existing existing, Source source) {
+  if (!from.exists) return context.goes_on();  // It may have expired between two parts.
   KeyRef to = context.open(1);
   if (!context.goes_on()) {
     if (to.exists && existing == Existing::kept) return false;
@@ -112,7 +113,7 @@ bool give_value(CommandContext& context, KeyRef& from, Existing existing, Source
   return true;
 }
 
-// Nothing if the error is written, else whether the key has its new name.
+// Returns whether the key has its new name, or nothing after writing an error reply.
 std::optional<bool> rename_key(CommandContext& context, Existing existing) {
   KeyRef from = context.open(0);
   if (!from.exists && !context.goes_on()) {
@@ -120,7 +121,7 @@ std::optional<bool> rename_key(CommandContext& context, Existing existing) {
     return std::nullopt;
   }
   if (context.args[1] == context.args[2]) return existing == Existing::replaced;
-  return give_value(context, from, existing, Source::removed);
+  return transfer_value(context, from, existing, Source::removed);
 }
 
 void rename_command(CommandContext& context) {
@@ -153,7 +154,7 @@ void copy_command(CommandContext& context) {
     return context.reply.error("ERR source and destination objects are the same");
   }
   KeyRef from = context.open(0);
-  const bool copied = give_value(context, from, existing, Source::kept);
+  const bool copied = transfer_value(context, from, existing, Source::kept);
   context.reply.integer(copied ? 1 : 0);
 }
 
@@ -167,7 +168,7 @@ void move_command(CommandContext& context) {
     return context.reply.error("ERR source and destination objects are the same");
   }
   KeyRef from = context.open(0);
-  const bool moves = give_value(context, from, Existing::kept, Source::removed);
+  const bool moves = transfer_value(context, from, Existing::kept, Source::removed);
   context.reply.integer(moves ? 1 : 0);
 }
 
@@ -188,7 +189,7 @@ void exists_command(CommandContext& context) {
   context.reply.integer(found);
 }
 
-// Its purpose is to leave a trace, so CLIENT NO-TOUCH does not concern it.
+// TOUCH exists to update the access time, so it ignores CLIENT NO-TOUCH.
 void touch_command(CommandContext& context) {
   int64_t found = 0;
   for (const object::Key& name : context.keys) {
@@ -247,7 +248,7 @@ constexpr KeySpec kCopyKeys[] = {
 };
 
 constexpr KeySpec kMoveKeys[] = {
-    // in two databases
+    // The same name in two databases.
     {.flags = key_flag::kRw | key_flag::kAccess | key_flag::kDelete},
     {.flags = key_flag::kOw | key_flag::kUpdate},
 };

@@ -1,7 +1,7 @@
-// What Redis tells of how it keeps a key. Source: Redis 7.2 object.c.
+// OBJECT and MEMORY USAGE, which describe how a key is stored. Source: Redis 7.2 object.c.
 //
-// Encodings are those that Redis would choose for the same value: client libraries and tests ask
-// for them.
+// The reported encodings are those that Redis would choose for the same value, because client
+// libraries and tests rely on them.
 #include <algorithm>
 #include <array>
 #include <string>
@@ -31,7 +31,8 @@ constexpr std::array<std::string_view, 12> kObjectHelp{
     "    <key>.",
 };
 
-// The second argument's key, looked at without a trace. Null is answered if it is absent.
+// Opens the key without updating its access time. If it is absent, replies null and returns
+// nothing.
 std::optional<coordinator::KeyRef> examined(CommandContext& context) {
   coordinator::KeyRef key = examine_key(context, 0);
   if (key.exists) return key;

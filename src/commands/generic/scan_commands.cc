@@ -1,8 +1,8 @@
-// SCAN: every shard walks its keys from the cursor on, and the first COUNT of them all are
-// answered.
+// SCAN. Every shard walks its keys from the cursor on, and the reply has the first COUNT keys of
+// the merged result.
 //
-// The cursor has the position up to which everything was met, on every shard; it is 0 at the start
-// and at the end. Source: Redis 7.2 db.c scanGenericCommand.
+// The cursor holds the position up to which every shard has been scanned. It is 0 at the start and
+// at the end. Source: Redis 7.2 db.c scanGenericCommand.
 #include <algorithm>
 #include <memory>
 #include <optional>
@@ -22,7 +22,7 @@
 namespace quorate::redis {
 namespace {
 
-// Expired keys and tombstones that a call passes by for each key it is asked for.
+// A call may pass over this many expired keys and tombstones for each key of its COUNT.
 constexpr uint64_t kPlacesPerKey = 10;
 
 struct ScanRequest {
@@ -38,9 +38,9 @@ struct ScanRequest {
   }
 };
 
-// What one shard has met.
+// The result of one shard.
 struct ShardScan {
-  std::vector<Position> met;  // of all keys, also those that are not wanted
+  std::vector<Position> met;  // All visited keys, including those that the filters reject.
   std::vector<std::pair<Position, std::string>> wanted;
   runtime::Result<Position> reached = kWalkEnd;
 };
@@ -87,8 +87,8 @@ void scan_shard(ShardEngine& engine, const ScanRequest& request,
       });
 }
 
-// Where the answer ends: no shard has come less far, and COUNT keys lie before it, if there are as
-// many.
+// Returns the position at which the reply ends. Every shard has reached it, and at most COUNT keys
+// lie before it.
 Position common_end(const std::vector<ShardScan>& shards, uint64_t count) {
   Position end = kWalkEnd;
   std::vector<Position> met;

@@ -1,4 +1,4 @@
-// EVAL, EVALSHA and SCRIPT; FCALL, which goes the same way. Source: Redis 7.2 eval.c, script.c.
+// EVAL, EVALSHA, FCALL and SCRIPT. Source: Redis 7.2 eval.c, script.c.
 #include <algorithm>
 #include <array>
 #include <memory>
@@ -44,8 +44,9 @@ constexpr std::array<std::string_view, 14> kScriptHelp{
 
 using Keep = ScriptLibrary::Keep;
 
-// Notes a call of a script and, if need be, lets all other shards of the cluster know it. Between
-// nodes, SCRIPT LOAD with no_touch brings a script that may be evicted; older releases keep it.
+// Records a call of a script and, if necessary, distributes the script to all other shards and
+// nodes. Between nodes, SCRIPT LOAD with no_touch marks the script as evictable; older releases
+// keep it.
 void note_script_call(ShardEngine& engine, Script& script) {
   if (!engine.scripts().note_call(script)) return;
   for (unsigned i = 0; i < engine.shards(); ++i) {
@@ -73,13 +74,13 @@ bool checks_key_count(CommandContext& context, std::string_view error = kNotAnIn
   return *keys >= 0;
 }
 
-// Where the keys are: another shard of this process.
-void run_elsewhere(CommandContext& context, ShardEngine& there, const Script& script,
-                   bool read_only) {
+// Runs the script on the shard of this node that owns its first key.
+void run_on_owner(CommandContext& context, ShardEngine& there, const Script& script,
+                  bool read_only) {
   const auto copies = std::make_shared<RequestCopies>();
   copies->add(context.request());
   copies->seal();
-  there.loop().post([&there, &home = context.engine, copies, name = script.name,
+  there.loop().post([&there, &origin = context.engine, copies, name = script.name,
                      is_function = script.is_function, read_only,
                      finish = context.defer()]() mutable {
     auto ended = [finish = std::move(finish)](std::string_view reply) mutable {
@@ -87,23 +88,23 @@ void run_elsewhere(CommandContext& context, ShardEngine& there, const Script& sc
     };
     std::shared_ptr<Script> here =
         is_function ? there.functions().find(name) : there.scripts().find(name);
-    // EVAL has the text, whatever SCRIPT FLUSH does.
+    // EVAL carries the script's text, so it works even after a concurrent SCRIPT FLUSH.
     const std::string_view text = copies->request(0).args[1];
     if (here == nullptr && !is_function && ScriptLibrary::digest_of(text) == name) {
       here = there.scripts().add(text, Keep::until_evicted).value_or(nullptr);
     }
     if (here == nullptr) {
-      return home.loop().post([ended = std::move(ended), is_function]() mutable {
+      return origin.loop().post([ended = std::move(ended), is_function]() mutable {
         ended("-" + std::string(is_function ? kNoFunction : kNoSuchScript) + "\r\n");
       });
     }
     const auto run = std::make_shared<ScriptRun>(there, here, ScriptRun::Caller::waits);
     run->start(copies->request(0), read_only);
-    run->wait(home.loop(), std::move(ended));
+    run->wait(origin.loop(), std::move(ended));
   });
 }
 
-// Why what the script says of itself forbids this call; empty: it may run.
+// Returns the error if the script's flags forbid this call, and otherwise an empty text.
 std::string_view refusal_of(ShardEngine& engine, const Script& script, bool read_only) {
   if (!script.flags) return {};
   if (script.has(script_flag::kNoCluster) && engine.is_cluster()) {
@@ -123,32 +124,33 @@ void run_script(CommandContext& context, const std::shared_ptr<Script>& script) 
   const std::string_view refusal = refusal_of(context.engine, *script, read_only);
   if (!refusal.empty()) return context.reply.error(refusal);
   const bool may_wait = static_cast<bool>(context.make_deferred);
-  ShardEngine& home = context.engine;
-  if (may_wait && !home.clustered() && !context.keys.empty()) {
-    ShardEngine& there = home.engine_of(context.keys[0].slot);
-    if (&there != &home) return run_elsewhere(context, there, *script, read_only);
+  ShardEngine& origin = context.engine;
+  if (may_wait && !origin.clustered() && !context.keys.empty()) {
+    ShardEngine& there = origin.engine_of(context.keys[0].slot);
+    if (&there != &origin) return run_on_owner(context, there, *script, read_only);
   }
   const auto run = std::make_shared<ScriptRun>(
-      home, script, may_wait ? ScriptRun::Caller::waits : ScriptRun::Caller::cannot_wait);
+      origin, script, may_wait ? ScriptRun::Caller::waits : ScriptRun::Caller::cannot_wait);
   if (run->start(context.request(), read_only)) return context.reply.raw(run->reply());
-  run->wait(home.loop(), [finish = context.defer()](std::string_view reply) mutable {
+  run->wait(origin.loop(), [finish = context.defer()](std::string_view reply) mutable {
     finish([&](ReplyWriter& writer) { writer.raw(reply); });
   });
 }
 
-// A node that has started anew knows no scripts, while its clients were told by others that they
-// are loaded. What it fetches may be evicted: those that have loaded it keep it.
-void run_script_of_others(CommandContext& context) {
+// Fetches an unknown script from the other nodes and runs it. A restarted node has no scripts, but
+// its clients may have loaded them through other nodes. The fetched copy is evictable, because the
+// nodes that loaded the script keep it.
+void fetch_and_run_script(CommandContext& context) {
   ShardEngine& engine = context.engine;
   if (!engine.clustered() || !context.make_deferred) return context.reply.error(kNoSuchScript);
   const std::string_view show[] = {"script", "show", context.args[1]};
-  Request question;
-  question.spec = engine.commands().find(show);
-  question.args = show;
+  Request fetch;
+  fetch.spec = engine.commands().find(show);
+  fetch.args = show;
   const auto copies = std::make_shared<RequestCopies>();
   copies->add(context.request());
   copies->seal();
-  ask_other_nodes(engine, question,
+  ask_other_nodes(engine, fetch,
                   [&engine, copies, read_only = context.spec.has(command_flag::kReadonly),
                    finish = context.defer()](const NodeReplies& replies) mutable {
                     std::shared_ptr<Script> script;
@@ -160,7 +162,8 @@ void run_script_of_others(CommandContext& context) {
                     }
                     const std::string_view refusal =
                         script == nullptr ? kNoSuchScript : refusal_of(engine, *script, read_only);
-                    if (!refusal.empty()) {  // not at once, also if nobody could be asked
+                    // The reply must be asynchronous, even without other nodes.
+                    if (!refusal.empty()) {
                       return engine.loop().post([finish = std::move(finish), refusal]() mutable {
                         finish([&](ReplyWriter& writer) { writer.error(refusal); });
                       });
@@ -174,7 +177,8 @@ void run_script_of_others(CommandContext& context) {
                   });
 }
 
-// Does the work on all shards of this node and, if a client asks, on all nodes; then replies.
+// Runs `work` on all shards of this node and, if the command comes from a client, on all other
+// nodes. Then it replies.
 void do_everywhere(CommandContext& context, std::function<void(ShardEngine&)> work,
                    std::string reply) {
   auto here = [&engine = context.engine, work = std::move(work), reply = std::move(reply),
@@ -190,7 +194,7 @@ void do_everywhere(CommandContext& context, std::function<void(ShardEngine&)> wo
   };
   if (context.slots != nullptr) return here({});
   Request request = context.request();
-  request.no_touch = false;  // whatever CLIENT NO-TOUCH says: see note_script_call()
+  request.no_touch = false;  // This overrides CLIENT NO-TOUCH; see note_script_call().
   ask_other_nodes(context.engine, request, std::move(here));
 }
 
@@ -205,7 +209,7 @@ void eval_command(CommandContext& context) {  // and EVAL_RO
 void evalsha_command(CommandContext& context) {  // and EVALSHA_RO
   if (!checks_key_count(context)) return;
   const std::shared_ptr<Script> script = context.engine.scripts().find(context.args[1]);
-  if (script == nullptr) return run_script_of_others(context);
+  if (script == nullptr) return fetch_and_run_script(context);
   note_script_call(context.engine, *script);
   run_script(context, script);
 }

@@ -1,7 +1,8 @@
 // SORT and SORT_RO. Source: Redis 7.2 sort.c.
 //
-// Keys that a pattern names are no arguments: they are read if they are at hand on the shard of the
-// key that is sorted. Where they may not be, a script sorts (sort_script.h).
+// The keys that BY and GET patterns name are not declared keys. They are read directly if they are
+// available on the shard of the sorted key. Where they might not be, a script performs the sort
+// instead (sort_script.h).
 #include <algorithm>
 #include <optional>
 #include <string>
@@ -35,7 +36,7 @@ struct SortOptions {
   bool sorts() const { return by.empty() || by.contains('*'); }
 };
 
-// Nothing if the error is written.
+// Returns nothing after writing an error reply.
 std::optional<SortOptions> sort_options(CommandContext& context) {
   const Args args = context.args;
   const bool may_store = context.spec.has(command_flag::kWrite);
@@ -68,14 +69,14 @@ std::optional<SortOptions> sort_options(CommandContext& context) {
   return options;
 }
 
-// Values of keys, or fields of hashes, whose names come from a pattern and an element.
+// Looks up the strings or hash fields that a BY or GET pattern names for an element.
 class Patterns {
  public:
-  // `sorted`: the key whose elements these are.
+  // `sorted` is the key whose elements are sorted.
   Patterns(CommandContext& context, const object::Key& sorted)
       : context_(context), sorted_(sorted) {}
 
-  // False once a key was not at hand.
+  // Returns false if some key was not available on this shard.
   bool complete() const { return complete_; }
   Text value(std::string_view pattern, const std::string& element) {
     if (pattern == "#") return element;
@@ -88,7 +89,7 @@ class Patterns {
     const object::Key key = object::Key::of(name, context_.db, context_.engine.hash_seed());
     storage::ShardStore& store = context_.engine.store();
     const coordinator::SlotLockTable& lock_table = context_.engine.coordinator().lock_table();
-    // Who may use a key may use its slot, but for keys that a long operation has.
+    // Access to the sorted key covers its whole slot, except for keys that are locked individually.
     const bool closed = key.slot == sorted_.slot ? lock_table.kept(key) : lock_table.closed(key);
     const bool here = store.shape().owns(key.slot) && !closed && store.load_here(key).has_value();
     if (!here) {
@@ -110,7 +111,8 @@ class Patterns {
   bool complete_ = true;
 };
 
-// In the order that they have; that of a sorted set is turned round for DESC if nothing else sorts.
+// Returns the elements in their own order. A sorted set is reversed for DESC if BY turns sorting
+// off.
 std::vector<std::string> elements_to_sort(CommandContext& context, const coordinator::KeyRef& key,
                                           const SortOptions& options) {
   std::vector<std::string> elements;
@@ -134,11 +136,11 @@ std::vector<std::string> elements_to_sort(CommandContext& context, const coordin
 
 struct Weighed {
   std::string element;
-  Text text;          // to be compared alphabetically
-  double weight = 0;  // else
+  Text text;          // The sort key with ALPHA.
+  double weight = 0;  // The sort key without ALPHA.
 };
 
-// False if a weight is no number.
+// Computes the sort key. Returns false if it should be a number and is not.
 bool weigh(Patterns& patterns, const SortOptions& options, Weighed& of) {
   Text by = options.by.empty() ? Text(of.element) : patterns.value(options.by, of.element);
   if (options.alphabetic) {
@@ -193,7 +195,7 @@ void sort_command(CommandContext& context) {
   const bool plain = key.exists && key.type() == ElementType::set;
   const bool list = !key.exists || key.type() == ElementType::list;
   if (!plain && !list && !is_of(context, key, ElementType::sorted_set)) return;
-  // What is stored must not depend on the order that a set happens to have, nor what scripts do.
+  // Stored results and the results of scripts must not depend on the arbitrary order of a set.
   const bool by_script = context.client == &context.engine.scripts().client();
   if (plain && (options->stores || by_script) && !options->sorts()) {
     options->by = {};
@@ -205,7 +207,7 @@ void sort_command(CommandContext& context) {
     return context.reply.error("ERR One or more scores can't be converted into double");
   }
   cut_to_limit(*options, elements);
-  // Without GET the reply repeats nothing.
+  // Without GET the reply cannot be larger than the key, so it needs no limit.
   const size_t bytes_max = options->get.empty() ? kUnlimitedBytes : reply_bytes_max(context.engine);
   if (options->get.empty()) options->get.emplace_back("#");
   std::vector<Text> values;

@@ -1,5 +1,6 @@
-// MULTI, EXEC, DISCARD, WATCH and UNWATCH, and DYN.EXEC, which EXEC sends to the keys
-// (multi_transaction.h). Source: Redis 7.2 multi.c.
+// MULTI, EXEC, DISCARD, WATCH and UNWATCH, and the internal commands of transactions, such as
+// DYN.EXEC, which EXEC sends to the owner of the keys (multi_transaction.h). Source: Redis 7.2
+// multi.c.
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/remote_keys.h"
 #include "quorate/dispatch/engine/reply_limit.h"
@@ -27,7 +28,8 @@ void multi_command(CommandContext& context) {
   context.reply.ok();
 }
 
-// Within a transaction MultiExec runs it (dispatch/session/multi_exec.h).
+// This handles only an EXEC without MULTI. MultiExec runs all others
+// (dispatch/session/multi_exec.h).
 void exec_command(CommandContext& context) { context.reply.error("ERR EXEC without MULTI"); }
 
 void discard_command(CommandContext& context) {
@@ -49,7 +51,7 @@ void watch_command(CommandContext& context) {
 }
 
 void unwatch_command(CommandContext& context) {
-  if (context.client != nullptr) context.client->watched.clear();  // EXEC has compared them
+  if (context.client != nullptr) context.client->watched.clear();  // EXEC has already checked them.
   context.reply.ok();
 }
 
@@ -94,7 +96,7 @@ using command_flag::kNoScript;
 using command_flag::kSkipSlowlog;
 using command_flag::kStale;
 
-// What EXEC becomes: the keys stand first, behind their number.
+// The arguments of DYN.EXEC begin with the number of keys and the keys.
 constexpr KeySpec kExecKeys[] = {{.flags = key_flag::kRw | key_flag::kAccess | key_flag::kUpdate,
                                   .find = KeySpec::Find::keynum}};
 

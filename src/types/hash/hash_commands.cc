@@ -45,7 +45,7 @@ void reply_all(CommandContext& context, Parts parts) {
   });
 }
 
-// HSET and HMSET; nothing if the arguments are wrong.
+// Runs HSET or HMSET. Returns the number of new fields, or nothing after writing an error reply.
 std::optional<int64_t> set_pairs(CommandContext& context) {
   if (context.args.size() % 2 != 0) {
     reply_wrong_arity(context);
@@ -62,8 +62,8 @@ std::optional<int64_t> set_pairs(CommandContext& context) {
 
 // ---- FIELDS numfields field [field …]
 
-// The fields that arguments from `at` on name; each has `width` arguments. Nothing if they do not:
-// then the error is written.
+// Parses the FIELDS clause that begins at `at`, in which each field has `width` arguments. Returns
+// nothing after writing an error reply.
 std::optional<Args> fields_argument(CommandContext& context, size_t at, size_t width = 1) {
   const Args args = context.args;
   if (at >= args.size() || !same_name(args[at], "FIELDS")) {
@@ -83,7 +83,8 @@ std::optional<Args> fields_argument(CommandContext& context, size_t at, size_t w
   return fields;
 }
 
-// Answers an array of what reply_one(hash, field) says, if there is a hash.
+// Replies with an array, calling reply_one(hash, field) for each element. An empty `hash` means
+// that an error reply has been written.
 template <class ReplyOne>
 void reply_each(CommandContext& context, std::optional<HashRef> hash, Args fields,
                 ReplyOne&& reply_one) {
@@ -94,10 +95,10 @@ void reply_each(CommandContext& context, std::optional<HashRef> hash, Args field
 
 // ---- expiry of fields
 
-constexpr int64_t kNoField = -2, kFieldLasts = -1;
+constexpr int64_t kNoField = -2, kNoFieldExpiry = -1;
 constexpr int64_t kFieldExpiryMaxMs = (int64_t{1} << 46) - 1;
 
-// The moment that an argument names; nothing if it names none: then the error is written.
+// Parses an expiry time. Returns nothing after writing an error reply.
 std::optional<uint64_t> field_expiry_argument(CommandContext& context, size_t at, TimeForm form) {
   const auto number = integer_argument(context, at);
   if (!number) return std::nullopt;
@@ -115,8 +116,8 @@ std::optional<uint64_t> field_expiry_argument(CommandContext& context, size_t at
   return static_cast<uint64_t>(*number * unit + base);
 }
 
-// Whether NX, XX, GT or LT lets a field that expires at `before` (0: never) get `after`.
-bool lets(std::string_view condition, uint64_t before, uint64_t after) {
+// Whether NX, XX, GT or LT allows a field that expires at `before` (0: never) to expire at `after`.
+bool condition_allows(std::string_view condition, uint64_t before, uint64_t after) {
   if (same_name(condition, "NX")) return before == 0;
   if (same_name(condition, "XX")) return before != 0;
   if (same_name(condition, "GT")) return before != 0 && after > before;
@@ -124,7 +125,8 @@ bool lets(std::string_view condition, uint64_t before, uint64_t after) {
   return true;
 }
 
-// Returns whether the moment is past, and the field gone. 0: it lasts.
+// Sets the field's expiry, or clears it for 0. If the time is past, it removes the field and
+// returns true.
 bool expire_at(CommandContext& context, HashRef& hash, std::string_view field, uint64_t expiry_ms) {
   const bool past = expiry_ms != 0 && expiry_ms <= context.due_ms();
   past ? static_cast<void>(hash.remove(field)) : hash.set_expiry(field, expiry_ms);
@@ -143,7 +145,7 @@ void expire_fields(CommandContext& context, TimeForm form) {
              [&](HashRef& hash, std::string_view field) {
                const auto before = hash.expiry_ms(field);
                if (!before) return context.reply.integer(kNoField);
-               if (!lets(conditional ? word : "", *before, *expiry_ms))
+               if (!condition_allows(conditional ? word : "", *before, *expiry_ms))
                  return context.reply.integer(0);
                context.reply.integer(expire_at(context, hash, field, *expiry_ms) ? 2 : 1);
              });
@@ -156,7 +158,7 @@ void reply_field_expiries(CommandContext& context, TimeForm form) {
              [&](HashRef& hash, std::string_view field) {
                const auto expiry_ms = hash.expiry_ms(field);
                if (!expiry_ms) return context.reply.integer(kNoField);
-               if (*expiry_ms == 0) return context.reply.integer(kFieldLasts);
+               if (*expiry_ms == 0) return context.reply.integer(kNoFieldExpiry);
                const uint64_t ms =
                    *expiry_ms - (form.from == TimeForm::From::now ? context.now_ms() : uint64_t{0});
                const bool seconds = form.unit == TimeForm::Unit::seconds;
@@ -164,7 +166,7 @@ void reply_field_expiries(CommandContext& context, TimeForm form) {
              });
 }
 
-// What HGETEX and HSETEX take before FIELDS.
+// The options of HGETEX and HSETEX, which precede FIELDS.
 struct FieldOptions {
   std::optional<uint64_t> expiry_ms;  // 0: PERSIST
   bool keep_expiry = false;
@@ -172,7 +174,7 @@ struct FieldOptions {
   size_t fields_at = 2;
 };
 
-// Nothing if the error is written. `also`: words without an argument that the command knows.
+// `also` lists the command's options without a value. Returns nothing after writing an error reply.
 std::optional<FieldOptions> field_options(CommandContext& context,
                                           std::initializer_list<std::string_view> also) {
   FieldOptions options;
@@ -323,7 +325,7 @@ void hpersist_command(CommandContext& context) {
                const auto expiry_ms = hash.expiry_ms(field);
                const bool expires = expiry_ms && *expiry_ms != 0;
                if (expires) hash.set_expiry(field, 0);
-               context.reply.integer(expires ? 1 : expiry_ms ? kFieldLasts : kNoField);
+               context.reply.integer(expires ? 1 : expiry_ms ? kNoFieldExpiry : kNoField);
              });
 }
 

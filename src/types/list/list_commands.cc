@@ -1,7 +1,7 @@
 // The list commands. Source: Redis 7.2 t_list.c.
 //
-// Those that block do here what they do within a transaction: they answer null if there is nothing.
-// BlockingPop makes the client wait (dispatch/session/blocking_pop.h).
+// The handlers of blocking commands never block: as within a transaction, they reply null if there
+// is no element. BlockingPop makes the client wait (dispatch/session/blocking_pop.h).
 #include <fmt/format.h>
 #include <limits>
 #include <optional>
@@ -40,8 +40,8 @@ void reply_value_at(ReplyWriter& reply, const ListRef& list, size_t index) {
   reply.bulk(list.value_at(index, scratch));
 }
 
-// An array of up to `count` values from that end on, which are removed.
-void reply_taken(ReplyWriter& reply, ListRef& list, End end, size_t count) {
+// Pops up to `count` values from that end, and replies with an array of them.
+void reply_popped(ReplyWriter& reply, ListRef& list, End end, size_t count) {
   count = std::min(count, list.size());
   reply.array(count);
   if (count == 0) return;
@@ -63,7 +63,7 @@ void pop_list(CommandContext& context, End end) {
   if (!list) return;
   if (args.size() == 3) {
     if (!list->exists()) return context.reply.null_array();
-    return reply_taken(context.reply, *list, end, *count);
+    return reply_popped(context.reply, *list, end, *count);
   }
   if (!list->exists()) return context.reply.null();
   const size_t index = list->index_of(end);
@@ -79,7 +79,7 @@ std::optional<End> end_argument(CommandContext& context, size_t index) {
   return std::nullopt;
 }
 
-// From the first key's list to the second's, which may be the same.
+// Moves a value from the first key's list to the second key's, which may be the same list.
 void move_value(CommandContext& context, End from, End to) {
   auto source = read_as<ListRef>(context, 0);
   if (!source) return;
@@ -88,7 +88,7 @@ void move_value(CommandContext& context, End from, End to) {
   const size_t index = source->index_of(from);
   std::string scratch;
   const std::string value(source->value_at(index, scratch));
-  // Pushed first, a list of one element stays the same key.
+  // Pushing first keeps a list of one element from being deleted and created again.
   if (context.args[1] == context.args[2]) {
     if (from != to) {
       source->push(to, value);
@@ -121,7 +121,7 @@ void pop_first_list(CommandContext& context, size_t at) {
     if (!list->exists()) continue;
     context.reply.array(2);
     context.reply.bulk(context.keys[i].name);
-    return reply_taken(context.reply, *list, *end, *count);
+    return reply_popped(context.reply, *list, *end, *count);
   }
   context.reply.null_array();
 }
@@ -142,7 +142,7 @@ void pop_one_list(CommandContext& context, End end) {
   context.reply.null_array();
 }
 
-// The index that an argument names; nothing if there is no such element.
+// Resolves an index, which may be negative. Returns nothing if it is out of range.
 std::optional<size_t> index_in(const ListRef& list, int64_t index) {
   const auto size = static_cast<int64_t>(list.size());
   if (index < 0) index += size;
@@ -151,8 +151,8 @@ std::optional<size_t> index_in(const ListRef& list, int64_t index) {
 
 struct PositionOptions {
   int64_t rank = 1;
-  std::optional<int64_t> count;  // else the first match alone is answered
-  int64_t most = 0;              // elements looked at; 0: all
+  std::optional<int64_t> count;  // Without it, the reply is only the first match.
+  int64_t most = 0;              // MAXLEN: how many elements are compared; 0 means all.
 };
 
 std::optional<PositionOptions> position_options(CommandContext& context) {
@@ -303,7 +303,7 @@ void lrem_command(CommandContext& context) {
                                 .count = *count == INT64_MIN ? INT64_MAX : std::abs(*count)};
   std::vector<size_t> found = positions_of(*list, context.args[3], options);
   if (!from_back) std::ranges::reverse(found);
-  // The last ones first: the others keep their index.
+  // They are removed from back to front, so that the remaining indexes stay valid.
   for (const size_t index : found) list->remove(index);
   context.reply.integer(static_cast<int64_t>(found.size()));
 }
@@ -315,7 +315,7 @@ void ltrim_command(CommandContext& context) {
   auto list = open_as<ListRef>(context);
   if (!list) return;
   if (list->exists()) {
-    context.space.tell(context.keys[0]);  // also if all stay
+    context.space.tell(context.keys[0]);  // Notifies even if no element is removed.
     const RankRange kept = rank_range(*first, *last, list->size());
     const size_t end = kept.first + kept.count;
     if (kept.count == 0) {

@@ -18,10 +18,10 @@
 namespace quorate::redis {
 namespace {
 
-using Members = std::vector<std::string_view>;  // view the sets
+using Members = std::vector<std::string_view>;  // Views into the sets.
 
-// The sets that keys from the i-th on hold, in order; nothing if one holds something else: then the
-// error is written.
+// Opens the sets of the keys from the i-th on. Returns nothing after writing an error reply if a
+// key has another type.
 std::optional<std::vector<SetRef>> read_sets(CommandContext& context, size_t i) {
   std::vector<SetRef> sets;
   sets.reserve(context.keys.size() - i);
@@ -81,13 +81,14 @@ void reply_combined(CommandContext& context, Combine&& combine) {
   if (auto sets = read_sets(context, 0)) reply_members(context.reply, combine(*sets));
 }
 
-// The first key becomes what the others are combined to.
+// Combines the sets of the other keys, and stores the result in the first key.
 template <class Combine>
 void store_combined(CommandContext& context, Combine&& combine) {
   auto sets = read_sets(context, 1);
   if (!sets) return;
   const Members members = combine(*sets);
-  const std::vector<std::string> copies(members.begin(), members.end());  // one set may be the key
+  // The target may be a source.
+  const std::vector<std::string> copies(members.begin(), members.end());
   coordinator::KeyRef key = context.open(0);
   if (key.exists) context.space.remove(key);
   SetRef stored(context.space, key);

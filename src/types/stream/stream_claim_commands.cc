@@ -1,4 +1,5 @@
-// Entries that consumers have and did not acknowledge. Source: Redis 7.2 t_stream.c.
+// XPENDING, XCLAIM and XAUTOCLAIM, which work on the pending entries of consumer groups. Source:
+// Redis 7.2 t_stream.c.
 #include <algorithm>
 #include <map>
 #include <optional>
@@ -33,7 +34,7 @@ std::optional<int64_t> claim_number(CommandContext& context, size_t index, std::
                           "ERR Invalid " + std::string(name) + " option argument for XCLAIM");
 }
 
-// Gives the entry to the consumer, if it has waited for long enough; answers it.
+// Assigns the entry to the consumer if it has been idle for long enough, and adds it to the reply.
 bool claim(StreamRef& stream, const Claim& claim, StreamId id, ReplyWriter& reply) {
   std::string scratch;
   auto delivery = stream.delivery(claim.group, id);
@@ -43,7 +44,7 @@ bool claim(StreamRef& stream, const Claim& claim, StreamId id, ReplyWriter& repl
   }
   if (!delivery && !claim.force) return false;
   if (!delivery) delivery.emplace().deliveries = 1;
-  // The clock of who delivered it may be ahead.
+  // The clock of the node that delivered the entry may be ahead.
   const bool is_fresh = delivery->delivered_ms + claim.idle_min_ms > claim.now_ms;
   if (claim.idle_min_ms != 0 && delivery->delivered_ms != 0 && is_fresh) return false;
   delivery->consumer = claim.consumer;
@@ -71,7 +72,7 @@ Claim claim_of(const CommandContext& context, int64_t idle_min_ms) {
   return claim;
 }
 
-// The options behind XCLAIM's ids, from `at` on.
+// Parses the options that follow the ids of XCLAIM, from `at` on.
 bool claim_options(CommandContext& context, size_t at, Claim& claim, StreamId& last_id) {
   const Args args = context.args;
   for (; at < args.size(); ++at) {
@@ -101,12 +102,13 @@ bool claim_options(CommandContext& context, size_t at, Claim& claim, StreamId& l
       return false;
     }
   }
-  // A time that is none, or yet to come, is now.
+  // An invalid or future delivery time is replaced by the current time.
   if (claim.delivered_ms > claim.now_ms) claim.delivered_ms = claim.now_ms;
   return true;
 }
 
-// The stream and group of XPENDING, XCLAIM and XAUTOCLAIM.
+// Opens the stream for XPENDING, XCLAIM and XAUTOCLAIM. Returns nothing after writing an error
+// reply if it lacks the group.
 std::optional<StreamRef> existing_group(CommandContext& context) {
   auto stream = open_as<StreamRef>(context);
   if (!stream || (stream->exists() && stream->group(context.args[2]))) return stream;

@@ -25,8 +25,8 @@ namespace {
 constexpr std::string_view kExhausted =
     "ERR The stream has exhausted the last possible ID, unable to add more items";
 
-// The id that the server gives. On both sides of a cut it gives others: in a new millisecond the
-// sequence begins where nobody else's does.
+// Generates the id for "*". In a new millisecond the sequence starts at a number that other nodes
+// do not use, so that both sides of a network partition generate different ids.
 std::optional<StreamId> own_id(CommandContext& context, const StreamHead& head) {
   const uint64_t now_ms = context.now_ms();
   if (now_ms <= head.last_id.ms) return head.last_id.next();
@@ -34,7 +34,8 @@ std::optional<StreamId> own_id(CommandContext& context, const StreamHead& head) 
   return StreamId{now_ms, mark & UINT32_MAX};
 }
 
-// The id of a new entry: "*", "ms-*" or a whole one. Nothing: the error is written.
+// Resolves the id of a new entry: "*", "ms-*" or a complete id. Returns nothing after writing an
+// error reply.
 std::optional<StreamId> new_id(CommandContext& context, std::string_view text,
                                const StreamHead& head) {
   const auto refuse = [&context](std::string_view error) {
@@ -94,7 +95,7 @@ void xadd_command(CommandContext& context) {
   const Args args = context.args;
   const size_t fields = args.size() - std::min(args.size(), options->end + 1);
   if (fields < 2 || fields % 2 != 0) return reply_wrong_arity(context);
-  // A malformed id is refused before the key is looked at.
+  // A malformed id is refused before the key is opened.
   const std::string_view text = args[options->end];
   const std::string_view whole = text.ends_with("-*") ? text.substr(0, text.size() - 2) : text;
   if (text != "*" && !parse_stream_id(whole)) return context.reply.error(kBadStreamId);
@@ -224,7 +225,7 @@ std::optional<StreamId> xread_position(const StreamRef& stream, std::string_view
   return position;
 }
 
-// Of the streams that have entries behind the ids. Waiting is up to the session.
+// Replies with the streams that have entries after the given ids. Blocking is left to the session.
 void xread_command(CommandContext& context) {
   const Args args = context.args;
   const auto options = parse_stream_read(args, false);

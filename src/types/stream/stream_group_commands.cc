@@ -40,7 +40,8 @@ constexpr std::array<std::string_view, 14> kGroupHelp{
     "    Set the current group ID and entries_read counter.",
 };
 
-// The key of an XGROUP, which must exist, and its group, if it is wanted.
+// Opens the stream of an XGROUP command. Returns nothing after writing an error reply if the stream
+// is missing or, with `must_exist`, its group.
 std::optional<StreamRef> group_argument(CommandContext& context, bool must_exist) {
   auto stream = open_as<StreamRef>(context);
   if (!stream) return std::nullopt;
@@ -85,7 +86,7 @@ std::optional<GroupOptions> group_options(CommandContext& context, bool creates)
   return options;
 }
 
-// The id from which a group reads on: "$" is the stream's last one.
+// Parses the id after which a group continues to read. "$" is the stream's last id.
 std::optional<StreamId> group_begin(CommandContext& context, StreamRef& stream) {
   if (context.args[4] == "$") return stream.head().last_id;
   if (context.args[4] == "-") return StreamId{};
@@ -101,7 +102,8 @@ struct GroupRead {
   uint64_t now_ms;
 };
 
-// Entries that nobody in the group has seen yet. Returns them, encoded for the reply.
+// Delivers entries that no consumer of the group has received. Writes them to `reply`, and returns
+// their number.
 size_t deliver_new(const GroupRead& read, ReplyWriter& reply) {
   StreamRef& stream = read.stream;
   const std::string_view group = read.options.group;
@@ -134,7 +136,7 @@ size_t deliver_new(const GroupRead& read, ReplyWriter& reply) {
   return ids.size();
 }
 
-// What the consumer was given and has not acknowledged.
+// Delivers the consumer's pending entries again.
 size_t deliver_again(const GroupRead& read, StreamId after, ReplyWriter& reply) {
   StreamRef& stream = read.stream;
   const std::string_view group = read.options.group;
@@ -150,7 +152,7 @@ size_t deliver_again(const GroupRead& read, StreamId after, ReplyWriter& reply) 
   std::string scratch;
   for (auto& [id, delivery] : own) {
     const auto fields = stream.fields(id, scratch);
-    if (!fields) {  // it was removed meanwhile
+    if (!fields) {  // The entry has been deleted.
       reply.array(2);
       reply.bulk(stream_id_text(id));
       reply.null_array();
@@ -165,7 +167,7 @@ size_t deliver_again(const GroupRead& read, StreamId after, ReplyWriter& reply) 
 }
 
 struct GroupIds {
-  std::vector<std::optional<StreamId>> ids;  // nothing: new entries
+  std::vector<std::optional<StreamId>> ids;  // An empty one stands for ">".
 };
 
 std::optional<GroupIds> group_ids(CommandContext& context, const StreamReadOptions& options) {
@@ -332,7 +334,7 @@ constexpr KeySpec kGroupStreams[] = {{.flags = key_flag::kRo | key_flag::kAccess
                                       .last_key = -1,
                                       .limit = 2}};
 
-// Behind a subcommand.
+// The key follows the subcommand.
 constexpr KeySpec kSecondInserted[] = {{.flags = key_flag::kRw | key_flag::kInsert, .index = 2}};
 
 constexpr KeySpec kSecondDeleted[] = {{.flags = key_flag::kRw | key_flag::kDelete, .index = 2}};

@@ -47,7 +47,7 @@ void reply_known(ReplyWriter& reply, uint64_t number) {
   reply.integer(static_cast<int64_t>(number));
 }
 
-// How many entries a group has still to deliver.
+// Returns how many entries the group has yet to deliver, or StreamGroupState::kUnknown.
 uint64_t lag_of(const StreamRef& stream, const StreamHead& head, const StreamGroupState& group) {
   const bool counted = group.entries_read != StreamGroupState::kUnknown &&
                        !has_removed_since(stream, head, group.last_delivered);

@@ -21,7 +21,8 @@ namespace {
 
 using coordinator::KeyRef;
 
-// "#3" is the third field of so many bits; 0: there are no fields. Empty: the error is written.
+// Parses a bit offset. If `field_bits` is not 0, "#n" means n times that many bits. Returns nothing
+// after writing an error reply.
 std::optional<uint64_t> offset_argument(CommandContext& context, size_t index,
                                         unsigned field_bits = 0) {
   std::string_view word = context.args[index];
@@ -41,10 +42,10 @@ std::optional<uint64_t> offset_argument(CommandContext& context, size_t index,
 // ---- BITCOUNT and BITPOS
 
 struct BitRange {
-  IndexRange named;  // as the client names it: by default everything
+  IndexRange named;  // As the client gave it. The default is the whole string.
   bool in_bits = false;
 
-  // As bits of a string.
+  // Returns the range in bits, for a string of that size.
   IndexRange within(uint64_t bytes) const {
     const auto size = static_cast<int64_t>(bytes);
     if (in_bits) return named.within(size * kByteBits);
@@ -53,7 +54,7 @@ struct BitRange {
   }
 };
 
-// The bytes that have these bits, which are then counted from the first of them.
+// Returns the bytes that contain these bits, and makes `bits` relative to the first of them.
 std::string_view bytes_with(const StringRef& string, IndexRange& bits, std::string& scratch) {
   if (bits.empty()) return {};
   const int64_t from = bits.first / kByteBits, to = bits.last / kByteBits;
@@ -61,7 +62,7 @@ std::string_view bytes_with(const StringRef& string, IndexRange& bits, std::stri
   return string.read(static_cast<uint64_t>(from), static_cast<uint64_t>(to - from + 1), scratch);
 }
 
-// The argument behind a range, if there is one. False: the error is written.
+// Parses the optional BYTE or BIT after a range. Returns false after writing an error reply.
 bool parse_unit(CommandContext& context, size_t index, BitRange& range) {
   if (index >= context.args.size()) return true;
   range.in_bits = same_name(context.args[index], "BIT");
@@ -85,7 +86,7 @@ std::optional<BitOperation> bit_operation(std::string_view name) {
   return std::nullopt;
 }
 
-// The shorter string goes on with zeros.
+// The shorter string is padded with zeros.
 void combine(std::string& bytes, std::string_view more, BitOperation operation) {
   if (bytes.size() < more.size()) bytes.resize(more.size());
   const auto apply = [&](auto&& function) {
@@ -123,7 +124,7 @@ struct FieldOperation {
   int64_t number = 0;  // to set or to add
 
   bool writes() const { return kind != Kind::get; }
-  // The first byte behind the field.
+  // The offset of the first byte after the field.
   uint64_t end() const { return (at + bits + kByteBits - 1) / kByteBits; }
 
   int64_t read(std::string_view bytes) const {
@@ -134,7 +135,8 @@ struct FieldOperation {
   }
 };
 
-// The sum as a field of these limits takes it; nothing if it does not fit and must.
+// Adds within the limits of a field, wrapping or saturating. Returns nothing if the sum overflows
+// under OVERFLOW FAIL.
 template <class Int>
 std::optional<uint64_t> fitting_sum(Int start, int64_t more, Int least, Int most,
                                     Overflow overflow) {
@@ -166,7 +168,7 @@ std::optional<Overflow> overflow_named(std::string_view name) {
   return std::nullopt;
 }
 
-// "i16" or "u8".
+// Parses a type such as "i16" or "u8".
 bool parse_type(std::string_view word, FieldOperation& operation) {
   operation.is_signed = word.starts_with('i');
   if (!operation.is_signed && !word.starts_with('u')) return false;
@@ -176,7 +178,8 @@ bool parse_type(std::string_view word, FieldOperation& operation) {
   return true;
 }
 
-// Takes the operation at `at`, OVERFLOW excepted, and moves on. False: the error is written.
+// Parses the GET, SET or INCRBY at `at`, and advances `at`. Returns false after writing an error
+// reply.
 bool parse_operation(CommandContext& context, size_t& at, FieldOperation& operation) {
   using Kind = FieldOperation::Kind;
   const Args args = context.args;
@@ -207,7 +210,7 @@ bool parse_operation(CommandContext& context, size_t& at, FieldOperation& operat
   return number.has_value();
 }
 
-// Empty: the error is written.
+// Returns nothing after writing an error reply.
 std::optional<std::vector<FieldOperation>> parse_operations(CommandContext& context) {
   const Args args = context.args;
   std::vector<FieldOperation> operations;
@@ -230,7 +233,8 @@ std::optional<std::vector<FieldOperation>> parse_operations(CommandContext& cont
   return operations;
 }
 
-// Makes room for all fields that are written, whether they change or not, as Redis does.
+// Extends the string to cover all fields that are written, even if they do not change, as Redis
+// does.
 void make_room(StringRef& string, const std::vector<FieldOperation>& operations) {
   uint64_t end = 0;
   for (const FieldOperation& operation : operations) {
@@ -239,7 +243,7 @@ void make_room(StringRef& string, const std::vector<FieldOperation>& operations)
   if (end > string.size()) string.write(end - 1, std::string_view("\0", 1));
 }
 
-// Returns what the client is told; nothing if the field cannot take the number.
+// Returns the operation's element of the reply, or nothing if it overflows under OVERFLOW FAIL.
 std::optional<int64_t> run_operation(StringRef& string, FieldOperation operation) {
   const uint64_t begin = operation.at / kByteBits;
   const uint64_t size = operation.end() - begin;
@@ -342,7 +346,7 @@ void bitpos_command(CommandContext& context) {
   const auto key = read_string(context, 0);
   if (!key) return;
   if (!key->exists) return context.reply.integer(*bit == 0 ? 0 : -1);
-  // In parts: the first ones are often enough.
+  // The string is read in parts, because the bit is often in the first ones.
   constexpr int64_t kPartBits = int64_t{64} << 13;
   const StringRef string(context.space, *key);
   const IndexRange bits = range.within(string.size());
@@ -355,7 +359,7 @@ void bitpos_command(CommandContext& context) {
     if (found) return context.reply.integer(first - part.first + *found);
     first = next;
   }
-  // Zeros follow the string, but not a range whose end is named.
+  // The string counts as padded with zeros, unless the range has an explicit end.
   const bool zeros_follow = *bit == 0 && args <= 4 && !bits.empty();
   context.reply.integer(zeros_follow ? bits.last + 1 : -1);
 }
@@ -407,7 +411,7 @@ using command_flag::kFast;
 using command_flag::kReadonly;
 using command_flag::kWrite;
 
-// BITFIELD may only read.
+// A call of BITFIELD may be read-only.
 Bits bitfield_key_flags(Args args) {
   const bool writes = std::ranges::any_of(args.subspan(2), [](std::string_view word) {
     return same_name(word, "SET") || same_name(word, "INCRBY");

@@ -18,10 +18,11 @@ using coordinator::KeyRef;
 
 struct Counted {
   KeyRef key;
-  std::string_view value;  // nothing if the key does not exist
+  std::string_view value;  // Empty if the key does not exist.
 };
 
-// Empty: the error is written. `key` is a string, or empty.
+// Reads and validates the HyperLogLog in a string key. Returns nothing after writing an error
+// reply, or if `key` is empty because one has been written already.
 std::optional<Counted> counted_in(CommandContext& context, const std::optional<KeyRef>& key,
                                   std::string& scratch) {
   if (!key) return std::nullopt;
@@ -40,10 +41,10 @@ std::optional<Counted> counted_in(CommandContext& context, const std::optional<K
 
 struct Merged {
   hyperloglog::Registers registers{};
-  bool dense = false;  // one of the values was
+  bool dense = false;  // At least one of the values was dense.
 };
 
-// Of all keys. False: the error is written.
+// Merges the registers of all keys. Returns false after writing an error reply.
 bool merge_keys(CommandContext& context, Merged& merged) {
   for (size_t i = 0; i < context.keys.size(); ++i) {
     std::string scratch;

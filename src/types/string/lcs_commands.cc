@@ -21,7 +21,7 @@ struct LcsOptions {
   int64_t size_min = 0;
 };
 
-// A part that both strings have, and where.
+// A substring that both strings have, and its position in each.
 struct Match {
   size_t first_a;
   size_t first_b;
@@ -30,14 +30,14 @@ struct Match {
 
 struct Subsequence {
   std::string text;
-  std::vector<Match> matches;  // from the end
+  std::vector<Match> matches;  // The last match comes first.
 };
 
-// Which way leads back from a pair of prefixes to shorter ones that have as much in common: one bit
-// for each pair.
-class Ways {
+// The backtracking table of the dynamic programming algorithm. For each pair of prefixes, one bit
+// says which of them to shorten.
+class LcsTable {
  public:
-  Ways(std::string_view a, std::string_view b) : a_(a), b_(b), shorten_a_(a.size() * b.size()) {
+  LcsTable(std::string_view a, std::string_view b) : a_(a), b_(b), shorten_a_(a.size() * b.size()) {
     std::vector<uint32_t> above(b.size() + 1);
     std::vector<uint32_t> row(b.size() + 1);
     for (size_t i = 0; i < a.size(); ++i) {
@@ -75,7 +75,7 @@ class Ways {
   std::vector<bool> shorten_a_;
 };
 
-// Empty: the error is written.
+// Returns nothing after writing an error reply.
 std::optional<LcsOptions> parse_options(CommandContext& context) {
   const Args args = context.args;
   LcsOptions options;
@@ -135,13 +135,13 @@ void lcs_command(CommandContext& context) {
   std::string scratch[2];
   const std::string_view a = text_of(context, keys[0], scratch[0]);
   const std::string_view b = text_of(context, keys[1], scratch[1]);
-  // Redis's table has so many numbers. Here it is smaller, but takes as long to fill.
+  // This is the limit on Redis's table. The table here is smaller, but takes as long to fill.
   const auto bytes_max = static_cast<uint64_t>(context.engine.settings().bulk_bytes_max);
   if ((a.size() + 1) * (b.size() + 1) > bytes_max / sizeof(uint32_t)) {
     return context.reply.error(
         "ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len");
   }
-  const Subsequence found = Ways(a, b).walk();
+  const Subsequence found = LcsTable(a, b).walk();
   if (options->ranges) return reply_ranges(context.reply, found, *options);
   if (options->length) return context.reply.integer(static_cast<int64_t>(found.text.size()));
   context.reply.bulk(found.text);

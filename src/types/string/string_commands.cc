@@ -73,7 +73,7 @@ void set_with_options(CommandContext& context) {
   context.reply.ok();
 }
 
-// Whether a string may grow to so many bytes; else the error is written.
+// Whether a string may grow to this size. If not, it writes an error reply.
 bool fits(CommandContext& context, uint64_t bytes) {
   if (bytes <= static_cast<uint64_t>(context.engine.settings().bulk_bytes_max)) return true;
   context.reply.error(kStringTooLong);
@@ -354,7 +354,7 @@ using command_flag::kFast;
 using command_flag::kReadonly;
 using command_flag::kWrite;
 
-// With GET, SET also answers the old value; with IFEQ it compares it.
+// With GET, SET also returns the old value; with IFEQ it compares it.
 Bits set_key_flags(Args args) {
   for (size_t at = 3; at < args.size(); ++at) {
     if (same_name(args[at], "GET") || same_name(args[at], "IFEQ"))

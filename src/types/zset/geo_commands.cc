@@ -1,7 +1,7 @@
-// The commands on places, which are members of sorted sets with geohashes as scores.
+// The GEO commands. A place is a member of a sorted set whose score is a geohash.
 //
-// GEORADIUS and GEORADIUSBYMEMBER say in fixed arguments what GEOSEARCH says in options.
-// Source: Redis 7.2 geo.c.
+// GEORADIUS and GEORADIUSBYMEMBER take as fixed arguments what GEOSEARCH takes as options. Source:
+// Redis 7.2 geo.c.
 #include <algorithm>
 #include <fmt/format.h>
 #include <optional>
@@ -35,7 +35,7 @@ std::optional<Place> place_argument(CommandContext& context, size_t at) {
   return std::nullopt;
 }
 
-// Its length in metres.
+// Parses a unit, and returns its length in metres.
 std::optional<double> unit_argument(CommandContext& context, size_t at) {
   constexpr std::pair<std::string_view, double> kUnits[] = {
       {"M", 1}, {"KM", 1000}, {"FT", 0.3048}, {"MI", 1609.34}};
@@ -58,25 +58,25 @@ void reply_place(ReplyWriter& reply, const Place& place) {
   }
 }
 
-// Where a command has what a search needs to know.
+// Describes the argument layout of a search command.
 struct SearchForm {
   enum class Center : uint8_t { option, place, member };
   Center center = Center::option;
   size_t source = 0;       // the declared key that is searched
-  bool stores = false;     // always, in the first declared key
-  bool may_store = false;  // with an option that names the key
+  bool stores = false;     // It always stores, in the first declared key.
+  bool may_store = false;  // It accepts STORE and STOREDIST.
 };
 
 struct GeoSearch {
   GeoArea area;
-  double unit_m = 1;  // of distances in the reply
+  double unit_m = 1;  // The unit of distances in the reply.
   bool from_member = false, from_place = false, by_radius = false, by_box = false;
 
   bool with_distance = false, with_hash = false, with_place = false;
   enum class Order : uint8_t { none, nearest_first, farthest_first };
   Order order = Order::none;
   size_t count = 0;  // 0: all
-  bool any = false;  // the first that are found, not the nearest
+  bool any = false;  // ANY: the first matches are returned, not the nearest.
 
   std::optional<size_t> stored_key;
   bool store_distance = false;
@@ -92,12 +92,12 @@ class GeoSearchParser {
   std::optional<GeoSearch> parse() {
     if (form_.stores) search_.stored_key = 0;
     at_ = form_.source + 2;
-    if (!take_fixed()) return std::nullopt;
+    if (!parse_fixed()) return std::nullopt;
     for (; at_ < context_.args.size(); ++at_) {
-      if (!take_option()) return std::nullopt;
+      if (!parse_option()) return std::nullopt;
     }
     if (!check()) return std::nullopt;
-    // To answer some means to answer the nearest.
+    // COUNT without ANY implies ASC.
     if (search_.count > 0 && !search_.any && search_.order == GeoSearch::Order::none) {
       search_.order = GeoSearch::Order::nearest_first;
     }
@@ -109,33 +109,33 @@ class GeoSearchParser {
     context_.reply.error(error);
     return false;
   }
-  // Whether that option is here, with so many values behind it.
+  // Whether the current argument is that option, followed by at least this many values.
   bool is(std::string_view name, size_t values = 0) const {
     return context_.args.size() - at_ > values && same_name(context_.args[at_], name);
   }
 
-  // What GEORADIUS and GEORADIUSBYMEMBER have before their options.
-  bool take_fixed() {
+  // Parses the fixed arguments of GEORADIUS and GEORADIUSBYMEMBER.
+  bool parse_fixed() {
     if (form_.center == SearchForm::Center::option) return true;
     if (form_.center == SearchForm::Center::place) {
-      if (!take_place()) return false;
+      if (!parse_place()) return false;
     } else if (!source_.exists()) {
-      at_ += 3;  // Redis does not look at the radius then
+      at_ += 3;  // Redis does not validate the radius in this case.
       return true;
-    } else if (!take_member()) {
+    } else if (!parse_member()) {
       return false;
     }
-    return take_radius();
+    return parse_radius();
   }
 
-  // These move behind what they take.
-  bool take_place() {
+  // The next functions advance past the arguments that they parse.
+  bool parse_place() {
     const auto place = place_argument(context_, at_);
     if (place) search_.area.center = *place;
     at_ += 2;
     return place.has_value();
   }
-  bool take_member() {
+  bool parse_member() {
     const std::string_view member = context_.args[at_++];
     if (!source_.exists()) return true;  // the reply will be empty
     const auto score = source_.score(member);
@@ -143,21 +143,21 @@ class GeoSearchParser {
     search_.area.center = place_of(*score);
     return true;
   }
-  bool take_radius() {
+  bool parse_radius() {
     const auto radius = score_argument(context_, at_, "ERR need numeric radius");
     if (!radius) return false;
     if (*radius < 0) return fail("ERR radius cannot be negative");
-    return take_unit(at_ + 1, GeoArea::Shape::circle, *radius, *radius);
+    return parse_unit(at_ + 1, GeoArea::Shape::circle, *radius, *radius);
   }
-  bool take_box() {
+  bool parse_box() {
     const auto width = score_argument(context_, at_, "ERR need numeric width");
     if (!width) return false;
     const auto height = score_argument(context_, at_ + 1, "ERR need numeric height");
     if (!height) return false;
     if (*width < 0 || *height < 0) return fail("ERR height or width cannot be negative");
-    return take_unit(at_ + 2, GeoArea::Shape::box, *width / 2, *height / 2);
+    return parse_unit(at_ + 2, GeoArea::Shape::box, *width / 2, *height / 2);
   }
-  bool take_unit(size_t at, GeoArea::Shape shape, double half_width, double half_height) {
+  bool parse_unit(size_t at, GeoArea::Shape shape, double half_width, double half_height) {
     const auto unit_m = unit_argument(context_, at);
     if (!unit_m) return false;
     at_ = at + 1;
@@ -168,8 +168,8 @@ class GeoSearchParser {
     return true;
   }
 
-  // Stays at the last argument that it takes.
-  bool take_option() {
+  // Leaves at_ on the last argument of the option.
+  bool parse_option() {
     if (is("WITHDIST")) return search_.with_distance = true;
     if (is("WITHHASH")) return search_.with_hash = true;
     if (is("WITHCOORD")) return search_.with_place = true;
@@ -179,13 +179,13 @@ class GeoSearchParser {
           is("ASC") ? GeoSearch::Order::nearest_first : GeoSearch::Order::farthest_first;
       return true;
     }
-    if (is("COUNT", 1)) return take_count();
+    if (is("COUNT", 1)) return parse_count();
     if (form_.stores && is("STOREDIST")) return search_.store_distance = true;
-    if (form_.may_store && (is("STORE", 1) || is("STOREDIST", 1))) return take_stored_key();
-    return form_.center == SearchForm::Center::option ? take_area_option() : fail(kSyntaxError);
+    if (form_.may_store && (is("STORE", 1) || is("STOREDIST", 1))) return parse_stored_key();
+    return form_.center == SearchForm::Center::option ? parse_area_option() : fail(kSyntaxError);
   }
 
-  bool take_count() {
+  bool parse_count() {
     const auto count = integer_argument(context_, ++at_);
     if (!count) return false;
     if (*count <= 0) return fail("ERR COUNT must be > 0");
@@ -193,10 +193,11 @@ class GeoSearchParser {
     return true;
   }
 
-  // The last one counts. A key that another option of the same name hides is not declared.
-  bool take_stored_key() {
+  // Parses STORE or STOREDIST. The last one counts. If an option is repeated, only one of its keys
+  // is a declared key.
+  bool parse_stored_key() {
     search_.store_distance = is("STOREDIST");
-    // Not the source, which may be one that the client can only read.
+    // The search skips the source key, for which the client may have only read permission.
     const auto key = std::ranges::find(context_.keys.begin() + 1, context_.keys.end(),
                                        context_.args[++at_], &object::Key::name);
     if (key == context_.keys.end()) return fail(kSyntaxError);
@@ -204,25 +205,25 @@ class GeoSearchParser {
     return true;
   }
 
-  bool take_area_option() {
+  bool parse_area_option() {
     GeoSearch& search = search_;
     bool good = false;
     if (is("FROMMEMBER", 1) && !search.from_place) {
       search.from_member = true;
       ++at_;
-      good = take_member();
+      good = parse_member();
     } else if (is("FROMLONLAT", 2) && !search.from_member) {
       search.from_place = true;
       ++at_;
-      good = take_place();
+      good = parse_place();
     } else if (is("BYRADIUS", 2) && !search.by_box) {
       search.by_radius = true;
       ++at_;
-      good = take_radius();
+      good = parse_radius();
     } else if (is("BYBOX", 3) && !search.by_radius) {
       search.by_box = true;
       ++at_;
-      good = take_box();
+      good = parse_box();
     } else {
       return fail(kSyntaxError);
     }
@@ -230,7 +231,7 @@ class GeoSearchParser {
     return good;
   }
 
-  // What the options must be together.
+  // Validates the combination of options.
   bool check() {
     const std::string name = form_.stores ? "GEOSEARCHSTORE" : "GEOSEARCH";
     if (search_.stored_key && (search_.with_distance || search_.with_hash || search_.with_place)) {
@@ -258,7 +259,7 @@ class GeoSearchParser {
 };
 
 struct FoundPlace {
-  std::string_view member;  // views the set
+  std::string_view member;  // A view into the set.
   double score, distance_m;
 };
 
@@ -280,7 +281,7 @@ std::vector<FoundPlace> found_places(const SortedSetRef& set, const GeoSearch& s
   return found;
 }
 
-// Puts them in order, and drops those beyond the count.
+// Sorts the places, and drops those beyond COUNT.
 void arrange(std::vector<FoundPlace>& found, const GeoSearch& search) {
   const size_t kept = search.count == 0 ? found.size() : std::min(search.count, found.size());
   const auto end = found.begin() + static_cast<ptrdiff_t>(kept);
@@ -407,7 +408,7 @@ using command_flag::kNamesElement;
 using command_flag::kReadonly;
 using command_flag::kWrite;
 
-// STORE and STOREDIST stand behind the center, the radius and its unit.
+// STORE and STOREDIST follow the center, the radius and its unit.
 constexpr KeySpec stored_key(std::string_view keyword, int16_t start_from) {
   return {.flags = key_flag::kOw | key_flag::kUpdate,
           .begin = KeySpec::Begin::keyword,

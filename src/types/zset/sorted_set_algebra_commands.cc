@@ -1,5 +1,5 @@
-// The commands that combine sorted sets; plain sets take part with the score 1. ScoredSource:
-// Redis 7.2 t_zset.c.
+// The union, intersection and difference of sorted sets. The members of plain sets take part with
+// the score 1. Source: Redis 7.2 t_zset.c.
 #include <algorithm>
 #include <boost/unordered/unordered_flat_map.hpp>
 #include <cmath>
@@ -23,7 +23,7 @@ namespace {
 
 using coordinator::CollectionRef;
 using storage::ElementType;
-using ScoredMembers = std::vector<std::pair<std::string_view, double>>;  // view the sets
+using ScoredMembers = std::vector<std::pair<std::string_view, double>>;  // Views into the sets.
 
 enum class Combination : uint8_t { united, common, different };
 enum class Aggregate : uint8_t { sum, min, max };
@@ -72,13 +72,13 @@ double aggregated(Aggregate how, double a, double b) {
   if (how == Aggregate::min) return std::min(a, b);
   if (how == Aggregate::max) return std::max(a, b);
   const double sum = a + b;
-  return std::isnan(sum) ? 0 : sum;  // of both infinities
+  return std::isnan(sum) ? 0 : sum;  // +inf plus -inf counts as 0.
 }
 
-// WEIGHTS weight … and AGGREGATE how, at `at`, which moves behind them; false if something else is
-// there, nothing if the error is written.
-std::optional<bool> take_score_option(CommandContext& context, AlgebraOptions& options,
-                                      size_t& at) {
+// Parses WEIGHTS or AGGREGATE at `at`, and advances `at`. Returns false for any other argument, and
+// nothing after writing an error reply.
+std::optional<bool> parse_score_option(CommandContext& context, AlgebraOptions& options,
+                                       size_t& at) {
   const Args args = context.args;
   if (same_name(args[at], "WEIGHTS") && args.size() - at > options.keys) {
     for (size_t i = 0; i < options.keys; ++i) {
@@ -95,7 +95,7 @@ std::optional<bool> take_score_option(CommandContext& context, AlgebraOptions& o
   return same_name(how, "SUM") || same_name(how, "MIN") || same_name(how, "MAX");
 }
 
-// Whether the keys from the i-th on hold sets of either kind; else the error is written.
+// Whether the keys from the i-th on are sets or sorted sets. If not, it writes an error reply.
 bool are_sets(CommandContext& context, size_t i) {
   for (; i < context.keys.size(); ++i) {
     const coordinator::KeyRef key = context.open(i);
@@ -105,9 +105,9 @@ bool are_sets(CommandContext& context, size_t i) {
   return true;
 }
 
-// The number of keys, which is the argument `at`, and what comes behind them; nothing if the error
-// is written.
-enum class Result : uint8_t { answered, stored, counted };
+enum class Result : uint8_t { replied, stored, counted };
+// Parses the number of keys at `at`, and the options after the keys. Returns nothing after writing
+// an error reply.
 std::optional<AlgebraOptions> algebra_options(CommandContext& context, size_t at, Combination how,
                                               Result result) {
   const Args args = context.args;
@@ -135,11 +135,11 @@ std::optional<AlgebraOptions> algebra_options(CommandContext& context, size_t at
         return std::nullopt;
       }
       options.limit = *limit == 0 ? SIZE_MAX : static_cast<size_t>(*limit);
-    } else if (result == Result::answered && same_name(args[at], "WITHSCORES")) {
+    } else if (result == Result::replied && same_name(args[at], "WITHSCORES")) {
       options.with_scores = true;
     } else {
       const auto taken = how == Combination::different ? std::optional(false)
-                                                       : take_score_option(context, options, at);
+                                                       : parse_score_option(context, options, at);
       if (!taken) return std::nullopt;
       known = *taken;
     }
@@ -149,7 +149,7 @@ std::optional<AlgebraOptions> algebra_options(CommandContext& context, size_t at
   return std::nullopt;
 }
 
-// Of the keys from the i-th on. REQUIRES: are_sets().
+// Opens the keys from the i-th on. REQUIRES: are_sets().
 std::vector<ScoredSource> read_sources(CommandContext& context, const AlgebraOptions& options,
                                        size_t i) {
   std::vector<ScoredSource> sources;
@@ -208,7 +208,7 @@ ScoredMembers combine_scored(std::vector<ScoredSource>& sources, Combination how
 }
 
 void reply_algebra(CommandContext& context, Combination how) {
-  const auto options = algebra_options(context, 1, how, Result::answered);
+  const auto options = algebra_options(context, 1, how, Result::replied);
   if (!options) return;
   auto sources = read_sources(context, *options, 0);
   ScoredMembers members = combine_scored(sources, how, *options);

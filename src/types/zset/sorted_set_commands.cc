@@ -1,7 +1,8 @@
 // The commands on members of a sorted set; those on ranges are in sorted_set_range_commands.cc,
 // those over several sets in sorted_set_algebra_commands.cc. Source: Redis 7.2 t_zset.c.
 //
-// Those that block do here what they do within a transaction: they answer null if there is nothing.
+// The handlers of blocking commands never block: as within a transaction, they reply null if there
+// is no member.
 #include <cmath>
 #include <optional>
 #include <string>
@@ -24,7 +25,7 @@ namespace {
 
 using Way = SortedSetRef::Way;
 
-// Nothing if the error is written.
+// Returns nothing after writing an error reply.
 std::optional<AddOptions> add_options(CommandContext& context) {
   AddOptions options;
   options.take(context.args, AddOptions::Of::zadd);
@@ -65,13 +66,13 @@ Added add_member(CommandContext& context, SortedSetRef& set, const AddOptions& o
     const double sum = set.increment(member, score, before);
     return {before ? Added::What::changed : Added::What::added, sum};
   }
-  // What is written again outlives a removal that did not know of this.
+  // With replicas, an unchanged member is written again, so that it survives a concurrent removal.
   if (!same || context.space.store().replicated()) set.set(member, after, !same);
   if (!before) return {Added::What::added, after};
   return {same ? Added::What::kept : Added::What::changed, after};
 }
 
-// ZADD and ZINCRBY: score member …, behind the options.
+// Parses and adds the pairs of score and member that follow the options of ZADD and ZINCRBY.
 void add_scored_members(CommandContext& context, const AddOptions& options) {
   std::vector<std::pair<std::string_view, double>> members;
   members.reserve((context.args.size() - options.end) / 2);
@@ -103,23 +104,23 @@ struct Scored {
   double score;
 };
 
-// Up to `count` members from the lowest on, or the highest, which are removed.
+// Pops up to `count` members with the lowest or the highest scores.
 std::vector<Scored> take_members(SortedSetRef& set, Way way, size_t count) {
-  std::vector<Scored> taken;
+  std::vector<Scored> popped;
   count = std::min(count, set.size());
-  if (count == 0) return taken;
-  taken.reserve(count);
+  if (count == 0) return popped;
+  popped.reserve(count);
   set.visit_from(way == Way::on ? 0 : set.size() - 1, way,
                  [&](std::string_view member, double score) {
-                   taken.push_back({std::string(member), score});
-                   return taken.size() < count;
+                   popped.push_back({std::string(member), score});
+                   return popped.size() < count;
                  });
   if (count == set.size()) {
     set.clear();
   } else {
-    for (const Scored& of : taken) set.remove(of.member);
+    for (const Scored& of : popped) set.remove(of.member);
   }
-  return taken;
+  return popped;
 }
 
 void pop_members(CommandContext& context, Way way) {
@@ -129,14 +130,14 @@ void pop_members(CommandContext& context, Way way) {
   if (!count) return;
   auto set = read_as<SortedSetRef>(context);
   if (!set) return;
-  const std::vector<Scored> taken = take_members(*set, way, *count);
-  if (one && !taken.empty()) {
+  const std::vector<Scored> popped = take_members(*set, way, *count);
+  if (one && !popped.empty()) {
     context.reply.array(2);
-    context.reply.bulk(taken[0].member);
-    return context.reply.double_(taken[0].score);
+    context.reply.bulk(popped[0].member);
+    return context.reply.double_(popped[0].score);
   }
-  ScoredReply reply(context.reply, taken.size(), true);
-  for (const auto& [member, score] : taken) reply.add(member, score);
+  ScoredReply reply(context.reply, popped.size(), true);
+  for (const auto& [member, score] : popped) reply.add(member, score);
 }
 
 // key [key …] timeout
@@ -146,11 +147,11 @@ void pop_one_sorted_set(CommandContext& context, Way way) {
     auto set = read_as<SortedSetRef>(context, i);
     if (!set) return;
     if (!set->exists()) continue;
-    const std::vector<Scored> taken = take_members(*set, way, 1);
+    const std::vector<Scored> popped = take_members(*set, way, 1);
     context.reply.array(3);
     context.reply.bulk(context.keys[i].name);
-    context.reply.bulk(taken[0].member);
-    return context.reply.double_(taken[0].score);
+    context.reply.bulk(popped[0].member);
+    return context.reply.double_(popped[0].score);
   }
   context.reply.null_array();
 }
@@ -170,11 +171,11 @@ void pop_first_sorted_set(CommandContext& context, size_t at) {
     auto set = read_as<SortedSetRef>(context, i);
     if (!set) return;
     if (!set->exists()) continue;
-    const std::vector<Scored> taken = take_members(*set, lowest ? Way::on : Way::back, *count);
+    const std::vector<Scored> popped = take_members(*set, lowest ? Way::on : Way::back, *count);
     context.reply.array(2);
     context.reply.bulk(context.keys[i].name);
-    ScoredReply reply(context.reply, taken.size(), true, ScoredReply::Pairs::always);
-    for (const auto& [member, score] : taken) reply.add(member, score);
+    ScoredReply reply(context.reply, popped.size(), true, ScoredReply::Pairs::always);
+    for (const auto& [member, score] : popped) reply.add(member, score);
     return;
   }
   context.reply.null_array();
@@ -185,7 +186,7 @@ void zadd_command(CommandContext& context) {
 }
 
 void zincrby_command(CommandContext& context) {
-  auto options = add_options(context);  // which Redis takes here, too
+  auto options = add_options(context);  // Redis accepts the options of ZADD here, too.
   if (!options) return;
   options->increment = true;
   add_scored_members(context, *options);

@@ -21,11 +21,11 @@ namespace {
 using Way = SortedSetRef::Way;
 using By = SortedSetRange::By;
 
-// What a command's name says already; ZRANGE and ZRANGESTORE say it with options.
+// What a command's name implies. ZRANGE and ZRANGESTORE use options instead.
 struct RangeForm {
   std::optional<By> by;
   bool reversed = false;
-  bool stores = false;  // the first argument is where the range goes
+  bool stores = false;  // The first argument is the destination key.
 };
 
 struct RangeOptions {
@@ -34,7 +34,7 @@ struct RangeOptions {
   std::optional<std::pair<int64_t, int64_t>> limit;  // offset and count
 };
 
-// Nothing if the error is written.
+// Returns nothing after writing an error reply.
 std::optional<RangeOptions> range_options(CommandContext& context, const RangeForm& form,
                                           size_t at) {
   const Args args = context.args;
@@ -72,7 +72,7 @@ std::optional<RangeOptions> range_options(CommandContext& context, const RangeFo
   return options;
 }
 
-// What is left of a range that is gone through in one way, from `offset` on.
+// Applies LIMIT to a range, counting the offset in the direction of the traversal.
 RankRange limited(RankRange range, const RangeOptions& options) {
   if (!options.limit || options.by == By::rank) return range;
   const auto [offset, most] = *options.limit;

@@ -1,10 +1,12 @@
-// INFO: what the node tells operators and their tools of itself.
+// Collects a node's statistics and formats them for INFO.
 //
-// Every shard gives its part (shard_stats(), on its own thread); their sum and what the process
-// knows are written as sections in Redis 7.2's names and order, with Quorate's own fields beside
-// Redis's. A field that has no meaning here has the value that says so in Redis (0, no, -1); none
-// is made up. Thread: any shard's. Units: in the fields' names; as Redis's where the field is
-// Redis's. Source: Redis 7.2 genRedisInfoString.
+// Each shard computes its part on its own thread (shard_stats()). The sum and the statistics of the
+// process are written as sections with the names and order of Redis 7.2, with Quorate's own fields
+// beside those of Redis. A field that has no meaning here has Redis's neutral value (0, no, -1); no
+// value is invented.
+//
+// Thread: any shard's. Units: as the field's name says, or as in Redis. Source: Redis 7.2
+// genRedisInfoString.
 #pragma once
 
 #include <cstdint>
@@ -30,44 +32,44 @@ namespace quorate::redis {
 
 class ShardEngine;
 
-// A shard's part, and the sum of all.
+// The statistics of one shard, or the sum of all shards.
 struct ShardStats {
   EngineStatistics engine;
   CommandLatencies latencies;
-  storage::StoreStatistics store;  // of the sum: checkpoints are those that every shard completed
+  storage::StoreStatistics store;  // A sum counts the checkpoints that every shard completed.
   storage::CompressionStatistics compression;
   coordinator::ClusterStats cluster;
-  cluster::DatabaseMap map;  // of these:
+  cluster::DatabaseMap map;  // Maps shown numbers to the indexes of `databases` and `cells`.
   std::vector<KeyCounts> databases;
-  std::vector<uint64_t> cells;  // of the tables of the databases: keys in memory, tombstones
+  std::vector<uint64_t> cells;  // By database: the keys in memory, including tombstones.
   uint64_t dirty_bytes = 0, cold_keys = 0, table_bytes = 0;
   uint64_t siblings_seen = 0;
   uint64_t journal_bytes = 0, journal_segments = 0, journal_memory_bytes = 0, journal_syncs = 0;
-  uint64_t journal_sync_lag_ms = 0;  // age of the oldest change that is not synced, at most
-  uint64_t input_bytes_max = 0, output_bytes_max = 0, client_bytes = 0;  // of the clients' buffers
+  uint64_t journal_sync_lag_ms = 0;  // The age of the oldest change that is not synced.
+  uint64_t input_bytes_max = 0, output_bytes_max = 0, client_bytes = 0;  // client buffers
   uint64_t lua_bytes = 0, script_bytes = 0, library_bytes = 0;
-  // Every shard knows all of them.
+  // These are not summed, because every shard has all scripts and subscriptions.
   uint64_t scripts = 0, evicted_scripts = 0, functions = 0, libraries = 0;
   uint64_t channels = 0, patterns = 0, shard_channels = 0;
-  uint64_t blocked_clients = 0;  // that wait for an element
+  uint64_t blocked_clients = 0;  // Clients in a blocking command or a CLIENT PAUSE.
   uint64_t pubsub_clients = 0, watching_clients = 0;
   uint64_t watched_keys = 0;  // a key counts once for each shard whose clients watch it
   uint64_t tracking_clients = 0, tracked_keys = 0, tracked_readers = 0, tracked_prefixes = 0;
   bool checkpoint_running = false, checkpoint_failing = false;
   bool writes_refused = false;
-  MasterLinkStats following;        // of one of them
-  ReplicationStreamStats outgoing;  // likewise
+  MasterLinkStats following;        // Only shard 0 has a link to a master.
+  ReplicationStreamStats outgoing;  // Only shard 0 has a stream for Redis replicas.
 
-  // Adds another shard's.
+  // Adds the statistics of another shard.
   void add(const ShardStats& other);
 };
 
 ShardStats shard_stats(ShardEngine& engine);
 
-// When all keys were last saved to an RDB file; the start of the server counts as one.
+// Returns when the last RDB file was saved or, if none was, when the server started.
 uint64_t last_save_ms(const ServerControl& control);
 
-// Everything a section may speak of.
+// Everything that the sections of INFO report.
 struct NodeStats {
   const ServerInfo& server;
   MemoryStats memory;
@@ -83,25 +85,27 @@ struct NodeStats {
   uint64_t now_ms = 0;
   bool is_cluster = false;
   bool loading = false;
-  bool for_sentinels = false;  // the client looks for one
+  bool for_sentinels = false;  // The client is connected to sentinel-port.
 };
 
-// Asks all shards, and for the counts of the cluster's keys all nodes that can be reached.
+// Whether the key counts cover only this node, or all reachable nodes of the cluster.
 enum class KeysOf : uint8_t { node, cluster };
+// Collects the statistics of all shards, and calls `done` on the engine's thread.
 void gather_node_stats(ShardEngine& engine, KeysOf keys, std::function<void(NodeStats)> done);
 
 struct LongWork {
   std::string_view name, unit;
   runtime::ProgressStats progress;
 };
-// That is under way.
+// Returns the long-running tasks that are in progress.
 std::vector<LongWork> long_work(const NodeStats& stats);
 
-// Whether these names ask for the section about the databases' keys.
+// Whether these arguments of INFO select the section Keyspace.
 bool asks_for_keyspace(std::span<const std::string> names);
-// The sections of these names (as INFO's arguments; none: the default ones) that exist.
+// Formats the sections that these arguments of INFO select, or the default ones if there are none.
+// Unknown names are ignored.
 std::string info_text(const NodeStats& stats, std::span<const std::string> names);
-// Those of all sections.
+// Returns the fields of all sections.
 InfoFields all_info_fields(const NodeStats& stats);
 
 }  // namespace quorate::redis

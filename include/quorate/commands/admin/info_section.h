@@ -1,4 +1,4 @@
-// InfoSection: the fields of one section of INFO, as they are written. Thread: any one.
+// InfoSection formats and collects the fields of one section of INFO. Thread: one at a time.
 #pragma once
 
 #include <array>
@@ -10,12 +10,12 @@
 
 namespace quorate::redis {
 
-// 0 if there is no whole.
+// Returns 0 if `whole` is 0.
 inline double quotient(uint64_t part, uint64_t whole) {
   return whole == 0 ? 0 : static_cast<double>(part) / static_cast<double>(whole);
 }
 inline double percent(uint64_t part, uint64_t whole) { return quotient(part, whole) * 100; }
-// a - b.
+// Returns a - b, which may be negative.
 inline int64_t over(uint64_t a, uint64_t b) {
   return static_cast<int64_t>(a) - static_cast<int64_t>(b);
 }
@@ -33,17 +33,17 @@ class InfoSection {
   void field(std::string_view name, const Value& value) {
     out_.push_back({std::string(name), fmt::format("{}", value)});
   }
-  // With two decimals.
+  // Writes the value with two decimals.
   void ratio(std::string_view name, double value, std::string_view unit = {}) {
     field(name, fmt::format("{:.2f}{}", value, unit));
   }
   void seconds(std::string_view name, double value) { field(name, fmt::format("{:.6f}", value)); }
-  // Fields of things this server does not do, which Redis shows as 0.
+  // Writes 0 for each of these Redis fields, which describe features that Quorate lacks.
   template <size_t N>
   void none(const std::array<std::string_view, N>& names) {
     for (const std::string_view name : names) field(name, 0);
   }
-  // The field and, as <name>_human, the same for people: "1.50M".
+  // Writes the field and also <name>_human, such as "1.50M".
   void size(const std::string& name, uint64_t bytes) {
     field(name, bytes);
     size_human(name + "_human", bytes);

@@ -1,6 +1,6 @@
-// Readiness: whether a node serves all of its data, for load balancers and operators.
+// The readiness check for load balancers and operators: whether a node serves all of its data.
 //
-// A node that is not ready may still answer many commands. Thread: the shard's.
+// A node that is not ready may still serve many commands. Thread: the shard's.
 #pragma once
 
 #include <string_view>
@@ -11,8 +11,8 @@ class ShardEngine;
 
 inline constexpr std::string_view kReady = "ready";
 
-// kReady, or why not: loading, load_interrupted, conflict, joining, leaving, returning, impaired or
-// cut_off.
+// Returns kReady, or the reason why the node is not ready: loading, load_interrupted, conflict,
+// joining, leaving, returning, impaired or cut_off.
 std::string_view readiness_of(ShardEngine& engine);
 
 }  // namespace quorate::redis

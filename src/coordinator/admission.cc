@@ -179,7 +179,7 @@ void Admission::admit(std::span<const object::Key> keys, Need need, QuorumChoice
   for (const object::Key& key : keys) {
     ticket->keys.push_back({key});
     // A loaded key must not leave memory while the command waits for another key.
-    if (keys.size() > 1) parts_.coordinator.store().keep(key.slot);
+    if (keys.size() > 1) parts_.coordinator.store().pins().retain(key.slot);
   }
   ticket->need = need;
   ticket->own = own;
@@ -217,7 +217,7 @@ void Admission::finish(Ticket& ticket) {
   }
   std::exchange(ticket.run, nullptr)(std::move(ticket.status));
   if (ticket.keys.size() == 1) return;
-  for (const Progress& at : ticket.keys) parts_.coordinator.store().let_go(at.key.slot);
+  for (const Progress& at : ticket.keys) parts_.coordinator.store().pins().release(at.key.slot);
 }
 
 bool Admission::check_key(const TicketRef& ticket, Progress& at) {
@@ -323,7 +323,8 @@ bool Admission::await_quorum(const TicketRef& ticket, Progress& at, unsigned rea
   const storage::ShardStore& store = parts_.coordinator.store();
   const storage::Entry* const entry = store.find(at.key);
   std::shared_ptr<LargeRead> large;
-  if (entry != nullptr && entry->collection() != nullptr && store.is_large(*entry->collection())) {
+  if (entry != nullptr && entry->collection() != nullptr &&
+      store.core().is_large(*entry->collection())) {
     large = large_reads_.emplace_back(std::make_shared<LargeRead>(LargeRead{ticket, at}));
   }
   parts_.reads.check(at.key, read, [this, ticket, &at, read, large](runtime::Status agreed) {
@@ -445,7 +446,7 @@ runtime::Status Admission::may_change(const object::SlotSet& slots) const {
     if (!status || !store.shape().owns(slot)) return;
     if (!view_->alone() && (parts_.promises.leased(slot) || !parts_.settled.promised(slot))) {
       status = runtime::fail("TRYAGAIN another node may still answer for some of the slots");
-    } else if (store.is_lost(slot)) {
+    } else if (store.damage().is_lost(slot)) {
       status =
           runtime::fail("TRYAGAIN a slot with a damaged row is being brought from other nodes");
     }

@@ -100,7 +100,7 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
   serve_promises();
   coordinator_.set_barrier(&replicator_);
   // No key may expire or be evicted until the first view names the coordinators.
-  coordinator_.store().restrict_removals([](uint16_t, Removal) { return false; });
+  coordinator_.store().removals().restrict_to([](uint16_t, Removal) { return false; });
 }
 
 SettledSlots::Parts ShardCluster::settling(runtime::Loop& loop) {
@@ -172,8 +172,8 @@ void ShardCluster::part() {
 }
 
 ShardCluster::~ShardCluster() {
-  coordinator_.store().set_observer(nullptr);
-  coordinator_.store().restrict_removals(nullptr);
+  coordinator_.store().unsubscribe(storage::StoreEvent::local_change, replicator_);
+  coordinator_.store().removals().restrict_to(nullptr);
   coordinator_.set_barrier(nullptr);
 }
 
@@ -197,9 +197,13 @@ void ShardCluster::set_view(std::shared_ptr<const ClusterView> view) {
   catch_up_.set_view(view_);
   comparison_.set_view(view_);
   storage::ShardStore& store = coordinator_.store();
-  store.set_observer(alone_ ? nullptr : &replicator_);
+  if (alone_) {
+    store.unsubscribe(storage::StoreEvent::local_change, replicator_);
+  } else {
+    store.subscribe(storage::StoreEvent::local_change, replicator_);
+  }
   store.set_keeps_tombstones(!alone_);
-  store.restrict_removals(
+  store.removals().restrict_to(
       alone_ ? std::function<bool(uint16_t, Removal)>()
              : [this](uint16_t slot, Removal why) { return may_remove(slot, why); });
   promises_.set_view(view_);
@@ -348,16 +352,16 @@ void ShardCluster::renew(uint16_t slot) {
   storage::ShardStore& store = coordinator_.store();
   const std::vector<NodeId> others = healthy_among(view_->preference_list(slot));
   if (others.empty() || !renewing_.insert(slot).second) return;
-  if (!store.is_lost(slot)) {
+  if (!store.damage().is_lost(slot)) {
     spdlog::warn("Slot {} has a damaged row: it is pulled from other nodes", slot);
-    store.drop_slot(slot);
+    store.flusher().drop_slot(slot);
     settled_.doubt_all();  // this node must not serve the slot without a quorum
   }
   // Rotate through the sources, because one of them may be damaged, too.
   const NodeId& from = others[renewals_++ % others.size()];
   puller_.pull(slot, from, [this, slot](const runtime::Status& status) {
     renewing_.erase(slot);
-    if (status) coordinator_.store().mended(slot);  // otherwise SlotSweep retries
+    if (status) coordinator_.store().damage().note_repaired(slot);  // otherwise SlotSweep retries
   });
 }
 

@@ -16,8 +16,8 @@ class KeyElements {
     elements_ = entry == nullptr ? nullptr : entry->collection();
     if (elements_ != nullptr) return;
     made_ = std::make_unique<storage::Collection>(
-        store.collection_context(),
-        entry == nullptr ? object::Object() : store.object_of(entry->state()));
+        store.core().collection_context(),
+        entry == nullptr ? object::Object() : store.core().values().object_of(entry->state()));
     elements_ = made_.get();
   }
 

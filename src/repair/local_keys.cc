@@ -63,7 +63,7 @@ uint64_t LocalKeys::id_of(uint16_t db, std::string_view name) const {
 
 void LocalKeys::list(Listed done) {
   listed_ = std::move(done);
-  const uint64_t keys = parts_.store.count_keys(slot_);
+  const uint64_t keys = parts_.store.core().count_keys(slot_);
   ids_.reserve(keys);
   unconfirmed_.reserve(keys);
   list_portion();

@@ -21,10 +21,10 @@ RangePuller::RangePuller(const RepairParts& parts, bool enabled) : parts_(parts)
                            cluster::PeerCalls::Reply reply) { serve(from, body, reply); });
 }
 
-RangePuller::~RangePuller() { parts_.store.remove_listener(*this); }
+RangePuller::~RangePuller() { parts_.store.unsubscribe(storage::StoreEvent::merge, *this); }
 
 void RangePuller::pull(const KeyName& key, const object::NodeId& from, Done done) {
-  if (pulls_.empty()) parts_.store.add_listener(*this);
+  if (pulls_.empty()) parts_.store.subscribe(storage::StoreEvent::merge, *this);
   const auto [at, is_first] = pulls_.try_emplace({key.db, key.name});
   at->second.queued.push_back({from, std::move(done)});
   if (is_first) begin_transfer(at->first);
@@ -85,7 +85,7 @@ void RangePuller::end_transfer(const KeyId& id, const runtime::Status& status) {
   if (!pulls.queued.empty()) {
     begin_transfer(id);
   } else if (pulls_.erase(id); pulls_.empty()) {
-    parts_.store.remove_listener(*this);
+    parts_.store.unsubscribe(storage::StoreEvent::merge, *this);
   }
   for (Waiter& waiter : served) waiter.done(seen);
 }

@@ -24,7 +24,7 @@ class RangeBatch {
       : key_(key),
         entry_(*parts.store.find(key)),
         writer_(parts.actors),
-        state_{mode, {}, {parts.store.seen_by(key), {}}} {}
+        state_{mode, {}, {parts.store.contexts().seen_by(key), {}}} {}
 
   // Adds the elements in `range` and returns their number.
   size_t add(const storage::ElementTree& tree, object::ElementRange range) {
@@ -80,8 +80,8 @@ void RangeSource::on_connected(const object::NodeId& node) {
                     });
 }
 
-storage::ShardStore::Ranges RangeSource::ranges_for(const object::NodeId& node) const {
-  using Ranges = storage::ShardStore::Ranges;
+storage::Merger::Ranges RangeSource::ranges_for(const object::NodeId& node) const {
+  using Ranges = storage::Merger::Ranges;
   return settings_.enabled && !older_.contains(node) ? Ranges::yes : Ranges::no;
 }
 
@@ -117,7 +117,7 @@ std::string RangeSource::respond(const object::Key& key, const RangeRequest& req
   const storage::ElementTree& tree = elements.tree();
   const Mode mode = request.unites ? Mode::unite : Mode::merge;
   RangeBatch batch(parts_, key, request.ranges.empty() ? Mode::announce : mode);
-  RangeResponse response{(incarnation_ + 2 * parts_.store.dropped_slots()) | 1};
+  RangeResponse response{(incarnation_ + 2 * parts_.store.flusher().dropped_slots()) | 1};
   if (request.ranges.empty()) {
     const storage::Entry* const entry = parts_.store.find(key);
     response.versions_digest = tree.sum().digest;

@@ -141,7 +141,7 @@ void RangeTransfer::begin_passes() {
     // Replicas that have seen the same changes but still differ have lost data.
     const storage::Entry* const entry = store.find(key_);
     const bool both_live = response_.shown_digest != 0 && (entry == nullptr || is_visible(entry));
-    request_.unites = both_live && theirs.covers(store.seen_by(key_)) &&
+    request_.unites = both_live && theirs.covers(store.contexts().seen_by(key_)) &&
                       (entry == nullptr || store.digest_of(*entry) != response_.shown_digest);
     if (!request_.unites) return remember_context();
   }
@@ -192,7 +192,8 @@ void RangeTransfer::remember_context() {
   const object::RangeState state{object::RangeState::Mode::remember,
                                  object::ElementRange::none(),
                                  {forgets ? object::CausalContext() : source.seen, {}}};
-  const auto status = parts_.store.apply(range_change(key_, source.dot, source.hlc, state, body_));
+  const auto status =
+      parts_.store.merger().apply(range_change(key_, source.dot, source.hlc, state, body_));
   if (!status) return end_step(std::unexpected(status.error()));
   parts_.access.after_journal([self = shared_from_this()] { self->end_step(true); });
 }

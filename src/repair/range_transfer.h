@@ -41,7 +41,7 @@ class RangeTransfer : public std::enable_shared_from_this<RangeTransfer> {
   // REQUIRES: the transfer is complete.
   const object::CausalContext& source_context() const { return source_.value().seen; }
 
-  // RangePuller forwards these from storage::MergeListener. REQUIRES: `change` is for this key.
+  // RangePuller forwards these from storage::StoreSubscriber. REQUIRES: `change` is for this key.
   void will_apply(const object::Change& change);
   void will_drop(const object::Key& key);
 

@@ -44,7 +44,8 @@ struct SlotComparison::SumScan : std::enable_shared_from_this<SumScan> {
 
   void proceed() {
     storage::ShardStore& store = comparison.parts_.store;
-    if (store.is_damaged(slot) || store.clocks().clock(slot) != clock) return done(std::nullopt);
+    if (store.damage().is_damaged(slot) || store.clocks().clock(slot) != clock)
+      return done(std::nullopt);
     while (at.db < store.shape().databases && !store.table().has_database(at.db)) ++at.db;
     if (at.db == store.shape().databases) return done(sum);
     storage::DigestScan::read(store, {slot, at.db, at.hash}, storage::DigestScan::Of::shown,

@@ -65,7 +65,7 @@ SlotPuller::SlotPuller(const RepairParts& parts, RangePuller& ranges)
           parts_, [this](uint16_t slot) { return rank_of(slot); },
           [this](const NodeId& node) { return peers_[node].reachable; })) {}
 
-SlotPuller::~SlotPuller() { parts_.store.remove_listener(*this); }
+SlotPuller::~SlotPuller() { parts_.store.unsubscribe(storage::StoreEvent::merge, *this); }
 
 void SlotPuller::pull(uint16_t slot, const NodeId& from, Done done) {
   ++open_;
@@ -226,8 +226,8 @@ void SlotPuller::fetch(const PullRef& pull) {
     request = {};
     request.slot = pull->slot;
     if (!pull->whole) request.clock = parts_.store.clocks().clock(pull->slot);
-    if (!pull->whole && parts_.store.has_keys(pull->slot)) request.wanted = Wanted::digests;
-    transfer.dropped = parts_.store.dropped_slots();
+    if (!pull->whole && parts_.store.core().has_keys(pull->slot)) request.wanted = Wanted::digests;
+    transfer.dropped = parts_.store.flusher().dropped_slots();
     transfer.damaged = false;
   }
   fetcher_->fetch(pull->from, request,
@@ -275,7 +275,7 @@ void SlotPuller::intern_covered(const PullRef& pull) {
 void SlotPuller::begin_walk(const PullRef& pull) {
   Pull::Transfer& transfer = *pull->transfer;
   transfer.keys = std::make_shared<LocalKeys>(parts_, pull->slot, transfer.covers);
-  if (walks_.empty()) parts_.store.add_listener(*this);
+  if (walks_.empty()) parts_.store.subscribe(storage::StoreEvent::merge, *this);
   walks_.emplace(pull->slot, transfer.keys.get());
   transfer.keys->list([this, pull](runtime::Status status) {
     status ? apply(pull) : end_fetch(pull, std::move(status));
@@ -289,7 +289,7 @@ void SlotPuller::end_walk(Pull& pull) {
   while (at->second != transfer.keys.get()) ++at;
   walks_.erase(at);
   transfer.keys = nullptr;
-  if (walks_.empty()) parts_.store.remove_listener(*this);
+  if (walks_.empty()) parts_.store.unsubscribe(storage::StoreEvent::merge, *this);
 }
 
 void SlotPuller::will_apply(const object::Change& change) {
@@ -415,10 +415,11 @@ void SlotPuller::remove_stale_keys(const PullRef& pull) {
 
 void SlotPuller::adopt_clock(const PullRef& pull) {
   // The data fetched so far may have been dropped.
-  if (pull->transfer->dropped != parts_.store.dropped_slots()) {
+  if (pull->transfer->dropped != parts_.store.flusher().dropped_slots()) {
     return end_fetch(pull, runtime::fail("a slot was dropped meanwhile"));
   }
-  if (auto status = parts_.store.adopt_clock(pull->slot, pull->transfer->covers); !status) {
+  if (auto status = parts_.store.merger().adopt_clock(pull->slot, pull->transfer->covers);
+      !status) {
     return end_fetch(pull, std::move(status));
   }
   parts_.access.after_journal([this, pull] { end_fetch(pull, {}); });

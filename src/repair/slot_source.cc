@@ -63,10 +63,11 @@ void SlotSource::compare(std::string_view body, cluster::PeerCalls::Reply reply)
   std::vector<SlotClock> ahead;
   for (const SlotClock& of : request->slots) {
     if (!parts_.store.shape().owns(of.slot)) return;
-    const bool covered = request->who == Lacking::asker ? missing(of).empty()
-                                                        : !parts_.store.is_damaged(of.slot) &&
-                                                              has_all(parts_.store, of, handles);
-    const bool nothing = request->who == Lacking::asked && !parts_.store.has_keys(of.slot);
+    const bool covered =
+        request->who == Lacking::asker
+            ? missing(of).empty()
+            : !parts_.store.damage().is_damaged(of.slot) && has_all(parts_.store, of, handles);
+    const bool nothing = request->who == Lacking::asked && !parts_.store.core().has_keys(of.slot);
     compared.push_back(covered ? Compared::covered : nothing ? Compared::nothing : Compared::more);
     if (!covered || request->who == Lacking::asker) continue;
     auto more = missing(of);
@@ -78,7 +79,7 @@ void SlotSource::compare(std::string_view body, cluster::PeerCalls::Reply reply)
   response += encode_compare(ahead, parts_.actors);
   // After a failed sync the changes are not on disk. No response is sent; the requester times out.
   const uint64_t end = parts_.store.journal().end_position();
-  parts_.store.when_synced(end, [this, end, reply, response] {
+  parts_.store.syncs().when_synced(end, [this, end, reply, response] {
     if (parts_.store.journal().synced_position() >= end) reply(response);
   });
 }

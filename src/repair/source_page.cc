@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "quorate/runtime/mutants.h"
+#include "quorate/storage/store/portion_load.h"
 #include "quorate/storage/value/key_digest.h"
 
 namespace quorate::repair {
@@ -58,8 +59,8 @@ void SourcePage::begin_walk() {
     response_.damaged = false;
     response_.covers = store().clocks().clock(slot_);
   }
-  const bool ahead =
-      store().keys_see_ahead(slot_) && !runtime::mutant(runtime::Mutant::digests_despite_ahead);
+  const bool ahead = store().contexts().keys_see_ahead(slot_) &&
+                     !runtime::mutant(runtime::Mutant::digests_despite_ahead);
   response_.has = ahead ? Wanted::states : request_.wanted;
   next_portion();
 }
@@ -89,7 +90,7 @@ void SourcePage::next_portion() {
     if (full() || has_scanned_enough()) return stop_at(at_);
     const auto self = shared_from_this();
     if (response_.has == Wanted::states) {
-      return store().load_portion(slot_, at_.db, at_.hash, [self](const auto& portion) {
+      return storage::load_portion(store(), slot_, at_.db, at_.hash, [self](const auto& portion) {
         portion ? self->add_portion(*portion) : self->fail();
       });
     }
@@ -107,7 +108,7 @@ void SourcePage::next_portion() {
 }
 
 // Here and below, a page never ends between two keys with the same hash.
-void SourcePage::add_portion(const storage::ShardStore::Portion& portion) {
+void SourcePage::add_portion(const storage::Portion& portion) {
   response_.damaged = response_.damaged || !portion.unreadable.empty();
   std::optional<uint64_t> stopped_at, last;
   store().table().visit_slot(at_.db, slot_, at_.hash, [&](uint64_t hash, const auto* entry) {
@@ -188,14 +189,14 @@ void SourcePage::load_places() {
     self->response_.damaged = self->response_.damaged || !status;
     if (--self->loading_ != 0) return;
     self->add_places(end);
-    self->store().let_go(self->slot_);
+    self->store().pins().release(self->slot_);
   };
-  store().keep(slot_);
+  store().pins().retain(slot_);
   loading_ = 1;
   const storage::Table& table = store().table();
   for (size_t i = place_; i < end; ++i) {
     const object::Key key{{}, places_[i].hash, slot_, places_[i].db};
-    if (!table.has_database(key.db) || !store().is_cold(key)) continue;
+    if (!table.has_database(key.db) || !store().core().is_cold(key)) continue;
     if (table.has_hash(key) && !table.counts(key.db, slot_).rows_shared) continue;
     ++loading_;
     store().load(key, loaded);
@@ -233,7 +234,7 @@ void SourcePage::places_done() {
 void SourcePage::add_state(const object::Key& key) {
   std::optional<object::Change> state;
   try {
-    state = store().state_of(key, scratch_, parts_.ranges);
+    state = store().merger().state_of(key, scratch_, parts_.ranges);
   } catch (const storage::UnreadableSegment&) {
     response_.damaged = true;
   }
@@ -245,7 +246,7 @@ void SourcePage::add_state(const object::Key& key) {
 
 void SourcePage::finish() {
   for (unsigned db = 0; response_.last && db < store().shape().databases; ++db) {
-    const auto flushes = store().flushes_of(slot_, static_cast<uint16_t>(db), scratch_);
+    const auto flushes = store().contexts().flushes_of(slot_, static_cast<uint16_t>(db), scratch_);
     if (flushes) states_.add(*flushes);
   }
   const size_t page_weight = weight();

@@ -13,6 +13,7 @@
 #include "quorate/object/change.h"
 #include "quorate/repair/slot_source.h"
 #include "quorate/storage/store/digest_scan.h"
+#include "quorate/storage/store/portion_load.h"
 
 namespace quorate::repair {
 
@@ -24,7 +25,7 @@ class SourcePage : public std::enable_shared_from_this<SourcePage> {
     const SlotSource::Settings& settings;
     SlotSource::Statistics& statistics;
     uint64_t walk;  // identifies the walks of this incarnation
-    storage::ShardStore::Ranges ranges;
+    storage::Merger::Ranges ranges;
   };
   // `weight` estimates the work of building and applying the page. It is the page's size, or more
   // if the page has many small keys.
@@ -45,7 +46,7 @@ class SourcePage : public std::enable_shared_from_this<SourcePage> {
   void begin_walk();
 
   void next_portion();
-  void add_portion(const storage::ShardStore::Portion& portion);
+  void add_portion(const storage::Portion& portion);
   void add_digests(const storage::PortionDigests& portion);
   void select_tagged(const storage::PortionDigests& portion);
   void leave_portion(std::optional<uint64_t> end);

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "quorate/object/key.h"
+#include "quorate/storage/store/portion_load.h"
 
 namespace quorate::repair {
 namespace {
@@ -31,8 +32,8 @@ void StaleKeys::load_next() {
     if (!store.table().has_database(at_.db)) continue;
     const storage::SlotCounts& counts = store.table().counts(at_.db, slot_);
     if (counts.resident == 0 && counts.cold == 0) continue;
-    return store.load_portion(
-        slot_, at_.db, at_.hash, [self = shared_from_this()](const auto& portion) {
+    return storage::load_portion(
+        store, slot_, at_.db, at_.hash, [self = shared_from_this()](const auto& portion) {
           if (portion) return self->scan(portion->end);
           std::exchange(self->done_, nullptr)(std::unexpected(portion.error()));
         });
@@ -70,7 +71,7 @@ void StaleKeys::scan(std::optional<uint64_t> portion_end) {
 // no versions.
 void StaleKeys::add_removal(const object::Key& key) {
   std::string own_payload;
-  auto change = parts_.store.state_of(key, own_payload, storage::ShardStore::Ranges::yes);
+  auto change = parts_.store.merger().state_of(key, own_payload, storage::Merger::Ranges::yes);
   if (!change) return;
   if (change->kind == object::ChangeKind::range) {
     const object::RangeState gone{object::RangeState::Mode::remember, {}, {keys_->covers(), {}}};

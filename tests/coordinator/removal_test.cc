@@ -24,7 +24,7 @@ class RemovalTest : public testing::Test {
   void own(const std::vector<std::string>& names) {
     std::set<uint16_t> slots;
     for (const std::string& name : names) slots.insert(object::key_slot(name));
-    store().restrict_removals([slots](uint16_t slot, auto) { return slots.contains(slot); });
+    store().removals().restrict_to([slots](uint16_t slot, auto) { return slots.contains(slot); });
   }
   bool exists(const std::string& name) {
     bool found = false;

@@ -84,7 +84,7 @@ void Replica::start() {
                                  *workers_[2], actors_},
       storage::ShardStore::Shape{0, 1, 1, actors_.intern(self), kHashSeed}, settings_);
   store_->set_keeps_tombstones(true);
-  store_->set_observer(this);
+  store_->subscribe(storage::StoreEvent::local_change, *this);
   keys_ = std::make_unique<KeySpace>(*store_, actors_);
   recover();
   loop_->set_turn_end([this] { end_turn(); });
@@ -166,7 +166,7 @@ void Replica::apply(const std::string& batch, const std::vector<std::string>& na
   object::Change change;
   while (reader.next(handles, change).value()) {
     const auto take = [&] {
-      const auto applied = store_->apply(change);
+      const auto applied = store_->merger().apply(change);
       EXPECT_TRUE(applied) << applied.error().message;
     };
     if (!object::is_flush(change.kind)) {
@@ -185,7 +185,7 @@ void Replica::make(const std::string& batch, const std::string& name) {
   const auto handles = interned(reader, actors_);
   with(name, [&] {
     object::Change change;
-    while (reader.next(handles, change).value()) EXPECT_TRUE(store_->apply_prepared(change));
+    while (reader.next(handles, change).value()) EXPECT_TRUE(store_->preparer().commit(change));
   });
 }
 
@@ -193,7 +193,7 @@ std::string Replica::state_of(const std::string& name) {
   std::string batch;
   with(name, [&] {
     std::string scratch;
-    const auto state = store_->state_of(key(name), scratch);
+    const auto state = store_->merger().state_of(key(name), scratch);
     if (!state) return;
     object::ChangeWriter writer(actors_);
     writer.add(*state);
@@ -206,7 +206,7 @@ std::string Replica::flushes_of(uint16_t slot) {
   std::string batch;
   in_turn([&] {
     std::string scratch;
-    const auto flushes = store_->flushes_of(slot, 0, scratch);
+    const auto flushes = store_->contexts().flushes_of(slot, 0, scratch);
     if (!flushes) return;
     object::ChangeWriter writer(actors_);
     writer.add(*flushes);
@@ -354,7 +354,7 @@ void ReplicaRig::check_counts(unsigned index) {
   Replica& replica = *replicas[index];
   uint64_t keys = 0, expiring = 0;
   const uint64_t counted = replica.store().keys(0);
-  const uint64_t counted_expiring = replica.store().volatile_keys(0);
+  const uint64_t counted_expiring = replica.store().core().counters().volatile_keys(0);
   for (const std::string& name : names_) {
     replica.with(name, [&] {
       const storage::Entry* entry = replica.store().find(replica.key(name));

@@ -23,7 +23,7 @@
 
 namespace quorate::coordinator {
 
-class Replica final : public storage::ChangeObserver {
+class Replica final : public storage::StoreSubscriber {
  public:
   static constexpr uint64_t kHashSeed = 42;
 

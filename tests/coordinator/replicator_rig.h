@@ -103,7 +103,7 @@ class ReplicatorRig : public testing::Test {
                                      settings);
     directory_.replicator = replicator_.get();
     shard.coordinator->set_barrier(replicator_.get());
-    shard.store->set_observer(replicator_.get());
+    shard.store->subscribe(storage::StoreEvent::local_change, *replicator_);
     shard.loop->set_turn_end([this, coordinator = shard.coordinator.get()] {
       (void)coordinator->end_turn();
       calls_->flush();
@@ -114,7 +114,7 @@ class ReplicatorRig : public testing::Test {
     replicator_->set_map(map_of(1));
   }
   ~ReplicatorRig() override {
-    rig_.shards[0].store->set_observer(nullptr);
+    rig_.shards[0].store->unsubscribe(storage::StoreEvent::local_change, *replicator_);
     rig_.shards[0].coordinator->set_barrier(nullptr);
     rig_.shards[0].loop->set_turn_end([] {});
   }

@@ -500,12 +500,12 @@ TEST_F(ReplicatorOfColdKeys, TakesAFlush) {
   flush.slot = object::key_slot("{a}");
   flush.dot = {other_, kKeys + 1};
   flush.payload = context;
-  EXPECT_TRUE(store_->flush_needs_keys(flush));
+  EXPECT_TRUE(store_->flusher().needs_keys(flush));
   writer_.add(flush);
   take();
   EXPECT_EQ(store_->keys(0), 1U);
   EXPECT_TRUE(store_->clocks().covers(flush.slot, flush.dot));
-  EXPECT_FALSE(store_->pinned(flush.slot));
+  EXPECT_FALSE(store_->pins().is_pinned(flush.slot));
 }
 
 }  // namespace

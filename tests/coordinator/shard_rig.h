@@ -12,6 +12,7 @@
 
 #include "quorate/coordinator/locks/shard_coordinator.h"
 #include "quorate/runtime/random.h"
+#include "quorate/storage/store/journal_replayer.h"
 #include "quorate/storage/store/saved_slot.h"
 #include "quorate/storage/store/shard_store.h"
 
@@ -87,7 +88,8 @@ class ShardRig {
     }
     const auto saved = storage::read_saved_slots(*rows->begin_read().value()).value();
     for (const storage::SavedSlot& of : saved) {
-      EXPECT_TRUE(shards[of.slot % options_.shards].store->restore_slot(of));
+      EXPECT_TRUE(
+          storage::JournalReplayer(*shards[of.slot % options_.shards].store).restore_slot(of));
     }
     std::vector<ShardCoordinator*> all;
     for (Shard& shard : shards) all.push_back(shard.coordinator.get());
@@ -151,7 +153,7 @@ class ShardRig {
     ShardCoordinator& coordinator = *shard.coordinator;
     coordinator.set_syncs_always(options_.policy == storage::SyncPolicy::always);
     shard.loop->set_turn_end([&coordinator] { (void)coordinator.end_turn(); });
-    shard.store->on_synced([&coordinator] { coordinator.release_waiters(); });
+    shard.store->syncs().on_synced([&coordinator] { coordinator.release_waiters(); });
   }
 };
 

@@ -69,7 +69,8 @@ TEST_P(ServerCommands, BgrewriteaofTakesACheckpoint) {
   EXPECT_EQ(checkpoints(), 0u);
   harness_.settle();
   EXPECT_EQ(checkpoints(), 1u);
-  for (const auto& shard : harness_.rig().shards) EXPECT_EQ(shard.store->dirty_bytes(), 0u);
+  for (const auto& shard : harness_.rig().shards)
+    EXPECT_EQ(shard.store->core().counters().dirty_bytes(), 0u);
 }
 
 TEST_P(ServerCommands, LastsaveIsTheTimeOfTheLastSave) {

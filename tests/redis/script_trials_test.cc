@@ -56,7 +56,7 @@ class ScriptTrials : public testing::TestWithParam<TrialWorkload> {
       for (const auto& actor : reader->actors())
         actors.push_back(tried_.rig().actors.intern(actor));
       for (object::Change change; reader->next(actors, change).value();) {
-        ASSERT_TRUE(tried_.engine().store().apply_prepared(change));
+        ASSERT_TRUE(tried_.engine().store().preparer().commit(change));
       }
     }
   }

@@ -99,7 +99,7 @@ class CatchUpCost : public testing::Test {
       ASSERT_TRUE(store(kAway).load_here(key));
       const storage::Entry* const entry = store(kAway).find(key);
       ASSERT_NE(entry, nullptr) << keys[i];
-      const object::Object object = store(kAway).object_of(entry->state());
+      const object::Object object = store(kAway).core().values().object_of(entry->state());
       ASSERT_EQ(object.elements.at(0).versions.size(), 1U) << keys[i];
       ASSERT_EQ(object.elements[0].versions[0].payload.view(),
                 std::string(kValueBytes, i % step == 0 ? 'b' : 'a'));

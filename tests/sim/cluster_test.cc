@@ -305,7 +305,7 @@ TEST(Cluster, ReplicasAgreeOnWhatAFlushTook) {
     store.put(other, store.find(other), {storage::Form::raw, 0, "v"});
   });
   cluster.node(0).shards()[0].loop->post(
-      [&store = *cluster.node(0).shards()[0].store] { store.flush(0); });
+      [&store = *cluster.node(0).shards()[0].store] { store.flusher().flush(0); });
   cluster.world().run_for(1'000'000);
   cluster.heal();
   cluster.world().run_for(5'000'000);
@@ -332,7 +332,7 @@ TEST(Cluster, ReadsOfAllReplicasSeeThroughAFlushThatOneMissed) {
     const unsigned other = (away + 1) % 3;
     auto& shard = cluster.node(other).shards()[0];
     shard.loop->post([&store = *shard.store] {
-      store.flush(0);
+      store.flusher().flush(0);
       const auto big = object::Key::of("big{b}", 0, store.shape().hash_seed);
       store.put(big, store.find(big), {storage::Form::raw, 0, std::string(5000, 'b')});
     });

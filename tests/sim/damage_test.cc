@@ -169,14 +169,14 @@ TEST(DamageInACluster, IsMendedByTheOtherReplicas) {
     store.settings().memory_bytes_max = 0;
     ASSERT_FALSE(store.load_here(key));
     const uint64_t patience_us = cluster.world().now_us() + 30 * kSecond;
-    while (store.is_damaged(key.slot) && cluster.world().now_us() < patience_us) {
+    while (store.damage().is_damaged(key.slot) && cluster.world().now_us() < patience_us) {
       ASSERT_EQ(cluster.run(damaged, {"GET", name(2)}), redis::bulk("v"));
       ASSERT_EQ(cluster.run(damaged, {"APPEND", "{slot}more", "x"}).front(), ':');
       ++appended;
       cluster.world().run_for(kSecond / 2);
     }
-    EXPECT_EQ(store.dropped_slots(), 1U);
-    EXPECT_FALSE(store.is_damaged(key.slot));
+    EXPECT_EQ(store.flusher().dropped_slots(), 1U);
+    EXPECT_FALSE(store.damage().is_damaged(key.slot));
     EXPECT_NE(store.find(key), nullptr);
     EXPECT_EQ(cluster.run(damaged, {"STRLEN", "{slot}more"}), redis::integer(appended));
     for (int i = 0; i < kKeys; ++i) {
@@ -206,7 +206,7 @@ TEST(DamageInACluster, LeavesTheOnlyCopyAlone) {
   ASSERT_FALSE(store.load_here(key));
   cluster.world().run_for(30 * kSecond);
   EXPECT_EQ(cluster.run(0, {"GET", "{slot}other"}), redis::bulk("v"));
-  EXPECT_EQ(store.dropped_slots(), 0U);
+  EXPECT_EQ(store.flusher().dropped_slots(), 0U);
 }
 
 // A disk that loses a row, or gives back an older one, without a word about it.

@@ -21,12 +21,12 @@ void send_repair(Register& history, unsigned to) {
     storage::ShardStore& store = *third.shards()[0].store;
     coordinator::Replicator& replicator = history.shard(Register::kThird).replicator();
     const object::Key key = third.key(history.key());
-    store.set_observer(nullptr);
+    store.unsubscribe(storage::StoreEvent::local_change, replicator);
     store.put(key, store.find(key), {storage::Form::raw, 0, "1"});
-    store.set_observer(&replicator);
+    store.subscribe(storage::StoreEvent::local_change, replicator);
     std::string scratch, batch;
     object::ChangeWriter writer(third.identity().actors);
-    if (const auto state = store.state_of(key, scratch)) writer.add(*state);
+    if (const auto state = store.merger().state_of(key, scratch)) writer.add(*state);
     writer.finish(batch);
     replicator.push(receiver, batch, [](bool) {});
   });

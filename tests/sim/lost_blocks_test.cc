@@ -92,11 +92,11 @@ TEST_F(LostBlocks, AreMendedByTheOtherReplicas) {
   for (const unsigned node : {0U, 1U}) {
     ASSERT_NO_FATAL_FAILURE(lose_blocks_of(node, value_of(7)));
     const uint64_t patience_us = cluster_->world().now_us() + 120 * kSecond;
-    while (count_unreadable(node) != 0 || !store(node).damaged().empty()) {
+    while (count_unreadable(node) != 0 || !store(node).damage().all().empty()) {
       ASSERT_LT(cluster_->world().now_us(), patience_us);
       pass(kSecond);
     }
-    EXPECT_GT(store(node).dropped_slots(), 0U);
+    EXPECT_GT(store(node).flusher().dropped_slots(), 0U);
     ASSERT_TRUE(checkpoint(node));
     cluster_->crash(node);
     pass(2 * kSecond);

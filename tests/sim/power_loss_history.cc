@@ -487,7 +487,7 @@ void PowerLossHistory::check_counts() {
     uint64_t counted = 0, counted_expiring = 0;
     for (const SimNode::Shard& shard : node_.shards()) {
       counted += shard.store->keys(db);
-      counted_expiring += shard.store->volatile_keys(db);
+      counted_expiring += shard.store->core().counters().volatile_keys(db);
     }
     if (keys == counted && expiring == counted_expiring) continue;
     fail(fmt::format("{} keys, {} with an expiry, are counted where there are {} and {}", counted,

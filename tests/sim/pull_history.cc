@@ -44,7 +44,7 @@ class PullHistory {
     cluster_.world().run_for(5 * kSecond);
     for (unsigned node = 0; node < kReplicas; ++node) {
       recorders_[node] = std::make_unique<Recorder>(*this, node);
-      store(node).set_observer(recorders_[node].get());
+      store(node).subscribe(storage::StoreEvent::local_change, *recorders_[node]);
     }
     // The first slot has keys of two databases.
     while (object::key_slot(std::to_string(tag_)) != object::key_slot("", 1)) ++tag_;
@@ -96,7 +96,7 @@ class PullHistory {
     fill_hash(0);
     start_pull(1, 0);
     // The field's range has been merged once a field behind it is here.
-    const storage::ElementTree order(store(1).collection_context());
+    const storage::ElementTree order(store(1).core().collection_context());
     wait_until([&] {
       const storage::Collection* const fields = hash_at(1);
       return fields != nullptr && order.order_of(fields->tree().at(fields->size() - 1).id) >
@@ -156,7 +156,7 @@ class PullHistory {
     std::string batch;
   };
   // Takes the place of the replicator.
-  struct Recorder final : storage::ChangeObserver {
+  struct Recorder final : storage::StoreSubscriber {
     Recorder(PullHistory& of, unsigned at) : history(of), node(at) {}
     void changed(const object::Change& change) override {
       object::ChangeWriter writer(history.cluster_.node(node).identity().actors);
@@ -213,7 +213,7 @@ class PullHistory {
         access.intern({idle}, [&](const auto& handles) {
           object::CausalContext dots;
           for (uint64_t n = 1; n < 1200; n += 2) dots.add({handles.value().front(), n});
-          if (!store(node).adopt_clock(slot_, dots)) fail("a clock is not adopted");
+          if (!store(node).merger().adopt_clock(slot_, dots)) fail("a clock is not adopted");
         });
       });
       wait_until([&] { return store(node).clocks().is_scattered(slot_); });
@@ -313,7 +313,7 @@ class PullHistory {
     if (what == 0) {
       object::SlotSet slots;
       slots.add(slot_);
-      to.flush(key.db, &slots);
+      to.flusher().flush(key.db, &slots);
     } else if (what < (is_hash ? 4U : 12U)) {
       if (storage::is_visible(entry)) to.remove(key, entry);
     } else if (is_hash && what < 20) {
@@ -330,7 +330,7 @@ class PullHistory {
   }
   static bool has_field(storage::ShardStore& in, const storage::Entry* entry, std::string_view id) {
     if (!storage::is_visible(entry)) return false;
-    const object::Object object = in.object_of(entry->state());
+    const object::Object object = in.core().values().object_of(entry->state());
     const object::Element* const field = object.find(id);
     return field != nullptr && !object::Object{{}, {*field}}.is_tombstone();
   }
@@ -358,7 +358,7 @@ class PullHistory {
     std::set<std::string> all;
     with_key(node, name, [&](storage::ShardStore& in, const object::Key& key) {
       if (in.find(key) == nullptr) return;
-      const object::Object object = in.object_of(in.find(key)->state());
+      const object::Object object = in.core().values().object_of(in.find(key)->state());
       for (const object::Element& element : object.elements) {
         for (const object::Version& version : element.versions) {
           const auto* const actor = cluster_.node(node).identity().actors.actor(version.dot.actor);

@@ -456,7 +456,7 @@ TEST_F(WalkTest, BeginsAgainWithAnotherLifeOfTheSource) {
 
 TEST_F(WalkTest, TakesWhatIsFlushedMeanwhile) {
   ASSERT_NO_FATAL_FAILURE(begin(22));
-  in_turn(from_, [this] { store(from_).flush(0); });
+  in_turn(from_, [this] { store(from_).flusher().flush(0); });
   ASSERT_NO_FATAL_FAILURE(finish());
   for (const std::string& name : names_) EXPECT_EQ(shown(2, name), "") << name;
 }
@@ -543,7 +543,7 @@ class History : public RepairTest {
     if (event < 60) {
       if (running(node)) command(node, names_[below(names_.size())]);
     } else if (event < 63) {
-      if (running(node)) in_turn(node, [this, node] { store(node).flush(0); });
+      if (running(node)) in_turn(node, [this, node] { store(node).flusher().flush(0); });
     } else if (event < 80) {
       auto slot = slots_.begin();
       std::advance(slot, below(slots_.size()));

@@ -190,7 +190,7 @@ class SegmentHistory {
     node_.checkpoint();
     const uint64_t rows = node_.rows().statistics().rows;
     if (rows != 0 && violation_.empty()) violation_ = fmt::format("{} rows are left", rows);
-    const uint64_t dirty = node_.store().dirty_bytes();
+    const uint64_t dirty = node_.store().core().counters().dirty_bytes();
     if (dirty != 0 && violation_.empty()) violation_ = fmt::format("{} bytes are dirty", dirty);
   }
 

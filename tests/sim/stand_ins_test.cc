@@ -135,7 +135,7 @@ TEST_F(StandIns, HandOverWhatBothSidesOfACutTook) {
   wait_s(90);
   for (const unsigned node : others_) {
     for (auto& shard : cluster_.node(node).shards()) {
-      EXPECT_FALSE(shard.store->has_keys(cluster_.slot_of("{t}"))) << node;
+      EXPECT_FALSE(shard.store->core().has_keys(cluster_.slot_of("{t}"))) << node;
     }
   }
   expect_everywhere({"GET", "cart:{t}"}, bulk("102"));

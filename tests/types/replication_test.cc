@@ -213,7 +213,7 @@ class Simulation {
 
   void flush(unsigned index) {
     Replica& replica = *rig_.replicas[index];
-    replica.in_turn([&] { replica.store().flush(0); });
+    replica.in_turn([&] { replica.store().flusher().flush(0); });
     for (const std::string& name : names_) rig_.check(index, name);
   }
 
@@ -416,7 +416,7 @@ TEST_F(ThreeReplicasTest, AFlushKeepsWhatAKeyHasSeenAheadOfTheClock) {
   set(0, "1");
   set(0, "2");
   rig_.deliver(1, 1);
-  at(1).in_turn([&] { at(1).store().flush(0); });
+  at(1).in_turn([&] { at(1).store().flusher().flush(0); });
   rig_.check(1, kName);
   at(1).restart();
   rig_.deliver(0, 1);
@@ -431,7 +431,7 @@ TEST_F(ThreeReplicasTest, AFlushKeepsWhatAKeyOnDiskHasSeenAheadOfTheClock) {
     rig_.deliver(first + 1, 1);
     squeeze(1);
     if (restart) at(1).restart();
-    at(1).in_turn([&] { at(1).store().flush(0); });
+    at(1).in_turn([&] { at(1).store().flusher().flush(0); });
     rig_.check(1, kName);
     squeeze(1);
     if (restart) at(1).restart();
@@ -456,7 +456,7 @@ TEST_F(ThreeReplicasTest, AClockThatWasAdoptedStaysSo) {
   at(1).in_turn([&] {
     const object::Actor first{rig_.actors.actor(object::ActorId{0})->node, 1};
     const object::ActorId actor = *at(1).actors().find(first);
-    EXPECT_TRUE(at(1).store().adopt_clock(slot, object::CausalContext::up_to({actor, 2})));
+    EXPECT_TRUE(at(1).store().merger().adopt_clock(slot, object::CausalContext::up_to({actor, 2})));
   });
   EXPECT_TRUE(covers());
   at(1).restart();
@@ -469,13 +469,13 @@ TEST_F(ThreeReplicasTest, AClockThatWasAdoptedStaysSo) {
   EXPECT_EQ(get(1), "2");
   at(1).in_turn([&] {
     const object::Dot lost{at(1).store().shape().actor, 1};
-    EXPECT_FALSE(at(1).store().adopt_clock(slot, object::CausalContext::up_to(lost)));
+    EXPECT_FALSE(at(1).store().merger().adopt_clock(slot, object::CausalContext::up_to(lost)));
   });
 }
 
 TEST_F(ThreeReplicasTest, AFlushOutlivesTheJournalThatBroughtIt) {
   set(0, "value");
-  at(0).in_turn([&] { at(0).store().flush(0); });
+  at(0).in_turn([&] { at(0).store().flusher().flush(0); });
   rig_.deliver(1, 1);
   at(1).restart();
   at(1).finish_checkpoint();
@@ -489,7 +489,7 @@ TEST_F(ThreeReplicasTest, WhatFlushesCoveredIsKeptAndReachesWhoMissedThem) {
   const uint16_t slot = object::key_slot(kName);
   set(0, "value");
   for (const unsigned to : {1U, 2U}) rig_.deliver(0, to);
-  at(0).in_turn([&] { at(0).store().flush(0); });
+  at(0).in_turn([&] { at(0).store().flusher().flush(0); });
   rig_.deliver(1, 1);
   for (const unsigned from : {0U, 1U}) {
     EXPECT_FALSE(at(from).flushes_of(slot).empty());
@@ -516,8 +516,8 @@ TEST_F(ThreeReplicasTest, WhatFlushesCoveredIsKeptAndReachesWhoMissedThem) {
 
 TEST_F(ThreeReplicasTest, ALoneNodeKeepsNothingOfFlushes) {
   set(0, "value");
-  at(0).in_turn([&] { at(0).store().flush(0); });
-  at(0).store().set_observer(nullptr);
+  at(0).in_turn([&] { at(0).store().flusher().flush(0); });
+  at(0).store().unsubscribe(storage::StoreEvent::local_change, at(0));
   at(0).store().set_keeps_tombstones(false);
   at(0).finish_checkpoint();
   EXPECT_TRUE(at(0).flushes_of(object::key_slot(kName)).empty());
@@ -528,7 +528,7 @@ TEST_F(ThreeReplicasTest, ALoneNodeKeepsNothingOfFlushes) {
 TEST_F(ThreeReplicasTest, AFlushWaitsForColdKeysThatItDoesNotCover) {
   set(0, "covered");
   rig_.deliver(0, 1);
-  at(0).in_turn([&] { at(0).store().flush(0); });
+  at(0).in_turn([&] { at(0).store().flusher().flush(0); });
   set(1, "concurrent");
   squeeze(1);
   auto reader = object::ChangeReader::open(rig_.batches[1]).value();
@@ -536,7 +536,7 @@ TEST_F(ThreeReplicasTest, AFlushWaitsForColdKeysThatItDoesNotCover) {
   for (const auto& actor : reader.actors()) handles.push_back(at(1).actors().intern(actor));
   object::Change flush;
   ASSERT_TRUE(reader.next(handles, flush).value());
-  at(1).in_turn([&] { EXPECT_FALSE(at(1).store().apply(flush)); });
+  at(1).in_turn([&] { EXPECT_FALSE(at(1).store().merger().apply(flush)); });
   EXPECT_EQ(get(1), "concurrent");
   rig_.deliver(1, 1);
   EXPECT_EQ(get(1), "concurrent");
@@ -569,9 +569,9 @@ TEST_F(ThreeReplicasTest, MalformedDeltasChangeNothing) {
   change.slot = object::key_slot(kName);
   change.dot = {object::ActorId{1}, 9};
   change.payload = "nonsense";
-  at(0).in_turn([&] { EXPECT_FALSE(at(0).store().apply(change)); });
+  at(0).in_turn([&] { EXPECT_FALSE(at(0).store().merger().apply(change)); });
   change.kind = object::ChangeKind::flush;
-  at(0).in_turn([&] { EXPECT_FALSE(at(0).store().apply(change)); });
+  at(0).in_turn([&] { EXPECT_FALSE(at(0).store().merger().apply(change)); });
   EXPECT_EQ(get(0), "value");
 }
 

@@ -204,7 +204,7 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
     promises_.applied(change, from.node, from.repairs);
   }
 
-  using Removal = storage::ShardStore::Removal;
+  using Removal = storage::Removal;
   bool may_remove(uint16_t slot, Removal why);
   void serve_promises();
   void report_liveness();

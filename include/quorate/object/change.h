@@ -14,7 +14,7 @@
 //   state    A whole object, for a replica that may have missed any of its changes. The payload is
 //            Delta::encode() of the full object. Its dots are those that the sender has applied and
 //            knows to belong to this key. Unlike a delta, it is merged even if the receiver's clock
-//            covers those dots (see storage::ShardStore::state_of).
+//            covers those dots (see storage::Merger::state_of).
 //   whole    A state whose causal context is exactly the sender's slot clock.
 //   flush    Removes from (slot, db) all that the payload, a CausalContext::encode(), covers.
 //   flushes  The combined effect of any number of flushes, for a replica that may have missed any

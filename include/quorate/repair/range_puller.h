@@ -1,6 +1,6 @@
 // RangePuller runs anti-entropy for single large keys of this shard: it pulls the ranges that
 // differ from another replica (docs/internals/merging.md, "Ranges"). It is used for the keys that
-// ShardStore::state_of() only announces.
+// Merger::state_of() only announces.
 //
 // A successful pull has the effect of merging the source's state of the key from some time after
 // pull() was called, and the result is in the journal. A failed pull keeps what it has merged. Each
@@ -25,7 +25,7 @@ namespace quorate::repair {
 
 class RangeTransfer;
 
-class RangePuller final : private storage::MergeListener {
+class RangePuller final : private storage::StoreSubscriber {
  public:
   // Receives the source's causal context of the key.
   using Done = std::move_only_function<void(runtime::Result<object::CausalContext>)>;

@@ -36,7 +36,7 @@ class RangeSource {
   // Probes whether the node supports range transfers, and assumes that it does until it responds.
   // Meanwhile an older node rejects a batch with an announcement as malformed, and retries.
   void on_connected(const object::NodeId& node);
-  storage::ShardStore::Ranges ranges_for(const object::NodeId& node) const;
+  storage::Merger::Ranges ranges_for(const object::NodeId& node) const;
 
   const Statistics& statistics() const { return statistics_; }
 

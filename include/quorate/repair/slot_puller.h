@@ -29,7 +29,7 @@ namespace quorate::repair {
 class LocalKeys;
 class PageFetcher;
 
-class SlotPuller final : private storage::MergeListener {
+class SlotPuller final : private storage::StoreSubscriber {
  public:
   using Done = std::move_only_function<void(runtime::Status)>;
 

@@ -130,7 +130,7 @@ ShardStats shard_stats(ShardEngine& engine) {
   count_client_buffers(engine, stats);
   if (engine.clustered()) stats.cluster = engine.shard_cluster()->stats();
   stats.siblings_seen = engine.coordinator().keys().siblings_seen();
-  stats.dirty_bytes = store.dirty_bytes();
+  stats.dirty_bytes = store.core().counters().dirty_bytes();
   stats.cold_keys = store.cold_rows();
   stats.table_bytes = store.table().memory_bytes();
   stats.journal_bytes = written.bytes;

@@ -181,7 +181,7 @@ std::optional<DumpOptions> dump_options(Args args) {
 bool is_large_collection(CommandContext& context, const KeyRef& key) {
   const storage::Collection* const elements = key.entry->collection();
   return key.type() != storage::ElementType::string && elements != nullptr &&
-         context.engine.store().is_large(*elements);
+         context.engine.store().core().is_large(*elements);
 }
 
 RdbKey file_key(const KeyRef& key, RdbEncoding encoding) {

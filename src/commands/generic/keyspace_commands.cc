@@ -209,7 +209,7 @@ void flush_shard(ShardEngine& engine, const Databases& databases, const object::
       if (engine.store().shape().owns(slot)) engine.shard_cluster()->replicator().rely(slot);
     });
   }
-  for (const uint16_t db : databases) engine.store().flush(db, slots);
+  for (const uint16_t db : databases) engine.store().flusher().flush(db, slots);
   const uint64_t end = engine.store().journal().end_position();
   engine.key_waits().wake_all();
   if (engine.key_waits().ready()) engine.loop().post([&engine] { engine.key_waits().serve(); });

@@ -7,7 +7,7 @@ namespace quorate::coordinator {
 ShardCoordinator::ShardCoordinator(runtime::Loop& loop, storage::ShardStore& store,
                                    const object::ActorTable& actors)
     : loop_(loop), store_(store), keys_(store, actors) {
-  store.take_turns_by([this](uint16_t slot, runtime::Task task) {
+  store.pins().set_run_locked([this](uint16_t slot, runtime::Task task) {
     lock_table_.arrive([this, slot, task = std::move(task)]() mutable {
       lock_table_.acquire(slot, {}, [this, slot, task = std::move(task)]() mutable {
         task();

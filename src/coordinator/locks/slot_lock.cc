@@ -67,7 +67,7 @@ void SlotLock::acquire_next(Visit& visit) {
   if (visit.acquired == visit.slots.size()) return load_all(visit);
   const uint16_t slot = visit.slots[visit.acquired++];
   visit.shard->lock_table().acquire(slot, visit.keys, [self = shared_from_this(), &visit, slot] {
-    visit.shard->store().pin(slot);
+    visit.shard->store().pins().pin(slot);
     self->acquire_next(visit);
   });
 }
@@ -77,7 +77,7 @@ void SlotLock::load_all(Visit& visit) {
   if (writes_ && !store.write_refusal().empty()) {
     visit.status = std::unexpected(runtime::Error{EROFS, store.write_refusal()});
   }
-  if (all_slots_) store.begin_part(transaction_id_);
+  if (all_slots_) store.log().begin_part(transaction_id_);
   visit.loading = 1;
   const auto one_loaded = [this, &visit] {
     if (--visit.loading == 0) visit_next(*visit.shard);
@@ -120,17 +120,17 @@ bool SlotLock::end(bool changed) {
   // The reply is sent once one journal records the end of the transaction, and that is the
   // origin's.
   if (changed && transaction_id_ != 0 && !on_connection_shard)
-    origin_.store().end_transaction(transaction_id_);
+    origin_.store().log().end_transaction(transaction_id_);
   return changed;
 }
 
 void SlotLock::release(Visit& visit, bool changed) {
   ShardCoordinator& shard = *visit.shard;
-  if (all_slots_) changed = shard.store().end_part() || changed;
-  if (changed && transaction_id_ != 0) shard.store().end_transaction(transaction_id_);
+  if (all_slots_) changed = shard.store().log().end_part() || changed;
+  if (changed && transaction_id_ != 0) shard.store().log().end_transaction(transaction_id_);
   if (all_slots_) return shard.lock_table().release_all();
   for (const uint16_t slot : visit.slots) {
-    shard.store().unpin(slot);
+    shard.store().pins().unpin(slot);
     if (visit.kept.empty()) shard.lock_table().release(slot);
   }
   shard.lock_table().let_go(visit.kept);

@@ -92,8 +92,8 @@ uint64_t QuorumReads::digest_of(const object::Key& key) const {
   if (const uint64_t shown = store.digest_of(*entry); shown != 0) return shown;
   // A key that was flushed, or whose tombstone is no longer needed, may be a tombstone on one
   // replica and absent on another. Both must have the same digest.
-  const bool needless =
-      store.flushes_cover(key.slot, key.db, entry->dot()) || !store.keeps(key.slot, *entry);
+  const bool needless = store.contexts().flushes_cover(key.slot, key.db, entry->dot()) ||
+                        !store.tombstones().keeps(key.slot, *entry);
   return needless ? 0 : parts_.actors.digest(entry->dot());
 }
 
@@ -346,8 +346,8 @@ std::optional<object::Change> QuorumReads::state_of(const object::Key& key, cons
                                                     std::string& scratch) const {
   const storage::ShardStore& store = parts_.coordinator.store();
   try {
-    auto change = store.state_of(key, scratch, parts_.range_source.ranges_for(to));
-    return change ? change : store.flushes_of(key.slot, key.db, scratch);
+    auto change = store.merger().state_of(key, scratch, parts_.range_source.ranges_for(to));
+    return change ? change : store.contexts().flushes_of(key.slot, key.db, scratch);
   } catch (const storage::UnreadableSegment&) {
     return std::nullopt;  // the digests keep differing
   }

@@ -115,7 +115,7 @@ object::SlotSet ReadLeaseGrantor::grantable(const NodeId& to, object::SlotSet sl
   const ClusterView::Place place = view_->find(to);
   object::SlotSet shared;
   slots.for_each([&](uint16_t slot) {
-    if (view_->holds(slot, place) && !parts_.store.is_damaged(slot)) shared.add(slot);
+    if (view_->holds(slot, place) && !parts_.store.damage().is_damaged(slot)) shared.add(slot);
   });
   return shared;
 }

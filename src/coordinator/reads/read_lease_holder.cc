@@ -112,7 +112,7 @@ bool ReadLeaseHolder::may_read(const object::Key& key, uint64_t now_us) {
   return (now_us < lease->until_us || runtime::mutant(runtime::Mutant::read_lease_for_ever)) &&
          lease->held.contains(key.slot) &&
          (!lease->is_pending(key.hash) || runtime::mutant(runtime::Mutant::pending_key_read)) &&
-         !parts_.store.is_damaged(key.slot) && !expires_soon(key) &&
+         !parts_.store.damage().is_damaged(key.slot) && !expires_soon(key) &&
          !view_->conflict_policies().sloppy(key.name);
 }
 

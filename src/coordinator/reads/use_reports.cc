@@ -99,8 +99,8 @@ void UseReports::send_batch() {
   batch_.clear();
   names_.clear();
   indexes_.clear();
-  const uint64_t created =
-      store_.created_keys() - std::exchange(created_keys_, store_.created_keys());
+  const uint64_t created = store_.core().counters().created_keys() -
+                           std::exchange(created_keys_, store_.core().counters().created_keys());
   prompt_keys_ = kPromptKeys + (evicts_by_lru() ? kPromptKeysPerCreatedKey * created : 0);
 }
 

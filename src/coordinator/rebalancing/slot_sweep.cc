@@ -76,14 +76,15 @@ bool SlotSweep::all_healthy() const {
 
 void SlotSweep::tick() {
   // Retry the slots that were dropped because of damage and have not been pulled yet.
-  for (const auto& [slot, lost] : std::vector(store_.damaged().begin(), store_.damaged().end())) {
+  for (const auto& [slot, lost] :
+       std::vector(store_.damage().all().begin(), store_.damage().all().end())) {
     if (lost && view_ != nullptr && held_here(slot)) renew_(slot);
   }
   apply_settings();
   if (!all_healthy() || !regular_.round.expired()) return regular_.noted.clear();
   if (!regular_.noted.empty()) send_round(regular_);
   note_slots();
-  const auto is_damaged = [this](const auto& of) { return store_.is_damaged(of.slot); };
+  const auto is_damaged = [this](const auto& of) { return store_.damage().is_damaged(of.slot); };
   const bool urgent = std::ranges::any_of(regular_.noted, is_damaged);
   if (urgent && regular_.round.expired()) send_round(regular_);
 }
@@ -102,9 +103,10 @@ void SlotSweep::note_slots() {
        --left) {
     const uint16_t slot = next_slot_of(regular_);
     const storage::SlotClocks& clocks = store_.clocks();
-    const bool wanted = held_here(slot) ? has_tombstones(slot, kWorthReading)
-                                        : store_.has_keys(slot) || !clocks.clock(slot).empty();
-    if (wanted || store_.is_damaged(slot)) noted.push_back({slot, clocks.clock(slot)});
+    const bool wanted = held_here(slot)
+                            ? has_tombstones(slot, kWorthReading)
+                            : store_.core().has_keys(slot) || !clocks.clock(slot).empty();
+    if (wanted || store_.damage().is_damaged(slot)) noted.push_back({slot, clocks.clock(slot)});
   }
 }
 
@@ -119,7 +121,8 @@ void SlotSweep::apply_settings() {
 
 void SlotSweep::tick_cache() {
   const uint64_t slots = store_.shape().slots();
-  const uint64_t changes = store_.changes() - std::exchange(cache_changes_, store_.changes());
+  const uint64_t changes =
+      store_.log().changes() - std::exchange(cache_changes_, store_.log().changes());
   const uint64_t changes_per_pass = store_.memory_bytes_max() / kCacheBytesPerChange + 1;
   cache_slots_due_ += slots / kCacheTicksPerPass + 1 + changes * slots / changes_per_pass;
   cache_slots_due_ = std::min(cache_slots_due_, slots);
@@ -137,7 +140,8 @@ void SlotSweep::note_cache_slots() {
   for (; cache_slots_due_ > 0 && cache_.noted.size() < repair::kComparedSlotsMax;
        --cache_slots_due_) {
     const uint16_t slot = next_slot_of(cache_);
-    if (held_here(slot) && !store_.is_damaged(slot) && has_tombstones(slot, kWorthWalking)) {
+    if (held_here(slot) && !store_.damage().is_damaged(slot) &&
+        has_tombstones(slot, kWorthWalking)) {
       cache_.noted.push_back({slot, store_.clocks().clock(slot)});
     }
   }
@@ -168,7 +172,7 @@ void SlotSweep::send_round(Series& series) {
   std::ranges::sort(slots, {}, &repair::SlotClock::slot);
   for (repair::SlotClock& of : slots) {
     // It must be current.
-    if (store_.is_damaged(of.slot)) of.clock = store_.clocks().clock(of.slot);
+    if (store_.damage().is_damaged(of.slot)) of.clock = store_.clocks().clock(of.slot);
   }
   const std::string request = encode_compare(slots, actors_, repair::Lacking::asked);
   const auto round = std::make_shared<Round>();
@@ -225,7 +229,7 @@ void SlotSweep::keep_slots_with_late_changes(Round& round, const repair::Compare
   for (const repair::SlotClock& of : ahead.slots) {
     const auto at = std::ranges::lower_bound(round.slots, of.slot, {}, &repair::SlotClock::slot);
     if (at == round.slots.end() || at->slot != of.slot) continue;
-    if (!held_here(of.slot) || store_.is_damaged(of.slot)) continue;
+    if (!held_here(of.slot) || store_.damage().is_damaged(of.slot)) continue;
     if (!repair::has_all(store_, of, handles))
       round.may_sweep[static_cast<size_t>(at - round.slots.begin())] = false;
   }
@@ -245,18 +249,18 @@ void SlotSweep::sweep(const std::shared_ptr<Round>& round) {
   const bool changed = round->ring_digest != view_->ring_digest() || !all_healthy();
   if (round->next == round->slots.size() || changed) return;
   const repair::SlotClock& of = round->slots[round->next++];
-  const bool damaged = store_.is_damaged(of.slot);
+  const bool damaged = store_.damage().is_damaged(of.slot);
   if (damaged || !held_here(of.slot)) {
     const bool same = store_.clocks().clock(of.slot) == of.clock;
     if (held_here(of.slot)) {
-      if (same && !store_.stays(of.slot)) renew_(of.slot);
+      if (same && !store_.pins().in_use(of.slot)) renew_(of.slot);
     } else if (same) {
-      store_.drop_slot(of.slot);
-      store_.mended(of.slot);
+      store_.flusher().drop_slot(of.slot);
+      store_.damage().note_repaired(of.slot);
     }
     return sweep_in_new_turn(round);
   }
-  store_.forget_removals(of.slot, of.clock, [this, &of, round](size_t kept) {
+  store_.tombstones().reap(of.slot, of.clock, [this, &of, round](size_t kept) {
     swept_[of.slot / store_.shape().shards] = {
         dots_in(of.clock), static_cast<uint32_t>(kept),
         static_cast<uint32_t>(store_.statistics().checkpoints_completed)};

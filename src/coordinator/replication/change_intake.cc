@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "quorate/runtime/assert.h"
+#include "quorate/storage/store/portion_load.h"
 
 namespace quorate::coordinator {
 
@@ -144,7 +145,7 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
 
   void apply_flush(const object::Change& change) {
     const bool waits = intake_.must_wait(change, from_);
-    if (!waits && !intake_.store().flush_needs_keys(change)) {
+    if (!waits && !intake_.store().flusher().needs_keys(change)) {
       return keep_first_error(intake_.apply(from_, change, 0));
     }
     ++missing_;
@@ -215,7 +216,7 @@ void ChangeIntake::apply_batch(const ChangeSender& from, std::string_view batch,
 runtime::Status ChangeIntake::apply(const ChangeSender& from, const object::Change& change,
                                     uint64_t hash, bool all_loaded) {
   const uint64_t position = store().journal().end_position();
-  auto status = store().apply(change, all_loaded);
+  auto status = store().merger().apply(change, all_loaded);
   if (status) on_applied_(change, hash, from, store().journal().end_position() != position);
   return status;
 }
@@ -242,13 +243,13 @@ void ChangeIntake::queue_flush(Flush flush) {
 
 void ChangeIntake::next_flush() {
   QUORATE_ASSERT(flushing_ && !flushes_.empty());
-  store().pin(flushes_.front()->kept->change.slot);
+  store().pins().pin(flushes_.front()->kept->change.slot);
   load_for_flush(0);
 }
 
 void ChangeIntake::load_for_flush(uint64_t from) {
   const object::Change& flush = flushes_.front()->kept->change;
-  store().load_portion(flush.slot, flush.db, from, [this](const auto& portion) {
+  storage::load_portion(store(), flush.slot, flush.db, from, [this](const auto& portion) {
     if (!portion) return flush_loaded(std::unexpected(portion.error()));
     if (portion->end) return load_for_flush(*portion->end);
     flush_loaded({});
@@ -260,7 +261,7 @@ void ChangeIntake::flush_loaded(const runtime::Status& status) {
   const object::Change& change = flush->kept->change;
   // All keys that can be read are in memory now.
   runtime::Status applied = status ? apply(flush->from, change, 0, true) : status;
-  store().unpin(change.slot);
+  store().pins().unpin(change.slot);
   flush->done(std::move(applied));
   flushes_.pop_front();
   // The next flush starts in a new turn, so that the keys loaded for this one can leave memory

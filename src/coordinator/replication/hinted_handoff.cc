@@ -10,7 +10,7 @@ std::vector<uint64_t> HintedHandoff::count_hints(const ClusterView& view) const 
   for (unsigned number = store_.shape().shard; number < object::kSlots;
        number += store_.shape().shards) {
     const auto slot = static_cast<uint16_t>(number);
-    const uint64_t keys = view.holds(slot, view.self()) ? 0 : store_.count_keys(slot);
+    const uint64_t keys = view.holds(slot, view.self()) ? 0 : store_.core().count_keys(slot);
     if (keys == 0) continue;
     for (const ClusterView::Place place : view.replicas(slot)) hints[place] += keys;
   }

@@ -25,8 +25,8 @@ constexpr size_t kCreatedBuckets = 65'536;
 
 KeyRef KeySpace::open(const object::Key& key, Touch touch) {
   KeyRef ref{key, nullptr, false};
-  if (store_.is_preparing()) [[unlikely]]
-    store_.use_in_prepare(key);
+  if (store_.preparer().is_preparing()) [[unlikely]]
+    store_.preparer().use(key);
   ref.entry = store_.find(key);
   if (ref.entry == nullptr) return ref;
   if (ref.entry->live_at(due_ms())) [[likely]] {
@@ -80,17 +80,17 @@ std::string_view KeySpace::text(const storage::EntryState& state, std::string& s
 }
 
 void KeySpace::tell_of_changes(KeyListener& listener) {
-  if (listeners_.empty()) {
-    store_.tell_of_losses([this](const object::Key& key, storage::ShardStore::Loss loss) {
-      for (KeyListener* const each : listeners_) each->lost(key, loss);
-    });
-  }
+  store_.subscribe(storage::StoreEvent::loss, *this);
   listeners_.push_back(&listener);
 }
 
 void KeySpace::stop_telling(KeyListener& listener) {
   std::erase(listeners_, &listener);
-  if (listeners_.empty()) store_.tell_of_losses(nullptr);
+  if (listeners_.empty()) store_.unsubscribe(storage::StoreEvent::loss, *this);
+}
+
+void KeySpace::will_lose(const object::Key& key, storage::Loss loss) {
+  for (KeyListener* const each : listeners_) each->lost(key, loss);
 }
 
 void KeySpace::put(KeyRef& ref, std::string_view payload, uint64_t expiry_ms, Form form) {
@@ -122,7 +122,7 @@ void KeySpace::copy(const KeyRef& from, KeyRef& to) {
   if (!store_.replicated() && elements(from).full_bytes() <= kRecordedWholeBytes &&
       elements(from).is_simple()) {
     note_if_new(to);
-    refresh(to, store_.put_copy(to.key, to.entry, elements(from), expiry_ms));
+    refresh(to, store_.collections().put_copy(to.key, to.entry, elements(from), expiry_ms));
     return tell(to.key);
   }
   visit(from, [&](const storage::ElementView& element) {
@@ -141,7 +141,7 @@ void KeySpace::rename(KeyRef& from, KeyRef& to) {
   const bool at_once =
       !store_.replicated() && moved != nullptr && moved->full_bytes() <= kRecordedWholeBytes;
   storage::Entry* const renamed =
-      !at_once ? nullptr : store_.rename(from.key, from.entry, to.key, to.entry);
+      !at_once ? nullptr : store_.collections().rename(from.key, from.entry, to.key, to.entry);
   if (renamed == nullptr) {
     copy(from, to);
     return remove(from);
@@ -160,14 +160,14 @@ object::Object KeySpace::object(const KeyRef& ref) const {
                                 object::Blob::make(text(ref, scratch)), ref.expiry_ms())
         .change;
   }
-  object::Object object = store_.object_of(ref.entry->state());
+  object::Object object = store_.core().values().object_of(ref.entry->state());
   if (object::count_values(object) > 1) ++siblings_seen_;
   return object;
 }
 
 object::CausalContext KeySpace::seen(const KeyRef& ref) const {
   if (ref.entry == nullptr) return {};
-  const object::Object object = store_.object_of(ref.entry->state());
+  const object::Object object = store_.core().values().object_of(ref.entry->state());
   object::CausalContext seen = object.seen;
   seen.add(ref.entry->dot());
   for (const object::Element& element : object.elements) {
@@ -189,14 +189,15 @@ void KeySpace::put_beside(KeyRef& ref, std::string_view payload, uint64_t expiry
                           const object::CausalContext& seen) {
   join_unless_seen(ref, seen);
   note_if_new(ref);
-  ref.entry = store_.put_beside(ref.key, ref.entry, {Form::raw, expiry_ms, payload}, seen);
+  ref.entry =
+      store_.objects().put_beside(ref.key, ref.entry, {Form::raw, expiry_ms, payload}, seen);
   ref.exists = ref.entry->live_at(due_ms());
   tell(ref.key);
 }
 
 void KeySpace::remove_seen(KeyRef& ref, const object::CausalContext& seen) {
   join_unless_seen(ref, seen);
-  ref.entry = store_.remove_seen(ref.key, ref.entry, seen);
+  ref.entry = store_.objects().remove_seen(ref.key, ref.entry, seen);
   ref.exists = ref.entry != nullptr && ref.entry->live_at(due_ms());
   tell(ref.key);
 }
@@ -252,7 +253,7 @@ void KeySpace::refresh(KeyRef& ref, storage::Entry* entry) const {
 
 const storage::Collection& KeySpace::elements(const KeyRef& ref) const {
   if (const storage::Collection* const stored = ref.entry->collection()) return *stored;
-  if (ref.unpacked == nullptr) ref.unpacked = store_.unpack(state(ref).payload);
+  if (ref.unpacked == nullptr) ref.unpacked = store_.core().unpack(state(ref).payload);
   return *ref.unpacked;
 }
 
@@ -320,7 +321,7 @@ void KeySpace::keep_elements(KeyRef& ref, const std::vector<std::string>& ids) {
   if (const auto expiry = all.find(storage::Collection::kExpiryId)) {
     rest.set(storage::Collection::kExpiryId, *expiry);
   }
-  refresh(ref, store_.put_copy(ref.key, ref.entry, rest, ref.expiry_ms()));
+  refresh(ref, store_.collections().put_copy(ref.key, ref.entry, rest, ref.expiry_ms()));
   tell(ref.key);
 }
 

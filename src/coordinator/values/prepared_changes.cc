@@ -36,10 +36,10 @@ void PreparedChanges::used(const object::Key& key) {
   const storage::Collection* const elements = entry == nullptr ? nullptr : entry->collection();
   if (elements != nullptr && of.applied > elements->tree().size()) {
     resume_work_ += elements->tree().size();
-    store_.lend(key, nullptr, {});
+    store_.preparer().lend(key, nullptr, {});
   }
   for (const size_t i : of.changes) {
-    const auto applied = store_.apply(changes_[i].change);
+    const auto applied = store_.merger().apply(changes_[i].change);
     assert(applied);
     static_cast<void>(applied);
   }
@@ -47,9 +47,10 @@ void PreparedChanges::used(const object::Key& key) {
 
 void PreparedChanges::lend_kept(const object::Key& key, storage::OwnedEntry entry) {
   SlotState& slot = slots_[key.slot];
-  if (std::exchange(slot.step, steps_) == steps_) return store_.lend(key, std::move(entry), {});
+  if (std::exchange(slot.step, steps_) == steps_)
+    return store_.preparer().lend(key, std::move(entry), {});
   resume_work_ += slot.dots.runs().size();
-  store_.lend(key, std::move(entry), slot.dots);
+  store_.preparer().lend(key, std::move(entry), slot.dots);
 }
 
 void PreparedChanges::changed(const object::Change& change) {
@@ -71,7 +72,7 @@ void PreparedChanges::given_back(const object::Key& key, storage::OwnedEntry ent
 }
 
 void PreparedChanges::end() {
-  store_.end_prepare();
+  store_.preparer().end();
   // In this order, each dot extends the last run or starts a new one.
   std::ranges::sort(newly_kept_);
   std::map<uint16_t, object::CausalContext> by_slot;

@@ -33,8 +33,8 @@ void Availability::set_busy(std::string_view killer) {
 void Availability::update() {
   update_refusals();
   const bool replica = engine_.role().is_replica();
-  engine_.store().keep_all(replica || (loader_ != 0 && !recovering_));
-  engine_.store().hide_due(replica);
+  engine_.store().removals().suspend(replica || (loader_ != 0 && !recovering_));
+  engine_.store().removals().hide_expired(replica);
 }
 
 }  // namespace quorate::redis

@@ -16,7 +16,7 @@ bool counts_own_key(const storage::ShardStore& store, uint16_t db, const object:
 
 KeyCounts count_keys(const storage::ShardStore& store, uint16_t db, const object::SlotSet* slots) {
   const uint64_t own = counts_own_key(store, db, slots) ? 1 : 0;
-  if (slots == nullptr) return {store.keys(db) - own, store.volatile_keys(db)};
+  if (slots == nullptr) return {store.keys(db) - own, store.core().counters().volatile_keys(db)};
   KeyCounts counts;
   if (store.keys(db) == 0) return counts;
   const auto& shape = store.shape();

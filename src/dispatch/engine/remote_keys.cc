@@ -144,7 +144,7 @@ coordinator::KeyRef RemoteKeys::open(size_t i, const object::Key& key,
   const auto row =
       remote.entry == nullptr && !bytes.empty() ? storage::decode_row_entry(bytes) : std::nullopt;
   if (row && !row->state.compressed) {
-    remote.entry.reset(store.make_entry(key.name, row->state));
+    remote.entry.reset(store.core().make_entry(key.name, row->state));
     storage::Collection* const elements = remote.entry->collection();
     if (remote.away != Away::yes) {
       remote.elements = bytes;

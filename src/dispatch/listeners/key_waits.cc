@@ -57,7 +57,7 @@ void KeyWaits::changed(const object::Key& key) {
 }
 
 // This may be called in the middle of a command or outside any, so serving is posted as a task.
-void KeyWaits::lost(const object::Key& key, storage::ShardStore::Loss /*loss*/) {
+void KeyWaits::lost(const object::Key& key, storage::Loss /*loss*/) {
   changed(key);
   if (ready()) loop_.post([this] { serve(); });
 }

@@ -205,8 +205,8 @@ void KeyEvents::tell(const CommandSpec& spec, Args args) {
   }
 }
 
-void KeyEvents::lost(const object::Key& key, storage::ShardStore::Loss loss) {
-  using Loss = storage::ShardStore::Loss;
+void KeyEvents::lost(const object::Key& key, storage::Loss loss) {
+  using Loss = storage::Loss;
   const char event_class = loss == Loss::expired ? 'x' : loss == Loss::evicted ? 'e' : 'h';
   if (!is_enabled(event_class)) return;
   tell({key, std::string(key.name)},

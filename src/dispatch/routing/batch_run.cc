@@ -266,9 +266,9 @@ void BatchRun::start_chain(size_t first) {
 void BatchRun::await_admission(size_t first, Need need) {
   // The captures are narrowed so that the callback needs no allocation.
   auto run = [self = shared_from_this(), first = static_cast<uint32_t>(first), need,
-              dropped =
-                  static_cast<uint16_t>(engine_.store().dropped_slots())](const auto& status) {
-    const auto now = static_cast<uint16_t>(self->engine_.store().dropped_slots());
+              dropped = static_cast<uint16_t>(engine_.store().flusher().dropped_slots())](
+                 const auto& status) {
+    const auto now = static_cast<uint16_t>(self->engine_.store().flusher().dropped_slots());
     // A slot was dropped meanwhile, perhaps with what admission has read.
     if (status && now != dropped) return self->start_chain(first);
     self->run_chain(first, status, need);

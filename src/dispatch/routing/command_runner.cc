@@ -76,7 +76,7 @@ void CommandRunner::run(const Request& request, OutputBuffer& out, ClientState* 
   const unsigned weight = request.by_internal_client ? 0 : times_.weight(spec, request.args.size());
   const uint64_t began_us = weight == 0 ? 0 : times_.now_us();
   ++depth_;
-  store_.forget_expanded();
+  store_.core().values().forget_expanded();
   if (engine_.role().observes_requests()) [[unlikely]]
     engine_.role().observe(request);
   try {
@@ -105,7 +105,7 @@ void CommandRunner::end_running(const Request& request) {
   if (keys_.has_told()) [[unlikely]]
     notify_listeners(request);
   if (depth_ != 0) return;
-  if (key_waits_.ready() && !store_.is_preparing()) [[unlikely]]
+  if (key_waits_.ready() && !store_.preparer().is_preparing()) [[unlikely]]
     key_waits_.serve();
   if (subscriptions_.has_messages()) [[unlikely]]
     subscriptions_.deliver();
@@ -116,7 +116,7 @@ void CommandRunner::notify_listeners(const Request& request) {
   if (depth_ != 0) return;
   TrackingFeed& feed = engine_.tracking_feed();
   if (feed.pending()) {
-    store_.is_preparing() ? feed.forget() : feed.command_ended(request.origin);
+    store_.preparer().is_preparing() ? feed.forget() : feed.command_ended(request.origin);
   }
   keys_.forget_told();
 }

@@ -514,7 +514,7 @@ void ScriptRun::run_call(const CommandSpec& spec) {
                       (wait_ == Wait::reply && spec.may_write());
   const bool publishes = spec.has(command_flag::kPubsub);
   changed_ = changed_ || writes || publishes;
-  wrote_ = wrote_ || changed_ || (engine_.store().is_preparing() && spec.may_write());
+  wrote_ = wrote_ || changed_ || (engine_.store().preparer().is_preparing() && spec.may_write());
   if (cluster_lock_ != nullptr && (writes || publishes)) cluster_lock_->note_change();
 }
 

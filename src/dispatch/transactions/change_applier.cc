@@ -69,7 +69,7 @@ void ChangeApplier::apply_as_replica() {
   if (!store.write_refusal().empty()) return;
   for (const object::KeptChange& of : changes_) {
     const uint64_t position = store.journal().end_position();
-    if (!store.apply(of.change)) return;  // commit() reports the error
+    if (!store.merger().apply(of.change)) return;  // commit() reports the error
     if (store.journal().end_position() == position) continue;
     engine_.shard_cluster()->replica_reads().merged(of.change.slot);
   }
@@ -77,7 +77,7 @@ void ChangeApplier::apply_as_replica() {
 
 runtime::Status ChangeApplier::commit(uint64_t origin) {
   for (const object::KeptChange& of : changes_) {
-    if (auto applied = engine_.store().apply_prepared(of.change); !applied) return applied;
+    if (auto applied = engine_.store().preparer().commit(of.change); !applied) return applied;
   }
   for (const object::Key& key : keys_) {
     engine_.key_waits().wake(key);

@@ -81,8 +81,8 @@ void KeyLock::lock_on_lone_node(Replied locked) {
     if (status && self->crash_ == Crash::any_prefix) {
       // SlotLock has pinned the slot, which would delay checkpoints.
       self->owner().loop().post([&store = self->owner().store(), slot = self->key_.slot] {
-        store.keep(slot);
-        store.unpin(slot);
+        store.pins().retain(slot);
+        store.pins().unpin(slot);
       });
     }
     self->origin_.loop().post([error, locked = std::move(locked)]() mutable { locked(error); });
@@ -115,8 +115,8 @@ void KeyLock::release(Replied released) {
   }
   if (crash_ == Crash::any_prefix) {
     const auto pin_again = [&store = owner().store(), slot = key_.slot] {
-      store.pin(slot);
-      store.let_go(slot);
+      store.pins().pin(slot);
+      store.pins().release(slot);
     };
     &owner() == &origin_ ? pin_again() : owner().loop().post(pin_again);
   }

@@ -276,7 +276,7 @@ class TransactionParticipant::Step : public std::enable_shared_from_this<Step> {
     const uint16_t slot = keys.front().slot;
     const auto earlier = branch_->slots | std::views::take(earlier_slots_);
     if (std::ranges::find(earlier, slot) != earlier.end()) return;
-    engine_.store().keep(slot);
+    engine_.store().pins().retain(slot);
     branch_->slots.push_back(slot);
   }
   void load() {
@@ -502,7 +502,7 @@ void TransactionParticipant::abort_orphaned(uint64_t transaction_id) {
 }
 
 void TransactionParticipant::unlock_keys(Branch& branch) {
-  for (const uint16_t slot : std::exchange(branch.slots, {})) engine_.store().let_go(slot);
+  for (const uint16_t slot : std::exchange(branch.slots, {})) engine_.store().pins().release(slot);
   const coordinator::SlotLockTable::KeyIds keys(branch.keys.begin(), branch.keys.end());
   branch.keys.clear();
   engine_.coordinator().lock_table().let_go(keys);

@@ -117,15 +117,17 @@ ChangeFeeds::~ChangeFeeds() {
 
 void ChangeFeeds::add(ShardChanges& changes) {
   changes_.push_back(&changes);
-  engine_.store().tell_of_writes(
-      [this](storage::RecordType type, const object::Key& key, std::string_view element) {
-        for (ShardChanges* const each : changes_) each->on_write(type, key, element);
-      });
+  engine_.store().subscribe(storage::StoreEvent::write, *this);
 }
 
 void ChangeFeeds::remove(ShardChanges& changes) {
   std::erase(changes_, &changes);
-  if (changes_.empty()) engine_.store().tell_of_writes(nullptr);
+  if (changes_.empty()) engine_.store().unsubscribe(storage::StoreEvent::write, *this);
+}
+
+void ChangeFeeds::will_write(storage::RecordType type, const object::Key& key,
+                             std::string_view element) {
+  for (ShardChanges* const each : changes_) each->on_write(type, key, element);
 }
 
 // ---- subscribers on other nodes

@@ -45,7 +45,7 @@ bool KeyChanges::are_all_of(ElementType type) const {
 bool is_sent_in_pieces(KeySpace& space, const KeyRef& key) {
   if (!key.exists || key.type() == ElementType::string) return false;
   const Collection* const elements = key.entry->collection();
-  return elements != nullptr && space.store().is_large(*elements);
+  return elements != nullptr && space.store().core().is_large(*elements);
 }
 
 bool write_commands(KeyCommands& to, const TypeTable& types, KeySpace& space,

@@ -170,7 +170,7 @@ void DumpLoad::sync() {
   };
   for (const auto& shard : *shards_) {
     shard->loop().post([done, &store = shard->store()] {
-      store.when_synced(store.journal().end_position(), [done, &store] {
+      store.syncs().when_synced(store.journal().end_position(), [done, &store] {
         // A journal that has failed needs a checkpoint.
         store.write_refusal().empty() ? done() : store.checkpoint(done);
       });

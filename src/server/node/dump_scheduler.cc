@@ -60,7 +60,7 @@ runtime::Result<std::shared_ptr<runtime::File>> DumpScheduler::open_copy() {
 
 uint64_t DumpScheduler::changes() const {
   uint64_t all = 0;
-  for (const auto& shard : parts_.shards) all += shard->store().changes();
+  for (const auto& shard : parts_.shards) all += shard->store().log().changes();
   return all;
 }
 

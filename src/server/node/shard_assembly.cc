@@ -68,7 +68,7 @@ ShardAssembly::ShardAssembly(redis::ShardEngine::Parts parts, unsigned shard,
   parts.loop.set_turn_end([this] { end_turn(); });
   constexpr uint64_t kSecondUs = 1'000'000;
   second_timer_ = parts.loop.start_timer(kSecondUs, kSecondUs, [this] { every_second(); });
-  engine_.store().on_synced([this] { engine_.coordinator().release_waiters(); });
+  engine_.store().syncs().on_synced([this] { engine_.coordinator().release_waiters(); });
 }
 
 ShardAssembly::~ShardAssembly() { engine_.cancel_delayed_tasks(); }

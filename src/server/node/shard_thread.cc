@@ -200,11 +200,12 @@ void ShardThread::stop(std::function<void(bool clean)> ended) {
 
 // Distributed transactions and expiry go on meanwhile, so this may take several syncs.
 void ShardThread::end_when_durable(std::function<void(bool clean)> end) {
-  store_->when_synced(store_->journal().end_position(), [this, end = std::move(end)]() mutable {
-    const bool refused = !store_->write_refusal().empty();
-    if (durable() || refused) return end(!refused);
-    end_when_durable(std::move(end));
-  });
+  store_->syncs().when_synced(store_->journal().end_position(),
+                              [this, end = std::move(end)]() mutable {
+                                const bool refused = !store_->write_refusal().empty();
+                                if (durable() || refused) return end(!refused);
+                                end_when_durable(std::move(end));
+                              });
 }
 
 bool ShardThread::was_written() const {

@@ -7,7 +7,7 @@
 namespace quorate::storage {
 namespace {
 
-// The part of the limit that keys give up for tombstones, as while a replica is away.
+// The fraction of the limit that tombstones may take from keys, as while a replica is down.
 constexpr uint64_t kDisplacedDivisor = 4;
 // An empty cache takes some memory, too, so `maxmemory 1` refuses writes as it does in Redis.
 constexpr uint64_t kEmptyTableBytes = 1024;

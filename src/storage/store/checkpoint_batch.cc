@@ -12,7 +12,7 @@ namespace {
 // LMDB copies each page it changes into memory until the commit, and keeps that memory: small
 // transactions keep the process small (docs/reference/performance.md has the measurement).
 constexpr uint64_t kTransactionBytesMin = 1ull << 20, kTransactionBytesMax = 8ull << 20;
-// What a batch keeps for the next one.
+// A buffer up to this size is kept for the next batch.
 constexpr uint64_t kCapacityBytesMax = 16ull << 20;
 constexpr uint64_t kStaleRowsPerCall = 4096;
 
@@ -70,7 +70,7 @@ runtime::Status CheckpointBatch::write(RowStore& store) {
     if (auto status = (*transaction)->commit(); !status) return status;
   }
   sweep_failed = !erase_unused_segments(store, swept);
-  if (bytes.capacity() > kCapacityBytesMax) bytes = {};  // which takes long
+  if (bytes.capacity() > kCapacityBytesMax) bytes = {};  // slow, so it is done on this thread
   disk_bytes_used = store.statistics().used_bytes;
   return {};
 }

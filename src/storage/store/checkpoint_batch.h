@@ -1,6 +1,6 @@
-// CheckpointBatch: rows that a checkpoint has copied, to be written together with the clocks and
-// counts of their slots (checkpointer.h). Thread: the shard's, and the checkpoint thread while it
-// writes.
+// CheckpointBatch holds the rows that a checkpoint has copied, to be written together with the
+// clocks and counts of their slots (checkpointer.h). Thread: the shard's fills it, and does not
+// touch it while the checkpoint thread runs write().
 #pragma once
 
 #include <cstddef>
@@ -18,7 +18,7 @@ namespace quorate::storage {
 struct CheckpointBatch {
   struct Row {
     RowKey key;
-    size_t offset = 0, bytes = 0;  // no bytes: the row goes
+    size_t offset = 0, bytes = 0;  // a row of 0 bytes is erased
   };
   struct Meta {
     std::string name, value;
@@ -32,10 +32,10 @@ struct CheckpointBatch {
     uint16_t slot = 0, db = 0;
     std::string key;
   };
-  // `full_bytes`: at which size it is written.
+  // `full_bytes` is the size at which the checkpoint writes the batch.
   explicit CheckpointBatch(uint64_t full_bytes);
 
-  const uint64_t transaction_bytes;  // of dirty pages
+  const uint64_t transaction_bytes;  // the limit on one transaction's dirty pages
   RowBytes bytes;
   std::vector<Row> rows;
   std::vector<Meta> meta;
@@ -43,12 +43,12 @@ struct CheckpointBatch {
   std::vector<Removed> removed;  // tombstones to forget after the commit
   std::vector<uint16_t> swept;   // complete slots whose unused segments are to be erased
   bool sweep_failed = false;
-  uint64_t journal_position = 0;  // what must be synced before
+  uint64_t journal_position = 0;  // the journal must be synced up to here before write()
   unsigned slots_end = 0;         // slots below are complete
   uint64_t disk_bytes_used = 0;   // after the commit
   bool last = false;
 
-  // The row has the bytes from `begin` to the end.
+  // Adds a row that consists of `bytes` from `begin` to the end.
   void end_row(const RowKey& key, size_t begin) {
     rows.push_back({key, begin, bytes.size() - begin});
   }
@@ -60,10 +60,11 @@ struct CheckpointBatch {
   uint64_t memory_bytes() const {
     return bytes.size() + rows.size() * sizeof(Row) + removed.size() * sizeof(Removed);
   }
-  // For the next one, which is about as large: fresh memory costs a fault for each of its pages.
+  // Empties the batch but keeps its memory, because the next batch is about as large and fresh
+  // memory costs a fault per page.
   void clear();
-  // One or several transactions, none of which parts a slot's rows from its records. May be
-  // repeated.
+  // Writes the batch in one or more transactions, none of which separates a slot's rows from its
+  // meta records. It may be retried after a failure.
   runtime::Status write(RowStore& store);
 
  private:

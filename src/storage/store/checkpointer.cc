@@ -5,6 +5,7 @@
 #include <spdlog/spdlog.h>
 #include <utility>
 
+#include "quorate/runtime/assert.h"
 #include "quorate/runtime/mutants.h"
 #include "quorate/storage/compression/compressor.h"
 #include "quorate/storage/store/cache_budget.h"
@@ -12,28 +13,33 @@
 #include "quorate/storage/table/table_run.h"
 
 #include "storage/store/checkpoint_batch.h"
+#include "storage/store/residency.h"
 #include "storage/store/segment_pager.h"
 #include "storage/store/segment_rows.h"
-#include "storage/store/shard_store_spot.h"
 #include "storage/value/terse_collection.h"
 
 namespace quorate::storage {
 namespace {
 
+// A checkpoint is due when dirty data exceeds this fraction of the memory limit.
+constexpr uint64_t kCheckpointDirtyDivisor = 5;
+constexpr uint64_t kBatchDivisor = 16, kBatchMin = 256u << 10;
+// A journal longer than this would make a restart slow, however large the data is.
+constexpr uint64_t kCheckpointBytesMax = 1ull << 30;
 constexpr size_t kEntriesPerSlice = 256;
-// See residency.cc.
+// A slice also has a time limit, for the reason given at kDemotionUs in residency.cc.
 constexpr uint64_t kSliceUs = 1000;
-constexpr size_t kEntriesPerLook = 16;
+constexpr size_t kEntriesPerGroup = 16;
 constexpr int kEntryLines = 4;  // header, key and a payload of a hundred bytes, wherever it begins
-// By how much a slot that is taken in one turn may exceed a batch.
+// A slot that is copied in one turn may exceed the size of a batch by this much.
 constexpr uint64_t kWholeSlotBytes = 4ull << 20;
 constexpr uint64_t kSegmentsPerLarge = 4;  // of StoreSettings::large_collection_bytes
 constexpr size_t kSlotsPerSlice = 1024;
 constexpr uint64_t kRetryUs = 1'000'000;
-constexpr uint64_t kHeldUs = 200;  // after which a slot that an operation holds is looked at again
-constexpr unsigned kLooksMax = 100;
-// Over how much of the journal's growth from one to the next a checkpoint is spread, and over how
-// long at most.
+constexpr uint64_t kPinnedRetryUs = 200;  // the delay before a pinned slot is checked again
+constexpr unsigned kPinChecksMax = 100;
+// A checkpoint is spread over this part of the journal's growth between two checkpoints, but over
+// no more than this time.
 constexpr uint64_t kSpreadPercent = 75;
 constexpr uint64_t kSpreadUs = 10'000'000;
 
@@ -49,7 +55,7 @@ void note_row_tombstone(SlotCounts& counts, Entry* entry, bool tombstone) {
   entry->set_row_tombstone(tombstone);
 }
 
-// The entry has a row in the batch.
+// Counts the row that the batch has for the entry.
 void note_row(SlotCounts& counts, Entry* entry) {
   if (!entry->stored()) {
     ++counts.on_disk;
@@ -61,25 +67,33 @@ void note_row(SlotCounts& counts, Entry* entry) {
 
 }  // namespace
 
-Checkpointer::Checkpointer(ShardStore& store, runtime::Executor& thread)
-    : store_(store), thread_(thread) {}
+Checkpointer::Checkpointer(ShardStore& store, RowStore& rows, Compressor* compressor,
+                           runtime::Executor& thread)
+    : store_(store), core_(store.core()), rows_(rows), compressor_(compressor), thread_(thread) {}
 Checkpointer::~Checkpointer() = default;
 
 bool Checkpointer::due() const {
   if (running_) return false;
   const uint64_t written = store_.journal().end_position() - journal_start_;
-  const uint64_t disk_max = store_.settings_.disk_bytes_max;
-  // Only when rows are gone is it known that there is room again.
-  const bool rested = store_.loop_.clock().monotonic_us() >= started_us_ + kRetryUs;
-  if (disk_max != 0 && store_.disk_bytes_used_ > disk_max && written != 0 && rested) return true;
-  return std::max(written, compressed_bytes_) >= store_.checkpoint_journal_bytes() ||
-         has_too_much_dirty() ||
-         (is_cache(store_.settings_) &&
+  const uint64_t disk_max = core_.settings().disk_bytes_max;
+  // Only a checkpoint that erases rows can show that the disk is below its limit again.
+  const bool rested = core_.loop().clock().monotonic_us() >= started_us_ + kRetryUs;
+  if (disk_max != 0 && disk_bytes_used_ > disk_max && written != 0 && rested) return true;
+  return std::max(written, compressed_bytes_) >= journal_bytes_between() || has_too_much_dirty() ||
+         (is_cache(core_.settings()) &&
           new_tombstone_bytes() > CacheBudget(store_).tombstones_per_checkpoint());
 }
 
+// A checkpoint is due when the journal has grown by this much since the last one began.
+uint64_t Checkpointer::journal_bytes_between() const {
+  const uint64_t growth =
+      core_.table().memory_bytes() / 100 * core_.settings().checkpoint_growth_percent;
+  return std::max(core_.settings().checkpoint_bytes_min / core_.shape().shards,
+                  std::min(growth, kCheckpointBytesMax / core_.shape().shards));
+}
+
 uint64_t Checkpointer::new_tombstone_bytes() const {
-  const uint64_t bytes = store_.table_.tally().tombstone_bytes;
+  const uint64_t bytes = core_.table().tally().tombstone_bytes;
   return bytes - std::min(bytes, saved_tombstone_bytes_);
 }
 
@@ -90,8 +104,9 @@ void Checkpointer::note_released(const Entry& tombstone) {
 // Dirty entries cannot be demoted. That does not matter to a cache that has no need to demote, and
 // the later it saves a key, the more likely the key is gone by then.
 bool Checkpointer::has_too_much_dirty() const {
-  if (store_.dirty_bytes() < store_.checkpoint_dirty_bytes()) return false;
-  if (!is_cache(store_.settings_)) return true;
+  const uint64_t limit = store_.memory_bytes_max();
+  if (limit == 0 || core_.counters().dirty_bytes() < limit / kCheckpointDirtyDivisor) return false;
+  if (!is_cache(core_.settings())) return true;
   const CacheBudget budget(store_);
   return budget.keys_overflow() || budget.is_exhausted();
 }
@@ -105,54 +120,57 @@ void Checkpointer::start(std::function<void()> done) {
     begin();
   }
   hurry_ = true;
-  end_rest();
+  end_pause();
 }
 
 void Checkpointer::end_turn() {
-  saved_tombstone_bytes_ = std::min(saved_tombstone_bytes_, store_.table_.tally().tombstone_bytes);
+  saved_tombstone_bytes_ = std::min(saved_tombstone_bytes_, core_.table().tally().tombstone_bytes);
   if (due()) return begin();
-  if (pause_ != nullptr && !ahead()) end_rest();
+  if (pause_ != nullptr && !is_ahead_of_schedule()) end_pause();
 }
 
-void Checkpointer::end_rest() {
+void Checkpointer::end_pause() {
   if (pause_ == nullptr) return;
   pause_.reset();
-  store_.loop_.post([this] { go_on(); });  // after this turn's replies
+  core_.loop().post([this] { resume(); });  // after this turn's replies
 }
 
-bool Checkpointer::hurried() const {
-  if (is_cache(store_.settings_) &&
+bool Checkpointer::is_urgent() const {
+  if (is_cache(core_.settings()) &&
       new_tombstone_bytes() > CacheBudget(store_).tombstone_allowance()) {
     return true;
   }
-  return hurry_ || has_too_much_dirty() || !store_.journal().accepts_writes();  // until segments go
+  // A full journal needs truncation.
+  return hurry_ || has_too_much_dirty() || !store_.journal().accepts_writes();
 }
 
-// How long after its begin the checkpoint may be where it is, if nothing is written meanwhile.
+// The time after its beginning by which the checkpoint should have come this far, if the journal
+// does not grow.
 uint64_t Checkpointer::due_after_us() const {
-  return kSpreadUs / 100 * std::min<uint64_t>(taken_bytes_ * 100 / dirty_bytes_, 100);
+  return kSpreadUs / 100 * std::min<uint64_t>(copied_bytes_ * 100 / dirty_bytes_, 100);
 }
 
-bool Checkpointer::ahead() const {
-  if (hurried() || large_) return false;
+bool Checkpointer::is_ahead_of_schedule() const {
+  if (is_urgent() || large_) return false;
   const auto written = static_cast<double>(store_.journal().end_position() - journal_start_);
   const double taken =
-      std::min(static_cast<double>(taken_bytes_) / static_cast<double>(dirty_bytes_), 1.0);
+      std::min(static_cast<double>(copied_bytes_) / static_cast<double>(dirty_bytes_), 1.0);
   if (written >= taken * static_cast<double>(journal_bytes_)) return false;
-  return store_.loop_.clock().monotonic_us() < started_us_ + due_after_us();
+  return core_.loop().clock().monotonic_us() < started_us_ + due_after_us();
 }
 
 void Checkpointer::begin() {
+  QUORATE_ASSERT(!running_);
   running_ = true;
   hurry_ = false;
   generation_ = (generation_ + 1) % Entry::kGenerations;
   journal_start_ = store_.journal().end_position();
   compressed_bytes_ = 0;
-  started_us_ = store_.loop_.clock().monotonic_us();
-  store_.statistics_.checkpoint_rows_last = 0;
-  dirty_bytes_ = std::max<uint64_t>(store_.dirty_bytes(), 1);
-  taken_bytes_ = 0;
-  journal_bytes_ = store_.checkpoint_journal_bytes() / 100 * kSpreadPercent;
+  started_us_ = core_.loop().clock().monotonic_us();
+  core_.statistics().checkpoint_rows_last = 0;
+  dirty_bytes_ = std::max<uint64_t>(core_.counters().dirty_bytes(), 1);
+  copied_bytes_ = 0;
+  journal_bytes_ = journal_bytes_between() / 100 * kSpreadPercent;
   slot_ = store_.shape().shard;
   committed_slot_ = 0;
   db_ = 0;
@@ -167,20 +185,23 @@ void Checkpointer::begin() {
   for (auto& [name, value] : store_.commit_records().take_for_checkpoint()) {
     batch_->meta.push_back({std::move(name), std::move(value), 0});
   }
-  store_.loop_.post([this] { slice(); });
+  core_.loop().post([this] { slice(); });
 }
 
 // The keys of a cache take all of its limit. A batch, and LMDB's copy of it, come on top.
 uint64_t Checkpointer::batch_bytes() const {
   constexpr uint64_t kOfCacheDivisor = 128, kOfCacheMin = 512u << 10;
-  const uint64_t bytes = store_.checkpoint_batch_bytes();
-  if (!is_cache(store_.settings_)) return bytes;
-  return std::min(bytes, std::max(store_.memory_bytes_max() / kOfCacheDivisor, kOfCacheMin));
+  const uint64_t limit = store_.memory_bytes_max();
+  uint64_t bytes = core_.settings().checkpoint_batch_bytes;
+  if (limit != 0) bytes = std::min(bytes, std::max(limit / kBatchDivisor, kBatchMin));
+  if (!is_cache(core_.settings())) return bytes;
+  return std::min(bytes, std::max(limit / kOfCacheDivisor, kOfCacheMin));
 }
 
 bool Checkpointer::full() const { return batch_->memory_bytes() >= batch_bytes(); }
 
-// Only a backlog that shares its row with another key is read from disk.
+// The walk reads from disk, and so can throw, only for a backlog that shares its row with another
+// key.
 void Checkpointer::slice() {
   try {
     walk();
@@ -193,13 +214,13 @@ void Checkpointer::slice() {
 void Checkpointer::walk() {
   waits_for_slot_ = false;
   size_t budget = kEntriesPerSlice;
-  slice_until_us_ = store_.loop_.turn_us() + kSliceUs;
+  slice_until_us_ = core_.loop().turn_us() + kSliceUs;
   for (size_t slots = 0; slots < kSlotsPerSlice && budget > 0; ++slots) {
     if (slot_ >= object::kSlots) {
       batch_->last = true;
       return send();
     }
-    if (is_held(static_cast<uint16_t>(slot_))) return wait_for_slot();
+    if (is_in_transaction(static_cast<uint16_t>(slot_))) return wait_for_slot();
     if (large_ && !copy_large()) {
       if (full()) save_counts(static_cast<uint16_t>(slot_));  // rows commit with a record
       break;
@@ -210,47 +231,49 @@ void Checkpointer::walk() {
     if (full()) return send();
   }
   if (full()) return send();
-  store_.loop_.post([this] { slice(); });
+  core_.loop().post([this] { slice(); });
 }
 
 void Checkpointer::wait_for_slot() {
   waits_for_slot_ = true;
-  retry_ = store_.loop_.start_timer(kHeldUs, 0, [this] { slice(); });
-  if (++looks_ <= kLooksMax || asked_ || !store_.take_turn_) return;
-  asked_ = true;
-  store_.take_turn_(static_cast<uint16_t>(slot_), [this] {
-    if (waits_for_slot_) {  // else it was free for a moment
+  retry_ = core_.loop().start_timer(kPinnedRetryUs, 0, [this] { slice(); });
+  if (++pin_checks_ <= kPinChecksMax || lock_requested_ || !store_.pins().run_locked()) return;
+  lock_requested_ = true;
+  store_.pins().run_locked()(static_cast<uint16_t>(slot_), [this] {
+    if (waits_for_slot_) {  // otherwise the walk has passed the slot meanwhile
       retry_.reset();
       slice();
     }
-    asked_ = false;  // not before: who has the slot's gate open may still pin it
+    lock_requested_ =
+        false;  // only now, because the lock's last holder may still have pinned the slot
   });
 }
 
-// An operation may have changed the slot. Its rows must not be on disk before it is done; but it is
-// done only when the journal has it, which may need this checkpoint.
-bool Checkpointer::is_held(uint16_t slot) const {
+// Whether a transaction may have changed the slot. Its rows must not reach the disk before the
+// transaction is done. A blocked journal is the exception, because the transaction cannot finish
+// until this checkpoint has unblocked it.
+bool Checkpointer::is_in_transaction(uint16_t slot) const {
   if (!store_.journal().accepts_writes()) return false;
-  return store_.pinned(slot) || store_.part_.operation != 0;
+  return store_.pins().is_pinned(slot) || store_.log().in_part();
 }
 
-// Brings back into memory what a slot that will be taken in one turn has there, over several turns
-// if need be. True when it is done.
+// Touches the entries of a slot that will be copied in one turn, so that their pages are resident
+// by then. This may take several turns. Returns true when it is done.
 bool Checkpointer::touch_slot(uint16_t slot) {
   if (hash_ != 0 || db_ != 0 || !is_small(slot)) return true;
-  boost::container::static_vector<const Entry*, kEntriesPerLook> coming;
+  boost::container::static_vector<const Entry*, kEntriesPerGroup> coming;
   const auto touch_all = [&coming] {
     for (const Entry* entry : coming) entry->touch_memory();
     coming.clear();
   };
   for (; touch_db_ < store_.shape().databases; ++touch_db_, touch_hash_ = 0) {
-    if (!store_.table_.has_database(touch_db_)) continue;
-    if (std::as_const(store_.table_).counts(touch_db_, slot).dirty == 0) continue;
+    if (!core_.table().has_database(touch_db_)) continue;
+    if (std::as_const(core_.table()).counts(touch_db_, slot).dirty == 0) continue;
     const bool complete =
-        store_.table_.visit_slot(touch_db_, slot, touch_hash_, [&](uint64_t hash, Entry* entry) {
+        core_.table().visit_slot(touch_db_, slot, touch_hash_, [&](uint64_t hash, Entry* entry) {
           if (coming.size() == coming.capacity()) {
             touch_all();
-            if (hash != touch_hash_ && store_.loop_.turn_us() > slice_until_us_) {
+            if (hash != touch_hash_ && core_.loop().turn_us() > slice_until_us_) {
               touch_hash_ = hash;
               return false;
             }
@@ -265,23 +288,24 @@ bool Checkpointer::touch_slot(uint16_t slot) {
   return true;
 }
 
-// True when the whole slot is in the batch, false when the budget or the batch was full before.
+// Returns true when the whole slot is in the batch, and false if the budget or the batch ran out
+// first.
 bool Checkpointer::walk_slot(uint16_t slot, size_t& budget) {
   if (db_ == 0 && hash_ == 0 && clock_.empty() && store_.clocks().changed(slot)) {
     note_clock(slot);
-    store_.clocks_.mark_saved(slot);
+    core_.clocks().mark_saved(slot);
   }
   const unsigned databases = store_.shape().databases;
   if (db_ == 0 && hash_ == 0) whole_ = is_small(slot);
   for (; db_ < databases; ++db_, hash_ = 0) {
-    if (!store_.table_.has_database(db_)) continue;
-    SlotCounts& counts = store_.table_.counts(db_, slot);
+    if (!core_.table().has_database(db_)) continue;
+    SlotCounts& counts = core_.table().counts(db_, slot);
     if (counts.rows_stale) {
       batch_->stale.push_back({{slot, db_, 0}, batch_->rows.size()});
       counts.rows_stale = false;
       slot_touched_ = true;
     }
-    slot_touched_ = slot_touched_ || store_.flushes_to_save(slot, db_);
+    slot_touched_ = slot_touched_ || store_.contexts().has_flushes_to_save(slot, db_);
     if (counts.dirty == 0 && hash_ == 0) continue;
     slot_touched_ = true;
     if (!walk_database(slot, db_, budget)) {
@@ -312,10 +336,10 @@ void Checkpointer::note_clock(uint16_t slot) {
 bool Checkpointer::is_small(uint16_t slot) const {
   uint64_t entries = 0;
   for (unsigned db = 0; db < store_.shape().databases; ++db) {
-    const SlotCounts& counts = std::as_const(store_.table_).counts(static_cast<uint16_t>(db), slot);
+    const SlotCounts& counts = std::as_const(core_.table()).counts(static_cast<uint16_t>(db), slot);
     if (counts.dirty != 0) entries += counts.resident;
   }
-  return entries <= store_.settings_.checkpoint_whole_slot_keys;
+  return entries <= core_.settings().checkpoint_whole_slot_keys;
 }
 
 bool Checkpointer::walk_database(uint16_t slot, uint16_t db, size_t& budget) {
@@ -323,7 +347,7 @@ bool Checkpointer::walk_database(uint16_t slot, uint16_t db, size_t& budget) {
   uint64_t group_hash = 0;
   const auto take = [&](uint64_t hash, Entry* entry) {
     if (!group.empty() && hash != group_hash) {
-      if (!take_group(slot, db, group_hash, group)) return false;
+      if (!copy_group(slot, db, group_hash, group)) return false;
       group.clear();
       if ((budget == 0 && !whole_) || batch_->memory_bytes() >= batch_bytes() + kWholeSlotBytes) {
         hash_ = hash;
@@ -333,12 +357,12 @@ bool Checkpointer::walk_database(uint16_t slot, uint16_t db, size_t& budget) {
     group_hash = hash;
     group.push_back(entry);
     if (budget > 0) --budget;
-    if (!whole_ && budget % kEntriesPerLook == 0 && store_.loop_.turn_us() > slice_until_us_)
+    if (!whole_ && budget % kEntriesPerGroup == 0 && core_.loop().turn_us() > slice_until_us_)
       budget = 0;
     return true;
   };
-  // Entries on their way from memory.
-  boost::container::static_vector<std::pair<uint64_t, Entry*>, kEntriesPerLook> coming;
+  // These entries are being prefetched.
+  boost::container::static_vector<std::pair<uint64_t, Entry*>, kEntriesPerGroup> coming;
   const auto take_all = [&] {
     for (const auto& [hash, entry] : coming) {
       if (!take(hash, entry)) return false;
@@ -346,18 +370,19 @@ bool Checkpointer::walk_database(uint16_t slot, uint16_t db, size_t& budget) {
     coming.clear();
     return true;
   };
-  const bool visited = store_.table_.visit_slot(db, slot, hash_, [&](uint64_t hash, Entry* entry) {
+  const bool visited = core_.table().visit_slot(db, slot, hash_, [&](uint64_t hash, Entry* entry) {
     if (coming.size() == coming.capacity() && !take_all()) return false;
-    if (!whole_) prefetch_lines(entry, kEntryLines);  // else touch_slot() has
+    if (!whole_) prefetch_lines(entry, kEntryLines);  // otherwise touch_slot() has done it
     coming.emplace_back(hash, entry);
     return true;
   });
   if (!visited || !take_all()) return false;
-  return group.empty() || take_group(slot, db, group_hash, group);
+  return group.empty() || copy_group(slot, db, group_hash, group);
 }
 
-// False if it is a large collection, which copy_large() takes.
-bool Checkpointer::take_group(uint16_t slot, uint16_t db, uint64_t hash,
+// Copies the entries of one hash into a row. Returns false for a large collection, which is left to
+// copy_large().
+bool Checkpointer::copy_group(uint16_t slot, uint16_t db, uint64_t hash,
                               const std::vector<Entry*>& group) {
   bool dirty = false;
   for (const Entry* entry : group) dirty = dirty || entry->dirty();
@@ -370,15 +395,15 @@ bool Checkpointer::take_group(uint16_t slot, uint16_t db, uint64_t hash,
   for (Entry* entry : group) {
     const Collection* const elements = entry->collection();
     if (elements == nullptr || elements->segments() == nullptr) continue;
-    hash_ = hash;  // where the walk goes on if this throws
-    store_.pager_->unsegment({entry->key(), hash, slot, db}, entry);
+    hash_ = hash;  // the walk resumes here if this throws
+    store_.workers().pager->unsegment({entry->key(), hash, slot, db}, entry);
   }
-  SlotCounts& counts = store_.table_.counts(db, slot);
+  SlotCounts& counts = core_.table().counts(db, slot);
   counts.rows_shared = counts.rows_shared || group.size() > 1;
   CheckpointBatch::Row row{{slot, db, hash}, batch_->bytes.size(), 0};
   for (Entry* entry : group) {
-    mark_taken(counts, entry);
-    if (entry->form() == Form::tombstone && !store_.keeps(slot, *entry)) {
+    mark_copied(counts, entry);
+    if (entry->form() == Form::tombstone && !store_.tombstones().keeps(slot, *entry)) {
       // It stays `stored` until the commit: the row is there to be read until then.
       if (entry->stored()) --counts.on_disk;
       note_row_expiry(counts, entry, false);
@@ -389,8 +414,9 @@ bool Checkpointer::take_group(uint16_t slot, uint16_t db, uint64_t hash,
     note_row(counts, entry);
     if (batch_->bytes.size() == row.offset) append_row_header(batch_->bytes);
     const EntryState state = entry->state();
-    append_row_entry(batch_->bytes, entry->key(),
-                     is_terse(state) ? store_.dictionaries_->plain(state, expanded_) : state);
+    append_row_entry(
+        batch_->bytes, entry->key(),
+        is_terse(state) ? core_.values().dictionaries()->plain(state, expanded_) : state);
     pack({entry->key(), hash, slot, db}, entry);
   }
   row.bytes = batch_->bytes.size() - row.offset;
@@ -398,46 +424,45 @@ bool Checkpointer::take_group(uint16_t slot, uint16_t db, uint64_t hash,
   return true;
 }
 
-void Checkpointer::mark_taken(SlotCounts& counts, Entry* entry) {
+void Checkpointer::mark_copied(SlotCounts& counts, Entry* entry) {
   if (!entry->dirty()) return;
-  const uint64_t dirty_bytes = store_.dirty_bytes();
-  store_.unmark_dirty(counts, entry);
-  taken_bytes_ += dirty_bytes - store_.dirty_bytes();
+  const uint64_t dirty_bytes = core_.counters().dirty_bytes();
+  core_.counters().unmark_dirty(counts, entry);
+  copied_bytes_ += dirty_bytes - core_.counters().dirty_bytes();
   entry->set_generation(generation_);
 }
 
 bool Checkpointer::is_large(const Entry& entry) const {
-  return entry.collection() != nullptr && store_.is_large(*entry.collection());
+  return entry.collection() != nullptr && core_.is_large(*entry.collection());
 }
 
-// Copies more of the collection; true when nothing is left to copy. What is changed meanwhile the
-// journal says, too, behind the slot's clock: recovery replays it, and the key is dirty again.
+// Copies more of the collection, and returns true when nothing is left. A concurrent change makes
+// the key dirty again, and recovery replays its record, because the saved clock does not cover it.
 bool Checkpointer::copy_large() {
   Large& large = *large_;
   const object::Key key{large.key, large.row.hash, large.row.slot, large.row.db};
   Entry* const entry = store_.find(key);
   Collection* const elements = entry == nullptr ? nullptr : entry->collection();
   // After a flush the walk must first erase the old rows.
-  SlotCounts& counts = store_.counts(key);
+  SlotCounts& counts = core_.counts(key);
   if (elements == nullptr || counts.rows_stale ||
       (large.writer && !large.writer->is_of(elements))) {
     abandon_large();
     return true;
   }
-  const uint64_t large_bytes = std::max(store_.settings_.large_collection_bytes, kSegmentsPerLarge);
+  const uint64_t large_bytes = std::max(core_.settings().large_collection_bytes, kSegmentsPerLarge);
   if (!large.writer) {
-    mark_taken(counts, entry);
-    store_.resize(key, entry, [&] {
-      large.writer.emplace(key, *elements, store_.random_.next(), large_bytes / kSegmentsPerLarge);
+    mark_copied(counts, entry);
+    core_.resize(key, entry, [&] {
+      large.writer.emplace(key, *elements, core_.random().next(), large_bytes / kSegmentsPerLarge);
     });
-    store_.pager_->note(*elements);
+    store_.workers().pager->note(*elements);
   }
   // A key that is replaced faster than it is saved gets longer turns, until one is enough.
   const unsigned doublings = abandoned_ == large.row ? std::min(3 * abandonments_, 30U) : 0;
   bool complete = false;
-  store_.resize(key, entry, [&] {
-    complete =
-        large.writer->write_some(*elements, large_bytes << doublings, store_.commits_ + 1, *batch_);
+  core_.resize(key, entry, [&] {
+    complete = large.writer->write_some(*elements, large_bytes << doublings, commits_ + 1, *batch_);
   });
   if (!complete) return false;
   const std::string payload = encode_segment_head(*elements);
@@ -452,32 +477,33 @@ bool Checkpointer::copy_large() {
   return true;
 }
 
-// The collection is gone: the walk goes on with what the key is now.
+// The collection has been replaced or removed, so the walk continues with the key's current value.
 void Checkpointer::abandon_large() {
   abandonments_ = std::exchange(abandoned_, large_->row) == large_->row ? abandonments_ + 1 : 1;
   large_.reset();
 }
 
-// Lets the entry that was appended last keep its collection as it stands there, if it is small.
+// Packs the collection of the entry that was appended last, if it is small, by reusing its encoding
+// in the batch.
 void Checkpointer::pack(const object::Key& key, Entry* entry) {
   const Collection* const elements = entry->collection();
   if (elements == nullptr || !elements->may_be_packed()) return;
   const size_t bytes = elements->encoded_bytes();
-  store_.pack(key, entry, {batch_->bytes.data() + batch_->bytes.size() - bytes, bytes});
+  core_.pack(key, entry, {batch_->bytes.data() + batch_->bytes.size() - bytes, bytes});
 }
 
 void Checkpointer::save_counts(uint16_t slot) {
   std::vector<SavedCounts> saved;
   const auto databases = static_cast<uint16_t>(store_.shape().databases);
   for (uint16_t db = 0; db < databases; ++db) {
-    if (!store_.table_.has_database(db)) continue;
-    const SlotCounts& counts = store_.table_.counts(db, slot);
-    object::CausalContext flushed = store_.flushed_context(slot, db);
+    if (!core_.table().has_database(db)) continue;
+    const SlotCounts& counts = core_.table().counts(db, slot);
+    object::CausalContext flushed = store_.contexts().take_flushes_to_save(slot, db);
     if (counts.on_disk == 0 && flushed.empty()) continue;
     saved.push_back({db, counts.on_disk, std::min(counts.volatile_on_disk, counts.on_disk),
                      counts.next_expiry_ms, counts.rows_ahead, counts.rows_shared,
                      std::min(counts.tombstones_on_disk, counts.on_disk), std::move(flushed),
-                     store_.keys_see_ahead(slot, db)});
+                     store_.contexts().keys_see_ahead(slot, db)});
   }
   batch_->meta.push_back({count_record_name(slot), encode_counts(saved), batch_->rows.size()});
 }
@@ -485,7 +511,7 @@ void Checkpointer::save_counts(uint16_t slot) {
 void Checkpointer::set_rows_ahead(uint16_t slot, bool ahead) {
   const auto databases = static_cast<uint16_t>(store_.shape().databases);
   for (uint16_t db = 0; db < databases; ++db) {
-    if (store_.table_.has_database(db)) store_.table_.counts(db, slot).rows_ahead = ahead;
+    if (core_.table().has_database(db)) core_.table().counts(db, slot).rows_ahead = ahead;
   }
 }
 
@@ -495,7 +521,7 @@ void Checkpointer::next_slot() {
   hash_ = touch_hash_ = 0;
   touch_db_ = 0;
   slot_touched_ = in_parts_ = false;
-  looks_ = 0;
+  pin_checks_ = 0;
   clock_.clear();
 }
 
@@ -503,23 +529,22 @@ void Checkpointer::send() {
   batch_->slots_end = std::min<unsigned>(slot_, object::kSlots);
   batch_->journal_position = store_.journal().end_position();
   memory_bytes_ = batch_->memory_bytes();
-  store_.statistics_.checkpoint_rows_last += batch_->rows.size();
+  core_.statistics().checkpoint_rows_last += batch_->rows.size();
   if (batch_->empty()) return committed({});
-  // The rows say what the journal's end says: they must not be on disk before it is.
-  if (runtime::mutant(runtime::Mutant::checkpoint_ahead)) return transact();
-  waiting_for_sync_ = true;
-  store_.when_synced(batch_->journal_position, [this] { transact(); });
+  // The write-ahead rule: rows must not reach the disk before the journal records of their changes.
+  if (runtime::mutant(runtime::Mutant::checkpoint_ahead)) return write_batch();
+  store_.syncs().when_synced(batch_->journal_position, [this] { write_batch(); });
 }
 
-void Checkpointer::transact() {
-  waiting_for_sync_ = false;
-  thread_.post([this, batch = batch_, &rows = store_.rows_, &loop = store_.loop_,
-                compressor = store_.compressor_] {
-    runtime::Status status;
-    if (compressor != nullptr) status = compressor->dictionaries().save(rows);
-    if (status) status = batch->write(rows);
-    loop.post([this, status = std::move(status)]() mutable { committed(std::move(status)); });
-  });
+void Checkpointer::write_batch() {
+  QUORATE_ASSERT(running_ && batch_ != nullptr);
+  thread_.post(
+      [this, batch = batch_, &rows = rows_, &loop = core_.loop(), compressor = compressor_] {
+        runtime::Status status;
+        if (compressor != nullptr) status = compressor->dictionaries().save(rows);
+        if (status) status = batch->write(rows);
+        loop.post([this, status = std::move(status)]() mutable { committed(std::move(status)); });
+      });
 }
 
 void Checkpointer::fail(const std::string& reason, std::function<void()> retry) {
@@ -527,66 +552,68 @@ void Checkpointer::fail(const std::string& reason, std::function<void()> retry) 
     spdlog::warn("Checkpoint of shard {} failed, trying again: {}", store_.shape().shard, reason);
   }
   refusal_ = "the checkpoint cannot be written and too much waits for it: " + reason;
-  ++store_.statistics_.checkpoint_failures;
-  retry_ = store_.loop_.start_timer(kRetryUs, 0, std::move(retry));
+  ++core_.statistics().checkpoint_failures;
+  retry_ = core_.loop().start_timer(kRetryUs, 0, std::move(retry));
 }
 
 void Checkpointer::committed(runtime::Status status) {
-  if (!status) return fail(status.error().message, [this] { transact(); });
-  if (failing_) spdlog::info("Checkpoint of shard {} goes on", store_.shape().shard);
+  if (!status) return fail(status.error().message, [this] { write_batch(); });
+  if (failing_) spdlog::info("Checkpoint of shard {} has resumed", store_.shape().shard);
   failing_ = false;
-  ++store_.commits_;
-  if (!batch_->stale.empty()) ++store_.flushes_;
+  ++commits_;
+  if (!batch_->stale.empty()) store_.workers().residency->invalidate_reads();
   sweeps_all_next_ = sweeps_all_next_ || batch_->sweep_failed;
   committed_slot_ = batch_->slots_end;
-  if (batch_->disk_bytes_used != 0) store_.disk_bytes_used_ = batch_->disk_bytes_used;
+  if (batch_->disk_bytes_used != 0) disk_bytes_used_ = batch_->disk_bytes_used;
   forget_tombstones();
 }
 
-void Checkpointer::go_on() {
-  const auto rest = std::move(pause_);  // which may be calling
+void Checkpointer::resume() {
+  const auto rest = std::move(pause_);  // this may run inside the timer's callback
   if (batch_->last) return finish();
   batch_->clear();
   memory_bytes_ = 0;
-  if (ahead()) {
-    const uint64_t passed_us = store_.loop_.clock().monotonic_us() - started_us_;
-    pause_ = store_.loop_.start_timer(due_after_us() - passed_us, 0, [this] { go_on(); });
+  if (is_ahead_of_schedule()) {
+    const uint64_t passed_us = core_.loop().clock().monotonic_us() - started_us_;
+    pause_ = core_.loop().start_timer(due_after_us() - passed_us, 0, [this] { resume(); });
     return;
   }
   slice();
 }
 
-// The rows of the batch's tombstones are gone now. A key that was written again meanwhile has no
-// row.
+// Erases the tombstones whose rows the batch has erased. A key that was written again meanwhile is
+// marked as having no row.
 void Checkpointer::forget_tombstones() {
   auto& removed = batch_->removed;
   for (size_t budget = kEntriesPerSlice; budget > 0 && !removed.empty(); --budget) {
     const CheckpointBatch::Removed& of = removed.back();
     const object::Key key{of.key, object::key_hash(of.key, store_.shape().hash_seed), of.slot,
                           of.db};
-    if (Entry* entry = store_.find(key)) {  // none: flushed
+    if (Entry* entry = store_.find(key)) {  // absent after a flush
       entry->set_stored(false);
-      if (entry->form() == Form::tombstone && store_.keeps(of.slot, *entry)) {
-        store_.mark_dirty(store_.counts(key), entry);  // there are replicas now, or it is another
+      if (entry->form() == Form::tombstone && store_.tombstones().keeps(of.slot, *entry)) {
+        core_.counters().mark_dirty(core_.counts(key),
+                                    entry);  // a replica needs this one
       } else if (entry->form() == Form::tombstone) {
-        if (entry->dirty()) store_.unmark_dirty(store_.counts(key), entry);
-        store_.table_.erase(key, entry);
+        if (entry->dirty()) core_.counters().unmark_dirty(core_.counts(key), entry);
+        core_.table().erase(key, entry);
       }
     }
     removed.pop_back();
   }
-  if (removed.empty()) return go_on();
-  store_.loop_.post([this] { forget_tombstones(); });
+  if (removed.empty()) return resume();
+  core_.loop().post([this] { forget_tombstones(); });
 }
 
 void Checkpointer::finish() {
+  QUORATE_ASSERT(running_ && batch_->last);
   running_ = false;
   batch_.reset();
   memory_bytes_ = 0;
-  saved_tombstone_bytes_ = store_.table_.tally().tombstone_bytes;
-  StoreStatistics& statistics = store_.statistics_;
+  saved_tombstone_bytes_ = core_.table().tally().tombstone_bytes;
+  StoreStatistics& statistics = core_.statistics();
   ++statistics.checkpoints_completed;
-  statistics.checkpoint_us_last = store_.loop_.clock().monotonic_us() - started_us_;
+  statistics.checkpoint_us_last = core_.loop().clock().monotonic_us() - started_us_;
   statistics.checkpoint_completed_ms = store_.now_ms();
   store_.journal().remove_before(journal_start_);
   for (auto& done : std::exchange(done_, std::exchange(done_next_, {}))) done();

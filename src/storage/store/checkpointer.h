@@ -1,15 +1,17 @@
-// Checkpointer: takes one shard's dirty entries to the row store, in the order of the rows.
+// Checkpointer writes a shard's dirty entries to the row store, so that the journal can be
+// truncated and the entries can leave memory.
 //
-// A checkpoint is one walk over the shard's slots. The walk copies dirty entries into a batch, a
-// bounded slice per loop turn, and of a large collection some segments; a full batch waits until
-// the journal is synced as far as the batch saw it, then the checkpoint thread writes it as one
-// transaction, with the clocks and counts of its slots. A transaction that fails (disk full) is
-// tried again each second, for ever: the journal still holds everything. When the last transaction
-// has committed, journal segments that began before the walk did are removed.
+// A checkpoint is one walk over the shard's slots, in the order of the rows. In each turn it copies
+// a bounded slice of dirty entries, or some segments of a large collection, into a batch. A full
+// batch waits until the journal is synced up to its last change. The checkpoint thread then writes
+// it, together with the clocks and counts of its slots. A failed write (a full disk, say) is
+// retried every second without limit, because the journal still has everything. After the last
+// commit, the journal segments from before the walk are removed. Unless it is urgent, a checkpoint
+// pauses between batches to spread its load.
 //
-// Entries of a batch are marked clean, with the checkpoint's generation, when they are copied; they
-// may leave memory once their slot was committed() or no checkpoint runs. A change in
-// between makes them dirty again. Thread: the shard's, but for the transaction itself.
+// An entry is marked clean, with the checkpoint's generation, when it is copied, and a later change
+// makes it dirty again. It may leave memory once committed() is true for it. Thread: the shard's,
+// except for the write itself.
 #pragma once
 
 #include <functional>
@@ -27,36 +29,44 @@ namespace quorate::storage {
 
 class Checkpointer {
  public:
-  Checkpointer(ShardStore& store, runtime::Executor& thread);
+  // REQUIRES: the arguments outlive this. `compressor` may be null.
+  Checkpointer(ShardStore& store, RowStore& rows, Compressor* compressor,
+               runtime::Executor& thread);
   ~Checkpointer();
 
   bool due() const;
-  // `done` is called when all that is dirty now is committed. Somebody waits for it: it does not
-  // rest, nor does the one under way.
+  // Calls `done` when all that is dirty now has been committed. Neither this checkpoint nor one
+  // that is already running pauses.
   void start(std::function<void()> done);
-  // Starts what is due, and goes on after a rest.
+  // Begins a checkpoint if one is due, and ends a pause that is no longer justified.
   void end_turn();
-  // A clean value of so many bytes was compressed: as much is to be gained as by its record.
+  // Notes that a clean value of this size was compressed. It counts towards the next checkpoint
+  // like a journal record of that size.
   void note_compressed(size_t plain_bytes) { compressed_bytes_ += plain_bytes; }
-  // A clean tombstone leaves memory, or needs no more than a checkpoint to do so.
+  // Notes that a clean tombstone leaves memory, or will do so with the next checkpoint.
   void note_released(const Entry& tombstone);
   bool running() const { return running_; }
   bool failing() const { return failing_; }
-  const std::string& refusal() const { return refusal_; }  // why writes are refused if it fails
-  // Whether the entry's row is certain to be on disk as the entry says it.
+  const std::string& refusal() const { return refusal_; }  // the error text while failing()
+  // Whether the row of a clean entry has certainly been committed.
   bool committed(const Entry& entry, uint16_t slot) const {
     return !running_ || entry.generation() != generation_ || slot < committed_slot_;
   }
   uint64_t memory_bytes() const { return memory_bytes_; }
+  // The number of batches that this shard has committed. Rows read before a commit may be outdated.
+  uint64_t commits() const { return commits_; }
+  // The size of the whole node's row store, as of this shard's last commit.
+  uint64_t disk_bytes_used() const { return disk_bytes_used_; }
 
  private:
-  // A large collection that the walk has come to.
+  // The large collection that the walk is copying.
   struct Large {
     RowKey row;
     std::string key;
     std::optional<SegmentWriter> writer = {};  // nothing until its first turn
   };
 
+  uint64_t journal_bytes_between() const;
   uint64_t new_tombstone_bytes() const;
   bool has_too_much_dirty() const;
   void begin();
@@ -66,33 +76,36 @@ class Checkpointer {
   void walk();
   void note_clock(uint16_t slot);
   void wait_for_slot();
-  bool is_held(uint16_t slot) const;
+  bool is_in_transaction(uint16_t slot) const;
   bool touch_slot(uint16_t slot);
   bool walk_slot(uint16_t slot, size_t& budget);
   bool is_small(uint16_t slot) const;
   bool walk_database(uint16_t slot, uint16_t db, size_t& budget);
-  bool take_group(uint16_t slot, uint16_t db, uint64_t hash, const std::vector<Entry*>& group);
+  bool copy_group(uint16_t slot, uint16_t db, uint64_t hash, const std::vector<Entry*>& group);
   bool is_large(const Entry& entry) const;
   bool copy_large();
   void abandon_large();
-  void mark_taken(SlotCounts& counts, Entry* entry);
+  void mark_copied(SlotCounts& counts, Entry* entry);
   void pack(const object::Key& key, Entry* entry);
   void save_counts(uint16_t slot);
   void set_rows_ahead(uint16_t slot, bool ahead);
   void next_slot();
   void send();
-  void transact();
+  void write_batch();
   void fail(const std::string& reason, std::function<void()> retry);
   void committed(runtime::Status status);
   void forget_tombstones();
-  bool hurried() const;
+  bool is_urgent() const;
   uint64_t due_after_us() const;
-  bool ahead() const;
-  void end_rest();
-  void go_on();
+  bool is_ahead_of_schedule() const;
+  void end_pause();
+  void resume();
   void finish();
 
   ShardStore& store_;
+  StoreCore& core_;
+  RowStore& rows_;
+  Compressor* const compressor_;
   runtime::Executor& thread_;
   std::shared_ptr<CheckpointBatch> batch_;  // shared with the transaction on the other thread
   std::unique_ptr<runtime::Timer> retry_, pause_;
@@ -103,38 +116,39 @@ class Checkpointer {
   bool hurry_ = false;
   bool failing_ = false;
   std::string refusal_;
-  bool waiting_for_sync_ = false;
   unsigned generation_ = 0;
-  uint64_t journal_start_ = 0;     // where the journal was when the walk, or the last one, began
-  uint64_t compressed_bytes_ = 0;  // since then
-  uint64_t saved_tombstone_bytes_ = 0;  // that another checkpoint would not free
+  uint64_t journal_start_ = 0;          // the journal position at which the latest walk began
+  uint64_t compressed_bytes_ = 0;       // compressed since then
+  uint64_t saved_tombstone_bytes_ = 0;  // tombstones that another checkpoint would not free
   uint64_t started_us_ = 0;
   uint64_t memory_bytes_ = 0;
+  uint64_t commits_ = 0;
+  uint64_t disk_bytes_used_ = 0;
   unsigned committed_slot_ = 0;
-  uint64_t dirty_bytes_ = 1;    // when the walk began
-  uint64_t taken_bytes_ = 0;    // of them, and of what became dirty before the walk came to it
-  uint64_t journal_bytes_ = 0;  // that the checkpoint is spread over
+  uint64_t dirty_bytes_ = 1;    // the dirty bytes when the walk began
+  uint64_t copied_bytes_ = 0;   // the dirty bytes that the walk has copied
+  uint64_t journal_bytes_ = 0;  // the journal growth over which the checkpoint is spread
 
-  // The walk.
+  // The position and state of the walk.
   unsigned slot_ = 0;
   uint16_t db_ = 0;
   uint64_t hash_ = 0;
   uint16_t touch_db_ = 0;  // how far touch_slot() has come
   uint64_t touch_hash_ = 0;
-  uint64_t slice_until_us_ = 0;  // of the turn
-  unsigned looks_ = 0;           // at the slot while operations held it
-  bool waits_for_slot_ = false;  // for a look
-  bool asked_ = false;           // for a turn there
-  bool slot_touched_ = false;    // something of it is in the batch, or its clock has moved
-  bool whole_ = false;           // it is small enough to be taken in one turn
-  bool in_parts_ = false;        // changes came between what was taken of it and the rest
-  std::string clock_;            // as it was when the walk entered the slot
+  uint64_t slice_until_us_ = 0;  // when this turn's slice must end
+  unsigned pin_checks_ = 0;      // how often the slot was found pinned
+  bool waits_for_slot_ = false;  // whether a timer will check the slot again
+  bool lock_requested_ = false;  // whether the slot's lock has been requested
+  bool slot_touched_ = false;    // whether the batch has a change of the slot
+  bool whole_ = false;           // whether the slot is small enough to be copied in one turn
+  bool in_parts_ = false;        // whether the slot may have changed while it was copied
+  std::string clock_;            // the slot's clock when the walk entered the slot
   std::string expanded_;         // scratch
   std::optional<Large> large_;
-  RowKey abandoned_;           // the last large one that was replaced before it was saved
+  RowKey abandoned_;           // the last large collection that was replaced while being saved
   unsigned abandonments_ = 0;  // of that key, in this checkpoint
-  // Whether any slot may have unused segments, after a start or a failure: now, and in the next
-  // walk.
+  // Whether this walk, and the next, must search all slots for unused segments. That is necessary
+  // after a start and after a failed search.
   bool sweeps_all_ = false, sweeps_all_next_ = true;
 };
 

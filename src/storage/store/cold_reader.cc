@@ -2,9 +2,9 @@
 
 #include <algorithm>
 #include <atomic>
-#include <cassert>
 #include <utility>
 
+#include "quorate/runtime/assert.h"
 #include "quorate/runtime/process.h"
 
 namespace quorate::storage {
@@ -34,8 +34,8 @@ ColdResult read_row(const Result<Transaction*>& transaction, const RowKey& key) 
   return result_of(**row);
 }
 
-// One read() under way: its parts fill disjoint ranges of `results`, the last one to end delivers
-// them.
+// One running read(). Its parts fill disjoint ranges of `results`, and the last part to finish
+// delivers them.
 struct Batch {
   Batch(std::vector<RowKey> wanted, Executor& executor, ColdReader::Done callback,
         ColdReader::Prepare with)
@@ -98,9 +98,10 @@ struct ColdReader::Pool {
   struct Worker {
     Executor* executor = nullptr;
     std::atomic<size_t> queued = 0;            // parts posted and not yet done
-    std::unique_ptr<Transaction> transaction;  // the executor's own
+    std::unique_ptr<Transaction> transaction;  // used only on that executor
   };
-  // Reads, and returns the reply, which leaves after the transaction was given up.
+  // A part reads its rows and returns a task that delivers them. An idle worker closes its
+  // transaction before it runs that task.
   using Part = std::move_only_function<Task(const Result<Transaction*>&)>;
 
   Pool(RowStore& rows, const std::vector<Executor*>& executors, Pause hold)
@@ -143,7 +144,7 @@ struct ColdReader::Pool {
 
 ColdReader::ColdReader(RowStore& store, const std::vector<Executor*>& pool, Pause pause)
     : pool_(std::make_shared<Pool>(store, pool, std::move(pause))) {
-  assert(!pool.empty());
+  QUORATE_ASSERT(!pool.empty());
 }
 
 ColdReader::~ColdReader() = default;

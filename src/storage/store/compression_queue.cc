@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <boost/container/static_vector.hpp>
-#include <numeric>
 #include <utility>
 
 #include "storage/store/checkpointer.h"
@@ -13,15 +12,15 @@ namespace {
 
 constexpr size_t kValuesPerBatch = 256;
 constexpr size_t kBatchBytes = 256u << 10;
-constexpr size_t kPlacesPerLook = 16;
+constexpr size_t kPlacesPerPrefetch = 16;
 constexpr unsigned kBatchesMax = 4;
-// Every so many reads of compressed values, the one that is read stays expanded. So a value that is
-// used often soon is, and no read is counted.
+// After this many reads of compressed values, the one that is being read stays expanded. A value
+// that is read often thus soon stays expanded, without a read counter per value.
 constexpr unsigned kExpansionsPerKept = 256;
-// Places beyond those of the keys that are there: of keys that have come and gone.
+// The queue may be this much longer than the table, because of keys that have been removed since.
 constexpr size_t kStalePlacesMax = 65'536;
-// Of the memory limit. Plain values that are left behind keep their pages from other sizes, so
-// there must never be many.
+// Above this fraction of the memory limit, fresh values do not wait. Uncompressed values that
+// remain keep their pages from being used for other sizes, so there must never be many of them.
 constexpr uint64_t kHurriedDivisor = 4;
 // Writers are not throttled while less than this part of the keys waits.
 constexpr size_t kBehindDivisor = 64;
@@ -34,7 +33,7 @@ object::Key key_at(const RowKey& place, std::string_view name = {}) {
 
 }  // namespace
 
-RowKey CompressionQueue::Lane::take() {
+RowKey CompressionQueue::Queue::take() {
   const RowKey place = places.front();
   places.pop_front();
   due -= std::min<size_t>(due, 1);
@@ -42,48 +41,57 @@ RowKey CompressionQueue::Lane::take() {
   return place;
 }
 
-void CompressionQueue::Lane::tick() { due = std::exchange(due_next, places.size()); }
+void CompressionQueue::Queue::tick() { due = std::exchange(due_next, places.size()); }
 
-CompressionQueue::CompressionQueue(ShardStore& store, Compressor& compressor)
+CompressionQueue::CompressionQueue(ShardStore& store, Compressor& compressor,
+                                   const std::atomic<uint64_t>* node_bytes)
     : store_(store),
+      core_(store.core()),
       compressor_(compressor),
-      compressing_(store.settings_.compression.on && !store.settings_.compression.automatic) {}
+      node_bytes_(node_bytes),
+      compressing_(store.settings().compression.on && !store.settings().compression.automatic) {}
 
 void CompressionQueue::start() {
   started_ = true;
-  compressor_.join({&store_.loop_, [this](auto done) { store_.checkpoint(std::move(done)); },
-                    [this](auto all) { store_.dictionaries_ = std::move(all); }},
+  compressor_.join({&core_.loop(), [this](auto done) { store_.checkpoint(std::move(done)); },
+                    [this](auto all) { core_.values().set_dictionaries(std::move(all)); }},
                    store_.shape().shards);
-  store_.loop_.post([] {});  // a turn, for what recovery has stored
+  core_.loop().post([] {});  // a turn, for what recovery has stored
+}
+
+CompressionStatistics CompressionQueue::statistics() const {
+  const auto all = compressor_.dictionaries().all();
+  const auto saved_bytes = static_cast<int64_t>(core_.table().tally().saved_bytes);
+  return {core_.table().tally().compressed_values,
+          static_cast<uint64_t>(std::max<int64_t>(saved_bytes, 0)), size(), all->by_id.size(),
+          all->memory_bytes()};
 }
 
 uint64_t CompressionQueue::node_bytes() const {
-  if (store_.node_bytes_ == nullptr) return store_.memory_bytes() * store_.shape().shards;
-  return store_.node_bytes_->load(std::memory_order_relaxed);
+  if (node_bytes_ == nullptr) return store_.memory_bytes() * store_.shape().shards;
+  return node_bytes_->load(std::memory_order_relaxed);
 }
 
 bool CompressionQueue::should_compress() {
-  const StoreSettings& settings = store_.settings_;
+  const StoreSettings& settings = core_.settings();
   if (!settings.compression.on || !settings.compression.automatic) return settings.compression.on;
   const unsigned shards = store_.shape().shards;
-  const auto saved_bytes = static_cast<int64_t>(store_.table_.tally().saved_bytes);
+  const auto saved_bytes = static_cast<int64_t>(core_.table().tally().saved_bytes);
   pressure_.update(node_bytes(), static_cast<uint64_t>(std::max<int64_t>(saved_bytes, 0)) * shards,
                    settings.memory_bytes_max * shards, settings.compression.usable_memory_bytes);
   if (!pressure_.is_short()) return false;
-  const uint64_t now_us = store_.loop_.clock().monotonic_us();
+  const uint64_t now_us = core_.loop().clock().monotonic_us();
   if (turnover_.is_due(now_us)) {
-    const auto& keys = store_.key_counts_;
-    turnover_.update(now_us, std::accumulate(keys.begin(), keys.end(), uint64_t{0}),
-                     store_.created_keys());
+    turnover_.update(now_us, core_.counters().all_keys(), core_.counters().created_keys());
   }
   return !turnover_.is_fast();
 }
 
 bool CompressionQueue::is_candidate(const Entry& entry) const {
-  const CompressionSettings& settings = store_.settings_.compression;
+  const CompressionSettings& settings = core_.settings().compression;
   if (!settings.on || entry.compressed()) return false;
   if (const Collection* const elements = entry.collection()) {
-    return elements->may_be_packed() && !store_.is_large(*elements);
+    return elements->may_be_packed() && !core_.is_large(*elements);
   }
   const size_t bytes = entry.payload().size();
   if (entry.packed()) return bytes <= PackedCollection::kBytesMax;
@@ -94,21 +102,22 @@ bool CompressionQueue::is_candidate(const Entry& entry) const {
 
 bool CompressionQueue::is_hurried() const {
   const uint64_t limit = store_.memory_bytes_max();
-  return (store_.settings_.compression.automatic && pressure_.is_urgent()) ||
+  return (core_.settings().compression.automatic && pressure_.is_urgent()) ||
          (limit != 0 && store_.memory_bytes() > limit / kHurriedDivisor) ||
-         fresh_.places.size() > store_.table_.size() + kStalePlacesMax;
+         fresh_.places.size() > core_.table().size() + kStalePlacesMax;
 }
 
-// An operation may point to the entry; and a clean one would give a failing checkpoint more to
-// write.
+// A transaction may hold a pointer to an entry of a slot in use. Replacing a clean entry would give
+// a failing checkpoint more to write.
 bool CompressionQueue::may_replace(uint16_t slot, const Entry& entry) const {
-  return !entry.used() && !store_.stays(slot) && (entry.dirty() || !store_.checkpoint_failing());
+  return !entry.used() && !store_.pins().in_use(slot) &&
+         (entry.dirty() || !store_.checkpoint_failing());
 }
 
-void CompressionQueue::add(Lane& lane, const RowKey& place, Entry* entry) {
+void CompressionQueue::add(Queue& queue, const RowKey& place, Entry* entry) {
   entry->set_queued(true);
   entry->set_used(false);
-  lane.places.push_back(place);
+  queue.places.push_back(place);
 }
 
 void CompressionQueue::note_stored(const object::Key& key, Entry* entry) {
@@ -132,15 +141,15 @@ void CompressionQueue::end_turn() {
   if (!started_) return;
   for (const uint16_t db : flushed_) compressor_.flushed(db);
   flushed_.clear();
-  for (const RowKey& place : read_often_) expand_for_good(place);
+  for (const RowKey& place : read_often_) keep_expanded(place);
   read_often_.clear();
-  if (compressing_ && unseen_from_) look_at_stored();
+  if (compressing_ && unseen_from_) scan_stored();
   send_due();
   throttle_writers();
 }
 
 void CompressionQueue::send_due() {
-  const CompressionSettings& settings = store_.settings_.compression;
+  const CompressionSettings& settings = core_.settings().compression;
   if (fresh_.places.empty() && in_use_.places.empty()) return timer_.reset();
   if (timer_ == nullptr || timer_ms_ != settings.delay_ms) {
     timer_ms_ = settings.delay_ms;
@@ -150,40 +159,41 @@ void CompressionQueue::send_due() {
       in_use_.tick();
     };
     tick();
-    timer_ = store_.loop_.start_timer(tick_us, tick_us, tick);
+    timer_ = core_.loop().start_timer(tick_us, tick_us, tick);
   }
   if (fresh_.due < kValuesPerBatch && fresh_.places.size() >= kValuesPerBatch && is_hurried()) {
     fresh_.due = fresh_.places.size();
   }
   // A turn may bring more values than one batch takes.
-  for (unsigned room = kBatchesMax - batches_; room > 0 && fresh_.due + in_use_.due != 0; --room) {
+  for (unsigned batches_left = kBatchesMax - batches_;
+       batches_left > 0 && fresh_.due + in_use_.due != 0; --batches_left) {
     send_some();
   }
 }
 
 void CompressionQueue::throttle_writers() {
-  const StoreSettings& settings = store_.settings_;
+  const StoreSettings& settings = core_.settings();
   if (!compressing_ && !throttle_.pauses_writers()) return;
   const uint64_t max_bytes = settings.memory_bytes_max * store_.shape().shards;
   const bool is_cache = settings.eviction.policy != EvictionPolicy::noeviction &&
                         settings.disk_bytes_max == 0 && max_bytes != 0;
   const bool behind = settings.compression.automatic && is_cache && batches_ != 0 &&
-                      fresh_.places.size() > store_.table_.size() / kBehindDivisor &&
+                      fresh_.places.size() > core_.table().size() / kBehindDivisor &&
                       node_bytes() > max_bytes - max_bytes / 4 && !store_.checkpoint_failing();
-  throttle_.update(store_.loop_.clock().monotonic_us(), behind);
+  throttle_.update(core_.loop().clock().monotonic_us(), behind);
   if (!throttle_.pauses_writers()) {
     pause_timer_.reset();
   } else if (pause_timer_ == nullptr) {
-    // A turn that ends the pause, should no batch come back.
-    pause_timer_ = store_.loop_.start_timer(WriteThrottle::kPauseUsMax, kTickUsMin, [] {});
+    // The timer causes a turn that ends the pause even if no batch comes back.
+    pause_timer_ = core_.loop().start_timer(WriteThrottle::kPauseUsMax, kTickUsMin, [] {});
   }
 }
 
 void CompressionQueue::send_some() {
   CompressionBatch batch;
-  batch.now_us = store_.loop_.clock().monotonic_us();
+  batch.now_us = core_.loop().clock().monotonic_us();
   for (size_t taken = 0; taken < kValuesPerBatch && batch.input.size() < kBatchBytes;) {
-    boost::container::static_vector<RowKey, kPlacesPerLook> places;
+    boost::container::static_vector<RowKey, kPlacesPerPrefetch> places;
     while (places.size() < places.capacity() && fresh_.due + in_use_.due != 0) {
       places.push_back((in_use_.due != 0 ? in_use_ : fresh_).take());
     }
@@ -193,14 +203,14 @@ void CompressionQueue::send_some() {
     store_.prefetch(0, places.size(), ShardStore::For::look_up,
                     [&](size_t i) { return key_at(places[i]); });
     for (const RowKey& place : places) {
-      store_.table_.visit_hash(key_at(place), [&](Entry* entry) { take(place, entry, batch); });
+      core_.table().visit_hash(key_at(place), [&](Entry* entry) { take(place, entry, batch); });
     }
   }
-  if (fresh_.due + in_use_.due != 0) store_.loop_.post([] {});  // another turn, to go on
+  if (fresh_.due + in_use_.due != 0) core_.loop().post([] {});  // continues in another turn
   if (batch.values.empty()) return;
   ++batches_;
   with_compressor_ += batch.values.size();
-  compressor_.compress(std::move(batch), store_.loop_,
+  compressor_.compress(std::move(batch), core_.loop(),
                        [this](const CompressionBatch& done) { replace_all(done); });
 }
 
@@ -208,10 +218,10 @@ void CompressionQueue::take(const RowKey& place, Entry* entry, CompressionBatch&
   if (!entry->queued()) return;
   if (!is_candidate(*entry)) return entry->set_queued(false);
   if (!may_replace(place.slot, *entry)) return add(in_use_, place, entry);
-  entry->set_queued(false);  // so other places that name the key are stale
+  entry->set_queued(false);  // this makes the key's other queue items stale
   if (entry->form() == Form::collection) entry = pack(place, entry);
   if (entry == nullptr || !compressing_) return;
-  const bool automatic = store_.settings_.compression.automatic;
+  const bool automatic = core_.settings().compression.automatic;
   if (automatic && !backoff_.should_try(entry->payload().size())) return;
   batch.values.push_back(
       {place, entry->form(), batch.input.size(), entry->key().size(), entry->payload().size()});
@@ -231,7 +241,7 @@ Entry* CompressionQueue::pack(const RowKey& place, Entry* entry) {
   state.compressed = make_terse(state, terse_);
   if (state.compressed) state.payload = terse_;
   if (state.compressed || elements != nullptr) {
-    entry = store_.restate(key_at(place, entry->key()), entry, state);
+    entry = core_.restate(key_at(place, entry->key()), entry, state);
   }
   return state.compressed ? nullptr : entry;
 }
@@ -240,7 +250,7 @@ void CompressionQueue::replace_all(const CompressionBatch& batch) {
   --batches_;
   throttle_.note_batch_done();
   with_compressor_ -= batch.values.size();
-  store_.dictionaries_ = batch.dictionaries;
+  core_.values().set_dictionaries(batch.dictionaries);
   for (size_t i = 0; i < batch.values.size(); ++i) {
     store_.prefetch_ahead(i, batch.values.size(), ShardStore::For::change,
                           [&](size_t of) { return key_at(batch.values[of].row); });
@@ -255,42 +265,42 @@ void CompressionQueue::replace(const CompressionBatch& batch,
   if (entry == nullptr || entry->queued() || !is_candidate(*entry)) return;
   const bool same = entry->form() == value.form && entry->state().payload == batch.plain(value);
   if (!same || !may_replace(key.slot, *entry)) return add(in_use_, value.row, entry);
-  // Each read pays for it: an eighth less at least.
+  // Each read pays for the compression, so it must save at least an eighth.
   const size_t bytes = entry->memory_bytes_with(value.payload_bytes);
   const bool shrinks = bytes <= entry->memory_bytes() - entry->memory_bytes() / 8;
   backoff_.note_result(value.plain_bytes, shrinks);
-  if (!shrinks && !store_.settings_.compression.everything) return;
-  if (!entry->dirty()) store_.checkpointer_->note_compressed(value.plain_bytes);
+  if (!shrinks && !core_.settings().compression.everything) return;
+  if (!entry->dirty()) store_.workers().checkpointer->note_compressed(value.plain_bytes);
   EntryState state = entry->state();
   state.payload = batch.payload(value);
   state.compressed = true;
-  store_.mark_dirty(store_.counts(key), store_.restate(key, entry, state));
+  core_.counters().mark_dirty(core_.counts(key), core_.restate(key, entry, state));
 }
 
-// Its row may stay compressed.
-void CompressionQueue::expand_for_good(const RowKey& place) {
-  if (store_.stays(place.slot)) return;
-  store_.table_.visit_hash(key_at(place), [&](Entry* entry) {
+// Keeps the values of this hash uncompressed in memory. Their row may stay compressed.
+void CompressionQueue::keep_expanded(const RowKey& place) {
+  if (store_.pins().in_use(place.slot)) return;
+  core_.table().visit_hash(key_at(place), [&](Entry* entry) {
     if (!entry->compressed()) return;
     std::string scratch;
-    entry = store_.restate(key_at(place, entry->key()), entry,
-                           store_.dictionaries_->plain(entry->state(), scratch));
+    entry = core_.restate(key_at(place, entry->key()), entry,
+                          core_.values().dictionaries()->plain(entry->state(), scratch));
     if (!entry->queued()) add(in_use_, place, entry);
   });
 }
 
-void CompressionQueue::look_at_stored() {
+void CompressionQueue::scan_stored() {
   const ShardStore::Shape& shape = store_.shape();
   RowKey& at = *unseen_from_;
-  store_.loop_.post([] {});  // another turn, to go on
+  core_.loop().post([] {});  // continues in another turn
   for (size_t cells = 0; at.slot < object::kSlots; ++cells) {
-    const auto look = [&](uint64_t hash, Entry* entry) {
+    const auto visit = [&](uint64_t hash, Entry* entry) {
       if (hash != std::exchange(at.hash, hash) && cells >= kCellsWalkedPerTurn) return false;
       ++cells;
       if (!entry->queued() && is_candidate(*entry)) add(fresh_, at, entry);
       return true;
     };
-    if (!store_.table_.visit_slot(at.db, at.slot, at.hash, look)) return;
+    if (!core_.table().visit_slot(at.db, at.slot, at.hash, visit)) return;
     at = at.db + 1u < shape.databases ? RowKey{at.slot, static_cast<uint16_t>(at.db + 1), 0}
                                       : RowKey{static_cast<uint16_t>(at.slot + shape.shards), 0, 0};
   }

@@ -1,17 +1,21 @@
-// CompressionQueue: which values of a shard are compressed, and when.
+// CompressionQueue decides which values of a shard are compressed, and when.
 //
 //     written or loaded ──> fresh ── not used since ──> Compressor ──> entry and row replaced
 //                             │ used                        ^                │ read often
 //                             └───────> in use ── no more ──┘                │
 //                                         ^──────────────────────────────────┘
 //
-// A value waits in a lane for one to two delays; when memory is short fresh ones do not wait. A
-// small collection is packed first, and a very small one is made terse instead of being sent. Under
-// `value-compression auto` only collections are queued, and nothing is sent, until memory is short.
-// Invariant: an entry that is marked as queued is in a lane. A lane names places, not entries, so
-// keys come and go without a word. Thread: the shard's. See docs/internals/compression.md.
+// A value waits in one of the two queues for one to two delays, except that fresh values do not
+// wait when memory is short. A small collection is packed first, and a very small one is made terse
+// instead of being compressed. Under `value-compression auto`, only collections are queued, and
+// nothing is compressed, until memory is short.
+//
+// Invariant: an entry that is marked as queued is in a queue. The queues hold row keys instead of
+// entries, so they need no notice when a key is removed. Thread: the shard's. See
+// docs/internals/compression.md.
 #pragma once
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -29,13 +33,15 @@ namespace quorate::storage {
 
 class CompressionQueue {
  public:
-  CompressionQueue(ShardStore& store, Compressor& compressor);
+  // `node_bytes` is the memory use of all shards, or null (ShardStore::Parts).
+  CompressionQueue(ShardStore& store, Compressor& compressor,
+                   const std::atomic<uint64_t>* node_bytes);
 
-  // After recovery.
+  // REQUIRES: recovery has finished.
   void start();
-  // The entry has a new value.
+  // Notes that the entry has a new value.
   void note_stored(const object::Key& key, Entry* entry);
-  // The key's value was expanded for a command.
+  // Notes that the key's value was expanded for a command.
   void note_expanded(const object::Key& key);
   void note_flushed(uint16_t db);
   void end_turn();
@@ -44,11 +50,12 @@ class CompressionQueue {
 
   size_t size() const { return fresh_.places.size() + in_use_.places.size() + with_compressor_; }
   size_t memory_bytes() const { return size() * sizeof(RowKey); }
+  CompressionStatistics statistics() const;
 
  private:
-  struct Lane {
+  struct Queue {
     std::deque<RowKey> places;
-    size_t due = 0, due_next = 0;  // of the first ones: now, and after the next tick
+    size_t due = 0, due_next = 0;  // how many of the first are due now, and after the next tick
     RowKey take();
     void tick();
   };
@@ -60,19 +67,21 @@ class CompressionQueue {
   bool is_candidate(const Entry& entry) const;
   bool is_hurried() const;
   bool may_replace(uint16_t slot, const Entry& entry) const;
-  void add(Lane& lane, const RowKey& place, Entry* entry);
+  void add(Queue& queue, const RowKey& place, Entry* entry);
   void send_some();
   void take(const RowKey& place, Entry* entry, CompressionBatch& batch);
   Entry* pack(const RowKey& place, Entry* entry);
   void replace_all(const CompressionBatch& batch);
   void replace(const CompressionBatch& batch, const CompressionBatch::Value& value);
-  void expand_for_good(const RowKey& place);
-  void look_at_stored();
+  void keep_expanded(const RowKey& place);
+  void scan_stored();
 
   ShardStore& store_;
+  StoreCore& core_;
   Compressor& compressor_;
-  Lane fresh_, in_use_;
-  std::unique_ptr<runtime::Timer> timer_;  // while a lane has a place
+  const std::atomic<uint64_t>* const node_bytes_;
+  Queue fresh_, in_use_;
+  std::unique_ptr<runtime::Timer> timer_;  // runs while a queue is not empty
   uint64_t timer_ms_ = 0;
   bool started_ = false;
   bool compressing_ = false;  // as of the last turn
@@ -81,13 +90,13 @@ class CompressionQueue {
   AttemptBackoff backoff_;
   WriteThrottle throttle_;
   std::unique_ptr<runtime::Timer> pause_timer_;  // while writers are paused
-  unsigned batches_ = 0;                         // with the compressor
-  size_t with_compressor_ = 0;                   // values
+  unsigned batches_ = 0;                         // batches that the compressor has
+  size_t with_compressor_ = 0;                   // values in those batches
   unsigned expansions_ = 0;
   std::vector<RowKey> read_often_;  // in this turn
   std::vector<uint16_t> flushed_;   // databases, in this turn
   std::string packed_, terse_;      // scratch
-  // Where the values go on that were stored while nothing was compressed.
+  // The position of the scan for values that were stored while compression was off.
   std::optional<RowKey> unseen_from_;
 };
 

@@ -12,12 +12,12 @@ constexpr uint64_t kEntriesPerShareChange = 16;
 }  // namespace
 
 // A slot that eviction has emptied still counts, or the share would shrink with the keys.
-void CoordinatorShare::update(const ShardStore& store, uint64_t now_us) {
-  const uint64_t changes = store.changes() - changes_;
+void CoordinatorShare::update(ShardStore& store, uint64_t now_us) {
+  const uint64_t changes = store.log().changes() - changes_;
   if (changes == 0 || now_us < updated_us_ + kShareUpdateMinUs) return;
   const bool few = changes * kEntriesPerShareChange < store.table().size();
   if (few && now_us < updated_us_ + kShareUpdateMaxUs) return;
-  changes_ = store.changes();
+  changes_ = store.log().changes();
   updated_us_ = now_us;
   const StoreShape& shape = store.shape();
   std::vector<uint16_t> databases;
@@ -31,7 +31,7 @@ void CoordinatorShare::update(const ShardStore& store, uint64_t now_us) {
     uint64_t slot_bytes = 0;
     for (const uint16_t db : databases) slot_bytes += store.table().counts(db, slot).entry_bytes;
     if (slot_bytes == 0 && store.clocks().clock(slot).empty()) continue;
-    const bool own = store.may_evict(slot);
+    const bool own = store.removals().may_evict(slot);
     ++slots;
     bytes += slot_bytes;
     own_slots += own ? 1 : 0;

@@ -1,7 +1,9 @@
-// CoordinatorShare: whether the keys that a node coordinates take more memory than its part of the
-// slots accounts for. Each node of a cache evicts only the keys that it coordinates, so the first
-// one to be full would lose all of its own, unless nodes above their share begin earlier.
-// Thread: the shard's.
+// CoordinatorShare measures whether the keys that a node coordinates take more than their fair
+// share of its memory, judged by its number of slots.
+//
+// Each node of a cache evicts only the keys that it coordinates. The first node to be full would
+// thus lose all of its own, unless nodes above their share begin to evict earlier. Thread: the
+// shard's.
 #pragma once
 
 #include <algorithm>
@@ -14,7 +16,7 @@ namespace quorate::storage {
 class CoordinatorShare {
  public:
   // Walks all slots, at most ten times a second and only if the store has changed.
-  void update(const ShardStore& store, uint64_t now_us);
+  void update(ShardStore& store, uint64_t now_us);
   void note_evicted(uint64_t bytes) { excess_bytes_ -= std::min(excess_bytes_, bytes); }
   bool is_exceeded() const { return excess_bytes_ != 0; }
   bool is_empty() const { return empty_; }

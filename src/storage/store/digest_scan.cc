@@ -8,16 +8,18 @@
 
 #include "quorate/object/codec.h"
 #include "quorate/storage/compression/dictionaries.h"
+#include "quorate/storage/store/portion_load.h"
 #include "quorate/storage/value/key_digest.h"
 #include "quorate/storage/value/stored_object.h"
 
-#include "storage/store/portion_load.h"
+#include "storage/store/checkpointer.h"
 #include "storage/store/segment_rows.h"
 
 namespace quorate::storage {
 namespace {
 
-// In memory, and on disk. What is shown is compared in the background, in shorter turns.
+// The limit on a portion's resident keys, and also on its rows. Visible values are compared in the
+// background, so their portions are smaller, to keep turns short.
 size_t portion_keys(DigestScan::Of what) { return what == DigestScan::Of::shown ? 256 : 2048; }
 
 uint64_t digest_as(DigestScan::Of what, uint16_t db, std::string_view name, const EntryState& state,
@@ -49,7 +51,7 @@ struct Digesting {
     state.collection = elements.get();
     return digest_as(what, db, name, state, actors);
   }
-  // Leaves names and digests of what was there.
+  // Replaces the row by the name, digest and visibility of each of its keys.
   void operator()(ColdResult& result) const {
     std::string shown;
     object::ByteWriter out(shown);
@@ -73,22 +75,22 @@ void DigestScan::read(ShardStore& store, const RowKey& from, Of what, Done done)
   if (store.table().counts(from.db, from.slot).cold == 0) {
     return done(join(store, from, what, {}, false));
   }
-  store.pin(from.slot);
-  store.cold_reader_.scan(
-      from, portion_keys(what), PortionLoad::kBytesMax, store.loop_,
-      [&store, from, what, commits = store.commits_, done = std::move(done)](
-          const std::vector<ColdResult>& rows, bool more) mutable {
-        // Else a row may have been erased meanwhile, and its tombstone forgotten.
-        const bool same = commits == store.commits_;
+  store.pins().pin(from.slot);
+  store.cold_reader().scan(
+      from, portion_keys(what), Portion::kBytesMax, store.core().loop(),
+      [&store, from, what, commits = store.workers().checkpointer->commits(),
+       done = std::move(done)](const std::vector<ColdResult>& rows, bool more) mutable {
+        // A commit in between may have erased a row and its tombstone, so the scan is repeated.
+        const bool same = commits == store.workers().checkpointer->commits();
         same ? done(join(store, from, what, rows, more)) : read(store, from, what, std::move(done));
-        store.unpin(from.slot);
+        store.pins().unpin(from.slot);
       },
-      [digesting =
-           std::make_shared<const Digesting>(store.collections_, store.dictionaries_, what)](
+      [digesting = std::make_shared<const Digesting>(store.core().collection_context(),
+                                                     store.core().values().dictionaries(), what)](
           ColdResult& row, auto&) { (*digesting)(row); });
 }
 
-// The keys in memory, and those of the rows that are not.
+// Combines the digests of the resident keys with those of the cold keys in `rows`.
 runtime::Result<PortionDigests> DigestScan::join(ShardStore& store, const RowKey& from, Of what,
                                                  const std::vector<ColdResult>& rows, bool more) {
   PortionDigests portion;
@@ -102,8 +104,9 @@ runtime::Result<PortionDigests> DigestScan::join(ShardStore& store, const RowKey
       return false;
     }
     const EntryState state =
-        entry->packed() ? store.dictionaries_->plain(entry->state(), scratch) : entry->state();
-    const uint64_t digest = digest_as(what, from.db, entry->key(), state, store.actors_);
+        entry->packed() ? store.core().values().dictionaries()->plain(entry->state(), scratch)
+                        : entry->state();
+    const uint64_t digest = digest_as(what, from.db, entry->key(), state, store.core().actors());
     portion.keys.push_back({hash, digest, state.form != Form::tombstone});
     return true;
   });
@@ -112,14 +115,14 @@ runtime::Result<PortionDigests> DigestScan::join(ShardStore& store, const RowKey
     if (portion.end && row.key.hash >= *portion.end) break;
     if (row.kind == ColdResult::Kind::failed) return std::unexpected(row.error);
     if (row.kind == ColdResult::Kind::damaged) {
-      portion.damaged = store.misses(row.key) || portion.damaged;
+      portion.damaged = store.damage().note_if_needed(row.key) || portion.damaged;
       continue;
     }
     object::ByteReader in(row.row);
     while (in.remaining() > 0 && in.ok()) {
       const object::Key key{in.sized(), row.key.hash, from.slot, from.db};
       const DigestedKey cold{key.hash, in.fixed64(), in.byte() != 0};
-      if (store.is_cold(key) && store.find(key) == nullptr) portion.keys.push_back(cold);
+      if (store.core().is_cold(key) && store.find(key) == nullptr) portion.keys.push_back(cold);
     }
   }
   std::ranges::inplace_merge(portion.keys, portion.keys.begin() + resident, {}, &DigestedKey::hash);

@@ -9,32 +9,33 @@ namespace {
 constexpr uint64_t kCycleUs = 100'000;
 constexpr size_t kEntriesPerTurn = 2'000;
 constexpr size_t kEntriesPerCycle = 10'000;
-constexpr size_t kEntriesPerDue = 10;        // more to be looked at for each that was due
-constexpr uint64_t kScansUs = kCycleUs / 2;  // of a cycle
-constexpr uint64_t kRestPerScan = 50;  // before the same slot is read again, times what it took
+constexpr size_t kEntriesPerDue = 10;        // the budget that each expired entry adds
+constexpr uint64_t kScansUs = kCycleUs / 2;  // the time for scans in each cycle
+// The pause between scans of a slot, as a multiple of the scan time.
+constexpr uint64_t kRestPerScan = 50;
 constexpr size_t kColdRowsPerScan = 1024;
 constexpr size_t kColdBytesPerScan = 1u << 20;
-constexpr uint64_t kUntilScannedMs = 10'000;  // if that is never done, the slot is looked at again
+constexpr uint64_t kUntilScannedMs = 10'000;  // the delay before a failed scan is retried
 
 }  // namespace
 
 void ExpiryCycle::start() {
   at_.slot = static_cast<uint16_t>(store_.shape().shard);
-  timer_ = store_.loop_.start_timer(kCycleUs, kCycleUs, [this] { run(); });
+  timer_ = core_.loop().start_timer(kCycleUs, kCycleUs, [this] { run(); });
 }
 
 void ExpiryCycle::run() {
   if (!store_.write_refusal().empty()) return;  // a removal could not be recorded
-  if (store_.keeps_all()) return;
+  if (store_.removals().is_suspended()) return;
   left_ = kEntriesPerCycle;
-  databases_left_ = store_.shape().databases + 1;  // the first one from the middle on
-  if (!looking_) look();
-  scans_until_us_ = store_.loop_.clock().monotonic_us() + kScansUs;
+  databases_left_ = store_.shape().databases + 1;  // the first one is entered in the middle
+  if (!walking_) walk_some();
+  scans_until_us_ = core_.loop().clock().monotonic_us() + kScansUs;
   scan_next();
 }
 
-void ExpiryCycle::look() {
-  looking_ = false;
+void ExpiryCycle::walk_some() {
+  walking_ = false;
   if (!store_.write_refusal().empty()) return;
   const auto& shape = store_.shape();
   size_t budget = std::min(left_, kEntriesPerTurn);
@@ -44,14 +45,15 @@ void ExpiryCycle::look() {
     at_ = {static_cast<uint16_t>(shape.shard),
            static_cast<uint16_t>((at_.db + 1) % shape.databases), 0};
   }
-  looking_ = databases_left_ > 0 && left_ > 0;
-  if (looking_) store_.loop_.post([this] { look(); });
+  walking_ = databases_left_ > 0 && left_ > 0;
+  if (walking_) core_.loop().post([this] { walk_some(); });
 }
 
-// Whether the budget was enough for the rest of the database.
+// Returns whether the budget was enough for the rest of the database.
 bool ExpiryCycle::walk_database(size_t& budget) {
   if (!store_.table().has_database(at_.db)) return true;
-  if (store_.volatile_keys(at_.db) == 0 && !store_.elements_expire()) return true;
+  if (core_.counters().volatile_keys(at_.db) == 0 && !core_.counters().elements_expire())
+    return true;
   for (unsigned slot = at_.slot; slot < object::kSlots; slot += store_.shape().shards) {
     if (slot != at_.slot) at_ = {static_cast<uint16_t>(slot), at_.db, 0};
     if (is_due({at_.slot, at_.db}) && !walk_slot(budget)) return false;
@@ -62,14 +64,15 @@ bool ExpiryCycle::walk_database(size_t& budget) {
 bool ExpiryCycle::is_due(const Place& place) const {
   const auto [slot, db] = place;
   return store_.table().counts(db, slot).next_expiry_ms <= store_.now_ms() &&
-         store_.may_expire(slot) && !store_.stays(slot);
+         store_.removals().may_expire(slot) && !store_.pins().in_use(slot);
 }
 
 bool ExpiryCycle::walk_slot(size_t& budget) {
   if (budget == 0) return false;
   const uint64_t now = store_.now_ms();
   if (at_.hash == 0) {
-    next_ms_ = store_.soonest_expiry_ms_ = UINT64_MAX;
+    next_ms_ = UINT64_MAX;
+    core_.counters().reset_soonest_expiry();
     volatile_keys_ = 0;
     at_once_ = true;
   }
@@ -117,11 +120,12 @@ void ExpiryCycle::remove_due() {
   with_due_elements_.clear();
 }
 
-// The whole slot was looked at, but for what is not in memory.
+// Called when all resident keys of the slot have been visited. Schedules a scan if cold keys may be
+// due.
 void ExpiryCycle::end_walk() {
   const Place place{at_.slot, at_.db};
-  SlotCounts& counts = store_.table_.counts(at_.db, at_.slot);
-  counts.next_expiry_ms = std::min(next_ms_, store_.soonest_expiry_ms_);
+  SlotCounts& counts = core_.table().counts(at_.db, at_.slot);
+  counts.next_expiry_ms = std::min(next_ms_, core_.counters().soonest_expiry_ms());
   if (counts.cold == 0 || (at_once_ && counts.volatile_keys <= volatile_keys_)) return;
   const uint64_t now = store_.now_ms();
   const auto known = cold_next_ms_.find(place);
@@ -131,7 +135,7 @@ void ExpiryCycle::end_walk() {
       std::min(counts.next_expiry_ms, known_later ? known->second : now + kUntilScannedMs);
 }
 
-// ---- what is not in memory
+// ---- cold keys
 
 void ExpiryCycle::note_demoted(uint16_t slot, uint16_t db, uint64_t expiry_ms) {
   const auto known = cold_next_ms_.find({slot, db});
@@ -143,15 +147,15 @@ void ExpiryCycle::scan_next() {
   const auto [slot, db] = *to_scan_.begin();
   scanning_ = true;
   scan_ms_ = 0;
-  cold_next_ms_[{slot, db}] = UINT64_MAX;  // what leaves memory meanwhile lowers it
+  cold_next_ms_[{slot, db}] = UINT64_MAX;  // keys that are demoted meanwhile lower it
   scan({slot, db, 0}, UINT64_MAX);
 }
 
-// Looks for due rows among those that are not in memory, loads them and removes their keys. Then it
-// goes on: nobody else must wait behind more of them.
+// Scans one stretch of rows, and loads and removes the cold keys that have expired. The next
+// stretch is read only after that, so that the loads of clients do not queue behind many of these.
 void ExpiryCycle::scan(RowKey from, uint64_t next_ms) {
-  store_.cold_reader_.scan(
-      from, kColdRowsPerScan, kColdBytesPerScan, store_.loop_,
+  store_.cold_reader().scan(
+      from, kColdRowsPerScan, kColdBytesPerScan, core_.loop(),
       [this, from, next_ms, began_ms = store_.now_ms()](const std::vector<ColdResult>& rows,
                                                         bool more) {
         const uint64_t now = store_.now_ms();
@@ -165,7 +169,7 @@ void ExpiryCycle::scan(RowKey from, uint64_t next_ms) {
           visit_row(row.row, [&](const RowEntry& entry) {
             const uint64_t expiry = entry.state.expiry_ms;
             const object::Key key{entry.key, row.key.hash, row.key.slot, row.key.db};
-            if (expiry == 0 || store_.find(key) != nullptr || !store_.is_cold(key)) return;
+            if (expiry == 0 || store_.find(key) != nullptr || !core_.is_cold(key)) return;
             if (expiry <= now) return remove_loaded(key, stretch);
             stretch->next_ms = std::min(stretch->next_ms, expiry);
           });
@@ -185,9 +189,9 @@ void ExpiryCycle::scanned(const Place& place, uint64_t next_ms) {
   uint64_t& known = cold_next_ms_[place];
   const uint64_t now = store_.now_ms();
   known = std::max(std::min(known, next_ms), now + kRestPerScan * scan_ms_);
-  uint64_t& next = store_.table_.counts(place.second, place.first).next_expiry_ms;
+  uint64_t& next = core_.table().counts(place.second, place.first).next_expiry_ms;
   next = std::min(next, known);
-  if (store_.loop_.clock().monotonic_us() < scans_until_us_) scan_next();
+  if (core_.loop().clock().monotonic_us() < scans_until_us_) scan_next();
 }
 
 void ExpiryCycle::remove_loaded(const object::Key& key, const std::shared_ptr<Stretch>& of) {
@@ -196,8 +200,8 @@ void ExpiryCycle::remove_loaded(const object::Key& key, const std::shared_ptr<St
     const object::Key loaded{name, at.hash, at.slot, at.db};
     Entry* const entry = store_.find(loaded);
     const bool due = entry != nullptr && !entry->live_at(store_.now_ms());
-    if (due && (store_.stays(at.slot) || !store_.expire_if_due(loaded, entry))) {
-      store_.note_expiry(store_.counts(loaded), entry->expiry_ms());
+    if (due && (store_.pins().in_use(at.slot) || !store_.expire_if_due(loaded, entry))) {
+      core_.counters().note_expiry(core_.counts(loaded), entry->expiry_ms());
     }
     one_removed(*of);
   });

@@ -1,19 +1,47 @@
-#include "storage/store/portion_load.h"
+#include "quorate/storage/store/portion_load.h"
 
+#include <memory>
 #include <utility>
 
+#include "quorate/storage/store/shard_store.h"
 #include "quorate/storage/value/stored_object.h"
 
 namespace quorate::storage {
+namespace {
+
+class PortionLoad : public std::enable_shared_from_this<PortionLoad> {
+ public:
+  PortionLoad(ShardStore& store, RowKey from, PortionLoaded done)
+      : store_(store), from_(from), done_(std::move(done)) {}
+  PortionLoad(const PortionLoad&) = delete;
+  PortionLoad& operator=(const PortionLoad&) = delete;
+
+  void start();
+
+ private:
+  void load_rows(const std::vector<ColdResult>& results, bool more);
+  void note_unreadable(const RowKey& row);
+  void load_if_cold(const ColdResult& row);
+  void one_loaded(const runtime::Status& status);
+
+  ShardStore& store_;
+  const RowKey from_;
+  PortionLoaded done_;
+  Portion portion_;
+  runtime::Status status_;
+  size_t missing_ = 0;
+};
 
 void PortionLoad::start() {
-  store_.pin(from_.slot);
-  store_.cold_reader_.scan(from_, kRowsMax, kBytesMax, store_.loop_,
-                           [self = shared_from_this()](const std::vector<ColdResult>& results,
-                                                       bool more) { self->take(results, more); });
+  store_.pins().pin(from_.slot);
+  store_.cold_reader().scan(
+      from_, Portion::kRowsMax, Portion::kBytesMax, store_.core().loop(),
+      [self = shared_from_this()](const std::vector<ColdResult>& results, bool more) {
+        self->load_rows(results, more);
+      });
 }
 
-void PortionLoad::take(const std::vector<ColdResult>& results, bool more) {
+void PortionLoad::load_rows(const std::vector<ColdResult>& results, bool more) {
   missing_ = 1;
   if (more) portion_.end = results.back().key.hash + 1;
   for (const ColdResult& row : results) {
@@ -35,7 +63,7 @@ void PortionLoad::take(const std::vector<ColdResult>& results, bool more) {
 }
 
 void PortionLoad::note_unreadable(const RowKey& row) {
-  if (store_.misses(row)) portion_.unreadable.push_back(row.hash);
+  if (store_.damage().note_if_needed(row)) portion_.unreadable.push_back(row.hash);
 }
 
 void PortionLoad::load_if_cold(const ColdResult& row) {
@@ -62,7 +90,16 @@ void PortionLoad::one_loaded(const runtime::Status& status) {
   } else {
     done_(std::unexpected(status_.error()));
   }
-  store_.unpin(from_.slot);
+  store_.pins().unpin(from_.slot);
+}
+
+}  // namespace
+
+void load_portion(ShardStore& store, uint16_t slot, uint16_t db, uint64_t from,
+                  PortionLoaded done) {
+  if (!store.table().has_database(db) || store.table().counts(db, slot).cold == 0)
+    return done(Portion{});
+  std::make_shared<PortionLoad>(store, RowKey{slot, db, from}, std::move(done))->start();
 }
 
 }  // namespace quorate::storage

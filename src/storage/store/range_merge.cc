@@ -8,7 +8,6 @@
 #include "quorate/storage/value/element_ranges.h"
 #include "quorate/storage/value/stored_object.h"
 
-#include "storage/store/shard_store_spot.h"
 #include "storage/value/segment_directory.h"
 
 namespace quorate::storage {
@@ -16,7 +15,7 @@ namespace {
 
 using Mode = object::RangeState::Mode;
 
-// With more elements left than this, a collection is not made anew.
+// A collection is not rebuilt if more elements than this survive.
 constexpr size_t kSurvivorsMax = 4096;
 
 bool has_one_version(const EntryState& state) {
@@ -29,13 +28,13 @@ bool shows_uncovered(const EntryState& state, const SlotClocks& clocks, uint16_t
   if (state.form == Form::raw || state.form == Form::counter)
     return !clocks.covers(slot, state.dot);
   bool uncovered = false;
-  const auto look_at = [&](const ElementView& element) {
+  const auto check = [&](const ElementView& element) {
     uncovered = uncovered || shows_uncovered(element.state, clocks, slot);
   };
   if (state.collection != nullptr) {
-    visit_range(state.collection->tree(), {}, look_at);
+    visit_range(state.collection->tree(), {}, check);
   } else if (state.form == Form::collection) {
-    PackedCollection(state.payload).visit_all(look_at);
+    PackedCollection(state.payload).visit_all(check);
   } else {
     for (const object::Element& element : object_of(state).elements) {
       for (const auto& version : element.versions) uncovered |= !clocks.covers(slot, version.dot);
@@ -47,6 +46,7 @@ bool shows_uncovered(const EntryState& state, const SlotClocks& clocks, uint16_t
 RangeMerge::RangeMerge(ShardStore& store, const object::Key& key, const object::RangeState& state,
                        From from)
     : store_(store),
+      core_(store.core()),
       key_(key),
       state_(state),
       from_(from),
@@ -56,27 +56,28 @@ RangeMerge::RangeMerge(ShardStore& store, const object::Key& key, const object::
       unites_(state.mode == Mode::unite &&
               (entry_ == nullptr || state.object.seen.covers(entry_->dot()))) {
   if (elements_ != nullptr) return;
-  made_ = std::make_unique<Collection>(store.collections_, store.object_of(entry_));
+  made_ =
+      std::make_unique<Collection>(core_.collection_context(), core_.values().object_of(entry_));
   elements_ = made_.get();
 }
 
 bool RangeMerge::run(object::Dot dot, object::Hlc hlc) {
-  const bool most_may_go = state_.range.is_all() && !unites_ && store_.is_large(*elements_) &&
+  const bool most_may_go = state_.range.is_all() && !unites_ && core_.is_large(*elements_) &&
                            state_.object.elements.size() < elements_->tree().size() / 2;
   const ColdLeaves cold = misses_cold_segments() ? ColdLeaves::skip : ColdLeaves::read;
   if (most_may_go && cold == ColdLeaves::read) keep_only_survivors();
   std::vector<std::string> only_here;
-  const auto look_at = [&](const ElementView& element) {
+  const auto check = [&](const ElementView& element) {
     const bool may_go = !unites_ && may_be_superseded(element.state);
     if (may_go && state_.object.find(element.id) == nullptr) only_here.emplace_back(element.id);
   };
-  visit_range(elements_->tree(), state_.range, look_at, cold);
+  visit_range(elements_->tree(), state_.range, check, cold);
   // Additions come first, so that the collection is never empty in between.
   for (const object::Element& element : state_.object.elements) merge_element(element.id, &element);
   for (const std::string& id : only_here) merge_element(id, nullptr);
   if (state_.mode == Mode::remember) remember_context();
 
-  const bool later = entry_ == nullptr || store_.is_later(dot, hlc, entry_->state());
+  const bool later = entry_ == nullptr || core_.is_later(dot, hlc, entry_->state());
   const bool is_later_removal = later && entry_ != nullptr && entry_->form() == Form::tombstone;
   if (!changed_ && (!is_later_removal || state_.mode != Mode::remember)) return false;
   later ? store(dot, hlc) : store(entry_->dot(), entry_->hlc());
@@ -100,14 +101,14 @@ void RangeMerge::encode_accepted(std::string_view encoded, std::string& out) con
 template <class Change>
 void RangeMerge::change(Change&& apply) {
   changed_ = true;
-  made_ != nullptr ? apply() : store_.resize(key_, entry_, apply);
+  made_ != nullptr ? apply() : core_.resize(key_, entry_, apply);
 }
 
 bool RangeMerge::may_be_superseded(const EntryState& element) const {
   return !has_one_version(element) || state_.object.seen.covers(element.dot);
 }
 
-// Whether the other replica has seen all that is `known` here of the versions in cold segments.
+// Whether the other replica has seen every dot in `known` that a cold segment may have.
 bool RangeMerge::covers_cold_segments(const object::CausalContext& known) const {
   const SegmentDirectory* const directory = elements_->segments();
   if (directory == nullptr) return false;
@@ -125,11 +126,11 @@ bool RangeMerge::misses_cold_segments() const {
 // A state of the whole key may remove millions of elements. If few are left, a new collection of
 // these takes the place of the old one, which another thread frees.
 void RangeMerge::keep_only_survivors() {
-  const object::CausalContext known = store_.seen_by(key_);
+  const object::CausalContext known = store_.contexts().seen_by(key_);
   const bool all_seen = state_.object.seen.covers(known);
   const bool skips_cold = covers_cold_segments(known);
   const ElementTree& tree = elements_->tree();
-  auto rest = std::make_unique<Collection>(store_.collections_);
+  auto rest = std::make_unique<Collection>(core_.collection_context());
   const auto keep_unseen = [&](const ElementBlock& block) {
     for (size_t i = 0; i < block.size(); ++i) {
       const auto [id, state] = block.at(i);
@@ -147,7 +148,7 @@ void RangeMerge::keep_only_survivors() {
     if (const auto own = elements_->find(theirs.id)) rest->set(theirs.id, *own);
   }
   if (rest->tree().size() == tree.size()) return;
-  if (all_seen || skips_cold) store_.tell_of_drop(key_);
+  if (all_seen || skips_cold) store_.log().feed().will_drop(key_);
   rest->set_seen(elements_->seen());
   made_ = std::move(rest);
   elements_ = made_.get();
@@ -170,13 +171,14 @@ void RangeMerge::merge_element(std::string_view id, const object::Element* their
   if (theirs != nullptr) {
     other.elements.push_back({"", theirs->versions});
     for (const object::Version& version : theirs->versions) {
-      if (unites_ && store_.flushes_cover(key_.slot, key_.db, version.dot)) return;
+      if (unites_ && store_.contexts().flushes_cover(key_.slot, key_.db, version.dot)) return;
       const bool is_here =
           place.found && std::ranges::count(own.elements.front().versions, version.dot,
                                             &object::Version::dot) != 0;
       const bool was_accepted =
           from_ == From::journal && !runtime::mutant(runtime::Mutant::ranges_replayed_as_new);
-      if (is_here || was_accepted || !store_.has_seen(key_, elements_, version.dot)) continue;
+      if (is_here || was_accepted || !store_.contexts().has_seen(key_, elements_, version.dot))
+        continue;
       own.seen.add(version.dot);
       refused_.push_back(version.dot);
     }
@@ -184,43 +186,44 @@ void RangeMerge::merge_element(std::string_view id, const object::Element* their
   object::Object after = unites_ ? object::unite(own, other) : object::merge(own, other);
   if (after.elements == own.elements) return;
   after.seen = {};
-  const EntryState state = element_state_of(after, store_.actors_, {}, 0, scratch_);
-  if (made_ == nullptr && store_.hear_write_) store_.hear_write_(RecordType::merged, key_, id);
+  const EntryState state = element_state_of(after, core_.actors(), {}, 0, scratch_);
+  if (made_ == nullptr) store_.log().feed().will_write(RecordType::merged, key_, id);
   change([&] { elements_->set(place, id, state); });
 }
 
 void RangeMerge::remember_context() {
   for (const object::CausalContext::Run& run : state_.object.seen.runs()) {
-    if (store_.clocks_.covers_run(key_.slot, run) || elements_->has_seen(run)) continue;
+    if (core_.clocks().covers_run(key_.slot, run) || elements_->has_seen(run)) continue;
     change([&] { elements_->add_seen(run); });
-    store_.seen_ahead_[{key_.slot, key_.db}].add(run);
+    store_.contexts().note_seen(key_, run);
   }
 }
 
 void RangeMerge::store(object::Dot dot, object::Hlc hlc) {
   hlc = std::max({hlc, state_.object.highest_hlc(), entry_ != nullptr ? entry_->hlc() : 0});
   const bool may_be_no_collection = elements_->size() == 0 || elements_->tree().size() == 1;
-  if ((made_ != nullptr || may_be_no_collection) && store_.hear_write_) {
-    store_.hear_write_(RecordType::joined, key_, {});
+  if (made_ != nullptr || may_be_no_collection) {
+    store_.log().feed().will_write(RecordType::joined, key_, {});
   }
   if (may_be_no_collection) {
-    store_.store(key_, entry_,
-                 entry_state_of(elements_->object(), store_.collections_, dot, hlc, scratch_));
+    core_.store(
+        key_, entry_,
+        entry_state_of(elements_->object(), core_.collection_context(), dot, hlc, scratch_));
     return;
   }
   const EntryState head{Form::collection, dot, hlc, elements_->expiry_ms()};
-  SlotCounts& counts = store_.counts(key_);
-  store_.count_change(key_, entry_, true, head.expiry_ms);
-  store_.note_element_expiry(counts, *elements_);
+  SlotCounts& counts = core_.counts(key_);
+  core_.count_change(key_, entry_, true, head.expiry_ms);
+  core_.counters().note_element_expiry(counts, *elements_);
   Entry* entry = entry_;
   if (made_ == nullptr) {
     entry->set_expiry(head.expiry_ms, dot, hlc);
   } else {
-    entry = store_.exchange(key_, entry, Entry::make(key_.name, head, std::move(made_)));
-    store_.note_stored(key_, entry);
+    entry = core_.exchange(key_, entry, Entry::make(key_.name, head, std::move(made_)));
+    core_.note_stored(key_, entry);
   }
   entry->set_referenced(true);
-  store_.mark_dirty(counts, entry);
+  core_.counters().mark_dirty(counts, entry);
 }
 
 }  // namespace quorate::storage

@@ -1,13 +1,13 @@
-// RangeMerge: merges another replica's state of a range into a key, in place
-// (docs/internals/merging.md, "Ranges"). The work is that of the range, whatever the size of the
+// RangeMerge merges another replica's state of a range of elements into a key, in place
+// (docs/internals/merging.md, "Ranges"). Its cost depends on the range, not on the size of the
 // collection.
 //
-// The slot's clock does not move. So a key may show versions that neither the clock nor the key's
-// own context covers, until a state of the mode `remember` ends the transfer. Recovery replays
-// what was accepted of the state, whatever the saved key has seen: its rows may be newer than the
-// record, and the replay of an earlier one may have overwritten an element.
+// It does not advance the slot clock. So a key may have versions that neither the clock nor its own
+// context covers, until a state of the mode `remember` ends the transfer. Recovery replays the
+// accepted part of the state regardless of what the saved key has seen, because its rows may be
+// newer than the record, and the replay of an earlier record may have overwritten an element.
 //
-// One object serves one merge. Thread: the shard's. Errors: passes on UnreadableSegment.
+// One object serves one merge. Thread: the shard's. Errors: it passes on UnreadableSegment.
 #pragma once
 
 #include <cstdint>
@@ -35,7 +35,8 @@ class RangeMerge {
   // `dot` and `hlc` are those of the key's last change at the other replica. Returns whether the
   // key has changed; the caller writes the journal record.
   bool run(object::Dot dot, object::Hlc hlc);
-  // Appends the state for that record. `encoded`: the whole state, if the caller has its bytes.
+  // Appends the accepted part of the state, for that record. `encoded` is the encoding of the whole
+  // state, if the caller has it.
   void encode_accepted(std::string_view encoded, std::string& out) const;
 
  private:
@@ -50,11 +51,12 @@ class RangeMerge {
   void change(Change&& apply);
 
   ShardStore& store_;
+  StoreCore& core_;
   const object::Key& key_;
   const object::RangeState& state_;
   const From from_;
   Entry* const entry_;
-  std::unique_ptr<Collection> made_;  // unless the entry's own collection is changed
+  std::unique_ptr<Collection> made_;  // null if the entry's collection is changed in place
   Collection* elements_;
   bool unites_;
   bool changed_ = false;

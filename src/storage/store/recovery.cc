@@ -8,17 +8,19 @@
 #include <utility>
 
 #include "quorate/storage/store/commit_records.h"
+#include "quorate/storage/store/journal_replayer.h"
 
 namespace quorate::storage {
 namespace {
 
 constexpr size_t kRowsFetchedMax = 1u << 18;
-constexpr size_t kRecordsMax = 1u << 18;  // of an operation, decoded at once
+constexpr size_t kRecordsMax = 1u << 18;  // decoded at once, of one transaction
 
 class Replay {
  public:
-  Replay(const RecoveryTask& task, RecoveryReport& report, CommitRecordRecovery& commits)
-      : task_(task), report_(report), commits_(commits) {}
+  Replay(const RecoveryTask& task, std::span<JournalReplayer> shards, RecoveryReport& report,
+         CommitRecordRecovery& commits)
+      : task_(task), shards_(shards), report_(report), commits_(commits) {}
 
   // Keeps the batch's records until the window is full.
   runtime::Status add(const RecoveredBatch& batch) {
@@ -30,7 +32,8 @@ class Replay {
     return {};
   }
 
-  // Applies what was kept, and of operations that no journal calls done forgets the parts.
+  // Applies the remaining records, and discards the parts of transactions that no journal marks as
+  // done.
   runtime::Status end() {
     if (auto status = apply(); !status) return status;
     if (auto status = end_generation(); !status) return status;
@@ -45,17 +48,19 @@ class Replay {
     size_t end;  // in bytes_
   };
   struct PartOf {
-    uint64_t operation = 0;
+    uint64_t transaction_id = 0;
     unsigned shard = 0;  // whose journal has it
     auto operator<=>(const PartOf&) const = default;
   };
+
+  JournalReplayer& shard_of(uint16_t slot) const { return shards_[slot % shards_.size()]; }
 
   runtime::Status apply() {
     if (auto status = decode(); !status) return status;
     if (auto status = apply_records(); !status) return status;
     batches_.clear();
     bytes_.clear();
-    taken_parts_.clear();
+    replayed_parts_.clear();
     return {};
   }
 
@@ -73,12 +78,13 @@ class Replay {
     return {};
   }
 
-  // A damaged segment stays so, whatever the record has changed in it.
-  static runtime::Status replay(ShardStore& shard, const Record& record) {
+  // A record that changes a damaged segment is skipped, and the segment stays damaged.
+  static runtime::Status replay(JournalReplayer& shard, const Record& record) {
     try {
       return shard.replay(record);
     } catch (const UnreadableSegment& error) {
-      return shard.is_damaged(record.slot) ? runtime::Status() : runtime::fail(error.what());
+      return shard.store().damage().is_damaged(record.slot) ? runtime::Status()
+                                                            : runtime::fail(error.what());
     }
   }
 
@@ -102,21 +108,21 @@ class Replay {
                                " has a malformed record in the batch at position " +
                                std::to_string(batch.position));
         }
-        ShardStore& shard = *task_.shards[record->slot % task_.shards.size()];
-        if (record->db >= shard.shape().databases) {
+        const JournalReplayer& shard = shard_of(record->slot);
+        if (record->db >= shard.store().shape().databases) {
           return runtime::fail("the journal holds keys of database " + std::to_string(record->db) +
                                ": start with 'databases' at least " +
                                std::to_string(record->db + 1));
         }
         if (record->type == RecordType::part) {
-          part.operation = record->state.hlc;
+          part.transaction_id = record->state.hlc;
         } else if (record->type == RecordType::done) {
           done_.insert(record->state.hlc);
-          auto status = take_part(undecided_.find({record->state.hlc, batch.shard}));
+          auto status = replay_part(open_parts_.find({record->state.hlc, batch.shard}));
           if (!status) return status;
-        } else if (part.operation != 0) {
+        } else if (part.transaction_id != 0) {
           if (!shard.has(*record)) {
-            undecided_[part].append(from.substr(0, from.size() - rest.size()));
+            open_parts_[part].append(from.substr(0, from.size() - rest.size()));
           }
         } else {
           add(*record);
@@ -127,18 +133,19 @@ class Replay {
   }
 
   void add(Record record) {
-    // What a repair cuts away may be what later records speak of.
+    // A repair may cut records out of the journal, so the key's earlier state is not trusted.
     if (task_.repair) record.before = Before::unknown;
-    records_.emplace_back(record, task_.shards[record.slot % task_.shards.size()]);
+    records_.emplace_back(record, &shard_of(record.slot));
   }
 
-  using Parts = std::map<PartOf, std::string>;  // records
+  using Parts = std::map<PartOf, std::string>;  // the encoded records of each part
 
-  // The operation is done. Nobody has changed its keys since, but others of their slots.
-  runtime::Status take_part(Parts::iterator part) {
-    if (part == undecided_.end()) return {};
-    std::string_view rest = taken_parts_.emplace_back(std::move(part->second));
-    undecided_.erase(part);
+  // Replays a part whose transaction is done. Its keys have not changed since, but other keys of
+  // their slots may have, so the slot clock cannot be trusted to say whether a record is applied.
+  runtime::Status replay_part(Parts::iterator part) {
+    if (part == open_parts_.end()) return {};
+    std::string_view rest = replayed_parts_.emplace_back(std::move(part->second));
+    open_parts_.erase(part);
     while (!rest.empty()) {
       Record record = *decode_record(rest);
       record.late = true;
@@ -149,25 +156,26 @@ class Replay {
     return {};
   }
 
-  // The journals of one run of the process are complete.
+  // Called when all journals of one run of the process have been read.
   runtime::Status end_generation() {
     size_t undone = 0;
-    while (!undecided_.empty()) {
-      const auto part = undecided_.begin();
-      if (done_.contains(part->first.operation)) {
-        if (auto status = take_part(part); !status) return status;
+    while (!open_parts_.empty()) {
+      const auto part = open_parts_.begin();
+      if (done_.contains(part->first.transaction_id)) {
+        if (auto status = replay_part(part); !status) return status;
       } else {
-        undecided_.erase(part);
+        open_parts_.erase(part);
         ++undone;
       }
     }
     done_.clear();
-    if (undone != 0) spdlog::info("Undid {} parts of operations that a crash cut off", undone);
+    if (undone != 0)
+      spdlog::info("Rolled back {} parts of transactions that a crash interrupted", undone);
     return {};
   }
 
-  // Loads what the records from `begin` on need, as far as the result, which is behind the last of
-  // them.
+  // Loads the rows that the records from `begin` on need, up to a limit. Returns the index after
+  // the last record that can now be replayed.
   runtime::Result<size_t> load_rows(size_t begin) {
     std::vector<RowKey> wanted;
     size_t end = begin;
@@ -181,7 +189,7 @@ class Replay {
     size_t bytes = 0;
     for (const ColdResult& result : task_.fetch(std::move(wanted))) {
       bytes += result.row.size();
-      ShardStore& shard = *task_.shards[result.key.slot % task_.shards.size()];
+      JournalReplayer& shard = shard_of(result.key.slot);
       if (auto status = shard.load_to_replay(result); !status) {
         return std::unexpected(status.error());
       }
@@ -192,41 +200,27 @@ class Replay {
   }
 
   const RecoveryTask& task_;
+  const std::span<JournalReplayer> shards_;
   RecoveryReport& report_;
   CommitRecordRecovery& commits_;
   std::string bytes_;
   std::vector<Batch> batches_;
-  std::vector<std::pair<Record, ShardStore*>> records_;
+  std::vector<std::pair<Record, JournalReplayer*>> records_;
   uint64_t generation_ = 0;
-  Parts undecided_;
-  boost::unordered_flat_set<uint64_t> done_;  // operations of the generation
-  std::deque<std::string> taken_parts_;       // which records_ view
-  size_t rows_max_ = 64;  // fetched together; a small journal may speak of large rows
+  Parts open_parts_;
+  boost::unordered_flat_set<uint64_t> done_;  // the generation's finished transactions
+  std::deque<std::string> replayed_parts_;    // which records_ view
+  size_t rows_max_ = 64;  // per fetch; it starts low, because the rows may be large
 };
-
-// A flush must not make forgotten what keys saw beyond their slot's clock, so they are in memory.
-runtime::Status load_contexts(RowStore& rows, ShardStore& shard) {
-  const std::vector<RowKey> places = shard.contexts_on_disk();
-  if (places.empty()) return {};
-  auto reading = rows.begin_read();
-  if (!reading) return std::unexpected(reading.error());
-  for (const RowKey& place : places) {
-    runtime::Status loaded;
-    auto status = (*reading)->scan(place, [&](const RowStore::Row& row) {
-      if (row.key.slot != place.slot || row.key.db != place.db) return false;
-      loaded = shard.load_ahead(row);
-      return loaded.has_value();
-    });
-    if (!status || !loaded) return status ? loaded : status;
-  }
-  return {};
-}
 
 }  // namespace
 
 runtime::Result<RecoveryReport> recover(const RecoveryTask& task) {
   RecoveryReport report;
   CommitRecordRecovery commits;
+  std::vector<JournalReplayer> shards;
+  shards.reserve(task.shards.size());
+  for (ShardStore* const store : task.shards) shards.emplace_back(*store);
   {
     auto reading = task.rows.begin_read();
     if (!reading) return std::unexpected(reading.error());
@@ -234,19 +228,19 @@ runtime::Result<RecoveryReport> recover(const RecoveryTask& task) {
     auto saved = read_saved_slots(**reading);
     if (!saved) return std::unexpected(saved.error());
     for (const SavedSlot& slot : *saved) {
-      auto status = task.shards[slot.slot % task.shards.size()]->restore_slot(slot);
+      auto status = shards[slot.slot % shards.size()].restore_slot(slot);
       if (!status) return std::unexpected(status.error());
     }
   }
-  Replay replay(task, report, commits);
+  Replay replay(task, shards, report, commits);
   auto survey = read_journals(
       task.files, task.directory, task.generation, task.repair,
       [&](const RecoveredBatch& batch) { return replay.add(batch); }, task.progress);
   if (!survey) return std::unexpected(survey.error());
   if (auto status = replay.end(); !status) return std::unexpected(status.error());
-  for (ShardStore* shard : task.shards) {
-    shard->commit_records().restore(commits);
-    if (auto status = load_contexts(task.rows, *shard); !status) {
+  for (JournalReplayer& shard : shards) {
+    shard.store().commit_records().restore(commits);
+    if (auto status = shard.load_contexts(task.rows); !status) {
       return std::unexpected(status.error());
     }
   }

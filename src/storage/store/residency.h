@@ -1,9 +1,9 @@
-// Residency: which keys of a shard are in memory.
+// Residency decides which keys of a shard are in memory.
 //
-// Loads cold keys when a command needs them, demotes clean entries under memory pressure (a clock
-// hand with a second chance), really evicts where a cache policy says so, and warms memory after a
-// start while there is room; a cache warms whenever it has cold rows. Work per turn is bounded.
-// Thread: the shard's. See docs/internals/storage.md.
+// It loads cold keys when a command needs them. Under memory pressure it demotes clean entries to
+// disk with the CLOCK (second chance) algorithm, or evicts keys if a cache policy is set. After a
+// start it warms memory with cold keys while there is room, and a cache does so whenever it has
+// cold rows. The work per turn is bounded. Thread: the shard's. See docs/internals/storage.md.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>
@@ -26,20 +26,22 @@ class Residency {
 
   using Done = std::move_only_function<void(runtime::Status)>;
   void load(const object::Key& key, Done done);
-  // The same at once: the shard waits for the disk.
+  // Loads the key synchronously, which blocks the shard.
   runtime::Status load_here(const object::Key& key);
-  bool loading() const { return !loading_.empty(); }  // anything
+  bool loading() const { return !loading_.empty(); }  // whether any key is being loaded
   bool loading(const object::Key& key) const {
     return !loading_.empty() && loading_.contains({key.slot, key.db, key.hash});
   }
-  // For recovery, which has read the row itself.
+  // Loads the keys of a row that recovery has read.
   runtime::Status load_to_replay(const ColdResult& row);
-  // … and whose keys are wanted only if they saw what their slot's clock does not say.
+  // The same, but only if the context of one of the keys is ahead of the slot clock.
   runtime::Status load_ahead(const RowStore::Row& row);
-  // Asks for what the turn wants from disk, and makes room. Before the turn's journal batch is
-  // written, so that what is evicted is journaled and replicated with the turn.
+  // Starts the turn's reads, and frees memory. REQUIRES: called before the turn's journal batch is
+  // written, so that evictions are journaled and replicated with the turn.
   void end_turn();
   void start_warming();
+  // Makes the reads in flight start over, because a flush or the erasure of its rows outdates them.
+  void invalidate_reads() { ++flushes_; }
   bool out_of_memory() const { return out_of_memory_; }
 
  private:
@@ -50,9 +52,9 @@ class Residency {
   };
 
   void read_wanted();
-  void take_arrived();
+  void process_arrived();
   void loaded(ColdResult& result);
-  runtime::Status take(ColdResult& result);
+  runtime::Status admit_result(ColdResult& result);
   runtime::Status admit(const RowKey& key, std::string_view row);
   void admit(const RowKey& at, std::vector<OwnedEntry> entries);
   void admit(const object::Key& key, OwnedEntry entry);
@@ -69,14 +71,14 @@ class Residency {
   enum class Evicted : uint8_t {
     one,
     none,   // the policy admits none
-    later,  // perhaps further on, in another turn
+    later,  // the search continues in another turn
   };
   Evicted evict_one();
   uint64_t candidates() const;
   bool has_victims(uint16_t db, uint16_t slot) const;
   void list_databases();
   unsigned count_places() const;
-  RowKey behind(const RowKey& place) const;
+  RowKey next_place(const RowKey& place) const;
   void relieve_disk();
   void end_warming();
   bool has_free_memory() const;
@@ -85,15 +87,18 @@ class Residency {
   void warm();
 
   ShardStore& store_;
+  StoreCore& core_;
   boost::unordered_flat_map<RowKey, std::vector<Done>, RowKeyHash> loading_;
   std::vector<RowKey> wanted_;
-  boost::unordered_flat_set<RowKey, RowKeyHash> read_here_;  // since they are being loaded
+  // Rows that load_here() read during a load.
+  boost::unordered_flat_set<RowKey, RowKeyHash> read_here_;
   struct Arrived {
     std::vector<ColdResult> results;
-    uint64_t flushes;  // when they were asked for
+    uint64_t flushes;  // flushes_ when the read began
     size_t taken = 0;
   };
-  std::deque<Arrived> arrived_;  // and not yet taken
+  uint64_t flushes_ = 0;         // calls of invalidate_reads()
+  std::deque<Arrived> arrived_;  // results that are not processed yet
   std::shared_ptr<const RowUnpacker> unpacker_;
   bool out_of_memory_ = false;
   std::vector<uint16_t> databases_;  // in use, other than 0, as list_databases() found them
@@ -106,25 +111,26 @@ class Residency {
     object::Key key;
     uint64_t score = 0;
   };
-  RowKey victims_from_;     // the next to be evicted
-  size_t barren_ = 0;       // entries that were looked at since one could go
-  bool none_left_ = false;  // when all had been looked at last
-  uint64_t barren_us_ = 0;  // what that took
-  // It looks again then, or when there are others.
+  RowKey victims_from_;     // where the search for a victim continues
+  size_t barren_ = 0;       // the entries visited since the last victim
+  bool none_left_ = false;  // whether the last full round found no victim
+  uint64_t barren_us_ = 0;  // the time spent on those entries
+  // After a round without a victim, the search pauses until this time, or until the number of
+  // candidates changes.
   uint64_t barren_until_us_ = 0, barren_candidates_ = 0;
   CoordinatorShare share_;
   uint64_t created_keys_ = 0;  // of the store, at the end of the last turn
 
-  RowKey hand_;                 // the next to be demoted
-  uint64_t hand_until_us_ = 0;  // of the turn
-  bool may_demote_ = false;     // something that the hand has met, now or in its next round
-  uint64_t nothing_until_us_ = 0, nothing_since_ = 0;  // a time, a number of checkpoints
+  RowKey hand_;                 // the clock hand of demotion
+  uint64_t hand_until_us_ = 0;  // when this turn's demotion must end
+  bool may_demote_ = false;     // whether the hand has met an entry that it can demote now or later
+  uint64_t nothing_until_us_ = 0, nothing_since_ = 0;  // no demotion before this time or checkpoint
   std::vector<std::pair<uint64_t, Entry*>> victims_;
 
   // Warming.
   bool warming_ = false;
   bool warmed_once_ = false;
-  uint64_t warm_again_us_ = UINT64_MAX;  // not during recovery
+  uint64_t warm_again_us_ = UINT64_MAX;  // no warming during recovery
   RowKey warm_from_;
 };
 

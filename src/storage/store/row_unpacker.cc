@@ -32,7 +32,7 @@ void RowUnpacker::unpack(ColdResult& result, RowStore::ReadTransaction& rows) co
   if (whole && readable) {
     result.entries = std::move(entries);
     result.row = {};
-  } else if (is_head) {  // of any other row the shard finds out
+  } else if (is_head) {  // the shard itself detects damage in other rows
     const bool may_pass = !result.error.message.empty() && result.error.code != kDamaged;
     result.kind = may_pass ? ColdResult::Kind::failed : ColdResult::Kind::damaged;
   }

@@ -1,7 +1,7 @@
-// RowUnpacker: makes the entries of a large row, or of a head row and its segments, on the thread
-// that has read it. On the shard's thread that would delay all clients.
+// RowUnpacker decodes a large row, or a head row and its segments, into entries on the thread that
+// has read it. On the shard's thread that would delay all clients.
 //
-// It has its own copy of the actors. Thread: any; it does not change.
+// It has its own copy of the actor table. Thread: any, because it is immutable.
 #pragma once
 
 #include <cstdint>
@@ -15,7 +15,7 @@ class RowUnpacker {
  public:
   struct Limits {
     uint64_t large_bytes = 0;         // a smaller row is left as it is
-    uint64_t resident_bytes_max = 0;  // of a backlog whose middle is loaded, too
+    uint64_t resident_bytes_max = 0;  // the middle of a larger backlog stays cold
 
     friend bool operator==(const Limits&, const Limits&) = default;
   };
@@ -28,7 +28,8 @@ class RowUnpacker {
   bool is_current(const object::ActorTable& actors, const Limits& limits) const {
     return actors.size() == actors_.size() && limits == limits_;
   }
-  // Replaces the row by its entries. Their collections need another context before they are used.
+  // Replaces the row by its entries. Their collections must be given the shard's CollectionContext
+  // before they are used.
   void unpack(ColdResult& result, RowStore::ReadTransaction& rows) const;
 
  private:

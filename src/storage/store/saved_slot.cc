@@ -11,8 +11,8 @@ namespace {
 
 constexpr uint8_t kFormat = 2;
 constexpr uint8_t kRowsAhead = 1, kRowsShared = 2, kTombstones = 4, kFlushed = 8, kContexts = 16;
-constexpr uint8_t kForgotten = 0xff;  // instead of a context's format: a number, then the context
-constexpr uint8_t kRanges = 0xfe;     // likewise, before that
+constexpr uint8_t kForgotten = 0xff;  // marks a number that precedes the clock's context
+constexpr uint8_t kRanges = 0xfe;     // marks another one, which comes first
 constexpr std::string_view kClockPrefix = "clock/";
 constexpr std::string_view kCountPrefix = "count/";
 
@@ -31,7 +31,7 @@ std::optional<uint16_t> slot_of(std::string_view name, std::string_view prefix) 
   return slot < object::kSlots ? std::optional(slot) : std::nullopt;
 }
 
-// 0 unless the value begins with the mark.
+// Consumes the mark and the number after it. Returns 0 if the value does not begin with the mark.
 uint64_t take_number(uint8_t mark, std::string_view& value) {
   if (!value.starts_with(static_cast<char>(mark))) return 0;
   object::ByteReader in(value.substr(1));

@@ -7,18 +7,19 @@
 
 #include "quorate/runtime/mutants.h"
 
+#include "storage/store/checkpointer.h"
 #include "storage/store/segment_rows.h"
-#include "storage/store/shard_store_spot.h"
 
 namespace quorate::storage {
 namespace {
 
-// Segments in each direction: after a read from disk, and after one from the cache.
+// The number of segments to read ahead in each direction, after a miss and after a hit in the
+// cache.
 constexpr size_t kAheadAtFirst = 1, kAheadInSequence = 16;
 constexpr size_t kAheadRowsMax = 64;
-// The segments of so many of the last loads stay, because consumers are in the middle of them.
+// The segments of this many recent loads stay in memory, because consumers are still reading them.
 constexpr uint64_t kRecentLoads = 32;
-// The work of a turn. Passing a cold segment costs one, and looking at a resident one so much.
+// The budget of a turn. Passing a cold segment costs 1, and checking a resident one kResidentCost.
 constexpr size_t kReleaseBudget = 4096, kResidentCost = 64;
 constexpr size_t kBacklogsUnpruned = 64;
 
@@ -30,22 +31,23 @@ std::vector<OwnedBlock> SegmentPager::read(const ColdLeaf& leaf) {
   SegmentDirectory& directory = *leaf.directory;
   const auto segment = directory.segments.find(leaf.from);
   const RowKey key = segment_data_key(directory, segment->second.number.value_or(0));
-  // The sum tells if the row was written again since it was read ahead.
+  // The sum shows whether the row has been rewritten since it was read ahead.
   const auto ahead = ahead_.extract(key);
   std::vector<OwnedBlock> blocks;
   if (ahead && ahead.mapped()) blocks = decode_segment_data(*ahead.mapped(), leaf.sum);
   read_ahead(directory, segment, ahead ? kAheadInSequence : kAheadAtFirst);
   if (!blocks.empty()) return blocks;
 
-  ++store_.statistics_.segments_waited_for;
-  const ColdResult row = store_.cold_reader_.read_here(key);
+  ++core_.statistics().segments_waited_for;
+  const ColdResult row = store_.cold_reader().read_here(key);
   if (row.kind == ColdResult::Kind::found) blocks = decode_segment_data(row.row, leaf.sum);
   if (!blocks.empty()) return blocks;
   if (row.kind == ColdResult::Kind::failed) throw UnreadableSegment(row.error.message);
   const std::string reason =
       "a segment of a collection in slot " + std::to_string(directory.row.slot) + " is damaged";
-  if (!store_.is_damaged(directory.row.slot)) spdlog::error("A key cannot be read: {}", reason);
-  store_.note_damaged_row(directory.row.slot);
+  if (!store_.damage().is_damaged(directory.row.slot))
+    spdlog::error("A key cannot be read: {}", reason);
+  store_.damage().note_damaged_row(directory.row.slot);
   throw UnreadableSegment(reason);
 }
 
@@ -66,7 +68,7 @@ void SegmentPager::read_ahead(SegmentDirectory& directory, Iterator from, size_t
   for (; ahead_order_.size() > kAheadRowsMax; ahead_order_.pop_front()) {
     ahead_.erase(ahead_order_.front());
   }
-  store_.cold_reader_.read(std::move(wanted), store_.loop_, [this](std::vector<ColdResult> rows) {
+  store_.cold_reader().read(std::move(wanted), core_.loop(), [this](std::vector<ColdResult> rows) {
     for (ColdResult& row : rows) {
       const auto at = ahead_.find(row.key);
       if (at != ahead_.end()) at->second = std::move(row.row);
@@ -81,11 +83,11 @@ void SegmentPager::load(const ColdLeaf& leaf) {
   segment.cold = false;
   segment.load = ++loads_;
   directory.cold_bytes -= segment.bytes;
-  ++store_.statistics_.segments_loaded;
+  ++core_.statistics().segments_loaded;
   const auto make_resident = [&] { directory.collection->make_resident(from, std::move(blocks)); };
   Entry* const entry = store_.find(directory.key());
   const bool is_in_table = entry != nullptr && entry->collection() == directory.collection;
-  is_in_table ? store_.resize(directory.key(), entry, make_resident) : make_resident();
+  is_in_table ? core_.resize(directory.key(), entry, make_resident) : make_resident();
 }
 
 void SegmentPager::unsegment(const object::Key& key, Entry* entry) {
@@ -93,7 +95,7 @@ void SegmentPager::unsegment(const object::Key& key, Entry* entry) {
   for (const auto& [from, segment] : elements.segments()->segments) {
     if (segment.cold) static_cast<void>(elements.tree().place_of(from));
   }
-  store_.resize(key, entry, [&elements] { elements.set_segments(nullptr); });
+  core_.resize(key, entry, [&elements] { elements.set_segments(nullptr); });
 }
 
 // ---- releasing
@@ -117,7 +119,7 @@ void SegmentPager::note(const Collection& elements) {
 }
 
 uint64_t SegmentPager::release(uint64_t bytes) {
-  const uint64_t events = store_.commits_ + loads_;
+  const uint64_t events = store_.workers().checkpointer->commits() + loads_;
   if (backlogs_.empty() || (rests_ && events == round_events_)) return 0;
   rests_ = false;
   uint64_t freed = 0;
@@ -140,7 +142,7 @@ uint64_t SegmentPager::release(uint64_t bytes) {
       freed += release_of(entry, bytes - freed, budget);
     }
   }
-  if (freed < bytes) store_.loop_.post([] {});  // another turn, to go on
+  if (freed < bytes) core_.loop().post([] {});  // continues in another turn
   return freed;
 }
 
@@ -173,7 +175,7 @@ bool SegmentPager::make_cold(Entry* entry, Iterator at, const RangeSums& backlog
   SegmentDirectory& directory = *elements.segments();
   SavedSegment& segment = at->second;
   const bool is_recent = segment.load != 0 && segment.load + kRecentLoads > loads_;
-  const bool on_disk = segment.commit <= store_.commits_ ||
+  const bool on_disk = segment.commit <= store_.workers().checkpointer->commits() ||
                        runtime::mutant(runtime::Mutant::segment_cold_before_commit);
   if (!segment.sum || segment.sum->count == 0 || is_recent || !on_disk) return false;
   const ElementRange range = directory.range_of(at);
@@ -182,11 +184,11 @@ bool SegmentPager::make_cold(Entry* entry, Iterator at, const RangeSums& backlog
       sums.begin.count > backlog.begin.count && sums.end.count < backlog.end.count;
   if (!in_middle || sums.inside() != *segment.sum) return false;
   widen_spans(directory.cold_dots, span_of_dots(elements.tree(), range));
-  store_.resize(directory.key(), entry,
-                [&] { elements.make_cold({range.from, range.until, *segment.sum, &directory}); });
+  core_.resize(directory.key(), entry,
+               [&] { elements.make_cold({range.from, range.until, *segment.sum, &directory}); });
   segment.cold = true;
   directory.cold_bytes += segment.bytes;
-  ++store_.statistics_.segments_released;
+  ++core_.statistics().segments_released;
   return true;
 }
 

@@ -1,10 +1,11 @@
-// SegmentPager: moves the middle of a shard's long lists and streams out of memory and back
-// (docs/internals/storage.md, "A backlog larger than memory").
+// SegmentPager pages the middle of a shard's long lists and streams (backlogs) out of memory and
+// back in (docs/internals/storage.md, "A backlog larger than memory").
 //
-// When memory is short, a clock hand makes segments cold that are saved and unchanged. A command
-// that needs a cold segment loads it at once. Each load starts background reads of the cold
+// When memory is short, a clock hand releases segments that are saved and unchanged. A command that
+// needs a cold segment loads it synchronously. Each load starts a read-ahead of the cold
 // neighbours, so a consumer that goes through the backlog finds them in a small cache, and the
-// shard waits for the disk only at a random access. Thread: the shard's.
+// shard blocks on the disk only for a random access. Thread: the shard's. Errors: a segment that
+// cannot be read throws UnreadableSegment.
 #pragma once
 
 #include <cstddef>
@@ -23,16 +24,16 @@ namespace quorate::storage {
 
 class SegmentPager final : public ColdLeafReader {
  public:
-  explicit SegmentPager(ShardStore& store) : store_(store) {}
+  explicit SegmentPager(ShardStore& store) : store_(store), core_(store.core()) {}
 
   std::vector<OwnedBlock> read(const ColdLeaf& leaf) override;
   void load(const ColdLeaf& leaf) override;
 
-  // The collection has got its directory, or has come into memory with it.
+  // Must be called when a collection gets a segment directory, or is loaded with one.
   void note(const Collection& elements);
   // Loads all cold segments and drops the directory, so that the collection can be one row.
   void unsegment(const object::Key& key, Entry* entry);
-  // Makes about so many bytes cold, within the bounds of a turn, and returns how many.
+  // Releases about this many bytes, within the budget of a turn. Returns the bytes released.
   uint64_t release(uint64_t bytes);
 
  private:
@@ -45,7 +46,8 @@ class SegmentPager final : public ColdLeafReader {
   bool make_cold(Entry* entry, Iterator segment, const RangeSums& backlog);
 
   ShardStore& store_;
-  Backlogs backlogs_;  // some may be gone
+  StoreCore& core_;
+  Backlogs backlogs_;  // may include keys that no longer exist
   size_t pruned_size_ = 0;
 
   std::map<RowKey, std::optional<std::string>> ahead_;  // data rows; nothing while being read

@@ -21,7 +21,7 @@ constexpr uint8_t kSegmentFormat = 1;
 constexpr uint16_t kDataSlots = object::kSlots, kDescriptorSlots = 2 * object::kSlots;
 constexpr unsigned kSegmentNumberBits = 24, kIdBitsInHash = 64 - kSegmentNumberBits;
 constexpr uint32_t kSegmentNumberMax = (1U << kSegmentNumberBits) - 1;
-// At each end of a backlog.
+// This many segments at each end of a backlog are always loaded.
 constexpr ptrdiff_t kResidentEndSegments = 2;
 constexpr size_t kErasedPerTransaction = 512;
 
@@ -71,14 +71,14 @@ std::optional<Descriptor> decode_descriptor(const RowStore::Row& row) {
   return read;
 }
 
-// In the order of their ranges.
+// Returns the descriptors in the order of their ranges, and fails if they leave a gap.
 runtime::Result<std::vector<Descriptor>> read_descriptors(RowStore::ReadTransaction& rows,
                                                           const SegmentDirectory& directory) {
   std::vector<Descriptor> all;
   const RowKey last = segment_descriptor_key(directory, kSegmentNumberMax);
   const auto scanned = rows.scan(segment_descriptor_key(directory, 0), [&](const auto& row) {
     if (row.key > last) return false;
-    // One that cannot be read leaves a gap.
+    // An unreadable descriptor leaves a gap, which is detected below.
     if (auto descriptor = decode_descriptor(row)) all.push_back(*std::move(descriptor));
     return true;
   });
@@ -94,7 +94,7 @@ runtime::Result<std::vector<Descriptor>> read_descriptors(RowStore::ReadTransact
   return damaged_segment(directory.row);
 }
 
-// Returns the blocks behind the sum.
+// Returns the blocks of a data row, or nothing if its header is malformed or has another sum.
 std::optional<std::string_view> blocks_in(std::string_view row,
                                           const std::optional<ElementSum>& expected) {
   object::ByteReader in(row);
@@ -174,7 +174,7 @@ runtime::Result<bool> is_in_use(RowStore::ReadTransaction& rows, const RowKey& o
 }
 
 // Adds the descriptor keys of unused segments from `at` on, up to kErasedPerTransaction. `at` is
-// nothing once all slots were looked at.
+// reset once all slots have been searched.
 runtime::Status find_unused(RowStore::ReadTransaction& rows, std::span<const uint16_t> slots,
                             std::optional<RowKey>& at, std::vector<RowKey>& unused) {
   while (at && unused.size() < kErasedPerTransaction) {

@@ -1,14 +1,15 @@
-// The rows of a large collection (docs/internals/storage.md, "Large collections").
+// These functions encode and decode the rows of a large collection (docs/internals/storage.md,
+// "Large collections").
 //
-// The key's own row is the *head*: the entry, and the id of its segments. Each segment has a
-// *descriptor* row with its range and sum, and a *data* row with its blocks. Their keys are the
-// id and the segment's number, in slots from object::kSlots on, so that they lie behind the rows of
-// all keys and have the same checksums and repair.
+// The key's own row is the *head*, which has the entry and the id of its segments. Each segment has
+// a *descriptor* row with its range and sum, and a *data* row with its blocks. Their row keys
+// consist of the id and the segment's number, in slots from object::kSlots on. They thus lie after
+// the rows of all keys, and have the same checksums and repair.
 //
-// Every transaction leaves descriptors that cover the order of elements without gaps. A new
-// collection gets its head last. Segments that no head names are erased.
+// After every transaction, the descriptors cover the whole order of elements without gaps. A new
+// collection's head is written last. Segments that no head refers to are erased.
 //
-// Thread: any. Errors: what is malformed or missing fails with kDamaged.
+// Thread: any. Errors: a malformed or missing row fails with kDamaged.
 #pragma once
 
 #include <cstddef>
@@ -40,7 +41,7 @@ struct SegmentHead {
 };
 // The payload of the entry in a head row. REQUIRES: the collection has a directory.
 std::string encode_segment_head(const Collection& elements);
-// Nothing unless the entry is that of a head row.
+// Returns nothing unless the entry is that of a head row.
 std::optional<SegmentHead> segment_head_of(const EntryState& state);
 bool is_head_row(std::string_view row);
 

@@ -150,7 +150,7 @@ void SegmentWriter::release_up_to(SegmentDirectory& directory, Iterator at, cons
   }
 }
 
-// Returns the next segment.
+// Writes the segment that begins at `at`, and returns the next one.
 SegmentWriter::Iterator SegmentWriter::write(Collection& elements, Iterator at, uint64_t commit,
                                              CheckpointBatch& batch) const {
   SegmentDirectory& directory = *elements.segments();

@@ -1,9 +1,9 @@
-// SegmentWriter: adds the dirty segments of one large collection to the batches of a checkpoint,
-// a few in each turn (segment_rows.h).
+// SegmentWriter adds the dirty segments of one large collection (segment_rows.h) to the batches of
+// a checkpoint, a few in each turn.
 //
-// The collection may change between turns. Each segment is saved as it is when its turn comes,
-// which is no earlier than the slot's clock was noted. Recovery replays the journal from that clock
-// on, over whichever segments have been committed. Thread: the shard's.
+// The collection may change between turns. Each segment is saved as it is when the writer reaches
+// it, which is after the slot's clock was copied. Recovery replays the journal from that clock on,
+// over whichever segments have been committed. Thread: the shard's.
 #pragma once
 
 #include <cstddef>

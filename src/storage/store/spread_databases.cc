@@ -25,7 +25,7 @@ using runtime::Status;
 
 constexpr uint64_t kJournalBytes = 1ull << 20;
 constexpr uint64_t kRowsPerCall = 4096;
-constexpr unsigned kNumberBits = 48;  // of the changes that one slot has had
+constexpr unsigned kNumberBits = 48;  // enough for the dots of one slot
 
 uint16_t new_slot_of(uint16_t db) { return object::key_slot({}, db); }
 
@@ -33,7 +33,7 @@ uint16_t new_slot_of(uint16_t db) { return object::key_slot({}, db); }
 
 uint64_t moved(uint64_t n, uint16_t from) { return (from + 1ull) << kNumberBits | n; }
 
-// Without what others have moved to the slot.
+// Leaves out the dots that other replicas have already renumbered.
 CausalContext moved(const CausalContext& dots, uint16_t from) {
   std::vector<CausalContext::Run> runs;
   for (const CausalContext::Run& run : dots.runs()) {
@@ -43,7 +43,7 @@ CausalContext moved(const CausalContext& dots, uint16_t from) {
   return CausalContext::of(std::move(runs));
 }
 
-// Whatever these actors have changed in any slot: one run for each, however many slots there were.
+// Covers all renumbered dots of these actors with one run each, however many slots there were.
 CausalContext all_moved(const CausalContext& dots) {
   CausalContext all;
   for (const CausalContext::Run& run : dots.runs()) {
@@ -67,7 +67,7 @@ runtime::Result<std::string> moved_object(std::string_view encoded, uint16_t fro
   for (object::Element& element : object->elements) {
     for (object::Version& version : element.versions) {
       version.dot.n = moved(version.dot.n, from);
-      const auto before = object::Baseline::decode(version.baseline.view());  // decode() has, too
+      const auto before = object::Baseline::decode(version.baseline.view());  // validated above
       version.baseline =
           object::Baseline{moved(before->erased, from), moved(before->absorbed, from)}.encode();
     }
@@ -113,10 +113,10 @@ class Gathering {
     auto operator<=>(const Place&) const = default;
   };
 
-  // Moves the database and all that is saved of it; returns its keys.
+  // Moves the rows and saved counts of a database, and returns the number of its keys.
   runtime::Result<uint64_t> gather(uint16_t db) {
-    SavedSlot& home = slots_[new_slot_of(db)];
-    home.slot = new_slot_of(db);
+    SavedSlot& target = slots_[new_slot_of(db)];
+    target.slot = new_slot_of(db);
     SavedCounts all;
     all.db = db;
     all.rows_ahead = all.rows_shared = false;
@@ -130,13 +130,13 @@ class Gathering {
       add(all, *of, slot.slot);
       std::erase_if(slots_[slot.slot].databases, [db](const auto& it) { return it.db == db; });
       changed_.insert(slot.slot);
-      if (slot.slot == home.slot) continue;
-      home.clock.join(alone_ ? all_moved(slot.clock) : moved(slot.clock, slot.slot));
+      if (slot.slot == target.slot) continue;
+      target.clock.join(alone_ ? all_moved(slot.clock) : moved(slot.clock, slot.slot));
     }
     std::ranges::sort(places);
     if (auto status = move_rows(db, places, all); !status) return std::unexpected(status.error());
-    if (all.keys != 0 || !all.flushed.empty()) home.databases.push_back(all);
-    changed_.insert(home.slot);
+    if (all.keys != 0 || !all.flushed.empty()) target.databases.push_back(all);
+    changed_.insert(target.slot);
     return all.keys;
   }
 
@@ -159,7 +159,8 @@ class Gathering {
     });
   }
 
-  // In the order of the new rows. Keys of several slots may have one hash, and then share a row.
+  // Writes the new rows in ascending order. Keys from several slots that have the same hash come to
+  // share a row.
   Status move_rows(uint16_t db, const std::vector<Place>& places, SavedCounts& counts) {
     RowBytes row;
     for (size_t i = 0; i < places.size(); ++i) {
@@ -222,7 +223,7 @@ class Gathering {
   RowStore::WriteTransaction& after_;
   const std::vector<SavedSlot> saved_;
   const bool alone_;
-  std::map<uint16_t, SavedSlot> slots_;  // as they will be
+  std::map<uint16_t, SavedSlot> slots_;  // the new records
   std::set<uint16_t> changed_;
 };
 
@@ -234,8 +235,8 @@ bool is_of_one_node(const object::ActorTable& actors) {
   return true;
 }
 
-// Recovers all, in the slots where it is, and has it written to the rows.
-Status take_journals_to_rows(const SpreadDatabases& data) {
+// Recovers all keys in their old slots, and writes them to the rows with a checkpoint.
+Status replay_journals_into_rows(const SpreadDatabases& data) {
   const auto loop = runtime::UvLoop::make();
   const auto random = runtime::make_system_random();
   auto worker = runtime::make_worker_thread("checkpoint");
@@ -264,7 +265,7 @@ Status take_journals_to_rows(const SpreadDatabases& data) {
   loop->set_turn_end([&] { written = store.end_turn(); });
   store.checkpoint([&loop] { loop->stop(); });
   loop->run();
-  worker.reset();  // before what its tasks use
+  worker.reset();  // stops before the objects that its tasks use are destroyed
   return written;
 }
 
@@ -290,12 +291,13 @@ runtime::Result<uint64_t> gather_rows(RowStore& rows, bool alone) {
 
 Status gather_spread_databases(const SpreadDatabases& data) {
   spdlog::info(
-      "The data is of an earlier release: taking it over. If that is interrupted the next start "
-      "goes on");
-  if (auto taken = take_journals_to_rows(data); !taken) return taken;
+      "The data is of an earlier release: migrating it. If that is interrupted, the next start "
+      "continues");
+  if (auto taken = replay_journals_into_rows(data); !taken) return taken;
   const auto keys = gather_rows(data.rows, is_of_one_node(data.actors));
   if (!keys) return std::unexpected(keys.error());
-  spdlog::info("Took it over; {} keys of databases other than 0 have another slot now", *keys);
+  spdlog::info("Migration finished; {} keys of databases other than 0 have moved to another slot",
+               *keys);
   return remove_journals(data.files, data.directory, 0, data.generation + 1);
 }
 

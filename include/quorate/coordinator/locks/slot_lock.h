@@ -4,7 +4,7 @@
 // take() visits the shards of the keys in order. On each it locks the slots and loads the cold
 // keys. The transaction then runs through work_on(), and end() releases all locks, so no client
 // sees it half done. On a lone node the transaction has an id, which marks its changes in the
-// journals, so that a crash leaves either all of them or none (ShardStore::begin_part).
+// journals, so that a crash leaves either all of them or none (ChangeLog::begin_part).
 //
 // Thread: that of the origin shard, which created the lock, except for work_on(). During a visit,
 // only the visited shard touches the object.
@@ -44,9 +44,9 @@ class SlotLock : public std::enable_shared_from_this<SlotLock> {
   void work_on(ShardCoordinator& shard, Work&& work) {
     const auto visit = std::ranges::find(visits_, &shard, &Visit::shard);
     if (all_slots_ || transaction_id_ == 0 || visit == visits_.end()) return work();
-    shard.store().begin_part(transaction_id_);
+    shard.store().log().begin_part(transaction_id_);
     work();
-    visit->changed = shard.store().end_part() || visit->changed;
+    visit->changed = shard.store().log().end_part() || visit->changed;
   }
   // Narrows the lock from the slots to the keys, for a transaction that takes long.
   void keep_keys();

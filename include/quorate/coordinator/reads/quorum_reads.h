@@ -95,7 +95,7 @@ class QuorumReads {
 
   // Whether this node may lack acknowledged changes, so that its copy must not count.
   bool is_behind(uint16_t slot) const {
-    return parts_.catch_up.behind() || parts_.coordinator.store().is_lost(slot);
+    return parts_.catch_up.behind() || parts_.coordinator.store().damage().is_lost(slot);
   }
   // Returns a digest of the key's local versions. Equal digests mean equal versions, because a dot
   // names one change of one key and hashes the same on every node. A tombstone has a dot, too. The

@@ -90,7 +90,7 @@ class Promises {
 class ChangeIntake;
 class MessageMemory;
 
-class Replicator final : public storage::ChangeObserver,
+class Replicator final : public storage::StoreSubscriber,
                          public WriteBarrier,
                          public repair::ReplicaAccess {
  public:
@@ -146,7 +146,7 @@ class Replicator final : public storage::ChangeObserver,
   // Whether the node has missed no turn, and acknowledges about as quickly as the others.
   bool keeps_up(const object::NodeId& node) const;
 
-  // storage::ChangeObserver
+  // storage::StoreSubscriber
   void changed(const object::Change& change) override;
   // WriteBarrier
   void end_turn(uint64_t position) override;

@@ -48,10 +48,10 @@ class KeyListener {
   // Runs during the command that changed the key. It must not use the KeySpace.
   virtual void changed(const object::Key& key) = 0;
   // Reports expiry and eviction. It may run between commands or in the middle of one.
-  virtual void lost(const object::Key& /*key*/, storage::ShardStore::Loss /*loss*/) {}
+  virtual void lost(const object::Key& /*key*/, storage::Loss /*loss*/) {}
 };
 
-class KeySpace {
+class KeySpace final : private storage::StoreSubscriber {
  public:
   KeySpace(storage::ShardStore& store, const object::ActorTable& actors)
       : store_(store), actors_(actors) {}
@@ -171,6 +171,7 @@ class KeySpace {
   storage::ShardStore& store() { return store_; }
 
  private:
+  void will_lose(const object::Key& key, storage::Loss loss) override;
   static bool is_packed(const KeyRef& ref) {
     return ref.entry->packed() && ref.unpacked == nullptr;
   }

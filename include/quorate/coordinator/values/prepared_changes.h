@@ -23,6 +23,7 @@
 
 #include "quorate/object/change.h"
 #include "quorate/object/codec.h"
+#include "quorate/storage/store/preparer.h"
 #include "quorate/storage/store/shard_store.h"
 
 namespace quorate::coordinator {
@@ -47,7 +48,7 @@ class PreparedChanges final : private storage::PrepareObserver {
   // REQUIRES: the transaction holds the locks for the keys that it uses.
   void begin() {
     ++steps_;
-    store_.begin_prepare(*this);
+    store_.preparer().begin(*this);
   }
   void end();
   bool empty() const { return changes_.empty(); }

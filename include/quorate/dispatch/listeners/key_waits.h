@@ -99,7 +99,7 @@ class KeyWaits final : private coordinator::KeyListener {
 
   // KeyListener
   void changed(const object::Key& key) override;
-  void lost(const object::Key& key, storage::ShardStore::Loss loss) override;
+  void lost(const object::Key& key, storage::Loss loss) override;
 
   void mark(const NameView& name);
   void erase(Keys::iterator at, Place place);

@@ -79,7 +79,7 @@ class TrackingFeed final : private coordinator::KeyListener {
 
   // KeyListener
   void changed(const object::Key& key) override;
-  void lost(const object::Key& key, storage::ShardStore::Loss /*loss*/) override { note(key); }
+  void lost(const object::Key& key, storage::Loss /*loss*/) override { note(key); }
 
   void listen();
   void add(std::vector<std::string> names, uint64_t origin);

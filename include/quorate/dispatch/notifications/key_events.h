@@ -50,7 +50,7 @@ class KeyEvents final : private coordinator::KeyListener {
 
   // KeyListener
   void changed(const object::Key& key) override;
-  void lost(const object::Key& key, storage::ShardStore::Loss loss) override;
+  void lost(const object::Key& key, storage::Loss loss) override;
 
   void tell(const Changed& of, std::string_view event, char event_class);
   void publish(const std::string& channel, std::string_view message);

@@ -26,6 +26,7 @@
 #include "quorate/cluster/node_id.h"
 #include "quorate/cluster/peer_calls.h"
 #include "quorate/psync/master/shard_changes.h"
+#include "quorate/storage/store/store_feed.h"
 
 namespace quorate::redis {
 
@@ -51,10 +52,10 @@ struct ChangesResponse {
   static std::optional<ChangesResponse> decode(std::string_view bytes, unsigned databases);
 };
 
-class ChangeFeeds {
+class ChangeFeeds final : private storage::StoreSubscriber {
  public:
   explicit ChangeFeeds(ShardEngine& engine);
-  ~ChangeFeeds();
+  ~ChangeFeeds() override;
 
   // Serves the requests of other nodes. REQUIRES: `calls` outlives this object.
   void serve(cluster::PeerCalls& calls);
@@ -71,6 +72,8 @@ class ChangeFeeds {
   std::unique_ptr<ChangeSources> sources;
 
  private:
+  void will_write(storage::RecordType type, const object::Key& key,
+                  std::string_view element) override;
   using Reply = cluster::PeerCalls::Reply;
   // Another node that polls this shard for changes.
   struct Subscriber {

@@ -36,7 +36,7 @@
 #include "quorate/object/slot_set.h"
 #include "quorate/psync/master/key_commands.h"
 #include "quorate/psync/master/key_transfer.h"
-#include "quorate/storage/store/change_observer.h"
+#include "quorate/storage/store/store_feed.h"
 
 namespace quorate::redis {
 
@@ -62,7 +62,7 @@ class ShardChanges {
   ShardChanges(const ShardChanges&) = delete;
   ShardChanges& operator=(const ShardChanges&) = delete;
 
-  // Called before the store applies a change (storage::HearWrite).
+  // Called before the store applies a change (storage::StoreSubscriber::will_write()).
   void on_write(storage::RecordType type, const object::Key& key, std::string_view element);
   // Confirms that the last batch was consumed, so that the next one may be sent.
   void acknowledge_batch();

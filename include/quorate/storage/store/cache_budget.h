@@ -1,7 +1,7 @@
-// CacheBudget: how a shard of a cache uses its memory limit, at one moment.
+// CacheBudget is a snapshot of how a shard in cache mode uses its memory limit.
 //
-// The keys of a cache may take the whole limit, as in Redis. Only the table counts: buffers differ
-// from node to node, and replicas must agree on when the cache is full. Tombstones have an
+// The keys of a cache may take the whole limit, as in Redis. Only the table counts, because buffers
+// differ from node to node and replicas must agree on when the cache is full. Tombstones have an
 // allowance on top of the limit, since only a sweep or a checkpoint frees them. Nothing is demoted
 // to disk until the table overflows, so no command of a cache that keeps up waits for the disk.
 // Thread: the shard's. Units: bytes. See docs/internals/storage.md, "A full cache".
@@ -43,9 +43,9 @@ class CacheBudget {
   // Writers wait for checkpoints.
   bool is_exhausted() const { return all() > limit_ + limit_ / 5; }
 
-  // A checkpoint is due when tombstones have grown by this much, …
+  // A checkpoint is due when tombstones have grown by this much.
   uint64_t tombstones_per_checkpoint() const { return limit_ / 16; }
-  // … and tombstones beyond this take the place of keys.
+  // Tombstones beyond this size count against the limit, and so displace keys.
   uint64_t tombstone_allowance() const { return limit_ / 12; }
 
  private:

@@ -1,14 +1,15 @@
-// ColdReader: reads rows from disk for the shards, which never wait for one.
+// ColdReader is the thread pool that reads rows from disk, so that the shards need not block.
 //
-// A shard hands over the keys that one loop turn missed and suspends their commands; one task on
-// the shard's executor brings all results. Batches are sorted, a large one is divided over the
-// pool. A row is read from a state at least as new as the call: whatever was committed before is
-// seen. Answers of different calls may come in another order than the calls. While a pool thread
-// has work it keeps one read transaction and moves it on with every part; when it has none it gives
-// it up, because a snapshot held open keeps LMDB from using old pages again. Thread: read(), scan()
-// and set_delay_us() from any. End the pool's threads, then the reader, then the store; what is
-// still queued then is never answered. Errors: per row, in the result. Units: bytes, microseconds.
-// See ARCHITECTURE.md and docs/internals/storage.md.
+// A shard passes the keys that one turn missed and suspends their commands. One task on the shard's
+// executor delivers all results. Batches are sorted, and a large one is divided among the threads.
+// A read sees everything that was committed before the call, but calls may complete out of order. A
+// thread keeps one read transaction while it has work, and refreshes it for each part. It closes
+// the transaction when it is idle, because an open snapshot keeps LMDB from reusing old pages.
+//
+// Thread: read(), scan() and set_delay_us() may be called from any. Stop the pool's threads first,
+// then destroy the reader, then the row store; reads that are still queued never complete. Errors
+// are reported per row. Units: bytes, microseconds. See ARCHITECTURE.md and
+// docs/internals/storage.md.
 #pragma once
 
 #include <cstddef>
@@ -36,7 +37,7 @@ struct ColdResult {
   Kind kind = Kind::failed;
   std::string row;       // if found; Prepare may have changed it
   runtime::Error error;  // if failed
-  // What Prepare has made of the row.
+  // The entries that Prepare has decoded from the row, if any.
   std::vector<OwnedEntry> entries = {};
 };
 
@@ -44,36 +45,36 @@ class ColdReader {
  public:
   // Results are in ascending order of their keys.
   using Done = std::move_only_function<void(std::vector<ColdResult>)>;
-  // Is called with each row that was found, on the thread and in the transaction that has read it.
+  // Called for each row that was found, on the thread and in the transaction that read it.
   using Prepare = std::function<void(ColdResult&, RowStore::ReadTransaction&)>;
   using ScanDone = std::move_only_function<void(std::vector<ColdResult>, bool more)>;
-  // Holds up the pool thread that calls it.
+  // Blocks the pool thread that calls it.
   using Pause = std::function<void(uint64_t delay_us)>;
 
-  // Batches up to this size are one part for one thread.
+  // A batch of up to this many keys is read by a single thread.
   static constexpr size_t kPartKeys = 32;
 
-  // `pool`: one executor per thread (or actor of the simulator), at least one. `pause` serves
-  // set_delay_us().
+  // `pool` has one executor per thread, or per actor of the simulator. `pause` implements
+  // set_delay_us(). REQUIRES: the pool is not empty.
   ColdReader(RowStore& store, const std::vector<runtime::Executor*>& pool, Pause pause = {});
   ~ColdReader();
   ColdReader(const ColdReader&) = delete;
   ColdReader& operator=(const ColdReader&) = delete;
 
-  // One result per key; equal keys get equal results.
+  // Delivers one result per key. Equal keys get equal results.
   void read(std::vector<RowKey> keys, runtime::Executor& reply_to, Done done, Prepare prepare = {});
 
-  // One row, read where the call is made: for what cannot wait.
+  // Reads one row synchronously on the calling thread.
   ColdResult read_here(const RowKey& key, const Prepare& prepare = {}) const;
 
-  // Rows from `from` on, while slot and db are those of `from`: at most `rows_max` of them, and
-  // none more once they have `bytes_max` bytes (so at least one, if there is one). `more`: the
-  // range goes on behind the last result. After a failure the last result says so, with `from` or
-  // the last key, and `more` is false.
+  // Reads the rows of one slot and database, beginning at `from`. It stops after `rows_max` rows,
+  // or once they have `bytes_max` bytes, so it returns at least one row if there is one. `more`
+  // says whether rows follow the last result. After a failure, the last result has the error, with
+  // `from` or the last key, and `more` is false.
   void scan(RowKey from, size_t rows_max, size_t bytes_max, runtime::Executor& reply_to,
             ScanDone done, Prepare prepare = {});
 
-  // Makes every part take this much longer, as a slow disk would: for tests. 0 ends it.
+  // Delays every part of a read, so that tests can simulate a slow disk. 0 ends the delay.
   void set_delay_us(uint64_t delay_us);
 
  private:

@@ -1,6 +1,6 @@
-// DigestScan: reads the digests of the keys of one slot and database, a portion at a time in the
-// order of their hashes. Cold keys are digested on the reading threads and stay on disk. A key that
-// changes meanwhile may count as it was. Thread: the shard's.
+// DigestScan reads the digests of the keys of one slot and database for anti-entropy, a portion at
+// a time in the order of their hashes. Cold keys are digested on the reader threads and stay on
+// disk. A key that changes meanwhile may be reported with its earlier value. Thread: the shard's.
 #pragma once
 
 #include <cstdint>

@@ -1,9 +1,10 @@
-// ElementPrefetch: brings the elements that a batch of commands names to hand before they run.
+// ElementPrefetch loads the elements that a batch of commands names into the CPU cache, before the
+// commands run.
 //
-// To find an element in a large collection takes five dependent reads: of the lowest branch's
-// numbers, of its child, of that block's header, of its slots, of the element. Each is started for
-// all commands before the next one, so that the cache misses overlap. Thread: the shard's. Nothing
-// may change from add() to run().
+// Finding an element in a large collection takes five dependent reads: the numbers of the lowest
+// branch, its child pointer, that block's header, its slots, and the element. Each step is started
+// for all commands before the next one, so that the cache misses overlap. Thread: the shard's.
+// REQUIRES: no collection changes between add() and run().
 #pragma once
 
 #include <boost/container/small_vector.hpp>
@@ -15,7 +16,7 @@ namespace quorate::storage {
 
 class ElementPrefetch {
  public:
-  // `entry` may be null. In a small collection there is nothing to gain.
+  // `entry` may be null. Small collections are skipped, because they gain nothing.
   void add(const Entry* entry, std::string_view name);
   void run();
 

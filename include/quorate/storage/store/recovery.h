@@ -1,11 +1,14 @@
-// Recovery: brings the shards of a process to the state their last life ended in.
+// recover() restores the shards of a process to the state that they had when the previous process
+// ended.
 //
-// First what checkpoints saved of each slot (clocks and counts; the keys stay on disk, cold), then
-// every journal record that those clocks do not cover, routed by slot: the thread count may have
-// changed since. The journal is taken in windows: all cold rows that a window's records change are
-// fetched together, sorted, before the records are applied. Nothing else may touch the shards
-// meanwhile. Errors: what read_journals() refuses, an unreadable row store, a malformed record in
-// an intact batch. Thread: one, before the shards' threads start. See docs/internals/storage.md.
+// It first restores the clocks and counts that checkpoints saved of each slot; the keys stay cold.
+// Then it replays every record of the journal (the write-ahead log) that those clocks do not cover.
+// Records are routed by slot, because the number of shards may have changed. The journal is read in
+// windows, and the cold rows that a window's records change are fetched together, in sorted order.
+//
+// Thread: one, before the shards' threads start; nothing else may use the shards meanwhile. Errors:
+// those of read_journals(), an unreadable row store, and a malformed record in an intact batch. See
+// docs/internals/storage.md.
 #pragma once
 
 #include <cstdint>
@@ -24,7 +27,7 @@ namespace quorate::storage {
 
 struct RecoveryReport {
   uint64_t keys = 0;
-  uint64_t records = 0;  // taken from the journal
+  uint64_t records = 0;  // replayed from the journal
   uint64_t journal_bytes = 0;
   std::vector<std::string> torn;  // log lines about tails that were cut
   bool found_journal = false;
@@ -42,7 +45,7 @@ struct RecoveryTask {
   uint64_t generation;  // of the shards' own, new journals, which are not read
   bool repair;
   std::function<void(uint64_t done, uint64_t all)> progress = {};  // bytes of the journal
-  // Large: the more rows are fetched together, the more of them share a page of the row store.
+  // The window is large so that many of the rows that are fetched together share a page.
   size_t window_bytes = 16ull << 20;
 };
 

@@ -1,12 +1,14 @@
-// SavedSlot: what a checkpoint saves of a slot beside its rows, in the same transaction as they.
+// SavedSlot is the metadata that a checkpoint saves of a slot, in the same transaction as its rows.
 //
-// Because a slot's clock commits together with the rows it speaks of, recovery needs no replay
-// position: a journal record whose dot the saved clock covers is in the rows already, any other is
-// not. Two meta records per slot: "count/<slot>" is written with every part of a slot's rows,
-// "clock/<slot>" with the last part. Actors in clocks are handles of the node's ActorTable. Thread:
-// any. Format version 2; of version 1, which did not say how far rows can be trusted, the worst is
-// assumed. Tombstones and flushed contexts are written only where there are any, which is never on
-// a node that was always alone.
+// Because a slot's clock (version vector) commits together with its rows, recovery needs no replay
+// position: the rows already have each journal record whose dot the saved clock covers, and the
+// other records are replayed. A slot has two meta records. "count/<slot>" is written with every
+// part of its rows, and "clock/<slot>" with the last part. Actors in clocks are handles of the
+// node's ActorTable.
+//
+// The format has version 2. Version 1 did not say how far rows can be trusted, so the worst is
+// assumed for it. Tombstone counts and contexts of flushes are written only if there are any, which
+// is never the case on a node that has always been alone. Thread: any.
 #pragma once
 
 #include <cstdint>
@@ -29,8 +31,8 @@ struct SavedCounts {
   bool rows_ahead = true;   // as in SlotCounts
   bool rows_shared = true;  // as in SlotCounts
   uint32_t tombstones = 0;
-  object::CausalContext flushed;  // see ShardStore::apply
-  bool contexts_ahead = false;    // some row may say that its key saw what the slot clock does not
+  object::CausalContext flushed;  // see SlotContexts
+  bool contexts_ahead = false;    // whether a row's context may be ahead of the slot clock
 };
 
 struct SavedSlot {
@@ -48,7 +50,7 @@ std::string count_record_name(uint16_t slot);
 std::string encode_counts(const std::vector<SavedCounts>& counts);
 std::optional<std::vector<SavedCounts>> decode_counts(std::string_view bytes);
 
-// Every slot with a record, in order. An undecodable record is an error that names it.
+// Reads all slots that have a record, in ascending order. It fails if a record is malformed.
 runtime::Result<std::vector<SavedSlot>> read_saved_slots(RowStore::ReadTransaction& rows);
 
 }  // namespace quorate::storage

@@ -1,9 +1,10 @@
-// SlotClocks: for each slot of a shard exactly the dots this node has.
+// SlotClocks holds the slot clock of each slot of a shard. A slot clock is a version vector that
+// may have gaps: it covers exactly the dots whose changes this node has.
 //
-// The node's own dots of a slot have no gaps and come at the rate of its writes, so their newest
-// number stands in an array of its own; what other actors contributed is a causal context beside
-// it. Invariant: a dot is issued at most once; after a start the array begins where the saved clock
-// says the actor's dots end. Thread: the shard's. See docs/internals/merging.md.
+// The node's own dots of a slot have no gaps and grow with each write, so only the newest number is
+// kept, in an array. The dots of other actors are in a causal context beside it. Invariant: no dot
+// is issued twice; after a start, the numbers continue from the saved clock. Thread: the shard's.
+// See docs/internals/merging.md.
 #pragma once
 
 #include <algorithm>
@@ -32,13 +33,13 @@ class SlotClocks {
 
   object::Dot issue(uint16_t slot) { return {actor_, ++own_[slot / shards_]}; }
 
-  // Of what a change of the slot reads and writes.
+  // Prefetches what a change of the slot reads and writes.
   void prefetch(uint16_t slot, bool replicated) const {
     prefetch_lines(&own_[slot / shards_], 1);
     if (replicated) prefetch_lines(&others_[slot / shards_], 2);
   }
 
-  // What the clock covers now, to come back to.
+  // A snapshot of a slot's clock, for take_back().
   struct Mark {
     uint64_t own = 0, forgotten = 0;
     object::CausalContext others;
@@ -48,8 +49,8 @@ class SlotClocks {
     return {own_[slot / shards_], forgotten(slot),
             scattered != nullptr ? scattered->context() : others_[slot / shards_]};
   }
-  // It covers no more than at the mark. Dots that were issued since stay issued: they may come
-  // back, like others'.
+  // Resets the clock to the mark. Dots that were issued since are not issued again, and may be
+  // added later like those of other actors.
   void take_back(uint16_t slot, const Mark& to) {
     const uint64_t issued = own_[slot / shards_];
     set_forgotten(slot, to.forgotten);
@@ -63,7 +64,8 @@ class SlotClocks {
     }
     set_forgotten(slot, issued);
   }
-  // Own dots that have all come back are counted as before.
+  // Returns to the compact form once all own dots that were taken back or forgotten are covered
+  // again.
   void close_gap(uint16_t slot) {
     const uint64_t forgotten = this->forgotten(slot);
     object::CausalContext own;
@@ -73,7 +75,7 @@ class SlotClocks {
     set_forgotten(slot, 0);
   }
 
-  // What issue() will give next.
+  // The dot that issue() will return next.
   object::Dot next(uint16_t slot) const { return {actor_, own_[slot / shards_] + 1}; }
 
   bool covers(uint16_t slot, object::Dot dot) const {
@@ -84,7 +86,7 @@ class SlotClocks {
                                 : others_[slot / shards_].covers(dot);
   }
 
-  // Takes in a dot that came from the journal or a peer.
+  // Adds a dot that came from the journal or from a peer.
   void add(uint16_t slot, object::Dot dot) {
     if (dot.actor != actor_ || dot.n <= forgotten(slot)) {
       add_other(slot, {dot.actor, dot.n, dot.n});
@@ -125,11 +127,10 @@ class SlotClocks {
     if (own > forgotten(slot)) all.add_run({actor_, forgotten(slot) + 1, own});
     return all;
   }
-  // Whether that takes long: there are many gaps.
+  // Whether the clock has so many gaps that clock() is slow.
   bool is_scattered(uint16_t slot) const { return scattered_of(slot) != nullptr; }
 
-  // The clock covers nothing from now on. `issued`: the last own dot there was, which issue() goes
-  // on from.
+  // Empties the clock. `issued` is the number of the last own dot, after which issue() continues.
   void forget(uint16_t slot, uint64_t issued) {
     own_[slot / shards_] = issued;
     set_forgotten(slot, issued);
@@ -137,8 +138,8 @@ class SlotClocks {
     scattered_.erase(slot);
     others_changed_[slot / shards_] = true;
   }
-  // Up to which own dots were issued before the clock was told to forget them; 0: there are none.
-  // It covers those that have come back, like others'.
+  // The number up to which own dots were issued before forget() or take_back(), or 0. The clock
+  // covers such a dot only if it has been added again, like a dot of another actor.
   uint64_t forgotten(uint16_t slot) const {
     if (forgotten_.empty()) [[likely]]
       return 0;
@@ -146,8 +147,8 @@ class SlotClocks {
     return at == forgotten_.end() ? 0 : at->second;
   }
 
-  // The number of the slot's last journal record of a range. These take no dot, so this tells
-  // recovery which of them the rows have. It is saved with the clock.
+  // The sequence number of the slot's last journal record of a range. Such records have no dot, so
+  // this number tells recovery which of them the rows have. It is saved with the clock.
   uint64_t ranges(uint16_t slot) const {
     const auto at = ranges_.find(slot);
     return at == ranges_.end() ? 0 : at->second;
@@ -157,7 +158,7 @@ class SlotClocks {
     others_changed_[slot / shards_] = true;
   }
 
-  // Takes over what a checkpoint had saved. REQUIRES: before anything else was added to the slot.
+  // Restores what a checkpoint saved. REQUIRES: nothing has been added to the slot's clock yet.
   void restore(uint16_t slot, const object::CausalContext& saved, uint64_t forgotten = 0,
                uint64_t ranges = 0) {
     if (ranges != 0) ranges_[slot] = ranges;
@@ -180,7 +181,7 @@ class SlotClocks {
   object::ActorId actor() const { return actor_; }
 
  private:
-  static constexpr size_t kRunsMax = 512;  // of a context: each life of each node is one
+  static constexpr size_t kRunsMax = 512;  // per context; each incarnation of a node needs a run
 
   const ScatteredDots* scattered_of(uint16_t slot) const {
     if (scattered_.empty()) [[likely]]
@@ -220,7 +221,8 @@ class SlotClocks {
   std::vector<uint64_t> own_, saved_;
   std::vector<object::CausalContext> others_;
   std::vector<bool> others_changed_;
-  boost::unordered_flat_map<uint16_t, ScatteredDots> scattered_;  // in place of others_
+  // Replaces others_ if gaps are many.
+  boost::unordered_flat_map<uint16_t, ScatteredDots> scattered_;
   boost::unordered_flat_map<uint16_t, uint64_t> forgotten_, ranges_;
 };
 

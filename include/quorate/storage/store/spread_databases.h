@@ -1,14 +1,14 @@
-// Spread databases: data of the release whose journals have format 2 (docs/internals/storage.md,
-// "Released formats").
+// These functions migrate the data of the release whose journals have format 2
+// (docs/internals/storage.md, "Released formats").
 //
-// It spread the keys of every database over all slots. Now each database but 0 is one slot
-// (object/key.h). At the first start the journals are taken to the rows as they are; then one
-// transaction gives all rows of these databases their place, and the journals go. So a process that
-// is killed meanwhile does the rest at its next start.
+// That release spread the keys of every database over all slots, whereas each database except 0 is
+// now a single slot (object/key.h). The first start replays the journals into the rows as they are.
+// One transaction then moves all rows of these databases to their new slots, and the journals are
+// removed. If the process is killed meanwhile, its next start completes the migration.
 //
-// Changes get numbers that other changes of the new slot cannot have, the same on each replica: all
-// move alone and hold the same. REQUIRES: none of the actors in the data writes again. Thread: one,
-// before there are shards.
+// Moved dots are renumbered so that they cannot collide with others in the new slot. The numbers
+// are the same on every replica, so each node migrates by itself and all end with the same data.
+// REQUIRES: none of the actors in the data writes again. Thread: one, before the shards exist.
 #pragma once
 
 #include <cstdint>
@@ -28,7 +28,7 @@ struct SpreadDatabases {
   const object::ActorTable& actors;
   ShardStore::Shape shape;        // of one shard that has all slots
   uint64_t memory_bytes_max = 0;  // 0: unlimited
-  uint64_t generation = 0;        // of this life, whose journals are not there yet
+  uint64_t generation = 0;        // of this process, which has no journals yet
   bool repair = false;            // as for recover()
 };
 
@@ -37,8 +37,8 @@ runtime::Result<bool> has_spread_databases(runtime::FileSystem& files,
 
 runtime::Status gather_spread_databases(const SpreadDatabases& data);
 
-// The transaction alone. `alone`: no other node ever had a part of the data. Returns how many keys
-// have moved.
+// Runs only the transaction that moves the rows, and returns the number of keys moved. `alone` says
+// that no other node has ever had any of the data.
 runtime::Result<uint64_t> gather_rows(RowStore& rows, bool alone);
 
 }  // namespace quorate::storage

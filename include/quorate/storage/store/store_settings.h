@@ -1,5 +1,5 @@
-// What a ShardStore is told of memory, disk and checkpoints, and what it counts. Units: bytes, ms,
-// us.
+// The settings of a ShardStore for memory, disk, compression and checkpoints, and its statistics.
+// These are plain values. Units: bytes, ms and us, as the names say.
 #pragma once
 
 #include <cstddef>
@@ -11,7 +11,7 @@
 
 namespace quorate::storage {
 
-// Fixed for the life of the process.
+// These do not change while the process runs.
 struct StoreShape {
   unsigned shard = 0;
   unsigned shards = 1;
@@ -25,15 +25,15 @@ struct StoreShape {
 };
 
 struct CompressionSettings {
-  static constexpr size_t kBytesMin = 64;  // of a value that may shrink
+  static constexpr size_t kBytesMin = 64;  // shorter values are not compressed
   bool on = false;
-  uint64_t delay_ms = 10'000;        // for which a value is not used before it is compressed
+  uint64_t delay_ms = 10'000;        // how long a value must be unused before it is compressed
   bool everything = false;           // for tests: also short values, and those that grow by it
   bool automatic = false;            // only while memory is short, and only where it pays
   uint64_t usable_memory_bytes = 0;  // the container's or machine's memory; 0 if unknown
 };
 
-// May change while the shard runs; sizes are this shard's share.
+// These may change while the shard runs.
 struct StoreSettings {
   uint64_t memory_bytes_max = 0;  // the shard's part; 0: unlimited
   uint64_t disk_bytes_max = 0;    // 0: unlimited; the whole node's
@@ -41,14 +41,14 @@ struct StoreSettings {
   CompressionSettings compression;
   unsigned checkpoint_growth_percent = 100;
   uint64_t checkpoint_bytes_min = 64ull << 20;
-  // Up to this size a checkpoint takes a slot in one turn, which saves it exactly as its clock
-  // says: recovery then need not read its rows.
+  // A checkpoint copies a slot of up to this many keys in one turn. The rows then match the saved
+  // clock exactly, so recovery need not read them.
   uint32_t checkpoint_whole_slot_keys = 1024;
-  // What takes longer than a turn should: a larger collection is saved in segments of a quarter of
-  // this size, transferred in ranges, made on another thread when it is loaded, and given to
+  // A larger collection would take too long for one turn. It is saved in segments of a quarter of
+  // this size, transferred in ranges, decoded on another thread when it is loaded, and copied to
   // another key in parts.
   uint64_t large_collection_bytes = 512ull << 10;
-  // Of rows that a checkpoint gathers before it has them committed.
+  // A checkpoint gathers this many bytes of rows before it commits them.
   uint64_t checkpoint_batch_bytes = 4ull << 20;
 };
 
@@ -56,17 +56,17 @@ struct StoreStatistics {
   uint64_t expired_keys = 0, evicted_keys = 0, demoted_keys = 0, loaded_keys = 0;
   uint64_t checkpoints_completed = 0, checkpoint_failures = 0;
   uint64_t checkpoint_rows_last = 0, checkpoint_us_last = 0;
-  uint64_t checkpoint_completed_ms = 0;  // when the last one was; 0: none yet
+  uint64_t checkpoint_completed_ms = 0;  // the time of the last one, or 0
   uint64_t damaged_rows = 0;
-  // Of backlogs: segments that left memory, that came back, and that were read while the shard
-  // waited.
+  // These count the segments of backlogs that left memory, that were loaded again, and that were
+  // read while the shard was blocked.
   uint64_t segments_released = 0, segments_loaded = 0, segments_waited_for = 0;
 };
 
-// Of what is in memory.
+// These describe the values in memory.
 struct CompressionStatistics {
   uint64_t values = 0, saved_bytes = 0;
-  uint64_t waiting_values = 0;                      // until they are not used any more
+  uint64_t waiting_values = 0;                      // queued for compression
   uint64_t dictionaries = 0, dictionary_bytes = 0;  // the whole node's
 };
 

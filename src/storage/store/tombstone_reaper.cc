@@ -1,7 +1,9 @@
-#include "storage/store/removal_memory.h"
+#include "quorate/storage/store/tombstone_reaper.h"
 
 #include <utility>
 
+#include "quorate/storage/store/portion_load.h"
+#include "quorate/storage/store/shard_store.h"
 #include "quorate/storage/value/stored_object.h"
 
 #include "storage/store/checkpointer.h"
@@ -18,11 +20,13 @@ bool is_worth_reading(const SlotCounts& counts) {
 
 }  // namespace
 
-bool RemovalMemory::all_had(uint16_t slot, object::Dot dot) const {
+TombstoneReaper::TombstoneReaper(ShardStore& store) : store_(store), core_(store.core()) {}
+
+bool TombstoneReaper::all_had(uint16_t slot, object::Dot dot) const {
   return !had_by_all_.empty() && had_by_all_[index_of(slot)].covers(dot);
 }
 
-bool RemovalMemory::must_stay(uint16_t slot, const EntryState& tombstone) const {
+bool TombstoneReaper::must_stay(uint16_t slot, const EntryState& tombstone) const {
   if (!all_had(slot, tombstone.dot)) return true;
   if (tombstone.payload.empty()) return false;
   const object::CausalContext& known = had_by_all_[index_of(slot)];
@@ -31,19 +35,18 @@ bool RemovalMemory::must_stay(uint16_t slot, const EntryState& tombstone) const 
          !object::uncovered_part(object, known).elements.empty();
 }
 
-void RemovalMemory::forget(uint16_t slot) {
+void TombstoneReaper::forget(uint16_t slot) {
   if (!had_by_all_.empty()) had_by_all_[index_of(slot)] = {};
 }
 
-void RemovalMemory::let_go(uint16_t slot, const object::CausalContext& had_by_all,
-                           ShardStore::Forgotten done) {
+void TombstoneReaper::reap(uint16_t slot, const object::CausalContext& had_by_all, Done done) {
   had_by_all_.resize(store_.shape().slots());
   had_by_all_[index_of(slot)].join(had_by_all);
-  go_on({{slot, 0, 0}, 0, std::move(done)});
+  resume({{slot, 0, 0}, 0, std::move(done)});
 }
 
 // A small slot that is in memory is done before this returns.
-void RemovalMemory::go_on(Walk walk) {
+void TombstoneReaper::resume(Walk walk) {
   RowKey& at = walk.at;
   size_t budget = kEntriesForgottenPerTurn;
   while (at.db < store_.shape().databases) {
@@ -53,7 +56,7 @@ void RemovalMemory::go_on(Walk walk) {
     } else if (is_worth_reading(counts)) {
       return load(std::move(walk));
     } else if (budget == 0) {
-      return go_on_later(std::move(walk));
+      return resume_later(std::move(walk));
     } else {
       release(walk, std::nullopt, budget);
     }
@@ -61,31 +64,31 @@ void RemovalMemory::go_on(Walk walk) {
   walk.done(walk.kept);
 }
 
-void RemovalMemory::go_on_later(Walk walk) {
-  store_.loop_.post([this, walk = std::move(walk)]() mutable { go_on(std::move(walk)); });
+void TombstoneReaper::resume_later(Walk walk) {
+  core_.loop().post([this, walk = std::move(walk)]() mutable { resume(std::move(walk)); });
 }
 
-void RemovalMemory::load(Walk walk) {
-  // Writers must not wait for this: the next sweep goes on.
+void TombstoneReaper::load(Walk walk) {
+  // Loading would delay writers further, so the rest is left to the next sweep.
   if (store_.backlogged()) return walk.done(walk.kept);
   const RowKey at = walk.at;
-  store_.load_portion(at.slot, at.db, at.hash,
-                      [this, walk = std::move(walk)](const auto& portion) mutable {
-                        if (!portion) return walk.done(walk.kept);
-                        size_t budget = kEntriesForgottenPerTurn;
-                        release(walk, portion->end, budget);
-                        go_on_later(std::move(walk));
-                      });
+  load_portion(store_, at.slot, at.db, at.hash,
+               [this, walk = std::move(walk)](const auto& portion) mutable {
+                 if (!portion) return walk.done(walk.kept);
+                 size_t budget = kEntriesForgottenPerTurn;
+                 release(walk, portion->end, budget);
+                 resume_later(std::move(walk));
+               });
 }
 
-// Releases the tombstones up to `end`, or until the budget is used up. Keys of one hash are not
-// parted.
-void RemovalMemory::release(Walk& walk, std::optional<uint64_t> end, size_t& budget) {
+// Releases the tombstones up to `end`, or until the budget is used up. Keys with the same hash are
+// handled together.
+void TombstoneReaper::release(Walk& walk, std::optional<uint64_t> end, size_t& budget) {
   RowKey& at = walk.at;
-  SlotCounts& counts = store_.table_.counts(at.db, at.slot);
-  const bool may_erase = !store_.stays(at.slot);  // an operation may point to the entries
+  SlotCounts& counts = core_.table().counts(at.db, at.slot);
+  const bool may_erase = !store_.pins().in_use(at.slot);  // a command may point to them
   uint64_t last = at.hash;
-  store_.table_.visit_slot(at.db, at.slot, at.hash, [&](uint64_t hash, Entry* entry) {
+  core_.table().visit_slot(at.db, at.slot, at.hash, [&](uint64_t hash, Entry* entry) {
     if (end && hash >= *end) return false;
     if (budget == 0 && hash != last) {
       end = hash;
@@ -101,13 +104,13 @@ void RemovalMemory::release(Walk& walk, std::optional<uint64_t> end, size_t& bud
     }
     ++walk.kept;
     if (stays || entry->dirty()) return true;
-    store_.checkpointer_->note_released(*entry);
-    store_.mark_dirty(counts, entry);
+    store_.workers().checkpointer->note_released(*entry);
+    core_.counters().mark_dirty(counts, entry);
     return true;
   });
   for (const auto& [hash, entry] : without_row_) {
-    if (entry->dirty()) store_.unmark_dirty(counts, entry);
-    store_.table_.erase({entry->key(), hash, at.slot, at.db}, entry);
+    if (entry->dirty()) core_.counters().unmark_dirty(counts, entry);
+    core_.table().erase({entry->key(), hash, at.slot, at.db}, entry);
   }
   without_row_.clear();
   at = end ? RowKey{at.slot, at.db, *end} : RowKey{at.slot, static_cast<uint16_t>(at.db + 1), 0};

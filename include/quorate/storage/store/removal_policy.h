@@ -1,0 +1,39 @@
+// RemovalPolicy says in which slots this node may expire or evict keys.
+//
+// A lone node may do so everywhere. In a cluster only the slot's coordinator does, so that each
+// removal is one change, and it expires keys only if it knows their current expiry. On the other
+// replicas an expired key stays, invisible, until the coordinator's removal arrives, and keys that
+// do not fit into memory are demoted. Thread: the shard's.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <utility>
+
+namespace quorate::storage {
+
+enum class Removal : uint8_t { evicted, expired };
+
+class RemovalPolicy {
+ public:
+  // Null, the default, allows removals in all slots.
+  void restrict_to(std::function<bool(uint16_t slot, Removal why)> may) { may_ = std::move(may); }
+  bool may_evict(uint16_t slot) const { return !may_ || may_(slot, Removal::evicted); }
+  bool may_expire(uint16_t slot) const {
+    return !suspended_ && (!may_ || may_(slot, Removal::expired));
+  }
+
+  // Suspends all expiry and eviction while the replication stream of a Redis master is replayed.
+  // The master's own removals are in that stream, and the commands before them still need the key.
+  void suspend(bool on) { suspended_ = on; }
+  bool is_suspended() const { return suspended_; }
+  // Clients may read during the suspension. For their commands, expired keys are hidden.
+  void hide_expired(bool on) { hides_expired_ = on; }
+  bool shows_expired() const { return suspended_ && !hides_expired_; }
+
+ private:
+  bool suspended_ = false, hides_expired_ = false;
+  std::function<bool(uint16_t, Removal)> may_;
+};
+
+}  // namespace quorate::storage

@@ -1,0 +1,59 @@
+#include "quorate/storage/store/change_log.h"
+
+#include <string>
+#include <utility>
+
+#include "quorate/runtime/assert.h"
+
+namespace quorate::storage {
+
+ChangeLog::ChangeLog(std::unique_ptr<Journal> journal, unsigned shard)
+    : journal_(std::move(journal)), shard_(shard) {}
+
+void ChangeLog::append(RecordType type, Before before, const object::Key& key,
+                       const EntryState& state, std::string_view context,
+                       std::string_view element) {
+  if (suspended_) [[unlikely]]
+    return;
+  if (part_.transaction_id != 0 && !part_.marked) [[unlikely]] {
+    part_.marked = part_.changed = true;
+    append_marker(RecordType::part, part_.transaction_id);
+  }
+  feed_.will_write(type, key, element);
+  changes_.store(changes() + 1, std::memory_order_relaxed);
+  const size_t bytes = payload_bytes(state) + context.size() + element.size();
+  char* buffer = journal_->reserve(record_bytes_max(key.name.size(), bytes));
+  journal_->commit(
+      encode_record({type, before, key.slot, key.db, key.name, state, context, element}, buffer));
+}
+
+void ChangeLog::append_clock(uint16_t slot, const object::CausalContext& dots) {
+  object::Key place;
+  place.slot = slot;
+  std::string context;
+  dots.encode(context);
+  append(RecordType::clock, Before::unknown, place, {}, context);
+}
+
+runtime::Status ChangeLog::end_turn() {
+  runtime::Status written = journal_->write_batch();
+  part_.marked = false;
+  return written;
+}
+
+bool ChangeLog::end_part() {
+  const Part part = std::exchange(part_, {});
+  if (part.marked) append_marker(RecordType::part, 0);
+  return part.changed;
+}
+
+void ChangeLog::append_marker(RecordType type, uint64_t transaction_id) {
+  QUORATE_ASSERT(type == RecordType::part || type == RecordType::done);
+  Record record;
+  record.type = type;
+  record.slot = static_cast<uint16_t>(shard_);
+  record.state.hlc = transaction_id;
+  journal_->commit(encode_record(record, journal_->reserve(record_bytes_max(0, 0))));
+}
+
+}  // namespace quorate::storage

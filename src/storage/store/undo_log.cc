@@ -1,0 +1,87 @@
+#include "storage/store/undo_log.h"
+
+#include <ranges>
+#include <utility>
+
+#include "quorate/runtime/assert.h"
+#include "quorate/storage/store/preparer.h"
+#include "quorate/storage/value/stored_object.h"
+
+namespace quorate::storage {
+
+void UndoLog::use(const object::Key& key) {
+  if (!clocks_.contains(key.slot)) clocks_.emplace(key.slot, core_.clocks().mark(key.slot));
+  observer_.used(key);
+}
+
+UndoLog::Undo& UndoLog::undo(const object::Key& key) {
+  Undo& undo = undo_.emplace_back();
+  undo.name = key.name;
+  undo.hash = key.hash;
+  undo.slot = key.slot;
+  undo.db = key.db;
+  return undo;
+}
+
+void UndoLog::note_replaced(const object::Key& key, OwnedEntry before, bool was_dirty) {
+  if (!replaced_.insert(key.hash + key.db).second) return;
+  Undo& undo = this->undo(key);
+  undo.entry = std::move(before);
+  undo.was_dirty = was_dirty;
+}
+
+void UndoLog::note_element(const object::Key& key, const Entry& entry, std::string_view id,
+                           const EntryState* before) {
+  if (replaced_.contains(key.hash + key.db)) return;
+  Undo& undo = this->undo(key);
+  undo.of_element = true;
+  undo.id = id;
+  undo.head.dot = entry.dot();
+  undo.head.hlc = entry.hlc();
+  undo.head.expiry_ms = entry.expiry_ms();
+  if (before == nullptr) return;
+  undo.payload = before->payload;
+  undo.state = *before;
+}
+
+void UndoLog::roll_back() {
+  replaced_.clear();
+  for (Undo& undo : std::views::reverse(undo_)) roll_back(undo);
+  undo_.clear();
+  for (const auto& [slot, mark] : clocks_) core_.clocks().take_back(slot, mark);
+}
+
+void UndoLog::roll_back(Undo& of) {
+  const object::Key key{of.name, of.hash, of.slot, of.db};
+  if (of.of_element) return roll_back_element(key, of);
+  Entry* const now = core_.find(key);
+  QUORATE_ASSERT(now != nullptr);
+  SlotCounts& slot = core_.counts(key);
+  const Entry* const before = of.entry.get();
+  const bool visible = is_visible(before);
+  core_.count_change(key, now, visible, visible ? before->expiry_ms() : 0);
+  if (now->dirty()) core_.counters().unmark_dirty(slot, now);
+  // The table gives an entry away only in exchange for another.
+  Entry* const restored =
+      before != nullptr ? of.entry.release() : Entry::make(key.name, EntryState{Form::tombstone});
+  observer_.given_back(key, core_.table().exchange(key, now, restored));
+  if (before == nullptr) return core_.table().erase(key, restored);
+  if (of.was_dirty) core_.counters().mark_dirty(slot, restored);
+}
+
+void UndoLog::roll_back_element(const object::Key& key, const Undo& of) {
+  Entry* const entry = core_.find(key);
+  QUORATE_ASSERT(entry != nullptr && entry->collection() != nullptr);
+  SlotCounts& slot = core_.counts(key);
+  if (entry->dirty()) core_.counters().unmark_dirty(slot, entry);
+  const size_t bytes = entry->memory_bytes();
+  EntryState state = of.state;
+  state.payload = of.payload;
+  entry->collection()->set(of.id, state);
+  core_.table().resized(key, entry->memory_bytes() - bytes);
+  core_.count_change(key, entry, true, of.head.expiry_ms);
+  entry->set_expiry(of.head.expiry_ms, of.head.dot, of.head.hlc);
+  core_.counters().mark_dirty(slot, entry);
+}
+
+}  // namespace quorate::storage

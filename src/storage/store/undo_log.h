@@ -1,0 +1,65 @@
+// UndoLog records how to reverse the changes of one prepare (preparer.h).
+//
+// An entry that is replaced is kept as it is, and the rollback hands its successor to the observer.
+// For a collection that is changed in place, the earlier state of each changed element is kept.
+// Thread: the shard's.
+#pragma once
+
+#include <boost/unordered/unordered_flat_map.hpp>
+#include <boost/unordered/unordered_flat_set.hpp>
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "quorate/object/key.h"
+#include "quorate/storage/store/slot_clocks.h"
+#include "quorate/storage/value/entry.h"
+
+namespace quorate::storage {
+
+class StoreCore;
+class PrepareObserver;
+
+class UndoLog {
+ public:
+  UndoLog(StoreCore& core, PrepareObserver& observer) : core_(core), observer_(observer) {}
+
+  // Must be called before each access to the key.
+  void use(const object::Key& key);
+  // Records that an absent key has got an entry.
+  void note_new(const object::Key& key) { note_replaced(key, nullptr, false); }
+  // Records that the key's entry `before` has been replaced.
+  void note_replaced(const object::Key& key, OwnedEntry before, bool was_dirty);
+  // Records that an element is about to change. `before` is null if it is new.
+  void note_element(const object::Key& key, const Entry& entry, std::string_view id,
+                    const EntryState* before);
+
+  // Reverses all recorded changes, and resets the slot clocks.
+  void roll_back();
+
+ private:
+  struct Undo {
+    std::string name;
+    uint64_t hash = 0;
+    uint16_t slot = 0, db = 0;
+    OwnedEntry entry = nullptr;  // the replaced entry, if there was one
+    bool was_dirty = false;
+    bool of_element = false;
+    std::string id, payload;
+    EntryState state{Form::tombstone};  // the element's earlier state
+    EntryState head{};                  // the earlier state of the collection's entry
+  };
+
+  Undo& undo(const object::Key& key);
+  void roll_back(Undo& of);
+  void roll_back_element(const object::Key& key, const Undo& of);
+
+  StoreCore& core_;
+  PrepareObserver& observer_;
+  boost::unordered_flat_map<uint16_t, SlotClocks::Mark> clocks_;  // of the slots that are used
+  std::vector<Undo> undo_;
+  // Keys whose entry was replaced, by hash and database. Their later changes need no undo record.
+  boost::unordered_flat_set<uint64_t> replaced_;
+};
+
+}  // namespace quorate::storage

@@ -1,4 +1,4 @@
-// Commands about all keys of a database, wherever they live; SCAN is in scan_commands.cc.
+// Commands about all keys of a database, on all shards and nodes. SCAN is in scan_commands.cc.
 // Source: Redis 7.2 db.c.
 #include <algorithm>
 #include <array>
@@ -29,7 +29,7 @@ namespace {
 
 using Databases = std::vector<uint16_t>;
 
-// A slot with at most so many keys is walked from its beginning to find a random one.
+// A slot with at most this many keys is walked from its beginning to find a random one.
 constexpr uint64_t kSmallSlotKeys = 128;
 constexpr uint64_t kLargeSlotSteps = 16;
 
@@ -37,14 +37,14 @@ void reply_unreadable(ReplyWriter& reply, const runtime::Error& error) {
   reply.error("ERR the keys could not be read from disk: " + error.message);
 }
 
-// What of a shard a command is about.
+// The part of a shard's keys that a command covers.
 struct Scope {
   uint16_t db = 0;
-  const object::SlotSet* slots = nullptr;  // null: all
+  const object::SlotSet* slots = nullptr;  // Null means all slots.
 };
 
-// The keys of a shard that match, encoded as replies, so that no shard has to do that for all in
-// one turn.
+// The matching keys of a shard, already encoded as replies, so that no shard has to encode the keys
+// of all shards in one turn.
 struct Matches {
   static constexpr size_t kChunkBytes = 64 * 1024;
   uint64_t count = 0;
@@ -88,15 +88,15 @@ void reply_keys(ReplyWriter& reply, const std::vector<Matches>& shards) {
   }
 }
 
-// A key of one shard, and how many it was picked from.
+// A random key of one shard, and the number of keys that it was picked from.
 struct Pick {
   uint64_t keys = 0;
   std::optional<std::string> name;
   runtime::Status status;
 };
 
-// Walks `steps` keys from a place; the last one that is met is the pick. Where none is left (the
-// others have expired) the first of all is.
+// Walks `steps` keys from a position and picks the last one. If it finds none, because they have
+// expired, it picks the first key of the shard.
 void pick_by_walk(ShardEngine& engine, const Scope& scope, Position from, uint64_t steps,
                   ShardEngine::Continuation<Pick> finish) {
   auto pick = std::make_shared<Pick>();
@@ -118,8 +118,8 @@ void pick_by_walk(ShardEngine& engine, const Scope& scope, Position from, uint64
       });
 }
 
-// Picks the slot by how many keys it has, then the key in it by its rank or, in a large slot, by
-// its hash.
+// Picks a slot with a probability proportional to its number of keys. Within it, it picks the key
+// by rank or, in a large slot, by hash.
 void pick_anywhere(ShardEngine& engine, const Scope& scope, uint64_t keys,
                    ShardEngine::Continuation<Pick> finish) {
   storage::ShardStore& store = engine.store();
@@ -160,8 +160,8 @@ void pick_key(ShardEngine& engine, const Scope& scope, ShardEngine::Continuation
   pick_by_walk(engine, scope, 0, 1, std::move(finish));
 }
 
-// Chooses among the shards' picks by how many keys each was picked from. A part of an answer
-// (Gather::pick) says first how many that were.
+// Chooses among the shards' picks, weighted by their numbers of keys. A response to another node
+// (Gather::pick) begins with the total of these.
 void reply_random_key(ReplyWriter& reply, const std::vector<Pick>& picks, bool part,
                       runtime::Random& random) {
   uint64_t all = 0;
@@ -182,7 +182,7 @@ void reply_random_key(ReplyWriter& reply, const std::vector<Pick>& picks, bool p
   }
 }
 
-// The options change nothing here: what was flushed is freed in slices in any case.
+// SYNC and ASYNC have no effect: flushed keys are always freed incrementally.
 bool parse_flush(CommandContext& context) {
   const Args args = context.args;
   if (args.size() == 1) return true;
@@ -191,7 +191,7 @@ bool parse_flush(CommandContext& context) {
   return false;
 }
 
-// Why the shard would not flush; empty if it would.
+// Returns the error with which the shard refuses a flush, or an empty text.
 std::string flush_refusal(ShardEngine& engine, const object::SlotSet* slots) {
   const std::string& refusal = engine.store().write_refusal();
   if (slots == nullptr) return refusal.empty() ? std::string() : misconf_text(refusal);
@@ -199,8 +199,8 @@ std::string flush_refusal(ShardEngine& engine, const object::SlotSet* slots) {
   return may ? std::string() : may.error().message;
 }
 
-// Flushes a shard; `done` is told, once the changes may be answered for, whether they have their
-// copies.
+// Flushes a shard. `done` is called when the reply may be sent, with whether the flush was
+// committed.
 void flush_shard(ShardEngine& engine, const Databases& databases, const object::SlotSet* slots,
                  ShardEngine::Continuation<bool> done) {
   const uint64_t begin = engine.store().journal().end_position();
@@ -220,7 +220,7 @@ void flush_shard(ShardEngine& engine, const Databases& databases, const object::
       });
 }
 
-// The second half of a flush: every shard has said that it takes writes.
+// The second phase of a flush, after every shard has confirmed that it accepts writes.
 void flush_every_shard(ShardEngine& engine, Databases databases, const object::SlotSet* slots,
                        std::shared_ptr<Finish> finish) {
   engine.on_every_shard_async<bool>(
@@ -239,7 +239,7 @@ void flush_every_shard(ShardEngine& engine, Databases databases, const object::S
       });
 }
 
-// All shards or none: asked before, because a shard cannot take back what it has flushed.
+// Flushes all shards or none. They are all checked first, because a flush cannot be undone.
 void flush(CommandContext& context, Databases databases) {
   context.engine.on_every_shard<std::string>(
       [slots = context.slots](ShardEngine& engine) { return flush_refusal(engine, slots); },
@@ -293,7 +293,7 @@ void flushdb_command(CommandContext& context) {
 }
 
 void swapdb_command(CommandContext& context) {
-  // What a server does that is no cluster is repeated.
+  // A cluster still accepts SWAPDB from a load or from its master, which need not be a cluster.
   if (context.engine.is_cluster() && !context.engine.availability().loading() &&
       !context.engine.role().is_replica()) {
     return context.reply.error("ERR SWAPDB is not allowed in cluster mode");

@@ -7,7 +7,7 @@
 // A change that the walk's clock covers may still arrive by another path. It makes its key *late*,
 // unless the source has sent the key's state. The earlier digest match is then out of date, and the
 // change that supersedes this one would be ignored once the clock is adopted. So a late key is
-// fetched by name first (docs/internals/merging.md, "When a clock may join").
+// fetched by name first (docs/internals/merging.md, "Adopting a slot clock").
 //
 // It uses about 30 bytes for each key. Thread: the shard's.
 #pragma once

@@ -5,7 +5,7 @@
 // copy of its directory has the key again, and no message says that it was removed. So before a
 // replica adopts the slot clock of a source, it checks the keys that the walk has not confirmed
 // (LocalKeys). Their versions that the clock covers were removed at the source
-// (docs/internals/merging.md, "When a clock may join").
+// (docs/internals/merging.md, "Adopting a slot clock").
 //
 // A row that the source's disk has lost looks the same. So before each removal the other replicas
 // are queried as witnesses: a key stays if one of them covers the source's clock and has the key.

@@ -156,7 +156,7 @@ TEST(TokenChoice, ForgetsTheMembersOldTokens) {
   EXPECT_EQ(choose_tokens(members, members.back(), 3), choose_tokens(others, members.back(), 3));
 }
 
-// docs/internals/cluster.md. The figures up to 300 members: tests/bench/ring_bench.
+// docs/internals/membership.md. The figures up to 300 members: tests/bench/ring_bench.
 TEST(TokenChoice, KeepsJoinsCheapAndLoadsEven) {
   Cluster cluster(10);
   for (unsigned count = 1; count <= 12; ++count) {

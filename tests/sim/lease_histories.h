@@ -1,5 +1,5 @@
 // Histories in which clients read through replicas with read leases while something goes wrong.
-// Each exercises one rule of docs/internals/cluster.md, "Read leases", and returns the violation of
+// Each exercises one rule of docs/internals/leases.md, "Read leases", and returns the violation of
 // linearizability that it found, or an empty string.
 #pragma once
 

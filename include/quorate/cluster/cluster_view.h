@@ -7,8 +7,8 @@
 // replicate a slot; liveness decides which of them is the coordinator.
 //
 // While a member joins or leaves there are two rings, one with it and one without it
-// (docs/internals/cluster.md, "Joining"). The first stage of such a move has no effect on the view
-// until this node has admitted the member (Member::admitted).
+// (docs/internals/membership.md, "Joining"). The first stage of such a move has no effect on the
+// view until this node has admitted the member (Member::admitted).
 //
 // version() increases with each view that a process builds. Thread: any, since a view is immutable.
 #pragma once

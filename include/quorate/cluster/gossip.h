@@ -1,5 +1,5 @@
 // Gossip disseminates the member list and the cluster settings, and detects failed members
-// (docs/internals/cluster.md, "Gossip").
+// (docs/internals/membership.md, "Gossip").
 //
 // The failure detector is SWIM (Das, Gupta, Motivala, DSN 2002) with the refinements of Lifeguard
 // (Dadgar, Phillips, Currey, 2018): a node that misses acks distrusts itself and probes more

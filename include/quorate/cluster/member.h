@@ -6,7 +6,7 @@
 // by any node on an operator's command (CLUSTER FORGET). The record does not say whether the member
 // is up: that is liveness (cluster/gossip.h), which never changes placement.
 //
-// Thread: plain values without shared state. See docs/internals/cluster.md.
+// Thread: plain values without shared state. See docs/internals/membership.md.
 #pragma once
 
 #include <cstdint>

@@ -10,7 +10,7 @@
 // whether their lists are equal. On disk the list is one checksummed file that is replaced
 // atomically. A damaged file, or one in a newer format, is rejected with a reason.
 //
-// Thread: the control thread. See docs/internals/cluster.md.
+// Thread: the control thread. See docs/internals/membership.md.
 #pragma once
 
 #include <cstdint>

@@ -1,5 +1,5 @@
 // This is the codec for frames, which two nodes exchange on a connection after their handshake
-// (docs/internals/cluster.md).
+// (docs/internals/membership.md).
 //
 //   frame   = payload bytes u32, CRC-32C u32 of those four bytes and the payload; payload
 //   payload = message …, at least one

@@ -15,7 +15,8 @@
 // callback, on a later turn than its cause. The link may be destroyed inside on_closed() or outside
 // all callbacks; the connection then closes without further callbacks.
 //
-// Thread: the thread of the loop. Byte counts include frame headers. See docs/internals/cluster.md.
+// Thread: the thread of the loop. Byte counts include frame headers. See
+// docs/internals/membership.md.
 #pragma once
 
 #include <cstdint>

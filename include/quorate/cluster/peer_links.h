@@ -8,7 +8,7 @@
 // messages on one connection arrive in the order in which they were sent.
 //
 // The handshake establishes the peer's identity, and the owner decides whether to accept that peer.
-// Thread: the thread of the loop. Units: microseconds and bytes. See docs/internals/cluster.md.
+// Thread: the thread of the loop. Units: microseconds and bytes. See docs/internals/membership.md.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>

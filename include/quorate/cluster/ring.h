@@ -1,5 +1,5 @@
-// Ring assigns slots to nodes by consistent hashing with bounded loads (docs/internals/cluster.md;
-// Dynamo, sections 4.2 and 6.2, strategy 3).
+// Ring assigns slots to nodes by consistent hashing with bounded loads
+// (docs/internals/membership.md; Dynamo, sections 4.2 and 6.2, strategy 3).
 //
 // The ring is the 128-bit space of MD5, divided into 16384 equal arcs, the slots. Each token of a
 // member is at MD5(node id, index). The indices are part of the member's record. They are chosen

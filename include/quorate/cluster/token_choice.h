@@ -2,7 +2,7 @@
 // loads are bounded.
 //
 // From many candidates it greedily picks those that bring each member closest to its share, both of
-// all replicas and of first places in preference lists (docs/internals/cluster.md, "Members").
+// all replicas and of first places in preference lists (docs/internals/membership.md, "Members").
 // Members that join at the same time choose independently; the bounded loads of Ring correct the
 // resulting imbalance.
 //

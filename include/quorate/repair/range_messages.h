@@ -1,5 +1,6 @@
 // These are the messages with which a replica fetches the ranges of a large collection that differ
-// from its own, as in Merkle-tree anti-entropy (docs/internals/cluster.md, "Large collections").
+// from its own, as in Merkle-tree anti-entropy (docs/internals/anti-entropy.md, "Large
+// collections").
 //
 // A request without ranges returns the key's digests and causal context. A request with ranges
 // carries the requester's digest of each range. The source responds that a range is equal, that it

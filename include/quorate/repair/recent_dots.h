@@ -1,5 +1,5 @@
 // RecentDots maps the dots of a shard's latest changes to their keys. A replica that lacks only a
-// few of those changes can then be sent just those keys (docs/internals/cluster.md).
+// few of those changes can then be sent just those keys (docs/internals/anti-entropy.md).
 //
 // It is a bounded ring buffer that overwrites its oldest entry. An entry never becomes wrong, and a
 // missing entry implies nothing. No memory is allocated before the first entry. Thread: the

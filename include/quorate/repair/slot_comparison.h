@@ -1,6 +1,6 @@
 // SlotComparison is background anti-entropy by digests. It finds replicas whose visible data
 // differs although their slot clocks (version vectors) are equal, and repairs them
-// (docs/internals/cluster.md, "Comparing").
+// (docs/internals/anti-entropy.md, "Comparison").
 //
 // In the background, all slots are compared one after another, using a small fraction of the time.
 // compare() starts a comparison immediately. A slot that changes constantly cannot be compared.

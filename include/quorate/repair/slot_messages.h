@@ -1,5 +1,5 @@
 // These are the anti-entropy messages with which one replica catches up with another. They are
-// requests and responses of PeerCalls services (docs/internals/cluster.md).
+// requests and responses of PeerCalls services (docs/internals/anti-entropy.md).
 //
 //   compare  Carries the requester's slot clocks (version vectors). The response says for each slot
 //            whether the responder has more changes, or whether it lacks some itself.

@@ -1,6 +1,6 @@
 // SlotPuller is the requesting side of catch-up (anti-entropy). It fetches the changes of this
-// shard's slots that another replica has and this one lacks (docs/internals/cluster.md, "Catching
-// up").
+// shard's slots that another replica has and this one lacks (docs/internals/anti-entropy.md,
+// "Catch-up").
 //
 // After a successful pull, everything that the source had in the slot when pull() was called is
 // stored here durably. A pull fails after ten retries without progress. It may be repeated at any

@@ -1,6 +1,6 @@
 // SlotSource is the responding side of catch-up (anti-entropy). It tells other replicas whether
 // they lack changes of a slot, and sends them. The requester may then merge this node's slot clock
-// (version vector) into its own (docs/internals/merging.md, "When a clock may join").
+// (version vector) into its own (docs/internals/merging.md, "Adopting a slot clock").
 //
 // For a fetch request, it first looks up the keys of the missing dots. If all are known
 // (RecentDots), and the keys still exist and fit into one page, that page carries their states.

@@ -1,4 +1,4 @@
-// The messages of the read lease protocol (docs/internals/cluster.md, "Read leases").
+// The messages of the read lease protocol (docs/internals/leases.md, "Read leases").
 //
 //   request  = ring digest fixed64, released term varint, wanted slots, differing slots
 //   response = term varint, sequence varint, committed varint, actor, (slot, last dot, digest)…

@@ -1,5 +1,5 @@
 // These functions are the state machine of staged joins and leaves. They compute how a member
-// changes its own record (docs/internals/cluster.md, "Joining").
+// changes its own record (docs/internals/membership.md, "Joining").
 //
 // A node joins without tokens, and takes them when no other member is moving (joining or leaving).
 // Each member that owns slots admits one moving member at a time, the lowest id first, and keeps
@@ -11,7 +11,7 @@
 // members follow the same protocol. A member that leaves in order to rejoin counts as moving until
 // it is normal again.
 //
-// Thread: pure functions. See docs/internals/cluster.md.
+// Thread: pure functions. See docs/internals/membership.md.
 #pragma once
 
 #include <functional>

@@ -1,6 +1,6 @@
 // CoordinatorLeaseGrantor is the replica's side of the coordinator's lease: it grants, renews and
-// releases leases on slots (docs/internals/cluster.md, "Leases"). The coordinator's side is
-// coordinator_lease_holder.h. Read leases go the other way (reads/read_lease_grantor.h).
+// releases leases on slots (docs/internals/leases.md, "Coordinator leases"). The coordinator's side
+// is coordinator_lease_holder.h. Read leases go the other way (reads/read_lease_grantor.h).
 //
 // For SlotPromises::kLeaseUs after a grant, this replica accepts no change of the slot from a rival
 // coordinator, so the holder can read without a quorum. A slot is leased only to the node that it

@@ -1,7 +1,7 @@
 // CoordinatorLeaseHolder is the coordinator's side of its lease: it requests and renews leases on
-// its settled slots (docs/internals/cluster.md, "Leases"). While N - W other replicas have granted
-// a lease (coordinator_lease_grantor.h), no other node can commit a change in the slot, so this
-// node reads it without a quorum. This corresponds to a leader lease in Raft.
+// its settled slots (docs/internals/leases.md, "Coordinator leases"). While N - W other replicas
+// have granted a lease (coordinator_lease_grantor.h), no other node can commit a change in the
+// slot, so this node reads it without a quorum. This corresponds to a leader lease in Raft.
 //
 // Leases on all settled slots are requested in rounds, with one message to each replica, long
 // before the previous round expires. When a slot is unsettled, all earlier rounds become invalid

@@ -1,5 +1,5 @@
 // SettledSlots tracks the slots that this node coordinates and of which it has every acknowledged
-// change. A command changes a key in such a slot without a quorum read (docs/internals/cluster.md,
+// change. A command changes a key in such a slot without a quorum read (docs/internals/leases.md,
 // "Settled slots"). Settling a slot corresponds to phase 1 of Multi-Paxos.
 //
 // A slot is `promised` once all other healthy replicas have promised it to this node

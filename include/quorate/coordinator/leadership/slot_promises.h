@@ -1,8 +1,8 @@
 // SlotPromises records the promises and leases that this replica has given to the coordinators of
-// its slots, and enforces them (docs/internals/cluster.md, "Settled slots" and "Leases"; Lamport,
-// "Paxos Made Simple", 2001, section 3). As in Paxos, a promise names the one coordinator whose
-// changes this replica counts towards a write quorum. settled_slots.h is the coordinator's side,
-// and coordinator_lease_grantor.h decides on leases.
+// its slots, and enforces them (docs/internals/leases.md, "Settled slots" and "Coordinator leases";
+// Lamport, "Paxos Made Simple", 2001, section 3). As in Paxos, a promise names the one coordinator
+// whose changes this replica counts towards a write quorum. settled_slots.h is the coordinator's
+// side, and coordinator_lease_grantor.h decides on leases.
 //
 // Invariants:
 // - A promise ends when this replica gives the next one, changes the slot itself, or applies a

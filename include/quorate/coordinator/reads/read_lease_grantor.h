@@ -1,5 +1,5 @@
 // ReadLeaseGrantor is the coordinator's side of read leases: it grants them to other replicas, and
-// revokes them (docs/internals/cluster.md, "Read leases"). A holder (read_lease_holder.h) serves
+// revokes them (docs/internals/leases.md, "Read leases"). A holder (read_lease_holder.h) serves
 // reads from its own copy, without a quorum.
 //
 // Invariant: while a replica holds a lease on a slot, this node reveals no state of the slot that

@@ -1,4 +1,4 @@
-// ReadLeaseHolder is the replica's side of read leases (docs/internals/cluster.md, "Read leases").
+// ReadLeaseHolder is the replica's side of read leases (docs/internals/leases.md, "Read leases").
 // A replica that serves reads requests a lease from each coordinator (read_lease_grantor.h), and
 // renews it ten times a second. Under the lease it reads its own copy, without a quorum.
 //

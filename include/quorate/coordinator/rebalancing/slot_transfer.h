@@ -1,5 +1,5 @@
 // SlotTransfer moves slots to this node while a member joins or leaves, and runs the stages of that
-// change if this node is in charge of it (docs/internals/cluster.md, "Joining").
+// change if this node is in charge of it (docs/internals/membership.md, "Joining").
 //
 // In each stage, the node in charge polls every member that stores slots until all have confirmed
 // the new ring. A joining node then pulls its slots from all their previous replicas that respond,

@@ -1,5 +1,5 @@
 // CatchUp runs anti-entropy for a replica that may have missed changes: it pulls all slots that
-// this node shares with another (docs/internals/cluster.md, "Catching up"). It does so once with
+// this node shares with another (docs/internals/anti-entropy.md, "Catch-up"). It does so once with
 // each member after a start, and whenever a member reports that this node has missed changes.
 //
 // That member's Replicator repeats its request until this node responds `done`. So no state needs

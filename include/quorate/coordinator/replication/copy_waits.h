@@ -1,5 +1,5 @@
 // CopyWaits holds the requests that wait for a number of copies other than the cluster's W: writes
-// with a W of their own, and WAIT (docs/internals/cluster.md, "Own quorums and WAIT").
+// with a W of their own, and WAIT (docs/internals/cluster.md, "Per-connection quorums and WAIT").
 //
 // A waiter names slots, a turn, and how many other replicas must have stored the slots' changes up
 // to that turn. WriteQuorumTracker::is_committed decides whether they have. The waiter is called

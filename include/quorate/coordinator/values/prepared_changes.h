@@ -1,6 +1,6 @@
 // PreparedChanges holds the changes that a distributed transaction has made on this shard in the
 // prepare phase of two-phase commit. No other client sees them before the transaction commits
-// (docs/internals/cluster.md, "Whole operations").
+// (docs/internals/distributed-transactions.md, "Two-phase commit").
 //
 //   begin()   makes the keys appear as the transaction has left them
 //   …         the transaction's commands run

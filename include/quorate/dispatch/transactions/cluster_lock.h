@@ -1,7 +1,7 @@
 // ClusterLock is the transaction coordinator of one distributed transaction in a cluster. It runs
-// two-phase commit with a replicated commit record (docs/internals/cluster.md, "Whole operations").
-// The participants are the shards, of any nodes, that coordinate the slots of the keys. Each
-// request to a participant is called a step (transaction_participant.h).
+// two-phase commit with a replicated commit record (docs/internals/distributed-transactions.md,
+// "Two-phase commit"). The participants are the shards, of any nodes, that coordinate the slots of
+// the keys. Each request to a participant is called a step (transaction_participant.h).
 //
 // - Lock. `take` first sends lock requests to all participants at once, and none of them waits.
 //   After a conflict it locks them one by one, in an order that is the same on all nodes, which

@@ -1,6 +1,6 @@
 // TransactionRecords keeps the commit records of distributed transactions. A record is replicated,
 // so any node that has it can complete the transaction, and two-phase commit does not block when
-// the transaction coordinator fails (docs/internals/cluster.md, "Whole operations").
+// the transaction coordinator fails (docs/internals/distributed-transactions.md, "Failures").
 //
 // The transaction coordinator has W - 1 other nodes journal a copy of all changes, journals its own
 // record, and then has the changes applied. A node with a copy takes over if the coordinator fails

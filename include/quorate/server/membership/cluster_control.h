@@ -33,7 +33,7 @@
 // that of a lone node.
 //
 // Errors: make() reports problems with the file; later ones are logged. Thread: the thread of the
-// loop. See docs/internals/cluster.md.
+// loop. See docs/internals/membership.md.
 #pragma once
 
 #include <cstdint>

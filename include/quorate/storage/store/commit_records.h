@@ -1,5 +1,5 @@
 // CommitRecords: the durable records of the distributed transactions that a shard has yet to see
-// completed (docs/internals/cluster.md, "Whole operations").
+// completed (docs/internals/distributed-transactions.md, "Two-phase commit").
 //
 // A record is journaled when it is put and when it is erased. Each checkpoint also saves the
 // records that are open when it begins, so that the journal segments before it can be removed.

@@ -1,6 +1,7 @@
 // A key digest is a 64-bit hash that is equal on two replicas if they have the same versions of the
-// key. Anti-entropy compares digests to find keys that differ (docs/internals/cluster.md, "Catching
-// up"). Digests are sent between nodes, so their formula is an interface. Thread: pure functions.
+// key. Anti-entropy compares digests to find keys that differ (docs/internals/anti-entropy.md,
+// "Catch-up"). Digests are sent between nodes, so their formula is an interface. Thread: pure
+// functions.
 #pragma once
 
 #include <cstdint>

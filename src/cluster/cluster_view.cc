@@ -95,7 +95,7 @@ std::shared_ptr<const ClusterView> ClusterView::make(const Source& source,
     (*view).*texts = same ? previous->*texts : std::make_shared<const SharedTexts>(std::move(now));
   }
   view->databases_ = DatabaseMap::of(source.members);
-  view->followed_ = FollowedMaster::of(source.members);
+  view->followed_ = ReplicatedMaster::of(source.members);
   view->promotion_ = promotion_of(source.members);
   view->left_out_ = LeftOut::of(source.members);
   view->load_ = LoadState::of(source.members);
@@ -259,7 +259,7 @@ std::span<const Place> ClusterView::stand_ins(uint16_t slot) const {
   return all.first(static_cast<size_t>(std::ranges::find(all, kNobody) - all.begin()));
 }
 
-std::vector<NodeId> ClusterView::ways_around(const NodeId& id) const {
+std::vector<NodeId> ClusterView::relays_for(const NodeId& id) const {
   std::vector<NodeId> ways;
   const Place to = find(id);
   if (to == kNobody || !member(to).healthy() || member(to).removed()) return ways;

@@ -6,8 +6,8 @@
 namespace quorate::cluster {
 namespace {
 
-// Each of these flags is set while its value is the version of kFollowedSetting, so every REPLICAOF
-// clears them all.
+// Each of these flags is set while its value is the version of kReplicaOfSetting, so every
+// REPLICAOF clears them all.
 constexpr std::string_view kLinkSetting = "replicaof-link";
 constexpr std::string_view kShardSetting = "replicaof-shard";
 constexpr std::string_view kWrittenSetting = "replicaof-written";
@@ -25,11 +25,11 @@ Setting next_setting(const MemberList& members, std::string_view name, std::stri
   return {std::string(name), version, {}, std::move(value)};
 }
 
-std::optional<FollowedMaster> FollowedMaster::of(const MemberList& members) {
-  const Setting* const setting = members.setting(kFollowedSetting);
+std::optional<ReplicatedMaster> ReplicatedMaster::of(const MemberList& members) {
+  const Setting* const setting = members.setting(kReplicaOfSetting);
   if (setting == nullptr) return std::nullopt;
   const std::string& text = setting->value;  // "port host"
-  FollowedMaster master;
+  ReplicatedMaster master;
   const char* const last = text.data() + text.size();
   const auto [end, error] = std::from_chars(text.data(), last, master.port);
   if (error != std::errc{} || master.port == 0 || last - end < 2 || *end != ' ')
@@ -41,37 +41,38 @@ std::optional<FollowedMaster> FollowedMaster::of(const MemberList& members) {
   return master;
 }
 
-Setting FollowedMaster::setting(const MemberList& members, const std::string& host, uint16_t port) {
-  return next_setting(members, kFollowedSetting, std::to_string(port) + " " + host);
+Setting ReplicatedMaster::setting(const MemberList& members, const std::string& host,
+                                  uint16_t port) {
+  return next_setting(members, kReplicaOfSetting, std::to_string(port) + " " + host);
 }
 
-Setting FollowedMaster::none(const MemberList& members) {
-  return next_setting(members, kFollowedSetting, {});
+Setting ReplicatedMaster::none(const MemberList& members) {
+  return next_setting(members, kReplicaOfSetting, {});
 }
 
-std::vector<Setting> FollowedMaster::link_setting(const MemberList& members, bool linked) {
+std::vector<Setting> ReplicatedMaster::link_setting(const MemberList& members, bool linked) {
   const auto master = of(members);
   if (!master || master->linked == linked) return {};
   return {next_setting(members, kLinkSetting, linked ? std::to_string(master->order) : "")};
 }
 
-std::vector<Setting> FollowedMaster::shard_setting(const MemberList& members, uint64_t order,
-                                                   bool is_shard) {
+std::vector<Setting> ReplicatedMaster::shard_setting(const MemberList& members, uint64_t order,
+                                                     bool is_shard) {
   const auto master = of(members);
   if (!master || master->order != order || master->is_shard == is_shard) return {};
   return {next_setting(members, kShardSetting, is_shard ? std::to_string(order) : "")};
 }
 
 Promotion promotion_of(const MemberList& members) {
-  const Setting* const followed = members.setting(kFollowedSetting);
-  if (followed == nullptr || FollowedMaster::of(members)) return Promotion::none;
+  const Setting* const followed = members.setting(kReplicaOfSetting);
+  if (followed == nullptr || ReplicatedMaster::of(members)) return Promotion::none;
   const bool written = is_flag_set(members, kWrittenSetting, followed->version);
   return written ? Promotion::written : Promotion::unwritten;
 }
 
 std::vector<Setting> written_setting(const MemberList& members) {
   if (promotion_of(members) != Promotion::unwritten) return {};
-  const uint64_t order = members.setting(kFollowedSetting)->version;
+  const uint64_t order = members.setting(kReplicaOfSetting)->version;
   return {next_setting(members, kWrittenSetting, std::to_string(order))};
 }
 

@@ -83,7 +83,7 @@ NodeIdentity NodeIdentity::make(runtime::Random& random) {
 }
 
 bool NodeIdentity::begin_incarnation(bool store_known) {
-  const bool unclean = !clean && !runtime::mutant(runtime::Mutant::epoch_kept);
+  const bool unclean = !clean && !runtime::mutant(runtime::Mutant::epoch_reused);
   const bool fresh = unclean || !store_known;
   if (fresh) ++epoch;
   clean = false;

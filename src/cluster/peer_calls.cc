@@ -48,7 +48,7 @@ bool PeerCalls::send(const NodeId& to, Type type, uint64_t id, std::string_view 
   writer.fixed64(id);
   writer.raw(service);
   const bool awaited = type != request_message;  // the caller learns if a request is not sent
-  return links_.send(to, type, head_, body, awaited ? Need::awaited : Need::told);
+  return links_.send(to, type, head_, body, awaited ? Need::awaited : Need::retryable);
 }
 
 // ---- sending requests
@@ -138,7 +138,7 @@ void PeerCalls::on_down(const NodeId& node, const std::string& reason) {
 
 // The node's incoming connection has closed or was replaced. Responses in flight on it are lost,
 // and any others will arrive soon, so the deadlines are shortened.
-void PeerCalls::on_unheard(const NodeId& node) {
+void PeerCalls::on_incoming_reset(const NodeId& node) {
   if (!std::exchange(peers_[node].has_connected, true)) return;
   const uint64_t until_us = loop_.clock().monotonic_us() + kReconnectGraceUs;
   for (auto& [id, open] : open_) {
@@ -215,7 +215,7 @@ void PeerCalls::check_silence() {
 // ---- relaying around broken links
 
 std::optional<NodeId> PeerCalls::choose_relay(const NodeId& node) {
-  std::vector<NodeId> relays = directory_.ways_around(node);
+  std::vector<NodeId> relays = directory_.relays_for(node);
   std::erase_if(relays, [this](const NodeId& via) { return peers_[via].detour; });
   if (relays.empty()) return std::nullopt;
   return relays[peers_[node].relay_choice % relays.size()];
@@ -335,7 +335,7 @@ void PeerCalls::serve_relays() {
     const auto number = static_cast<uint8_t>(body.front());
     const Service& service = services_[number];
     if (!service || PeerService{number} >= PeerService::relay ||
-        directory_.ways_around(origin).empty()) {
+        directory_.relays_for(origin).empty()) {
       send(from, unknown_service_message, reply.id_, {}, {});
       return;
     }

@@ -265,7 +265,7 @@ void PeerLinks::replace_earlier(const PeerLink& accepted) {
     entry.replaced = true;
     link.close("it has connected anew");
   }
-  parts_.owner.on_unheard(accepted.peer().node);
+  parts_.owner.on_incoming_reset(accepted.peer().node);
 }
 
 void PeerLinks::on_message(PeerLink& link, uint8_t type, std::string_view body) {
@@ -287,7 +287,7 @@ void PeerLinks::on_closed(PeerLink& link, const std::string& reason) {
   if (!entry.routed) {
     const bool was_receiving =
         entry.since_us != 0 && entry.link->role() == Role::accepts && !entry.replaced;
-    if (was_receiving) parts_.owner.on_unheard(entry.link->peer().node);
+    if (was_receiving) parts_.owner.on_incoming_reset(entry.link->peer().node);
     if (refusal && entry.unauthenticated && !itself)
       parts_.owner.on_refused(link.peer_address(), reason);
     return;

@@ -17,7 +17,7 @@ constexpr uint64_t kSendWindowCheckUs = 500'000;
 // and no node takes over sooner than this.
 constexpr uint64_t kPauseUs = cluster::PeerCalls::kSilenceUs;
 
-bool is_blind() { return runtime::mutant(runtime::Mutant::blind_coordinator); }
+bool is_blind() { return runtime::mutant(runtime::Mutant::all_slots_assumed_settled); }
 
 // The client should retry: soon all nodes know that this one is impaired, and another coordinates.
 runtime::Status can_store(const storage::ShardStore& store) {
@@ -80,7 +80,7 @@ void Admission::end_turn() {
 // Under a lease the command needs no quorum, so it does not wait for the transfer any longer.
 void Admission::end_large_reads() {
   std::erase_if(large_reads_, [this](const std::shared_ptr<LargeRead>& read) {
-    if (read->ended || !has_everything(read->at.key, Certainty::to_read)) return read->ended;
+    if (read->ended || !is_current(read->at.key, Certainty::to_read)) return read->ended;
     read->ended = true;
     read->at.loaded = false;
     parts_.coordinator.loop().post([this, ticket = read->ticket] { resume(ticket); });
@@ -90,7 +90,7 @@ void Admission::end_large_reads() {
 
 // ---- whether the local copy is current
 
-bool Admission::has_everything(const object::Key& key, Certainty wanted) const {
+bool Admission::is_current(const object::Key& key, Certainty wanted) const {
   const uint16_t slot = key.slot;
   if (!view_->self_coordinates(slot)) {
     return wanted != Certainty::to_change && parts_.replica_reads.leases().may_read(key, now_us());
@@ -120,7 +120,7 @@ bool Admission::lease_counts(const object::Key& key) const {
          !view_->conflict_policies().sloppy(key.name);
 }
 
-bool Admission::shows_uncopied(const object::Key& key) const {
+bool Admission::shows_uncommitted(const object::Key& key) const {
   return parts_.replicator.has_pending_changes(key.slot) && is_collection(key) &&
          !parts_.replicator.has_too_few_copies(key.slot);
 }
@@ -141,10 +141,10 @@ bool Admission::has_expired(const object::Key& key) const {
 bool Admission::pass(const object::Key& key, Need need, QuorumChoice own) {
   if (closed_ || view_->alone() || !parts_.coordinator.ready({&key, 1})) return false;
   if (need != Need::change) {
-    return need == Need::read && own.empty() && has_everything(key, Certainty::to_read);
+    return need == Need::read && own.empty() && is_current(key, Certainty::to_read);
   }
   check_for_pause();
-  const bool passes = !is_blind() && has_everything(key, Certainty::to_change) &&
+  const bool passes = !is_blind() && is_current(key, Certainty::to_change) &&
                       view_->healthy_replicas(key.slot) >= own.in(view_->quorum()).write &&
                       can_store(parts_.coordinator.store()) && send_window_waiters_.empty() &&
                       parts_.replicator.send_window_open(key.slot);
@@ -278,7 +278,7 @@ bool Admission::await_promise(const TicketRef& ticket, Progress& at) {
 bool Admission::await_read(const TicketRef& ticket, Progress& at) {
   const object::Key& key = at.key;
   const bool may_use_lease = ticket->own.empty() || is_collection(key);
-  at.read = at.read || (may_use_lease && has_everything(key, Certainty::to_read));
+  at.read = at.read || (may_use_lease && is_current(key, Certainty::to_read));
   if (at.read) return false;
   const bool stands_in = has_stand_ins(*ticket, key);
   if (!view_->self_coordinates(key.slot) && !stands_in && has_expired(key)) {

@@ -193,7 +193,7 @@ void ShardCluster::set_view(std::shared_ptr<const ClusterView> view) {
   replicator_.set_map(ReplicaMap::of(view_));
   reads_.set_view(view_);
   uses_.set_view(view_);
-  puller_.set_reachable([this](const NodeId& node) { return seems_there(node); });
+  puller_.set_reachable([this](const NodeId& node) { return seems_reachable(node); });
   catch_up_.set_view(view_);
   comparison_.set_view(view_);
   storage::ShardStore& store = coordinator_.store();
@@ -295,7 +295,7 @@ bool ShardCluster::prefers_replica(const object::Key& key, bool reads_string,
   const ReadLeaseHolder& leases = replica_reads_.leases();
   if (!leases.usable() || !own.empty()) return reads_string;
   if (!coordinator_.store().shape().owns(key.slot)) return true;
-  return admission_.has_everything(key, Admission::Certainty::to_read) ||
+  return admission_.is_current(key, Admission::Certainty::to_read) ||
          (reads_string && !leases.has_lease_from_coordinator(key.slot));
 }
 

@@ -80,8 +80,8 @@ void RangeTransfer::plan_pass() {
 
 void RangeTransfer::send_next() {
   if (to_compare_.empty()) {
-    const bool repeats =
-        std::exchange(disturbed_, false) && !runtime::mutant(runtime::Mutant::ranges_not_repeated);
+    const bool repeats = std::exchange(disturbed_, false) &&
+                         !runtime::mutant(runtime::Mutant::changed_ranges_not_resent);
     if (!repeats) return remember_context();
     plan_pass();
   }

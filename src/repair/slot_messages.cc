@@ -143,8 +143,8 @@ std::string encode_compare(const std::vector<SlotClock>& slots, const object::Ac
   }
   std::string body;
   ByteWriter out(body);
-  out.byte(static_cast<uint8_t>(who == Lacking::asker ? RequestKind::compare
-                                                      : RequestKind::compare_with_responder));
+  out.byte(static_cast<uint8_t>(who == Lacking::requester ? RequestKind::compare
+                                                          : RequestKind::compare_with_responder));
   named.finish(out);
   return body;
 }
@@ -154,7 +154,7 @@ std::optional<CompareRequest> decode_compare(std::string_view body) {
   CompareRequest request;
   const auto kind = static_cast<RequestKind>(in.byte());
   if (kind == RequestKind::compare_with_responder) {
-    request.who = Lacking::asked;
+    request.who = Lacking::responder;
   } else if (kind != RequestKind::compare) {
     return std::nullopt;
   }

@@ -64,18 +64,19 @@ void SlotSource::compare(std::string_view body, cluster::PeerCalls::Reply reply)
   for (const SlotClock& of : request->slots) {
     if (!parts_.store.shape().owns(of.slot)) return;
     const bool covered =
-        request->who == Lacking::asker
+        request->who == Lacking::requester
             ? missing(of).empty()
             : !parts_.store.damage().is_damaged(of.slot) && has_all(parts_.store, of, handles);
-    const bool nothing = request->who == Lacking::asked && !parts_.store.core().has_keys(of.slot);
+    const bool nothing =
+        request->who == Lacking::responder && !parts_.store.core().has_keys(of.slot);
     compared.push_back(covered ? Compared::covered : nothing ? Compared::nothing : Compared::more);
-    if (!covered || request->who == Lacking::asker) continue;
+    if (!covered || request->who == Lacking::requester) continue;
     auto more = missing(of);
     if (!more.empty()) ahead.push_back({of.slot, std::move(more)});
   }
   std::string response = encode_compared(compared);
   ++statistics_.requests;
-  if (request->who == Lacking::asker) return reply(response);
+  if (request->who == Lacking::requester) return reply(response);
   response += encode_compare(ahead, parts_.actors);
   // After a failed sync the changes are not on disk. No response is sent; the requester times out.
   const uint64_t end = parts_.store.journal().end_position();

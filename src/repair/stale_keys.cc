@@ -75,7 +75,7 @@ void StaleKeys::add_removal(const object::Key& key) {
   if (!change) return;
   if (change->kind == object::ChangeKind::range) {
     const object::RangeState gone{object::RangeState::Mode::remember, {}, {keys_->covers(), {}}};
-    removals_.push_back(std::make_unique<object::KeptChange>(
+    removals_.push_back(std::make_unique<object::OwnedChange>(
         range_change(key, change->dot, change->hlc, gone, own_payload)));
     return;
   }
@@ -91,7 +91,7 @@ void StaleKeys::add_removal(const object::Key& key) {
   change->kind = object::ChangeKind::state;
   change->dot = {run.actor, run.last};
   change->payload = payload;
-  removals_.push_back(std::make_unique<object::KeptChange>(*change));
+  removals_.push_back(std::make_unique<object::OwnedChange>(*change));
 }
 
 bool StaleKeys::is_stale(const object::Change& removal) const {

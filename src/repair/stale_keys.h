@@ -62,7 +62,7 @@ class StaleKeys : public std::enable_shared_from_this<StaleKeys> {
   std::vector<object::NodeId> witnesses_;
   size_t witness_ = 0;  // index of the witness that is being queried about removals_
   Cursor at_;
-  std::vector<std::unique_ptr<object::KeptChange>> removals_;  // candidates from the last scan
+  std::vector<std::unique_ptr<object::OwnedChange>> removals_;  // candidates from the last scan
   size_t removed_ = 0;
   Done done_;
 };

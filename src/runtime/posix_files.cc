@@ -95,7 +95,7 @@ class PosixFile final : public File {
     const auto before = size();
     if (!before) return std::unexpected(before.error());
     if (bytes == 0) return {};
-    if (*before == 0) write_in_place(descriptor_.number());
+    if (*before == 0) disable_copy_on_write(descriptor_.number());
     Status reserved = reserve(*before, bytes);
     // Release a partial reservation, because a full disk needs the space elsewhere.
     if (!reserved && *before < bytes) std::ignore = truncate(*before);
@@ -263,7 +263,7 @@ class PosixFileSystem final : public FileSystem {
 
 }  // namespace
 
-void write_in_place(int descriptor) {
+void disable_copy_on_write(int descriptor) {
   unsigned flags = 0;
   if (::ioctl(descriptor, FS_IOC_GETFLAGS, &flags) < 0) return;
   flags |= FS_NOCOW_FL;

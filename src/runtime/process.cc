@@ -44,7 +44,7 @@ struct SchedulingAttributes {
   uint64_t runtime_ns = 0, deadline_ns = 0, period_ns = 0;
 };
 
-int parent_pipe = -1;  // the pipe to the parent that waits in go_behind()
+int parent_pipe = -1;  // the pipe to the parent that waits in daemonize_process()
 
 uint64_t clock_us(clockid_t id) {
   timespec now{};
@@ -164,7 +164,7 @@ ProcessCpu process_cpu() {
 
 int process_id() { return getpid(); }
 
-uint64_t allow_open_files() {
+uint64_t raise_open_file_limit() {
   rlimit limit{};
   if (getrlimit(RLIMIT_NOFILE, &limit) != 0) return UINT64_MAX;
   const rlim_t before = std::exchange(limit.rlim_cur, limit.rlim_max);
@@ -176,7 +176,7 @@ uint64_t physical_memory() {
          static_cast<uint64_t>(sysconf(_SC_PAGESIZE));
 }
 
-void tell_supervisor(std::string_view state) {
+void notify_systemd(std::string_view state) {
   const char* const given = std::getenv("NOTIFY_SOCKET");
   const std::string_view path = given == nullptr ? "" : given;
   sockaddr_un address{.sun_family = AF_UNIX, .sun_path = {}};
@@ -190,7 +190,7 @@ void tell_supervisor(std::string_view state) {
   close(socket);
 }
 
-Status go_behind() {
+Status daemonize_process() {
   std::array<int, 2> ends{};
   if (pipe2(ends.data(), O_CLOEXEC) != 0) return fail_errno(errno, "cannot make a pipe");
   const pid_t child = fork();
@@ -208,7 +208,7 @@ Status go_behind() {
   _exit(WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_FAILURE);
 }
 
-void leave_caller() {
+void detach_from_parent() {
   const int nowhere = open("/dev/null", O_RDWR | O_CLOEXEC);
   for (const int stream : {STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO}) dup2(nowhere, stream);
   if (nowhere > STDERR_FILENO) close(nowhere);
@@ -237,7 +237,7 @@ void name_this_thread(const std::string& name) {
   pthread_setname_np(pthread_self(), name.substr(0, 15).c_str());
 }
 
-void hold_off_end_signals() {
+void block_termination_signals() {
   sigset_t signals;
   sigemptyset(&signals);
   sigaddset(&signals, SIGTERM);
@@ -249,23 +249,23 @@ void schedule_this_thread(WakesUp when) {
   if (may_prioritise()) set_scheduling(when);
 }
 
-void work_in_background() {
+void lower_thread_priority() {
   if (may_prioritise()) set_niceness(kBackgroundNiceness);
 }
 
-void give_way() { sched_yield(); }
+void yield_cpu() { sched_yield(); }
 
-GivesWay::GivesWay() : since_us_(SystemClock().monotonic_us()) {}
+PeriodicYield::PeriodicYield() : since_us_(SystemClock().monotonic_us()) {}
 
-void GivesWay::yield_if_due() {
+void PeriodicYield::yield_if_due() {
   constexpr uint64_t kYieldIntervalUs = 200;
   const SystemClock clock;
   if (clock.monotonic_us() - since_us_ < kYieldIntervalUs) return;
-  give_way();
+  yield_cpu();
   since_us_ = clock.monotonic_us();
 }
 
-void pause_this_thread(uint64_t us) { std::this_thread::sleep_for(std::chrono::microseconds(us)); }
+void sleep_us(uint64_t us) { std::this_thread::sleep_for(std::chrono::microseconds(us)); }
 
 std::unique_ptr<Clock> make_system_clock() { return std::make_unique<SystemClock>(); }
 

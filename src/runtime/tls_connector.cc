@@ -25,10 +25,10 @@ class TlsConnector::Attempt final : public PendingConnection {
       auto session = make_tls_session(connector_.context_(), TlsSide::connects);
       if (!connector_.trusted_host_.empty()) set_server_name(*session, host_);
       session_ = session.get();
-      stream_ = shake_hands(std::move(*stream), std::move(session), connector_.loop_,
-                            [this](const Status& handshake) {
-                              handshake ? check_host() : failed(handshake.error());
-                            });
+      stream_ = tls_handshake(std::move(*stream), std::move(session), connector_.loop_,
+                              [this](const Status& handshake) {
+                                handshake ? check_host() : failed(handshake.error());
+                              });
     });
   }
 

@@ -308,8 +308,8 @@ std::unique_ptr<Stream> make_tls_stream(std::unique_ptr<Stream> inner, TlsSessio
   return std::make_unique<TlsStream>(std::move(inner), std::move(session), loop);
 }
 
-std::unique_ptr<Stream> shake_hands(std::unique_ptr<Stream> inner, TlsSession session, Loop& loop,
-                                    TlsHandshakeHandler on_handshake) {
+std::unique_ptr<Stream> tls_handshake(std::unique_ptr<Stream> inner, TlsSession session, Loop& loop,
+                                      TlsHandshakeHandler on_handshake) {
   auto stream = std::make_unique<TlsStream>(std::move(inner), std::move(session), loop);
   stream->start_handshake(std::move(on_handshake));
   return stream;

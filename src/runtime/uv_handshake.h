@@ -1,5 +1,5 @@
-// This file implements UvLoop::shake_hands(), the TLS handshake on a socket that has no Stream yet.
-// See runtime/tls.h.
+// This file implements UvLoop::tls_handshake(), the TLS handshake on a socket that has no Stream
+// yet. See runtime/tls.h.
 #pragma once
 
 #include <memory>

@@ -278,9 +278,9 @@ class UvLoopImpl final : public UvLoop {
                                            PeekHandler on_done) override {
     return begin_peeking(*this, &loop_, descriptor, limits, std::move(enough), std::move(on_done));
   }
-  std::unique_ptr<PendingHandshake> shake_hands(int descriptor, TlsSession session,
-                                                uint64_t timeout_us, PeekEnough enough,
-                                                HandshakeHandler on_done) override {
+  std::unique_ptr<PendingHandshake> tls_handshake(int descriptor, TlsSession session,
+                                                  uint64_t timeout_us, PeekEnough enough,
+                                                  HandshakeHandler on_done) override {
     return begin_handshake(*this, &loop_, descriptor, std::move(session), timeout_us,
                            std::move(enough), std::move(on_done));
   }

@@ -32,8 +32,8 @@ class WorkerThread final : public Executor {
 
  private:
   void run(Priority priority) {
-    hold_off_end_signals();
-    if (priority == Priority::background) work_in_background();
+    block_termination_signals();
+    if (priority == Priority::background) lower_thread_priority();
     std::vector<Task> batch;
     for (;;) {
       const bool ending = ending_.load(std::memory_order_acquire);

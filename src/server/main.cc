@@ -49,7 +49,7 @@ int main(int argc, char** argv) {
   const bool detach = config.daemonize && std::getenv("NOTIFY_SOCKET") == nullptr;
   if (detach) {
     if (config.pidfile.empty()) config.pidfile = "/var/run/redis.pid";  // as in Redis
-    if (auto forked = quorate::runtime::go_behind(); !forked) {
+    if (auto forked = quorate::runtime::daemonize_process(); !forked) {
       std::fprintf(stderr, "%s\n", forked.error().message.c_str());
       return EXIT_FAILURE;
     }
@@ -64,6 +64,6 @@ int main(int argc, char** argv) {
     std::fprintf(stderr, "%s\n", node.error().message.c_str());
     return EXIT_FAILURE;
   }
-  if (detach) quorate::runtime::leave_caller();
+  if (detach) quorate::runtime::detach_from_parent();
   return (*node)->run() ? EXIT_SUCCESS : EXIT_FAILURE;
 }

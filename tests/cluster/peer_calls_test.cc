@@ -58,7 +58,7 @@ struct CallingHost final : PeerDirectory {
   }
   runtime::Status judge(const PeerHello&) override { return {}; }
   void on_silent(const NodeId& of) override { silences += of == id_of(2) ? 1 : 0; }
-  std::vector<NodeId> ways_around(const NodeId&) override { return ways; }
+  std::vector<NodeId> relays_for(const NodeId&) override { return ways; }
 
   void ask(unsigned to, PeerService service, const std::string& body,
            CallTimeout patience = kSecond) {

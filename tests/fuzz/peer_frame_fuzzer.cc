@@ -106,7 +106,7 @@ struct Outcome {
   friend bool operator==(const Outcome&, const Outcome&) = default;
 };
 
-Outcome shake_hands(Role role, std::string_view bytes, size_t piece_bytes) {
+Outcome tls_handshake(Role role, std::string_view bytes, size_t piece_bytes) {
   PeerHandshake handshake(role, own_hello(), {.secret = "secret"}, welcome);
   Outcome outcome;
   in_pieces(bytes, piece_bytes,
@@ -119,8 +119,8 @@ Outcome shake_hands(Role role, std::string_view bytes, size_t piece_bytes) {
 }
 
 void check_handshake(Role role, std::string_view bytes, size_t piece_bytes) {
-  const Outcome whole = shake_hands(role, bytes, SIZE_MAX);
-  require(whole == shake_hands(role, bytes, piece_bytes));
+  const Outcome whole = tls_handshake(role, bytes, SIZE_MAX);
+  require(whole == tls_handshake(role, bytes, piece_bytes));
   require(whole.sent.size() < 4096 && bytes.ends_with(whole.rest));
 }
 

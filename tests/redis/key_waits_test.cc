@@ -14,7 +14,7 @@ namespace {
 
 // Two that were woken for one element would race, and the later one might win.
 TEST(KeyWaitsOrder, AnElementTakenAtOnceWakesNoSecondWaiterForTheNext) {
-  for (const auto comes : {KeyWaits::Took::later, KeyWaits::Took::many}) {
+  for (const auto comes : {KeyWaits::WakeResult::later, KeyWaits::WakeResult::many}) {
     std::vector<uint64_t> woken;
     CommandHarness harness;
     const auto first = harness.connect();
@@ -45,7 +45,7 @@ class PromisedElements : public testing::Test {
     for (uint64_t id = 1; id <= 9; ++id) {
       waits().add(key_, storage::ElementType::list, harness_.now_ms(), id, [this, id] {
         woken_.push_back(id);
-        return KeyWaits::Took::later;
+        return KeyWaits::WakeResult::later;
       });
     }
   }

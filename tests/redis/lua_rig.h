@@ -119,7 +119,7 @@ class LuaRig final : private ScriptServer {
   void call(lua_State* lua) override { lua_pushnil(lua); }
   void set_protocol(int /*protocol*/) override {}
   const char* check_permission(lua_State* /*lua*/) override { return "ERR no server"; }
-  const char* look() override { return ++polls_ < polls_max_ ? nullptr : "killed"; }
+  const char* poll() override { return ++polls_ < polls_max_ ? nullptr : "killed"; }
 
   LuaState state_{"7.2.0", 1};
   uint64_t polls_ = 0, polls_max_ = UINT64_MAX;

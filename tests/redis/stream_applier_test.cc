@@ -94,7 +94,7 @@ TEST_P(StreamApplierTest, StopsWhenAnotherNodeHasGoneOn) {
   StreamApplier& feed = open(heard);
   feed.begin(kBegin);
   repeat(feed, heard, {{"INCR", "n"}});
-  run({"SET", std::string(kOwnKey), "another's"});
+  run({"SET", std::string(kReplicaOffsetKey), "another's"});
   repeat(feed, heard, {{"INCR", "n"}});
   EXPECT_THAT(heard.failed, HasSubstr("another node"));
   EXPECT_EQ(run({"GET", "n"}), "$1\r\n1\r\n");

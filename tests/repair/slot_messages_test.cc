@@ -70,8 +70,8 @@ TEST_F(SlotMessagesTest, ArriveInTheHandlesOfWhoReads) {
   const auto all = messages();
   const auto compare = decode_compare(all[0]);
   ASSERT_TRUE(compare);
-  EXPECT_EQ(compare->who, Lacking::asker);
-  EXPECT_EQ(decode_compare(encode_compare({}, here_, Lacking::asked))->who, Lacking::asked);
+  EXPECT_EQ(compare->who, Lacking::requester);
+  EXPECT_EQ(decode_compare(encode_compare({}, here_, Lacking::responder))->who, Lacking::responder);
   ASSERT_EQ(compare->slots.size(), 2U);
   const auto handles = handles_of(compare->actors, there_);
   EXPECT_EQ(compare->slots[0].slot, 5);

@@ -44,7 +44,7 @@ TEST(ProcessDeathTest, AFilterThatKillsForPrioritiesDoesNotMeetTheServer) {
   GTEST_FLAG_SET(death_test_style, "threadsafe");  // in a process that has asked for none yet
   const auto ask = [] {
     if (!forbid_priorities()) _exit(2);
-    work_in_background();
+    lower_thread_priority();
     schedule_this_thread(WakesUp::soon);
     _exit(0);
   };

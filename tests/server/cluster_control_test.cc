@@ -420,7 +420,7 @@ TEST_P(ClusterControlTest, MembersMustProveWhatTheyKnowAsSoonAsThereIsAPassword)
   EXPECT_FALSE(cluster_.node(1).control->proof().by_all);
   for (unsigned node = 1; node <= 2; ++node) cluster_.node(node).host.password = "secret";
   ClusterControl& control = *cluster_.node(1).control;
-  cluster_.node(1).loop->post([&control] { control.note_proofs(); });
+  cluster_.node(1).loop->post([&control] { control.update_peer_credentials(); });
   run_for_s(5);
   for (unsigned node = 1; node <= 2; ++node) {
     EXPECT_TRUE(cluster_.node(node).control->proof().by_all) << node;

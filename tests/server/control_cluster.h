@@ -34,10 +34,10 @@ inline object::NodeId control_id(unsigned node) {
 class ControlCluster {
  public:
   struct Host final : ClusterHost {
-    void look_for_data(runtime::Task done) override { done(); }
+    void check_for_data(runtime::Task done) override { done(); }
     bool holds_data() override { return data; }
-    bool adopt_cluster_key(uint64_t key, bool anybodys) override {
-      if (!adopts || (data && !anybodys)) return false;
+    bool adopt_cluster_key(uint64_t key, bool force) override {
+      if (!adopts || (data && !force)) return false;
       cluster_key = key;
       return true;
     }
@@ -98,7 +98,7 @@ class ControlCluster {
     EXPECT_TRUE(node.files->make_directory("/data"));
     node.host.cluster_key = 1000 + number;
     node.settings.node = control_id(number);
-    node.settings.life = 0;
+    node.settings.incarnation = 0;
     node.settings.file = "/data/members";
     node.settings.address.port = 6379;
     node.settings.address.peer_port = kPeerPort;
@@ -109,13 +109,13 @@ class ControlCluster {
   }
   void start(unsigned number) {
     Node& of = node(number);
-    ++of.settings.life;
+    ++of.settings.incarnation;
     of.settings.cluster_key = of.host.cluster_key;
     of.host.view.reset();
     of.loop = world.make_loop(of.place);
     of.disk = world.make_worker(of.place);
     of.connector = network.connector(*of.loop);
-    of.random = runtime::make_seeded_random(seed_ * 1000 + number * 10 + of.settings.life);
+    of.random = runtime::make_seeded_random(seed_ * 1000 + number * 10 + of.settings.incarnation);
     auto made = ClusterControl::make(
         {*of.loop, *of.connector, *of.random, *of.files, *of.disk, of.host}, of.settings);
     ASSERT_TRUE(made) << made.error().message;
@@ -130,7 +130,7 @@ class ControlCluster {
     of.host.on_join = [this, number] {
       if (catch_up_at_once) catch_up(number);
     };
-    watch(number, of.settings.life);
+    watch(number, of.settings.incarnation);
   }
   // As the only shard of the node says.
   void catch_up(unsigned number) {
@@ -192,7 +192,7 @@ class ControlCluster {
   void watch(unsigned number, uint64_t life) {
     world.schedule(nodes_[number].place, kSecond / 10, [this, number, life] {
       Node& of = nodes_[number];
-      if (!of.control || of.settings.life != life) return;
+      if (!of.control || of.settings.incarnation != life) return;
       watch(number, life);
       if (!transfers || of.host.view == nullptr) return;
       const cluster::ClusterView& mine = *of.host.view;

@@ -180,7 +180,7 @@ class EveryType : public testing::TestWithParam<const redis::TypeOps*> {
   }
 
   // Runs --import or --compare.
-  std::string run_tool(void (&tool)(const redis::Copying&, redis::CopyingDone)) {
+  std::string run_tool(void (&tool)(const redis::ImportJob&, redis::ImportDone)) {
     return await(*tool_loop_, [&](const Done& done) {
       tool({.loop = *tool_loop_,
             .types = redis::all_types(),

@@ -96,7 +96,7 @@ class CatchUpCost : public testing::Test {
   void expect_caught_up(const std::vector<std::string>& keys, size_t step) {
     for (size_t i = 0; i < keys.size(); ++i) {
       const object::Key key = cluster_.node(kAway).key(keys[i]);
-      ASSERT_TRUE(store(kAway).load_here(key));
+      ASSERT_TRUE(store(kAway).load_blocking(key));
       const storage::Entry* const entry = store(kAway).find(key);
       ASSERT_NE(entry, nullptr) << keys[i];
       const object::Object object = store(kAway).core().values().object_of(entry->state());

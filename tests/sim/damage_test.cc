@@ -167,7 +167,7 @@ TEST(DamageInACluster, IsMendedByTheOtherReplicas) {
     const object::Key key = object::Key::of(unread, 0, store.shape().hash_seed);
     cluster.node(damaged).rows().faults().damaged.insert({key.slot, key.db, key.hash});
     store.settings().memory_bytes_max = 0;
-    ASSERT_FALSE(store.load_here(key));
+    ASSERT_FALSE(store.load_blocking(key));
     const uint64_t patience_us = cluster.world().now_us() + 30 * kSecond;
     while (store.damage().is_damaged(key.slot) && cluster.world().now_us() < patience_us) {
       ASSERT_EQ(cluster.run(damaged, {"GET", name(2)}), redis::bulk("v"));
@@ -203,7 +203,7 @@ TEST(DamageInACluster, LeavesTheOnlyCopyAlone) {
   const object::Key key = object::Key::of("{slot}unread", 0, store.shape().hash_seed);
   cluster.node(holder).rows().faults().damaged.insert({key.slot, key.db, key.hash});
   store.settings().memory_bytes_max = 0;
-  ASSERT_FALSE(store.load_here(key));
+  ASSERT_FALSE(store.load_blocking(key));
   cluster.world().run_for(30 * kSecond);
   EXPECT_EQ(cluster.run(0, {"GET", "{slot}other"}), redis::bulk("v"));
   EXPECT_EQ(store.flusher().dropped_slots(), 0U);

@@ -65,7 +65,7 @@ class LargeRig {
     const object::Key key = cluster.node(node).key(name);
     uint64_t digest = 0;
     cluster.node(node).shards()[0].loop->post([&] {
-      EXPECT_TRUE(store(node).load_here(key));
+      EXPECT_TRUE(store(node).load_blocking(key));
       if (const storage::Entry* const entry = store(node).find(key)) {
         digest = store(node).digest_of(*entry);
       }

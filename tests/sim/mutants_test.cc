@@ -220,13 +220,13 @@ TEST(Mutants, RemovedWriteBackIsCaught) {
   expect_caught(Mutant::write_back_removed, read_what_one_replica_has, 1);
 }
 TEST(Mutants, ReplyBeforeCopiesIsCaught) {
-  expect_caught(Mutant::reply_before_copies, write_without_others, 1);
+  expect_caught(Mutant::reply_before_quorum, write_without_others, 1);
 }
 TEST(Mutants, BlindCoordinatorIsCaught) {
-  expect_caught(Mutant::blind_coordinator, change_by_rivals, 1);
+  expect_caught(Mutant::all_slots_assumed_settled, change_by_rivals, 1);
 }
 TEST(Mutants, UntriedOperationsAreCaught) {
-  expect_caught(Mutant::operation_untried, run_each<crash_one_node>, 1);
+  expect_caught(Mutant::transaction_not_prepared, run_each<crash_one_node>, 1);
 }
 TEST(Mutants, UnvalidatedReadsAreCaught) {
   expect_caught(Mutant::reads_unvalidated, run_each<use_key_groups>, 1);
@@ -238,13 +238,13 @@ TEST(Mutants, DumpOfUnsettledSlotsIsCaught) {
   expect_caught(Mutant::unsettled_slots_read, run_each<dump_after_join>, 1);
 }
 TEST(Mutants, UnaskedPromisesAreCaught) {
-  expect_caught(Mutant::promises_unasked, change_by_rivals, 2);
+  expect_caught(Mutant::promises_not_checked, change_by_rivals, 2);
 }
 TEST(Mutants, ReadsAfterTheLeaseAreCaught) {
-  expect_caught(Mutant::lease_for_ever, stop_nodes, 18);
+  expect_caught(Mutant::lease_never_expires, stop_nodes, 18);
 }
 TEST(Mutants, GivenUpWriteAnsweredAsCopiedIsCaught) {
-  expect_caught(Mutant::copied_when_given_up, write_without_others, 1);
+  expect_caught(Mutant::committed_when_timed_out, write_without_others, 1);
 }
 TEST(Mutants, ReplyBeforeJournalIsCaught) {
   expect_caught(Mutant::reply_before_journal, run_histories, 2);
@@ -268,7 +268,7 @@ TEST(Mutants, AcceptedTornTailIsCaught) {
   expect_caught(Mutant::torn_tail_accepted, run_histories, 14);
 }
 TEST(Mutants, EpochKeptAfterUncleanStopIsCaught) {
-  expect_caught(Mutant::epoch_kept, run_histories, 8);
+  expect_caught(Mutant::epoch_reused, run_histories, 8);
 }
 TEST(Mutants, CountedEpochsOfARestoredMemberAreCaught) {
   expect_caught(Mutant::member_counts_epochs, run_each<restore_a_member>, 3);
@@ -293,7 +293,7 @@ TEST(LeaseMutants, ReadOfAPendingKeyIsCaught) {
   expect_caught(Mutant::pending_key_read, run_each<write_past_a_distant_holder>, 1);
 }
 TEST(LeaseMutants, ReadAfterTheReadLeaseIsCaught) {
-  expect_caught(Mutant::read_lease_for_ever, run_each<cut_off_a_holder>, 1);
+  expect_caught(Mutant::read_lease_never_expires, run_each<cut_off_a_holder>, 1);
 }
 TEST(LeaseMutants, LeaseWithoutComparingClocksIsCaught) {
   expect_caught(Mutant::lease_without_clocks, run_each<lease_to_a_stale_replica>, 1);

@@ -60,7 +60,7 @@ TEST_F(PullMutants, DigestsOfASlotThatHasSeenAheadAreCaught) {
   EXPECT_NE(remove_field_before_it_arrives(1).find("instead of"), std::string::npos);
 }
 TEST_F(PullMutants, APassThatIsNotRepeatedIsCaught) {
-  runtime::selected_mutant = runtime::Mutant::ranges_not_repeated;
+  runtime::selected_mutant = runtime::Mutant::changed_ranges_not_resent;
   EXPECT_NE(add_field_during_transfer(1).find("instead of"), std::string::npos);
 }
 TEST_F(PullMutants, AContextThatIsNotRememberedIsCaught) {

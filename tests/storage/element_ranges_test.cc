@@ -115,7 +115,7 @@ TEST_F(ElementRangesTest, ColdLeavesComeBackWhenTheyAreNeeded) {
   for (const auto& [id, digest] : model_) {
     ASSERT_EQ(place.element().id, id);
     if (random_->below(300) == 0) static_cast<void>(tree_.place_of(ordered_id()));
-    tree_.move(place, ElementTree::Way::on);
+    tree_.move(place, ElementTree::Way::forward);
   }
   ASSERT_NO_FATAL_FAILURE(expect_sum({}));
 }

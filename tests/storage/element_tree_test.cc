@@ -190,11 +190,11 @@ TEST_F(ElementTreeTest, OrderedElementsAreFoundByTheirRank) {
     EXPECT_EQ(tree_.rank_of(tree_.place_of(id)), rank);
     EXPECT_EQ(tree_.rank_of(tree_.place_of(id + "!")), rank + 1) << "where it would be";
     ++rank;
-    EXPECT_EQ(tree_.move(place, ElementTree::Way::on), rank < tree_.size());
+    EXPECT_EQ(tree_.move(place, ElementTree::Way::forward), rank < tree_.size());
   }
   ASSERT_EQ(rank, static_cast<size_t>(ordered));
   place = tree_.place_at(rank - 1);
-  while (tree_.move(place, ElementTree::Way::back)) --rank;
+  while (tree_.move(place, ElementTree::Way::backward)) --rank;
   EXPECT_EQ(rank, 1U);
 }
 

@@ -58,7 +58,7 @@ TEST(SlotClocks, GoesBackToAMarkButIssuesNoDotTwice) {
     one.add(tried);
     clocks.join(7, one);
     EXPECT_TRUE(clocks.covers(7, tried));
-    clocks.take_back(7, mark);
+    clocks.roll_back(7, mark);
     EXPECT_FALSE(clocks.covers(7, tried));
     EXPECT_TRUE(clocks.covers(7, {kSelf, 4}));
   }

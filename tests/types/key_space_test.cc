@@ -200,7 +200,8 @@ TEST_P(KeySpaceTest, ACopyOfACollectionIsOneOfItsOwn) {
   rig_.checkpoint();
   rig_.stop();
   rig_.start();
-  for (const object::Key& key : {key_, other}) ASSERT_TRUE(rig_.shards[0].store->load_here(key));
+  for (const object::Key& key : {key_, other})
+    ASSERT_TRUE(rig_.shards[0].store->load_blocking(key));
   check();
 }
 

@@ -112,7 +112,7 @@ TEST_F(MergedCollectionsTest, AllPushesSurviveInOneOrder) {
   std::vector<std::string> shown[2];
   for (const unsigned index : {0u, 1u}) {
     lists.with(index, [&](const ListRef& list) {
-      list.visit_from(0, ListRef::Way::on, [&](std::string_view value) {
+      list.visit_from(0, ListRef::Way::forward, [&](std::string_view value) {
         shown[index].emplace_back(value);
         return true;
       });

@@ -67,15 +67,15 @@ class ClusterView {
     Liveness liveness = Liveness::alive;
     // The node that drives this member's join or leave: the member itself, or another node if the
     // member is dead.
-    object::NodeId conductor{};
+    object::NodeId move_driver{};
     // The separate TLS port, or 0 if there is none. The port in `address` may still use TLS.
     uint16_t tls_port = 0;
 
     // Whether the member's replicas count towards quorums.
     bool healthy() const { return liveness <= Liveness::returning; }
-    bool answers() const { return liveness <= Liveness::impaired; }
+    bool responds() const { return liveness <= Liveness::impaired; }
     // Whether another node is removing this member from the cluster because it was dead.
-    bool removed() const { return status > MemberStatus::normal && conductor != id; }
+    bool removed() const { return status > MemberStatus::normal && move_driver != id; }
     // Returns the port to give to a client, depending on whether the client uses TLS.
     uint16_t port_for(bool tls) const { return tls && tls_port != 0 ? tls_port : address.port; }
   };
@@ -100,7 +100,7 @@ class ClusterView {
   Place find(const object::NodeId& id) const;
   // Returns the nodes that could relay a message to `id`: all healthy members except `id` and this
   // node. The result is empty if `id` itself is unknown, unhealthy or being removed.
-  std::vector<object::NodeId> ways_around(const object::NodeId& id) const;
+  std::vector<object::NodeId> relays_for(const object::NodeId& id) const;
   // Returns kNobody if this node was removed from the cluster.
   Place self() const { return self_; }
   const object::NodeId& self_id() const { return self_id_; }
@@ -139,7 +139,7 @@ class ClusterView {
 
   const DatabaseMap& databases() const { return databases_; }
   // The Redis master that the cluster replicates, if any.
-  const std::optional<FollowedMaster>& followed() const { return followed_; }
+  const std::optional<ReplicatedMaster>& followed() const { return followed_; }
   Promotion promotion() const { return promotion_; }
   const LeftOut& left_out() const { return left_out_; }
   // The unfinished load of a file that replaces all keys, if any. No data is served during a load.
@@ -221,7 +221,7 @@ class ClusterView {
   std::shared_ptr<const ConflictPolicies> conflict_policies_;
   std::shared_ptr<const SharedTexts> libraries_, users_;
   DatabaseMap databases_;
-  std::optional<FollowedMaster> followed_;
+  std::optional<ReplicatedMaster> followed_;
   Promotion promotion_ = Promotion::none;
   LeftOut left_out_;
   std::optional<LoadState> load_;

@@ -1,4 +1,4 @@
-// FollowedMaster describes the Redis or Valkey master that the cluster replicates, as set by
+// ReplicatedMaster describes the Redis or Valkey master that the cluster replicates, as set by
 // REPLICAOF.
 //
 // It is a cluster setting, so every member has it on disk. While it is set, all members reject
@@ -15,9 +15,9 @@
 
 namespace quorate::cluster {
 
-inline constexpr std::string_view kFollowedSetting = "replicaof";
+inline constexpr std::string_view kReplicaOfSetting = "replicaof";
 
-struct FollowedMaster {
+struct ReplicatedMaster {
   std::string host;
   uint16_t port = 0;
   // Increases with each REPLICAOF. Replication progress made under an earlier number is not valid
@@ -28,7 +28,7 @@ struct FollowedMaster {
   bool is_shard = false;
 
   // Returns nullopt if the cluster does not replicate a master.
-  static std::optional<FollowedMaster> of(const MemberList& members);
+  static std::optional<ReplicatedMaster> of(const MemberList& members);
   // These return the setting that supersedes the one in `members`: with a new master, or with none.
   static Setting setting(const MemberList& members, const std::string& host, uint16_t port);
   static Setting none(const MemberList& members);
@@ -39,7 +39,7 @@ struct FollowedMaster {
   static std::vector<Setting> shard_setting(const MemberList& members, uint64_t order,
                                             bool is_shard);
 
-  friend bool operator==(const FollowedMaster&, const FollowedMaster&) = default;
+  friend bool operator==(const ReplicatedMaster&, const ReplicatedMaster&) = default;
 };
 
 // Whether the cluster has stopped replicating a master, and whether it has accepted writes since.

@@ -52,7 +52,7 @@ class PeerDirectory {
   virtual void on_silent(const object::NodeId& /*node*/) {}
   // Returns the other healthy members, which could relay requests to the node. The result is empty
   // if the node itself is not a healthy member.
-  virtual std::vector<object::NodeId> ways_around(const object::NodeId& /*node*/) { return {}; }
+  virtual std::vector<object::NodeId> relays_for(const object::NodeId& /*node*/) { return {}; }
 };
 
 // The timeout of a call. The time that the request's bytes take at kSlowestBytesPerUs is added to
@@ -163,7 +163,7 @@ class PeerCalls final : private PeerLinksOwner {
   void on_message(const object::NodeId& from, uint8_t type, std::string_view body) override;
   void on_up(const object::NodeId& node) override;
   void on_down(const object::NodeId& node, const std::string& reason) override;
-  void on_unheard(const object::NodeId& node) override;
+  void on_incoming_reset(const object::NodeId& node) override;
 
   void send_request(const object::NodeId& to, const object::NodeId& about, PeerService service,
                     std::string_view body, CallTimeout timeout, Done done);

@@ -66,10 +66,10 @@ struct PeerLinkSettings {
   std::span<char> read_buffer;
 };
 
-// Selects the queue limit of a message by the cost of dropping it. With `told`, the sender learns
-// of the drop and can retry. With `awaited`, the message is a response that the receiver would wait
-// for in vain.
-enum class Need : uint8_t { told, awaited };
+// Selects the queue limit of a message by the cost of dropping it. With `retryable`, the sender
+// learns of the drop and can retry. With `awaited`, the message is a response that the receiver
+// would wait for in vain.
+enum class Need : uint8_t { retryable, awaited };
 
 enum class SendResult : uint8_t {
   queued,
@@ -88,7 +88,7 @@ class PeerLink final : private runtime::StreamHandler {
 
   // Queues a message by calling encode(std::string&), which appends the body to the send buffer.
   template <class Encode>
-  SendResult send(uint8_t type, Encode&& encode, Need need = Need::told) {
+  SendResult send(uint8_t type, Encode&& encode, Need need = Need::retryable) {
     if (state_ != State::ready) return SendResult::not_ready;
     const size_t awaited = awaited_in_batch_ + awaited_aside_ + awaited_in_flight_;
     const bool full = need == Need::awaited ? awaited >= awaited_bytes_max_
@@ -125,7 +125,7 @@ class PeerLink final : private runtime::StreamHandler {
   void on_drained() override;
   void on_closed() override;
 
-  void shake_hands(std::string_view& bytes);
+  void tls_handshake(std::string_view& bytes);
   void send_handshake();
   void begin_frames();
   void read_frames(std::string_view bytes);

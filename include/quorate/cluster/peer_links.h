@@ -43,7 +43,7 @@ class PeerLinksOwner {
   virtual void on_down(const object::NodeId& node, const std::string& reason) = 0;
   // Called when the node's incoming connection has closed or it has opened a new one. Messages that
   // it sent earlier may have been lost.
-  virtual void on_unheard(const object::NodeId& /*node*/) {}
+  virtual void on_incoming_reset(const object::NodeId& /*node*/) {}
   // Called when a peer has authenticated on an incoming or outgoing connection. This precedes the
   // connection's on_up() and messages.
   virtual void on_proved(const PeerHello& /*peer*/, const std::string& /*local_address*/) {}
@@ -94,7 +94,7 @@ class PeerLinks final : private PeerLinkOwner {
 
   // Queues a message whose body is `head` followed by `rest`. Returns false if it was dropped.
   bool send(const object::NodeId& to, uint8_t type, std::string_view head,
-            std::string_view rest = {}, Need need = Need::told);
+            std::string_view rest = {}, Need need = Need::retryable);
   // Calls `run` once the connection to the node is ready and has less than kFreeBytes queued, which
   // may be at once. The callbacks for one node run in order. If the connection fails or closes
   // first, `run` is destroyed without being called. This is flow control for large transfers: they
@@ -166,7 +166,7 @@ class PeerLinks final : private PeerLinkOwner {
   std::vector<LinkEntry>::iterator entry_of(const PeerLink& link);
   PeerLink* make_link(PeerHandshake::Role role, std::unique_ptr<runtime::Stream> stream,
                       LinkEntry entry);
-  Route* connect(const object::NodeId& to, Need need = Need::told);
+  Route* connect(const object::NodeId& to, Need need = Need::retryable);
   void begin_route(const object::NodeId& to, runtime::Result<std::unique_ptr<runtime::Stream>> got);
   void route_failed(const object::NodeId& to, const std::string& reason);
   void send_waiting(Route& route);

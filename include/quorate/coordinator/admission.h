@@ -52,10 +52,10 @@ class Admission {
   // each level includes the previous ones. At another replica, a read lease provides the last two.
   enum class Certainty : uint8_t {
     to_change,  // the slot is settled
-    // It is also leased. A reply about a collection must still wait if shows_uncopied().
+    // It is also leased. A reply about a collection must still wait if shows_uncommitted().
     to_read,
     // In addition, no local change of the slot lacks its quorum.
-    to_answer,
+    to_reply,
   };
   struct Parts {
     ShardCoordinator& coordinator;
@@ -84,7 +84,7 @@ class Admission {
   void close() { closed_ = true; }
   // Call it when new requests have arrived. A lease counts for them if it was valid at any time
   // after that.
-  void requests_came() { now_us_ = 0; }
+  void on_requests_arrived() { now_us_ = 0; }
   // Unsettles all slots if the shard has not run for so long that other nodes may have taken over.
   void check_for_pause();
   void end_turn();
@@ -100,9 +100,9 @@ class Admission {
   bool rely_on(std::span<const uint16_t> slots);
 
   // Whether the local copy of the key is known to be current, without a quorum read.
-  bool has_everything(const object::Key& key, Certainty wanted) const;
+  bool is_current(const object::Key& key, Certainty wanted) const;
   // Whether a read without a quorum may show a change that has not committed yet.
-  bool shows_uncopied(const object::Key& key) const;
+  bool shows_uncommitted(const object::Key& key) const;
 
   // Succeeds if this shard has every acknowledged key of its part of these slots. The error is
   // kUnsettled if it will have them soon. A connection that has lowered R gets the local keys of

@@ -112,9 +112,9 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
     return place != cluster::ClusterView::kNobody && view_->member(place).healthy();
   }
   // Whether the node responds to requests, even if it cannot store changes.
-  bool seems_there(const object::NodeId& node) const {
+  bool seems_reachable(const object::NodeId& node) const {
     const cluster::ClusterView::Place place = view_->find(node);
-    return place != cluster::ClusterView::kNobody && view_->member(place).answers();
+    return place != cluster::ClusterView::kNobody && view_->member(place).responds();
   }
   // Sets a hook that runs before a slot can get another coordinator. The hook returns the slots
   // that this node must not promise yet.
@@ -156,8 +156,8 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
       return of_.address_of(node);
     }
     runtime::Status judge(const cluster::PeerHello& peer) override { return of_.judge(peer); }
-    std::vector<object::NodeId> ways_around(const object::NodeId& node) override {
-      return of_.ways_around(node);
+    std::vector<object::NodeId> relays_for(const object::NodeId& node) override {
+      return of_.relays_for(node);
     }
 
    private:
@@ -167,8 +167,8 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   // cluster::PeerDirectory
   std::optional<cluster::NodeAddress> address_of(const object::NodeId& node) override;
   runtime::Status judge(const cluster::PeerHello& peer) override;
-  std::vector<object::NodeId> ways_around(const object::NodeId& node) override {
-    return view_ == nullptr ? std::vector<object::NodeId>() : view_->ways_around(node);
+  std::vector<object::NodeId> relays_for(const object::NodeId& node) override {
+    return view_ == nullptr ? std::vector<object::NodeId>() : view_->relays_for(node);
   }
   void on_up(const object::NodeId& node) override {
     replicator_.on_up(node);

@@ -89,12 +89,12 @@ struct Change {
 };
 
 // A copy of a change that owns its data, so it can outlive the buffer that it was read from.
-struct KeptChange {
+struct OwnedChange {
   std::string key, element, payload;
   std::vector<Dot> superseded;
   Change change;
 
-  explicit KeptChange(const Change& of)
+  explicit OwnedChange(const Change& of)
       : key(of.key),
         element(of.element),
         payload(of.payload),
@@ -105,8 +105,8 @@ struct KeptChange {
     change.payload = payload;
     change.superseded = superseded;
   }
-  KeptChange(const KeptChange&) = delete;
-  KeptChange& operator=(const KeptChange&) = delete;
+  OwnedChange(const OwnedChange&) = delete;
+  OwnedChange& operator=(const OwnedChange&) = delete;
 };
 
 // Returns the delta that the change represents. Fails if the payload of a delta or state is

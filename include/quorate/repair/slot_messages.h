@@ -35,15 +35,15 @@ struct SlotClock {
 };
 // Selects whose missing changes a compare request is about. If the responder reports that it lacks
 // nothing, those changes are synced to its disk and survive a power failure.
-enum class Lacking : uint8_t { asker, asked };
+enum class Lacking : uint8_t { requester, responder };
 struct CompareRequest {
-  Lacking who = Lacking::asker;
+  Lacking who = Lacking::requester;
   std::vector<object::Actor> actors;
   std::vector<SlotClock> slots;  // in ascending order; the clocks use actor indices
 };
 // The clocks in `slots` use the actor handles of `table`.
 std::string encode_compare(const std::vector<SlotClock>& slots, const object::ActorTable& table,
-                           Lacking who = Lacking::asker);
+                           Lacking who = Lacking::requester);
 std::optional<CompareRequest> decode_compare(std::string_view body);
 
 // `nothing` means that the responder lacks changes and has no keys in the slot at all.

@@ -74,7 +74,7 @@ std::unique_ptr<FileSystem> make_posix_file_system();
 // Disables copy-on-write for an empty file. A copy-on-write file system (btrfs) needs free space
 // even to overwrite allocated blocks, which fails on a full disk. Other file systems write in place
 // anyway.
-void write_in_place(int descriptor);
+void disable_copy_on_write(int descriptor);
 
 // These read and replace whole files. replace_file() is atomic and durable: it writes and syncs a
 // temporary file, renames it, and syncs the directory.

@@ -16,7 +16,7 @@ enum class Mutant : uint8_t {
   checkpoint_ahead,      // rows are committed before their journal records are synced
   dirty_entry_demoted,   // an entry leaves memory although its row is out of date
   torn_tail_accepted,    // a journal batch is accepted without verifying its checksum
-  epoch_kept,            // the epoch is reused after an unclean stop, so dots repeat
+  epoch_reused,          // the epoch is reused after an unclean stop, so dots repeat
   clock_without_rows,    // a slot's saved clock covers changes that its saved rows lack
   rows_ahead_trusted,    // recovery trusts a record's Before although rows may be newer
   shared_row_unread,     // hashes collide, and a key is written without reading the shared row
@@ -27,26 +27,26 @@ enum class Mutant : uint8_t {
   old_ranges_replayed,         // recovery merges a range that the saved clock has passed
   ranges_replayed_as_new,      // recovery omits from a range what the saved key has seen
   // These affect clusters.
-  write_back_removed,     // a read replies without read repair of a stale replica
-  reply_before_copies,    // replies do not wait for other replicas
-  blind_coordinator,      // a coordinator treats every slot as settled
-  promises_unasked,       // copies count although another node may have changed the slot
-  lease_for_ever,         // a coordinator reads locally after its leases have expired
-  copied_when_given_up,   // a write that timed out is acknowledged as if it had a quorum
-  operation_untried,      // a transaction skips prepare, so one node's part stays on abort
-  member_counts_epochs,   // a member chooses its epoch as a lone node does
-  stale_keys_kept,        // a replica adopts a clock but keeps keys that the source removed
-  late_changes_ignored,   // a key with an equal digest is skipped although it changes later
-  digests_despite_ahead,  // digests are compared although a key is ahead of its slot clock
-  ranges_not_repeated,    // a transfer ends although a range has changed after it was compared
-  ranges_not_remembered,  // a transferred key does not keep the source's causal context
-  commit_records_lost,    // recovery forgets the transactions that were committed and not completed
-  unsettled_slots_read,   // commands over all keys run on slots that are not settled
-  reads_unvalidated,      // MGET and EXISTS do not check that their keys are unchanged
+  write_back_removed,         // a read replies without read repair of a stale replica
+  reply_before_quorum,        // replies do not wait for other replicas
+  all_slots_assumed_settled,  // a coordinator treats every slot as settled
+  promises_not_checked,       // copies count although another node may have changed the slot
+  lease_never_expires,        // a coordinator reads locally after its leases have expired
+  committed_when_timed_out,   // a write that timed out is acknowledged as if it had a quorum
+  transaction_not_prepared,   // a transaction skips prepare, so one node's part stays on abort
+  member_counts_epochs,       // a member chooses its epoch as a lone node does
+  stale_keys_kept,            // a replica adopts a clock but keeps keys that the source removed
+  late_changes_ignored,       // a key with an equal digest is skipped although it changes later
+  digests_despite_ahead,      // digests are compared although a key is ahead of its slot clock
+  changed_ranges_not_resent,  // a transfer ends although a range has changed after it was compared
+  ranges_not_remembered,      // a transferred key does not keep the source's causal context
+  commit_records_lost,   // recovery forgets the transactions that were committed and not completed
+  unsettled_slots_read,  // commands over all keys run on slots that are not settled
+  reads_unvalidated,     // MGET and EXISTS do not check that their keys are unchanged
   // These break the rules of read leases.
   commit_without_holders,       // a write does not wait for the holders
   pending_key_read,             // a holder returns a change that has not committed
-  read_lease_for_ever,          // a holder reads after its lease has expired
+  read_lease_never_expires,     // a holder reads after its lease has expired
   lease_without_clocks,         // a holder does not compare its slot clock with the coordinator's
   grantor_merges_silently,      // a coordinator merges another node's change, and revokes nothing
   holder_merges_silently,       // a holder merges another node's change, and keeps the slot

@@ -37,22 +37,22 @@ ProcessCpu process_cpu();
 int process_id();
 uint64_t physical_memory();
 // Raises the limit of open files as far as this process may, and returns it.
-uint64_t allow_open_files();
+uint64_t raise_open_file_limit();
 // Sends `state` to systemd, if it started this process and expects notifications (sd_notify(3)).
-void tell_supervisor(std::string_view state);
+void notify_systemd(std::string_view state);
 // Daemonizes: forks, and returns in the child, which has no terminal. The parent exits successfully
-// when the child calls leave_caller(), or with the child's status if the child exits first.
+// when the child calls detach_from_parent(), or with the child's status if the child exits first.
 // REQUIRES: the process has only one thread.
-Status go_behind();
+Status daemonize_process();
 // Redirects the child's standard streams to /dev/null, and lets the waiting parent exit.
-void leave_caller();
+void detach_from_parent();
 std::string executable_path();
 std::string current_directory();
 std::string host_name();
 unsigned core_count();
 void name_this_thread(const std::string& name);
 // Blocks SIGTERM and SIGINT in this thread, so that the thread with the main loop receives them.
-void hold_off_end_signals();
+void block_termination_signals();
 enum class WakesUp : uint8_t {
   // The thread gets short time slices with low wake-up latency, so other work on its CPU does not
   // delay it. This needs Linux 6.12 or later, and otherwise has no effect.
@@ -64,16 +64,16 @@ enum class WakesUp : uint8_t {
 // Sets this thread's scheduling policy. Does nothing if the system forbids it.
 void schedule_this_thread(WakesUp when);
 // Lowers this thread's priority below the others. Does nothing if the system forbids it.
-void work_in_background();
+void lower_thread_priority();
 // Yields the CPU to waiting threads. Background work calls this every few hundred microseconds.
 // Otherwise a kernel with a 4 ms tick could let it delay a shard for that long, regardless of
 // niceness.
-void give_way();
-// Calls give_way() periodically in a loop whose steps take a few microseconds each. Call
+void yield_cpu();
+// Calls yield_cpu() periodically in a loop whose steps take a few microseconds each. Call
 // piece_done() after each step.
-class GivesWay {
+class PeriodicYield {
  public:
-  GivesWay();
+  PeriodicYield();
   void piece_done() {
     if (++pieces_ % kPiecesPerCheck == 0) yield_if_due();
   }
@@ -86,7 +86,7 @@ class GivesWay {
   uint64_t since_us_ = 0;
 };
 // Sleeps. Never call this on a loop's thread.
-void pause_this_thread(uint64_t us);
+void sleep_us(uint64_t us);
 
 // Returns a clock that reads the system time on every call.
 std::unique_ptr<Clock> make_system_clock();

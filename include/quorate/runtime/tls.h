@@ -2,7 +2,7 @@
 //
 //   make_tls_context()     loads the certificate, key and options; TlsFiles reloads them
 //   make_tls_session()     creates the TLS state of one connection
-//   UvLoop::shake_hands()  runs the handshake, on a loop that can afford the CPU time
+//   UvLoop::tls_handshake()  runs the handshake, on a loop that can afford the CPU time
 //   make_tls_stream()      wraps the connection afterwards, on the loop that owns it
 //
 // A connection keeps the context that it started with. Thread: any for contexts; one at a time for
@@ -109,7 +109,7 @@ std::unique_ptr<Stream> make_tls_stream(std::unique_ptr<Stream> inner, TlsSessio
 // `on_handshake` is called once, on a later turn; call start() only after that. If the handshake
 // fails, the stream is closed.
 using TlsHandshakeHandler = std::move_only_function<void(Status)>;
-std::unique_ptr<Stream> shake_hands(std::unique_ptr<Stream> inner, TlsSession session, Loop& loop,
-                                    TlsHandshakeHandler on_handshake);
+std::unique_ptr<Stream> tls_handshake(std::unique_ptr<Stream> inner, TlsSession session, Loop& loop,
+                                      TlsHandshakeHandler on_handshake);
 
 }  // namespace quorate::runtime

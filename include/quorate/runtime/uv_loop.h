@@ -79,11 +79,9 @@ class UvLoop : public Loop, public Connector {
                                                                  PeekHandler on_done) = 0;
   // Takes ownership of an accepted socket and performs the TLS handshake. If `enough` is set, it
   // also peeks at up to 512 bytes that follow the handshake, and leaves them unread.
-  [[nodiscard]] virtual std::unique_ptr<PendingHandshake> shake_hands(int descriptor,
-                                                                      TlsSession session,
-                                                                      uint64_t timeout_us,
-                                                                      PeekEnough enough,
-                                                                      HandshakeHandler on_done) = 0;
+  [[nodiscard]] virtual std::unique_ptr<PendingHandshake> tls_handshake(
+      int descriptor, TlsSession session, uint64_t timeout_us, PeekEnough enough,
+      HandshakeHandler on_done) = 0;
   // Calls `task` on each arrival of the signal, for as long as the loop lives.
   virtual Status on_signal(int signal, Task task) = 0;
 };

@@ -82,7 +82,7 @@ constexpr Refused kRefused[] = {
     {"setslot", kSlotsFollow},
 };
 
-using Make = ClusterReplies::Text (ClusterReplies::*)(const ClusterReplies::Asker&) const;
+using Make = ClusterReplies::Text (ClusterReplies::*)(const ClusterReplies::Requester&) const;
 
 // Writes an error reply unless the node presents itself as a cluster. A lone node does not, because
 // clients would then restrict their multi-key commands and use only database 0.

@@ -89,10 +89,10 @@ struct NodeReports {
         missing(is_part ? 1 : 2) {}
   // Sends the command to the other nodes, unless it has come from one.
   static std::shared_ptr<NodeReports> begin(CommandContext& context, std::string_view key = {},
-                                            uint64_t timeout_us = kNodeAnswerUs) {
+                                            uint64_t timeout_us = kNodeResponseTimeoutUs) {
     const auto reports = std::make_shared<NodeReports>(context, key);
     if (reports->is_part) return reports;
-    ask_other_nodes(
+    run_on_other_nodes(
         context.engine, context.request(),
         [reports](const NodeReplies& others) {
           reports->others = others;

@@ -220,8 +220,8 @@ void write_stats(const NodeStats& stats, InfoSection& out) {
   out.ratio("instantaneous_output_repl_kbps", 0);
   out.field("rejected_connections", stats.connections.rejected);
   out.field("sync_full", stats.shards.outgoing.copies);
-  out.field("sync_partial_ok", stats.shards.outgoing.resumptions);
-  out.field("sync_partial_err", stats.shards.outgoing.refused_resumptions);
+  out.field("sync_partial_ok", stats.shards.outgoing.partial_syncs);
+  out.field("sync_partial_err", stats.shards.outgoing.refused_partial_syncs);
   out.field("expired_keys", store.expired_keys);
   out.ratio("expired_stale_perc", 0);
   out.field("expired_time_cap_reached_count", 0);
@@ -284,7 +284,7 @@ void write_master(const NodeStats& stats, InfoSection& out) {
   out.field("master_host", stats.view.followed()->host);
   out.field("master_port", stats.view.followed()->port);
   out.field("master_link_status", up ? "up" : "down");
-  out.field("master_last_io_seconds_ago", up ? seconds_since(stats, master_link.heard_ms) : -1);
+  out.field("master_last_io_seconds_ago", up ? seconds_since(stats, master_link.last_io_ms) : -1);
   out.field("master_sync_in_progress", syncs ? 1 : 0);
   out.field("slave_read_repl_offset", master_link.read_offset);
   out.field("slave_repl_offset", master_link.offset);
@@ -294,7 +294,7 @@ void write_master(const NodeStats& stats, InfoSection& out) {
     out.field("master_sync_read_bytes", master_link.sync_bytes);
     out.field("master_sync_left_bytes", left);
     out.ratio("master_sync_perc", percent(master_link.sync_bytes, master_link.sync_bytes_all));
-    out.field("master_sync_last_io_seconds_ago", seconds_since(stats, master_link.heard_ms));
+    out.field("master_sync_last_io_seconds_ago", seconds_since(stats, master_link.last_io_ms));
   }
   if (!up && !elsewhere) {
     out.field("master_link_down_since_seconds", seconds_since(stats, master_link.down_since_ms));

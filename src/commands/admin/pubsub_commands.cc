@@ -55,7 +55,7 @@ void unsubscribe(CommandContext& context, Topic topic, std::string_view kind) {
   if (names.empty() && client.topics != nullptr) {
     names.assign(client.topics->of(topic).begin(), client.topics->of(topic).end());
   }
-  const auto answer = [&](const std::string* name) {
+  const auto send_reply = [&](const std::string* name) {
     context.reply.push(3);
     context.reply.bulk(kind);
     name != nullptr ? context.reply.bulk(*name) : context.reply.null();
@@ -63,16 +63,16 @@ void unsubscribe(CommandContext& context, Topic topic, std::string_view kind) {
   };
   for (const std::string& name : names) {
     context.engine.subscriptions().remove(*context.client, topic, name);
-    answer(&name);
+    send_reply(&name);
   }
-  if (names.empty()) answer(nullptr);
+  if (names.empty()) send_reply(nullptr);
 }
 
 void publish(CommandContext& context, Topic topic) {
   const Args args = context.args;
   const size_t receivers = context.engine.subscriptions().publish(topic, args[1], args[2]);
   context.reply.integer(static_cast<int64_t>(receivers));
-  if (context.slots == nullptr) tell_other_nodes(context.engine, args);
+  if (context.slots == nullptr) broadcast_to_other_nodes(context.engine, args);
 }
 
 // Adds the names in another node's response, which is an array of bulk strings.
@@ -103,12 +103,12 @@ void reply_channels(CommandContext& context, Topic topic) {
     for (const std::string& name : all) reply.bulk(name);
   };
   if (context.slots != nullptr || !context.engine.clustered()) return write(context.reply, names);
-  ask_other_nodes(context.engine, context.request(),
-                  [names = std::move(names), write,
-                   finish = context.defer()](const NodeReplies& others) mutable {
-                    for (const std::string& reply : others) add_names(reply, names);
-                    finish([&](ReplyWriter& reply) { write(reply, names); });
-                  });
+  run_on_other_nodes(context.engine, context.request(),
+                     [names = std::move(names), write,
+                      finish = context.defer()](const NodeReplies& others) mutable {
+                       for (const std::string& reply : others) add_names(reply, names);
+                       finish([&](ReplyWriter& reply) { write(reply, names); });
+                     });
 }
 
 // Replies with the number of subscribers of each channel on all nodes. A response to another node
@@ -132,17 +132,17 @@ void reply_counts(CommandContext& context, Topic topic) {
     }
   };
   if (!context.engine.clustered()) return write(context.reply, names, counts);
-  ask_other_nodes(context.engine, context.request(),
-                  [channels = std::vector<std::string>(names.begin(), names.end()), counts, write,
-                   &random = context.engine.random(),
-                   finish = context.defer()](const NodeReplies& others) mutable {
-                    for (const std::string& reply : others) {
-                      GatheredReply part(Gather::sums, random);
-                      if (!part.add(reply) || part.sums().size() != counts.size()) continue;
-                      for (size_t i = 0; i < counts.size(); ++i) counts[i] += part.sums()[i];
-                    }
-                    finish([&](ReplyWriter& reply) { write(reply, channels, counts); });
-                  });
+  run_on_other_nodes(context.engine, context.request(),
+                     [channels = std::vector<std::string>(names.begin(), names.end()), counts,
+                      write, &random = context.engine.random(),
+                      finish = context.defer()](const NodeReplies& others) mutable {
+                       for (const std::string& reply : others) {
+                         GatheredReply part(Gather::sums, random);
+                         if (!part.add(reply) || part.sums().size() != counts.size()) continue;
+                         for (size_t i = 0; i < counts.size(); ++i) counts[i] += part.sums()[i];
+                       }
+                       finish([&](ReplyWriter& reply) { write(reply, channels, counts); });
+                     });
 }
 
 void publish_command(CommandContext& context) { publish(context, Topic::channel); }

@@ -21,7 +21,7 @@
 namespace quorate::redis {
 namespace {
 
-using cluster::FollowedMaster;
+using cluster::ReplicatedMaster;
 
 constexpr size_t kHostBytesMax = 255;
 
@@ -49,7 +49,7 @@ void set_master(CommandContext& context, const std::string& host, uint16_t port)
       [host, port, by_sentinel, refused](const cluster::MemberList& members) {
         *refused = by_sentinel && promotion_of(members) == cluster::Promotion::written;
         if (*refused) return std::vector<cluster::Setting>();
-        return std::vector{FollowedMaster::setting(members, host, port)};
+        return std::vector{ReplicatedMaster::setting(members, host, port)};
       },
       [client, refused, finish = context.defer()](const runtime::Status& status) mutable {
         finish([&](ReplyWriter& reply) {
@@ -64,7 +64,7 @@ void replicaof_command(CommandContext& context) {
   if (same_name(host, "NO") && same_name(context.args[2], "ONE")) {
     if (!followed) return context.reply.ok();
     return change_and_reply(context, [](const cluster::MemberList& members) {
-      return std::vector{FollowedMaster::none(members)};
+      return std::vector{ReplicatedMaster::none(members)};
     });
   }
   const auto port = object::parse_integer(context.args[2]);
@@ -93,7 +93,7 @@ void dyn_leftout_command(CommandContext& context) {
   context.reply.integer(static_cast<int64_t>(counts.keys));
 }
 
-std::string_view state_text(const FollowedMaster& master, MasterLinkStats::Link link) {
+std::string_view state_text(const ReplicatedMaster& master, MasterLinkStats::Link link) {
   switch (link) {
     case MasterLinkStats::Link::none:  // Another node runs the link.
       return master.linked ? "connected" : "connect";

@@ -66,7 +66,7 @@ ClusterView::Place master_of(const ClusterView& view) {
 std::vector<ClusterView::Place> others(const ClusterView& view) {
   std::vector<ClusterView::Place> places;
   for (ClusterView::Place place = 0; place < view.members().size(); ++place) {
-    if (place != view.self() && view.member(place).answers()) places.push_back(place);
+    if (place != view.self() && view.member(place).responds()) places.push_back(place);
   }
   return places;
 }
@@ -178,7 +178,7 @@ constexpr CommandSpec kSentinelCommands[] = {
 
 }  // namespace
 
-void tell_of_new_master(ShardEngine& engine, const ClusterView& before) {
+void publish_master_switch(ShardEngine& engine, const ClusterView& before) {
   const ClusterView& view = engine.cluster().view();
   const EngineSettings& settings = engine.settings();
   const bool tells = settings.sentinel_port != 0 && engine.shard() == 0;

@@ -77,15 +77,15 @@ void save_command(CommandContext& context) {
   ServerControl& control = context.engine.control();
   control.executor().post([&control, &loop = context.engine.loop(),
                            finish = std::make_shared<Finish>(context.defer())] {
-    const auto answer = [&loop, finish](std::string_view error) {
+    const auto send_reply = [&loop, finish](std::string_view error) {
       loop.post([finish, error] {
         (*finish)([&](ReplyWriter& reply) { error.empty() ? reply.ok() : reply.error(error); });
       });
     };
-    const bool begun = control.save_dump([answer](const runtime::Status& status) {
-      answer(status ? "" : "ERR the keys could not be saved. Check logs.");
+    const bool begun = control.save_dump([send_reply](const runtime::Status& status) {
+      send_reply(status ? "" : "ERR the keys could not be saved. Check logs.");
     });
-    if (!begun) answer(kSaveInProgress);
+    if (!begun) send_reply(kSaveInProgress);
   });
 }
 

@@ -103,13 +103,13 @@ void join_stream(CommandContext& context, std::string_view replication_id, uint6
                      .replication_id = std::string(replication_id),
                      .offset = offset,
                      .legacy_sync = replication_id.empty()};
-  replica.answer = [&origin, finish](const std::string& text) {
+  replica.send_reply = [&origin, finish](const std::string& text) {
     origin.loop().post([finish, text] { (*finish)([&](ReplyWriter& reply) { reply.raw(text); }); });
   };
   SyncRequest request{replica.address, replica.port, replica.replication_id, failover};
   if (request.ip.starts_with('[')) request.ip = request.ip.substr(1, request.ip.size() - 2);
   admit_replica(origin, request, [&origin, &client, replica](const std::string& error) {
-    if (!error.empty()) return replica.answer("-" + error + "\r\n");
+    if (!error.empty()) return replica.send_reply("-" + error + "\r\n");
     if (origin.clients().state_of(client.id) == nullptr) return;  // It has disconnected meanwhile.
     client.replicates = true;
     client.replies = Replies::none;  // Its later commands get no replies.

@@ -122,7 +122,7 @@ void start_redirected(CommandContext& context, ClientTracking wanted) {
             reply.error("ERR The client ID you want redirect to does not exist");
           });
         }
-        wanted.redirect_home = static_cast<unsigned>(home - has.begin());
+        wanted.redirect_shard = static_cast<unsigned>(home - has.begin());
         start_tracking(engine, id, std::move(wanted), finish);
       });
 }

@@ -25,7 +25,7 @@ void broadcast_user(ShardEngine& engine, const std::string& name,
   Request request;
   request.args = arguments;
   request.spec = engine.commands().find(request.args);
-  ask_other_nodes(engine, request, std::move(done));
+  run_on_other_nodes(engine, request, std::move(done));
 }
 
 }  // namespace

@@ -71,7 +71,7 @@ void sync_all(ShardEngine& engine, const Request& request, unsigned copies, Fini
   const auto synced = std::make_shared<SyncedCopies>(std::move(finish), copies);
   sync_node(engine, [synced] { synced->one_ended(); });
   const size_t others = engine.clustered() ? engine.cluster().view().members().size() - 1 : 0;
-  ask_other_nodes(
+  run_on_other_nodes(
       engine, request,
       [synced, others](const NodeReplies& replies) {
         const auto failed = static_cast<unsigned>(others - std::min(others, replies.size()));
@@ -87,7 +87,7 @@ void wait_command(CommandContext& context) {
   const auto timeout_ms = milliseconds_argument(context, 2);
   if (!timeout_ms) return;
   if (!may_wait(context)) {
-    return context.reply.integer(WaitRequest::replicas_at_hand(context.engine));
+    return context.reply.integer(WaitRequest::healthy_replicas(context.engine));
   }
   if (!context.engine.clustered() && *wanted <= 0) return context.reply.integer(0);
   WaitRequest::start(context.engine, *context.client, *wanted, *timeout_ms,

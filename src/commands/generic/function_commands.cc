@@ -129,7 +129,7 @@ std::optional<std::string> collision(ShardEngine& engine, const LoadedLibraries&
     replaced.insert(library->name);
   }
   for (const auto& library : libraries) {
-    const auto taken = engine.functions().taken_name(*library, replaced);
+    const auto taken = engine.functions().conflicting_function(*library, replaced);
     if (taken) return "ERR Function " + *taken + " already exists";
   }
   return std::nullopt;
@@ -204,7 +204,7 @@ void function_load_command(CommandContext& context) {
   const auto library = context.engine.functions().load(code, replace);
   if (!library) return context.reply.error(library.error().message);
   const std::string& name = (*library)->name;
-  if (const auto taken = context.engine.functions().taken_name(**library, {name})) {
+  if (const auto taken = context.engine.functions().conflicting_function(**library, {name})) {
     return context.reply.error("ERR Function " + *taken + " already exists");
   }
   change_libraries(context, {{name, code}},

@@ -94,9 +94,9 @@ enum class Source : uint8_t { kept, removed };
 // Copies or moves the value of the first key to the second key, and returns whether it did. A large
 // remote value arrives in parts, and this runs once for each.
 bool transfer_value(CommandContext& context, KeyRef& from, Existing existing, Source source) {
-  if (!from.exists) return context.goes_on();  // It may have expired between two parts.
+  if (!from.exists) return context.is_continuation();  // It may have expired between two parts.
   KeyRef to = context.open(1);
-  if (!context.goes_on()) {
+  if (!context.is_continuation()) {
     if (to.exists && existing == Existing::kept) return false;
     if (to.exists) context.space.remove(to);
   }
@@ -116,7 +116,7 @@ bool transfer_value(CommandContext& context, KeyRef& from, Existing existing, So
 // Returns whether the key has its new name, or nothing after writing an error reply.
 std::optional<bool> rename_key(CommandContext& context, Existing existing) {
   KeyRef from = context.open(0);
-  if (!from.exists && !context.goes_on()) {
+  if (!from.exists && !context.is_continuation()) {
     context.reply.error("ERR no such key");
     return std::nullopt;
   }
@@ -287,10 +287,10 @@ constexpr CommandSpec kGenericGenericCommands[] = {
                 "O(N) worst case for collections, where N is the number of nested items. O(1) for "
                 "string values.",
                 "Copies the value of a key to a new key.",
-                {.second_database = &database_in_copy, .gives_value = true}),
+                {.second_database = &database_in_copy, .transfers_value = true}),
     CommandSpec("move", 3, kWrite | kFast | kConstantTime, kMoveKeys, &move_command,
                 "key db:integer", "1.0.0", "O(1)", "Moves a key to another database.",
-                {.second_database = &database_in_move, .gives_value = true}),
+                {.second_database = &database_in_move, .transfers_value = true}),
     CommandSpec("del", -2, kWrite, kKeysRemoved, &del_command, "key*", "1.0.0",
                 "O(N) where N is the number of keys that will be removed. When a key to remove "
                 "holds a value other than a string, the individual complexity for this key is "
@@ -332,11 +332,11 @@ constexpr CommandSpec kGenericGenericCommands[] = {
                 {.tips = kNondeterministicTips, .history = kPttlHistory}),
     CommandSpec("rename", 3, kWrite | kConstantTime, kRenameKeys, &rename_command, "key newkey:key",
                 "1.0.0", "O(1)", "Renames a key and overwrites the destination.",
-                {.history = kRenameHistory, .gives_value = true}),
+                {.history = kRenameHistory, .transfers_value = true}),
     CommandSpec("renamenx", 3, kWrite | kFast | kConstantTime, kRenamenxKeys, &renamenx_command,
                 "key newkey:key", "1.0.0", "O(1)",
                 "Renames a key only when the target key name doesn't exist.",
-                {.history = kRenameHistory, .gives_value = true}),
+                {.history = kRenameHistory, .transfers_value = true}),
     CommandSpec("touch", -2, kReadonly | kFast, kKeysExamined, &touch_command, "key*", "3.2.1",
                 "O(N) where N is the number of keys that will be touched.",
                 "Returns the number of existing keys out of those specified after updating the "

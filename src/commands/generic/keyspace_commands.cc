@@ -154,7 +154,8 @@ void pick_key(ShardEngine& engine, const Scope& scope, ShardEngine::Continuation
   for (unsigned i = 0; i < kTries; ++i) {
     object::Key key;
     const storage::Entry* entry = store.table().sample(scope.db, engine.random().next(), &key);
-    if (entry == nullptr || !entry->live_at(store.now_ms()) || entry->key() == kOwnKey) continue;
+    if (entry == nullptr || !entry->live_at(store.now_ms()) || entry->key() == kReplicaOffsetKey)
+      continue;
     return finish({keys, std::string(entry->key()), {}});
   }
   pick_by_walk(engine, scope, 0, 1, std::move(finish));

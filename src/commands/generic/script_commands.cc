@@ -60,7 +60,7 @@ void note_script_call(ShardEngine& engine, Script& script) {
   request.spec = engine.commands().find(load);
   request.args = load;
   request.no_touch = true;
-  ask_other_nodes(engine, request, nullptr);
+  run_on_other_nodes(engine, request, nullptr);
 }
 
 bool checks_key_count(CommandContext& context, std::string_view error = kNotAnInteger) {
@@ -150,31 +150,31 @@ void fetch_and_run_script(CommandContext& context) {
   const auto copies = std::make_shared<RequestCopies>();
   copies->add(context.request());
   copies->seal();
-  ask_other_nodes(engine, fetch,
-                  [&engine, copies, read_only = context.spec.has(command_flag::kReadonly),
-                   finish = context.defer()](const NodeReplies& replies) mutable {
-                    std::shared_ptr<Script> script;
-                    for (const std::string_view reply : replies) {
-                      ReplyReader reader(reply);
-                      const std::string_view text = reader.bulk();
-                      if (reader.ok())
-                        script = engine.scripts().add(text, Keep::until_evicted).value_or(nullptr);
-                    }
-                    const std::string_view refusal =
-                        script == nullptr ? kNoSuchScript : refusal_of(engine, *script, read_only);
-                    // The reply must be asynchronous, even without other nodes.
-                    if (!refusal.empty()) {
-                      return engine.loop().post([finish = std::move(finish), refusal]() mutable {
-                        finish([&](ReplyWriter& writer) { writer.error(refusal); });
-                      });
-                    }
-                    const auto run =
-                        std::make_shared<ScriptRun>(engine, script, ScriptRun::Caller::waits);
-                    run->start(copies->request(0), read_only);
-                    run->wait(engine.loop(), [finish = std::move(finish)](auto reply) mutable {
-                      finish([&](ReplyWriter& writer) { writer.raw(reply); });
-                    });
-                  });
+  run_on_other_nodes(
+      engine, fetch,
+      [&engine, copies, read_only = context.spec.has(command_flag::kReadonly),
+       finish = context.defer()](const NodeReplies& replies) mutable {
+        std::shared_ptr<Script> script;
+        for (const std::string_view reply : replies) {
+          ReplyReader reader(reply);
+          const std::string_view text = reader.bulk();
+          if (reader.ok())
+            script = engine.scripts().add(text, Keep::until_evicted).value_or(nullptr);
+        }
+        const std::string_view refusal =
+            script == nullptr ? kNoSuchScript : refusal_of(engine, *script, read_only);
+        // The reply must be asynchronous, even without other nodes.
+        if (!refusal.empty()) {
+          return engine.loop().post([finish = std::move(finish), refusal]() mutable {
+            finish([&](ReplyWriter& writer) { writer.error(refusal); });
+          });
+        }
+        const auto run = std::make_shared<ScriptRun>(engine, script, ScriptRun::Caller::waits);
+        run->start(copies->request(0), read_only);
+        run->wait(engine.loop(), [finish = std::move(finish)](auto reply) mutable {
+          finish([&](ReplyWriter& writer) { writer.raw(reply); });
+        });
+      });
 }
 
 // Runs `work` on all shards of this node and, if the command comes from a client, on all other
@@ -195,7 +195,7 @@ void do_everywhere(CommandContext& context, std::function<void(ShardEngine&)> wo
   if (context.slots != nullptr) return here({});
   Request request = context.request();
   request.no_touch = false;  // This overrides CLIENT NO-TOUCH; see note_script_call().
-  ask_other_nodes(context.engine, request, std::move(here));
+  run_on_other_nodes(context.engine, request, std::move(here));
 }
 
 void eval_command(CommandContext& context) {  // and EVAL_RO

@@ -91,7 +91,8 @@ class Patterns {
     const coordinator::SlotLockTable& lock_table = context_.engine.coordinator().lock_table();
     // Access to the sorted key covers its whole slot, except for keys that are locked individually.
     const bool closed = key.slot == sorted_.slot ? lock_table.kept(key) : lock_table.closed(key);
-    const bool here = store.shape().owns(key.slot) && !closed && store.load_here(key).has_value();
+    const bool here =
+        store.shape().owns(key.slot) && !closed && store.load_blocking(key).has_value();
     if (!here) {
       complete_ = false;
       return std::nullopt;
@@ -122,12 +123,12 @@ std::vector<std::string> elements_to_sort(CommandContext& context, const coordin
     return true;
   };
   if (key.type() == ElementType::list) {
-    ListRef(context.space, key).visit_from(0, ListRef::Way::on, add);
+    ListRef(context.space, key).visit_from(0, ListRef::Way::forward, add);
   } else if (key.type() == ElementType::sorted_set) {
     const SortedSetRef set(context.space, key);
     const bool back = options.descending && !options.sorts();
     set.visit_from(back ? set.size() - 1 : 0,
-                   back ? SortedSetRef::Way::back : SortedSetRef::Way::on, add);
+                   back ? SortedSetRef::Way::backward : SortedSetRef::Way::forward, add);
   } else {
     coordinator::CollectionRef(context.space, key, ElementType::set).visit(add);
   }

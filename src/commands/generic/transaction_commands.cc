@@ -59,7 +59,7 @@ void dyn_version_command(CommandContext& context) {
   context.reply.raw(version_reply(version_of(context, context.keys[0])));
 }
 
-void dyn_guest_command(CommandContext& context) {
+void dyn_remote_key_command(CommandContext& context) {
   RemoteKeys::Content content;
   if (same_name(context.args[2], "TYPE")) content.what = RemoteKeys::Content::What::type;
   if (same_name(context.args[2], "PART")) content.what = RemoteKeys::Content::What::part;
@@ -113,7 +113,7 @@ constexpr CommandSpec kTransactionCommands[] = {
         {.doc_flags = doc_flag::kSyscmd}),
     CommandSpec(
         "dyn.guest", -3, command_flag::kReadonly | kNoScript | kSkipSlowlog | kInternal,
-        kKeyExamined, &dyn_guest_command, "key content<value|type|part> from?", "0.1.0",
+        kKeyExamined, &dyn_remote_key_command, "key content<value|type|part> from?", "0.1.0",
         "O(N) where N is the size of what is returned",
         "Returns a copy of the key for a command that runs elsewhere. Sent by commands over "
         "several keys.",

@@ -75,7 +75,7 @@ std::optional<SlotPromises::Response> SlotPromises::decode_response(std::string_
 }
 
 bool SlotPromises::kept(const NodeId& to, uint64_t number, std::span<const uint16_t> slots) const {
-  if (runtime::mutant(runtime::Mutant::promises_unasked)) return true;
+  if (runtime::mutant(runtime::Mutant::promises_not_checked)) return true;
   const auto at = std::ranges::find(parties_, to, &Party::id);
   if (at == parties_.end() || !is_of_this_incarnation(number)) return false;
   const auto party = static_cast<uint16_t>(at - parties_.begin());
@@ -106,7 +106,7 @@ bool SlotPromises::is_of_rival(const object::Change& change, const NodeId& from,
   if (!repairs) return true;
   const auto sender = view_->find(from);
   return sender == cluster::ClusterView::kNobody || sender == view_->coordinator(change.slot) ||
-         !view_->member(sender).answers();
+         !view_->member(sender).responds();
 }
 
 // Ends the promise. A lease on the slot stays valid.

@@ -76,7 +76,7 @@ void ShardCoordinator::release(Waiters& waiters, uint64_t position) {
 void ShardCoordinator::release_waiters() {
   release(journal_waiters_, journaled());
   if (!sync_waiters_.empty()) release(sync_waiters_, store_.journal().synced_position());
-  const uint64_t position = answerable();
+  const uint64_t position = releasable_position();
   while (!deferred_replies_.empty() && deferred_replies_.front().position <= position) {
     deferred_replies_.front().receiver->post(std::move(deferred_replies_.front().task));
     deferred_replies_.pop_front();

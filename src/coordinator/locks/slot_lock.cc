@@ -133,7 +133,7 @@ void SlotLock::release(Visit& visit, bool changed) {
     shard.store().pins().unpin(slot);
     if (visit.kept.empty()) shard.lock_table().release(slot);
   }
-  shard.lock_table().let_go(visit.kept);
+  shard.lock_table().unlock(visit.kept);
   shard.lock_table().depart(stay_);
 }
 

@@ -75,7 +75,7 @@ void SlotLockTable::keep(const KeyIds& keys) {
 }
 
 // The waiters for a key go to the front of their slot's queue, because they arrived first.
-void SlotLockTable::let_go(const KeyIds& keys) {
+void SlotLockTable::unlock(const KeyIds& keys) {
   for (const uint64_t key : keys) {
     const auto at = key_locks_.find(key);
     QUORATE_ASSERT(at != key_locks_.end());
@@ -97,8 +97,8 @@ void SlotLockTable::acquire_all(runtime::Task granted) {
 }
 
 void SlotLockTable::release_all() {
-  QUORATE_ASSERT(all_held_);
-  all_held_ = false;
+  QUORATE_ASSERT(all_locked_);
+  all_locked_ = false;
   grant_arrivals();
 }
 
@@ -132,7 +132,7 @@ void SlotLockTable::grant_waiters(uint16_t slot) {
 void SlotLockTable::grant_arrivals() {
   blocks_all_ = true;
   if (std::exchange(granting_arrivals_, true)) return;
-  while (!all_held_ && !arrivals_.empty()) {
+  while (!all_locked_ && !arrivals_.empty()) {
     auto next = arrivals_.begin();
     if (next->exclusive && inside_ != 0) {
       if (long_inside_ == 0) break;
@@ -140,7 +140,7 @@ void SlotLockTable::grant_arrivals() {
           arrivals_, [](const Waiting& of) { return !of.exclusive && of.stay == Stay::brief; });
       if (next == arrivals_.end()) break;
     }
-    all_held_ = next->exclusive;
+    all_locked_ = next->exclusive;
     runtime::Task task = std::move(next->task);
     arrivals_.erase(next);
     blocks_all_ = should_block_all();

@@ -109,7 +109,7 @@ bool ReadLeaseHolder::may_read(const object::Key& key, uint64_t now_us) {
   Lease* const lease = lease_for(key.slot);
   if (lease == nullptr) return false;
   lease->was_read = true;
-  return (now_us < lease->until_us || runtime::mutant(runtime::Mutant::read_lease_for_ever)) &&
+  return (now_us < lease->until_us || runtime::mutant(runtime::Mutant::read_lease_never_expires)) &&
          lease->held.contains(key.slot) &&
          (!lease->is_pending(key.hash) || runtime::mutant(runtime::Mutant::pending_key_read)) &&
          !parts_.store.damage().is_damaged(key.slot) && !expires_soon(key) &&

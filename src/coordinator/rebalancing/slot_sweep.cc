@@ -78,7 +78,7 @@ void SlotSweep::tick() {
   // Retry the slots that were dropped because of damage and have not been pulled yet.
   for (const auto& [slot, lost] :
        std::vector(store_.damage().all().begin(), store_.damage().all().end())) {
-    if (lost && view_ != nullptr && held_here(slot)) renew_(slot);
+    if (lost && view_ != nullptr && is_replica_of(slot)) renew_(slot);
   }
   apply_settings();
   if (!all_healthy() || !regular_.round.expired()) return regular_.noted.clear();
@@ -103,7 +103,7 @@ void SlotSweep::note_slots() {
        --left) {
     const uint16_t slot = next_slot_of(regular_);
     const storage::SlotClocks& clocks = store_.clocks();
-    const bool wanted = held_here(slot)
+    const bool wanted = is_replica_of(slot)
                             ? has_tombstones(slot, kWorthReading)
                             : store_.core().has_keys(slot) || !clocks.clock(slot).empty();
     if (wanted || store_.damage().is_damaged(slot)) noted.push_back({slot, clocks.clock(slot)});
@@ -140,7 +140,7 @@ void SlotSweep::note_cache_slots() {
   for (; cache_slots_due_ > 0 && cache_.noted.size() < repair::kComparedSlotsMax;
        --cache_slots_due_) {
     const uint16_t slot = next_slot_of(cache_);
-    if (held_here(slot) && !store_.damage().is_damaged(slot) &&
+    if (is_replica_of(slot) && !store_.damage().is_damaged(slot) &&
         has_tombstones(slot, kWorthWalking)) {
       cache_.noted.push_back({slot, store_.clocks().clock(slot)});
     }
@@ -174,7 +174,7 @@ void SlotSweep::send_round(Series& series) {
     // It must be current.
     if (store_.damage().is_damaged(of.slot)) of.clock = store_.clocks().clock(of.slot);
   }
-  const std::string request = encode_compare(slots, actors_, repair::Lacking::asked);
+  const std::string request = encode_compare(slots, actors_, repair::Lacking::responder);
   const auto round = std::make_shared<Round>();
   series.round = round;
   round->of_cache = &series == &cache_;
@@ -205,9 +205,9 @@ void SlotSweep::on_response(const std::shared_ptr<Round>& of, ClusterView::Place
     const uint16_t slot = round.slots[i].slot;
     const Compared result = decoded ? decoded->slots[i] : Compared::more;
     const bool holds = view_->holds(slot, member);
-    const bool harmless = !holds && (result == Compared::nothing || !held_here(slot));
+    const bool harmless = !holds && (result == Compared::nothing || !is_replica_of(slot));
     round.may_sweep[i] = round.may_sweep[i] && (result == Compared::covered || harmless);
-    lacks_hints = lacks_hints || (holds && !held_here(slot) && result != Compared::covered);
+    lacks_hints = lacks_hints || (holds && !is_replica_of(slot) && result != Compared::covered);
     lacking += holds && result != Compared::covered ? 1 : 0;
   }
   round.too_early = round.too_early || (decoded && 2 * lacking > round.slots.size());
@@ -229,7 +229,7 @@ void SlotSweep::keep_slots_with_late_changes(Round& round, const repair::Compare
   for (const repair::SlotClock& of : ahead.slots) {
     const auto at = std::ranges::lower_bound(round.slots, of.slot, {}, &repair::SlotClock::slot);
     if (at == round.slots.end() || at->slot != of.slot) continue;
-    if (!held_here(of.slot) || store_.damage().is_damaged(of.slot)) continue;
+    if (!is_replica_of(of.slot) || store_.damage().is_damaged(of.slot)) continue;
     if (!repair::has_all(store_, of, handles))
       round.may_sweep[static_cast<size_t>(at - round.slots.begin())] = false;
   }
@@ -250,9 +250,9 @@ void SlotSweep::sweep(const std::shared_ptr<Round>& round) {
   if (round->next == round->slots.size() || changed) return;
   const repair::SlotClock& of = round->slots[round->next++];
   const bool damaged = store_.damage().is_damaged(of.slot);
-  if (damaged || !held_here(of.slot)) {
+  if (damaged || !is_replica_of(of.slot)) {
     const bool same = store_.clocks().clock(of.slot) == of.clock;
-    if (held_here(of.slot)) {
+    if (is_replica_of(of.slot)) {
       if (same && !store_.pins().in_use(of.slot)) renew_(of.slot);
     } else if (same) {
       store_.flusher().drop_slot(of.slot);

@@ -48,7 +48,7 @@ void SlotTransfer::set_view(std::shared_ptr<const ClusterView> view) {
 
 bool SlotTransfer::coordinates_stages() const {
   return view_->mover() != ClusterView::kNobody &&
-         view_->member(view_->mover()).conductor == view_->self_id();
+         view_->member(view_->mover()).move_driver == view_->self_id();
 }
 
 // ---- confirming the ring
@@ -140,7 +140,7 @@ std::vector<NodeId> SlotTransfer::sources_of(uint16_t slot) const {
   std::vector<NodeId> sources;
   for (const ClusterView::Place place : holders(slot)) {
     const ClusterView::Node& node = view_->member(place);
-    if (node.answers()) sources.push_back(node.id);
+    if (node.responds()) sources.push_back(node.id);
   }
   if (sources.empty()) return sources;
   std::ranges::rotate(sources, sources.begin() + slot % std::ssize(sources));

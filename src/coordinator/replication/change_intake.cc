@@ -60,7 +60,7 @@ class ChangeChunk {
 
 struct ChangeIntake::Flush {
   ChangeSender from;
-  std::shared_ptr<object::KeptChange> kept;
+  std::shared_ptr<object::OwnedChange> kept;
   ShardCoordinator::Run done;
 };
 
@@ -128,10 +128,10 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
     if (ready && !intake_.must_wait(change, from_))
       return keep_first_error(intake_.apply(from_, change, key.hash));
     ++missing_;
-    apply_later(std::make_shared<object::KeptChange>(change));
+    apply_later(std::make_shared<object::OwnedChange>(change));
   }
 
-  void apply_later(const std::shared_ptr<object::KeptChange>& kept) {
+  void apply_later(const std::shared_ptr<object::OwnedChange>& kept) {
     intake_.coordinator_.when_ready(
         key_of(kept->change), [self = shared_from_this(), kept](const runtime::Status& status) {
           const object::Change& change = kept->change;
@@ -149,18 +149,18 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
       return keep_first_error(intake_.apply(from_, change, 0));
     }
     ++missing_;
-    auto kept = std::make_shared<object::KeptChange>(change);
+    auto kept = std::make_shared<object::OwnedChange>(change);
     if (!waits) return queue_flush(kept);
     wait(kept, [self = shared_from_this(), kept] { self->queue_flush(kept); });
   }
 
-  void queue_flush(const std::shared_ptr<object::KeptChange>& kept) {
+  void queue_flush(const std::shared_ptr<object::OwnedChange>& kept) {
     intake_.queue_flush({from_, kept, [self = shared_from_this()](const runtime::Status& status) {
                            self->one_done(status);
                          }});
   }
 
-  void wait(const std::shared_ptr<object::KeptChange>& kept, runtime::Task resume) {
+  void wait(const std::shared_ptr<object::OwnedChange>& kept, runtime::Task resume) {
     intake_.waiting_.push_back({from_, kept, std::move(resume)});
   }
 

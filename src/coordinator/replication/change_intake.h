@@ -45,7 +45,7 @@ class ChangeIntake {
   struct Flush;
   struct Waiting {
     ChangeSender from;
-    std::shared_ptr<object::KeptChange> kept;
+    std::shared_ptr<object::OwnedChange> kept;
     runtime::Task resume;
   };
 

@@ -144,7 +144,7 @@ void WriteQuorumTracker::time_out(Turn& turn) {
   turn.quorums.clear();
   ++turns_timed_out_;
   last_timed_out_ = last_turn();
-  if (runtime::mutant(runtime::Mutant::copied_when_given_up)) return;
+  if (runtime::mutant(runtime::Mutant::committed_when_timed_out)) return;
   // Thousands of turns may time out at once, so adjacent ones share a range.
   if (!timed_out_.empty() && timed_out_.back().end == turn.begin) {
     timed_out_.back().end = turn.end;

@@ -79,12 +79,12 @@ std::string_view KeySpace::text(const storage::EntryState& state, std::string& s
   return {};
 }
 
-void KeySpace::tell_of_changes(KeyListener& listener) {
+void KeySpace::add_listener(KeyListener& listener) {
   store_.subscribe(storage::StoreEvent::loss, *this);
   listeners_.push_back(&listener);
 }
 
-void KeySpace::stop_telling(KeyListener& listener) {
+void KeySpace::remove_listener(KeyListener& listener) {
   std::erase(listeners_, &listener);
   if (listeners_.empty()) store_.unsubscribe(storage::StoreEvent::loss, *this);
 }
@@ -97,20 +97,20 @@ void KeySpace::put(KeyRef& ref, std::string_view payload, uint64_t expiry_ms, Fo
   note_if_new(ref);
   ref.entry = store_.put(ref.key, ref.entry, {form, expiry_ms, payload});
   ref.exists = true;
-  tell(ref.key);
+  notify(ref.key);
 }
 
 void KeySpace::remove(KeyRef& ref) {
   assert(ref.exists);
   store_.remove(ref.key, ref.entry);
   refresh(ref, store_.find(ref.key));  // perhaps a tombstone
-  tell(ref.key);
+  notify(ref.key);
 }
 
 void KeySpace::set_expiry(KeyRef& ref, uint64_t expiry_ms) {
   assert(ref.exists);
   refresh(ref, store_.set_expiry(ref.key, ref.entry, expiry_ms));
-  tell(ref.key);
+  notify(ref.key);
 }
 
 void KeySpace::copy(const KeyRef& from, KeyRef& to) {
@@ -123,7 +123,7 @@ void KeySpace::copy(const KeyRef& from, KeyRef& to) {
       elements(from).is_simple()) {
     note_if_new(to);
     refresh(to, store_.collections().put_copy(to.key, to.entry, elements(from), expiry_ms));
-    return tell(to.key);
+    return notify(to.key);
   }
   visit(from, [&](const storage::ElementView& element) {
     const uint64_t own_expiry_ms = element.state.expiry_ms;
@@ -148,8 +148,8 @@ void KeySpace::rename(KeyRef& from, KeyRef& to) {
   }
   refresh(to, renamed);
   refresh(from, store_.find(from.key));
-  tell(to.key);
-  tell(from.key);
+  notify(to.key);
+  notify(from.key);
 }
 
 object::Object KeySpace::object(const KeyRef& ref) const {
@@ -192,14 +192,14 @@ void KeySpace::put_beside(KeyRef& ref, std::string_view payload, uint64_t expiry
   ref.entry =
       store_.objects().put_beside(ref.key, ref.entry, {Form::raw, expiry_ms, payload}, seen);
   ref.exists = ref.entry->live_at(due_ms());
-  tell(ref.key);
+  notify(ref.key);
 }
 
 void KeySpace::remove_seen(KeyRef& ref, const object::CausalContext& seen) {
   join_unless_seen(ref, seen);
   ref.entry = store_.objects().remove_seen(ref.key, ref.entry, seen);
   ref.exists = ref.entry != nullptr && ref.entry->live_at(due_ms());
-  tell(ref.key);
+  notify(ref.key);
 }
 
 KeySpace::Sum KeySpace::increment(KeyRef& ref, int64_t amount, std::string_view element) {
@@ -213,7 +213,7 @@ KeySpace::Sum KeySpace::increment(KeyRef& ref, int64_t amount, std::string_view 
     const auto after = store_.increment(ref.key, ref.entry, amount, element);
     if (!after) return after;
     refresh(ref, store_.find(ref.key));
-    tell(ref.key);
+    notify(ref.key);
     return after;
   }
   std::optional<storage::EntryState> before;
@@ -239,7 +239,7 @@ KeySpace::Sum KeySpace::increment(KeyRef& ref, int64_t amount, std::string_view 
       counts ? total.bytes() : std::string_view(digits.data(), end)};
   refresh(ref, element.empty() ? store_.put(ref.key, ref.entry, value)
                                : store_.put_element(ref.key, ref.entry, element, value));
-  tell(ref.key);
+  notify(ref.key);
   return after;
 }
 
@@ -291,7 +291,7 @@ std::optional<storage::EntryState> KeySpace::element(const KeyRef& ref, std::str
 void KeySpace::put_element(KeyRef& ref, std::string_view id, std::string_view payload,
                            uint64_t expiry_ms) {
   note_element(ref, id, payload, expiry_ms);
-  tell(ref.key);
+  notify(ref.key);
 }
 
 void KeySpace::note_element(KeyRef& ref, std::string_view id, std::string_view payload,
@@ -302,7 +302,7 @@ void KeySpace::note_element(KeyRef& ref, std::string_view id, std::string_view p
 
 void KeySpace::remove_element(KeyRef& ref, std::string_view id) {
   forget_element(ref, id);
-  tell(ref.key);
+  notify(ref.key);
 }
 
 bool KeySpace::keeps_rest(const KeyRef& ref, size_t gone) const {
@@ -322,7 +322,7 @@ void KeySpace::keep_elements(KeyRef& ref, const std::vector<std::string>& ids) {
     rest.set(storage::Collection::kExpiryId, *expiry);
   }
   refresh(ref, store_.collections().put_copy(ref.key, ref.entry, rest, ref.expiry_ms()));
-  tell(ref.key);
+  notify(ref.key);
 }
 
 void KeySpace::remove_run(KeyRef& ref, size_t first, size_t count) {
@@ -333,7 +333,7 @@ void KeySpace::remove_run(KeyRef& ref, size_t first, size_t count) {
     storage::ElementPlace place = tree.place_at(from);
     do {
       ids.emplace_back(place.element().id);
-    } while (++from < to && tree.move(place, storage::ElementTree::Way::on));
+    } while (++from < to && tree.move(place, storage::ElementTree::Way::forward));
   };
   if (keeps_rest(ref, count)) {
     collect(0, first);

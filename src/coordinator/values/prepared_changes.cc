@@ -61,7 +61,7 @@ void PreparedChanges::changed(const object::Change& change) {
   changes_.emplace_back(change);
 }
 
-void PreparedChanges::given_back(const object::Key& key, storage::OwnedEntry entry) {
+void PreparedChanges::rolled_back(const object::Key& key, storage::OwnedEntry entry) {
   const auto at = keys_.find(key.hash + key.db);
   // The entry has none of the changes.
   if (at == keys_.end() || at->second.step != steps_) return;

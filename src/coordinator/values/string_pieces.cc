@@ -24,7 +24,7 @@ std::string_view KeySpace::join_pieces(const storage::Collection& pieces, uint64
   size_t rank = tree.rank_of(tree.place_of(PieceId(from / kStringPieceBytes).view()));
   storage::ElementPlace place = tree.place_at(rank);
   std::string scratch;
-  for (; rank < pieces.size(); ++rank, tree.move(place, storage::ElementTree::Way::on)) {
+  for (; rank < pieces.size(); ++rank, tree.move(place, storage::ElementTree::Way::forward)) {
     const storage::ElementView piece = place.element();
     const uint64_t begin = PieceId::number_in(piece.id) * kStringPieceBytes;
     if (begin >= end) break;

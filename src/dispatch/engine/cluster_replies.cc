@@ -129,36 +129,36 @@ std::string nodes_text(const ClusterView& view, const std::string& own_ip, bool 
 
 }  // namespace
 
-ClusterReplies::Text ClusterReplies::slots(const Asker& asker) const {
-  return cached(Kind::slots, asker);
+ClusterReplies::Text ClusterReplies::slots(const Requester& requester) const {
+  return cached(Kind::slots, requester);
 }
 
-ClusterReplies::Text ClusterReplies::shards(const Asker& asker) const {
-  return cached(Kind::shards, asker);
+ClusterReplies::Text ClusterReplies::shards(const Requester& requester) const {
+  return cached(Kind::shards, requester);
 }
 
-ClusterReplies::Text ClusterReplies::nodes(const Asker& asker) const {
-  return cached(Kind::nodes, asker);
+ClusterReplies::Text ClusterReplies::nodes(const Requester& requester) const {
+  return cached(Kind::nodes, requester);
 }
 
-ClusterReplies::Text ClusterReplies::cached(Kind kind, const Asker& asker) const {
+ClusterReplies::Text ClusterReplies::cached(Kind kind, const Requester& requester) const {
   const MemberPlace self = view_->self();
   const bool ip_unknown = self != ClusterView::kNobody && view_->member(self).address.ip.empty();
-  const std::string ip(ip_unknown ? asker.own_ip : std::string_view());
+  const std::string ip(ip_unknown ? requester.own_ip : std::string_view());
   const std::scoped_lock lock(mutex_);
-  Text& text = texts_[{kind, asker.resp3, asker.tls, ip}];
+  Text& text = texts_[{kind, requester.resp3, requester.tls, ip}];
   if (text) return text;
   OutputBuffer buffer;
-  ReplyWriter reply(buffer, asker.resp3 ? 3 : 2);
+  ReplyWriter reply(buffer, requester.resp3 ? 3 : 2);
   switch (kind) {
     case Kind::slots:
-      write_slots(reply, *view_, ip, asker.tls);
+      write_slots(reply, *view_, ip, requester.tls);
       break;
     case Kind::shards:
       write_shards(reply, *view_, ip);
       break;
     case Kind::nodes:
-      reply.verbatim("txt", nodes_text(*view_, ip, asker.tls));
+      reply.verbatim("txt", nodes_text(*view_, ip, requester.tls));
       break;
   }
   text = std::make_shared<const std::string>(buffer.view());

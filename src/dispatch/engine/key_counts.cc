@@ -7,7 +7,7 @@ namespace quorate::redis {
 namespace {
 
 bool counts_own_key(const storage::ShardStore& store, uint16_t db, const object::SlotSet* slots) {
-  const object::Key own = object::Key::of(kOwnKey, db, store.shape().hash_seed);
+  const object::Key own = object::Key::of(kReplicaOffsetKey, db, store.shape().hash_seed);
   const bool here = store.shape().owns(own.slot) && (slots == nullptr || slots->contains(own.slot));
   return here && storage::is_visible(store.find(own));
 }

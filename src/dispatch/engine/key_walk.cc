@@ -90,7 +90,7 @@ void KeyWalk::walk_resident(uint16_t slot, size_t& budget) {
 }
 
 void KeyWalk::visit_key(Position position, std::string_view name, storage::ElementType type) {
-  if (name == kOwnKey) [[unlikely]]
+  if (name == kReplicaOffsetKey) [[unlikely]]
     return;
   ++visited_;
   visit_(position, name, type);

@@ -46,7 +46,7 @@ RemoteKeys::RemoteKeys(const Request& request,
   host_ = place_of(request.keys[host]);
   for (size_t i = 0; i < keys_.size(); ++i) {
     RemoteKey& remote = keys_[i];
-    if (request.spec->gives_value && i == 0) {
+    if (request.spec->transfers_value && i == 0) {
       remote.away = from_.empty() ? Away::first_part : Away::later_part;
       remote.what = Content::What::part;
       continue;
@@ -57,7 +57,7 @@ RemoteKeys::RemoteKeys(const Request& request,
   }
 }
 
-std::vector<std::string_view> RemoteKeys::question(size_t i, std::string_view name) const {
+std::vector<std::string_view> RemoteKeys::fetch_args(size_t i, std::string_view name) const {
   constexpr std::string_view kWhat[] = {"value", "type", "part"};
   return {"dyn.guest", name, kWhat[static_cast<size_t>(keys_[i].what)], from_};
 }
@@ -172,7 +172,7 @@ void RemoteKeys::give_part(const coordinator::KeyRef& from, coordinator::KeyRef&
                    if (!is_due(expiry_ms)) space.note_element(to, id, value, expiry_ms);
                  });
   if (to.exists && to.expiry_ms() != key_expiry_ms) space.set_expiry(to, key_expiry_ms);
-  if (!goes_on()) space.tell(to.key);
+  if (!is_continuation()) space.notify(to.key);
 }
 
 // ---- encoding for other nodes
@@ -220,7 +220,9 @@ bool CommandContext::is_away(size_t i) const {
   return remote_keys != nullptr && remote_keys->away(i);
 }
 
-bool CommandContext::goes_on() const { return remote_keys != nullptr && remote_keys->goes_on(); }
+bool CommandContext::is_continuation() const {
+  return remote_keys != nullptr && remote_keys->is_continuation();
+}
 
 CommandContext::Part CommandContext::give_part(const coordinator::KeyRef& from,
                                                coordinator::KeyRef& to) {
@@ -235,7 +237,7 @@ void CommandContext::then(std::vector<std::string> request) {
 Request CommandContext::request() const {
   Request request{&spec,    args, keys,   db,           reply.resp3() ? 3 : 2,
                   no_touch, {},   origin, restricted_as};
-  request.hold = hold;
+  request.cluster_lock = cluster_lock;
   request.may_exceed_memory = request.by_internal_client = client != nullptr && client->is_internal;
   return request;
 }

@@ -31,8 +31,9 @@ void ReplicationRole::observe(const Request& request) {
   // For the master's commands an expired key still exists, even for those that only read it.
   if (replica_) engine_.store().removals().hide_expired(!writes && !request.may_exceed_memory);
   // A client's write may arrive from a node that has learned of the promotion before this one.
-  const bool replicated = replica_ ? request.may_exceed_memory
-                                   : request.keys.size() == 1 && request.keys[0].name == kOwnKey;
+  const bool replicated =
+      replica_ ? request.may_exceed_memory
+               : request.keys.size() == 1 && request.keys[0].name == kReplicaOffsetKey;
   if (!writes || replicated) return;
   written_ = true;
   check_promotion();

@@ -20,7 +20,7 @@ class RequestBatch {
     size_t first_arg, args, first_key, keys;
     size_t input_end;  // the offset of the request's end in its session's input
     bool bad_keys;     // The keys cannot be determined from the arguments.
-    bool at_hand;      // It may run on this shard now, and its keys are being prefetched.
+    bool prefetched;   // It may run on this shard now, and its keys are being prefetched.
   };
 
   void clear() {

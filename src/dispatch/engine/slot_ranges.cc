@@ -31,7 +31,7 @@ bool sees_quorum(const ClusterView& view) {
 }
 
 bool is_cut_off(const ClusterView& view) {
-  const auto answering = std::ranges::count_if(view.members(), &ClusterView::Node::answers);
+  const auto answering = std::ranges::count_if(view.members(), &ClusterView::Node::responds);
   return !sees_quorum(view) && 2 * static_cast<size_t>(answering) < view.members().size();
 }
 

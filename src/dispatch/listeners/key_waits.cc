@@ -20,7 +20,7 @@ void KeyWaits::add(const object::Key& key, storage::ElementType type, uint64_t s
   const Place place{type, {since_ms, next_number_++}};
   waited.queue.emplace(place, Waiter{id, std::move(wake)});
   waited.by_id.emplace(id, place);
-  if (waiters_++ == 0) space_.tell_of_changes(*this);
+  if (waiters_++ == 0) space_.add_listener(*this);
   // A stream's waiter checks the key itself after this call, and its read consumes nothing.
   if (consumes_elements(type) && space_.store().find(key) != nullptr) mark({key.db, key.name});
 }
@@ -42,7 +42,7 @@ void KeyWaits::erase(Keys::iterator at, Place place) {
   waited.by_id.erase({waiter->second.id, place});
   waited.queue.erase(waiter);
   if (waited.queue.empty()) waited_.erase(at);
-  if (--waiters_ == 0) space_.stop_telling(*this);
+  if (--waiters_ == 0) space_.remove_listener(*this);
 }
 
 void KeyWaits::mark(const NameView& name) {
@@ -125,14 +125,14 @@ void KeyWaits::serve(const Name& name) {
     const Place place = next->first;
     last = place.order;
     const Wake wake = next->second.wake;
-    const Took took = wake();
+    const WakeResult took = wake();
     at = waited_.find(name);
-    if (at == waited_.end() || (took != Took::later && took != Took::many)) continue;
+    if (at == waited_.end() || (took != WakeResult::later && took != WakeResult::many)) continue;
     // In a cluster a waiter of this shard may have popped already.
     const bool comes = consumes_elements(place.type) && !at->second.modified;
     if (comes) promise(name, at->second);
     erase(at, place);
-    if (comes && took == Took::many) {
+    if (comes && took == WakeResult::many) {
       std::erase(changed_, name);
       return;
     }

@@ -128,7 +128,7 @@ void PeerKeyWaits::add_waiter(const object::NodeId& from, const WaitRequest& req
       waits.wake(kept->first.key);
       waits.serve();
     });
-    return KeyWaits::Took::later;
+    return KeyWaits::WakeResult::later;
   });
   engine_.run_after(kWaitUs, [kept, &waits] { waits.remove(kept->first.key, kept->first.id); });
 }

@@ -192,7 +192,7 @@ void Tracking::send_invalidation(uint64_t client, Names names) {
   ++state->tracking->invalidations;
   const uint64_t to = state->tracking->redirect;
   if (to == 0) return push_invalidation(engine_, *state, names, false);
-  ShardEngine& there = engine_.engine(state->tracking->redirect_home);
+  ShardEngine& there = engine_.engine(state->tracking->redirect_shard);
   if (&there == &engine_) {
     if (!send_redirected(to, names)) redirect_broken(client);
     return;

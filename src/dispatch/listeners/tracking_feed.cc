@@ -79,7 +79,7 @@ void TrackingFeed::listen() {
   const bool wanted = has_shards_ || !nodes_.empty();
   if (wanted == std::exchange(listening_, wanted)) return;
   coordinator::KeySpace& keys = engine_.coordinator().keys();
-  wanted ? keys.tell_of_changes(*this) : keys.stop_telling(*this);
+  wanted ? keys.add_listener(*this) : keys.remove_listener(*this);
 }
 
 // ---- changes

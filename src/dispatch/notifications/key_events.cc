@@ -139,7 +139,7 @@ void KeyEvents::apply(const std::string& classes) {
   follows_absence_ = is_enabled('n') || is_enabled('m');
   if (before == !classes_.empty()) return;
   coordinator::KeySpace& keys = engine_.coordinator().keys();
-  before ? keys.stop_telling(*this) : keys.tell_of_changes(*this);
+  before ? keys.remove_listener(*this) : keys.add_listener(*this);
 }
 
 void KeyEvents::run(CommandContext& context) {
@@ -159,9 +159,9 @@ void KeyEvents::run(CommandContext& context) {
   for (Changed& of : absent) {
     of.key.name = of.name;
     if (reads) {
-      tell(of, "keymiss", 'm');
+      notify(of, "keymiss", 'm');
     } else if (exists(of.key)) {
-      tell(of, "new", 'n');
+      notify(of, "new", 'n');
     }
   }
 }
@@ -174,7 +174,7 @@ void KeyEvents::changed(const object::Key& key) {
   changed_.back().key.name = {};
 }
 
-void KeyEvents::tell(const CommandSpec& spec, Args args) {
+void KeyEvents::notify(const CommandSpec& spec, Args args) {
   std::vector<Changed> changed = std::exchange(changed_, {});
   if (spec.full_name == "dyn.restore" && !same_name(args[4], "LAST")) return;
   // RENAME and MOVE create the new key first, but the old key's event must come first.
@@ -191,17 +191,17 @@ void KeyEvents::tell(const CommandSpec& spec, Args args) {
     const bool removed_by_expiry = !now.exists && event == "expire";
     const bool persists = now.exists && event == "expire" && now.expiry_ms() == 0;  // GETEX
     if (persists) {
-      tell(of, "persist", 'g');
+      notify(of, "persist", 'g');
       continue;
     }
     const bool stored_nothing = !now.exists && event.ends_with("store");
     if (!removed_by_expiry && !stored_nothing)
-      tell(of, event, is_of_any_type(event) ? 'g' : class_of(spec));
-    if (!now.exists && !is_removal(event)) tell(of, "del", 'g');
-    if (!of.also.empty()) tell(of, of.also, class_of(spec));
+      notify(of, event, is_of_any_type(event) ? 'g' : class_of(spec));
+    if (!now.exists && !is_removal(event)) notify(of, "del", 'g');
+    if (!of.also.empty()) notify(of, of.also, class_of(spec));
     const bool sets_expiry = event == "set" && now.exists && now.expiry_ms() != 0;
     const auto keeps = [](std::string_view word) { return same_name(word, "KEEPTTL"); };
-    if (sets_expiry && std::ranges::none_of(args.subspan(2), keeps)) tell(of, "expire", 'g');
+    if (sets_expiry && std::ranges::none_of(args.subspan(2), keeps)) notify(of, "expire", 'g');
   }
 }
 
@@ -209,15 +209,15 @@ void KeyEvents::lost(const object::Key& key, storage::Loss loss) {
   using Loss = storage::Loss;
   const char event_class = loss == Loss::expired ? 'x' : loss == Loss::evicted ? 'e' : 'h';
   if (!is_enabled(event_class)) return;
-  tell({key, std::string(key.name)},
-       loss == Loss::expired   ? "expired"
-       : loss == Loss::evicted ? "evicted"
-                               : "hexpired",
-       event_class);
+  notify({key, std::string(key.name)},
+         loss == Loss::expired   ? "expired"
+         : loss == Loss::evicted ? "evicted"
+                                 : "hexpired",
+         event_class);
   engine_.loop().post([&subscriptions = engine_.subscriptions()] { subscriptions.deliver(); });
 }
 
-void KeyEvents::tell(const Changed& of, std::string_view event, char event_class) {
+void KeyEvents::notify(const Changed& of, std::string_view event, char event_class) {
   if (!is_enabled(event_class)) return;
   const std::string db = std::to_string(engine_.databases().shown(of.key.db));
   if (is_enabled('K')) publish("__keyspace@" + db + "__:" + of.name, event);
@@ -229,7 +229,7 @@ void KeyEvents::publish(const std::string& channel, std::string_view message) {
   // With redirects, clients subscribe on every node themselves.
   if (engine_.settings().redirects) return;
   const std::string_view request[] = {"publish", channel, message};
-  tell_other_nodes(engine_, request);
+  broadcast_to_other_nodes(engine_, request);
 }
 
 }  // namespace quorate::redis

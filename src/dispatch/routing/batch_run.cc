@@ -80,7 +80,7 @@ void BatchRun::start_locked(runtime::Executor& receiver, runtime::Task ended) {
 void BatchRun::run_locked() {
   seal();
   parts_ = size();
-  for (size_t i = 0; i < size(); ++i) run(i, load_here(request(i)));
+  for (size_t i = 0; i < size(); ++i) run(i, load_blocking(request(i)));
 }
 
 void BatchRun::read_replies(object::ByteReader& in) {
@@ -98,10 +98,10 @@ void BatchRun::fail_all(std::string_view text) {
 
 // Loads cold keys synchronously. That is needed only for a transaction that did not declare its
 // keys; declared keys are already in memory.
-runtime::Status BatchRun::load_here(const Request& request) {
+runtime::Status BatchRun::load_blocking(const Request& request) {
   for (const object::Key& key : request.keys) {
     if (!engine_.store().shape().owns(key.slot)) continue;
-    if (auto loaded = engine_.store().load_here(key); !loaded) return loaded;
+    if (auto loaded = engine_.store().load_blocking(key); !loaded) return loaded;
   }
   return {};
 }
@@ -185,7 +185,7 @@ void BatchRun::run(size_t i, const runtime::Status& status) {
     if (!status) {
       // An error with a code comes from reading the disk; any other is the reply's whole text.
       const runtime::Error& error = status.error();
-      return reply.error(error.code != 0 ? unread_text(error) : error.message);
+      return reply.error(error.code != 0 ? load_error_text(error) : error.message);
     }
     const bool full = (i < parts_ && part_bytes_ > reply_bytes_max(engine_)) ||
                       (charge_.budget() != nullptr && charge_.budget()->is_exceeded());
@@ -199,7 +199,7 @@ void BatchRun::run(size_t i, const runtime::Status& status) {
 // ---- in a cluster
 
 void BatchRun::start_in_cluster() {
-  engine_.shard_cluster()->admission().requests_came();
+  engine_.shard_cluster()->admission().on_requests_arrived();
   resolved_ = std::min(engine_.store().journal().written_position(),
                        engine_.shard_cluster()->replicator().pending_from());
   link_requests_of_keys();
@@ -294,8 +294,8 @@ void BatchRun::run_chain(size_t first, const runtime::Status& status, Need admit
   if (std::exchange(deferred_, kNone) != kNone) return;
   if (cluster.replicator().changes_made() != changes) return end_chain(first);
   const auto is_unproved = [&](const object::Key& key) {
-    return admission.has_everything(key, Certainty::to_change) &&
-           !admission.has_everything(key, Certainty::to_read);
+    return admission.is_current(key, Certainty::to_change) &&
+           !admission.is_current(key, Certainty::to_read);
   };
   if (status && admitted == Need::change && std::ranges::any_of(keys, is_unproved)) {
     replies_.truncate(written);
@@ -303,7 +303,7 @@ void BatchRun::run_chain(size_t first, const runtime::Status& status, Need admit
     return await_admission(first, Need::read_and_change);
   }
   const bool uncommitted = std::ranges::any_of(
-      keys, [&](const object::Key& key) { return admission.shows_uncopied(key); });
+      keys, [&](const object::Key& key) { return admission.shows_uncommitted(key); });
   for (size_t i = first; uncommitted && in_chain(i, first); i = next_of_key(i)) {
     states_[i].read_uncommitted = true;
   }

@@ -25,7 +25,7 @@ CommandRunner::CommandRunner(ShardEngine& engine, Notifier& notifier)
 bool CommandRunner::refuses_write(const Request& request, ReplyWriter& reply) {
   const CommandSpec& spec = *request.spec;
   // A command that has begun to write must be completed.
-  if (request.remote_keys != nullptr && request.remote_keys->goes_on()) return false;
+  if (request.remote_keys != nullptr && request.remote_keys->is_continuation()) return false;
   const std::string& reason = store_.write_refusal();
   const auto too_long = [](const object::Key& key) {
     return key.name.size() >= storage::Entry::kKeyBytesMax;
@@ -72,7 +72,7 @@ void CommandRunner::run(const Request& request, OutputBuffer& out, ClientState* 
                          request.remote_keys,
                          request.origin,
                          request.restricted_as,
-                         request.hold};
+                         request.cluster_lock};
   const unsigned weight = request.by_internal_client ? 0 : times_.weight(spec, request.args.size());
   const uint64_t began_us = weight == 0 ? 0 : times_.now_us();
   ++depth_;
@@ -102,7 +102,7 @@ void CommandRunner::run(const Request& request, OutputBuffer& out, ClientState* 
 
 void CommandRunner::end_running(const Request& request) {
   --depth_;
-  if (keys_.has_told()) [[unlikely]]
+  if (keys_.has_notified()) [[unlikely]]
     notify_listeners(request);
   if (depth_ != 0) return;
   if (key_waits_.ready() && !store_.preparer().is_preparing()) [[unlikely]]
@@ -118,7 +118,7 @@ void CommandRunner::notify_listeners(const Request& request) {
   if (feed.pending()) {
     store_.preparer().is_preparing() ? feed.forget() : feed.command_ended(request.origin);
   }
-  keys_.forget_told();
+  keys_.clear_notified();
 }
 
 }  // namespace quorate::redis

@@ -22,8 +22,9 @@ struct Gathering {
 
 }  // namespace
 
-void ask_other_nodes(ShardEngine& engine, const Request& request,
-                     std::move_only_function<void(const NodeReplies&)> done, uint64_t timeout_us) {
+void run_on_other_nodes(ShardEngine& engine, const Request& request,
+                        std::move_only_function<void(const NodeReplies&)> done,
+                        uint64_t timeout_us) {
   const auto gathering = std::make_shared<Gathering>();
   gathering->done = std::move(done);
   if (!engine.clustered()) return;
@@ -40,12 +41,12 @@ void ask_other_nodes(ShardEngine& engine, const Request& request,
   }
 }
 
-void tell_other_nodes(ShardEngine& engine, Args args) {
+void broadcast_to_other_nodes(ShardEngine& engine, Args args) {
   if (!engine.clustered()) return;
   Request request;
   request.spec = engine.commands().find(args);
   request.args = args;
-  ask_other_nodes(engine, request, nullptr);
+  run_on_other_nodes(engine, request, nullptr);
 }
 
 void change_texts(CommandContext& context, cluster::TextKind kind, TextChange change,
@@ -61,7 +62,7 @@ void change_texts(CommandContext& context, cluster::TextKind kind, TextChange ch
     change_texts_here(engine, kind, std::move(change), std::move(changed));
   };
   if (context.slots != nullptr || !context.spec.everywhere) return here({});
-  ask_other_nodes(context.engine, context.request(), std::move(here));
+  run_on_other_nodes(context.engine, context.request(), std::move(here));
 }
 
 void serve_node_requests(ShardEngine& engine, cluster::PeerCalls& calls) {

@@ -69,7 +69,7 @@ class Loading final : public ScriptServer {
   const char* check_permission(lua_State* /*lua*/) override {
     return "ERR redis.acl_check_cmd can only be called from a running function";
   }
-  const char* look() override {
+  const char* poll() override {
     return times_.now_us() < until_us_ ? nullptr : "ERR FUNCTION LOAD timeout";
   }
 
@@ -115,7 +115,7 @@ runtime::Result<std::shared_ptr<const FunctionLibrary>> FunctionLibraries::run(
   return library;
 }
 
-std::optional<std::string> FunctionLibraries::taken_name(
+std::optional<std::string> FunctionLibraries::conflicting_function(
     const FunctionLibrary& library, const std::set<std::string>& replaced) const {
   for (const auto& [name, other] : libraries_) {
     if (replaced.contains(name)) continue;

@@ -227,7 +227,7 @@ void poll_hook(lua_State* lua, lua_Debug* /*place*/) { poll_server(lua); }
 }  // namespace
 
 void poll_server(lua_State* lua) {
-  const char* const why = state_of(lua).server().look();
+  const char* const why = state_of(lua).server().poll();
   if (why == nullptr) return;
   // If the script catches this error, the hook raises it again on the next line.
   lua_sethook(lua, &poll_hook, kEndsAnyway, 0);

@@ -233,12 +233,12 @@ void BlockingPop::on_filled(size_t i) {
 }
 
 // BLMPOP and BZMPOP may take many elements.
-KeyWaits::Took BlockingPop::deferred_result() const {
+KeyWaits::WakeResult BlockingPop::deferred_result() const {
   const bool many = !reads_streams() && spec().keys[0].find == KeySpec::Find::keynum;
-  return many ? KeyWaits::Took::many : KeyWaits::Took::later;
+  return many ? KeyWaits::WakeResult::many : KeyWaits::WakeResult::later;
 }
 
-KeyWaits::Took BlockingPop::pop_here(size_t i) {
+KeyWaits::WakeResult BlockingPop::pop_here(size_t i) {
   const SingleKeyPop part(request(), i, keys_[i].from);
   const bool now =
       !trying_ && !engine_.clustered() && engine_.coordinator().ready(part.request().keys);
@@ -250,10 +250,10 @@ KeyWaits::Took BlockingPop::pop_here(size_t i) {
   session_.run_here(part.request(), reply);
   if (has_nothing(i, reply.view())) {
     engine_.statistics().uncount_call(spec());
-    return KeyWaits::Took::nothing;
+    return KeyWaits::WakeResult::nothing;
   }
   end(reply.view());
-  return KeyWaits::Took::elements;
+  return KeyWaits::WakeResult::elements;
 }
 
 Destination BlockingPop::owner_of(size_t i) const {

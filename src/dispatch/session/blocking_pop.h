@@ -71,8 +71,8 @@ class BlockingPop : public std::enable_shared_from_this<BlockingPop> {
   std::string join_replies(const KeyIndexList& keys, const std::vector<std::string>& replies);
   bool has_nothing(size_t i, std::string_view reply);
   void on_filled(size_t i);
-  KeyWaits::Took deferred_result() const;
-  KeyWaits::Took pop_here(size_t i);
+  KeyWaits::WakeResult deferred_result() const;
+  KeyWaits::WakeResult pop_here(size_t i);
   Destination owner_of(size_t i) const;
   void wait_for(size_t i);
   void wait_elsewhere(size_t i, const Destination& at);

@@ -86,7 +86,7 @@ void CommandFeed::replied(std::string_view reply) {
 
 void CommandFeed::refused(std::string_view error) {
   RequestParser parser;
-  const Args command = answered_request(parser);
+  const Args command = replied_request(parser);
   const CommandSpec* const spec = commands_.find(command);
   std::string text(command[0]);
   KeyIndexes keys;

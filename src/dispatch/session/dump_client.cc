@@ -49,7 +49,7 @@ class DumpSaver final : public LocalClient {
     request({"CLIENT", "NO-TOUCH", "ON"});
     whom == DumpFor::tool ? request({"FUNCTION", "DUMP"})
                           : request({"DYN.QUORUM", "R", "1", "W", "1"});
-    check_piece_support(engine, [this, back = way_back()](bool supported) {
+    check_piece_support(engine, [this, back = loop_poster()](bool supported) {
       back([this, supported] {
         in_pieces_ = supported;
         waiting_ = false;
@@ -175,7 +175,7 @@ void DumpSaver::lock_large_key() {
   options.no_touch = options.may_exceed_memory = options.by_internal_client = true;
   const auto lock = std::make_shared<KeyLock>(engine_, options, KeyLock::Crash::any_prefix);
   lock_ = lock;
-  lock->take([this, back = way_back()](std::string_view error) {
+  lock->take([this, back = loop_poster()](std::string_view error) {
     back([this, error = std::string(error)] {
       if (!error.empty()) return end(runtime::fail(error_text(error)));
       // The key may have become small meanwhile, or a string.
@@ -193,7 +193,7 @@ void DumpSaver::run_locked(std::initializer_list<std::string_view> options,
                            std::function<void(std::string_view)> replied) {
   if (lock_ == nullptr) return;  // The dump has ended.
   lock_->run(dump_request(lock_->key().name, options),
-             [this, back = way_back(), replied = std::move(replied)](std::string_view bytes) {
+             [this, back = loop_poster(), replied = std::move(replied)](std::string_view bytes) {
                back([this, replied, reply = std::string(bytes)] {
                  if (lock_ == nullptr) return;
                  is_error(reply) ? end(runtime::fail(error_text(reply))) : replied(reply);
@@ -254,7 +254,7 @@ void DumpSaver::unlock() {
 
 void DumpSaver::on_disk(std::function<void(RdbFileWriter&)> write, std::function<void()> written) {
   disk_.post(
-      [file = file_, write = std::move(write), written = std::move(written), back = way_back()] {
+      [file = file_, write = std::move(write), written = std::move(written), back = loop_poster()] {
         write(file->writer);
         back(written);
       });
@@ -299,7 +299,7 @@ void DumpSaver::write_keys() {
 
 void DumpSaver::finish() {
   waiting_ = true;
-  disk_.post([file = file_, back = way_back(), this] {
+  disk_.post([file = file_, back = loop_poster(), this] {
     runtime::Status status = file->writer.finish();
     if (status) status = file->file->sync_data();
     back([this, status = std::move(status)] { end(status); });

@@ -73,7 +73,7 @@ class FileCommands final : public CommandSource {
 
   SourceFiles files_;
   ShardEngine& engine_;
-  const std::optional<cluster::FollowedMaster> followed_;  // the files' source
+  const std::optional<cluster::ReplicatedMaster> followed_;  // the files' source
   const std::optional<cluster::LoadState> fence_;
   const bool keeps_expired_;
   const runtime::Clock& clock_;
@@ -109,7 +109,7 @@ void FileCommands::find_piece_bytes(CommandFeed& feed) {
 bool FileCommands::master_has_changed() const {
   if (!followed_) return false;
   const cluster::ClusterView& view = engine_.cluster().view();
-  const object::Key own = object::Key::of(kOwnKey, 0, engine_.hash_seed());
+  const object::Key own = object::Key::of(kReplicaOffsetKey, 0, engine_.hash_seed());
   return !view.followed() || view.followed()->order != followed_->order ||
          !view.self_coordinates(own.slot);
 }

@@ -9,7 +9,7 @@
 
 namespace quorate::redis {
 
-std::function<void(runtime::Task)> LocalClient::way_back() {
+std::function<void(runtime::Task)> LocalClient::loop_poster() {
   return [&loop = loop_, alive = std::weak_ptr(alive_)](runtime::Task task) {
     loop.post([alive, task = std::move(task)]() mutable {
       if (!alive.expired()) task();
@@ -32,7 +32,7 @@ void LocalClient::request(std::span<const std::string_view> words) {
   note_request();
 }
 
-Args LocalClient::answered_request(RequestParser& parser) const {
+Args LocalClient::replied_request(RequestParser& parser) const {
   parser.limits().bulk_bytes_max = INT64_MAX;
   const Batch& batch = batches_.front();
   std::string_view requests = batch.bytes;
@@ -46,7 +46,7 @@ Args LocalClient::answered_request(RequestParser& parser) const {
 
 void LocalClient::go_on() {
   if (std::exchange(send_posted_, true)) return;
-  way_back()([this] { send(); });
+  loop_poster()([this] { send(); });
 }
 
 void LocalClient::send() {
@@ -85,7 +85,7 @@ size_t LocalClient::try_write(std::string_view bytes) {
 void LocalClient::close() {
   if (std::exchange(closed_, true)) return;
   closed();
-  way_back()([this] { session_->on_closed(); });
+  loop_poster()([this] { session_->on_closed(); });
 }
 
 }  // namespace quorate::redis

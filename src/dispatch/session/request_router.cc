@@ -156,7 +156,7 @@ bool RequestRouter::can_read_locally(const Request& request) const {
                     });
   const coordinator::Admission& admission = engine_.shard_cluster()->admission();
   const auto is_here = [&](const object::Key& key) {
-    return admission.has_everything(key, coordinator::Admission::Certainty::to_answer);
+    return admission.is_current(key, coordinator::Admission::Certainty::to_reply);
   };
   return free && engine_.coordinator().ready(request.keys) &&
          std::ranges::all_of(request.keys, is_here);
@@ -281,7 +281,8 @@ void RequestRouter::send_indivisible(const Request& request, std::shared_ptr<Rep
     return (key.db == request.db || request.spec->second_database != nullptr) &&
            owner_of(key) == to;
   };
-  const bool together = !request.spec->gives_value && std::ranges::all_of(request.keys, is_there);
+  const bool together =
+      !request.spec->transfers_value && std::ranges::all_of(request.keys, is_there);
   if (!together && !request.spec->has(command_flag::kNoMandatoryKeys)) {
     if (access_of(request) == coordinator::Access::change) client_.written.note_everywhere();
     return DistributedTransaction::start(engine_, request, std::move(sink));

@@ -140,7 +140,7 @@ void RoutedBatch::call_peer(std::shared_ptr<RoutedBatch> batch) {
     });
   };
   // A write that is not sent has certainly not been applied.
-  if (!only_reads && !cluster.seems_there(node)) {
+  if (!only_reads && !cluster.seems_reachable(node)) {
     return done(std::unexpected(cluster::CallFailure::not_sent));
   }
   const bool unhealthy = only_reads && !cluster.seems_healthy(node);

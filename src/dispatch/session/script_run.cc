@@ -78,9 +78,9 @@ bool ScriptRun::start(const Request& request, bool read_only) {
     for (const object::Key& key : request.keys) declared_.emplace_back(key.slot, key.db, key.hash);
     std::ranges::sort(declared_);
   }
-  if (request.hold != nullptr) {
+  if (request.cluster_lock != nullptr) {
     locked_by_caller_ = has_script_lock_ = true;
-    cluster_lock_ = *request.hold;
+    cluster_lock_ = *request.cluster_lock;
   }
   if (may_wait_ && !locked_by_caller_ && must_lock_first()) {
     wait_ = Wait::keys;
@@ -223,7 +223,7 @@ void ScriptRun::lock_in_cluster() {
           if (self->changed_) taken->note_change();
           return self->proceed();
         }
-        if (self->changed_) return self->send_reply(kInPart);
+        if (self->changed_) return self->send_reply(kUncertainTransaction);
         self->drop_thread();
         self->reply_.clear();
         ReplyWriter(self->reply_, self->request_.protocol).error(status.error().message);
@@ -237,7 +237,7 @@ void ScriptRun::restart() {
   drop_thread();
   wait_ = Wait::keys;
   wrote_ = false;
-  std::exchange(cluster_lock_, nullptr)->give_up([self = shared_from_this()](ClusterLock::Outcome) {
+  std::exchange(cluster_lock_, nullptr)->abort([self = shared_from_this()](ClusterLock::Outcome) {
     self->proceed();
   });
 }
@@ -269,7 +269,7 @@ void ScriptRun::call_elsewhere() {
   changed_ = changed_ || call.spec->may_write();
   const auto reply = std::make_shared<ReplyParts>(
       1, [self = shared_from_this()](const auto& replies) { self->replied(replies[0]); });
-  DistributedTransaction::start_held(engine_, call, reply->sink(0), cluster_lock_);
+  DistributedTransaction::start_locked(engine_, call, reply->sink(0), cluster_lock_);
 }
 
 // Every node replies from its own data. REQUIRES: the script's changes so far have been applied.
@@ -305,7 +305,7 @@ void ScriptRun::send_reply(std::string_view reply) {
 
 // ---- scripts that run long
 
-const char* ScriptRun::look() {
+const char* ScriptRun::poll() {
   if (killed_ == nullptr && engine_.times().now_us() >= slice_end_us_) {
     if (may_wait_) {
       wait_ = Wait::time;
@@ -433,7 +433,7 @@ const char* ScriptRun::load_keys(const CommandSpec& spec) {
   for (size_t i = 0; i < indexes.size(); ++i) {
     const object::Key key = engine_.key_at(spec, args_, indexes, i, db);
     const bool here = engine_.store().shape().owns(key.slot);
-    if (here && !engine_.store().load_here(key)) return "ERR a key could not be read from disk";
+    if (here && !engine_.store().load_blocking(key)) return "ERR a key could not be read from disk";
     call_keys_.push_back(key);
   }
   return nullptr;
@@ -477,8 +477,8 @@ bool ScriptRun::must_lock_for(const CommandSpec& spec) const {
 }
 
 void ScriptRun::note_reach(const object::Key& key) {
-  const bool lives_with_all = key.db != 0 && key.db == request_.db;
-  if (uses_undeclared_ || !engine_.clustered() || lives_with_all) return;
+  const bool shares_the_slot = key.db != 0 && key.db == request_.db;
+  if (uses_undeclared_ || !engine_.clustered() || shares_the_slot) return;
   const auto slot_of = [](const DeclaredKey& declared) { return std::get<0>(declared); };
   uses_undeclared_ = !std::ranges::binary_search(declared_, key.slot, {}, slot_of);
 }

@@ -48,7 +48,7 @@ size_t resident_bytes(const Buffer& buffer) {
 }
 
 // Returns whether the command gets a reply despite CLIENT REPLY OFF or SKIP.
-bool is_answered_anyway(const CommandSpec* spec, Replies replies) {
+bool replies_anyway(const CommandSpec* spec, Replies replies) {
   return spec != nullptr &&
          (spec->full_name == "client|reply" || spec->name.ends_with("subscribe") ||
           (spec->full_name == "reset" && replies == Replies::none));
@@ -221,8 +221,8 @@ size_t Session::parse_requests(std::string_view input, RequestBatch& batch) {
     item.bad_keys = !keys_of(*spec, args, indexes);
     for (size_t i = 0; i < indexes.size(); ++i) {
       const object::Key key = engine_.key_at(*spec, args, indexes, i, client_.db);
-      item.at_hand = (i == 0 || item.at_hand) && may_run_here(*spec, key);
-      if (item.at_hand) store.prefetch_slot(key, spec->may_write() ? For::change : For::look_up);
+      item.prefetched = (i == 0 || item.prefetched) && may_run_here(*spec, key);
+      if (item.prefetched) store.prefetch_slot(key, spec->may_write() ? For::change : For::look_up);
       batch.add_key(item, key);
     }
     if (indexes.empty()) break;      // It may change how the next ones are parsed.
@@ -234,7 +234,7 @@ size_t Session::parse_requests(std::string_view input, RequestBatch& batch) {
 size_t Session::run_requests(const RequestBatch& batch, size_t first, size_t end, size_t parsed) {
   if (limits_.exceeded()) return parsed;
   size_t done = first == end ? parsed : 0;
-  if (engine_.clustered()) engine_.shard_cluster()->admission().requests_came();
+  if (engine_.clustered()) engine_.shard_cluster()->admission().on_requests_arrived();
   running_ = true;
   for (size_t i = first; i < end; ++i) {
     const RequestBatch::Item& item = batch.item(i);
@@ -245,7 +245,7 @@ size_t Session::run_requests(const RequestBatch& batch, size_t first, size_t end
     if (is_monitored(engine_) && !std::exchange(shown_to_monitor_, false)) [[unlikely]]
       show_request(engine_, request, client_);
     if (client_.replies != Replies::all) [[unlikely]]
-      replies_.set_muted(!is_answered_anyway(request.spec, client_.replies));
+      replies_.set_muted(!replies_anyway(request.spec, client_.replies));
     if (item.bad_keys && client_.transaction == nullptr) {
       // The command's handler reports what is wrong with the number of keys.
       if (check(request, replies_.tail())) run_here(request, replies_.tail());
@@ -413,7 +413,7 @@ Dispatch Session::run_admitted(const Request& request) {
     return Dispatch::go_on;
   }
   if (engine_.coordinator().ready(request.keys) &&
-      !(request.spec->gives_value && router_.copies_large_value(request))) [[likely]] {
+      !(request.spec->transfers_value && router_.copies_large_value(request))) [[likely]] {
     run_here(request, replies_.tail());
     return Dispatch::go_on;
   }
@@ -458,7 +458,7 @@ void Session::run_here(const Request& request, OutputBuffer& out) {
   const bool writes = request.spec->may_write();
   if (writes) client_.written.note_everywhere();  // This matters once the node has peers.
   if (writes || engine_.coordinator().syncs_always()) {
-    answerable_at_ = engine_.store().journal().end_position();
+    reply_position_ = engine_.store().journal().end_position();
   }
   if (request.spec->has(command_flag::kNoAuth)) update_limits();
 }
@@ -561,7 +561,7 @@ void Session::end_turn() {
 void Session::flush() {
   if (closed_ || limits_.exceeded()) return;
   if (writing_) return limits_.enforce_output_limit();
-  if (answerable_at_ > engine_.coordinator().answerable()) return mark_for_flush();
+  if (reply_position_ > engine_.coordinator().releasable_position()) return mark_for_flush();
   if (replies_.ready().empty() && more_ && !more_(replies_.ready())) more_ = nullptr;
   if (!replies_.ready().empty()) {
     const size_t written = stream_->try_write(replies_.ready().view());

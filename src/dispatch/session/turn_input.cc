@@ -51,12 +51,12 @@ void TurnInput::prefetch_entries() {
   store_.prefetch_entries([this](auto&& visit) {
     for (size_t i = 0; i < batch_.size(); ++i) {
       const RequestBatch::Item& item = batch_.item(i);
-      if (item.at_hand) std::ranges::for_each(batch_.keys(item), visit);
+      if (item.prefetched) std::ranges::for_each(batch_.keys(item), visit);
     }
   });
   for (size_t i = 0; i < batch_.size(); ++i) {
     const RequestBatch::Item& item = batch_.item(i);
-    if (!item.at_hand || !item.spec->has(command_flag::kNamesElement)) continue;
+    if (!item.prefetched || !item.spec->has(command_flag::kNamesElement)) continue;
     elements_.add(store_.find(batch_.keys(item)[0]), batch_.args(item)[2]);
   }
   elements_.run();

@@ -17,7 +17,7 @@ constexpr uint64_t kUnreachableUs = 200'000;           // the delay before a ret
 
 }  // namespace
 
-unsigned WaitRequest::replicas_at_hand(ShardEngine& engine) {
+unsigned WaitRequest::healthy_replicas(ShardEngine& engine) {
   if (!engine.clustered()) return 0;
   const cluster::ClusterView& view = *engine.shard_cluster()->view();
   const auto healthy = static_cast<unsigned>(view.healthy_members());
@@ -135,7 +135,7 @@ void WaitRequest::unblock(bool as_error) {
 }
 
 unsigned WaitRequest::copies() const {
-  if (parts_.empty()) return replicas_at_hand(engine_);
+  if (parts_.empty()) return healthy_replicas(engine_);
   return std::ranges::min(parts_, {}, &Part::copies).copies;
 }
 

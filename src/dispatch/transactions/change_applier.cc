@@ -67,7 +67,7 @@ std::vector<uint16_t> ChangeApplier::slots() const {
 void ChangeApplier::apply_as_replica() {
   storage::ShardStore& store = engine_.store();
   if (!store.write_refusal().empty()) return;
-  for (const object::KeptChange& of : changes_) {
+  for (const object::OwnedChange& of : changes_) {
     const uint64_t position = store.journal().end_position();
     if (!store.merger().apply(of.change)) return;  // commit() reports the error
     if (store.journal().end_position() == position) continue;
@@ -76,7 +76,7 @@ void ChangeApplier::apply_as_replica() {
 }
 
 runtime::Status ChangeApplier::commit(uint64_t origin) {
-  for (const object::KeptChange& of : changes_) {
+  for (const object::OwnedChange& of : changes_) {
     if (auto applied = engine_.store().preparer().commit(of.change); !applied) return applied;
   }
   for (const object::Key& key : keys_) {

@@ -42,7 +42,7 @@ class ChangeApplier : public std::enable_shared_from_this<ChangeApplier> {
   ShardEngine& engine_;
   const TransactionChanges slots_;
   std::vector<size_t> actors_;  // for each actor of each batch, its index among the handles
-  std::deque<object::KeptChange> changes_;
+  std::deque<object::OwnedChange> changes_;
   std::vector<object::Key> keys_;
 };
 

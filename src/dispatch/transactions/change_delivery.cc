@@ -67,7 +67,7 @@ void ChangeDelivery::retry(Parcel parcel, bool call_failed) {
   origin_.run_after(
       pause_us, [self = shared_from_this(), parcel = std::move(parcel), call_failed]() mutable {
         const bool same_node =
-            call_failed && self->origin_.shard_cluster()->seems_there(*parcel.to.node);
+            call_failed && self->origin_.shard_cluster()->seems_reachable(*parcel.to.node);
         self->send(same_node ? std::vector{std::move(parcel)}
                              : route(self->origin_, std::move(parcel.changes)));
         if (--self->pending_ == 0) self->report(self->uncertain_);

@@ -69,7 +69,7 @@ void ClusterLock::run_in_one_step(const Request& request, Ran ran) {
   send(0, std::move(step),
        [self = shared_from_this(), ran = std::move(ran)](const Response& response) mutable {
          if (response.outcome == Outcome::refused) {
-           self->give_up([](Outcome) {});
+           self->abort([](Outcome) {});
            return ran(response.lost ? Outcome::uncertain : Outcome::refused, {});
          }
          object::ByteReader in(response.body);
@@ -110,7 +110,7 @@ void ClusterLock::lock_in_parallel() {
            self->refused_ = self->refused_ || response.outcome != Outcome::done;
            if (--self->pending_ != 0) return;
            if (!self->refused_) return std::exchange(self->locked_, nullptr)({}, self);
-           self->give_up([self](Outcome) {
+           self->abort([self](Outcome) {
              self->begin();
              self->lock_in_order();
            });
@@ -158,7 +158,7 @@ void ClusterLock::lock(size_t participant, uint8_t flags,
 // Nothing is prepared yet. Releases all locks, so that other transactions can proceed, and retries
 // after a random pause.
 void ClusterLock::abort_and_retry(const std::string& why) {
-  give_up([self = shared_from_this(), why](Outcome) {
+  abort([self = shared_from_this(), why](Outcome) {
     const uint64_t now = self->origin_.loop().clock().monotonic_us();
     if (self->is_final_ && why == TransactionParticipant::kLockedByOthers) {
       self->contended_ = true;
@@ -208,7 +208,7 @@ void ClusterLock::read_prepared_changes(size_t participant, object::ByteReader& 
 void ClusterLock::run(size_t participant, std::shared_ptr<BatchRun> run, RemoteKeys* remote_keys,
                       runtime::Task ran) {
   run->seal();
-  const bool prepares = prepares_ && !runtime::mutant(runtime::Mutant::operation_untried);
+  const bool prepares = prepares_ && !runtime::mutant(runtime::Mutant::transaction_not_prepared);
   uint8_t flags = (script_lock_ ? TransactionParticipant::kLongWait : 0) |
                   (prepares ? TransactionParticipant::kPrepare : 0);
   if (remote_keys != nullptr) flags |= TransactionParticipant::kRemoteKeys;
@@ -348,7 +348,7 @@ void ClusterLock::end(Ended ended) {
 }
 
 std::string_view ClusterLock::reply_after(Outcome outcome, std::string_view reply) {
-  if (outcome == Outcome::uncertain) return kInPart;
+  if (outcome == Outcome::uncertain) return kUncertainTransaction;
   return outcome == Outcome::refused && !reply.starts_with('-') ? kNothingDone : reply;
 }
 

@@ -31,7 +31,7 @@ std::vector<std::vector<size_t>> remote_positions(const Request& command,
     if (!remote_keys.away(i)) continue;
     const object::Key& key = command.keys[i];
     const auto [at, fresh] =
-        group_of_request.try_emplace({key.db, remote_keys.question(i, key.name)}, groups.size());
+        group_of_request.try_emplace({key.db, remote_keys.fetch_args(i, key.name)}, groups.size());
     if (fresh) groups.emplace_back();
     groups[at->second].push_back(i);
   }
@@ -49,7 +49,7 @@ void DistributedTransaction::start(ShardEngine& origin, const Request& request,
   if (origin.clustered()) return transaction->lock_in_cluster();
   const Request& copy = transaction->request_.request(0);
   using Stay = coordinator::SlotLockTable::Stay;
-  const Stay stay = copy.spec->gives_value ? Stay::extended : Stay::brief;
+  const Stay stay = copy.spec->transfers_value ? Stay::extended : Stay::brief;
   const auto lock =
       any_keys ? std::make_shared<coordinator::SlotLock>(origin.coordinator())
                : std::make_shared<coordinator::SlotLock>(origin.coordinator(), copy.keys, stay);
@@ -74,9 +74,9 @@ void DistributedTransaction::start_divisible(ShardEngine& origin, const Request&
   transaction->lock_in_cluster(std::move(lock));
 }
 
-void DistributedTransaction::start_held(ShardEngine& origin, const Request& request,
-                                        std::shared_ptr<ReplySink> sink,
-                                        std::shared_ptr<ClusterLock> lock) {
+void DistributedTransaction::start_locked(ShardEngine& origin, const Request& request,
+                                          std::shared_ptr<ReplySink> sink,
+                                          std::shared_ptr<ClusterLock> lock) {
   const auto transaction = std::make_shared<DistributedTransaction>(origin, std::move(sink));
   transaction->cluster_lock_ = std::move(lock);
   transaction->request_.add(request);
@@ -137,7 +137,7 @@ void DistributedTransaction::slots_locked(const runtime::Status& status) {
   if (status) return begin();
   const runtime::Error& error = status.error();
   const bool refused = error.code == EROFS;
-  finish("-" + (refused ? misconf_text(error.message) : unread_text(error)) + "\r\n");
+  finish("-" + (refused ? misconf_text(error.message) : load_error_text(error)) + "\r\n");
 }
 
 void DistributedTransaction::begin() {
@@ -200,7 +200,7 @@ void DistributedTransaction::continue_commands() {
       if (!waits_) run_at_origin();
       return;
     }
-    const bool has_remote_keys = command.spec->gives_value || !has_one_target(command);
+    const bool has_remote_keys = command.spec->transfers_value || !has_one_target(command);
     if (has_remote_keys && !SplitRequest::divides(command)) {
       send_batches();
       if (!command.spec->pops_first) return fetch_remote_keys({});
@@ -248,7 +248,7 @@ void DistributedTransaction::finish_in_cluster(std::string reply) {
     if (did_nothing && !failed && self->retries_left_ > 0) return self->retry();
     self->sink_->replied(ClusterLock::reply_after(outcome, reply));
   };
-  failed ? cluster_lock_->give_up(std::move(ended)) : cluster_lock_->end(std::move(ended));
+  failed ? cluster_lock_->abort(std::move(ended)) : cluster_lock_->end(std::move(ended));
 }
 
 void DistributedTransaction::complete_command(std::string_view reply) {
@@ -282,7 +282,7 @@ void DistributedTransaction::pop_from(size_t key) {
 void DistributedTransaction::run_at_origin() {
   waits_ = false;
   Request& command = commands_[next_];
-  command.hold = &cluster_lock_;
+  command.cluster_lock = &cluster_lock_;
   // Every node replies from its committed data, so the prepared changes must commit first.
   if (cluster_lock_ != nullptr && cluster_lock_->has_changes() && is_gathered(*command.spec)) {
     return cluster_lock_->make([self = shared_from_this()] { self->run_at_origin(); });
@@ -331,7 +331,7 @@ void DistributedTransaction::fetch_remote_keys(std::string from) {
   for (std::vector<size_t>& positions : remote_positions(command, *remote_keys_)) {
     ++pending_remote_keys_;
     const object::Key& key = command.keys[positions[0]];
-    const std::vector<std::string_view> args = remote_keys_->question(positions[0], key.name);
+    const std::vector<std::string_view> args = remote_keys_->fetch_args(positions[0], key.name);
     Request copy = command;
     copy.spec = origin_.commands().find(args);
     copy.args = args;
@@ -366,7 +366,7 @@ void DistributedTransaction::run_with_remote_keys() {
     return complete_command(error);
   }
   Request command = commands_[next_];
-  const bool whole = !remote_keys_->goes_on() && remote_keys_->next_part().empty();
+  const bool whole = !remote_keys_->is_continuation() && remote_keys_->next_part().empty();
   if (cluster_lock_ != nullptr) {
     if (!whole && cluster_lock_->has_changes()) {
       return cluster_lock_->make([self = shared_from_this()] { self->run_with_remote_keys(); });
@@ -389,7 +389,7 @@ void DistributedTransaction::run_with_remote_keys() {
 void DistributedTransaction::run_follow_ups(size_t command, std::string_view reply) {
   const std::unique_ptr<RemoteKeys> remote_keys = std::move(remote_keys_);
   if (remote_keys->wants_more() && !remote_keys->next_part().empty()) {
-    if (!remote_keys->goes_on()) narrow_lock_to_keys();
+    if (!remote_keys->is_continuation()) narrow_lock_to_keys();
     return fetch_remote_keys(remote_keys->next_part());
   }
   const std::vector<RemoteKeys::Words>& requests = remote_keys->requests();
@@ -399,7 +399,7 @@ void DistributedTransaction::run_follow_ups(size_t command, std::string_view rep
       [self = shared_from_this(), reply = std::string(reply)](const auto& replies) {
         const auto failed = [](const std::string& of) { return of.starts_with('-'); };
         const bool partial = std::ranges::any_of(replies, failed);
-        self->complete_command(partial ? kInPart : std::string_view(reply));
+        self->complete_command(partial ? kUncertainTransaction : std::string_view(reply));
       });
   for (size_t i = 0; i < requests.size(); ++i) {
     const std::vector<std::string_view> args(requests[i].begin(), requests[i].end());

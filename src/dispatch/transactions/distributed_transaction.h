@@ -46,8 +46,8 @@ class DistributedTransaction : public std::enable_shared_from_this<DistributedTr
                               std::shared_ptr<ReplySink> sink, RunPerKey run_per_key);
   // Like start(), for a caller that has locked all slots of the process or, in a cluster, has
   // `lock`. The caller also commits and unlocks.
-  static void start_held(ShardEngine& origin, const Request& request,
-                         std::shared_ptr<ReplySink> sink, std::shared_ptr<ClusterLock> lock);
+  static void start_locked(ShardEngine& origin, const Request& request,
+                           std::shared_ptr<ReplySink> sink, std::shared_ptr<ClusterLock> lock);
 
   DistributedTransaction(ShardEngine& origin, std::shared_ptr<ReplySink> sink)
       : origin_(origin), sink_(std::move(sink)), databases_(origin.databases()) {}

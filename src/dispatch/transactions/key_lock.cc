@@ -71,7 +71,7 @@ void KeyLock::lock_on_lone_node(Replied locked) {
       origin_.coordinator(), options_.keys, coordinator::SlotLockTable::Stay::extended);
   lock->take(false, [self = shared_from_this(), locked = std::move(locked)](
                         const runtime::Status& status, const auto& acquired) mutable {
-    const std::string error = status ? "" : "-" + unread_text(status.error()) + "\r\n";
+    const std::string error = status ? "" : "-" + load_error_text(status.error()) + "\r\n";
     if (status) {
       self->slot_lock_ = acquired;
       acquired->keep_keys();
@@ -110,7 +110,8 @@ void KeyLock::release(Replied released) {
   if (cluster_lock_ != nullptr) {
     return std::exchange(cluster_lock_, nullptr)
         ->end([released = std::move(released)](ClusterLock::Outcome outcome) mutable {
-          released(outcome == ClusterLock::Outcome::uncertain ? kInPart : std::string_view());
+          released(outcome == ClusterLock::Outcome::uncertain ? kUncertainTransaction
+                                                              : std::string_view());
         });
   }
   if (crash_ == Crash::any_prefix) {
@@ -149,7 +150,7 @@ void check_piece_support(ShardEngine& engine, std::move_only_function<void(bool)
   if (engine.clustered()) {
     coordinator::ShardCluster& cluster = *engine.shard_cluster();
     for (const auto& node : cluster.view()->members()) {
-      if (node.id == cluster.view()->self_id() || !cluster.seems_there(node.id)) continue;
+      if (node.id == cluster.view()->self_id() || !cluster.seems_reachable(node.id)) continue;
       ++check->pending;
       cluster.calls().call(
           node.id, cluster::PeerService::piece_support, {},

@@ -220,7 +220,7 @@ class TransactionParticipant::Step : public std::enable_shared_from_this<Step> {
     const auto admitted = [self = shared_from_this()](const runtime::Status& status) {
       if (!status) {
         const runtime::Error& error = status.error();
-        self->refuse(error.code != 0 ? unread_text(error) : error.message);
+        self->refuse(error.code != 0 ? load_error_text(error) : error.message);
       }
       if (--self->waiting_keys_ == 0) self->lock_slots();
     };
@@ -228,11 +228,11 @@ class TransactionParticipant::Step : public std::enable_shared_from_this<Step> {
     // that the slot promises were still valid.
     const bool blind = !has(kPrepare) && has(kEndBranch) && run_->size() == 1 &&
                        run_->request(0).spec->full_name == "mset";
-    admission().requests_came();
+    admission().on_requests_arrived();
     for (const object::Key& key : keys_to_lock_) {
       const bool passes =
           admission().pass(key, Need::change, {}) &&
-          (blind || admission().has_everything(key, coordinator::Admission::Certainty::to_read));
+          (blind || admission().is_current(key, coordinator::Admission::Certainty::to_read));
       if (passes) continue;
       ++waiting_keys_;
       admission().admit({&key, 1}, blind ? Need::change : Need::read_and_change, {}, admitted);
@@ -505,7 +505,7 @@ void TransactionParticipant::unlock_keys(Branch& branch) {
   for (const uint16_t slot : std::exchange(branch.slots, {})) engine_.store().pins().release(slot);
   const coordinator::SlotLockTable::KeyIds keys(branch.keys.begin(), branch.keys.end());
   branch.keys.clear();
-  engine_.coordinator().lock_table().let_go(keys);
+  engine_.coordinator().lock_table().unlock(keys);
 }
 
 void TransactionParticipant::release(Branch& branch) {
@@ -573,13 +573,13 @@ void TransactionParticipant::end_branches_of_moved_slots() {
 
 // A transaction whose coordinator is gone has no effect unless it has committed. Another node may
 // have its commit record and deliver the changes, so the locks are kept for kTakeoverGraceUs.
-void TransactionParticipant::look() {
+void TransactionParticipant::check_branches() {
   end_branches_of_moved_slots();
   records_.complete_late_transactions();
   const uint64_t now = engine_.loop().clock().monotonic_us();
   std::vector<uint64_t> lost;
   for (const auto& [transaction_id, branch] : branches_) {
-    const bool gone = !engine_.shard_cluster()->seems_there(branch->from) ||
+    const bool gone = !engine_.shard_cluster()->seems_reachable(branch->from) ||
                       now > branch->last_step_us + kLockLeaseUs;
     if (!gone) {
       branch->lost_us = 0;
@@ -599,7 +599,7 @@ void TransactionParticipant::schedule_check() {
   if (timer_ != nullptr || branches_.empty()) return;
   timer_ = engine_.loop().start_timer(kBranchCheckUs, 0, [this] {
     const auto timer = std::move(timer_);
-    look();
+    check_branches();
     schedule_check();
   });
 }

@@ -227,8 +227,8 @@ void TransactionRecords::complete_late_transactions() {
   for (const auto& [transaction_id, record] : records_) {
     if (record.delivering) continue;
     const uint64_t timeout_us = record.applied ? kAppliedLateUs : kRecordLateUs;
-    const bool is_late =
-        !engine_.shard_cluster()->seems_there(record.from) || now >= record.since_us + timeout_us;
+    const bool is_late = !engine_.shard_cluster()->seems_reachable(record.from) ||
+                         now >= record.since_us + timeout_us;
     if (is_late || (record.recovering && record.committed)) {
       late.push_back(transaction_id);
     } else if (record.recovering && !record.probing) {

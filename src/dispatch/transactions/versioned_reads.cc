@@ -36,7 +36,7 @@ ReadResult read_failure(std::string error) { return {ReadOutcome::failed, std::m
 
 bool is_readable_now(ShardEngine& engine, const object::Key& key) {
   return engine.coordinator().ready({&key, 1}) &&
-         engine.shard_cluster()->admission().has_everything(key, ReadCertainty::to_answer);
+         engine.shard_cluster()->admission().is_current(key, ReadCertainty::to_reply);
 }
 
 // The version of a missing key is a digest of its slot clock, because a key that was created and
@@ -85,7 +85,7 @@ class LocalReads : public std::enable_shared_from_this<LocalReads> {
     const uint16_t slot = key.key.slot;
     if (!view.self_coordinates(slot)) return result_.add(read_failure(kReadMoved));
     const auto reachable = static_cast<unsigned>(std::ranges::count_if(
-        view.preference_list(slot), [&](auto place) { return view.member(place).answers(); }));
+        view.preference_list(slot), [&](auto place) { return view.member(place).responds(); }));
     if (reachable < view.quorum().read) {
       return result_.add(read_failure(
           fmt::format("NOQUORUM not enough replicas of the key answer: {} are needed to read it",
@@ -101,7 +101,8 @@ class LocalReads : public std::enable_shared_from_this<LocalReads> {
         [self = shared_from_this(), &key, settled](const runtime::Status& status) {
           if (!status) {
             const runtime::Error& error = status.error();
-            self->result_.add(read_failure(error.code != 0 ? unread_text(error) : error.message));
+            self->result_.add(
+                read_failure(error.code != 0 ? load_error_text(error) : error.message));
           } else if (settled && !self->is_settled(key.key)) {
             self->result_.add(read_failure(kReadMoved));
           } else {
@@ -112,7 +113,7 @@ class LocalReads : public std::enable_shared_from_this<LocalReads> {
   }
 
   bool is_settled(const object::Key& key) const {
-    return cluster_.admission().has_everything(key, ReadCertainty::to_change);
+    return cluster_.admission().is_current(key, ReadCertainty::to_change);
   }
 
   void read(KeyRead& key) {
@@ -233,7 +234,7 @@ void read_at(ShardEngine& engine, const std::optional<object::NodeId>& node, Ver
   if (!node) {
     return std::make_shared<LocalReads>(engine, std::move(reads), std::move(done))->start();
   }
-  if (!engine.shard_cluster()->seems_there(*node)) return done(read_failure(kReadUnreachable));
+  if (!engine.shard_cluster()->seems_reachable(*node)) return done(read_failure(kReadUnreachable));
   if (!reads.validates) engine.statistics().forwarded_commands += reads.keys.size();
   const std::string request = encode_read_request(reads);
   engine.shard_cluster()->calls().call(
@@ -264,7 +265,7 @@ void read_versioned(ShardEngine& engine, VersionedReads reads, ReadDone done) {
     ReadDone done;
   };
   coordinator::ShardCluster& cluster = *engine.shard_cluster();
-  cluster.admission().requests_came();
+  cluster.admission().on_requests_arrived();
   std::vector<AtNode> nodes;
   for (KeyRead* const key : reads.keys) {
     std::optional<object::NodeId> node;
@@ -298,7 +299,7 @@ void serve_versioned_reads(ShardEngine& engine, cluster::PeerCalls& calls) {
                   return reply(peer->response(read_failure(kReadCongested)));
                 }
                 if (!reads->validates) engine.statistics().peer_commands += reads->keys.size();
-                engine.shard_cluster()->admission().requests_came();
+                engine.shard_cluster()->admission().on_requests_arrived();
                 read_at(engine, std::nullopt, std::move(*reads),
                         [peer, reply](const ReadResult& result) { reply(peer->response(result)); });
               });

@@ -89,7 +89,7 @@ runtime::Result<std::vector<KeySample>> read_samples(const TypeTable& types, Wor
 
 class Comparison {
  public:
-  explicit Comparison(const Copying& copying) : copying_(copying) {}
+  explicit Comparison(const ImportJob& copying) : copying_(copying) {}
 
   runtime::Status run(Worker& worker) {
     const auto both = read_topologies(worker, copying_);
@@ -228,7 +228,7 @@ class Comparison {
     }
   }
 
-  const Copying copying_;
+  const ImportJob copying_;
   std::map<std::pair<unsigned, std::string>, Suspect> suspects_;  // by database and name
   uint64_t compared_ = 0;
   Findings different_{"keys differ"};
@@ -238,7 +238,7 @@ class Comparison {
 
 }  // namespace
 
-void compare_keys(const Copying& copying, CopyingDone done) {
+void compare_keys(const ImportJob& copying, ImportDone done) {
   run_job(std::make_shared<Comparison>(copying), copying.loop, std::move(done));
 }
 

@@ -46,7 +46,7 @@ inline std::string name_of_key(unsigned db, std::string_view key) {
 }
 
 // Prints the findings. Succeeds only if there are none.
-inline runtime::Status conclude(const Copying& copying,
+inline runtime::Status conclude(const ImportJob& copying,
                                 std::initializer_list<const Findings*> kinds) {
   std::string error;
   for (const Findings* const findings : kinds) {

@@ -32,7 +32,7 @@ constexpr size_t kImportPieceBytes = size_t{128} << 10;
 
 class Import {
  public:
-  explicit Import(const Copying& copying)
+  explicit Import(const ImportJob& copying)
       : copying_(copying),
         began_us_(now_us()),
         progress_(
@@ -256,7 +256,7 @@ class Import {
     return expiry_ms == 0 ? 0 : std::max(expiry_ms, now_ms + 1) - now_ms;
   }
 
-  const Copying copying_;
+  const ImportJob copying_;
   boost::unordered_flat_map<uint64_t, Copy> copies_;
   unsigned pass_ = 0;
   uint64_t seen_ = 0, copied_ = 0, copied_again_ = 0, removed_ = 0;
@@ -270,7 +270,7 @@ class Import {
 
 }  // namespace
 
-void import_keys(const Copying& copying, CopyingDone done) {
+void import_keys(const ImportJob& copying, ImportDone done) {
   run_job(std::make_shared<Import>(copying), copying.loop, std::move(done));
 }
 

@@ -78,7 +78,7 @@ class PageQueue {
   uint64_t free_at_us_ = 0;
 };
 
-runtime::Result<PageQueue> queue_of(Worker& worker, const Copying& copying, RemoteServer& node) {
+runtime::Result<PageQueue> queue_of(Worker& worker, const ImportJob& copying, RemoteServer& node) {
   const std::optional<unsigned> db = copying.source.url.db;
   if (db) return PageQueue({*db}, copying.keys_per_second);
   auto databases = databases_of_node(worker, node);
@@ -86,7 +86,7 @@ runtime::Result<PageQueue> queue_of(Worker& worker, const Copying& copying, Remo
   return PageQueue(*std::move(databases), copying.keys_per_second);
 }
 
-runtime::Status visit_node(Worker& worker, const Copying& copying, const Topologies& both,
+runtime::Status visit_node(Worker& worker, const ImportJob& copying, const Topologies& both,
                            Side side, const ServerUrl& node, const VisitPage& visit) {
   const bool of_source = side == Side::source;
   const ServerUrl& source = of_source ? node : copying.source.url;
@@ -118,7 +118,7 @@ runtime::Status visit_node(Worker& worker, const Copying& copying, const Topolog
 
 }  // namespace
 
-runtime::Result<Topologies> read_topologies(Worker& worker, const Copying& copying) {
+runtime::Result<Topologies> read_topologies(Worker& worker, const ImportJob& copying) {
   auto source = read_topology(worker, copying.source);
   if (!source) return std::unexpected(source.error());
   auto target = read_topology(worker, copying.target);
@@ -126,7 +126,7 @@ runtime::Result<Topologies> read_topologies(Worker& worker, const Copying& copyi
   return Topologies{*std::move(source), *std::move(target)};
 }
 
-runtime::Status for_each_page(Worker& worker, const Copying& copying, const Topologies& both,
+runtime::Status for_each_page(Worker& worker, const ImportJob& copying, const Topologies& both,
                               Side side, const VisitPage& visit) {
   const Topology& scanned = side == Side::source ? both.source : both.target;
   for (const ServerUrl& node : scanned.nodes) {

@@ -26,7 +26,7 @@ struct Topologies {
   Topology source, target;
 };
 
-runtime::Result<Topologies> read_topologies(Worker& worker, const Copying& copying);
+runtime::Result<Topologies> read_topologies(Worker& worker, const ImportJob& copying);
 
 // The connections of one worker. REQUIRES: the topologies outlive them.
 struct Servers {
@@ -47,7 +47,7 @@ using VisitPage = std::function<runtime::Status(Worker&, Servers&, const KeyPage
 
 // Succeeds only if it has visited every key that existed during the whole scan. A key may be
 // visited twice.
-runtime::Status for_each_page(Worker& worker, const Copying& copying, const Topologies& both,
+runtime::Status for_each_page(Worker& worker, const ImportJob& copying, const Topologies& both,
                               Side side, const VisitPage& visit);
 
 // Visits the page in parts whose values take a few megabytes.

@@ -109,7 +109,7 @@ void ConnectedReplicas::acknowledged(uint64_t client, uint64_t offset) {
 }
 
 bool ConnectedReplicas::exceeds_output_limit(Replica& replica) const {
-  const OutputLimit& limit = engine_.settings().reader_output;
+  const OutputLimit& limit = engine_.settings().replica_output;
   const uint64_t bytes = replica.next == UINT64_MAX ? 0 : backlog_.end() - replica.next;
   if (limit.hard_bytes != 0 && bytes > limit.hard_bytes) return true;
   if (limit.soft_bytes == 0 || bytes <= limit.soft_bytes) {

@@ -56,7 +56,7 @@ std::optional<std::vector<RemoteSlots>> ReplicationStream::remote_slots() const 
 void ReplicationStream::join(NewReplica replica) {
   if (!running_) {
     auto now = remote_slots();
-    if (!now) return replica.answer(std::string(kOutOfReach));
+    if (!now) return replica.send_reply(std::string(kOutOfReach));
     remote_slots_ = *std::move(now);
   }
   const bool partial = running_ && !replica.legacy_sync && replica.replication_id == id_ &&
@@ -66,7 +66,7 @@ void ReplicationStream::join(NewReplica replica) {
     ++partial_syncs_;
     spdlog::info("The replica at {} resumes with a partial resynchronisation at offset {}",
                  replica.address, replica.offset);
-    replica.answer("+CONTINUE " + id_ + "\r\n");
+    replica.send_reply("+CONTINUE " + id_ + "\r\n");
     replicas_.begin_at(replica.client, replica.offset);
     return replicas_.send_stream(replica.client);
   }
@@ -148,7 +148,7 @@ void ReplicationStream::write_rdb() {
   if (!engine_.functions().all().empty()) append_functions();
   for (const NewReplica& replica : std::exchange(waiting_, {})) {
     const std::string at = id_ + " " + std::to_string(offset);
-    replica.answer(replica.legacy_sync ? "" : "+FULLRESYNC " + at + "\r\n");
+    replica.send_reply(replica.legacy_sync ? "" : "+FULLRESYNC " + at + "\r\n");
     replicas_.begin_at(replica.client, offset);
     syncing_.push_back(replica.client);
   }
@@ -347,8 +347,8 @@ ReplicationStreamStats ReplicationStream::stats() const {
           .first_offset = backlog_.begin(),
           .offset = backlog_.end(),
           .copies = full_syncs_,
-          .resumptions = partial_syncs_,
-          .refused_resumptions = refused_partial_syncs_,
+          .partial_syncs = partial_syncs_,
+          .refused_partial_syncs = refused_partial_syncs_,
           .readers = replicas_.stats()};
 }
 

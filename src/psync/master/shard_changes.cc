@@ -72,7 +72,7 @@ void ShardChanges::on_write(RecordType type, const object::Key& key, std::string
   }
   const bool of_key = type == RecordType::put || type == RecordType::remove ||
                       type == RecordType::merged || type == RecordType::joined;
-  if (!of_key || key.name == kOwnKey) return;
+  if (!of_key || key.name == kReplicaOffsetKey) return;
   try {
     note(key, element);
   } catch (const storage::UnreadableSegment&) {
@@ -133,7 +133,7 @@ bool ShardChanges::note_all(uint16_t db) {
     all = all && counts.cold == 0;
     if (counts.live == 0) continue;
     store.table().visit_slot(db, slot, 0, [&](uint64_t hash, const Entry* entry) {
-      if (storage::is_visible(entry) && entry->key() != kOwnKey) {
+      if (storage::is_visible(entry) && entry->key() != kReplicaOffsetKey) {
         change_of({entry->key(), hash, slot, db}).whole = true;
       }
       return true;

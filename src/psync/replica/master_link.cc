@@ -45,7 +45,7 @@ class OwnKeyRemoval final : public LocalClient {
     if (std::exchange(made_, true)) return unanswered() == 0 ? close() : void();
     for (unsigned db = 0; db < databases_; ++db) {
       request({"SELECT", std::to_string(db)});
-      request({"DEL", kOwnKey});
+      request({"DEL", kReplicaOffsetKey});
     }
   }
   void replied(std::string_view /*reply*/) override {}
@@ -110,7 +110,7 @@ class MasterLinkImpl final : public MasterLink,
 
   const Parts parts_;
   MasterLinkSettings settings_;
-  std::optional<cluster::FollowedMaster> master_;  // Set while this node runs the link.
+  std::optional<cluster::ReplicatedMaster> master_;  // Set while this node runs the link.
   bool has_master_ = false;  // The cluster has a master, whichever node runs the link.
   MasterLinkStats stats_;
   runtime::Progress receiving_{parts_.engine.loop().clock(), "Receiving the master's keys",
@@ -126,7 +126,7 @@ class MasterLinkImpl final : public MasterLink,
   std::unique_ptr<RdbDownload> download_;
   // True from the start of the RDB load until the position after it is stored.
   bool loading_ = false;
-  uint64_t loaded_for_ = 0;  // The FollowedMaster::order at the start of that load.
+  uint64_t loaded_for_ = 0;  // The ReplicatedMaster::order at the start of that load.
   bool applying_ = false;    // The applier has begun to apply the stream.
   std::string buffered_;     // The bytes of the stream that arrived before that.
   bool paused_ = false;      // Reading from the master is paused.
@@ -142,7 +142,7 @@ class MasterLinkImpl final : public MasterLink,
 
 void MasterLinkImpl::set_view(const cluster::ClusterView& view) {
   const bool had_master = std::exchange(has_master_, view.followed().has_value());
-  const object::Key own = object::Key::of(kOwnKey, 0, parts_.engine.hash_seed());
+  const object::Key own = object::Key::of(kReplicaOffsetKey, 0, parts_.engine.hash_seed());
   const bool here = !view.yet_to_join() && view.self_coordinates(own.slot);
   const auto master = here ? view.followed() : std::nullopt;
   if (here && had_master && !has_master_) {
@@ -240,7 +240,7 @@ void MasterLinkImpl::on_connected(runtime::Result<std::unique_ptr<runtime::Strea
 void MasterLinkImpl::on_read(size_t size) {
   if (protocol_ == nullptr) return;
   last_read_us_ = loop().clock().monotonic_us();
-  stats_.heard_ms = now_ms();
+  stats_.last_io_ms = now_ms();
   const runtime::Status result = protocol_->receive({read_.data(), size});
   if (!result) return retry(result.error().message);
   send();
@@ -317,7 +317,7 @@ void MasterLinkImpl::report_shard() {
   change_settings(
       parts_.engine,
       [order = master_->order, is_shard](const cluster::MemberList& members) {
-        return cluster::FollowedMaster::shard_setting(members, order, is_shard);
+        return cluster::ReplicatedMaster::shard_setting(members, order, is_shard);
       },
       [](const runtime::Status&) {});
 }

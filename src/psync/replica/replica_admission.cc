@@ -20,7 +20,7 @@
 namespace quorate::redis {
 namespace {
 
-using cluster::FollowedMaster;
+using cluster::ReplicatedMaster;
 
 // A Redis retries after this error code, and keeps its keys and its replication ID.
 constexpr const char* kNoMasterLink = "NOMASTERLINK Can't SYNC while not connected with my master";
@@ -44,7 +44,7 @@ class PositionRead final : public LocalClient {
 
  private:
   void make_requests() override {
-    if (!std::exchange(requested_, true)) return request({"GET", kOwnKey});
+    if (!std::exchange(requested_, true)) return request({"GET", kReplicaOffsetKey});
     if (unanswered() != 0) return;
     close();
     done_(position_);
@@ -64,7 +64,7 @@ class PositionRead final : public LocalClient {
 // Whether the request comes from our own master. A master that has become a replica presents its
 // own replication ID, but so do its other replicas. Only the address tells them apart, and that is
 // known if REPLICAOF has named an IP address.
-bool is_from_master(const SyncRequest& request, const FollowedMaster& master,
+bool is_from_master(const SyncRequest& request, const ReplicatedMaster& master,
                     const StreamPosition& position) {
   if (request.listening_port != master.port) return false;
   if (runtime::is_ip_address(master.host)) return request.ip == master.host;
@@ -86,7 +86,9 @@ void fail_over(ShardEngine& engine, const SyncRequest& request,
   }
   change_settings(
       engine,
-      [](const cluster::MemberList& members) { return std::vector{FollowedMaster::none(members)}; },
+      [](const cluster::MemberList& members) {
+        return std::vector{ReplicatedMaster::none(members)};
+      },
       [done](const runtime::Status& status) {
         if (!status) return done("ERR " + status.error().message);
         spdlog::info("Promoted to master by the FAILOVER of the previous master");

@@ -97,7 +97,7 @@ StreamApplier::Command StreamApplier::classify(Args command) {
   }
   if (!known) return {.kind = Kind::unknown};
   // In a cluster a large value leaves ahead of the rest of its transaction.
-  const bool ahead = spec->gives_value && engine_.clustered();
+  const bool ahead = spec->transfers_value && engine_.clustered();
   // Within a transaction it would be restored in one turn.
   const bool in_pieces = spec->restores && is_large_payload(engine_, command[3]);
   const bool plain = may_be_queued(*spec) && !is_about_all(*spec) && !ahead && !in_pieces;
@@ -142,8 +142,8 @@ void StreamApplier::select(uint16_t db) {
 // Reads and watches the stored position, to detect another node that applies the same stream.
 void StreamApplier::read_position() {
   select(0);
-  send_command({"WATCH", kOwnKey});
-  send_command({"GET", kOwnKey}, Expected::position);
+  send_command({"WATCH", kReplicaOffsetKey});
+  send_command({"GET", kReplicaOffsetKey}, Expected::position);
 }
 
 // Returns how many commands from the front fit into one transaction.
@@ -182,10 +182,10 @@ void StreamApplier::apply_batch(size_t count) {
   after.offset += at - begin_;
   applying_ = count;
   storing_ = encode_position(after, order_);
-  send_command({"SET", kOwnKey, storing_});
+  send_command({"SET", kReplicaOffsetKey, storing_});
   if (after.db != 0) {  // The position is stored in database 0.
-    send_command({"COPY", kOwnKey, kOwnKey, "DB", "0", "REPLACE"});
-    send_command({"DEL", kOwnKey});
+    send_command({"COPY", kReplicaOffsetKey, kReplicaOffsetKey, "DB", "0", "REPLACE"});
+    send_command({"DEL", kReplicaOffsetKey});
   }
   send_command({"EXEC"}, Expected::transaction);
   read_position();
@@ -198,7 +198,7 @@ void StreamApplier::apply_alone() {
   const std::string_view command = std::string_view(stream_).substr(begin_, commands_[0].bytes);
   if (commands_[0].unrepeatable) {
     select(0);
-    send_command({"DEL", kOwnKey});
+    send_command({"DEL", kReplicaOffsetKey});
   }
   select(position_->db);
   encoded_request(command);

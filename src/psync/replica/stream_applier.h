@@ -51,8 +51,8 @@ class StreamApplier final : public LocalClient {
     std::function<void(const runtime::Error&)> failed;  // No call follows this one.
   };
 
-  // `order` is FollowedMaster::order. REQUIRES: the session belongs to `engine`, and is opened with
-  // InternalClient::yes.
+  // `order` is ReplicatedMaster::order. REQUIRES: the session belongs to `engine`, and is opened
+  // with InternalClient::yes.
   StreamApplier(ShardEngine& engine, uint64_t order, Handler handler)
       : LocalClient(engine.loop(), "master:0"),
         engine_(engine),

@@ -27,7 +27,7 @@ inline std::string encode_position(const StreamPosition& position, uint64_t orde
 }
 
 // Returns nothing if the text is malformed, or was stored under another REPLICAOF
-// (cluster::FollowedMaster::order).
+// (cluster::ReplicatedMaster::order).
 inline std::optional<StreamPosition> decode_position(std::string_view text, uint64_t order) {
   StreamPosition position;
   const char* at = text.data();

@@ -39,13 +39,14 @@ bool needs_no_password(const Config& config) {
 
 }  // namespace
 
-bool is_scarce(const Config& config, int descriptor) {
+bool is_reserved_descriptor(const Config& config, int descriptor) {
   return static_cast<uint64_t>(descriptor) + kReservedFiles >= config.open_files_max;
 }
 
 std::optional<std::string_view> refusal_of_client(const Config& config, uint64_t connected,
                                                   int descriptor) {
-  if (connected >= config.maxclients || is_scarce(config, descriptor)) return kTooManyClients;
+  if (connected >= config.maxclients || is_reserved_descriptor(config, descriptor))
+    return kTooManyClients;
   const bool guarded = config.protected_mode && needs_no_password(config);
   if (guarded && !runtime::is_local_socket(descriptor)) return kProtectedMode;
   return std::nullopt;

@@ -14,7 +14,7 @@
 namespace quorate::server {
 
 // Whether the descriptor is one of the last few, which are reserved for the journal and for peers.
-bool is_scarce(const Config& config, int descriptor);
+bool is_reserved_descriptor(const Config& config, int descriptor);
 // Returns the error reply for a client that may not connect, or nullopt if it may.
 std::optional<std::string_view> refusal_of_client(const Config& config, uint64_t connected,
                                                   int descriptor);

@@ -70,7 +70,7 @@ class ClusterControlImpl final : public ClusterControl,
   void step_down() override { set_liveness(0, Liveness::impaired); }
   const MemberList& members() const override { return gossip_->members(); }
   const std::shared_ptr<const cluster::ClusterView>& view() const override { return view_; }
-  void note_proofs() override {
+  void update_peer_credentials() override {
     if (auto all = proving_.all_of(members(), settings_.node, proof())) gossip_->announce(*all);
   }
   cluster::PeerProof proof() const override {
@@ -214,7 +214,8 @@ runtime::Status ClusterControlImpl::open() {
 }
 
 void ClusterControlImpl::make_gossip(MemberList list) {
-  const uint64_t incarnation = settings_.life << kIncarnationShift | restarts_++ << kRestartShift;
+  const uint64_t incarnation = settings_.incarnation << kIncarnationShift | restarts_++
+                                                                                << kRestartShift;
   was_alone_ = list.size() == 1;
   gossip_.reset();
   gossip_ =
@@ -329,7 +330,7 @@ runtime::Status ClusterControlImpl::make_joining(std::span<const NodeId> nodes) 
 
 void ClusterControlImpl::refuse(const NodeId& stranger, std::span<const Member> theirs,
                                 const std::string& reason) {
-  if (refusals_.is_news(object::node_id_text(stranger))) {
+  if (refusals_.should_log(object::node_id_text(stranger))) {
     spdlog::warn("Node {} cannot join: {}", name_of(stranger), reason);
   }
   met_.erase(stranger);
@@ -341,7 +342,7 @@ void ClusterControlImpl::refuse(const NodeId& stranger, std::span<const Member> 
 }
 
 void ClusterControlImpl::accept(std::unique_ptr<runtime::Stream> stream) {
-  parts_.host.look_for_data([this, stream = std::move(stream)]() mutable {
+  parts_.host.check_for_data([this, stream = std::move(stream)]() mutable {
     update_link_credentials();
     links_.accept(std::move(stream));
   });
@@ -359,7 +360,7 @@ void ClusterControlImpl::on_proved(const PeerHello& peer, const std::string& loc
   if (peer.cluster_key_digest == 0) empty_peers_.insert(peer.node);
   if (peer.cluster_key_digest != 0 && members().size() == 1 && !holds_data()) expect_data();
   proving_.note(peer);
-  note_proofs();
+  update_peer_credentials();
   if (!settings_.address.ip.empty()) return;
   if (const auto changed = address_.learn(own(), local_address)) gossip_->announce(*changed);
 }
@@ -489,7 +490,7 @@ std::optional<cluster::NodeAddress> ClusterControlImpl::address_of(const NodeId&
 void ClusterControlImpl::on_message(const NodeId& from, uint8_t type, std::string_view body) {
   if (type == kGossipMessage && belongs(from)) return gossip_->receive(from, body);
   // The message may make this node join, which only an empty node can do.
-  parts_.host.look_for_data(
+  parts_.host.check_for_data(
       [this, from, type, body = std::string(body)] { handle_message(from, type, body); });
 }
 
@@ -518,13 +519,13 @@ void ClusterControlImpl::on_down(const NodeId& node, const std::string& reason) 
   const bool refused =
       reason.starts_with(cluster::kRefusedPrefix) || reason.starts_with(runtime::kTlsErrorPrefix);
   if (!refused) spdlog::debug("No connection to node {}: {}", name_of(node), reason);
-  if (refused && refusals_.is_news(name_of(node) + reason)) {
+  if (refused && refusals_.should_log(name_of(node) + reason)) {
     spdlog::warn("Node {}: {}", name_of(node), reason);
   }
 }
 
 void ClusterControlImpl::on_refused(const std::string& peer_address, const std::string& reason) {
-  if (!refusals_.is_news(ip_of(peer_address) + reason)) return;
+  if (!refusals_.should_log(ip_of(peer_address) + reason)) return;
   spdlog::warn("Connection from {}: {}", peer_address, reason);
 }
 
@@ -558,7 +559,7 @@ void ClusterControlImpl::members_changed() {
   expelled_ = expelled_ && members().size() == 1;
   if (std::exchange(was_alone_, members().size() == 1) && !was_alone_) join();
   agree_on_key();
-  note_proofs();
+  update_peer_credentials();
   advance_move();
 }
 

@@ -111,8 +111,8 @@ OwnerDiff compare_owners(const MemberList& ours, std::span<const Member> theirs)
   OwnerDiff of;
   for (const Member& member : theirs) {
     const Member* const known = ours.find(member.id);
-    const bool is_news = known == nullptr || !owns_slots(*known);
-    if (owns_slots(member) && is_news) of.only_theirs.push_back(member.id);
+    const bool should_log = known == nullptr || !owns_slots(*known);
+    if (owns_slots(member) && should_log) of.only_theirs.push_back(member.id);
   }
   for (const auto& [id, member] : ours.members()) {
     if (!owns_slots(member)) continue;

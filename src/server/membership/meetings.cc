@@ -62,7 +62,7 @@ Meetings::SeedStates Meetings::seed_states() const {
 }
 
 void Meetings::attempt(uint64_t id) {
-  parts_.host.look_for_data([this, id, target = meetings_.at(id).target] {
+  parts_.host.check_for_data([this, id, target = meetings_.at(id).target] {
     parts_.links().meet(target.host, target.peer_port,
                         [this, id](runtime::Result<NodeId> met) { reached(id, std::move(met)); });
   });

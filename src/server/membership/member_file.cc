@@ -22,7 +22,7 @@ void MemberFile::keep(const cluster::MemberList& members, bool wait) {
     if (saved) return;
     failed_ = true;
     retry_ = loop_.start_timer(kSaveRetryUs, 0, [this] { failed_ = false; });
-    if (!failures_.is_news(path_)) return;
+    if (!failures_.should_log(path_)) return;
     spdlog::error("The member list cannot be saved: {}", saved.error().message);
   });
 }

@@ -74,7 +74,7 @@ MemberList list_alone(const ClusterControlSettings& settings, const MemberList* 
     copy_texts(*list_before, list, cluster::TextKind::function_library);
     copy_seed_marks(*list_before, list);
     copy_texts(*list_before, list, cluster::TextKind::user, cluster::kClusterTextVersion);
-    for (const std::string_view name : {cluster::kDatabasesSetting, cluster::kFollowedSetting,
+    for (const std::string_view name : {cluster::kDatabasesSetting, cluster::kReplicaOfSetting,
                                         cluster::kLoadSetting, cluster::kLeftOutSetting}) {
       const cluster::Setting* const kept = list_before->setting(name);
       if (kept != nullptr) list.merge(*kept);
@@ -139,7 +139,7 @@ Member rejoining_record(const ClusterControlSettings& settings, const Member& ow
 bool has_data_settings(const MemberList& members) {
   return cluster::knows_functions(members) ||
          members.setting(cluster::kDatabasesSetting) != nullptr ||
-         members.setting(cluster::kFollowedSetting) != nullptr || cluster::LoadState::of(members);
+         members.setting(cluster::kReplicaOfSetting) != nullptr || cluster::LoadState::of(members);
 }
 
 bool has_lowest_id(const MemberList& members, const object::NodeId& self) {

@@ -33,7 +33,7 @@ void PeerAcceptor::take(int descriptor) {
 
 void PeerAcceptor::on_peeked(uint64_t id, runtime::Result<int> descriptor,
                              const LaneRequest& request, bool by_tls) {
-  if (descriptor && by_tls && tls_ != nullptr) return shake_hands(id, *descriptor);
+  if (descriptor && by_tls && tls_ != nullptr) return tls_handshake(id, *descriptor);
   pending_.erase(id);
   if (!descriptor) return spdlog::debug("{}", descriptor.error().message);
   if (tls_ != nullptr && !tls_->or_plain()) {
@@ -43,9 +43,9 @@ void PeerAcceptor::on_peeked(uint64_t id, runtime::Result<int> descriptor,
   dispatch({*descriptor, nullptr}, request);
 }
 
-void PeerAcceptor::shake_hands(uint64_t id, int descriptor) {
+void PeerAcceptor::tls_handshake(uint64_t id, int descriptor) {
   const auto request = std::make_shared<LaneRequest>();
-  pending_[id].handshake = loop_.shake_hands(
+  pending_[id].handshake = loop_.tls_handshake(
       descriptor, runtime::make_tls_session(tls_->context()), kHelloTimeoutUs,
       [request](std::string_view bytes) {
         *request = cluster::peek_lane(bytes);

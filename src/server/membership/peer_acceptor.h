@@ -22,14 +22,14 @@ namespace quorate::server {
 
 class PeerAcceptor {
  public:
-  struct Ways {
+  struct Handlers {
     std::function<void(runtime::AcceptedSocket socket)> gossip;
     // Receives the connections of the data and bulk lanes.
     std::function<void(const cluster::LaneRequest& lane, runtime::AcceptedSocket socket)> shard;
   };
 
   // `tls` is null if nodes communicate in plaintext.
-  PeerAcceptor(runtime::UvLoop& loop, std::shared_ptr<NodeTls> tls, Ways handlers)
+  PeerAcceptor(runtime::UvLoop& loop, std::shared_ptr<NodeTls> tls, Handlers handlers)
       : loop_(loop), tls_(std::move(tls)), handlers_(std::move(handlers)) {}
 
   // Takes ownership of an accepted socket.
@@ -43,12 +43,12 @@ class PeerAcceptor {
 
   void on_peeked(uint64_t id, runtime::Result<int> descriptor, const cluster::LaneRequest& request,
                  bool by_tls);
-  void shake_hands(uint64_t id, int descriptor);
+  void tls_handshake(uint64_t id, int descriptor);
   void dispatch(runtime::AcceptedSocket socket, const cluster::LaneRequest& request);
 
   runtime::UvLoop& loop_;
   const std::shared_ptr<NodeTls> tls_;
-  const Ways handlers_;
+  const Handlers handlers_;
   std::map<uint64_t, Pending> pending_;  // in order of arrival
   uint64_t last_id_ = 0;
 };

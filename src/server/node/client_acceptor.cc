@@ -56,7 +56,8 @@ const runtime::TlsContext& ClientAcceptor::tls_context() {
 
 // Health checks may use plain text even if all other HTTP requests need TLS.
 void ClientAcceptor::accept_http(int descriptor) {
-  if (is_scarce(*config_.current(), descriptor)) return runtime::refuse_socket(descriptor, {});
+  if (is_reserved_descriptor(*config_.current(), descriptor))
+    return runtime::refuse_socket(descriptor, {});
   const redis::HttpSite::Guards guards{tls_files_.has_value(), config_.current()->protected_mode,
                                        runtime::is_local_socket(descriptor)};
   if (!tls_files_) return shards_[0]->accept_http({descriptor, nullptr}, guards);

@@ -140,7 +140,7 @@ runtime::Status NodeImpl::open_cluster() {
   ClusterControlSettings settings = cluster_settings(config);
   settings.node = data_.identity().node;
   settings.epoch = data_.identity().epoch;
-  settings.life = data_.identity().starts;
+  settings.incarnation = data_.identity().starts;
   settings.cluster_key = data_.identity().cluster_key;
   settings.file = data_.path("members");
   settings.machine = runtime::host_name();
@@ -157,14 +157,15 @@ runtime::Status NodeImpl::open_cluster() {
   loop_->set_turn_end([this] { cluster_->end_turn(); });
   peer_acceptor_ = std::make_unique<PeerAcceptor>(
       *loop_, node_tls_,
-      PeerAcceptor::Ways{[this](runtime::AcceptedSocket socket) {
-                           auto stream = runtime::adopt(*loop_, std::move(socket), kPeerKeepAliveS);
-                           if (stream) cluster_->accept(std::move(*stream));
-                         },
-                         [this](const cluster::LaneRequest& lane, runtime::AcceptedSocket socket) {
-                           shards_[lane.index % shards_.size()]->accept_peer(
-                               lane.lane, std::move(socket), kPeerKeepAliveS);
-                         }});
+      PeerAcceptor::Handlers{
+          [this](runtime::AcceptedSocket socket) {
+            auto stream = runtime::adopt(*loop_, std::move(socket), kPeerKeepAliveS);
+            if (stream) cluster_->accept(std::move(*stream));
+          },
+          [this](const cluster::LaneRequest& lane, runtime::AcceptedSocket socket) {
+            shards_[lane.index % shards_.size()]->accept_peer(lane.lane, std::move(socket),
+                                                              kPeerKeepAliveS);
+          }});
   return {};
 }
 
@@ -275,7 +276,7 @@ runtime::Result<std::unique_ptr<Node>> Node::start(Start start) {
   if (directory == ".") directory.clear();
   if (!directory.starts_with('/')) directory = runtime::current_directory() + "/" + directory;
   while (directory.size() > 1 && directory.ends_with('/')) directory.pop_back();
-  auto fewer = limit_clients(start.config, runtime::allow_open_files());
+  auto fewer = limit_clients(start.config, runtime::raise_open_file_limit());
   if (fewer) start.warnings.push_back(*std::move(fewer));
   auto node = std::make_unique<NodeImpl>(std::move(start));
   if (auto opened = node->open(); !opened) return std::unexpected(opened.error());
@@ -377,7 +378,7 @@ void NodeImpl::publish_proof() {
   for (auto& shard : shards_) shard->set_proof(proof);
 }
 
-void NodeImpl::look_for_data(runtime::Task done) {
+void NodeImpl::check_for_data(runtime::Task done) {
   if (holds_data_) return done();
   const uint64_t id = ++data_checks_begun_;
   data_checks_[id] = {shards_.size(), std::move(done)};
@@ -398,8 +399,8 @@ void NodeImpl::shard_checked(uint64_t id, bool written) {
 }
 
 // Writes between the check for data and this call are merged like writes during a partition.
-bool NodeImpl::adopt_cluster_key(uint64_t key, bool anybodys) {
-  if (holds_data_ && !anybodys) return false;
+bool NodeImpl::adopt_cluster_key(uint64_t key, bool force) {
+  if (holds_data_ && !force) return false;
   data_.identity().cluster_key = key;
   // The key must be on disk before anything that is sealed with it.
   if (auto saved = actors_->save_now(); !saved) spdlog::warn("{}", saved.error().message);
@@ -435,7 +436,7 @@ void NodeImpl::loaded() {
   loading_.end();
   apply_replicaof();
   spdlog::info("Ready to accept connections");
-  runtime::tell_supervisor("READY=1");
+  runtime::notify_systemd("READY=1");
 }
 
 void NodeImpl::publish_master_link(bool linked) {
@@ -443,7 +444,7 @@ void NodeImpl::publish_master_link(bool linked) {
   if (view == nullptr || !view->followed() || view->followed()->linked == linked) return;
   cluster_->change_settings(
       [linked](const auto& members) {
-        return cluster::FollowedMaster::link_setting(members, linked);
+        return cluster::ReplicatedMaster::link_setting(members, linked);
       },
       [](const runtime::Status&) {});
 }
@@ -464,7 +465,7 @@ void NodeImpl::apply_replicaof() {
   }
   cluster_->change_settings(
       [host, port](const cluster::MemberList& members) {
-        return std::vector{cluster::FollowedMaster::setting(members, host, port)};
+        return std::vector{cluster::ReplicatedMaster::setting(members, host, port)};
       },
       [](const runtime::Status& status) {
         if (!status) spdlog::warn("'replicaof' is not followed: {}", status.error().message);
@@ -508,7 +509,7 @@ void NodeImpl::accept_node(int descriptor) {
   constexpr const char* kReason =
       "Protected mode: nodes of other machines are refused while there is neither a password nor a "
       "cluster-secret";
-  if (log_limiter_.is_news(kReason)) spdlog::warn(kReason);
+  if (log_limiter_.should_log(kReason)) spdlog::warn(kReason);
   runtime::refuse_socket(descriptor, {});
 }
 
@@ -522,7 +523,7 @@ void NodeImpl::apply(const Config& config) {
   dumps_.apply(config);
   for (auto& shard : shards_) shard->apply(config, static_cast<unsigned>(shards_.size()));
   loop_->post([this] {  // By then `config` is the current configuration.
-    cluster_->note_proofs();
+    cluster_->update_peer_credentials();
     publish_proof();
     publish_tls_port();
   });

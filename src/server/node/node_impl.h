@@ -92,9 +92,9 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   }
 
   // ClusterHost
-  void look_for_data(runtime::Task done) override;
+  void check_for_data(runtime::Task done) override;
   bool holds_data() override { return holds_data_; }
-  bool adopt_cluster_key(uint64_t key, bool anybodys) override;
+  bool adopt_cluster_key(uint64_t key, bool force) override;
   void view_changed(std::shared_ptr<const cluster::ClusterView> view) override;
   void left() override;
   std::string requirepass() const override { return config_.current()->requirepass; }

@@ -76,7 +76,7 @@ redis::EngineSettings engine_settings(const Config& config) {
           : config.maxmemory_bytes / 100 * config.maxmemory_clients_percent;
   settings.output = limit_of(ClientClass::normal);
   settings.subscriber_output = limit_of(ClientClass::pubsub);
-  settings.reader_output = limit_of(ClientClass::replica);
+  settings.replica_output = limit_of(ClientClass::replica);
   settings.replication_backlog_bytes = config.repl_backlog_bytes;
   settings.busy_reply_threshold_ms = config.busy_reply_threshold_ms;
   settings.key_event_classes = config.notify_keyspace_events;

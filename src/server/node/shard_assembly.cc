@@ -93,7 +93,7 @@ void ShardAssembly::set_cluster(std::shared_ptr<const redis::ClusterReplies> clu
   const auto before = engine_.exchange_cluster(std::move(cluster));
   has_view_ = true;
   const cluster::ClusterView& view = engine_.cluster().view();
-  if (before != nullptr) redis::tell_of_new_master(engine_, before->view());
+  if (before != nullptr) redis::publish_master_switch(engine_, before->view());
   engine_.availability().read_view();
   apply_databases(view.databases());
   // On a replica only the master may remove elements.
@@ -145,7 +145,7 @@ void ShardAssembly::apply_databases(const cluster::DatabaseMap& databases) {
 void ShardAssembly::reroute_waits() {
   const auto& view = engine_.shard_cluster()->view();
   if (view == nullptr) return;  // The node is still starting.
-  participant_->look();
+  participant_->check_branches();
   peer_key_waits_->follow(*view);
   sessions_->reroute_blocking_pops();
 }
@@ -179,7 +179,7 @@ void ShardAssembly::run_with_absence_events(redis::CommandContext& context) {
 }
 
 void ShardAssembly::publish_events(const redis::Request& request) {
-  if (key_events_->pending()) key_events_->tell(*request.spec, request.args);
+  if (key_events_->pending()) key_events_->notify(*request.spec, request.args);
 }
 
 }  // namespace quorate::server

@@ -106,7 +106,7 @@ ShardThread::~ShardThread() {
 void ShardThread::run() {
   thread_ = std::thread([this] {
     runtime::name_this_thread("shard-" + std::to_string(shard_));
-    runtime::hold_off_end_signals();
+    runtime::block_termination_signals();
     runtime::schedule_this_thread(runtime::WakesUp::soon);
     store_->start_background();
     loop_->run();

@@ -17,7 +17,7 @@ runtime::Status StorageThreads::start(storage::RowStore& rows, unsigned cold_rea
     cold_pool_.push_back(runtime::make_worker_thread("cold-read-" + std::to_string(i)));
     pool.push_back(cold_pool_.back().get());
   }
-  cold_reader_ = std::make_unique<storage::ColdReader>(rows, pool, &runtime::pause_this_thread);
+  cold_reader_ = std::make_unique<storage::ColdReader>(rows, pool, &runtime::sleep_us);
   compress_thread_ = runtime::make_worker_thread("compress", runtime::Priority::background);
   auto compressor = storage::Compressor::open(rows, *compress_thread_, *checkpoint_thread_);
   if (!compressor) return std::unexpected(compressor.error());

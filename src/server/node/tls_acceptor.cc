@@ -9,7 +9,7 @@ namespace quorate::server {
 TlsAcceptor::TlsAcceptor() : loop_(runtime::UvLoop::make()) {
   thread_ = std::thread([this] {
     runtime::name_this_thread("tls-door");
-    runtime::hold_off_end_signals();
+    runtime::block_termination_signals();
     loop_->run();
   });
 }
@@ -59,11 +59,11 @@ void TlsAcceptor::take_any(int descriptor, const runtime::TlsContext& context, C
 void TlsAcceptor::begin(uint64_t id, int descriptor, const runtime::TlsContext& context,
                         runtime::HandshakeHandler done) {
   under_way_[id] =
-      loop_->shake_hands(descriptor, runtime::make_tls_session(context), kTimeoutUs, nullptr,
-                         [this, id, done = std::move(done)](auto socket) mutable {
-                           const auto ended = under_way_.extract(id);
-                           done(std::move(socket));
-                         });
+      loop_->tls_handshake(descriptor, runtime::make_tls_session(context), kTimeoutUs, nullptr,
+                           [this, id, done = std::move(done)](auto socket) mutable {
+                             const auto ended = under_way_.extract(id);
+                             done(std::move(socket));
+                           });
 }
 
 }  // namespace quorate::server

@@ -15,7 +15,7 @@ class LogLimiter {
  public:
   explicit LogLimiter(runtime::Loop& loop) : loop_(loop) {}
 
-  bool is_news(const std::string& line) {
+  bool should_log(const std::string& line) {
     constexpr uint64_t kSilenceUs = 60'000'000;
     constexpr size_t kLinesMax = 256;
     const uint64_t now_us = loop_.clock().monotonic_us();

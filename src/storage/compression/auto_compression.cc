@@ -25,7 +25,7 @@ void MemoryPressure::update(uint64_t used_bytes, uint64_t saved_bytes, uint64_t 
 }
 
 // By Little's law, the average lifetime of a key is the time it takes to remove as many keys as
-// exist. For hysteresis, turnover stays fast until the lifetime reaches twice kShortLifeUs.
+// exist. For hysteresis, turnover stays fast until the lifetime reaches twice kShortLivedUs.
 void KeyTurnover::update(uint64_t now_us, uint64_t keys, uint64_t created_keys) {
   // Modulo 2^64: keys that were on disk at the start do not count as created.
   const uint64_t removed_keys = created_keys - keys;
@@ -33,7 +33,7 @@ void KeyTurnover::update(uint64_t now_us, uint64_t keys, uint64_t created_keys) 
       static_cast<int64_t>(removed_keys - std::exchange(removed_keys_, removed_keys));
   const uint64_t elapsed_us = now_us - std::exchange(since_us_, now_us);
   if (!std::exchange(started_, true)) return;
-  const uint64_t lifetime_us = fast_ ? 2 * kShortLifeUs : kShortLifeUs;
+  const uint64_t lifetime_us = fast_ ? 2 * kShortLivedUs : kShortLivedUs;
   fast_ = static_cast<double>(removed) * static_cast<double>(lifetime_us) >
           static_cast<double>(keys) * static_cast<double>(elapsed_us);
 }

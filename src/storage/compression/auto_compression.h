@@ -32,7 +32,7 @@ class MemoryPressure {
 class KeyTurnover {
  public:
   static constexpr uint64_t kWindowUs = 1'000'000;
-  static constexpr uint64_t kShortLifeUs = 5'000'000;
+  static constexpr uint64_t kShortLivedUs = 5'000'000;
 
   bool is_due(uint64_t now_us) const { return now_us >= since_us_ + kWindowUs || !started_; }
   // `keys` exist now, and `created_keys` were created since the start of the process.

@@ -63,7 +63,7 @@ void Compressor::compress(CompressionBatch& batch) {
     families.push_back({value.row.db, value.form, prefix_of(batch.key(value))});
     trainer_->learn(families.back(), batch.plain(value));
   }
-  runtime::GivesWay gives_way;
+  runtime::PeriodicYield gives_way;
   for (size_t i = 0; i < batch.values.size(); ++i) {
     CompressionBatch::Value& value = batch.values[i];
     value.payload_offset = batch.output.size();

@@ -48,7 +48,7 @@ std::shared_ptr<const Dictionary> decode_dictionary(std::string_view record) {
 
 }  // namespace
 
-bool DictionarySet::can_expand(const EntryState& state) const {
+bool DictionarySet::can_decompress(const EntryState& state) const {
   const auto value = CompressedValue::parse(state.form, state.payload);
   return value && (value->dictionary == Dictionary::kNone || by_id.contains(value->dictionary));
 }

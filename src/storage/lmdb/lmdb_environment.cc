@@ -103,7 +103,7 @@ Status LmdbEnvironment::prepare_lock_file(unsigned readers) const {
   all.l_type = F_WRLCK;
   if (::fcntl(file, F_SETLK, &all) == 0) {  // no other process has it open
     if (::ftruncate(file, 0) < 0) error = errno;
-    runtime::write_in_place(file);
+    runtime::disable_copy_on_write(file);
     const off_t bytes = kHeaderBytesMax + readers * kReaderBytes;
     if (error == 0 && ::fallocate(file, FALLOC_FL_KEEP_SIZE, 0, bytes) < 0) error = errno;
   }

@@ -36,7 +36,7 @@ void CheckpointBatch::clear() {
 runtime::Status CheckpointBatch::write_rows(RowStore::WriteTransaction& to, size_t& row,
                                             size_t& stale_done, size_t rows_end) const {
   const std::string_view all(bytes.data(), bytes.size());
-  runtime::GivesWay gives_way;
+  runtime::PeriodicYield gives_way;
   for (;;) {
     while (stale_done < stale.size() && stale[stale_done].rows_begin == row) {
       const RowKey& of = stale[stale_done].of;

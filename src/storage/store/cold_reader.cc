@@ -161,7 +161,7 @@ void ColdReader::read(std::vector<RowKey> keys, Executor& reply_to, Done done, P
     const size_t begin = wanted * part / parts;
     const size_t end = wanted * (part + 1) / parts;
     Pool::post(pool_, [batch, begin, end](const Result<Transaction*>& transaction) -> Task {
-      runtime::GivesWay gives_way;
+      runtime::PeriodicYield gives_way;
       for (size_t i = begin; i < end; ++i) {
         gives_way.piece_done();
         batch->results[i] = read_row(transaction, batch->keys[i]);
@@ -174,7 +174,7 @@ void ColdReader::read(std::vector<RowKey> keys, Executor& reply_to, Done done, P
   }
 }
 
-ColdResult ColdReader::read_here(const RowKey& key, const Prepare& prepare) const {
+ColdResult ColdReader::read_blocking(const RowKey& key, const Prepare& prepare) const {
   const auto begun = pool_->store.begin_read();
   if (!begun) return failed_result(key, begun.error());
   ColdResult result = read_row(begun->get(), key);

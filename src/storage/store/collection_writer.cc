@@ -90,7 +90,8 @@ Entry* CollectionWriter::expire_elements(const object::Key& key, Entry* entry) {
     }
     return true;
   });
-  elements.looked(next, elements.size() > kSmallCollection ? now + kLargeAgainMs : 0);
+  elements.set_expiry_scan_times(next,
+                                 elements.size() > kSmallCollection ? now + kLargeAgainMs : 0);
   if (!due.empty()) store_.log().feed().will_lose(key, Loss::fields);
   for (const std::string& id : due) entry = store_.remove_element(key, entry, id);
   return entry;

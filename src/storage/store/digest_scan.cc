@@ -44,7 +44,7 @@ struct Digesting {
                                            : key_digest(db, name, head->versions_digest);
     }
     // A row that needs a newer dictionary is newer than the walk, which then reads it again.
-    if (state.compressed && !dictionaries->can_expand(state)) return std::nullopt;
+    if (state.compressed && !dictionaries->can_decompress(state)) return std::nullopt;
     std::string scratch;
     const auto elements = Collection::decode(dictionaries->plain(state, scratch).payload, context);
     if (elements == nullptr) return std::nullopt;

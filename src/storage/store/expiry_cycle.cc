@@ -84,8 +84,8 @@ bool ExpiryCycle::walk_slot(size_t& budget) {
         }
         budget -= budget > 0 ? 1 : 0;
         if (const Collection* const elements = entry->collection()) {
-          if (elements->next_look_ms() <= now) with_due_elements_.push_back(entry);
-          next_ms_ = std::min(next_ms_, std::max(elements->next_look_ms(), now + 1));
+          if (elements->next_expiry_scan_ms() <= now) with_due_elements_.push_back(entry);
+          next_ms_ = std::min(next_ms_, std::max(elements->next_expiry_scan_ms(), now + 1));
         }
         if (entry->form() == Form::tombstone || entry->expiry_ms() == 0) return true;
         if (!entry->live_at(now)) {

@@ -142,7 +142,7 @@ void RangeMerge::keep_only_survivors() {
     const ElementTree::Leaf leaf = tree.leaf_at(rank);
     rank = leaf.end;
     if (skips_cold && leaf.block->is_cold()) continue;
-    if (!tree.visit_leaf(*leaf.block, ElementTree::Way::on, keep_unseen)) return;
+    if (!tree.visit_leaf(*leaf.block, ElementTree::Way::forward, keep_unseen)) return;
   }
   for (const object::Element& theirs : state_.object.elements) {
     if (const auto own = elements_->find(theirs.id)) rest->set(theirs.id, *own);

@@ -92,7 +92,7 @@ runtime::Status Residency::load_ahead(const RowStore::Row& row) {
 runtime::Status Residency::admit(const RowKey& at, std::string_view row) {
   if (is_head_row(row)) {  // only in recovery; the segments need the same transaction
     if (core_.table().has_hash({{}, at.hash, at.slot, at.db})) return {};
-    ColdResult whole = store_.cold_reader().read_here(at, unpacking());
+    ColdResult whole = store_.cold_reader().read_blocking(at, unpacking());
     if (whole.kind != ColdResult::Kind::found) return load_to_replay(whole);
     return admit_result(whole);
   }
@@ -102,7 +102,7 @@ runtime::Status Residency::admit(const RowKey& at, std::string_view row) {
     if (!core_.is_cold(key) || store_.find(key) != nullptr) return;
     const EntryState& state = of.state;
     readable = readable && object::key_hash(of.key, store_.shape().hash_seed) == at.hash &&
-               (!state.compressed || core_.values().dictionaries()->can_expand(state));
+               (!state.compressed || core_.values().dictionaries()->can_decompress(state));
     if (!readable) return;
     const bool as_it_is = state.compressed || (state.form == Form::collection &&
                                                PackedCollection::holds(state.payload));
@@ -167,8 +167,8 @@ void Residency::read_wanted() {
 }
 
 // Each result runs the commands that wait for it, so their number per turn is limited. A row that
-// was read before a flush or before load_here() may be outdated. It is read again, unless its keys
-// are in memory.
+// was read before a flush or before load_blocking() may be outdated. It is read again, unless its
+// keys are in memory.
 void Residency::process_arrived() {
   const uint64_t until_us = core_.loop().turn_us() + kArrivalsUs;
   for (size_t budget = kLoadedPerTurn; budget > 0 && !arrived_.empty(); --budget) {
@@ -216,8 +216,8 @@ void Residency::loaded(ColdResult& result) {
 }
 
 // Commands that already wait for the row are resumed when their own read completes.
-runtime::Status Residency::load_here(const object::Key& key) {
-  ColdResult row = store_.cold_reader().read_here({key.slot, key.db, key.hash}, unpacking());
+runtime::Status Residency::load_blocking(const object::Key& key) {
+  ColdResult row = store_.cold_reader().read_blocking({key.slot, key.db, key.hash}, unpacking());
   if (loading_.contains(row.key)) read_here_.insert(row.key);
   return admit_result(row);
 }

@@ -27,7 +27,7 @@ class Residency {
   using Done = std::move_only_function<void(runtime::Status)>;
   void load(const object::Key& key, Done done);
   // Loads the key synchronously, which blocks the shard.
-  runtime::Status load_here(const object::Key& key);
+  runtime::Status load_blocking(const object::Key& key);
   bool loading() const { return !loading_.empty(); }  // whether any key is being loaded
   bool loading(const object::Key& key) const {
     return !loading_.empty() && loading_.contains({key.slot, key.db, key.hash});
@@ -90,7 +90,7 @@ class Residency {
   StoreCore& core_;
   boost::unordered_flat_map<RowKey, std::vector<Done>, RowKeyHash> loading_;
   std::vector<RowKey> wanted_;
-  // Rows that load_here() read during a load.
+  // Rows that load_blocking() read during a load.
   boost::unordered_flat_set<RowKey, RowKeyHash> read_here_;
   struct Arrived {
     std::vector<ColdResult> results;

@@ -39,7 +39,7 @@ std::vector<OwnedBlock> SegmentPager::read(const ColdLeaf& leaf) {
   if (!blocks.empty()) return blocks;
 
   ++core_.statistics().segments_waited_for;
-  const ColdResult row = store_.cold_reader().read_here(key);
+  const ColdResult row = store_.cold_reader().read_blocking(key);
   if (row.kind == ColdResult::Kind::found) blocks = decode_segment_data(row.row, leaf.sum);
   if (!blocks.empty()) return blocks;
   if (row.kind == ColdResult::Kind::failed) throw UnreadableSegment(row.error.message);

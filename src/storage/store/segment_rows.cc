@@ -324,7 +324,7 @@ std::vector<OwnedBlock> decode_segment_data(std::string_view row, const ElementS
     }
     const bool nearly_full =
         packed.count > 1 && packed.data.size() > ElementBlock::kBytesMax * 3 / 4;
-    ElementBlock* block = nearly_full ? ElementBlock::make_roomy() : nullptr;
+    ElementBlock* block = nearly_full ? ElementBlock::make_full_size() : nullptr;
     const bool readable = ElementBlock::unpack(packed, [&block](const ElementView& element) {
       block = ElementBlock::append(block, element, 0);
     });
@@ -351,7 +351,7 @@ runtime::Result<std::unique_ptr<Collection>> load_segments(RowStore::ReadTransac
   if (backlog && bytes > resident_bytes_max) mark_middle_cold(*all, *backlog);
 
   Collection::Builder builder(head.state.payload, context);
-  runtime::GivesWay gives_way;
+  runtime::PeriodicYield gives_way;
   for (const Descriptor& of : *all) {
     if (of.segment.cold) {
       builder.add_cold({of.range.from, of.range.until, *of.segment.sum, directory.get()});

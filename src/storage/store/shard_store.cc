@@ -94,8 +94,8 @@ void ShardStore::load(const object::Key& key, std::move_only_function<void(runti
   workers_.residency->load(key, std::move(done));
 }
 
-runtime::Status ShardStore::load_here(const object::Key& key) {
-  return core_.find(key) == nullptr && needs_load(key) ? workers_.residency->load_here(key)
+runtime::Status ShardStore::load_blocking(const object::Key& key) {
+  return core_.find(key) == nullptr && needs_load(key) ? workers_.residency->load_blocking(key)
                                                        : runtime::Status();
 }
 

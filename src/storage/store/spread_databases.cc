@@ -254,7 +254,7 @@ Status replay_journals_into_rows(const SpreadDatabases& data) {
   const auto fetch = [&reader](const std::vector<RowKey>& keys) {
     std::vector<ColdResult> rows;
     rows.reserve(keys.size());
-    for (const RowKey& key : keys) rows.push_back(reader.read_here(key));
+    for (const RowKey& key : keys) rows.push_back(reader.read_blocking(key));
     return rows;
   };
   auto report =

@@ -48,7 +48,7 @@ void UndoLog::roll_back() {
   replaced_.clear();
   for (Undo& undo : std::views::reverse(undo_)) roll_back(undo);
   undo_.clear();
-  for (const auto& [slot, mark] : clocks_) core_.clocks().take_back(slot, mark);
+  for (const auto& [slot, mark] : clocks_) core_.clocks().roll_back(slot, mark);
 }
 
 void UndoLog::roll_back(Undo& of) {
@@ -64,7 +64,7 @@ void UndoLog::roll_back(Undo& of) {
   // The table gives an entry away only in exchange for another.
   Entry* const restored =
       before != nullptr ? of.entry.release() : Entry::make(key.name, EntryState{Form::tombstone});
-  observer_.given_back(key, core_.table().exchange(key, now, restored));
+  observer_.rolled_back(key, core_.table().exchange(key, now, restored));
   if (before == nullptr) return core_.table().erase(key, restored);
   if (of.was_dirty) core_.counters().mark_dirty(slot, restored);
 }

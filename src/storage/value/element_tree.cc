@@ -182,7 +182,7 @@ size_t ElementTree::rank_of(const ElementPlace& place) const {
 }
 
 bool ElementTree::move(ElementPlace& place, Way way) const {
-  const bool on = way == Way::on;
+  const bool on = way == Way::forward;
   if (on ? ++place.index < place.leaf->size() : place.index-- > 0) return true;
   if (place.loads != loads_) [[unlikely]]
     place = with_current_path(place);
@@ -234,7 +234,7 @@ ElementSum ElementTree::sum_before(const ElementOrder& point) const {
     if (point <= order_of(cold.from)) return sum;
     if (point >= order_of(cold.until)) return sum + cold.sum;
   }
-  visit_leaf(*place.leaf, Way::on, [&](const ElementBlock& block) {
+  visit_leaf(*place.leaf, Way::forward, [&](const ElementBlock& block) {
     for (size_t i = 0; i < block.size(); ++i) {
       if (order_of(block.id(i)) < point) sum = sum + sum_of(block.at(i));
     }
@@ -349,7 +349,7 @@ void ElementTree::put_beside(const ElementPlace& place, const ElementView& eleme
       place.number == leaf_number ? element.id > leaf_id : place.number > leaf_number;
   // More elements will follow at the end of a long list, so the leaf is allocated at full size.
   const bool is_growing_list = height_ > 1 && is_ordered(element.id) && place.leaf->size() > 1;
-  ElementBlock* fresh = is_growing_list ? ElementBlock::make_roomy() : nullptr;
+  ElementBlock* fresh = is_growing_list ? ElementBlock::make_full_size() : nullptr;
   if (is_growing_list) memory_bytes_ += fresh->memory_bytes();
   append(fresh, element, place.number);
   if (behind) return insert_after(place.path, {place.number, sum_of(element), fresh});

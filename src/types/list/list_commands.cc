@@ -46,7 +46,7 @@ void reply_popped(ReplyWriter& reply, ListRef& list, End end, size_t count) {
   reply.array(count);
   if (count == 0) return;
   size_t left = count;
-  list.visit_from(list.index_of(end), end == End::front ? Way::on : Way::back,
+  list.visit_from(list.index_of(end), end == End::front ? Way::forward : Way::backward,
                   [&](std::string_view value) {
                     reply.bulk(value);
                     return --left > 0;
@@ -196,7 +196,7 @@ std::vector<size_t> positions_of(const ListRef& list, std::string_view value,
   const auto wanted = static_cast<size_t>(options.count.value_or(1));
   int64_t to_skip = std::abs(options.rank) - 1, looked_at = 0;
   size_t index = list.index_of(on ? End::front : End::back);
-  list.search_from(index, on ? Way::on : Way::back, [&](std::string_view here) {
+  list.search_from(index, on ? Way::forward : Way::backward, [&](std::string_view here) {
     if (here == value && to_skip-- <= 0) found.push_back(index);
     on ? ++index : --index;
     const bool enough = wanted != 0 && found.size() == wanted;
@@ -261,7 +261,7 @@ void lrange_command(CommandContext& context) {
   RankRange range = rank_range(*first, *last, list->size());
   context.reply.array(range.count);
   if (range.count == 0) return;
-  list->visit_from(range.first, Way::on, [&](std::string_view value) {
+  list->visit_from(range.first, Way::forward, [&](std::string_view value) {
     context.reply.bulk(value);
     return --range.count > 0;
   });
@@ -315,7 +315,7 @@ void ltrim_command(CommandContext& context) {
   auto list = open_as<ListRef>(context);
   if (!list) return;
   if (list->exists()) {
-    context.space.tell(context.keys[0]);  // Notifies even if no element is removed.
+    context.space.notify(context.keys[0]);  // Notifies even if no element is removed.
     const RankRange kept = rank_range(*first, *last, list->size());
     const size_t end = kept.first + kept.count;
     if (kept.count == 0) {

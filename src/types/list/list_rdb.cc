@@ -19,7 +19,7 @@ void write_list_value(RdbOutput& output, KeySpace& space, const KeyRef& key,
                       RdbEncoding /*encoding*/) {
   const ListRef list(space, key);
   output.length(list.size());
-  list.visit_from(0, ListRef::Way::on, [&](std::string_view value) {
+  list.visit_from(0, ListRef::Way::forward, [&](std::string_view value) {
     output.text(value);
     return true;
   });
@@ -31,7 +31,7 @@ WrittenPiece write_list_piece(RdbOutput& output, KeySpace& space, const KeyRef& 
   uint64_t& index = cursor.position.ms;
   uint64_t items = 0;
   if (index < list.size()) {
-    list.visit_from(index, ListRef::Way::on, [&](std::string_view value) {
+    list.visit_from(index, ListRef::Way::forward, [&](std::string_view value) {
       output.text(value);
       return output.size() + ++items * kDumpedElementBytes < bytes;
     });

@@ -156,7 +156,7 @@ bool send_list_piece(const ReplicaCopy& copy, TransferCursor& cursor, size_t byt
   if (index >= list.size()) return true;
   std::vector<std::string> values;
   size_t weight = 0;
-  list.visit_from(index, ListRef::Way::on, [&](std::string_view value) {
+  list.visit_from(index, ListRef::Way::forward, [&](std::string_view value) {
     values.emplace_back(value);
     weight += kSentElementWeight + value.size();
     return weight < bytes;

@@ -249,16 +249,18 @@ void xautoclaim_command(CommandContext& context) {
   });
   OutputBuffer entries;
   ReplyWriter reply(entries, context.reply.resp3() ? 3 : 2);
-  size_t claimed = 0, looked = 0;
+  size_t claimed = 0, set_expiry_scan_times = 0;
   std::vector<StreamId> gone;
-  while (looked < std::min(ids.size(), count * kLooksPerEntry) && claimed + gone.size() < count) {
-    const StreamId id = ids[looked++];
+  while (set_expiry_scan_times < std::min(ids.size(), count * kLooksPerEntry) &&
+         claimed + gone.size() < count) {
+    const StreamId id = ids[set_expiry_scan_times++];
     if (!stream->contains(id)) gone.push_back(id);
     claimed += claim(*stream, wanted, id, reply) ? 1 : 0;
   }
   note_consumer(*stream, wanted.group, wanted.consumer, wanted.now_ms, claimed > 0);
   context.reply.array(3);
-  context.reply.bulk(stream_id_text(looked < ids.size() ? ids[looked] : StreamId{}));
+  context.reply.bulk(
+      stream_id_text(set_expiry_scan_times < ids.size() ? ids[set_expiry_scan_times] : StreamId{}));
   context.reply.array(claimed);
   context.reply.raw(entries.view());
   context.reply.array(gone.size());

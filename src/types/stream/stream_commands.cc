@@ -158,10 +158,12 @@ void xdel_command(CommandContext& context) {
   context.reply.integer(removed);
 }
 
-void xrange_command(CommandContext& context) { reply_range(context, 2, 3, StreamRef::Way::on); }
+void xrange_command(CommandContext& context) {
+  reply_range(context, 2, 3, StreamRef::Way::forward);
+}
 
 void xrevrange_command(CommandContext& context) {
-  reply_range(context, 3, 2, StreamRef::Way::back);
+  reply_range(context, 3, 2, StreamRef::Way::backward);
 }
 
 void xsetid_command(CommandContext& context) {
@@ -217,7 +219,7 @@ std::optional<StreamId> xread_position(const StreamRef& stream, std::string_view
   StreamId position = StreamId::last();
   if (text == "$") return position;
   // The stream's last id may be that of a deleted entry. No entry has the id 0-0.
-  stream.visit_entries({}, StreamId::last(), StreamRef::Way::back,
+  stream.visit_entries({}, StreamId::last(), StreamRef::Way::backward,
                        [&](StreamId newest, std::string_view /*fields*/) {
                          position = newest.previous().value_or(StreamId{});
                          return false;
@@ -267,7 +269,7 @@ void xread_command(CommandContext& context) {
     uint64_t left =
         std::min<uint64_t>(streams[i].length() - streams[i].rank(found[i].from), options->count);
     context.reply.array(left);
-    streams[i].visit_entries(found[i].from, StreamId::last(), StreamRef::Way::on,
+    streams[i].visit_entries(found[i].from, StreamId::last(), StreamRef::Way::forward,
                              [&](StreamId id, std::string_view fields) {
                                reply_entry(context.reply, id, fields);
                                return --left > 0;

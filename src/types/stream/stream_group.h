@@ -23,7 +23,7 @@ inline void note_consumer(StreamRef& stream, std::string_view group, std::string
   state.seen_ms = now_ms;
   if (reads) state.active_ms = now_ms;
   stream.set_consumer(group, name, state);
-  if (!known) stream.tell();
+  if (!known) stream.notify();
 }
 
 }  // namespace quorate::redis

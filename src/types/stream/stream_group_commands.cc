@@ -111,7 +111,7 @@ size_t deliver_new(const GroupRead& read, ReplyWriter& reply) {
   const StreamHead head = stream.head();
   std::vector<StreamId> ids;
   if (const auto next = state.last_delivered.next()) {
-    stream.visit_entries(*next, StreamId::last(), StreamRef::Way::on,
+    stream.visit_entries(*next, StreamId::last(), StreamRef::Way::forward,
                          [&](StreamId id, std::string_view fields) {
                            reply_entry(reply, id, fields);
                            ids.push_back(id);
@@ -215,7 +215,7 @@ void xgroup_create_command(CommandContext& context) {
   }
   if (!stream->exists()) stream->set_head({});
   stream->set_group(context.args[3], {*begin, options->entries_read});
-  stream->tell();
+  stream->notify();
   context.reply.ok();
 }
 
@@ -227,7 +227,7 @@ void xgroup_setid_command(CommandContext& context) {
   const auto begin = group_begin(context, *stream);
   if (!begin) return;
   stream->set_group(context.args[3], {*begin, options->entries_read});
-  stream->tell();
+  stream->notify();
   context.reply.ok();
 }
 
@@ -245,7 +245,7 @@ void xgroup_createconsumer_command(CommandContext& context) {
   const bool there = stream->consumer(context.args[3], context.args[4]).has_value();
   if (!there) {
     stream->set_consumer(context.args[3], context.args[4], {context.now_ms(), 0});
-    stream->tell();
+    stream->notify();
   }
   context.reply.integer(there ? 0 : 1);
 }

@@ -171,10 +171,11 @@ void reply_whole_stream(ReplyWriter& reply, const StreamRef& stream, const Strea
   uint64_t left = std::min<uint64_t>(stream.length(), count);
   reply.array(left);
   if (left > 0) {
-    stream.visit_entries({}, StreamId::last(), Way::on, [&](StreamId id, std::string_view fields) {
-      reply_entry(reply, id, fields);
-      return --left > 0;
-    });
+    stream.visit_entries({}, StreamId::last(), Way::forward,
+                         [&](StreamId id, std::string_view fields) {
+                           reply_entry(reply, id, fields);
+                           return --left > 0;
+                         });
   }
   reply.bulk("groups");
   const auto groups = groups_of(stream);
@@ -207,9 +208,9 @@ void xinfo_stream_command(CommandContext& context) {
   context.reply.bulk("groups");
   context.reply.integer(static_cast<int64_t>(groups_of(*stream).size()));
   context.reply.bulk("first-entry");
-  reply_edge(context.reply, *stream, Way::on);
+  reply_edge(context.reply, *stream, Way::forward);
   context.reply.bulk("last-entry");
-  reply_edge(context.reply, *stream, Way::back);
+  reply_edge(context.reply, *stream, Way::backward);
 }
 
 void xinfo_groups_command(CommandContext& context) {

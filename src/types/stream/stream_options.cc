@@ -182,7 +182,7 @@ uint64_t in_whole_nodes(StreamRef& stream, uint64_t excess, const EngineSettings
   const uint64_t length = stream.length();
   if (excess == length) return excess;
   uint64_t in_node = 1;
-  stream.visit_entries({}, StreamId::last(), StreamRef::Way::on,
+  stream.visit_entries({}, StreamId::last(), StreamRef::Way::forward,
                        [&](StreamId, std::string_view fields) {
                          in_node = node_entries(fields, settings);
                          return false;

@@ -26,7 +26,7 @@ using coordinator::KeySpace;
 std::vector<StreamEntry> entries_of(const StreamRef& stream, StreamId from, size_t bytes_max) {
   std::vector<StreamEntry> entries;
   size_t bytes = 0;
-  stream.visit_entries(from, StreamId::last(), StreamRef::Way::on,
+  stream.visit_entries(from, StreamId::last(), StreamRef::Way::forward,
                        [&](StreamId id, std::string_view fields) {
                          auto names = std::make_shared<StreamEntry::Names>();
                          StreamEntry entry;

@@ -114,7 +114,7 @@ void StreamRef::add(StreamId id, std::string_view fields) {
 
 std::optional<StreamId> StreamRef::first_id() const {
   std::optional<StreamId> first;
-  visit_entries({}, StreamId::last(), Way::on, [&](StreamId id, std::string_view) {
+  visit_entries({}, StreamId::last(), Way::forward, [&](StreamId id, std::string_view) {
     first = id;
     return false;
   });
@@ -147,13 +147,13 @@ void StreamRef::set_group(std::string_view name, const StreamGroupState& state) 
 
 void StreamRef::remove_group(std::string_view name) {
   std::vector<std::string> names;
-  walk(group_name(name, kState), group_name(name, kBehind), Way::on,
+  walk(group_name(name, kState), group_name(name, kBehind), Way::forward,
        [&](std::string_view element, std::string_view) {
          names.emplace_back(element);
          return true;
        });
   for (const std::string& element : names) remove(element);
-  tell();
+  notify();
 }
 
 StreamConsumerState StreamRef::consumer_in(std::string_view value) {

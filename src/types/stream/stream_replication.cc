@@ -53,7 +53,7 @@ class StreamWriter {
     if (from == StreamId{}) create(groups);
     const StreamId last = last_of_piece(groups, from, bytes);
     until_ = last.next();
-    stream_.visit_entries(from, last, StreamRef::Way::on, [&](StreamId id, std::string_view) {
+    stream_.visit_entries(from, last, StreamRef::Way::forward, [&](StreamId id, std::string_view) {
       added_.insert(id);
       return true;
     });
@@ -147,7 +147,7 @@ class StreamWriter {
       if (weight >= bytes) last = id;
       return weight < bytes;
     };
-    stream_.visit_entries(from, last, StreamRef::Way::on,
+    stream_.visit_entries(from, last, StreamRef::Way::forward,
                           [&](StreamId id, std::string_view fields) {
                             return add(id, kSentElementWeight + fields.size());
                           });

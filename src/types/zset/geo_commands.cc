@@ -270,7 +270,7 @@ std::vector<FoundPlace> found_places(const SortedSetRef& set, const GeoSearch& s
   for (const GeohashRange& range : search.area.ranges()) {
     const size_t rank = set.rank(object::score_order(static_cast<double>(range.first)));
     if (rank == set.size()) break;
-    set.visit_from(rank, SortedSetRef::Way::on, [&](std::string_view member, double score) {
+    set.visit_from(rank, SortedSetRef::Way::forward, [&](std::string_view member, double score) {
       if (score >= static_cast<double>(range.end)) return false;
       const auto distance_m = search.area.distance_to(place_of(score));
       if (distance_m) found.push_back({member, score, *distance_m});

@@ -110,7 +110,7 @@ std::vector<Scored> take_members(SortedSetRef& set, Way way, size_t count) {
   count = std::min(count, set.size());
   if (count == 0) return popped;
   popped.reserve(count);
-  set.visit_from(way == Way::on ? 0 : set.size() - 1, way,
+  set.visit_from(way == Way::forward ? 0 : set.size() - 1, way,
                  [&](std::string_view member, double score) {
                    popped.push_back({std::string(member), score});
                    return popped.size() < count;
@@ -171,7 +171,8 @@ void pop_first_sorted_set(CommandContext& context, size_t at) {
     auto set = read_as<SortedSetRef>(context, i);
     if (!set) return;
     if (!set->exists()) continue;
-    const std::vector<Scored> popped = take_members(*set, lowest ? Way::on : Way::back, *count);
+    const std::vector<Scored> popped =
+        take_members(*set, lowest ? Way::forward : Way::backward, *count);
     context.reply.array(2);
     context.reply.bulk(context.keys[i].name);
     ScoredReply reply(context.reply, popped.size(), true, ScoredReply::Pairs::always);
@@ -227,10 +228,10 @@ void zmscore_command(CommandContext& context) {
 
 void zrank_command(CommandContext& context) { reply_rank(context, false); }
 void zrevrank_command(CommandContext& context) { reply_rank(context, true); }
-void zpopmin_command(CommandContext& context) { pop_members(context, Way::on); }
-void zpopmax_command(CommandContext& context) { pop_members(context, Way::back); }
-void bzpopmin_command(CommandContext& context) { pop_one_sorted_set(context, Way::on); }
-void bzpopmax_command(CommandContext& context) { pop_one_sorted_set(context, Way::back); }
+void zpopmin_command(CommandContext& context) { pop_members(context, Way::forward); }
+void zpopmax_command(CommandContext& context) { pop_members(context, Way::backward); }
+void bzpopmin_command(CommandContext& context) { pop_one_sorted_set(context, Way::forward); }
+void bzpopmax_command(CommandContext& context) { pop_one_sorted_set(context, Way::backward); }
 void zmpop_command(CommandContext& context) { pop_first_sorted_set(context, 1); }
 void bzmpop_command(CommandContext& context) {
   if (timeout_argument(context, 1)) pop_first_sorted_set(context, 2);

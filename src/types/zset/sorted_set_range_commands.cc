@@ -88,10 +88,11 @@ template <class Visit>
 void visit_range(const SortedSetRef& set, RankRange range, bool reversed, Visit&& visit) {
   if (range.count == 0) return;
   const size_t from = reversed ? range.first + range.count - 1 : range.first;
-  set.visit_from(from, reversed ? Way::back : Way::on, [&](std::string_view member, double score) {
-    visit(member, score);
-    return --range.count > 0;
-  });
+  set.visit_from(from, reversed ? Way::backward : Way::forward,
+                 [&](std::string_view member, double score) {
+                   visit(member, score);
+                   return --range.count > 0;
+                 });
 }
 
 void store_range(CommandContext& context, const SortedSetRef& source, RankRange range,

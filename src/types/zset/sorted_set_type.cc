@@ -23,11 +23,12 @@ void reply_score_text(ReplyWriter& reply, std::string_view score) {
 }
 
 void visit_by_score(KeySpace& space, const KeyRef& key, const VisitNamed& visit) {
-  SortedSetRef(space, key).visit_from(0, SortedSetRef::Way::on, [&](auto member, double score) {
-    char text[object::kDoubleBytesMax];
-    visit(member, std::string_view(text, object::format_double(score, text)));
-    return true;
-  });
+  SortedSetRef(space, key)
+      .visit_from(0, SortedSetRef::Way::forward, [&](auto member, double score) {
+        char text[object::kDoubleBytesMax];
+        visit(member, std::string_view(text, object::format_double(score, text)));
+        return true;
+      });
 }
 
 std::string_view sorted_set_object_encoding(KeySpace& space, const KeyRef& key) {

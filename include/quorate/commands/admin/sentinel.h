@@ -9,6 +9,6 @@ namespace quorate::redis {
 class ShardEngine;
 
 // Publishes +switch-master if the engine's view has another master than `before`.
-void tell_of_new_master(ShardEngine& engine, const cluster::ClusterView& before);
+void publish_master_switch(ShardEngine& engine, const cluster::ClusterView& before);
 
 }  // namespace quorate::redis

@@ -88,7 +88,7 @@ class CoordinatorLeaseHolder {
   };
 
   bool is_valid(const Round& round, uint64_t now_us) const {
-    if (runtime::mutant(runtime::Mutant::lease_for_ever)) return true;
+    if (runtime::mutant(runtime::Mutant::lease_never_expires)) return true;
     return now_us < round.requested_us + kHeldUs &&
            round.unsettled == settled_.statistics().unsettled;
   }

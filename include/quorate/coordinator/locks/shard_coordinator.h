@@ -90,8 +90,8 @@ class ShardCoordinator {
   runtime::Status end_turn();
   // The journal position up to which replies may show changes. A reply about a change that has
   // timed out must be replaced by an error (WriteQuorumTracker::timed_out).
-  uint64_t answerable() const {
-    if (barrier_ == nullptr || runtime::mutant(runtime::Mutant::reply_before_copies)) [[likely]]
+  uint64_t releasable_position() const {
+    if (barrier_ == nullptr || runtime::mutant(runtime::Mutant::reply_before_quorum)) [[likely]]
       return journaled();
     return std::min(journaled(), barrier_->pending_from());
   }

@@ -54,12 +54,12 @@ class SlotLockTable {
   void acquire(uint16_t slot, std::span<const object::Key> keys, runtime::Task granted);
   void release(uint16_t slot);
 
-  // keep() locks the keys until let_go(), even after their slots are released. REQUIRES: the caller
+  // keep() locks the keys until unlock(), even after their slots are released. REQUIRES: the caller
   // has locked their slots.
   using KeyIds = std::vector<uint64_t>;
   static uint64_t id_of(const object::Key& key) { return key.hash + key.db; }
   void keep(const KeyIds& keys);
-  void let_go(const KeyIds& keys);
+  void unlock(const KeyIds& keys);
   bool kept(const object::Key& key) const {
     return !key_locks_.empty() && key_locks_.contains(id_of(key));
   }
@@ -98,13 +98,13 @@ class SlotLockTable {
   void grant_waiters(uint16_t slot);
   void grant_arrivals();
   void on_departure();
-  bool should_block_all() const { return all_held_ || (!arrivals_.empty() && long_inside_ == 0); }
+  bool should_block_all() const { return all_locked_ || (!arrivals_.empty() && long_inside_ == 0); }
 
   std::unordered_map<uint16_t, SlotState> slots_;
   std::unordered_map<uint64_t, KeyLock> key_locks_;  // by id_of()
   // The state of the lock on all slots.
   unsigned inside_ = 0;  // commands in flight, and transactions that have arrived
-  bool all_held_ = false;
+  bool all_locked_ = false;
   bool granting_arrivals_ = false;
   std::deque<Waiting> arrivals_;
   unsigned long_inside_ = 0;  // those of the transactions whose stay is extended

@@ -63,7 +63,7 @@ class SlotSweep {
   };
 
   bool all_healthy() const;
-  bool held_here(uint16_t slot) const { return view_->holds(slot, view_->self()); }
+  bool is_replica_of(uint16_t slot) const { return view_->holds(slot, view_->self()); }
   void tick();
   void note_slots();
   void apply_settings();

@@ -153,17 +153,17 @@ class KeySpace final : private storage::StoreSubscriber {
   void reset_statistics() { siblings_seen_ = 0; }
   const object::ActorTable& actors() const { return actors_; }
 
-  void tell_of_changes(KeyListener& listener);
-  void stop_telling(KeyListener& listener);
-  void tell(const object::Key& key) {
+  void add_listener(KeyListener& listener);
+  void remove_listener(KeyListener& listener);
+  void notify(const object::Key& key) {
     if (listeners_.empty()) [[likely]]
       return;
     has_notified_ = true;
     for (KeyListener* const listener : listeners_) listener->changed(key);
   }
   // Whether listeners were notified of a change since this flag was last cleared.
-  bool has_told() const { return has_notified_; }
-  void forget_told() { has_notified_ = false; }
+  bool has_notified() const { return has_notified_; }
+  void clear_notified() { has_notified_ = false; }
 
   uint64_t now_ms() const { return store_.now_ms(); }
   // Whatever expires at or before this time is gone.

@@ -77,11 +77,11 @@ class PreparedChanges final : private storage::PrepareObserver {
   void lend_kept(const object::Key& key, storage::OwnedEntry entry);
   void changed(const object::Change& change) override;
   void used(const object::Key& key) override;
-  void given_back(const object::Key& key, storage::OwnedEntry entry) override;
+  void rolled_back(const object::Key& key, storage::OwnedEntry entry) override;
 
   storage::ShardStore& store_;
   const object::ActorTable& actors_;
-  std::deque<object::KeptChange> changes_;
+  std::deque<object::OwnedChange> changes_;
   boost::unordered_flat_map<uint64_t, KeyState> keys_;  // by their hash and database
   boost::unordered_flat_map<uint16_t, SlotState> slots_;
   std::vector<size_t> newly_kept_;  // Indexes of changes; used only during end().

@@ -31,22 +31,22 @@ class ClusterReplies {
   const cluster::ClusterView& view() const { return *view_; }
   const View& shared_view() const { return view_; }
 
-  struct Asker {
+  struct Requester {
     bool resp3 = false;
     bool tls = false;  // The reply has the TLS ports.
     // The address at which the client reached this node. It is used until the node knows its own.
     std::string_view own_ip = {};
   };
   // These return complete replies in RESP.
-  Text slots(const Asker& asker) const;
-  Text shards(const Asker& asker) const;
-  Text nodes(const Asker& asker) const;
+  Text slots(const Requester& requester) const;
+  Text shards(const Requester& requester) const;
+  Text nodes(const Requester& requester) const;
 
  private:
   enum class Kind : uint8_t { slots, shards, nodes };
   using Key = std::tuple<Kind, bool, bool, std::string>;  // with the fields of Asker
 
-  Text cached(Kind kind, const Asker& asker) const;
+  Text cached(Kind kind, const Requester& requester) const;
 
   const View view_;
   mutable std::mutex mutex_;

@@ -45,14 +45,14 @@ class CommandContext {
   coordinator::KeySpace& space;
   ShardEngine& engine;
   uint16_t db;
-  ClientState* client;                       // null when run for another shard's connection
-  bool no_touch;                             // CLIENT NO-TOUCH: reads leave no trace for eviction
-  std::function<Finish()> make_deferred;     // set for node and cluster commands
-  const object::SlotSet* slots;              // valid until the reply is done; null: all
-  RemoteKeys* remote_keys;                   // null if this shard owns all keys
-  uint64_t origin;                           // Request::origin
-  uint64_t restricted_as;                    // Request::restricted_as
-  const std::shared_ptr<ClusterLock>* hold;  // Request::hold
+  ClientState* client;                    // null when run for another shard's connection
+  bool no_touch;                          // CLIENT NO-TOUCH: reads leave no trace for eviction
+  std::function<Finish()> make_deferred;  // set for node and cluster commands
+  const object::SlotSet* slots;           // valid until the reply is done; null: all
+  RemoteKeys* remote_keys;                // null if this shard owns all keys
+  uint64_t origin;                        // Request::origin
+  uint64_t restricted_as;                 // Request::restricted_as
+  const std::shared_ptr<ClusterLock>* cluster_lock;  // Request::cluster_lock
 
   // Looks up the i-th declared key. REQUIRES: if is_away(i), the key is only read.
   coordinator::KeyRef open(size_t i) {
@@ -67,8 +67,8 @@ class CommandContext {
   bool is_away(size_t i) const;
   void then(std::vector<std::string> request);
   // Whether the command has run before and now gets the next part of a large value. This applies to
-  // a command with CommandSpec::gives_value whose first key is remote.
-  bool goes_on() const;
+  // a command with CommandSpec::transfers_value whose first key is remote.
+  bool is_continuation() const;
   // give_part() adds the current part to `to`. Unless it is the last, the command runs again with
   // the next part.
   enum class Part : uint8_t { one_of_many, last };

@@ -29,7 +29,7 @@ struct EngineSettings {
   int64_t bulk_bytes_max = 512ll << 20;
   uint64_t client_memory_bytes_max = 0;  // maxmemory-clients, for all shards together; 0: unlimited
   OutputLimit output, subscriber_output;
-  OutputLimit reader_output;                      // for Redis replicas
+  OutputLimit replica_output;                     // for Redis replicas
   uint64_t replication_backlog_bytes = 1u << 20;  // repl-backlog-size
   uint64_t busy_reply_threshold_ms = 5000;
   std::string key_event_classes;          // notify-keyspace-events

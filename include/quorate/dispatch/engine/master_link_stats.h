@@ -17,12 +17,12 @@ struct MasterLinkStats {
   std::string replication_id = {};
   uint64_t offset = 0;       // the stream is applied up to here
   uint64_t read_offset = 0;  // the stream is received up to here
-  uint64_t heard_ms = 0;     // when data from the master last arrived
+  uint64_t last_io_ms = 0;   // when data from the master last arrived
   uint64_t down_since_ms = 0;
   uint64_t sync_bytes = 0, sync_bytes_all = 0;  // of a full sync; 0: size unknown
   runtime::ProgressStats receiving = {};        // the progress of that sync
 
-  // `linked` is cluster::FollowedMaster::linked. It is used if another node has the link.
+  // `linked` is cluster::ReplicatedMaster::linked. It is used if another node has the link.
   bool is_link_up(bool linked) const { return link == Link::none ? linked : link == Link::up; }
 };
 

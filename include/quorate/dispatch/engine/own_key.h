@@ -9,6 +9,6 @@
 
 namespace quorate::redis {
 
-inline constexpr std::string_view kOwnKey = "__quorate:replicaof";
+inline constexpr std::string_view kReplicaOffsetKey = "__quorate:replicaof";
 
 }  // namespace quorate::redis

@@ -7,7 +7,7 @@
 // type, unless the command overwrites another key. The handler expresses a write to a remote key as
 // a request, which then runs on that key's owner.
 //
-// A command that copies a value to another key (CommandSpec::gives_value) gets a large value in
+// A command that copies a value to another key (CommandSpec::transfers_value) gets a large value in
 // parts, and runs once for each part.
 //
 // Thread: one at a time; the transaction hands the object from shard to shard. Between nodes:
@@ -60,7 +60,7 @@ class RemoteKeys {
   // Whether the i-th key is remote, or is fetched in parts.
   bool away(size_t i) const { return keys_[i].away != Away::no; }
   // Whether this is a later part of the first key, so that the command has run before.
-  bool goes_on() const { return keys_[0].away == Away::later_part; }
+  bool is_continuation() const { return keys_[0].away == Away::later_part; }
   // Returns where the next part begins, or an empty string after the last part.
   const std::string& next_part() const { return keys_[0].next; }
   // Adds the fetched part to a local key.
@@ -69,7 +69,7 @@ class RemoteKeys {
   // Whether give_part() was called and more parts are needed.
   bool wants_more() const { return wants_more_; }
   // Returns the DYN.GUEST request that fetches the i-th key.
-  std::vector<std::string_view> question(size_t i, std::string_view name) const;
+  std::vector<std::string_view> fetch_args(size_t i, std::string_view name) const;
 
   // Returns the copy of a key with which DYN.GUEST replies.
   static std::string copy_of(coordinator::KeySpace& space, const object::Key& key,

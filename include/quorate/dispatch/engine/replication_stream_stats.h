@@ -23,7 +23,7 @@ struct ReplicationStreamStats {
   bool running = false;                   // a replica has asked for the stream
   uint64_t first_offset = 0, offset = 0;  // the range of the backlog
   uint64_t copies = 0;                    // full syncs
-  uint64_t resumptions = 0, refused_resumptions = 0;
+  uint64_t partial_syncs = 0, refused_partial_syncs = 0;
   std::vector<Reader> readers = {};
 };
 

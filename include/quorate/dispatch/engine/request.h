@@ -36,7 +36,7 @@ struct Request {
   ClientState* client = nullptr;           // for EXEC: the client whose transaction it runs
   // This is set for a command in a transaction that already has its locks. In a cluster it points
   // to that ClusterLock; on a single node the transaction has locked all slots.
-  const std::shared_ptr<ClusterLock>* hold = nullptr;
+  const std::shared_ptr<ClusterLock>* cluster_lock = nullptr;
 };
 
 }  // namespace quorate::redis

@@ -31,13 +31,13 @@ namespace quorate::redis {
 class KeyWaits final : private coordinator::KeyListener {
  public:
   // What a waiter did when it was woken.
-  enum class Took : uint8_t {
+  enum class WakeResult : uint8_t {
     elements,  // It popped elements immediately.
     nothing,   // It popped nothing and keeps waiting.
     later,     // It leaves the queue, and later pops one element or wakes the next waiter.
     many,      // Like `later`, but it may pop all elements, so no other waiter is woken yet.
   };
-  using Wake = std::function<Took()>;
+  using Wake = std::function<WakeResult()>;
   // A waiter that passes this as its type is woken by any change of the key.
   static constexpr auto kAnyChange = storage::ElementType::string;
 

@@ -31,10 +31,10 @@ struct ClientTracking {
   bool opt_in = false, opt_out = false;
   bool caching = false;  // CLIENT CACHING: the next request is exempt from OPTIN or OPTOUT
   bool no_loop = false;
-  bool broken = false;         // The redirect target has disconnected.
-  uint64_t redirect = 0;       // ID of the client that receives the invalidations; 0 for this one
-  unsigned redirect_home = 0;  // the shard of that client
-  uint64_t invalidations = 0;  // messages sent so far
+  bool broken = false;          // The redirect target has disconnected.
+  uint64_t redirect = 0;        // ID of the client that receives the invalidations; 0 for this one
+  unsigned redirect_shard = 0;  // the shard of that client
+  uint64_t invalidations = 0;   // messages sent so far
   std::set<std::string, std::less<>> prefixes;
 };
 

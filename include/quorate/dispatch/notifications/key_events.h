@@ -39,7 +39,7 @@ class KeyEvents final : private coordinator::KeyListener {
     if (pending()) changed_.back().also = event;
   }
   // Publishes the events of the command that has just ended.
-  void tell(const CommandSpec& spec, Args args);
+  void notify(const CommandSpec& spec, Args args);
 
  private:
   struct Changed {
@@ -52,7 +52,7 @@ class KeyEvents final : private coordinator::KeyListener {
   void changed(const object::Key& key) override;
   void lost(const object::Key& key, storage::Loss loss) override;
 
-  void tell(const Changed& of, std::string_view event, char event_class);
+  void notify(const Changed& of, std::string_view event, char event_class);
   void publish(const std::string& channel, std::string_view message);
   bool is_enabled(char event_class) const {
     return classes_.find(event_class) != std::string::npos;

@@ -23,16 +23,16 @@ class ShardEngine;
 
 using NodeReplies = std::vector<std::string>;
 
-inline constexpr uint64_t kNodeAnswerUs = 1'000'000;
+inline constexpr uint64_t kNodeResponseTimeoutUs = 1'000'000;
 
 // Runs the request on all other nodes. Calls `done`, unless it is null, with the replies received
 // once every node has responded or failed. On a lone node it calls `done` at once.
-void ask_other_nodes(ShardEngine& engine, const Request& request,
-                     std::move_only_function<void(const NodeReplies&)> done,
-                     uint64_t timeout_us = kNodeAnswerUs);
+void run_on_other_nodes(ShardEngine& engine, const Request& request,
+                        std::move_only_function<void(const NodeReplies&)> done,
+                        uint64_t timeout_us = kNodeResponseTimeoutUs);
 
 // Runs the command `args` on all other nodes, and ignores their replies.
-void tell_other_nodes(ShardEngine& engine, Args args);
+void broadcast_to_other_nodes(ShardEngine& engine, Args args);
 
 // Applies a change of the shared texts (text_changes.h), and then sends `reply` to the client. If
 // the command is one for all nodes, the other nodes run it first. REQUIRES: the change is

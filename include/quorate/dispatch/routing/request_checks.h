@@ -25,7 +25,7 @@ bool check_request(const Request& request, const ClientState& client, ShardEngin
                    ReplyWriter& reply);
 
 // The error for a key that could not be loaded from disk.
-inline std::string unread_text(const runtime::Error& error) {
+inline std::string load_error_text(const runtime::Error& error) {
   return "ERR the key could not be read from disk: " + error.message;
 }
 // The error while a script runs for long. `killer` is the command that stops it.

@@ -46,8 +46,8 @@ class FunctionLibraries {
                                                                Replace replace) const;
   // Returns the name of a function of `library` that an installed library also defines, if there is
   // one. The libraries named in `replaced` are ignored.
-  std::optional<std::string> taken_name(const FunctionLibrary& library,
-                                        const std::set<std::string>& replaced) const;
+  std::optional<std::string> conflicting_function(const FunctionLibrary& library,
+                                                  const std::set<std::string>& replaced) const;
 
   // Replaces the installed libraries with `libraries`, and compiles those that have changed.
   void take(const std::shared_ptr<const cluster::SharedTexts>& libraries);

@@ -34,7 +34,7 @@ class ScriptServer {
   // null, or returns an error text.
   virtual const char* check_permission(lua_State* lua) = 0;
   // Called periodically while the script runs. Returns the error that terminates it, or null.
-  virtual const char* look() = 0;
+  virtual const char* poll() = 0;
 };
 
 class LuaState {

@@ -46,12 +46,12 @@ class LocalClient : public runtime::Stream {
   size_t unanswered() const { return unanswered_; }
   // Returns the request to which the current call of replied() belongs. The result is valid until
   // the parser is used again.
-  Args answered_request(RequestParser& parser) const;
+  Args replied_request(RequestParser& parser) const;
   // Schedules a call of make_requests() for a later turn.
   void go_on();
   // Returns a function that any thread may call to post a task to the loop. The task is dropped if
   // this client no longer exists.
-  std::function<void(runtime::Task)> way_back();
+  std::function<void(runtime::Task)> loop_poster();
 
  private:
   // Is called when all requests have been sent, and again when all have their replies. It need not

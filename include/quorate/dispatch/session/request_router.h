@@ -39,7 +39,7 @@ class RequestRouter {
       : session_(session), engine_(engine), client_(client), replies_(replies) {}
 
   // Returns whether the command would stall all other clients if it copied its value at once.
-  // REQUIRES: CommandSpec::gives_value, and the keys are ready on this shard.
+  // REQUIRES: CommandSpec::transfers_value, and the keys are ready on this shard.
   bool copies_large_value(const Request& request) const;
   // Runs or routes a request with keys. REQUIRES: ShardEngine::clustered().
   Dispatch run_in_cluster(const Request& request);

@@ -78,7 +78,7 @@ class ScriptRun final : public ScriptServer, public std::enable_shared_from_this
   void call(lua_State* lua) override;
   void set_protocol(int protocol) override { protocol_ = protocol; }
   const char* check_permission(lua_State* lua) override;
-  const char* look() override;
+  const char* poll() override;
 
   void begin();
   bool run();

@@ -179,7 +179,7 @@ class Session : public runtime::StreamHandler, public std::enable_shared_from_th
 
   ReplyQueue replies_;
   OutputBuffer sending_;
-  uint64_t answerable_at_ = 0;  // replies wait until the journal is answerable up to here
+  uint64_t reply_position_ = 0;  // replies wait until the journal is answerable up to here
   ConnectionLimits limits_{*this, engine_, client_};
   RequestRouter router_{*this, engine_, client_, replies_};
   RestoreRequests restores_{*this};

@@ -30,7 +30,7 @@ class ShardEngine;
 class WaitRequest : public std::enable_shared_from_this<WaitRequest> {
  public:
   // Returns the reply for a connection that has written nothing: the number of healthy replicas.
-  static unsigned replicas_at_hand(ShardEngine& engine);
+  static unsigned healthy_replicas(ShardEngine& engine);
 
   // `copies` has no value if CLIENT UNBLOCK has ended the wait with an error.
   using Ended = std::move_only_function<void(std::optional<unsigned> copies)>;

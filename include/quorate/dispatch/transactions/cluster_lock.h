@@ -38,7 +38,7 @@
 namespace quorate::redis {
 
 // The client's reply if the outcome of a transaction is uncertain.
-inline constexpr std::string_view kInPart =
+inline constexpr std::string_view kUncertainTransaction =
     "-UNCERTAIN a node failed meanwhile: the command may take effect, or a part of it\r\n";
 
 class ClusterLock : public std::enable_shared_from_this<ClusterLock> {
@@ -99,7 +99,7 @@ class ClusterLock : public std::enable_shared_from_this<ClusterLock> {
   // Returns the client's reply for this outcome. `reply` is the one that the commands produced.
   static std::string_view reply_after(Outcome outcome, std::string_view reply);
   // Aborts: like end(), but the prepared changes are dropped.
-  void give_up(Ended ended) {
+  void abort(Ended ended) {
     refused_ = true;
     end(std::move(ended));
   }

@@ -38,7 +38,7 @@ class KeyLock : public std::enable_shared_from_this<KeyLock> {
   void take(Replied locked);
   // Runs a command under the lock. REQUIRES: args[1] is the key, and no other command is running.
   void run(Args args, Replied replied);
-  // The reply is kInPart if the lock was lost after a change, and otherwise empty.
+  // The reply is kUncertainTransaction if the lock was lost after a change, and otherwise empty.
   void release(Replied released);
   // Releases a lock that was used for reading only, as soon as a pending `take` or run() has ended.
   void abandon();

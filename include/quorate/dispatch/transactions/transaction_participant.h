@@ -114,7 +114,7 @@ class TransactionParticipant {
   TransactionChanges end_prepare(uint64_t transaction_id);
   // Ends the branches whose transaction coordinator is gone or whose slots have moved, and
   // completes late transactions. Call it when the cluster view has changed; a timer also calls it.
-  void look();
+  void check_branches();
   // Call this before the node promises slots to a new coordinator. It applies the commit records to
   // this shard's replicas, and returns the slots that must not be promised yet: those of branches
   // that have prepared changes and have lost a slot. The new coordinator must find these changes

@@ -232,7 +232,7 @@ struct CommandOptions {
   Combine combine = Combine::ok;
   // The command copies or moves the value of its first key to its second. A large value is
   // transferred in parts.
-  bool gives_value = false;
+  bool transfers_value = false;
   // The third argument is a DUMP payload. A large one is written in pieces (piece_restore.h).
   bool restores = false;
   // The command pops from the first of its keys that is not empty, as BLPOP does.

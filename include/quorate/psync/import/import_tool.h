@@ -22,7 +22,7 @@ struct ServerAccess {
   runtime::Connector* connector = nullptr;  // For this server and the other nodes of its cluster.
 };
 
-struct Copying {
+struct ImportJob {
   runtime::Loop& loop;
   TypeTable types;
   ServerAccess source, target;
@@ -31,14 +31,14 @@ struct Copying {
   std::function<void(const std::string& line)> say;
 };
 
-using CopyingDone = std::function<void(runtime::Status)>;
+using ImportDone = std::function<void(runtime::Status)>;
 
 // Copies the source's keys and functions to the target, and overwrites those with the same names.
 // Further passes copy what has changed meanwhile. Succeeds only if everything was copied and the
 // last pass found no change. Otherwise it prints what may be incomplete.
-void import_keys(const Copying& copying, CopyingDone done);
+void import_keys(const ImportJob& copying, ImportDone done);
 
 // Succeeds only if every key and function library was seen to be equal. It prints the others.
-void compare_keys(const Copying& copying, CopyingDone done);
+void compare_keys(const ImportJob& copying, ImportDone done);
 
 }  // namespace quorate::redis

@@ -34,7 +34,7 @@ struct NewReplica {
   uint64_t offset = 0;              // The offset of the next byte that it needs.
   bool legacy_sync = false;         // It has sent SYNC, whose reply has neither ID nor offset.
   // Sends the reply. It is called once, on any thread.
-  std::function<void(std::string)> answer = {};
+  std::function<void(std::string)> send_reply = {};
 };
 
 // A source for Session::send_from that reads a file piece by piece.

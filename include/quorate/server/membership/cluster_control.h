@@ -59,7 +59,7 @@ class ClusterHost {
   virtual ~ClusterHost() = default;
   // Checks whether anything was ever written to this node, in which case the cluster key can no
   // longer change. Then calls `done`, at once or later.
-  virtual void look_for_data(runtime::Task done) = 0;
+  virtual void check_for_data(runtime::Task done) = 0;
   // Returns the result of the last check.
   virtual bool holds_data() = 0;
   // Makes `key` this node's cluster key. Returns false if the node has data, which belongs to
@@ -76,7 +76,7 @@ class ClusterHost {
 struct ClusterControlSettings {
   object::NodeId node{};
   uint32_t epoch = 1;
-  uint64_t life = 1;  // increases with each start
+  uint64_t incarnation = 1;  // increases with each start
   uint64_t cluster_key = 0;
   std::string file;  // the path of the member list
   // The address at which other nodes reach this one. If the ip is empty, it is learned from the
@@ -135,7 +135,7 @@ class ClusterControl : public redis::ClusterAdmin {
   // Returns the credentials with which this node authenticates to other nodes.
   virtual cluster::PeerProof proof() const = 0;
   // Call this when requirepass has changed, because members may have to authenticate from then on.
-  virtual void note_proofs() = 0;
+  virtual void update_peer_credentials() = 0;
 };
 
 }  // namespace quorate::server

@@ -19,9 +19,9 @@ namespace quorate::storage {
 // A snapshot of the dictionaries. It is immutable, so each shard reads its copy without a lock.
 struct DictionarySet {
   // Whether a compressed state from a row is well-formed, and its dictionary is in this set.
-  bool can_expand(const EntryState& state) const;
+  bool can_decompress(const EntryState& state) const;
   // Returns the state with an uncompressed payload, which is stored in `scratch` if it had to be
-  // decompressed. REQUIRES: can_expand(state), if it is a compressed state from a row.
+  // decompressed. REQUIRES: can_decompress(state), if it is a compressed state from a row.
   EntryState plain(const EntryState& state, std::string& scratch) const;
   size_t memory_bytes() const;
 

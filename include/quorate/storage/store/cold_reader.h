@@ -65,7 +65,7 @@ class ColdReader {
   void read(std::vector<RowKey> keys, runtime::Executor& reply_to, Done done, Prepare prepare = {});
 
   // Reads one row synchronously on the calling thread.
-  ColdResult read_here(const RowKey& key, const Prepare& prepare = {}) const;
+  ColdResult read_blocking(const RowKey& key, const Prepare& prepare = {}) const;
 
   // Reads the rows of one slot and database, beginning at `from`. It stops after `rows_max` rows,
   // or once they have `bytes_max` bytes, so it returns at least one row if there is one. `more`

@@ -25,7 +25,7 @@ class PrepareObserver : public StoreSubscriber {
   // Called before the key is used. The observer may merge earlier changes of it, or lend() it.
   virtual void used(const object::Key& key) = 0;
   // Called during the rollback with the entry that the key had at the end of the prepare.
-  virtual void given_back(const object::Key& key, OwnedEntry entry) = 0;
+  virtual void rolled_back(const object::Key& key, OwnedEntry entry) = 0;
 };
 
 class Preparer {

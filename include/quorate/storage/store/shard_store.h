@@ -163,7 +163,7 @@ class ShardStore {
   // cold, and `done` receives the error.
   void load(const object::Key& key, std::move_only_function<void(runtime::Status)> done);
   // Loads the key synchronously, for a command that cannot be suspended. This blocks the shard.
-  runtime::Status load_here(const object::Key& key);
+  runtime::Status load_blocking(const object::Key& key);
   // Records an access for the eviction policy.
   void touch(const object::Key& key, Entry* entry);
   // The observer is null, as it is at first, while no other node needs to know of accesses.
@@ -194,7 +194,7 @@ class ShardStore {
   // The same for its elements. A large collection is checked at most once a second.
   Entry* expire_some(const object::Key& key, Entry* entry) {
     const Collection* const elements = entry->collection();
-    const bool due = elements != nullptr && elements->next_look_ms() <= due_ms();
+    const bool due = elements != nullptr && elements->next_expiry_scan_ms() <= due_ms();
     return due && removals_.may_expire(key.slot) ? collections_.expire_elements(key, entry) : entry;
   }
 

@@ -39,7 +39,7 @@ class SlotClocks {
     if (replicated) prefetch_lines(&others_[slot / shards_], 2);
   }
 
-  // A snapshot of a slot's clock, for take_back().
+  // A snapshot of a slot's clock, for roll_back().
   struct Mark {
     uint64_t own = 0, forgotten = 0;
     object::CausalContext others;
@@ -51,7 +51,7 @@ class SlotClocks {
   }
   // Resets the clock to the mark. Dots that were issued since are not issued again, and may be
   // added later like those of other actors.
-  void take_back(uint16_t slot, const Mark& to) {
+  void roll_back(uint16_t slot, const Mark& to) {
     const uint64_t issued = own_[slot / shards_];
     set_forgotten(slot, to.forgotten);
     if (issued == to.own && others_[slot / shards_] == to.others) return;
@@ -138,7 +138,7 @@ class SlotClocks {
     scattered_.erase(slot);
     others_changed_[slot / shards_] = true;
   }
-  // The number up to which own dots were issued before forget() or take_back(), or 0. The clock
+  // The number up to which own dots were issued before forget() or roll_back(), or 0. The clock
   // covers such a dot only if it has been added again, like a dot of another actor.
   uint64_t forgotten(uint16_t slot) const {
     if (forgotten_.empty()) [[likely]]

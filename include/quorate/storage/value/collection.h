@@ -89,11 +89,13 @@ class Collection {
   uint64_t next_expiry_ms() const { return rare().next_expiry_ms; }
   // The time of the next scan for expired elements. This is next_expiry_ms(), or later if the scans
   // of a large collection are being rate-limited.
-  uint64_t next_look_ms() const { return std::max(next_expiry_ms(), rare().next_look_ms); }
-  void looked(uint64_t next_expiry_ms, uint64_t next_look_ms) {
+  uint64_t next_expiry_scan_ms() const {
+    return std::max(next_expiry_ms(), rare().next_expiry_scan_ms);
+  }
+  void set_expiry_scan_times(uint64_t next_expiry_ms, uint64_t next_expiry_scan_ms) {
     Rare& rare = make_rare();
     rare.next_expiry_ms = next_expiry_ms;
-    rare.next_look_ms = next_look_ms;
+    rare.next_expiry_scan_ms = next_expiry_scan_ms;
   }
 
   object::CausalContext seen() const { return rare().seen.context(); }
@@ -214,7 +216,7 @@ class Collection {
     ScatteredDots seen;
     std::unique_ptr<SegmentDirectory> segments;
     size_t unsaved_bytes = 0;
-    uint64_t next_expiry_ms = UINT64_MAX, next_look_ms = 0;
+    uint64_t next_expiry_ms = UINT64_MAX, next_expiry_scan_ms = 0;
     size_t others = 0;  // the number of live elements of other types
     std::optional<Newest> newest;
   };

@@ -33,7 +33,7 @@ class ElementBlock {
   static constexpr size_t kBytesMax = 4096;
 
   // Allocates an empty block with a capacity of kBytesMax.
-  static ElementBlock* make_roomy() { return allocate(kBytesMax - sizeof(ElementBlock)); }
+  static ElementBlock* make_full_size() { return allocate(kBytesMax - sizeof(ElementBlock)); }
   static void destroy(ElementBlock* block);
   // Appends an element and returns the block, which may have been reallocated. Allocates a block if
   // `block` is null. REQUIRES: the element does not point into the block, and the existing elements

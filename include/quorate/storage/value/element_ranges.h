@@ -64,7 +64,7 @@ void visit_blocks_of(const ElementTree& tree, const RangeSums& sums, Visit&& vis
     rank = leaf.end;
     if (cold == ColdLeaves::skip && leaf.block->is_cold()) continue;
     const bool whole = leaf.begin >= sums.begin.count && leaf.end <= sums.end.count;
-    tree.visit_leaf(*leaf.block, ElementTree::Way::on, [&](const ElementBlock& block) {
+    tree.visit_leaf(*leaf.block, ElementTree::Way::forward, [&](const ElementBlock& block) {
       visit(block, whole);
       return true;
     });

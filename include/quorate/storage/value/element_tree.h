@@ -163,7 +163,7 @@ class ElementTree {
   ElementView at(size_t rank) const { return place_at(rank).element(); }
   // How many elements come before the place.
   size_t rank_of(const ElementPlace& place) const;
-  enum class Way : uint8_t { on, back };
+  enum class Way : uint8_t { forward, backward };
   // Moves `place` to the next or previous element. Returns false if there is none. REQUIRES: there
   // is an element at `place`.
   bool move(ElementPlace& place, Way way) const;
@@ -184,7 +184,7 @@ class ElementTree {
     if (!leaf.is_cold()) [[likely]]
       return visit(leaf);
     std::vector<OwnedBlock> blocks = context_->cold_leaves->read(cold_leaf_of(leaf));
-    if (way == Way::back) std::ranges::reverse(blocks);
+    if (way == Way::backward) std::ranges::reverse(blocks);
     return std::ranges::all_of(blocks, [&](const OwnedBlock& block) { return visit(*block); });
   }
 
@@ -210,7 +210,7 @@ class ElementTree {
     do {
       if (!visit(std::as_const(*place.leaf))) return false;
       place.index = place.leaf->size() - 1;
-    } while (move(place, Way::on));
+    } while (move(place, Way::forward));
     return true;
   }
   // Calls visit(const ElementBlock&) for each block, in order, as visit_leaf() does.
@@ -258,7 +258,8 @@ class ElementTree {
   // Skips children whose numbers are all below `from`.
   template <class Visit>
   bool visit_below(const void* node, unsigned height, uint64_t from, Visit& visit) const {
-    if (height == 0) return visit_leaf(*static_cast<const ElementBlock*>(node), Way::on, visit);
+    if (height == 0)
+      return visit_leaf(*static_cast<const ElementBlock*>(node), Way::forward, visit);
     const auto& branch = *static_cast<const ElementBranch*>(node);
     for (unsigned i = 0; i < branch.size; ++i) {
       if (i + 1 < branch.size && branch.low[i + 1] < from) continue;

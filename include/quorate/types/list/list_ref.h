@@ -43,7 +43,7 @@ class ListRef : public coordinator::CollectionRef {
   template <class Visit>
   void search_from(size_t index, Way way, Visit&& visit) const {
     std::string scratch;
-    const bool on = way == Way::on;
+    const bool on = way == Way::forward;
     size_t rank = rank_of(index);
     for (bool more = true; more && rank < tree().size();) {
       const storage::ElementTree::Leaf leaf = tree().leaf_at(rank);

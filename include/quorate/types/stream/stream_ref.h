@@ -102,7 +102,7 @@ class StreamRef : public coordinator::CollectionRef {
   //
   // Changes to consumer groups do not notify listeners by themselves, because each blocked
   // XREADGROUP would then wake itself and all others. A command calls this where it is needed.
-  void tell() { space_.tell(key_.key); }
+  void notify() { space_.notify(key_.key); }
   static constexpr size_t kGroupBytesMax = UINT16_MAX;  // of a name
   std::optional<StreamGroupState> group(std::string_view name);
   void set_group(std::string_view name, const StreamGroupState& state);
@@ -113,11 +113,12 @@ class StreamRef : public coordinator::CollectionRef {
     for (std::string from(1, kGroup);;) {
       std::optional<std::string> group;
       StreamGroupState state;
-      walk(from, std::string(1, kEnd), Way::on, [&](std::string_view name, std::string_view value) {
-        group = group_in(name);
-        state = state_in(value);
-        return false;
-      });
+      walk(from, std::string(1, kEnd), Way::forward,
+           [&](std::string_view name, std::string_view value) {
+             group = group_in(name);
+             state = state_in(value);
+             return false;
+           });
       if (!group || !visit(*group, state)) return;
       from = group_name(*group, kBehind);
     }
@@ -132,7 +133,7 @@ class StreamRef : public coordinator::CollectionRef {
   template <class Visit>
   void visit_consumers(std::string_view group, Visit&& visit) const {
     const size_t head = group_name(group, kConsumer).size();
-    walk(group_name(group, kConsumer), group_name(group, kPending), Way::on,
+    walk(group_name(group, kConsumer), group_name(group, kPending), Way::forward,
          [&](std::string_view name, std::string_view value) {
            return visit(name.substr(head), consumer_in(value));
          });
@@ -148,7 +149,7 @@ class StreamRef : public coordinator::CollectionRef {
   template <class Visit>
   void visit_deliveries(std::string_view group, StreamId from, StreamId to, Visit&& visit) const {
     walk(group_name(group, kPending, id_bytes(from)), group_name(group, kPending, id_bytes(to)),
-         Way::on, [&](std::string_view name, std::string_view value) {
+         Way::forward, [&](std::string_view name, std::string_view value) {
            return visit(id_in(name), delivery_in(value));
          });
   }
@@ -177,7 +178,7 @@ class StreamRef : public coordinator::CollectionRef {
   void walk(std::string_view from, std::string_view to, Way way, Visit&& visit) const {
     if (!exists()) return;
     const storage::ElementTree& tree = elements().tree();
-    const bool on = way == Way::on;
+    const bool on = way == Way::forward;
     storage::ElementPlace place = place_from(on ? from : to);
     const bool at_one = place.index < place.leaf->size();
     if (on ? !at_one : !(at_one && name_of(place.element()) == to)) {

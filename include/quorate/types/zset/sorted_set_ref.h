@@ -47,7 +47,7 @@ class SortedSetRef : public coordinator::CollectionRef {
     std::vector<std::string> ids;
     const auto collect = [&](size_t from, size_t number) {
       if (number == 0) return;
-      visit_from(from, Way::on, [&](std::string_view member, double) {
+      visit_from(from, Way::forward, [&](std::string_view member, double) {
         ids.emplace_back(id_of(member));
         return --number > 0;
       });

@@ -1,10 +1,11 @@
+#include "server/membership/peer_acceptor.h"
+
 #include <gtest/gtest.h>
 #include <optional>
 
 #include "quorate/cluster/peer_handshake.h"
 
 #include "server/loop_client.h"
-#include "server/membership/peer_acceptor.h"
 
 namespace quorate::server {
 namespace {

@@ -1,10 +1,10 @@
 // SlotLockTable: exclusive holders alone, everybody in the order of coming.
+#include "quorate/coordinator/locks/slot_lock_table.h"
+
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <string>
 #include <vector>
-
-#include "quorate/coordinator/locks/slot_lock_table.h"
 
 namespace quorate::coordinator {
 namespace {
@@ -173,7 +173,7 @@ TEST_F(SlotGatesTest, ALongOperationKeepsOnlyItsKeys) {
   gates_.wait(kept, note("last on the key"));
   gates_.wait(other, note("other again"));
   EXPECT_THAT(log_, ElementsAre("holder", "other", "operation on the other"));
-  gates_.let_go({SlotLockTable::id_of(kept)});
+  gates_.unlock({SlotLockTable::id_of(kept)});
   gates_.release(7);
   EXPECT_THAT(log_, ElementsAre("holder", "other", "operation on the other", "first on the key",
                                 "operation on the key"));

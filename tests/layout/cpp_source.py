@@ -1,9 +1,10 @@
-"""A C++ source as the layout rules read it: its includes, its functions, and its code alone.
+"""A C++ source as the layout rules read it: its includes, functions and classes, and its code alone.
 
 Not a compiler: it knows just enough of the language (comments, string, raw string and character
 literals, digit separators, directives, braces) to measure functions and to search code only.
 """
 
+import functools
 import re
 from dataclasses import dataclass
 
@@ -34,6 +35,13 @@ class Function:
     name: str
     line: int
     length: int  # lines from the first of its signature to its closing brace
+
+
+@dataclass(frozen=True)
+class Class:
+    name: str
+    line: int
+    methods: int  # with constructors and operators; without friends and those of nested classes
 
 
 class Unbalanced(Exception):
@@ -77,8 +85,18 @@ def includes_of(text):
 
 def functions_of(text):
     """Every function outside another one, also the lambdas that initialise a variable."""
+    return _scan(text)[0]
+
+
+def classes_of(text):
+    """Every class, struct and union that is defined outside a function."""
+    return _scan(text)[1]
+
+
+@functools.cache
+def _scan(text):
     code = _DIRECTIVE.sub(lambda match: _blank(match.group()), code_of(text))
-    return _Scanner(code).functions()
+    return _Scanner(code).scan()
 
 
 _TYPE_WORDS = {"class", "struct", "union", "enum"}
@@ -108,13 +126,14 @@ class _Scanner:
             self._tokens.append((match.group(), line))
         self._next = 0
         self._found = []
+        self._classes = []
 
-    def functions(self):
+    def scan(self):
         while self._next < len(self._tokens):
             self._declarations()
             if self._next < len(self._tokens):
                 raise Unbalanced(f"a closing brace too many in line {self._line()}")
-        return self._found
+        return self._found, self._classes
 
     def _line(self):
         return self._tokens[min(self._next, len(self._tokens) - 1)][1]
@@ -125,7 +144,9 @@ class _Scanner:
         return token
 
     def _declarations(self):
-        """Reads declarations up to the closing brace of their scope, which stays."""
+        """Reads declarations up to the closing brace of their scope, which stays. Returns how many
+        of them are functions."""
+        functions = 0
         head = (
             []
         )  # the declaration so far, groups in parentheses and brackets reduced to their ends
@@ -133,27 +154,32 @@ class _Scanner:
         while self._next < len(self._tokens):
             text, line = self._tokens[self._next]
             if text == "}":
-                return
+                break
             self._next += 1
             if not head:
                 start = line
             if text == ";" or (
                 text == ":" and head and head[-1] in ("public", "private", "protected")
             ):
+                functions += _declares_function(head)
                 head = []
             elif text in ("(", "["):
                 head += [text, self._group(text, line)]
             elif text == "{":
+                functions += _kind_of_brace(head) == "function" and _declares_function(head)
                 head = self._brace(head, start, line)
             else:
                 head.append(text)
+        return functions
 
     def _brace(self, head, start, line):
         """After a `{` that ends `head`: reads to its `}`, returns the declaration so far."""
         kind = _kind_of_brace(head)
         if kind == "scope":
-            self._declarations()
+            functions = self._declarations()
             self._close(line)
+            if name := _class_name(head):
+                self._classes.append(Class(name, start, functions))
             return []
         if kind == "function":
             self._skip_body(line)
@@ -282,6 +308,33 @@ def _declares_type(head):
     if head[0] not in _TYPE_WORDS and not constrained:
         return False
     return "(" not in head or head[1:2] == ["alignas"] or head[-1] not in _AFTER_PARAMETERS
+
+
+def _class_name(head):
+    """The name of the class whose body follows `head`, or None for another kind of scope."""
+    head = _strip_introduction(head)
+    if not _declares_type(head):
+        return None
+    keyword = next(position for position, token in enumerate(head) if token in _TYPE_WORDS)
+    found = re.match(r"\w+(?: :: \w+)*", " ".join(_strip_introduction(head[keyword + 1 :])))
+    return found.group().replace(" ", "") if found else "(unnamed)"
+
+
+def _declares_function(head):
+    """Whether `head` declares a function that is neither a friend nor deleted."""
+    head = _strip_introduction(head)
+    if not {"friend", "using", "static_assert"}.isdisjoint(head) or head[-2:] == ["=", "delete"]:
+        return False
+    depth = 0  # in template arguments, as in std::function<void()>
+    for position, token in enumerate(head):
+        if token == "operator":
+            return True
+        depth += {"<": 1, ">": -1}.get(token, 0)
+        if depth == 0 and token == "=":
+            return False
+        if depth == 0 and token == "(" and head[position - 1] not in ("decltype", "alignas"):
+            return head[position + 2 : position + 3] != ["("]  # void (*pointer)(int) is data
+    return False
 
 
 def _end_of_parameters(head):

@@ -2,7 +2,7 @@
 
 import unittest
 
-from cpp_source import Function, Unbalanced, code_of, functions_of, includes_of
+from cpp_source import Function, Unbalanced, classes_of, code_of, functions_of, includes_of
 
 
 def lengths(text):
@@ -152,6 +152,47 @@ const Entry kAll[] = {
         for text in ("void f() {\n", "void f() {}\n}\n", "int a[] = {1, (2};\n", "namespace a {\n"):
             with self.subTest(text), self.assertRaises(Unbalanced):
                 functions_of(text)
+
+
+class Classes(unittest.TestCase):
+    def methods(self, member):
+        return classes_of(f"class A {{\n public:\n{member}\n}};\n")[-1].methods
+
+    def test_methods(self):
+        for member in (
+            "explicit A(int x) : x_{x}, y_(x) {}",
+            "virtual ~A() = default;",
+            "virtual void f(int a = 1) const = 0;",
+            "[[nodiscard]] static int f() { return g(); }",
+            "template <class T = int>\nauto f(T t) -> std::vector<T>;",
+            "std::function<void(int)> f();",
+            "A& operator=(A&&) noexcept;",
+            "bool operator<(const A&) const;",
+            "void operator()(int) {}",
+        ):
+            with self.subTest(member):
+                self.assertEqual(self.methods(member), 1)
+
+    def test_other_members(self):
+        for member in (
+            "std::function<void(int)> callback_;",
+            "std::function<void()> callback_ = [] { f(); };",
+            "void (*pointer_)(int) = nullptr;",
+            "int x_ = f(), y_{g()};",
+            "alignas(64) decltype(f()) x_;",
+            "using Callback = void(int);",
+            "static_assert(sizeof(int) == 4);",
+            "friend bool operator==(const A&, const A&) { return true; }",
+            "A(const A&) = delete;",
+            "struct B { void f(); };",
+            "// void f();",
+        ):
+            with self.subTest(member):
+                self.assertEqual(self.methods(member), 0)
+
+    def test_names(self):
+        text = "namespace n {\nclass [[nodiscard]] A::B final : C {};\ntemplate <class T> struct D<T> {};\n}\n"
+        self.assertEqual([(found.name, found.line) for found in classes_of(text)], [("A::B", 2), ("D", 3)])
 
 
 if __name__ == "__main__":

@@ -64,6 +64,7 @@ FOREIGN_CPP_ENDINGS = (".c", ".cpp", ".cxx", ".hpp", ".hh", ".hxx", ".ipp")
 # Lines that hold only a comment do not count towards these two limits. Blank lines do.
 MAX_FILE_LINES = 600
 MAX_FUNCTION_LINES = 70
+MAX_CLASS_METHODS = 80
 
 
 @dataclass(frozen=True)
@@ -387,6 +388,23 @@ def function_length(tree):
                 )
 
 
+def class_size(tree):
+    for path, text in tree.cpp():
+        if path.split("/")[0] not in ("include", "src"):
+            continue
+        try:
+            classes = cpp_source.classes_of(text)
+        except cpp_source.Unbalanced:
+            continue  # function_length reports it
+        for found in classes:
+            if found.methods > MAX_CLASS_METHODS:
+                yield Violation(
+                    path,
+                    found.line,
+                    f"{found.name} has {found.methods} methods, at most {MAX_CLASS_METHODS}: extract a class",
+                )
+
+
 # --- what a text must and must not say ----------------------------------------
 
 _UNFINISHED = re.compile(
@@ -425,6 +443,7 @@ ALL = (
     system_calls,
     file_length,
     function_length,
+    class_size,
     unfinished,
     header_shape,
 )

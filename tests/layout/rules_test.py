@@ -343,6 +343,27 @@ class Lengths(RuleTest):
         self.assert_breaks(rules.function_length, "src/dispatch/a.cc", "void f() {\n")
 
 
+class ClassSizes(RuleTest):
+    @staticmethod
+    def class_with(methods, more=""):
+        return "\nclass A {\n" + lines(methods, "void f();") + more + "};\n"
+
+    def test_a_class_over_the_limit(self):
+        for path in ("src/dispatch/a.cc", "include/quorate/dispatch/a.h"):
+            with self.subTest(path):
+                self.assert_breaks(rules.class_size, path, self.class_with(81), 2)
+                self.assert_keeps(rules.class_size, path, self.class_with(80))
+        self.assertIn(rules.class_size, rules.ALL)
+
+    def test_a_nested_class_counts_by_itself(self):
+        self.assert_keeps(rules.class_size, "src/dispatch/a.h", self.class_with(80, self.class_with(80)))
+        self.assert_breaks(rules.class_size, "src/dispatch/a.h", self.class_with(0, self.class_with(81)), 4)
+
+    def test_tests_and_namespaces_have_no_limit(self):
+        self.assert_keeps(rules.class_size, "tests/sim/a.h", self.class_with(81))
+        self.assert_keeps(rules.class_size, "src/dispatch/a.h", "namespace a {\n" + lines(81, "void f();") + "}\n")
+
+
 class Texts(RuleTest):
     WORDS = ("TO" + "DO", "FIX" + "ME", "X" * 3, "HA" + "CK")
 

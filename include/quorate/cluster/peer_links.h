@@ -1,5 +1,5 @@
-// PeerLinks manages the connections of one lane between this node and all other nodes, on one event
-// loop.
+// PeerLinks manages the connections of one lane (a class of traffic, such as gossip) between this
+// node and all other nodes, on one event loop.
 //
 // A node sends only on its outgoing connections and receives on all of them, so two nodes that
 // connect to each other at the same time keep both connections. send() connects on demand. Messages
@@ -60,7 +60,7 @@ struct PeerLinksSettings {
   uint64_t retry_max_us = 5'000'000;
   size_t waiting_bytes_max = 256 << 10;  // per peer, queued while connecting
   size_t queued_bytes_max = 64 << 20;    // per peer, queued while it does not read
-  size_t awaited_bytes_max = 128 << 20;  // per peer, additionally for responses
+  size_t awaited_bytes_max = 128 << 20;  // extra space per peer, for responses only
   size_t waiters_max = 64;               // per peer, callbacks of when_free()
   // The limit on incoming connections that have not yet authenticated. Further ones are closed.
   size_t strangers_max = 128;

@@ -4,7 +4,7 @@
 // admit() checks each key, waits for whatever is missing, and checks again until nothing is:
 //
 //   replicas do not keep up (writes)            wait for the send window, in order of arrival
-//   another node coordinates, too few replicas  refuse
+//   another node coordinates, too few replicas  refuse (writes)
 //   read leases are being revoked               wait until they have ended
 //   the key is on disk or locked                load it, or wait for the lock
 //   the slot is not promised (writes)           wait for the promises
@@ -42,14 +42,15 @@ class Admission {
  public:
   enum class Need : uint8_t {
     read,
-    // In a settled slot, a change needs no quorum read: the replicas' acknowledgements prove that
-    // their promises held. A command that may end up changing nothing gets no such proof, so it
-    // needs read_and_change.
+    // In a settled slot, of which this node has every acknowledged change, a write needs no quorum
+    // read: the replicas' acknowledgements prove that their promises held. A command that may end
+    // up changing nothing gets no such proof, so it needs read_and_change.
     change,
     read_and_change,
   };
   // How sure this node must be that it has every acknowledged change of a key. At the coordinator,
-  // each level includes the previous ones. At another replica, a read lease provides the last two.
+  // each level includes the previous ones. At another replica, a read lease provides to_read and
+  // to_reply, but never to_change.
   enum class Certainty : uint8_t {
     to_change,  // the slot is settled
     // It is also leased. A reply about a collection must still wait if shows_uncommitted().

@@ -4,8 +4,8 @@
 //
 // The commands are routed like those of any client (dispatch/session/local_client.h), but have
 // fewer restrictions. They may exceed `maxmemory`. A transaction may select databases and use
-// commands over all keys, even in a cluster; it is then applied in parts, before and after such a
-// command.
+// commands over all keys, even in a cluster; it is then split at each such command, and is no
+// longer atomic.
 //
 // Errors: a refused command ends the feed, unless it is a script, which may have failed on the
 // other server too. Thread: the loop's.

@@ -2,9 +2,10 @@
 // "Large collections").
 //
 // The key's own row is the *head*, which has the entry and the id of its segments. Each segment has
-// a *descriptor* row with its range and sum, and a *data* row with its blocks. Their row keys
-// consist of the id and the segment's number, in slots from object::kSlots on. They thus lie after
-// the rows of all keys, and have the same checksums and repair.
+// a *descriptor* row with its range and, optionally, its element count and digest, and a *data* row
+// with its blocks. Their row keys consist of the id and the segment's number, in slots from
+// object::kSlots on. They thus lie after the rows of all keys, and have the same checksums and
+// repair.
 //
 // After every transaction, the descriptors cover the whole order of elements without gaps. A new
 // collection's head is written last. Segments that no head refers to are erased.
@@ -45,7 +46,8 @@ std::string encode_segment_head(const Collection& elements);
 std::optional<SegmentHead> segment_head_of(const EntryState& state);
 bool is_head_row(std::string_view row);
 
-// `dots`: see span_of_dots(). Only a segment of a backlog needs them.
+// `dots`: see span_of_dots(). Only a segment of a list or stream, which may stay on disk, needs
+// them.
 std::string encode_segment_descriptor(const SegmentDirectory& directory,
                                       SegmentDirectory::Segments::const_iterator segment,
                                       const object::CausalContext& dots);

@@ -7,8 +7,8 @@
 //
 // No other shard may see a result before the journal has it. So replies to other shards go through
 // after_turn(), which keeps them until the turn's batch is written, is synced under appendfsync
-// always, and in a cluster is no longer pending (replication/write_quorum_tracker.h). Thread: the
-// shard's; shards reach each other only through their loops. See ARCHITECTURE.md and
+// always, and in a cluster has committed or timed out (replication/write_quorum_tracker.h). Thread:
+// the shard's; shards reach each other only through their loops. See ARCHITECTURE.md and
 // docs/internals/cluster.md.
 #pragma once
 

@@ -4,7 +4,7 @@
 // Requests with the same destination are collected in a RoutedBatch until send_batches(). In a
 // cluster, requests for one key never overtake each other. Those that are sent together take the
 // same route, and a request waits while an earlier batch has its key in flight. A write also waits
-// behind a read that went to another replica than the coordinator.
+// for an earlier read of its key that was routed to a replica other than the coordinator.
 //
 // Ownership: a member of its Session. Thread: the shard's.
 #pragma once
@@ -38,7 +38,7 @@ class RequestRouter {
   RequestRouter(Session& session, ShardEngine& engine, ClientState& client, ReplyQueue& replies)
       : session_(session), engine_(engine), client_(client), replies_(replies) {}
 
-  // Returns whether the command would stall all other clients if it copied its value at once.
+  // Returns whether the key is a collection that is too large to be copied in one turn.
   // REQUIRES: CommandSpec::transfers_value, and the keys are ready on this shard.
   bool copies_large_value(const Request& request) const;
   // Runs or routes a request with keys. REQUIRES: ShardEngine::clustered().
@@ -55,7 +55,7 @@ class RequestRouter {
   void send_batches() {
     if (!batches_.empty()) send_filled_batches();
   }
-  // Destroys the unsent batches, which own the session.
+  // Drops the unsent batches, which releases their references to the session.
   void drop_batches() { batches_.clear(); }
 
   // RoutedBatch calls this with the reply to a request with one key.

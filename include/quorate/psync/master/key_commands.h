@@ -1,10 +1,10 @@
 // Builds the Redis commands that bring a Redis replica's copy of a key up to date.
 //
-// The replica has the key as it was when it was last sent. Strings and small collections are sent
-// whole, and other collections as their changed elements. Every Redis since 5.0 accepts the
-// commands in KeyCommands::text. Those in KeyCommands::newer need a later version: each of them is
-// independent of the others, and the replica may refuse it. The commands of each data type come
-// from its ReplicaOps (replica_ops.h).
+// The commands assume that the replica has the version of the key that was last sent. Strings and
+// small collections are sent whole, and other collections as their changed elements. Every Redis
+// since 5.0 accepts the commands in KeyCommands::text. Those in KeyCommands::newer need a later
+// version: each of them is independent of the others, and the replica may refuse it. The commands
+// of each data type come from its ReplicaOps (replica_ops.h).
 //
 // Thread: the shard's.
 #pragma once
@@ -53,7 +53,7 @@ struct KeyCommands {
   }
 };
 
-// Whether the key exists and is too large to be sent as one command.
+// Whether the key is a collection that is too large for one command.
 bool is_sent_in_pieces(coordinator::KeySpace& space, const coordinator::KeyRef& key);
 
 // Writes the commands for the changes of a key. Returns false, and writes nothing, if the key must

@@ -2,9 +2,9 @@
 // table of entries, the slot clocks (version vectors), the hybrid logical clock and the counters.
 //
 // Its methods put entries into the table and keep the counters, the dirty marks, the undo log of a
-// prepare and the compression queue in step with that. They neither journal nor publish a change:
-// the caller does that first. Code outside src/storage may therefore only read through it.
-// ShardStore owns it. Thread: the shard's.
+// transaction that is being prepared and the compression queue in step with that. They neither
+// journal nor publish a change: the caller does that first. Code outside src/storage must therefore
+// not call its mutating methods. ShardStore owns it. Thread: the shard's.
 #pragma once
 
 #include <cstddef>
@@ -133,7 +133,8 @@ class StoreCore {
   Entry* store(WriteTarget& at, const EntryState& state) {
     return at.element.empty() ? store(at.key, at.entry, state) : store_element(at, state);
   }
-  // Removes a visible key of a store without replicas.
+  // Removes a visible key of a store without replicas. If the key has a row, a tombstone hides it
+  // until the next checkpoint.
   void drop(const object::Key& key, Entry* before, const EntryState& state);
   // Puts `after` in the place of `before`, which may be null, and copies its marks. The new entry
   // is not dirty yet, and the caller must have called count_change().

@@ -44,6 +44,7 @@ class PullHistory {
     cluster_.world().run_for(5 * kSecond);
     for (unsigned node = 0; node < kReplicas; ++node) {
       recorders_[node] = std::make_unique<Recorder>(*this, node);
+      store(node).unsubscribe(storage::StoreEvent::local_change, shard(node).cluster->replicator());
       store(node).subscribe(storage::StoreEvent::local_change, *recorders_[node]);
     }
     // The first slot has keys of two databases.

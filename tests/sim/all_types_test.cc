@@ -206,7 +206,7 @@ class EveryType : public testing::TestWithParam<const redis::TypeOps*> {
             rest.remove_prefix(size);
           }
         }
-        changes.taken();
+        changes.acknowledge_batch();
       }
     }
     return sent;

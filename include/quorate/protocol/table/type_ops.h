@@ -25,7 +25,7 @@ struct RdbOps;      // rdb/rdb_ops.h
 struct ReplicaOps;  // psync/master/replica_ops.h
 
 // The commands of a type that COMMAND DOCS lists under one group and that share an ACL category.
-struct CommandFamily {
+struct CommandFamily {  // NOLINT(cppcoreguidelines-pro-type-member-init): no defaults
   CommandGroup group;
   Bits acl_category;
   ConstList<CommandSpec> (&specs)();

@@ -117,8 +117,8 @@ class RedisPy(compat_case.ServerCase):
         self.assertFalse(client.persist("k"))
         self.assertTrue(client.expire("k", -1))
         self.assertEqual(client.exists("k"), 0)
-        client.set("short", "v", px=2000)
         started = time.monotonic()
+        client.set("short", "v", px=2000)
         while client.get("short") == b"v" and time.monotonic() - started < 30:
             time.sleep(0.01)
         self.assertIsNone(client.get("short"))

@@ -15,6 +15,7 @@ import unittest
 import cluster as cluster_module
 import compat_case
 import server as server_module
+from waiting import wait_until
 
 RELEASED = pathlib.Path(__file__).resolve().parents[1] / "tests" / "released"
 FORMATS = RELEASED.parents[1] / "docs" / "internals" / "storage.md"
@@ -54,6 +55,7 @@ def read_all(connection, names):
     for database in range(16):
         connection.call("SELECT", database)
         keys = connection.call("KEYS", "*")
+        assert isinstance(keys, list), keys
         kinds = as_text(connection.pipeline([("TYPE", key) for key in keys]))
         reads = [(READERS[kind][0], key, *READERS[kind][1:]) for key, kind in zip(keys, kinds)]
         values = connection.pipeline(reads)
@@ -65,10 +67,23 @@ def read_all(connection, names):
     return found | {name: as_text(OTHERS[name](connection.call)) for name in names}
 
 
+def wait_until_reconnected(cluster):
+    """Restarted nodes agree at once, because they read the ring from disk. They may still suspect
+    the nodes that started later, and then reply with NOQUORUM."""
+
+    def is_reconnected(node):
+        info = node.info("all")
+        return info["readiness"] == "ready" and int(info["members_healthy"]) == NODES
+
+    wait_until("the nodes reconnect", lambda: all(map(is_reconnected, cluster.nodes)), details=cluster.log_tail)
+
+
 class Released(unittest.TestCase):
     maxDiff = 2000
 
     def check(self, server, expected):
+        if isinstance(server, cluster_module.Cluster):
+            wait_until_reconnected(server)
         names = [name for name in expected if ":" not in name]
         for connection in [node.connect() for node in getattr(server, "nodes", [server])]:
             with connection:

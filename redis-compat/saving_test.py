@@ -245,6 +245,7 @@ class Saving(unittest.TestCase):
         for node in (third, first):
             self.check_interrupted(node.start())
         nodes.wait_until_agreed()
+        wait_until("three healthy members", lambda: second.info("quorum")["members_healthy"] == "3", WITHIN_S)
         # The first node is back, and the others hear by gossip that its load no longer runs.
         self.check_interrupted(second)
         with second.connect() as connection:

@@ -76,6 +76,7 @@ class Follow(ReplicationCase):
             self.follow(replica, master.port)
             # The load has a fixed length: on a busy machine a cluster catches up only after it ends.
             time.sleep(1.5)
+            self.wait_for_info(replica, master_link_status="up")  # An interrupted full sync would be repeated.
             with master.connect() as connection:
                 for _ in range(4):
                     connection.call("CLIENT", "KILL", "TYPE", "replica")
@@ -121,8 +122,7 @@ class Follow(ReplicationCase):
         self.follow(nodes, master.port)
         with Load(master, pause_s=CLUSTER_PAUSE_S):
             for _ in range(2):
-                wait_until("a follower", lambda: len(self.followers(nodes)) == 1)
-                follower = self.followers(nodes)[0]
+                follower = wait_until("a follower", lambda: len(found := self.followers(nodes)) == 1 and found[0])
                 follower.kill()
                 wait_until("another follower", lambda: self.followers(nodes))
                 follower.start()
@@ -333,7 +333,7 @@ class Follow(ReplicationCase):
         master = self.master(options=[("cluster-enabled", "yes"), ("cluster-port", server_module.free_port())])
         node = self.node()
         self.follow(node, master.port)
-        self.wait_for_info(node, master_is_cluster_shard="1")
+        self.wait_for_info(node, master_link_status="up", master_is_cluster_shard="1")
         self.assertIn("only the keys of its own slots", node.log())
         self.follow(node, self.master().port)
         self.wait_for_info(node, master_link_status="up", master_is_cluster_shard="0")
@@ -363,6 +363,8 @@ class Follow(ReplicationCase):
         self.assert_follows(master, nodes)
         with master.connect() as connection:
             replication_id = info(connection)["master_replid"]
+        # A node that has yet to learn that the link is up also shows it as down.
+        self.wait_for_info(nodes, master_link_status="up")
         other = next(node for node in nodes.nodes if node not in self.followers(nodes))
         master.kill()
         self.wait_for_info(nodes, master_link_status="down")

@@ -4,6 +4,7 @@ time to live must be there, for each form of its files. Needs redis-server."""
 
 import pathlib
 import random
+import re
 import shutil
 import tempfile
 import threading
@@ -12,10 +13,13 @@ import unittest
 
 import compat_case
 import server as server_module
+import wire
 from waiting import wait_until
 
 KEYS, MEMBERS = 200, 12
 LOAD_S = 0.4
+# With "everysec" Redis postpones its writes to the file during an fsync, and a kill loses them.
+APPENDFSYNC = "no"
 LIBRARY = "#!lua name=l\nredis.register_function('f', function() return 'called' end)"
 SCRIPT = "redis.call('SET', KEYS[1], ARGV[1]) redis.call('EXPIRE', KEYS[1], 9000) return 1"
 
@@ -66,40 +70,59 @@ def work(server: server_module.Server, seed: int) -> None:
         pass
 
 
+class ReadFailed(AssertionError):
+    """The server replied with an error, or a key that it had listed is gone."""
+
+
+def read(connection, *command):
+    """Returns the reply to the command. Raises ReadFailed if it is an error."""
+    reply = connection.call(*command)
+    if isinstance(reply, wire.ReplyError):
+        raise ReadFailed(f"{command}: {reply}")
+    return reply
+
+
 def value_of(connection, key: bytes) -> object:
     """Whatever the type, in an order that does not depend on the server."""
-    kind = connection.call("TYPE", key)
+    kind = read(connection, "TYPE", key)
     if kind == b"string":
-        return connection.call("GET", key)
+        return read(connection, "GET", key)
     if kind == b"list":
-        return connection.call("LRANGE", key, 0, -1)
+        return read(connection, "LRANGE", key, 0, -1)
     if kind == b"set":
-        return sorted(connection.call("SMEMBERS", key))
+        return sorted(read(connection, "SMEMBERS", key))
     if kind == b"zset":
-        members = connection.call("ZRANGE", key, 0, -1, "WITHSCORES")
+        members = read(connection, "ZRANGE", key, 0, -1, "WITHSCORES")
         return list(zip(members[::2], map(float, members[1::2])))
     if kind == b"hash":
-        fields = connection.call("HGETALL", key)
+        fields = read(connection, "HGETALL", key)
         return dict(zip(fields[::2], fields[1::2]))
-    assert kind == b"stream", f"TYPE {key!r} answers {kind!r}"
-    groups = connection.call("XINFO", "GROUPS", key)
-    pending = [connection.call("XPENDING", key, group[1], "-", "+", 1000) for group in groups]
+    if kind != b"stream":
+        raise ReadFailed(f"TYPE {key!r} answers {kind!r}")
+    groups = read(connection, "XINFO", "GROUPS", key)
+    pending = [read(connection, "XPENDING", key, group[1], "-", "+", 1000) for group in groups]
     for entries in pending:
         for entry in entries:
             del entry[2]  # how long ago it was delivered
-    return (connection.call("XRANGE", key, "-", "+"), groups, pending)
+    return (read(connection, "XRANGE", key, "-", "+"), groups, pending)
 
 
 def contents(connection) -> Contents:
     """Every key with its value and the moment when it expires."""
     found: Contents = {}
     for database in range(4):
-        connection.call("SELECT", database)
-        for key in connection.call("KEYS", "*"):
-            expiry_ms = connection.call("PEXPIRETIME", key)
+        read(connection, "SELECT", database)
+        for key in read(connection, "KEYS", "*"):
+            expiry_ms = read(connection, "PEXPIRETIME", key)
             if expiry_ms == -1 or expiry_ms > (time.time() + 60) * 1000:
                 found[database, key] = (value_of(connection, key), expiry_ms)
     return found
+
+
+def persistent_keys(server: server_module.Server) -> int:
+    """Returns the number of keys without a time to live, in all databases."""
+    counts = re.findall(r"keys=(\d+),expires=(\d+)", str(server.info("keyspace")))
+    return sum(int(keys) - int(expires) for keys, expires in counts)
 
 
 class KilledRedis(unittest.TestCase):
@@ -107,7 +130,7 @@ class KilledRedis(unittest.TestCase):
         return self.enterContext(tempfile.TemporaryDirectory())
 
     def redis(self, folder: str, options: list[tuple[str, str]]) -> server_module.Server:
-        redis = server_module.Server("redis-server", directory=folder, options=options)
+        redis = server_module.Server("redis-server", appendfsync=APPENDFSYNC, directory=folder, options=options)
         self.addCleanup(redis.close)
         return redis.start()
 
@@ -125,9 +148,12 @@ class KilledRedis(unittest.TestCase):
             for worker in workers:
                 worker.start()
             time.sleep(LOAD_S / 2)
+            wait_until("enough keys", lambda: persistent_keys(redis) > 2 * KEYS)
             if middle:
                 connection.call(middle)
             time.sleep(LOAD_S / 2)
+            # The child process of a rewrite would survive the kill and change the folder while it is copied.
+            wait_until("rewritten", lambda: redis.info("persistence")["aof_rewrite_in_progress"] == "0")
         redis.kill()
         for worker in workers:
             worker.join()
@@ -193,7 +219,7 @@ class Choice(unittest.TestCase):
 
     def setUp(self):
         self.folder = self.enterContext(tempfile.TemporaryDirectory())
-        with server_module.Server("redis-server", directory=self.folder) as redis:
+        with server_module.Server("redis-server", appendfsync=APPENDFSYNC, directory=self.folder) as redis:
             with redis.connect() as connection:
                 connection.call("SET", "stock", "old")
                 connection.call("SAVE")
@@ -233,6 +259,7 @@ class Choice(unittest.TestCase):
         self.assertNotIn("is newer than the last stop", node.log())
         node.stop()
         dump = pathlib.Path(self.folder, "dump.rdb")
+        time.sleep(0.02)  # File times advance with the kernel's tick, which takes up to 10 ms.
         dump.write_bytes(dump.read_bytes())
         shutil.rmtree(pathlib.Path(self.folder, "appendonlydir"))
         self.assertEqual(self.stock(node.start()), b"new")

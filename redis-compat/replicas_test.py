@@ -5,7 +5,6 @@ live must arrive there, from one node and from a cluster, through broken links.
 --replica names the server that replicates; without one it is Debian's redis-server.
 """
 
-import contextlib
 import sys
 import threading
 import time
@@ -39,15 +38,19 @@ class Replicas(ReplicationCase):
         wait_until("linked", lambda: self.linked(replica))
         expected = self.contents(master)
         self.assertGreater(len(expected), 10)
-        found = {}
+        found, failure = {}, None
 
         def is_equal():
-            nonlocal found
-            with contextlib.suppress(IndexError, TypeError):  # a key has gone while it was read
-                found = self.contents(replica)
+            nonlocal found, failure
+            try:
+                found, failure = self.contents(replica), None
+            except moving_test.ReadFailed as error:  # The replica is applying changes or loading a full sync.
+                failure = error
             return found == expected
 
         def differences():
+            if failure:
+                return failure
             keys = [key for key in expected.keys() | found.keys() if found.get(key) != expected.get(key)]
             return "\n".join(f"{key}: {found.get(key)} instead of {expected.get(key)}" for key in keys[:5])
 
@@ -65,6 +68,7 @@ class Replicas(ReplicationCase):
                     wait_until("linked", lambda: self.linked(replica))
                     load.wait_for_writes()
                     connection.call("CLIENT", "KILL", "TYPE", "replica")
+                wait_until("resumed", lambda: int(info(connection, "stats")["sync_partial_ok"]) >= 4)
         self.assert_replicated(master, replica)
         with wire.Connection(master.port) as connection:
             facts = info(connection, "stats")

@@ -84,10 +84,14 @@ class ChangingOver(unittest.TestCase):
             new.replicaof("127.0.0.1", master.port)
             wait_until("linked", lambda: fields(new).get("master_link_status") == "up", CAUGHT_UP_WITHIN_S)
             time.sleep(0.5)  # The replica works off the writes that were buffered during the full sync.
+            offset = fields(old)["master_repl_offset"]
+            wait_until("caught up", lambda: fields(old)["slave0"]["offset"] >= offset, CAUGHT_UP_WITHIN_S)
             application.longest_pause_s = 0
             # The steps of the page.
             old.execute_command("CLIENT", "PAUSE", 10000, "WRITE")
             wait_until("the replica has every write", lambda: has_everything(old), CAUGHT_UP_WITHIN_S, pause_s=0)
+            # A worker that is between two commands at CLIENT KILL would reconnect to the old master.
+            wait_until("all workers are paused", lambda: old.info("clients")["blocked_clients"] == WORKERS, pause_s=0)
             new.replicaof("NO", "ONE")
             application.port = replica.port
             old.execute_command("CLIENT", "KILL", "TYPE", "normal")

@@ -37,6 +37,12 @@ if(QUORATE_TESTS MATCHES "all|units")
   set_target_properties(sim_tests history_tests PROPERTIES QUORATE_BUSY ON)
 endif()
 
+# Concurrent clients send requests across the shard threads of a real server, for ThreadSanitizer.
+if(QUORATE_TESTS MATCHES "all|threads")
+  quorate_script_test(compat.threads LABEL compat PROCESSORS 2
+    COMMAND ${QUORATE_PYTHON} redis-compat/threads_test.py --server $<TARGET_FILE:quorate-server>)
+endif()
+
 add_custom_target(fuzzers)
 if(QUORATE_TESTS MATCHES "all|units")
   file(GLOB fuzzer_sources CONFIGURE_DEPENDS fuzz/*_fuzzer.cc)

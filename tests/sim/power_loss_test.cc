@@ -61,5 +61,11 @@ TEST(PowerLoss, SeedsThatOnceFailedDoNot) {
   }
 }
 
+// On a full disk one shard cannot journal the `done` marker of a transaction, while the others
+// checkpoint and remove the journal segments that have theirs.
+TEST(PowerLoss, KeepsATransactionWhoseMarkerOneShardCannotJournal) {
+  EXPECT_EQ(PowerLossHistory(1130).run(), "");
+}
+
 }  // namespace
 }  // namespace quorate::sim

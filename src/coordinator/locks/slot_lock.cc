@@ -4,6 +4,8 @@
 #include <cerrno>
 #include <utility>
 
+#include "quorate/storage/store/commit_records.h"
+
 namespace quorate::coordinator {
 
 SlotLock::SlotLock(ShardCoordinator& origin, std::span<const object::Key> keys,
@@ -107,6 +109,9 @@ void SlotLock::keep_keys() {
 
 bool SlotLock::end(bool changed) {
   changed = changed || std::ranges::any_of(visits_, &Visit::changed);
+  if (transaction_id_ != 0 && (changed || all_slots_)) {
+    unjournaled_ = std::make_shared<std::atomic<size_t>>(visits_.size());
+  }
   bool on_connection_shard = false;
   for (Visit& visit : visits_) {
     if (visit.shard == &origin_) {
@@ -119,15 +124,20 @@ bool SlotLock::end(bool changed) {
   }
   // The reply is sent once one journal records the end of the transaction, and that is the
   // origin's.
-  if (changed && transaction_id_ != 0 && !on_connection_shard)
-    origin_.store().log().end_transaction(transaction_id_);
+  if (changed && transaction_id_ != 0 && !on_connection_shard) mark_done(origin_);
   return changed;
+}
+
+void SlotLock::mark_done(ShardCoordinator& shard) {
+  shard.store().log().end_transaction(transaction_id_);
+  shard.store().commit_records().keep_marker(transaction_id_, unjournaled_);
 }
 
 void SlotLock::release(Visit& visit, bool changed) {
   ShardCoordinator& shard = *visit.shard;
   if (all_slots_) changed = shard.store().log().end_part() || changed;
-  if (changed && transaction_id_ != 0) shard.store().log().end_transaction(transaction_id_);
+  if (changed && transaction_id_ != 0) mark_done(shard);
+  if (unjournaled_ != nullptr) shard.after_journal([shards = unjournaled_] { --*shards; });
   if (all_slots_) return shard.lock_table().release_all();
   for (const uint16_t slot : visit.slots) {
     shard.store().pins().unpin(slot);

@@ -14,7 +14,7 @@ namespace {
 
 constexpr std::string_view kCommitPrefix = "commit/";
 
-enum class CommitState : uint8_t { erased = 0, proposed = 1, committed = 2 };
+enum class CommitState : uint8_t { erased = 0, proposed = 1, committed = 2, done = 3 };
 
 // A null record encodes that the transaction's record was erased.
 std::string encode_commit_record(uint64_t transaction, const CommitRecord* record) {
@@ -25,6 +25,15 @@ std::string encode_commit_record(uint64_t transaction, const CommitRecord* recor
   out.fixed64(transaction);
   out.byte(static_cast<uint8_t>(state));
   if (record != nullptr) out.raw(record->body);
+  return bytes;
+}
+
+std::string encode_saved_marker(uint64_t generation, uint64_t transaction) {
+  std::string bytes;
+  object::ByteWriter out(bytes);
+  out.fixed64(transaction);
+  out.byte(static_cast<uint8_t>(CommitState::done));
+  out.fixed64(generation);
   return bytes;
 }
 
@@ -49,13 +58,23 @@ bool CommitRecordRecovery::replay(unsigned shard, std::string_view record) {
   object::ByteReader in(record);
   const uint64_t transaction = in.fixed64();
   const auto state = static_cast<CommitState>(in.byte());
-  if (!in.ok() || state > CommitState::committed) return false;
+  if (!in.ok() || state > CommitState::done) return false;
+  if (state == CommitState::done) {
+    saved_markers_.emplace(in.fixed64(), transaction);
+    return in.finished();
+  }
   if (state == CommitState::erased) {
     open_[shard].erase(transaction);
   } else {
     open_[shard][transaction] = {state == CommitState::committed,
                                  std::string(record.substr(record.size() - in.remaining()))};
   }
+  return true;
+}
+
+bool CommitRecordRecovery::use_saved_marker(uint64_t generation, uint64_t transaction) {
+  if (!saved_markers_.contains({generation, transaction})) return false;
+  used_markers_.emplace(generation, transaction);
   return true;
 }
 
@@ -78,7 +97,14 @@ void CommitRecords::log(uint64_t transaction, const CommitRecord* record) {
   journal_.commit(encode_record(entry, journal_.reserve(record_bytes_max(0, bytes.size()))));
 }
 
-void CommitRecords::restore(const CommitRecordRecovery& recovered) {
+void CommitRecords::keep_marker(uint64_t transaction, Unjournaled shards) {
+  while (!markers_.empty() && *markers_.front().second == 0) markers_.pop_front();
+  markers_.emplace_back(transaction, std::move(shards));
+}
+
+void CommitRecords::restore(const CommitRecordRecovery& recovered, uint64_t generation) {
+  generation_ = generation;
+  recovered_markers_ = recovered.used_markers_;
   for (const unsigned shard : recovered.saved_by_) {
     if (shard % shape_.shards == shape_.shard) saved_as_.insert(shard);
   }
@@ -92,18 +118,26 @@ void CommitRecords::restore(const CommitRecordRecovery& recovered) {
 }
 
 std::vector<std::pair<std::string, std::string>> CommitRecords::take_for_checkpoint() {
+  std::string records;
+  object::ByteWriter out(records);
+  for (const auto& [transaction, record] : open_) {
+    out.sized(encode_commit_record(transaction, &record));
+  }
+  for (const auto& [generation, transaction] : recovered_markers_) {
+    out.sized(encode_saved_marker(generation, transaction));
+  }
+  std::erase_if(markers_, [](const auto& marker) { return *marker.second == 0; });
+  for (const auto& marker : markers_) out.sized(encode_saved_marker(generation_, marker.first));
+
   std::vector<std::pair<std::string, std::string>> writes;
   const auto name_of = [](unsigned shard) {
     return std::string(kCommitPrefix) + std::to_string(shard);
   };
   for (const unsigned shard : std::exchange(saved_as_, {})) {
-    if (shard != shape_.shard || open_.empty()) writes.emplace_back(name_of(shard), "");
+    if (shard != shape_.shard || records.empty()) writes.emplace_back(name_of(shard), "");
   }
-  if (open_.empty()) return writes;
-  object::ByteWriter out(writes.emplace_back(name_of(shape_.shard), "").second);
-  for (const auto& [transaction, record] : open_) {
-    out.sized(encode_commit_record(transaction, &record));
-  }
+  if (records.empty()) return writes;
+  writes.emplace_back(name_of(shape_.shard), std::move(records));
   saved_as_.insert(shape_.shard);
   return writes;
 }

@@ -32,8 +32,8 @@ class Replay {
     return {};
   }
 
-  // Applies the remaining records, and discards the parts of transactions that no journal marks as
-  // done.
+  // Applies the remaining records, and discards the parts of transactions that no journal and no
+  // checkpoint marks as done.
   runtime::Status end() {
     if (auto status = apply(); !status) return status;
     if (auto status = end_generation(); !status) return status;
@@ -93,8 +93,9 @@ class Replay {
     for (const Batch& batch : batches_) {
       std::string_view rest = std::string_view(bytes_).substr(begin, batch.end - begin);
       begin = batch.end;
-      if (std::exchange(generation_, batch.generation) != batch.generation) {
+      if (generation_ != batch.generation) {
         if (auto status = end_generation(); !status) return status;
+        generation_ = batch.generation;
       }
       PartOf part{0, batch.shard};
       while (!rest.empty()) {
@@ -161,7 +162,9 @@ class Replay {
     size_t undone = 0;
     while (!open_parts_.empty()) {
       const auto part = open_parts_.begin();
-      if (done_.contains(part->first.transaction_id)) {
+      const uint64_t transaction_id = part->first.transaction_id;
+      if (done_.contains(transaction_id) ||
+          commits_.use_saved_marker(generation_, transaction_id)) {
         if (auto status = replay_part(part); !status) return status;
       } else {
         open_parts_.erase(part);
@@ -239,7 +242,7 @@ runtime::Result<RecoveryReport> recover(const RecoveryTask& task) {
   if (!survey) return std::unexpected(survey.error());
   if (auto status = replay.end(); !status) return std::unexpected(status.error());
   for (JournalReplayer& shard : shards) {
-    shard.store().commit_records().restore(commits);
+    shard.store().commit_records().restore(commits, task.generation);
     if (auto status = shard.load_contexts(task.rows); !status) {
       return std::unexpected(status.error());
     }

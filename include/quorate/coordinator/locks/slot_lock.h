@@ -11,6 +11,7 @@
 #pragma once
 
 #include <algorithm>
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -74,6 +75,7 @@ class SlotLock : public std::enable_shared_from_this<SlotLock> {
   void acquire_next(Visit& visit);
   void load_all(Visit& visit);
   void release(Visit& visit, bool changed);
+  void mark_done(ShardCoordinator& shard);
 
   ShardCoordinator& origin_;
   const SlotLockTable::Stay stay_ = SlotLockTable::Stay::brief;
@@ -83,6 +85,8 @@ class SlotLock : public std::enable_shared_from_this<SlotLock> {
   Taken taken_;
   std::vector<Visit> visits_;
   size_t next_ = 0;
+  // The number of visited shards that have yet to journal the end of the transaction.
+  std::shared_ptr<std::atomic<size_t>> unjournaled_;
 };
 
 }  // namespace quorate::coordinator

@@ -9,11 +9,20 @@
 //   row store, "commit/<shard>"         = (journal record, sized) …
 //
 // Recovery gives every open record to every shard, because a transaction may change slots of any of
-// them and the number of shards may have changed. The body is opaque here. Thread: the shard's.
+// them and the number of shards may have changed. The body is opaque here.
+//
+// The commit record of a lone node is the `done` marker in the journal of any shard (ChangeLog).
+// A checkpoint saves the markers that another shard has not journaled yet, for example because the
+// disk is full. They have the state `done`, and their body is the journal's generation (fixed64).
+//
+// Thread: the shard's.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
+#include <deque>
 #include <map>
+#include <memory>
 #include <set>
 #include <string>
 #include <string_view>
@@ -42,10 +51,16 @@ class CommitRecordRecovery {
   runtime::Status read_saved(RowStore::ReadTransaction& rows);
   // Applies a record of that shard's journal. Returns false if it is malformed.
   [[nodiscard]] bool replay(unsigned shard, std::string_view record);
+  // Whether a checkpoint has saved the transaction's `done` marker. If so, the checkpoints of this
+  // run save it too, because a later recovery may read the same journal.
+  bool use_saved_marker(uint64_t generation, uint64_t transaction);
 
  private:
   friend class CommitRecords;
 
+  using Markers = std::set<std::pair<uint64_t, uint64_t>>;  // generation and transaction
+
+  Markers saved_markers_, used_markers_;
   std::map<unsigned, CommitRecordMap> open_;  // by the shard that kept them
   std::set<unsigned> saved_by_;               // shards with records in the row store
 };
@@ -61,8 +76,13 @@ class CommitRecords {
   void erase(uint64_t transaction);
   const CommitRecordMap& all() const { return open_; }
 
-  // REQUIRES: called before the first turn.
-  void restore(const CommitRecordRecovery& recovered);
+  // The number of shards that have yet to journal the `done` marker of a transaction.
+  using Unjournaled = std::shared_ptr<std::atomic<size_t>>;
+  // Has checkpoints save the marker that this shard has journaled, until `shards` is 0.
+  void keep_marker(uint64_t transaction, Unjournaled shards);
+
+  // `generation` is that of this run's journals. REQUIRES: called before the first turn.
+  void restore(const CommitRecordRecovery& recovered, uint64_t generation);
   // Whether the keys of this shard may still lack changes of restored records. Such a shard must
   // not take part in electing a coordinator.
   bool recovering() const { return recovering_; }
@@ -77,6 +97,9 @@ class CommitRecords {
   Journal& journal_;
   const StoreShape shape_;
   CommitRecordMap open_;
+  uint64_t generation_ = 0;
+  std::deque<std::pair<uint64_t, Unjournaled>> markers_;  // of this run, by transaction
+  CommitRecordRecovery::Markers recovered_markers_;
   std::set<unsigned> saved_as_;  // shard numbers under which the row store has our records
   bool recovering_ = false;
 };

@@ -20,6 +20,7 @@ import time
 
 import server as server_module
 import wire
+from waiting import wait_until
 
 AGREE_WITHIN_S = 30
 
@@ -81,7 +82,7 @@ class Cluster:
         return [f"{node.host}:{node.port}" for node in self.nodes]
 
     def start(self):
-        """Starts all nodes and returns when they agree."""
+        """Starts all nodes and returns when they agree, have joined and reach each other."""
         for node in self.nodes:
             node.start()
         if not self._joined:
@@ -89,7 +90,17 @@ class Cluster:
                 meet(self.nodes[0], other, peer_port)
             self._joined = True
         self.wait_until_agreed()
+        wait_until("all members are up", self._all_are_up, AGREE_WITHIN_S, details=self.log_tail)
         return self
+
+    def _all_are_up(self):
+        """Nodes agree on the ring while some still join, and at once after a restart."""
+        for node in self.nodes if len(self.nodes) > 1 else ():
+            with node.connect() as connection:
+                for member in connection.call("DYN.MEMBERS"):
+                    if b"normal" not in member or b"suspected" in member or b"dead" in member:
+                        return False
+        return True
 
     def join(self, prepare=lambda node: None):
         """Starts one more node, which is prepared and meets the first one; returns it. It joins in

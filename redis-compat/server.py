@@ -46,7 +46,7 @@ def redis_version(binary):
     return int(found[1]) if found else 0
 
 
-_given_ports = set()
+_reservations = []
 
 
 def _is_free(port):
@@ -59,14 +59,26 @@ def _is_free(port):
         return True
 
 
+def _reserve(port):
+    """Reserves the port among all test processes until this one ends, also while no server listens
+    on it. The reservation is a name in the abstract namespace of Unix sockets."""
+    reservation = socket.socket(socket.AF_UNIX)
+    try:
+        reservation.bind(f"\0quorate-test-port-{port}")
+    except OSError:
+        reservation.close()
+        return False
+    _reservations.append(reservation)
+    return True
+
+
 def free_port():
     """A free port, each given once. A server also listens for nodes 10000 above its port, unless it
     has a cluster-port: that one is free too, and never given. Both are below the ports of outgoing
     connections, which could be taken between this look and the server's start."""
     while True:
         port = random.randrange(10_000, 20_000)
-        if port not in _given_ports and _is_free(port) and _is_free(port + 10_000):
-            _given_ports.add(port)
+        if _is_free(port) and _is_free(port + 10_000) and _reserve(port):
             return port
 
 

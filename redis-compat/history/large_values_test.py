@@ -17,8 +17,6 @@ import time
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 import cluster
 import wire
-from server import Server
-from waiting import wait_until
 
 MEBIBYTE = 1 << 20
 PIPELINED = 40
@@ -117,17 +115,7 @@ def missed(servers, checks, megabytes):
             checks.equal(f"GET missed:{number}", got, value_of(number, megabytes))
 
 
-def all_have_joined(nodes: list[Server]) -> bool:
-    """With more nodes than replicas, Cluster.start() returns while some of them are still joining."""
-    for node in nodes:
-        with node.connect() as connection:
-            if not all(b"normal" in member for member in connection.call("DYN.MEMBERS")):
-                return False
-    return True
-
-
 def run(servers, checks, megabytes):
-    wait_until("all nodes have joined", lambda: all_have_joined(servers.nodes), details=servers.log_tail)
     through_every_node(servers.nodes, checks, megabytes)
     pipelined(servers.nodes, checks, max(1, megabytes // 10))
     burst(servers.nodes, checks, max(1, megabytes // 30))

@@ -52,14 +52,20 @@ boost::context::fiber Fiber::run(boost::context::fiber outside) {
   return std::move(outside_);
 }
 
+// ThreadSanitizer keeps a call stack per fiber, so a function must return on the fiber on which it
+// was called. It is therefore notified of both switches here.
 bool Fiber::resume() {
-#ifdef QUORATE_FIBER_THREADS
-  outer_.thread = __tsan_get_current_fiber();
-#endif
   working_ = true;
   void* fake_stack = nullptr;
   switch_to(inner_, &fake_stack);
+#ifdef QUORATE_FIBER_THREADS
+  outer_.thread = __tsan_get_current_fiber();
+  __tsan_switch_to_fiber(inner_.thread, 0);
+#endif
   inside_ = std::move(inside_).resume();
+#ifdef QUORATE_FIBER_THREADS
+  __tsan_switch_to_fiber(outer_.thread, 0);
+#endif
   switched(fake_stack, nullptr);
   return !working_;
 }
@@ -76,8 +82,6 @@ void Fiber::leave() {
 void Fiber::switch_to([[maybe_unused]] const Stack& to, [[maybe_unused]] void** fake_stack) {
 #ifdef QUORATE_FIBER_ADDRESSES
   __sanitizer_start_switch_fiber(fake_stack, to.lowest, to.bytes);
-#elifdef QUORATE_FIBER_THREADS
-  __tsan_switch_to_fiber(to.thread, 0);
 #endif
 }
 

@@ -8,7 +8,7 @@ namespace quorate::server {
 
 TlsAcceptor::TlsAcceptor() : loop_(runtime::UvLoop::make()) {
   thread_ = std::thread([this] {
-    runtime::name_this_thread("tls-door");
+    runtime::name_this_thread("tls-acceptor");
     runtime::block_termination_signals();
     loop_->run();
   });

@@ -22,6 +22,7 @@ constexpr uint64_t kRecordLateUs = 3'000'000;
 // the transaction is complete, this node may be the only one that knows all of it.
 constexpr uint64_t kAppliedLateUs = 100'000;
 constexpr uint64_t kRecordTimeoutUs = 1'000'000;
+constexpr std::string_view kCommittedResponse = "\1";
 
 // Sends the record to as many nodes as are needed, and to a further node for each one that fails.
 class RecordReplication : public std::enable_shared_from_this<RecordReplication> {
@@ -84,23 +85,29 @@ std::string record_request(uint8_t kind, uint64_t transaction_id) {
 // a node that is down, while the others release the locks and go on without the transaction.
 void TransactionRecords::record(uint64_t transaction_id, const TransactionChanges& changes,
                                 std::vector<object::NodeId> first, Recorded recorded) {
-  std::string request = record_request(keep, transaction_id);
-  object::ByteWriter out(request);
-  coordinator::encode_changes(changes, out);
-  const cluster::ClusterView& view = *engine_.shard_cluster()->view();
-  keep_record(transaction_id, view.self_id(), changes);
-  for (const auto& member : view.members()) {
-    const bool known = std::ranges::find(first, member.id) != first.end();
-    if (!known && member.healthy() && member.id != view.self_id()) first.push_back(member.id);
-  }
+  keep_record(transaction_id, engine_.shard_cluster()->view()->self_id(), changes);
   auto copied = [this, transaction_id, recorded = std::move(recorded)](auto nodes) mutable {
     commit(transaction_id);
     when_journaled([recorded = std::move(recorded), nodes = std::move(nodes)]() mutable {
       recorded(std::move(nodes));
     });
   };
+  replicate(transaction_id, std::move(first), std::move(copied));
+}
+
+// Has W - 1 other nodes journal a copy of the record.
+void TransactionRecords::replicate(uint64_t transaction_id, std::vector<object::NodeId> first,
+                                   Recorded recorded) {
+  std::string request = record_request(keep, transaction_id);
+  object::ByteWriter out(request);
+  coordinator::encode_changes(records_[transaction_id].changes, out);
+  const cluster::ClusterView& view = *engine_.shard_cluster()->view();
+  for (const auto& member : view.members()) {
+    const bool known = std::ranges::find(first, member.id) != first.end();
+    if (!known && member.healthy() && member.id != view.self_id()) first.push_back(member.id);
+  }
   std::make_shared<RecordReplication>(engine_, std::move(request), std::move(first),
-                                      std::move(copied))
+                                      std::move(recorded))
       ->start(view.quorum().write - 1);
 }
 
@@ -117,30 +124,34 @@ void TransactionRecords::forget(uint64_t transaction_id,
 // ---- at a node that keeps a copy
 
 void TransactionRecords::serve(cluster::PeerCalls& calls) {
-  calls.serve(cluster::PeerService::transaction_record,
-              [this](const object::NodeId& from, std::string_view request,
-                     cluster::PeerCalls::Reply reply) {
-                if (!handle_request(from, request)) return;
-                if (request.front() != keep) return reply({});
-                when_journaled([reply] { reply({}); });
-              });
+  calls.serve(
+      cluster::PeerService::transaction_record,
+      [this](const object::NodeId& from, std::string_view request,
+             const cluster::PeerCalls::Reply& reply) { handle_request(from, request, reply); });
 }
 
-bool TransactionRecords::handle_request(const object::NodeId& from, std::string_view request) {
+void TransactionRecords::handle_request(const object::NodeId& from, std::string_view request,
+                                        const cluster::PeerCalls::Reply& reply) {
+  restore();
   object::ByteReader in(request);
   const uint8_t kind = in.byte();
   const uint64_t transaction_id = in.fixed64();
   if (in.finished()) {
     if (kind == drop) erase(transaction_id);
-    return kind == drop || kind == probe;
+    const auto at = records_.find(transaction_id);
+    const bool committed = at != records_.end() && at->second.committed;
+    if (kind == drop || kind == probe) reply(committed ? kCommittedResponse : "");
+    return;
   }
   TransactionChanges changes = coordinator::decode_changes(in);
-  if (kind != keep || !in.finished()) return false;
-  Record& record = keep_record(transaction_id, from, std::move(changes));
+  if (kind != keep || !in.finished()) return;
+  if (!has(transaction_id)) keep_record(transaction_id, from, std::move(changes));
+  Record& record = records_[transaction_id];
+  record.from = from;
   // A transaction coordinator with a full disk cannot journal the deciding record.
-  record.committed = !engine_.shard_cluster()->seems_healthy(from);
+  record.committed = record.committed || !engine_.shard_cluster()->seems_healthy(from);
   journal(transaction_id, record);
-  return true;
+  when_journaled([reply] { reply({}); });
 }
 
 // ---- records
@@ -227,11 +238,11 @@ void TransactionRecords::complete_late_transactions() {
   for (const auto& [transaction_id, record] : records_) {
     if (record.delivering) continue;
     const uint64_t timeout_us = record.applied ? kAppliedLateUs : kRecordLateUs;
-    const bool is_late = !engine_.shard_cluster()->seems_reachable(record.from) ||
-                         now >= record.since_us + timeout_us;
-    if (is_late || (record.recovering && record.committed)) {
+    const bool is_due = record.recovering ? record.committed
+                                          : !engine_.shard_cluster()->seems_reachable(record.from);
+    if (is_due || now >= record.since_us + timeout_us) {
       late.push_back(transaction_id);
-    } else if (record.recovering && !record.probing) {
+    } else if (record.recovering && !record.resolving) {
       in_doubt.push_back(transaction_id);
     }
   }
@@ -239,7 +250,7 @@ void TransactionRecords::complete_late_transactions() {
     spdlog::info("This node completes {} transactions whose coordinator has not", late.size());
   }
   for (const uint64_t transaction_id : late) take_over(transaction_id);
-  for (const uint64_t transaction_id : in_doubt) probe_coordinator(transaction_id);
+  for (const uint64_t transaction_id : in_doubt) resolve(transaction_id);
   schedule_check();
 }
 
@@ -267,7 +278,7 @@ void TransactionRecords::take_over(uint64_t transaction_id) {
 void TransactionRecords::delivered(uint64_t transaction_id, bool uncertain) {
   const auto at = records_.find(transaction_id);
   if (at == records_.end()) return;
-  if (!uncertain) return erase(transaction_id);
+  if (!uncertain) return forget(transaction_id, std::exchange(at->second.copies, {}));
   at->second.delivering = false;
   schedule_check();
 }
@@ -294,20 +305,42 @@ void TransactionRecords::restore() {
   end_recovery_if_done();
 }
 
-// A transaction coordinator that responds completes the transaction itself if it has committed it.
-// If it has not, other commands may have used the keys since, and the copy must not be applied.
-void TransactionRecords::probe_coordinator(uint64_t transaction_id) {
+// Decides the outcome of a recovered copy. If its transaction coordinator is down, this node takes
+// that role, and commits only when W nodes have the record. Otherwise it could crash again with the
+// only record, and return with the changes after other commands have used the keys.
+void TransactionRecords::resolve(uint64_t transaction_id) {
   Record& record = records_[transaction_id];
-  record.probing = true;
+  record.resolving = true;
+  if (engine_.shard_cluster()->seems_reachable(record.from))
+    return probe_coordinator(transaction_id);
+  replicate(transaction_id, {}, [this, transaction_id](std::vector<object::NodeId> nodes) {
+    Record* const copied = end_resolving(transaction_id);
+    if (copied == nullptr) return;
+    copied->copies = std::move(nodes);
+    if (copied->copies.size() + 1 >= engine_.shard_cluster()->view()->quorum().write) {
+      take_over(transaction_id);
+    }
+  });
+}
+
+// If the transaction coordinator has not committed the transaction, other commands may have used
+// the keys since, and the copy must not be applied.
+void TransactionRecords::probe_coordinator(uint64_t transaction_id) {
   engine_.shard_cluster()->calls().call(
-      record.from, cluster::PeerService::transaction_record, record_request(probe, transaction_id),
-      cluster::CallTimeout::while_healthy(kRecordTimeoutUs),
+      records_[transaction_id].from, cluster::PeerService::transaction_record,
+      record_request(probe, transaction_id), cluster::CallTimeout::while_healthy(kRecordTimeoutUs),
       [this, transaction_id](const cluster::PeerCalls::Response& response) {
-        const auto at = records_.find(transaction_id);
-        if (at == records_.end() || at->second.committed || !at->second.recovering) return;
-        at->second.probing = false;
-        if (response) erase(transaction_id);
+        if (end_resolving(transaction_id) == nullptr || !response) return;
+        *response == kCommittedResponse ? take_over(transaction_id) : erase(transaction_id);
       });
+}
+
+// Returns the record if it is still in doubt.
+TransactionRecords::Record* TransactionRecords::end_resolving(uint64_t transaction_id) {
+  const auto at = records_.find(transaction_id);
+  if (at == records_.end() || at->second.committed || !at->second.recovering) return nullptr;
+  at->second.resolving = false;
+  return &at->second;
 }
 
 void TransactionRecords::end_recovery_if_done() {

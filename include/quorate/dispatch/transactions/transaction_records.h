@@ -8,11 +8,13 @@
 //
 // Invariant: a node journals its record as committed before it applies or sends any of the changes.
 // So after a restart a committed record must be completed, and a mere copy is needed only while the
-// transaction coordinator, which has the deciding record or none, cannot be reached.
+// transaction coordinator, which has the deciding record or none, cannot be reached. Recovery
+// keeps a record on W nodes as well, so that it survives a second crash.
 //
 //   request = keep u8, transaction id fixed64, changes (coordinator/values/prepared_changes.h)
 //           | drop u8, transaction id fixed64
 //           | probe u8, transaction id fixed64
+//   response to a probe = committed u8, or nothing if the node has no committed record
 //   body of a storage::CommitRecord = node id of the transaction coordinator, changes
 //
 // Thread: the shard's.
@@ -66,11 +68,14 @@ class TransactionRecords {
     bool applied = false;     // its changes are applied to this shard's replicas
     bool delivering = false;  // this node is running a ChangeDelivery for it
     bool recovering = false;  // recovery found it, and the keys here may lack its changes
-    bool probing = false;     // a request to its transaction coordinator is in flight
+    bool resolving = false;   // it is in doubt, and a probe or copies of it are in flight
+    std::vector<object::NodeId> copies = {};  // the nodes to which recovery has copied it
   };
   enum Kind : uint8_t { keep = 1, drop = 2, probe = 3 };
 
-  bool handle_request(const object::NodeId& from, std::string_view request);
+  void replicate(uint64_t transaction_id, std::vector<object::NodeId> first, Recorded recorded);
+  void handle_request(const object::NodeId& from, std::string_view request,
+                      const cluster::PeerCalls::Reply& reply);
   Record& keep_record(uint64_t transaction_id, const object::NodeId& from,
                       TransactionChanges changes);
   void journal(uint64_t transaction_id, const Record& record);
@@ -83,7 +88,9 @@ class TransactionRecords {
   void schedule_check();
 
   void restore();
+  void resolve(uint64_t transaction_id);
   void probe_coordinator(uint64_t transaction_id);
+  Record* end_resolving(uint64_t transaction_id);
   void end_recovery_if_done();
 
   ShardEngine& engine_;

@@ -22,7 +22,7 @@ constexpr uint64_t kRecordLateUs = 3'000'000;
 // the transaction is complete, this node may be the only one that knows all of it.
 constexpr uint64_t kAppliedLateUs = 100'000;
 constexpr uint64_t kRecordTimeoutUs = 1'000'000;
-constexpr std::string_view kCommittedResponse = "\1";
+constexpr std::string_view kHasRecordResponse = "\1";
 
 // Sends the record to as many nodes as are needed, and to a further node for each one that fails.
 class RecordReplication : public std::enable_shared_from_this<RecordReplication> {
@@ -92,13 +92,13 @@ void TransactionRecords::record(uint64_t transaction_id, const TransactionChange
       recorded(std::move(nodes));
     });
   };
-  replicate(transaction_id, std::move(first), std::move(copied));
+  replicate(keep, transaction_id, std::move(first), std::move(copied));
 }
 
 // Has W - 1 other nodes journal a copy of the record.
-void TransactionRecords::replicate(uint64_t transaction_id, std::vector<object::NodeId> first,
-                                   Recorded recorded) {
-  std::string request = record_request(keep, transaction_id);
+void TransactionRecords::replicate(Kind kind, uint64_t transaction_id,
+                                   std::vector<object::NodeId> first, Recorded recorded) {
+  std::string request = record_request(kind, transaction_id);
   object::ByteWriter out(request);
   coordinator::encode_changes(records_[transaction_id].changes, out);
   const cluster::ClusterView& view = *engine_.shard_cluster()->view();
@@ -138,14 +138,13 @@ void TransactionRecords::handle_request(const object::NodeId& from, std::string_
   const uint64_t transaction_id = in.fixed64();
   if (in.finished()) {
     if (kind == drop) erase(transaction_id);
-    const auto at = records_.find(transaction_id);
-    const bool committed = at != records_.end() && at->second.committed;
-    if (kind == drop || kind == probe) reply(committed ? kCommittedResponse : "");
+    if (kind == drop || kind == probe) reply(has(transaction_id) ? kHasRecordResponse : "");
     return;
   }
   TransactionChanges changes = coordinator::decode_changes(in);
-  if (kind != keep || !in.finished()) return;
-  if (!has(transaction_id)) keep_record(transaction_id, from, std::move(changes));
+  if ((kind != keep && kind != recover) || !in.finished()) return;
+  // A transaction that commits in several steps replaces its record in each.
+  if (kind == keep || !has(transaction_id)) keep_record(transaction_id, from, std::move(changes));
   Record& record = records_[transaction_id];
   record.from = from;
   // A transaction coordinator with a full disk cannot journal the deciding record.
@@ -306,14 +305,19 @@ void TransactionRecords::restore() {
 }
 
 // Decides the outcome of a recovered copy. If its transaction coordinator is down, this node takes
-// that role, and commits only when W nodes have the record. Otherwise it could crash again with the
-// only record, and return with the changes after other commands have used the keys.
+// that role for good, and commits when W nodes have the record. With the only record it could crash
+// again, and return with the changes after other commands have used the keys.
 void TransactionRecords::resolve(uint64_t transaction_id) {
   Record& record = records_[transaction_id];
   record.resolving = true;
-  if (engine_.shard_cluster()->seems_reachable(record.from))
-    return probe_coordinator(transaction_id);
-  replicate(transaction_id, {}, [this, transaction_id](std::vector<object::NodeId> nodes) {
+  const object::NodeId self = engine_.shard_cluster()->view()->self_id();
+  if (record.from != self) {
+    if (engine_.shard_cluster()->seems_reachable(record.from))
+      return probe_coordinator(transaction_id);
+    record.from = self;
+    journal(transaction_id, record);
+  }
+  replicate(recover, transaction_id, {}, [this, transaction_id](std::vector<object::NodeId> nodes) {
     Record* const copied = end_resolving(transaction_id);
     if (copied == nullptr) return;
     copied->copies = std::move(nodes);
@@ -323,15 +327,15 @@ void TransactionRecords::resolve(uint64_t transaction_id) {
   });
 }
 
-// If the transaction coordinator has not committed the transaction, other commands may have used
-// the keys since, and the copy must not be applied.
+// If the transaction coordinator has no record, other commands may have used the keys since, and
+// the copy must not be applied.
 void TransactionRecords::probe_coordinator(uint64_t transaction_id) {
   engine_.shard_cluster()->calls().call(
       records_[transaction_id].from, cluster::PeerService::transaction_record,
       record_request(probe, transaction_id), cluster::CallTimeout::while_healthy(kRecordTimeoutUs),
       [this, transaction_id](const cluster::PeerCalls::Response& response) {
         if (end_resolving(transaction_id) == nullptr || !response) return;
-        *response == kCommittedResponse ? take_over(transaction_id) : erase(transaction_id);
+        *response == kHasRecordResponse ? take_over(transaction_id) : erase(transaction_id);
       });
 }
 

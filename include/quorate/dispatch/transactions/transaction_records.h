@@ -8,13 +8,14 @@
 //
 // Invariant: a node journals its record as committed before it applies or sends any of the changes.
 // So after a restart a committed record must be completed, and a mere copy is needed only while the
-// transaction coordinator, which has the deciding record or none, cannot be reached. Recovery
-// keeps a record on W nodes as well, so that it survives a second crash.
+// transaction coordinator, which has the deciding record or none, cannot be reached. The
+// restarted node then becomes the transaction coordinator, and sends `recover` instead of `keep`.
+// Releases before 0.5.0 ignore that request.
 //
-//   request = keep u8, transaction id fixed64, changes (coordinator/values/prepared_changes.h)
+//   request = (keep | recover) u8, transaction id fixed64, changes (values/prepared_changes.h)
 //           | drop u8, transaction id fixed64
 //           | probe u8, transaction id fixed64
-//   response to a probe = committed u8, or nothing if the node has no committed record
+//   response to a probe = 1 u8 if the node has the record, otherwise nothing
 //   body of a storage::CommitRecord = node id of the transaction coordinator, changes
 //
 // Thread: the shard's.
@@ -71,9 +72,10 @@ class TransactionRecords {
     bool resolving = false;   // it is in doubt, and a probe or copies of it are in flight
     std::vector<object::NodeId> copies = {};  // the nodes to which recovery has copied it
   };
-  enum Kind : uint8_t { keep = 1, drop = 2, probe = 3 };
+  enum Kind : uint8_t { keep = 1, drop = 2, probe = 3, recover = 4 };
 
-  void replicate(uint64_t transaction_id, std::vector<object::NodeId> first, Recorded recorded);
+  void replicate(Kind kind, uint64_t transaction_id, std::vector<object::NodeId> first,
+                 Recorded recorded);
   void handle_request(const object::NodeId& from, std::string_view request,
                       const cluster::PeerCalls::Reply& reply);
   Record& keep_record(uint64_t transaction_id, const object::NodeId& from,

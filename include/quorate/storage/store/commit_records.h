@@ -11,7 +11,7 @@
 // Recovery gives every open record to every shard, because a transaction may change slots of any of
 // them and the number of shards may have changed. The body is opaque here.
 //
-// The commit record of a lone node is the `done` marker in the journal of any shard (ChangeLog).
+// A lone node commits with a `done` marker in the journal of any shard instead (ChangeLog).
 // A checkpoint saves the markers that another shard has not journaled yet, for example because the
 // disk is full. They have the state `done`, and their body is the journal's generation (fixed64).
 //

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "quorate/types/list/list_ref.h"
+
 namespace quorate::sim {
 namespace {
 
@@ -85,7 +87,8 @@ void WholeOperations::begin(Client& client) {
   client.wire->to_client.clear();
   client.transfer = SIZE_MAX;
   client.replies = 1;
-  redis::Words words;
+  redis::Words& words = client.move;
+  words.clear();
   switch (below(5)) {
     case 0:
       words = {"LMOVE", some("list"), some("list"), "RIGHT", "LEFT"};
@@ -141,9 +144,34 @@ void WholeOperations::end(Client& client) {
   }
 }
 
+// A move between two keys of one coordinator has no commit record. If it has no reply when all
+// nodes crash, only that node may have it, and the next coordinator may then move the same job
+// again (docs/reference/limits.md, "Consistency during failures").
+void WholeOperations::note_repeatable_moves(unsigned node) {
+  const SimNode::Shard& parts = cluster_.node(node).shards()[0];
+  coordinator::ShardCoordinator& shard = *parts.coordinator;
+  const auto coordinates = [&](const std::string& key) {
+    return parts.cluster->view()->self_coordinates(object::key_slot(key));
+  };
+  for (const Client& client : clients_) {
+    const redis::Words& move = client.move;
+    if (client.replies == 0 || move.empty()) continue;
+    if (!coordinates(move[1]) || !coordinates(move[2])) continue;
+    const object::Key destination = cluster_.node(node).key(move[2]);
+    if (move[0] == "SMOVE") {
+      repeatable_.insert("set" + move[3]);
+    } else if (!shard.store().needs_load(destination)) {
+      const redis::ListRef list(shard.keys(), shard.keys().open(destination));
+      std::string scratch;
+      if (list.exists()) repeatable_.insert("list" + std::string(list.value_at(0, scratch)));
+    }
+  }
+}
+
 // Clients are in the middle of transactions, and begin new ones as soon as the last node is up.
 void WholeOperations::crash_all_nodes() {
   for (unsigned node = 0; node < kNodes; ++node) {
+    note_repeatable_moves(node);
     cluster_.crash(node);
     if (crashes_ == Crashes::power_cuts) cluster_.node(node).disk().lose_power();
   }
@@ -187,7 +215,7 @@ std::string WholeOperations::lost_jobs() {
         const size_t at = all.find(job);
         if (at == std::string::npos)
           violations.append(job).append(" is in no ").append(kind) += '\n';
-        if (at != all.rfind(job))
+        if (at != all.rfind(job) && !repeatable_.contains(kind + job))
           violations.append(job).append(" is in two of ").append(kind) += '\n';
       }
     }

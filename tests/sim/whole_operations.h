@@ -1,10 +1,12 @@
 // WholeOperations: clients move jobs between lists and sets of several nodes, and make transfers by
 // MULTI and by scripts, while nodes crash and come back. Each operation must have one outcome: no
-// job is gone from both keys, and no transfer has only one of its two ends.
+// job is gone from both keys, and no transfer has only one of its two ends. No job may be in two
+// keys either, apart from the one exception that the manual states: see note_repeatable_moves().
 #pragma once
 
 #include <cstdint>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -42,6 +44,7 @@ class WholeOperations {
     size_t replies = 0;  // that it waits for; 0: none
     size_t transfer = SIZE_MAX;
     uint64_t next_at_us = 0;
+    redis::Words move = {};  // its last request, unless that was a transfer
   };
 
   uint64_t below(uint64_t limit) { return random_->below(limit); }
@@ -52,6 +55,7 @@ class WholeOperations {
   void begin_transfer(Client& client);
   void end(Client& client);
   void disturb();
+  void note_repeatable_moves(unsigned node);
   void crash_all_nodes();
   std::string lost_jobs();
   std::string half_transfers();
@@ -63,6 +67,7 @@ class WholeOperations {
   SimCluster cluster_;
   std::vector<Client> clients_;
   std::vector<Transfer> transfers_;
+  std::set<std::string> repeatable_;  // "list" or "set", followed by the job
   unsigned begun_ = 0, answered_ = 0, uncertain_ = 0, outages_ = 0;
   unsigned down_ = kNodes;  // none
   uint64_t next_disturbance_us_ = 0;

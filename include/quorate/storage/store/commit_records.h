@@ -98,7 +98,9 @@ class CommitRecords {
   const StoreShape shape_;
   CommitRecordMap open_;
   uint64_t generation_ = 0;
-  std::deque<std::pair<uint64_t, Unjournaled>> markers_;  // of this run, by transaction
+  // The transactions of this process whose `done` marker another shard may not have journaled yet.
+  std::deque<std::pair<uint64_t, Unjournaled>> markers_;
+  // The saved markers of earlier generations that recovery has used.
   CommitRecordRecovery::Markers recovered_markers_;
   std::set<unsigned> saved_as_;  // shard numbers under which the row store has our records
   bool recovering_ = false;

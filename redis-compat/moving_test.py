@@ -245,7 +245,7 @@ class Choice(unittest.TestCase):
     def test_else_the_newer_one_loads_and_the_log_names_the_other(self):
         node = self.started()
         self.assertEqual(self.stock(node), b"new")
-        self.assertIn("dump.rdb' is there, too, and not loaded", node.log())
+        self.assertIn("dump.rdb' also exists, and is not loaded", node.log())
 
     def test_a_dump_that_lies_alone_loads(self):
         shutil.rmtree(pathlib.Path(self.folder, "appendonlydir"))

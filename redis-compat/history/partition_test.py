@@ -359,7 +359,7 @@ def broken_link(arguments, network):
             print(f"    {made} INCRs, {failed} failed or slow, the last after {last:.1f} s; then {slowest:.2f} s at most")
             check(last < BROKEN_S / 2, f"a command failed {last:.1f} s after a link broke")
             network.cut(0, 1, works=True)
-            eventually(lambda: "answers again" in servers.nodes[0].log_tail(), "the link is used again")
+            eventually(lambda: "responds again" in servers.nodes[0].log_tail(), "the link is used again")
     print("ok: a broken link is gone around", flush=True)
 
 

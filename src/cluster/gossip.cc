@@ -306,7 +306,7 @@ void GossipOfMembers::conclude_probe(bool stalled) {
   accuse(failed.target);
 }
 
-// A node that has left accuses nobody, because members stop responding to it. If they were
+// A node that has left suspects no member, because members stop responding to it. If they were
 // suspected for that, other members would abandon the writes that they have sent to them.
 void GossipOfMembers::accuse(const NodeId& member) {
   const Member* const own = list_.find(self_);

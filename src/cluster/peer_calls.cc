@@ -262,7 +262,7 @@ void PeerCalls::start_relaying(const NodeId& node) {
       "Node {} responds to other nodes but not to this one; requests to it are now relayed",
       object::node_id_text(node).substr(0, 12));
   if (probe_timer_ == nullptr) probe_broken_links();
-  links_.drop(node, "it does not answer");  // fails the open calls, so that their callers retry
+  links_.drop(node, "it does not respond");  // fails the open calls, so that their callers retry
 }
 
 void PeerCalls::probe_broken_links() {
@@ -278,7 +278,7 @@ void PeerCalls::probe_broken_links() {
           node, node, PeerService::probe, {}, kDetourUs, [this, node](const Response& response) {
             if (!response && response.error() != CallFailure::unknown_service) return;
             peers_[node].detour = false;
-            spdlog::info("Node {} answers again", object::node_id_text(node).substr(0, 12));
+            spdlog::info("Node {} responds again", object::node_id_text(node).substr(0, 12));
           });
     }
     if (!broken.empty()) probe_broken_links();

@@ -335,7 +335,7 @@ void PeerLinks::drop(const NodeId& node, const std::string& reason) {
 }
 
 void PeerLinks::renew(const NodeId& node) {
-  constexpr const char* kReason = "it did not answer";
+  constexpr const char* kReason = "it did not respond";
   const auto at = routes_.find(node);
   if (at == routes_.end()) return;
   Route& route = at->second;

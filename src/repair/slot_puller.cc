@@ -151,7 +151,7 @@ void SlotPuller::compared(const NodeId& id, const std::vector<PullRef>& pulls,
   if (!compared) {
     for (const PullRef& pull : pulls) {
       if (++pull->attempts > kRetriesMax) {
-        finish(pull, runtime::fail("the other replica does not answer"));
+        finish(pull, runtime::fail("the other replica does not respond"));
       } else {
         with.waiting.push_back(pull);
       }
@@ -236,10 +236,10 @@ void SlotPuller::fetch(const PullRef& pull) {
 
 void SlotPuller::fetched(const PullRef& pull, PeerCalls::Response response) {
   Pull::Transfer& transfer = *pull->transfer;
-  if (!response) return fetch_later(pull, "the other replica does not answer");
+  if (!response) return fetch_later(pull, "the other replica does not respond");
   auto page = decode_page(*response);
   if (!page || (page->has != Wanted::states && page->has != transfer.request.wanted)) {
-    return end_fetch(pull, runtime::fail("the other replica's answer cannot be read"));
+    return end_fetch(pull, runtime::fail("the other replica's response is malformed"));
   }
   if (page->walk == 0) {  // The source has restarted.
     transfer.request.walk = 0;

@@ -112,10 +112,10 @@ TEST_F(MasterDialogTest, SaysWhyTheMasterRefuses) {
   EXPECT_EQ(hear("-ERR \x1b[2J\r\n", 1), R"(ERR \x1b[2J)");
   EXPECT_EQ(hear("-NOAUTH Authentication required.\r\n", 1), "NOAUTH Authentication required.");
   EXPECT_EQ(hear(greeted() + "-NOMASTERLINK Can't SYNC\r\n", 5), "NOMASTERLINK Can't SYNC");
-  EXPECT_THAT(hear("HTTP/1.1 400 Bad Request\r\n", 1000), HasSubstr("no master"));
+  EXPECT_THAT(hear("HTTP/1.1 400 Bad Request\r\n", 1000), HasSubstr("not a master"));
   EXPECT_THAT(hear(greeted() + "+CONTINUE\r\n", 1), HasSubstr("PSYNC"));
   EXPECT_THAT(hear(greeted() + "+FULLRESYNC " + kId + " 1\r\n$-1\r\n", 1), HasSubstr("no keys"));
-  EXPECT_THAT(hear(std::string(10'000, 'x'), 1000), HasSubstr("no reply"));
+  EXPECT_THAT(hear(std::string(10'000, 'x'), 1000), HasSubstr("too long"));
 }
 
 TEST(StreamPositionText, IsReadUnderItsOrderOnly) {

@@ -89,7 +89,7 @@ enum class PeerService : uint8_t {
   relay = 253,
   // The intermediary passes that request to the target, in the name of the original sender.
   relayed = 254,
-  // A node checks that a peer is reachable. Nobody serves it: unknown_service is the sign of life.
+  // A node checks that a peer is reachable. It has no handler, so the response is unknown_service.
   probe = 255,
 };
 

@@ -95,7 +95,7 @@ void begin_key(RdbOutput& output, const RdbKey& key);
 class RdbFileWriter {
  public:
   // REQUIRES: the file is empty and outlives this object. With `early` the file has RDB version 9:
-  // its keys must use RdbOps::early_encoding (rdb_ops.h), and it must have no function libraries.
+  // its keys must use RdbOps::rdb9_encoding (rdb_ops.h), and it must have no function libraries.
   explicit RdbFileWriter(runtime::File& file, bool early = false);
 
   // Writes function libraries, each preceded by kFunctionsInFile. REQUIRES: no key was written yet.

@@ -18,8 +18,9 @@
 
 namespace quorate::redis {
 
-// A large collection is written in pieces: a head, the number of items in all pieces, and their
-// bytes. The items are elements or, for a stream, listpacks. No write may change the key meanwhile.
+// A large collection is written in pieces. Its value has one head and one count of all items, which
+// the bytes of the pieces follow. The items are elements or, for a stream, listpacks. No write may
+// change the key meanwhile.
 struct PieceCursor {
   RdbEncoding encoding{};
   // The index in a list, the id in a stream, or the hash of the next element.
@@ -43,7 +44,7 @@ struct RdbOps {
   RdbEncoding (&encoding_of_pieces)(coordinator::KeySpace&, const coordinator::KeyRef&);
   // The encoding for servers that know no RDB version after 9. It may omit details, such as the
   // expiry of hash fields, which ReplicaOps::write_details then sends as commands.
-  RdbEncoding early_encoding;
+  RdbEncoding rdb9_encoding;
   // Writes what follows the encoding byte. The encoding is one of the three above.
   void (&write)(RdbOutput&, coordinator::KeySpace&, const coordinator::KeyRef&, RdbEncoding);
   // Writes about `bytes` bytes and advances the cursor.

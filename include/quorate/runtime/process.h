@@ -18,7 +18,7 @@ namespace quorate::runtime {
 struct ProcessMemory {
   uint64_t allocated = 0;  // bytes that the program has allocated
   uint64_t active = 0;     // pages that contain allocations
-  uint64_t mapped = 0;     // pages that the allocator has taken from the system
+  uint64_t mapped = 0;     // the allocator's resident pages, including free ones
   uint64_t resident = 0;   // resident size of the process, without file-backed pages
 };
 

@@ -146,10 +146,9 @@ std::string memory_diagnosis(const MemoryUse& use) {
   const auto loses = [&](uint64_t a, uint64_t b, double ratio) {
     return quotient(a, b) > ratio && over(a, b) > static_cast<int64_t>(kMuchLost);
   };
-  report_if(
-      quotient(process.peak, process.allocated) > 1.5,
-      "Peak: there was half as much again in memory, or more. Part of what was freed may still be "
-      "held of the system; MEMORY PURGE gives it back.");
+  report_if(quotient(process.peak, process.allocated) > 1.5,
+            "Peak: memory use was at least 150% of what it is now. The allocator may have kept "
+            "some of the freed memory; MEMORY PURGE returns it to the system.");
   report_if(
       loses(process.active, process.allocated, 1.1),
       "Fragmentation: more than a tenth of the allocator's pages is free space between values.");

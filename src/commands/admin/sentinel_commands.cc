@@ -155,7 +155,7 @@ constexpr Bits kOfSentinel = kLoading | kStale | command_flag::kNoAuth;
 
 constexpr CommandSpec kSentinelSubcommands[] = {
     CommandSpec("ckquorum", 3, kOfSentinel | kConstantTime, {}, &sentinel_ckquorum_command,
-                "master-name:string", "2.8.4", "O(1)", "Tells whether enough nodes are well."),
+                "master-name:string", "2.8.4", "O(1)", "Checks whether enough nodes are healthy."),
     CommandSpec("get-master-addr-by-name", 3, kOfSentinel | kConstantTime, {},
                 &sentinel_address_command, "master-name:string", "2.8.4", "O(1)",
                 "Returns the address of a node that serves."),

@@ -116,13 +116,13 @@ void start_redirected(CommandContext& context, ClientTracking wanted) {
       [to = wanted.redirect](ShardEngine& each) { return each.sessions().contains(to); },
       [&engine = context.engine, id = context.client->id, wanted,
        finish = std::make_shared<Finish>(context.defer())](const std::vector<bool>& has) mutable {
-        const auto home = std::ranges::find(has, true);
-        if (home == has.end()) {
+        const auto owner = std::ranges::find(has, true);
+        if (owner == has.end()) {
           return (*finish)([](ReplyWriter& reply) {
             reply.error("ERR The client ID you want redirect to does not exist");
           });
         }
-        wanted.redirect_shard = static_cast<unsigned>(home - has.begin());
+        wanted.redirect_shard = static_cast<unsigned>(owner - has.begin());
         start_tracking(engine, id, std::move(wanted), finish);
       });
 }

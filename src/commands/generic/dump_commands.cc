@@ -234,7 +234,7 @@ void dyn_dump_command(CommandContext& context) {
   const bool in_pieces = options->cursor || (options->small && is_large_collection(context, key));
   const RdbEncoding own = in_pieces ? type.rdb.encoding_of_pieces(context.space, key)
                                     : type.rdb.encoding(context.space, key);
-  const RdbEncoding encoding = options->early ? type.rdb.early_encoding : own;
+  const RdbEncoding encoding = options->early ? type.rdb.rdb9_encoding : own;
   if (options->cursor) return dump_piece(context, key, encoding, *options->cursor);
   if (encoding != own) context.engine.change_feeds().note_details(context.keys[0]);
   if (in_pieces) {

@@ -31,8 +31,8 @@ bool sees_quorum(const ClusterView& view) {
 }
 
 bool is_cut_off(const ClusterView& view) {
-  const auto answering = std::ranges::count_if(view.members(), &ClusterView::Node::responds);
-  return !sees_quorum(view) && 2 * static_cast<size_t>(answering) < view.members().size();
+  const auto responding = std::ranges::count_if(view.members(), &ClusterView::Node::responds);
+  return !sees_quorum(view) && 2 * static_cast<size_t>(responding) < view.members().size();
 }
 
 std::vector<SlotRange> slot_ranges(const ClusterView& view, Listed listed) {

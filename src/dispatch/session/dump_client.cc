@@ -37,18 +37,18 @@ constexpr size_t kPieceBytes = 1 << 20;
 class DumpSaver final : public LocalClient {
  public:
   DumpSaver(ShardEngine& engine, runtime::Executor& disk, std::shared_ptr<runtime::File> file,
-            DumpFor whom, SaveEnded ended)
+            DumpFor purpose, SaveEnded ended)
       : LocalClient(engine.loop(), "dump:0"),
         engine_(engine),
         disk_(disk),
-        file_(std::make_shared<OpenFile>(std::move(file), whom)),
-        whom_(whom),
+        file_(std::make_shared<OpenFile>(std::move(file), purpose)),
+        purpose_(purpose),
         databases_(engine.settings().databases),
         map_(engine.databases()),
         ended_(std::move(ended)) {
     request({"CLIENT", "NO-TOUCH", "ON"});
-    whom == DumpFor::tool ? request({"FUNCTION", "DUMP"})
-                          : request({"DYN.QUORUM", "R", "1", "W", "1"});
+    purpose == DumpFor::tool ? request({"FUNCTION", "DUMP"})
+                             : request({"DYN.QUORUM", "R", "1", "W", "1"});
     check_piece_support(engine, [this, back = loop_poster()](bool supported) {
       back([this, supported] {
         in_pieces_ = supported;
@@ -60,8 +60,8 @@ class DumpSaver final : public LocalClient {
 
  private:
   struct OpenFile {
-    OpenFile(std::shared_ptr<runtime::File> of, DumpFor whom)
-        : file(std::move(of)), writer(*file, whom == DumpFor::replica) {}
+    OpenFile(std::shared_ptr<runtime::File> of, DumpFor purpose)
+        : file(std::move(of)), writer(*file, purpose == DumpFor::replica) {}
     std::shared_ptr<runtime::File> file;
     RdbFileWriter writer;
   };
@@ -89,7 +89,7 @@ class DumpSaver final : public LocalClient {
   ShardEngine& engine_;
   runtime::Executor& disk_;
   std::shared_ptr<OpenFile> file_;  // used only on `disk_`
-  const DumpFor whom_;
+  const DumpFor purpose_;
   const unsigned databases_;
   const cluster::DatabaseMap map_;  // SWAPDB does not affect a running save.
   SaveEnded ended_;                 // null once it was called
@@ -149,7 +149,7 @@ void DumpSaver::replied(std::string_view reply) {
 std::vector<std::string_view> DumpSaver::dump_request(
     std::string_view name, std::initializer_list<std::string_view> options) const {
   std::vector<std::string_view> words{"DYN.DUMP", name};
-  if (whom_ == DumpFor::replica) words.emplace_back("EARLY");
+  if (purpose_ == DumpFor::replica) words.emplace_back("EARLY");
   words.insert(words.end(), options);
   return words;
 }
@@ -234,7 +234,7 @@ void DumpSaver::compare_with_local_replica() {
   if (lock_ == nullptr) return;
   const cluster::ClusterView& view = engine_.cluster().view();
   const uint16_t slot = lock_->key().slot;
-  if (whom_ == DumpFor::tool || view.self_coordinates(slot) || !view.holds(slot, view.self())) {
+  if (purpose_ == DumpFor::tool || view.self_coordinates(slot) || !view.holds(slot, view.self())) {
     return unlock();
   }
   run_locked({"SMALL"}, [this](std::string_view reply) {
@@ -270,7 +270,7 @@ void DumpSaver::write_libraries(std::string_view reply) {
 
 void DumpSaver::on_scan_page(std::string_view reply) {
   const auto page = ScanPage::parse(reply);
-  if (!page) return end(runtime::fail("SCAN has answered something else than a page"));
+  if (!page) return end(runtime::fail("the reply to SCAN is malformed"));
   cursor_ = std::to_string(page->cursor);
   scanned_ = page->cursor == 0;
   ReplyReader names(page->keys);
@@ -317,9 +317,9 @@ void DumpSaver::end(runtime::Status status) {
 }  // namespace
 
 std::unique_ptr<runtime::Stream> make_dump_saver(ShardEngine& engine, runtime::Executor& disk,
-                                                 std::shared_ptr<runtime::File> file, DumpFor whom,
-                                                 SaveEnded ended) {
-  return std::make_unique<DumpSaver>(engine, disk, std::move(file), whom, std::move(ended));
+                                                 std::shared_ptr<runtime::File> file,
+                                                 DumpFor purpose, SaveEnded ended) {
+  return std::make_unique<DumpSaver>(engine, disk, std::move(file), purpose, std::move(ended));
 }
 
 }  // namespace quorate::redis

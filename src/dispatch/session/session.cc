@@ -434,7 +434,7 @@ bool Session::check(const Request& request, OutputBuffer& out) {
     return true;
   }
   if (request.spec == nullptr && is_http(request.args)) {
-    spdlog::warn("{} speaks HTTP, perhaps made to by a web page; its connection is closed",
+    spdlog::warn("Closing the connection of {}: it sent HTTP, which may be a cross-protocol attack",
                  client_.peer_address);
     client_.close_after_reply = true;
     return false;

@@ -246,7 +246,8 @@ void TransactionRecords::complete_late_transactions() {
     }
   }
   if (!late.empty()) {
-    spdlog::info("This node completes {} transactions whose coordinator has not", late.size());
+    spdlog::info("Recovering {} transactions that their coordinator has not completed",
+                 late.size());
   }
   for (const uint64_t transaction_id : late) take_over(transaction_id);
   for (const uint64_t transaction_id : in_doubt) resolve(transaction_id);

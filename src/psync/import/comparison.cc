@@ -18,10 +18,10 @@
 #include "quorate/psync/import/import_tool.h"
 #include "quorate/psync/import/reply_parts.h"
 
-#include "psync/import/copied_value.h"
 #include "psync/import/findings.h"
 #include "psync/import/key_pages.h"
 #include "psync/import/libraries.h"
+#include "psync/import/remote_values.h"
 
 namespace quorate::redis {
 namespace {

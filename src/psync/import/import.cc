@@ -18,10 +18,10 @@
 #include "quorate/rdb/rdb_reader.h"
 #include "quorate/rdb/value_pieces.h"
 
-#include "psync/import/copied_value.h"
 #include "psync/import/findings.h"
 #include "psync/import/key_pages.h"
 #include "psync/import/libraries.h"
+#include "psync/import/remote_values.h"
 
 namespace quorate::redis {
 namespace {

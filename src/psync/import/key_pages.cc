@@ -55,8 +55,7 @@ class PageQueue {
       page.keys.emplace_back(reader.bulk());
     }
     if (!reader.finished()) {
-      status =
-          runtime::fail(server.url().address() + ": SCAN has answered something else than keys");
+      status = runtime::fail(server.url().address() + ": the reply to SCAN is malformed");
       return std::nullopt;
     }
     if (cursor_ == "0") databases_.erase(databases_.begin());

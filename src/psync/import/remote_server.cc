@@ -134,7 +134,7 @@ runtime::Status RemoteServer::exchange(Worker& worker, const Pipeline& pipeline)
   });
   while (missing_ != 0 && stream_ != nullptr && !late) worker.wait();
   worker_ = nullptr;
-  if (late) return runtime::fail("it does not answer");
+  if (late) return runtime::fail("it does not respond");
   if (stream_ == nullptr) return runtime::fail(close_reason_);
   // The views are created only now, when the text can no longer be reallocated.
   std::string_view rest = replies_->text;

@@ -13,8 +13,8 @@ namespace quorate::redis {
 
 void write_restore(const ReplicaCopy& copy, const RdbOps& rdb) {
   RdbOutput output;
-  output.encoding(rdb.early_encoding);
-  rdb.write(output, copy.space, copy.key, rdb.early_encoding);
+  output.encoding(rdb.rdb9_encoding);
+  rdb.write(output, copy.space, copy.key, rdb.rdb9_encoding);
   const std::string payload = seal_payload(output.take());
   copy.to.add(
       {"RESTORE", copy.name, std::to_string(copy.key.expiry_ms()), payload, "REPLACE", "ABSTTL"});

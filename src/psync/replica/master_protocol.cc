@@ -97,7 +97,7 @@ runtime::Status MasterProtocol::receive(std::string_view bytes) {
     }
     const size_t end = bytes.find('\n');
     line_ += bytes.substr(0, end);
-    if (line_.size() > kLineBytesMax) return runtime::fail("the master answers what is no reply");
+    if (line_.size() > kLineBytesMax) return runtime::fail("the master's reply is too long");
     if (end == std::string_view::npos) return {};
     bytes.remove_prefix(end + 1);
     if (line_.ends_with('\r')) line_.pop_back();
@@ -133,7 +133,7 @@ runtime::Status MasterProtocol::on_handshake_reply(std::string_view line) {
   }
   if (refused && serious) return runtime::fail(escaped(line.substr(1)));
   if (!refused && !line.starts_with('+')) {
-    return runtime::fail("this is no master: it answers " + quoted(line));
+    return runtime::fail("this is not a master: it replies " + quoted(line));
   }
   ++handshake_step_;
   send_next();

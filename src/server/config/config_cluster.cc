@@ -107,44 +107,45 @@ void add_cluster_directives(std::vector<Directive>& table) {
   using C = Config;
   constexpr int64_t kReplicasMax = cluster::Ring::kReplicasMax;
   table.push_back(yes_no("cluster-enabled", &C::cluster_enabled, 0,
-                         "Redirect clients as Redis Cluster does, for tests of theirs"));
+                         "Redirect clients with MOVED as Redis Cluster does, to test them"));
   table.push_back(integer("cluster-port", &C::cluster_port, 0, kPortMax, 0,
                           "TCP port for other nodes; 0 for port + 10000"));
   table.push_back(integer("http-port", &C::http_port, 0, kPortMax, 0,
                           "TCP port for metrics, health checks and a page; 0 for none"));
   table.push_back(integer("sentinel-port", &C::sentinel_port, 0, kPortMax, 0,
                           "TCP port for clients that look for Sentinels; 0 for none"));
-  table.push_back(text("sentinel-master", &C::sentinel_master, 0, "The name of the master there"));
+  table.push_back(text("sentinel-master", &C::sentinel_master, 0,
+                       "The master name that sentinel-port reports"));
   table.push_back({"cluster-announce-ip", "", "IP address", 0,
-                   "Where others reach this node; empty to find out", set_announce_ip,
+                   "The address that this node announces; empty to detect it", set_announce_ip,
                    [](const Config& config) { return config.cluster_announce_ip; }});
   table.push_back(integer("cluster-announce-port", &C::cluster_announce_port, 0, kPortMax, 0,
-                          "The port clients reach it at; 0 for port"));
+                          "The announced client port; 0 for port"));
   table.push_back(integer("cluster-announce-tls-port", &C::cluster_announce_tls_port, 0, kPortMax,
-                          0, "The port clients with TLS reach it at; 0 for tls-port"));
+                          0, "The announced TLS port; 0 for tls-port"));
   table.push_back(integer("cluster-announce-bus-port", &C::cluster_announce_bus_port, 0, kPortMax,
-                          0, "The port nodes reach it at; 0 for cluster-port"));
+                          0, "The announced cluster port; 0 for cluster-port"));
   table.push_back({"cluster-seeds", "", "host:port …", kWords | kAccumulates,
-                   "Nodes to meet at the start", set_seeds, get_seeds});
+                   "Seed nodes to contact at startup", set_seeds, get_seeds});
   table.push_back(name("cluster-name", &C::cluster_name, cluster::kClusterNameBytesMax,
                        "Only nodes with the same name join"));
   table.push_back(text("cluster-secret", &C::cluster_secret, kSensitive | kHidden,
-                       "Only nodes that know it join"));
+                       "The shared secret that nodes need to join"));
   table.push_back(name("zone", &C::zone, cluster::Member::kNameBytesMax,
-                       "What fails together; copies are kept in different zones"));
+                       "The failure domain; replicas are placed in different zones"));
   table.push_back({"availability-zone", "", "text", kMutable,
                    "The zone that INFO and HELLO report; empty for that of zone",
                    set_availability_zone,
                    [](const Config& config) { return config.availability_zone; }});
   table.push_back(integer("weight", &C::weight, 1, cluster::Member::kWeightMax, 0,
                           "The node's share of the data, relative to the others'"));
-  table.push_back(integer("replicas", &C::replicas, 1, kReplicasMax, 0, "Copies of each key: N"));
+  table.push_back(integer("replicas", &C::replicas, 1, kReplicasMax, 0, "Replicas of each key: N"));
   table.push_back(
-      integer("read-quorum", &C::read_quorum, 1, kReplicasMax, 0, "Copies that answer a read: R"));
+      integer("read-quorum", &C::read_quorum, 1, kReplicasMax, 0, "Replicas that a read needs: R"));
   table.push_back(integer("write-quorum", &C::write_quorum, 1, kReplicasMax, 0,
-                          "Copies that confirm a write: W"));
+                          "Replicas that a write needs: W"));
   table.push_back(yes_no("read-leases", &C::read_leases, kMutable,
-                         "Replicas answer reads from their own memory, and writes wait for them"));
+                         "Replicas serve reads from their own memory, and writes wait for them"));
   table.push_back(integer("siblings-max", &C::siblings_max, 1, kSiblingsMax, kMutable,
                           "Siblings of a key beyond which DYN.PUT is refused"));
   table.push_back({"conflict-policy", "", "prefix siblings|lww|sloppy|sloppy-lww …",

@@ -302,8 +302,8 @@ void add_network(Table& table) {
                           "Seconds until an idle client is disconnected; 0 for never"));
   table.push_back(integer("tcp-keepalive", &C::tcp_keepalive_s, 0, kIntMax, kMutable,
                           "Seconds between TCP keep-alive probes; 0 for none"));
-  table.push_back({"maxclients", "", "1..4294967295", kMutable, "Clients connected at a time",
-                   set_max_clients,
+  table.push_back({"maxclients", "", "1..4294967295", kMutable,
+                   "Maximum number of connected clients", set_max_clients,
                    [](const Config& config) { return std::to_string(config.maxclients); }});
 }
 
@@ -312,11 +312,11 @@ void add_process(Table& table) {
   table.push_back(text("requirepass", &C::requirepass, kMutable | kSensitive,
                        "Password of the default user; empty for none"));
   table.push_back({"user", "", "name rule …", kWords | kAccumulates | kFileOnly | kSensitive,
-                   "A user of ACL", add_user, [](const Config& config) { return config.users; }});
+                   "An ACL user", add_user, [](const Config& config) { return config.users; }});
   table.push_back({"rename-command", "", "name other", kWords | kAccumulates | kFileOnly,
-                   "A command's other name; \"\" for none", add_rename,
+                   "A new name for a command; \"\" for none", add_rename,
                    [](const Config&) { return std::string(); }});
-  table.push_back(text("aclfile", &C::aclfile, 0, "File with the users of ACL; empty for none"));
+  table.push_back(text("aclfile", &C::aclfile, 0, "File with ACL users; empty for none"));
   table.push_back(choice("acl-pubsub-default", &C::acl_all_channels,
                          {"resetchannels", "allchannels"}, kMutable,
                          "The channels of a new user: none or all"));
@@ -327,9 +327,9 @@ void add_process(Table& table) {
   table.push_back(integer("threads", &C::threads, 0, 256, 0,
                           "Shard threads; 0 for half of the cores, at least 1"));
   table.push_back(integer("databases", &C::databases, 1, 65536, 0, "Databases for SELECT"));
-  table.push_back({"hz", "", "1..500", kMutable, "Runs of the background work in a second", set_hz,
+  table.push_back({"hz", "", "1..500", kMutable, "Background task runs per second", set_hz,
                    [](const Config& config) { return std::to_string(config.hz); }});
-  table.push_back(yes_no("daemonize", &C::daemonize, 0, "Go on behind the shell"));
+  table.push_back(yes_no("daemonize", &C::daemonize, 0, "Run as a daemon"));
   table.push_back(text("pidfile", &C::pidfile, 0, "File for the process id; empty for none"));
   table.push_back(choice("loglevel", &C::loglevel,
                          {"debug", "verbose", "notice", "warning", "nothing"}, kMutable,
@@ -352,7 +352,7 @@ void add_durability(Table& table) {
       integer("auto-aof-rewrite-percentage", &C::auto_aof_rewrite_percentage, 0, kIntMax, kMutable,
               "Checkpoint when the journal reaches this part of the data; 0 for never"));
   table.push_back(memory("auto-aof-rewrite-min-size", &C::auto_aof_rewrite_min_size_bytes, 0,
-                         kMemoryMax, kMutable, "Smallest journal worth a checkpoint"));
+                         kMemoryMax, kMutable, "Minimum journal size for a checkpoint"));
   table.push_back(memory("journal-segment-size", &C::journal_segment_size_bytes, kMiB, 4096 * kMiB,
                          0, "Size of a journal file"));
   table.push_back(yes_no("repair-journal", &C::repair_journal, 0,
@@ -364,13 +364,13 @@ void add_durability(Table& table) {
 void add_memory(Table& table) {
   using C = Config;
   table.push_back(memory("maxmemory", &C::maxmemory_bytes, 0, kMemoryMax, kMutable,
-                         "Memory for everything; 0 for no limit"));
+                         "Memory limit; 0 for none"));
   table.push_back(choice("maxmemory-policy", &C::maxmemory_policy,
                          {"volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl",
                           "allkeys-lru", "allkeys-lfu", "allkeys-random", "noeviction"},
                          kMutable, "Which keys are evicted"));
   table.push_back(integer("maxmemory-samples", &C::maxmemory_samples, 1, kIntMax, kMutable,
-                          "Keys compared for one eviction"));
+                          "Keys sampled for one eviction"));
   table.push_back(memory("max-disk", &C::max_disk_bytes, 0, kMemoryMax, kMutable,
                          "Disk space for the data; 0 for no limit"));
   table.push_back(choice("value-compression", &C::value_compression,
@@ -381,7 +381,7 @@ void add_memory(Table& table) {
   table.push_back(integer("lfu-log-factor", &C::lfu_log_factor, 0, kIntMax, kMutable,
                           "How slowly the LFU counter grows"));
   table.push_back(integer("lfu-decay-time", &C::lfu_decay_time_min, 0, kIntMax, kMutable,
-                          "Minutes until the LFU counter sinks; 0 for at every scan"));
+                          "Minutes until the LFU counter decays; 0 for at every scan"));
   table.push_back(integer("active-expire-effort", &C::active_expire_effort, 1, 10, kMutable,
                           "Effort to find expired keys"));
   table.push_back(yes_no("lazyfree-lazy-eviction", &C::lazyfree_lazy_eviction, kMutable,
@@ -401,25 +401,25 @@ void add_clients(Table& table) {
   table.push_back(memory("proto-max-bulk-len", &C::proto_max_bulk_len_bytes, kMiB, kMemoryMax,
                          kMutable, "Longest argument of a command"));
   table.push_back(memory("client-query-buffer-limit", &C::client_query_buffer_limit_bytes, kMiB,
-                         kMemoryMax, kMutable, "Most unprocessed bytes of a client"));
+                         kMemoryMax, kMutable, "Limit of a client's query buffer"));
   table.push_back({"client-output-buffer-limit", "", "class hard soft seconds …", kMutable | kWords,
-                   "Most unread bytes of a client, by class", set_output_limits,
+                   "Limits of a client's output buffer, by class", set_output_limits,
                    get_output_limits});
   table.push_back({"maxmemory-clients", "", "bytes or percent", kMutable,
-                   "Most memory of all clients together; 0 for no limit", set_client_memory,
+                   "Memory limit for all clients together; 0 for none", set_client_memory,
                    get_client_memory});
   table.push_back(integer("busy-reply-threshold", &C::busy_reply_threshold_ms, 0, kLongMax,
                           kMutable, "Milliseconds from which a script is busy"));
   table.back().alias = "lua-time-limit";
   table.push_back({"notify-keyspace-events", "", "event classes", kMutable,
-                   "What subscribers are told of keys", set_event_classes,
+                   "The classes of keyspace events to publish", set_event_classes,
                    [](const Config& config) { return config.notify_keyspace_events; }});
   table.push_back(integer("tracking-table-max-keys", &C::tracking_table_max_keys, 0, kLongMax,
-                          kMutable, "Keys remembered for clients that cache them, per thread"));
+                          kMutable, "Keys tracked for client-side caching, per thread"));
   table.push_back(integer("stream-node-max-entries", &C::stream_node_max_entries, 0, kLongMax,
                           kMutable, "Entries of a stream that MAXLEN ~ removes together"));
   table.push_back(memory("stream-node-max-bytes", &C::stream_node_max_bytes, 0, kMemoryMax,
-                         kMutable, "Most bytes of such entries"));
+                         kMutable, "Maximum bytes that MAXLEN ~ removes together"));
 }
 
 void add_observation(Table& table) {
@@ -439,7 +439,8 @@ void add_observation(Table& table) {
   table.push_back(integer("commandlog-large-reply-max-len", &C::commandlog_large_reply_max_len, 0,
                           kLongMax, kMutable, "Entries in the log of large replies"));
   table.push_back(integer("latency-monitor-threshold", &C::latency_monitor_threshold_ms, 0,
-                          kLongMax, kMutable, "Milliseconds from which LATENCY notes; 0 for off"));
+                          kLongMax, kMutable,
+                          "Milliseconds from which LATENCY records an event; 0 for off"));
   table.push_back(yes_no("latency-tracking", &C::latency_tracking, kMutable,
                          "Keep latency percentiles of every command"));
   table.push_back({"latency-tracking-info-percentiles", "", "0..100 …", kMutable | kWords,

@@ -147,7 +147,7 @@ runtime::Status ConfigStore::write_users(const std::string& lines) {
   return runtime::fail("There was an error trying to save the ACLs. " + written.error().message);
 }
 
-void ConfigStore::note_users(const cluster::SharedTexts& users) {
+void ConfigStore::update_users(const cluster::SharedTexts& users) {
   const std::string lines = redis::user_lines(users);
   if (lines == current_->users) return;
   auto next = std::make_shared<Config>(*current_);

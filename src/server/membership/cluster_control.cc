@@ -293,7 +293,7 @@ bool ClusterControlImpl::admits(const NodeId& stranger, std::span<const Member> 
     return true;
   const Joiner joiner =
       who_joins(owners, settings_.node, stranger, key_is_fixed(), !empty_peers_.contains(stranger));
-  if (joiner == Joiner::nobody) {
+  if (joiner == Joiner::none) {
     refuse(stranger, theirs,
            "both are clusters, and would have more members than there are copies of a key: only "
            "single nodes can join then");
@@ -579,7 +579,7 @@ bool ClusterControlImpl::may_serve() const {
   using Joined = Meetings::Joined;
   const Joined others = cluster_has_fixed_key() ? Joined::nodes_with_data : Joined::empty_nodes;
   return agreed && (joined || !expelled_) &&
-         !meetings_.may_lead_to_a_cluster(joined ? others : Joined::nobody);
+         !meetings_.may_lead_to_a_cluster(joined ? others : Joined::none);
 }
 
 void ClusterControlImpl::watch_seeds() {

@@ -131,7 +131,7 @@ Joiner who_joins(const OwnerDiff& owners, const NodeId& self, const NodeId& stra
   if (they_can != we_can) return we_can ? Joiner::this_node : Joiner::they;
   if (!we_can && (we_hold_data || they_hold_data)) {
     if (!we_hold_data) return Joiner::our_members;
-    return they_hold_data ? Joiner::nobody : Joiner::they;
+    return they_hold_data ? Joiner::none : Joiner::they;
   }
   // The smaller side joins, or on a tie the side with the higher id. Both sides must reach the same
   // result, because nodes that are installed together may meet in any order.

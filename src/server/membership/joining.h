@@ -51,7 +51,7 @@ OwnerDiff compare_owners(const cluster::MemberList& ours, std::span<const cluste
 // Decides which side joins in stages when two lists together have more than N owners. Only a single
 // node can do so, or the nodes of a cluster without data. REQUIRES: `owners.only_theirs` is not
 // empty.
-enum class Joiner : uint8_t { nobody, they, this_node, our_members };
+enum class Joiner : uint8_t { none, they, this_node, our_members };
 Joiner who_joins(const OwnerDiff& owners, const object::NodeId& self,
                  const object::NodeId& stranger, bool we_hold_data, bool they_hold_data);
 

@@ -47,7 +47,7 @@ bool Meetings::may_lead_to_a_cluster(Joined joined) const {
     const Meeting& meeting = entry.second;
     if (meeting.kind != Kind::seed || has_met(meeting)) return false;
     const bool in_time = now_us() < meeting.deadline_us;
-    if (joined == Joined::nobody) return meeting.responded || in_time;
+    if (joined == Joined::none) return meeting.responded || in_time;
     const bool waits = joined == Joined::empty_nodes && in_time;
     return meeting.ends == 0 && (meeting.failures == 0 || waits);
   });

@@ -52,7 +52,7 @@ class Meetings {
   // kSeedTimeoutUs of one that does not respond. A node that has already joined others waits at
   // most kSeedTimeoutUs while they are all empty, and only for the first attempt at each seed once
   // they have data.
-  enum class Joined : uint8_t { nobody, empty_nodes, nodes_with_data };
+  enum class Joined : uint8_t { none, empty_nodes, nodes_with_data };
   bool may_lead_to_a_cluster(Joined joined) const;
   SeedStates seed_states() const;
 

@@ -15,14 +15,14 @@ runtime::Status ClientAcceptor::listen(const Config& config) {
   if (auto ready = prepare_tls(config); !ready) {
     return runtime::fail("Failed to configure TLS: " + ready.error().message);
   }
-  config_.check_by([this](const Config& next, std::span<const redis::Settings::Change> changes) {
+  config_.set_check([this](const Config& next, std::span<const redis::Settings::Change> changes) {
     const auto of_tls = [](const auto& change) {
       return change.first.size() > 4 && lower_case(change.first.substr(0, 4)) == "tls-";
     };
     if (std::ranges::none_of(changes, of_tls)) return runtime::Status();
     auto ready = prepare_tls(next);
     if (ready) return ready;
-    spdlog::warn("TLS stays as it was: {}", ready.error().message);
+    spdlog::warn("Keeping the previous TLS settings: {}", ready.error().message);
     return runtime::Status(runtime::fail("Unable to update TLS configuration. Check server logs."));
   });
   auto open = listeners_.open_for_clients(
@@ -50,7 +50,7 @@ void ClientAcceptor::accept(int descriptor) {
 
 const runtime::TlsContext& ClientAcceptor::tls_context() {
   return tls_files_->context([](const runtime::Error& error) {
-    spdlog::warn("New TLS files cannot be used, the old ones stay: {}", error.message);
+    spdlog::warn("New TLS files cannot be used; keeping the previous ones: {}", error.message);
   });
 }
 

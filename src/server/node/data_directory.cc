@@ -87,7 +87,7 @@ runtime::Status DataDirectory::open_identity(const Config& config, runtime::Rand
   identity_ = identity_found ? std::move(**loaded) : cluster::NodeIdentity::make(random);
   if (identity_.clean) stopped_ms_ = files_.modified_ms(path("node.identity")).value_or(0);
   const bool store_known = !identity_found || store_id == identity_.store_id;
-  if (!store_known) spdlog::warn("The row store is not this node's last one: taking a new epoch");
+  if (!store_known) spdlog::warn("The row store was replaced: starting a new epoch");
   const auto spread = storage::has_spread_databases(files_, directory_);
   if (!spread) return std::unexpected(spread.error());
   const bool unclean = !identity_.clean;
@@ -96,9 +96,9 @@ runtime::Status DataDirectory::open_identity(const Config& config, runtime::Rand
   const bool member = (*members && (*members)->size() > 1) || !config.cluster_seeds.empty();
   if (identity_found && member) {
     identity_.begin_member_incarnation(random);
-    if (unclean) spdlog::info("The last stop was not a clean one");
+    if (unclean) spdlog::info("The last shutdown was unclean");
   } else if (identity_.begin_incarnation(store_known && !*spread) && store_known && unclean) {
-    spdlog::info("The last stop was not a clean one: taking epoch {}", identity_.epoch);
+    spdlog::info("The last shutdown was unclean: starting epoch {}", identity_.epoch);
   }
   if (auto saved = cluster::save_identity(files_, path("node.identity"), identity_); !saved) {
     return saved;

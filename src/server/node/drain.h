@@ -1,6 +1,6 @@
-// Drain ends the client connections of a node that stops. First the clients that understand MOVING
-// are sent to other nodes (SessionTable::send_clients_away()) and get time to leave. Then the
-// remaining clients get their last replies.
+// Drain ends the client connections of a node that stops. First the clients that understand the
+// MOVING maintenance notification are sent to other nodes (SessionTable::send_clients_away()) and
+// get time to leave. Then the remaining clients get their last replies.
 //
 // Thread: the control thread, except for connection_closed().
 #pragma once
@@ -27,7 +27,8 @@ class Drain {
   // end() is called first.
   void start(const std::vector<std::unique_ptr<ShardThread>>& shards, std::function<void()> ended);
   void end();
-  // Makes all shards reply to the requests that they have received and accept no more.
+  // Makes all shards reply to the requests that they have received and accept no more. Connections
+  // that are still open after one second are closed.
   void finish(const std::vector<std::unique_ptr<ShardThread>>& shards, std::function<void()> ended);
   // May be called from any thread.
   void connection_closed() {

@@ -25,12 +25,12 @@ runtime::Result<bool> DumpLoad::is_due(const Config& config, bool empty, bool jo
   }
   if (joins && !begun) {
     if (!found_.paths.empty()) {
-      spdlog::warn("'{}' is not loaded, since this node joins others", found_.paths.back());
+      spdlog::warn("'{}' is not loaded, because this node joins a cluster", found_.paths.back());
     }
     return false;
   }
   if (found_.paths.empty() && !found_.left.empty()) {
-    spdlog::warn("'{}' is not loaded: 'appendonly no' says so, as to Redis", found_.left);
+    spdlog::warn("'{}' is not loaded because of 'appendonly no', as in Redis", found_.left);
   }
   return !found_.paths.empty();
 }
@@ -62,7 +62,7 @@ void DumpLoad::warn_of_newer_files(const Config& config, uint64_t stopped_ms) co
   if (files_.modified_ms(last).value_or(0) <= stopped_ms) return;
   spdlog::warn(
       "'{}' is newer than the last stop of this node, and not loaded: the node has data of its "
-      "own. To have that of a dump instead: redis-cli DYN.LOAD {}",
+      "own. To replace it with a dump: redis-cli DYN.LOAD {}",
       last, last.substr(last.rfind('/') + 1));
 }
 
@@ -121,7 +121,7 @@ void DumpLoad::start(const Shards& shards, uint64_t client_id,
   auto files = open();
   if (!files) return finish(std::unexpected(files.error()));
   spdlog::info("Loading '{}', {} MiB", fmt::join(found_.paths, "', '"), files->bytes() >> 20);
-  if (!found_.left.empty()) spdlog::info("'{}' is there, too, and not loaded", found_.left);
+  if (!found_.left.empty()) spdlog::info("'{}' also exists, and is not loaded", found_.left);
   const std::string& last = found_.paths.back();
   fence_.raise(last.substr(last.rfind('/') + 1),
                [this, client_id, files = *std::move(files)](const runtime::Status& raised) mutable {
@@ -154,7 +154,7 @@ void DumpLoad::run(uint64_t client_id, redis::SourceFiles files) {
 void DumpLoad::loaded(const runtime::Result<redis::LoadedFiles>& result) {
   if (!result) return finish(std::unexpected(result.error()));
   if (result->keys != 0) spdlog::info("Loaded {} keys", result->keys);
-  if (found_.append_only) spdlog::info("Repeated {} commands", result->commands);
+  if (found_.append_only) spdlog::info("Replayed {} commands", result->commands);
   loading_.loaded_from_rdb(result->keys);
   if (result->module_keys != 0) spdlog::warn("Left out: {} keys of modules", result->module_keys);
   sync();

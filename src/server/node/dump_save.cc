@@ -24,7 +24,7 @@ runtime::Result<std::unique_ptr<runtime::File>> DumpSave::open() {
 }
 
 void DumpSave::start(ShardThread& shard, uint64_t client_id, uint64_t changes,
-                     const std::string& directory, const std::string& name, redis::DumpFor whom,
+                     const std::string& directory, const std::string& name, redis::DumpFor purpose,
                      Ended ended) {
   changes_before_ = changes;
   directory_ = directory;
@@ -32,7 +32,7 @@ void DumpSave::start(ShardThread& shard, uint64_t client_id, uint64_t changes,
   ended_ = std::move(ended);
   began_ms_ = control_.clock().wall_ms();
   disk_ = runtime::make_worker_thread("dump", runtime::Priority::background);
-  shard.loop().post([this, &shard, client_id, whom, opened = open()]() mutable {
+  shard.loop().post([this, &shard, client_id, purpose, opened = open()]() mutable {
     auto done = [this](runtime::Status status) {
       control_.post([this, status = std::move(status)] {  // finish() joins the disk thread.
         disk_->post([this, status] {
@@ -42,7 +42,8 @@ void DumpSave::start(ShardThread& shard, uint64_t client_id, uint64_t changes,
     };
     if (!opened) return done(std::unexpected(opened.error()));
     shard.engine().sessions().open(
-        redis::make_dump_saver(shard.engine(), *disk_, *std::move(opened), whom, std::move(done)),
+        redis::make_dump_saver(shard.engine(), *disk_, *std::move(opened), purpose,
+                               std::move(done)),
         client_id, redis::InternalClient::sees_stored);
   });
 }

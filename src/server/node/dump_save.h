@@ -1,8 +1,8 @@
 // DumpSave writes all keys to one RDB file in the data directory, which Redis can load.
 //
-// It works as an internal client of a shard (dispatch/session/dump_client.h) and blocks nobody, so
-// the file is no point-in-time snapshot: each key is saved as it is when it is read. The file gets
-// its final name only when it is complete.
+// It works as an internal client of a shard (dispatch/session/dump_client.h) and blocks no client,
+// so the file is no point-in-time snapshot: each key is saved as it is when it is read. The file
+// gets its final name only when it is complete.
 //
 // Thread: the control thread; stats() may be called from any.
 #pragma once
@@ -29,7 +29,7 @@ class DumpSave {
   // `changes` is the number of changes so far. REQUIRES: no save is under way, and the shard runs
   // and outlives this.
   void start(ShardThread& shard, uint64_t client_id, uint64_t changes, const std::string& directory,
-             const std::string& name, redis::DumpFor whom, Ended ended);
+             const std::string& name, redis::DumpFor purpose, Ended ended);
   // Treats that many changes as saved.
   void forget_changes(uint64_t changes) { changes_saved_ = changes; }
   redis::DumpStats stats(uint64_t changes) const;

@@ -30,16 +30,16 @@ bool DumpScheduler::save(std::move_only_function<void(runtime::Status)> ended) {
   return true;
 }
 
-void DumpScheduler::make_copy(redis::DumpFor whom, redis::ServerControl::DumpMade made) {
+void DumpScheduler::make_copy(redis::DumpFor purpose, redis::ServerControl::DumpMade made) {
   if (stopping_) return made(runtime::fail("the node is stopping"));
   if (parts_.keys_are_missing()) return made(runtime::fail(kKeysAreMissing));
   if (copy_save_.stats(0).began_ms != 0) {  // That copy may lack this client's writes.
     copies_wanted_.emplace_back(
-        [this, whom, made = std::move(made)]() mutable { make_copy(whom, std::move(made)); });
+        [this, purpose, made = std::move(made)]() mutable { make_copy(purpose, std::move(made)); });
     return;
   }
   copy_save_.start(*parts_.shards[0], parts_.clients.next_client_id(), 0, parts_.directory,
-                   std::string(kCopyFile), whom,
+                   std::string(kCopyFile), purpose,
                    [this, made = std::move(made)](const runtime::Status& status) mutable {
                      made(status ? open_copy() : std::unexpected(status.error()));
                      if (copies_wanted_.empty()) return;

@@ -52,7 +52,7 @@ class DumpScheduler {
   // REQUIRES: a save is under way.
   void after_save(runtime::Task task) { after_save_.push_back(std::move(task)); }
   // Writes a temporary RDB file, and passes it to `made` already opened and unlinked.
-  void make_copy(redis::DumpFor whom, redis::ServerControl::DumpMade made);
+  void make_copy(redis::DumpFor purpose, redis::ServerControl::DumpMade made);
   // Treats all changes so far as saved, because they were loaded from disk.
   void forget_changes() { dump_save_.forget_changes(changes()); }
   redis::DumpStats stats() const { return dump_save_.stats(changes()); }

@@ -240,7 +240,7 @@ void NodeImpl::watch_first_checkpoints() {
         workers_.sync_thread().post([files = files_.get(), directory = data_.path(),
                                      incarnation = data_.identity().starts] {
           auto removed = storage::remove_journals(*files, directory, 0, incarnation);
-          if (!removed) spdlog::warn("Old journals stay: {}", removed.error().message);
+          if (!removed) spdlog::warn("Old journals cannot be removed: {}", removed.error().message);
         });
       });
     });
@@ -345,7 +345,7 @@ void NodeImpl::save_and_shutdown(std::move_only_function<void()> refused) {
 // ---- the cluster
 
 void NodeImpl::view_changed(std::shared_ptr<const cluster::ClusterView> view) {
-  config_.note_users(*view->users());
+  config_.update_users(*view->users());
   actors_->expect(*view);
   auto replies = std::make_shared<const redis::ClusterReplies>(std::move(view));
   publish_proof();
@@ -425,7 +425,7 @@ void NodeImpl::show_banner() const {
   if (config.tls_port != 0) spdlog::info("Listening on port {} with TLS", config.tls_port);
   if (cluster_->proof().open() && is_open_to_others(config)) {
     spdlog::warn(
-        "Whoever reaches port {} from another machine can join as a node and read all keys: set "
+        "Any machine that can reach port {} can join as a node and read all keys: set "
         "requirepass or cluster-secret",
         peer_port(config));
   }
@@ -553,7 +553,7 @@ void NodeImpl::shutdown() {
 
 void NodeImpl::stop() {
   if (!running_) {
-    spdlog::info("Stopped while it recovered: the next start begins anew");
+    spdlog::info("Stopped during recovery, which the next start repeats");
     remove_runtime_files();
     std::_Exit(EXIT_SUCCESS);
   }

@@ -81,8 +81,8 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   bool save_dump(std::move_only_function<void(runtime::Status)> ended) override {
     return dumps_.save(std::move(ended));
   }
-  void make_dump(redis::DumpFor whom, DumpMade made) override {
-    dumps_.make_copy(whom, std::move(made));
+  void make_dump(redis::DumpFor purpose, DumpMade made) override {
+    dumps_.make_copy(purpose, std::move(made));
   }
   void load_dump(const std::string& name,
                  std::move_only_function<void(runtime::Status)> ended) override;

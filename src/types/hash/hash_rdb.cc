@@ -96,7 +96,7 @@ constinit const RdbOps kHashRdb{
     .unique_elements = false,
     .encoding = hash_rdb_encoding,
     .encoding_of_pieces = hash_rdb_encoding_of_pieces,
-    .early_encoding = RdbEncoding::hash,
+    .rdb9_encoding = RdbEncoding::hash,
     .write = write_hash_value,
     .write_piece = write_hash_piece,
     .read = read_hash_value,

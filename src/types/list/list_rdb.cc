@@ -63,7 +63,7 @@ constinit const RdbOps kListRdb{
     .unique_elements = false,
     .encoding = fixed_encoding<RdbEncoding::list>,
     .encoding_of_pieces = fixed_encoding<RdbEncoding::list>,
-    .early_encoding = RdbEncoding::list,
+    .rdb9_encoding = RdbEncoding::list,
     .write = write_list_value,
     .write_piece = write_list_piece,
     .read = read_list_value,

@@ -56,7 +56,7 @@ constinit const RdbOps kSetRdb{
     .unique_elements = true,
     .encoding = fixed_encoding<RdbEncoding::set>,
     .encoding_of_pieces = fixed_encoding<RdbEncoding::set>,
-    .early_encoding = RdbEncoding::set,
+    .rdb9_encoding = RdbEncoding::set,
     .write = write_set_value,
     .write_piece = write_set_piece,
     .read = read_set_value,

@@ -126,7 +126,7 @@ constinit const RdbOps kStreamRdb{
     .unique_elements = false,
     .encoding = fixed_encoding<RdbEncoding::stream_2>,
     .encoding_of_pieces = fixed_encoding<RdbEncoding::stream_2>,
-    .early_encoding = RdbEncoding::stream_1,
+    .rdb9_encoding = RdbEncoding::stream_1,
     .write = write_stream_value,
     .write_piece = write_stream_piece,
     .read = read_stream_value,

@@ -40,7 +40,7 @@ constinit const RdbOps kStringRdb{
     .unique_elements = false,
     .encoding = fixed_encoding<RdbEncoding::string>,
     .encoding_of_pieces = fixed_encoding<RdbEncoding::string>,
-    .early_encoding = RdbEncoding::string,
+    .rdb9_encoding = RdbEncoding::string,
     .write = write_string_value,
     .write_piece = write_string_piece,
     .read = read_string_value,

@@ -61,7 +61,7 @@ constinit const RdbOps kSortedSetRdb{
     .unique_elements = true,
     .encoding = fixed_encoding<RdbEncoding::sorted_set>,
     .encoding_of_pieces = fixed_encoding<RdbEncoding::sorted_set>,
-    .early_encoding = RdbEncoding::sorted_set,
+    .rdb9_encoding = RdbEncoding::sorted_set,
     .write = write_sorted_set_value,
     .write_piece = write_sorted_set_piece,
     .read = read_sorted_set_value,

@@ -22,10 +22,10 @@ class ConnectedClients {
   virtual std::vector<uint64_t> ids() const = 0;
   // Returns the client's line of CLIENT LIST without the newline; empty if there is no such client.
   virtual std::string describe(uint64_t id) const = 0;
-  // Sends a message that is no reply to a request. REQUIRES: state_of(id) is not null.
+  // Sends an out-of-band push message. REQUIRES: state_of(id) is not null.
   virtual void push(uint64_t id, std::string_view message) = 0;
-  // Completes a drain if nothing is left to wait for. It is called when something has ended that a
-  // drain waits for.
+  // Completes a drain if nothing is left to wait for. It is called when a connection or a
+  // transaction ends during shutdown.
   virtual void check_drained() = 0;
 };
 

@@ -100,7 +100,7 @@ class ServerControl {
   // make_dump() writes all keys to a temporary RDB file and passes it to `made`. Such files are
   // written one after the other.
   using DumpMade = std::move_only_function<void(runtime::Result<std::shared_ptr<runtime::File>>)>;
-  virtual void make_dump(DumpFor whom, DumpMade made) = 0;
+  virtual void make_dump(DumpFor purpose, DumpMade made) = 0;
   // Replaces all keys by those of the RDB file with that name in the data directory, and calls
   // `ended` on the control thread. After an error nothing has changed, unless the error says so.
   virtual void load_dump(const std::string& name,

@@ -1,4 +1,4 @@
-// CommandRunner executes a command on the shard that has its keys, whoever sent it: a connection of
+// CommandRunner executes a command on the shard that has its keys. The sender is a connection of
 // this shard, another shard, another node or a script.
 //
 // Around the command's handler it refuses writes that the store cannot accept, counts and times the
@@ -17,8 +17,8 @@ namespace quorate::redis {
 
 class CommandRunner {
  public:
-  // The runner's interface to keyspace notifications (KeyEvents), which are defined above it. It is
-  // not called while nobody listens to keys.
+  // The runner's interface to keyspace notifications (KeyEvents), which a higher layer defines. It
+  // is not called while no client listens to keys.
   class Notifier {
    public:
     virtual ~Notifier() = default;
@@ -28,7 +28,7 @@ class CommandRunner {
     virtual void publish_events(const Request& request) = 0;
   };
 
-  // REQUIRES: the engine has its times, key waits, subscriptions and tracking feed.
+  // REQUIRES: the engine's CommandTimes, KeyWaits, Subscriptions and tracking feed exist.
   CommandRunner(ShardEngine& engine, Notifier& notifier);
 
   // Sets whether commands run through Notifier::run_with_absence_events().

@@ -1,6 +1,6 @@
 // This is the encoding of a request that is sent to another node, or kept to run later.
 //
-//   request = db varint, flags u8, quorums, origin, user, arguments varint, argument sized …
+//   request = db varint, flags u8, quorums, origin, user, argc varint, length-prefixed arguments
 //   quorums = nothing, or R u8, W u8 if a flag says so; 0 means the cluster's value
 //   origin  = nothing, or Request::origin as a varint if a flag says so
 //   user    = nothing, or Request::restricted_as as a varint if a flag says so

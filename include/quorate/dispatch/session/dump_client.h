@@ -24,7 +24,7 @@ using SaveEnded = std::move_only_function<void(runtime::Status)>;
 // syncs `file`, which must be empty, on `disk`. For a replica it reads this node's own copies of
 // the keys, because the replication stream continues from those.
 std::unique_ptr<runtime::Stream> make_dump_saver(ShardEngine& engine, runtime::Executor& disk,
-                                                 std::shared_ptr<runtime::File> file, DumpFor whom,
-                                                 SaveEnded ended);
+                                                 std::shared_ptr<runtime::File> file,
+                                                 DumpFor purpose, SaveEnded ended);
 
 }  // namespace quorate::redis

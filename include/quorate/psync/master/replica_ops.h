@@ -41,7 +41,7 @@ struct TransferCursor {
 struct ReplicaOps {
   // Replaces the copy with the whole key, including its expiry. `rdb` is the type's own RdbOps.
   void (&write_whole)(const ReplicaCopy&, const RdbOps& rdb);
-  // Writes what RdbOps::early_encoding omits.
+  // Writes what RdbOps::rdb9_encoding omits.
   void (&write_details)(const ReplicaCopy&);
   // Whether write_details visits every element. A large key is then sent in pieces instead.
   bool details_visit_all;

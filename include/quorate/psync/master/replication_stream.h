@@ -10,7 +10,7 @@
 // The stream continues for an hour without replicas, so that a replica whose connection broke can
 // resume with a partial resynchronisation. A new stream, with a new replication ID, begins when the
 // node restarts or when slots that it does not store get another coordinator. All replicas then
-// need a full resynchronisation. The stream names databases by their shown numbers.
+// need a full resynchronisation. The stream numbers databases as clients see them after SWAPDB.
 //
 // Thread: that of shard 0. The engine outlives this object. Source: Redis 7.2 replication.c.
 #pragma once

@@ -262,7 +262,7 @@ class ConfigStore final : public redis::Settings {
 
   // A Check can veto a configuration before set() publishes it. The client receives its error.
   using Check = std::function<runtime::Status(const Config& next, std::span<const Change> changes)>;
-  void check_by(Check check) { check_ = std::move(check); }
+  void set_check(Check check) { check_ = std::move(check); }
 
   [[nodiscard]] const Snapshot& current() const { return current_; }
 
@@ -272,7 +272,7 @@ class ConfigStore final : public redis::Settings {
   [[nodiscard]] runtime::Result<std::string> read_users() const override;
   [[nodiscard]] runtime::Status write_users(const std::string& lines) override;
   // Updates Config::users from the cluster settings, without calling `on_change`.
-  void note_users(const cluster::SharedTexts& users);
+  void update_users(const cluster::SharedTexts& users);
 
  private:
   Snapshot current_;

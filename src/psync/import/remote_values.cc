@@ -1,4 +1,4 @@
-#include "psync/import/copied_value.h"
+#include "psync/import/remote_values.h"
 
 #include <algorithm>
 #include <cstddef>

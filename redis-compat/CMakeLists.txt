@@ -138,6 +138,7 @@ if(QUORATE_COMPAT_REDIS_SERVER)
   compat_test(cluster_large_keys 300 large_keys_test.py)
   compat_test(starting 120 starting_test.py)
   compat_test(saving 120 saving_test.py)
+  compat_test(cluster_snapshots 300 snapshot_test.py)
   compat_test(cluster_replies 300 replies/replies_test.py --nodes 3
     --reference ${QUORATE_COMPAT_REDIS_SERVER})
   if(QUORATE_TESTS STREQUAL all)

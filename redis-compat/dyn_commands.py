@@ -54,7 +54,7 @@ DESCRIPTIONS = {
     ),
     "dyn.dump": Description(
         "Returns a key as it is stored in an RDB file.",
-        """SAVE and the full synchronization of a Redis replica use this command. `EARLY` selects the encodings of RDB
+        """Dumps use this command while a member runs release 0.5.0 or earlier. `EARLY` selects the encodings of RDB
         version 9. `SMALL` declines a large collection, which the caller then reads in pieces with `FROM`, starting
         with an empty cursor.""",
         """a bulk string with the key, its expiry and its value, or null if the key does not exist. With `SMALL`, a

@@ -163,6 +163,15 @@ def build(commit):
     return binary
 
 
+def check_save(node):
+    """A new node can save the cluster's keys, whichever releases the others run."""
+    with node.connect() as connection:
+        wait_until("a save", lambda: connection.call("SAVE") == b"OK", PATIENCE_S, details=node.log_tail)
+    dump = pathlib.Path(node.directory, "dump.rdb").read_bytes()
+    for client, number in itertools.product(range(CLIENTS), range(4)):
+        assert f"client{client}:0:number{number}".encode() in dump
+
+
 def upgrade(nodes, binary, clients, seconds):
     for node in nodes.nodes:
         time.sleep(seconds)
@@ -170,6 +179,7 @@ def upgrade(nodes, binary, clients, seconds):
         node.binary = str(binary)
         node.start()
         nodes.wait_until_agreed()
+        check_save(node)
         commands = sum(client.commands for client in clients)
         print(f"{commands} commands; the node at {node.port} is a new one", flush=True)
     time.sleep(seconds)

@@ -1,12 +1,11 @@
 #include "quorate/rdb/rdb_ops.h"
 
-#include <cstddef>
+#include <algorithm>
 #include <cstdint>
-#include <functional>
 #include <string_view>
-#include <utility>
 
 #include "quorate/coordinator/values/collection_ref.h"
+#include "quorate/rdb/rdb_file.h"
 #include "quorate/rdb/rdb_reader.h"
 
 namespace quorate::redis {
@@ -25,30 +24,36 @@ coordinator::KeyRef read_into_key(const RdbOps& ops, RdbInput& input, RdbEncodin
   return ref;
 }
 
-// With 1 as the earliest expiry, the relative expiry of each field equals its absolute one.
-void write_piece_head(RdbOutput& output, RdbEncoding encoding) {
+bool is_dumped_in_pieces(coordinator::KeySpace& space, const coordinator::KeyRef& key) {
+  const storage::Collection* const elements = key.entry->collection();
+  return elements != nullptr && key.type() != storage::ElementType::string &&
+         space.store().core().is_large(*elements);
+}
+
+void write_piece_head(RdbOutput& output, std::string_view name, RdbEncoding encoding,
+                      uint64_t expiry_ms) {
+  begin_key(output, {.name = std::string(name), .encoding = encoding, .expiry_ms = expiry_ms});
+  // With 1 as the earliest expiry, the relative expiry of each field equals its absolute one.
   if (encoding == RdbEncoding::hash_expiring) output.fixed64(1);
 }
 
-WrittenPiece write_hashed_piece(
-    RdbOutput& output, coordinator::KeySpace& space, const coordinator::KeyRef& key,
-    PieceCursor& cursor, size_t bytes,
-    const std::function<void(std::string_view name, const storage::EntryState&)>& write_element) {
-  const coordinator::CollectionRef collection(space, key, key.type());
-  const storage::Collection& elements = collection.elements();
-  WrittenPiece piece;
-  uint64_t visited = 0;
-  uint64_t& at = cursor.position.ms;
-  piece.last = elements.tree().scan(uint64_t{at}, [&](uint64_t hash, const auto& element) {
-    const bool full = visited != 0 && output.size() + visited * kDumpedElementBytes >= bytes;
-    if (std::exchange(at, hash) != hash && full) return false;
-    ++visited;
-    if (!elements.is_shown(element) || !collection.is_live(element.state)) return true;
-    ++piece.items;
-    write_element(coordinator::CollectionRef::name_of(element), element.state);
-    return true;
-  });
-  return piece;
+RdbPiece::RdbPiece(const coordinator::KeySpace& space, const TypeOps& type)
+    : space_(space), type_(type), backlog_(storage::Collection::backlog_of(type.tag)) {}
+
+bool RdbPiece::add(const storage::ElementView& element) {
+  const uint64_t expiry_ms = element.state.expiry_ms;
+  if (expiry_ms != 0 && expiry_ms <= space_.due_ms()) return false;
+  std::string scratch;
+  elements_.push_back({std::string(coordinator::CollectionRef::name_of(element)),
+                       std::string(space_.text(element.state, scratch)), expiry_ms});
+  return true;
+}
+
+uint64_t RdbPiece::write(RdbOutput& output, RdbEncoding encoding) {
+  if (type_.ordered && !std::ranges::is_sorted(elements_, {}, &DumpedElement::name)) {
+    std::ranges::sort(elements_, {}, &DumpedElement::name);
+  }
+  return type_.rdb.write_piece(output, elements_, encoding);
 }
 
 }  // namespace quorate::redis

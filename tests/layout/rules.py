@@ -37,6 +37,7 @@ FOLDERS = {
     "protocol": ("resp", "table"),
     "dispatch": (
         *("engine", "acl", "scripts", "listeners", "routing", "transactions", "notifications"),
+        "snapshot",
         "session",
     ),
     "psync": ("replica", "master", "import"),

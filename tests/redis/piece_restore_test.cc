@@ -93,13 +93,15 @@ class Pieces : public testing::TestWithParam<unsigned> {
     return calls;
   }
 
+  // Saves with DYN.DUMP. snapshot_test.cc tests the pieces of a snapshot.
   void begin_save() {
     harness_.engine().loop().post([this] {
       ShardEngine& engine = harness_.engine();
       engine.sessions().open(
-          make_dump_saver(engine, engine.loop(),
-                          files_.open(path_, runtime::OpenMode::create_new).value(), DumpFor::tool,
-                          [this](runtime::Status status) { saved_ = std::move(status); }),
+          make_dump_saver(
+              engine, engine.loop(), files_.open(path_, runtime::OpenMode::create_new).value(),
+              DumpFor::tool, [this](runtime::Status status) { saved_ = std::move(status); },
+              DumpMethod::scan),
           kPieceClientId, InternalClient::sees_stored);
     });
   }

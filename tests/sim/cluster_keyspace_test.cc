@@ -243,10 +243,11 @@ TEST_P(ClusterKeyspace, AFileHasEachKeyOnceAlthoughItsSlotIsWalkedAgain) {
   std::optional<runtime::Status> saved;
   redis::ShardEngine& engine = *saver.shards()[0].engine;
   engine.loop().post([&] {
-    engine.sessions().open(
-        redis::make_dump_saver(engine, disk, *std::move(file), redis::DumpFor::tool,
-                               [&saved](runtime::Status status) { saved = std::move(status); }),
-        1'000'000, redis::InternalClient::sees_stored);
+    engine.sessions().open(redis::make_dump_saver(
+                               engine, disk, *std::move(file), redis::DumpFor::tool,
+                               [&saved](runtime::Status status) { saved = std::move(status); },
+                               redis::DumpMethod::scan),
+                           1'000'000, redis::InternalClient::sees_stored);
   });
   cluster_.world().run_for(kSecond);
   ASSERT_FALSE(saved);

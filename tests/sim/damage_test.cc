@@ -13,6 +13,7 @@
 #include "redis/command_harness.h"
 #include "redis/reply_text.h"
 #include "sim/sim_cluster.h"
+#include "sim/sim_dump.h"
 #include "sim/sim_node.h"
 #include "storage/journal/journal_segment.h"
 
@@ -122,6 +123,11 @@ TEST_F(Damage, DamagedRowIsAnErrorForItsKeyAlone) {
   EXPECT_TRUE(run({"GET", "key-1"}).starts_with("-ERR the key could not be read from disk"));
   EXPECT_TRUE(run({"SET", "key-1", "x"}).starts_with("-ERR the key could not be read from disk"));
   EXPECT_EQ(run({"GET", "key-2"}), redis::bulk("value"));
+
+  SimDump dump(*node_.shards()[0].engine);
+  dump.resume();
+  world_.run_for(kSecond);
+  EXPECT_EQ(dump.keys()["error"], "a row of slot " + std::to_string(key.slot) + " is damaged");
 }
 
 TEST_F(Damage, AFullDiskRefusesWritesAndSaysWhy) {
@@ -168,6 +174,8 @@ TEST(DamageInACluster, IsMendedByTheOtherReplicas) {
     cluster.node(damaged).rows().faults().damaged.insert({key.slot, key.db, key.hash});
     store.settings().memory_bytes_max = 0;
     ASSERT_FALSE(store.load_blocking(key));
+    SimDump dump(*cluster.node(damaged).shards()[0].engine, redis::DumpFor::replica);
+    dump.resume();
     const uint64_t patience_us = cluster.world().now_us() + 30 * kSecond;
     while (store.damage().is_damaged(key.slot) && cluster.world().now_us() < patience_us) {
       ASSERT_EQ(cluster.run(damaged, {"GET", name(2)}), redis::bulk("v"));
@@ -178,6 +186,8 @@ TEST(DamageInACluster, IsMendedByTheOtherReplicas) {
     EXPECT_EQ(store.flusher().dropped_slots(), 1U);
     EXPECT_FALSE(store.damage().is_damaged(key.slot));
     EXPECT_NE(store.find(key), nullptr);
+    cluster.world().run_until([&] { return dump.ended(); }, patience_us);
+    ASSERT_EQ(dump.keys()["0:" + unread], "string v");
     EXPECT_EQ(cluster.run(damaged, {"STRLEN", "{slot}more"}), redis::integer(appended));
     for (int i = 0; i < kKeys; ++i) {
       for (unsigned node = 0; node < 3; ++node) {

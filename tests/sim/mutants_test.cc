@@ -21,6 +21,7 @@
 #include "sim/rival_coordinators.h"
 #include "sim/seeds.h"
 #include "sim/segment_history.h"
+#include "sim/snapshot_history.h"
 #include "sim/whole_operations.h"
 
 namespace quorate::sim {
@@ -236,6 +237,15 @@ TEST(Mutants, LostCommitRecordsAreCaught) {
 }
 TEST(Mutants, DumpOfUnsettledSlotsIsCaught) {
   expect_caught(Mutant::unsettled_slots_read, run_each<dump_after_join>, 1);
+}
+TEST(Mutants, SnapshotWithoutCopyOnWriteIsCaught) {
+  expect_caught(Mutant::snapshot_without_copies, run_each<dump_under_load>, 1);
+}
+TEST(Mutants, UnvalidatedSnapshotIsCaught) {
+  expect_caught(Mutant::snapshot_unvalidated, run_each<dump_under_load>, 1);
+}
+TEST(Mutants, SnapshotWithinATransactionIsCaught) {
+  expect_caught(Mutant::snapshot_within_transaction, run_each<dump_under_load>, 1);
 }
 TEST(Mutants, UnaskedPromisesAreCaught) {
   expect_caught(Mutant::promises_not_checked, change_by_rivals, 2);

@@ -82,6 +82,10 @@ enum class PeerService : uint8_t {
   // A node checks that a peer's release can dump and restore values in pieces. The request and the
   // response are empty. serve_piece_support() handles it.
   piece_support = 47,
+  // A node that writes a dump starts and reads a point-in-time snapshot. SnapshotParticipant
+  // handles
+  // it. Releases up to 0.5.0 do not serve it.
+  snapshot = 48,
 
   // PeerCalls itself sends and handles the remaining ones, to route around a broken link.
 

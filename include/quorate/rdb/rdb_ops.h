@@ -5,10 +5,12 @@
 // Thread: the shard's.
 #pragma once
 
-#include <cstddef>
 #include <cstdint>
-#include <functional>
+#include <optional>
+#include <span>
+#include <string>
 #include <string_view>
+#include <vector>
 
 #include "quorate/coordinator/values/key_space.h"
 #include "quorate/protocol/table/type_ops.h"
@@ -18,21 +20,11 @@
 
 namespace quorate::redis {
 
-// A large collection is written in pieces. Its value has one head and one count of all items, which
-// the bytes of the pieces follow. The items are elements or, for a stream, listpacks. No write may
-// change the key meanwhile.
-struct PieceCursor {
-  RdbEncoding encoding{};
-  // The index in a list, the id in a stream, or the hash of the next element.
-  StreamId position = {};
+// A live element of a collection that is written in pieces.
+struct DumpedElement {
+  std::string name, value;
+  uint64_t expiry_ms = 0;
 };
-struct WrittenPiece {
-  uint64_t items = 0;
-  bool last = false;
-};
-
-// Each element counts this much more than its bytes, which limits the elements in a piece.
-inline constexpr size_t kDumpedElementBytes = 8;
 
 struct RdbOps {
   ValueType value_type;
@@ -47,9 +39,12 @@ struct RdbOps {
   RdbEncoding rdb9_encoding;
   // Writes what follows the encoding byte. The encoding is one of the three above.
   void (&write)(RdbOutput&, coordinator::KeySpace&, const coordinator::KeyRef&, RdbEncoding);
-  // Writes about `bytes` bytes and advances the cursor.
-  WrittenPiece (&write_piece)(RdbOutput&, coordinator::KeySpace&, const coordinator::KeyRef&,
-                              PieceCursor&, size_t bytes);
+  // A large collection is written as a head, the count of all items, pieces of items, and a tail.
+  // This writes one piece and returns the number of its items, which are elements or listpacks.
+  uint64_t (&write_piece)(RdbOutput&, std::span<const DumpedElement>, RdbEncoding);
+  // The key has all its metadata and its first element, but may lack `omitted` later elements.
+  void (&write_tail)(RdbOutput&, coordinator::KeySpace&, const coordinator::KeyRef&, RdbEncoding,
+                     uint64_t omitted);
   // Reads what follows the encoding byte into the key. `expiry_ms` is the key's expiry, for a type
   // that stores it with the value. REQUIRES: the value is well-formed. The key does not exist, or
   // it is a collection of this type, to which the elements are added.
@@ -66,8 +61,33 @@ coordinator::KeyRef read_into_key(const RdbOps& ops, RdbInput& input, RdbEncodin
                                   coordinator::KeySpace& space, const object::Key& key,
                                   uint64_t expiry_ms);
 
-// Writes what follows the name of a key that is written in pieces.
-void write_piece_head(RdbOutput& output, RdbEncoding encoding);
+// ---- large collections
+
+bool is_dumped_in_pieces(coordinator::KeySpace& space, const coordinator::KeyRef& key);
+// Writes everything of a file's key that precedes the count of its items.
+void write_piece_head(RdbOutput& output, std::string_view name, RdbEncoding encoding,
+                      uint64_t expiry_ms);
+
+// RdbPiece collects the visible elements of one range of a collection, in any order.
+class RdbPiece {
+ public:
+  RdbPiece(const coordinator::KeySpace& space, const TypeOps& type);
+
+  // Whether the element belongs in the tail, as the consumer groups of a stream do.
+  bool is_metadata(const storage::ElementView& element) const {
+    return backlog_ && (element.id < backlog_->from || element.id >= backlog_->until);
+  }
+  // Copies the element, or returns false if it has expired. REQUIRES: it is not metadata.
+  bool add(const storage::ElementView& element);
+  // Returns the number of items.
+  uint64_t write(RdbOutput& output, RdbEncoding encoding);
+
+ private:
+  const coordinator::KeySpace& space_;
+  const TypeOps& type_;
+  const std::optional<object::ElementRange> backlog_;
+  std::vector<DumpedElement> elements_;
+};
 
 // ---- parts for the implementations
 
@@ -77,12 +97,16 @@ RdbEncoding fixed_encoding(coordinator::KeySpace& /*space*/, const coordinator::
   return Encoding;
 }
 
-// RdbOps::write_piece for a type whose elements are ordered by the hashes of their names. It calls
-// `write_element` for each live element. Elements may expire between pieces, so the cursor is a
-// hash and not a rank.
-WrittenPiece write_hashed_piece(
-    RdbOutput& output, coordinator::KeySpace& space, const coordinator::KeyRef& key,
-    PieceCursor& cursor, size_t bytes,
-    const std::function<void(std::string_view name, const storage::EntryState&)>& write_element);
+// RdbOps::write_piece for a type whose items are just the names or the values of its elements.
+template <std::string DumpedElement::* Text>
+uint64_t write_texts(RdbOutput& output, std::span<const DumpedElement> elements,
+                     RdbEncoding /*encoding*/) {
+  for (const DumpedElement& element : elements) output.text(element.*Text);
+  return elements.size();
+}
+
+inline void write_no_tail(RdbOutput& /*output*/, coordinator::KeySpace& /*space*/,
+                          const coordinator::KeyRef& /*key*/, RdbEncoding /*encoding*/,
+                          uint64_t /*omitted*/) {}
 
 }  // namespace quorate::redis

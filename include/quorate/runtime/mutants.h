@@ -43,6 +43,10 @@ enum class Mutant : uint8_t {
   commit_records_lost,   // recovery forgets the transactions that were committed and not completed
   unsettled_slots_read,  // commands over all keys run on slots that are not settled
   reads_unvalidated,     // MGET and EXISTS do not check that their keys are unchanged
+  // These affect snapshots.
+  snapshot_without_copies,      // a key is written before the snapshot has its old value
+  snapshot_unvalidated,         // the barrier passes although keys have changed between its rounds
+  snapshot_within_transaction,  // the barrier passes while a transaction is being applied
   // These break the rules of read leases.
   commit_without_holders,       // a write does not wait for the holders
   pending_key_read,             // a holder returns a change that has not committed

@@ -17,6 +17,7 @@
 #include "quorate/rdb/rdb_ops.h"
 #include "quorate/rdb/rdb_reader.h"
 #include "quorate/storage/table/eviction.h"
+#include "quorate/storage/value/element_ranges.h"
 #include "quorate/types/stream/stream_ref.h"
 
 namespace quorate::redis {
@@ -178,47 +179,36 @@ std::optional<DumpOptions> dump_options(Args args) {
   return options;
 }
 
-bool is_large_collection(CommandContext& context, const KeyRef& key) {
-  const storage::Collection* const elements = key.entry->collection();
-  return key.type() != storage::ElementType::string && elements != nullptr &&
-         context.engine.store().core().is_large(*elements);
-}
-
-RdbKey file_key(const KeyRef& key, RdbEncoding encoding) {
-  return {.name = std::string(key.key.name), .encoding = encoding, .expiry_ms = key.expiry_ms()};
-}
-
 // The reply has four parts: the key's header (only if the cursor is empty), the number of items,
-// their bytes, and the next cursor, which is empty after the last piece.
+// their bytes, and the next cursor, which is empty after the last piece. A cursor consists of the
+// encoding and the bound at which the piece begins.
 void dump_piece(CommandContext& context, const KeyRef& key, RdbEncoding encoding,
-                std::string_view from) {
-  PieceCursor cursor{.encoding = encoding};
-  RdbOutput head, body, next;
-  if (from.empty()) {
-    begin_key(head, file_key(key, encoding));
-    write_piece_head(head, encoding);
+                std::string_view cursor) {
+  RdbOutput head, body;
+  storage::ElementRange range;
+  if (cursor.empty()) {
+    write_piece_head(head, key.key.name, encoding, key.expiry_ms());
   } else {
-    RdbInput input(from);
-    cursor.encoding = static_cast<RdbEncoding>(input.byte());
-    cursor.position.ms = input.fixed64();
-    cursor.position.sequence = input.fixed64();
-    if (!input.ok() || type_of(cursor.encoding) != type_of(encoding)) {
-      return context.reply.error("ERR invalid cursor");
-    }
+    const auto begun = static_cast<RdbEncoding>(cursor.front());
+    if (type_of(begun) != type_of(encoding)) return context.reply.error("ERR invalid cursor");
+    encoding = begun;
+    range.from = cursor.substr(1);
   }
-  const WrittenPiece piece =
-      type_ops_of(context, key)
-          .rdb.write_piece(body, context.space, key, cursor, 2 * piece_bytes(context.engine));
-  if (!piece.last) {
-    next.encoding(cursor.encoding);
-    next.fixed64(cursor.position.ms);
-    next.fixed64(cursor.position.sequence);
-  }
+  const TypeOps& type = type_ops_of(context, key);
+  const storage::Collection& elements = context.space.elements(key);
+  const auto cut = storage::measure(elements.tree(), range, 2 * piece_bytes(context.engine)).cut;
+  range.until = cut.value_or("");
+  RdbPiece piece(context.space, type);
+  storage::visit_range(elements.tree(), range, [&](const storage::ElementView& element) {
+    if (elements.is_shown(element) && !piece.is_metadata(element)) piece.add(element);
+  });
+  const uint64_t items = piece.write(body, encoding);
+  if (!cut) type.rdb.write_tail(body, context.space, key, encoding, 0);
   context.reply.array(4);
   context.reply.bulk(head.take());
-  context.reply.integer(static_cast<int64_t>(piece.items));
+  context.reply.integer(static_cast<int64_t>(items));
   context.reply.bulk(body.take());
-  context.reply.bulk(next.take());
+  context.reply.bulk(cut ? static_cast<char>(encoding) + *cut : std::string());
 }
 
 // Returns the key as it is encoded in an RDB file. EARLY selects RDB version 9. With SMALL, the
@@ -231,7 +221,8 @@ void dyn_dump_command(CommandContext& context) {
   if (!key.exists) return context.reply.null();
   const TypeOps& type = type_ops_of(context, key);
   if (options->cursor && type.tag == storage::ElementType::string) return context.reply.null();
-  const bool in_pieces = options->cursor || (options->small && is_large_collection(context, key));
+  const bool in_pieces =
+      options->cursor || (options->small && is_dumped_in_pieces(context.space, key));
   const RdbEncoding own = in_pieces ? type.rdb.encoding_of_pieces(context.space, key)
                                     : type.rdb.encoding(context.space, key);
   const RdbEncoding encoding = options->early ? type.rdb.rdb9_encoding : own;
@@ -242,7 +233,9 @@ void dyn_dump_command(CommandContext& context) {
         type.ordered ? static_cast<int64_t>(context.space.version(key) >> 1) : 0);
   }
   RdbOutput output;
-  begin_key(output, file_key(key, encoding));
+  begin_key(
+      output,
+      {.name = std::string(key.key.name), .encoding = encoding, .expiry_ms = key.expiry_ms()});
   type.rdb.write(output, context.space, key, encoding);
   context.reply.bulk(output.take());
 }

@@ -276,12 +276,7 @@ void function_stats_command(CommandContext& context) {
 }
 
 void function_dump_command(CommandContext& context) {
-  RdbOutput output;
-  for (const auto& [name, library] : context.engine.functions().all()) {
-    output.byte(kFunctionsInFile);
-    output.text(library->code);
-  }
-  context.reply.bulk(seal_payload(output.take()));
+  context.reply.bulk(seal_payload(context.engine.functions().encode()));
 }
 
 void function_restore_command(CommandContext& context) {

@@ -36,6 +36,7 @@ void SlotLockTable::queue(Waiting waiting) {
 void SlotLockTable::arrive(runtime::Task admitted, Stay stay) {
   arrivals_.push_back({[this, admitted = std::move(admitted), stay]() mutable {
                          ++inside_;
+                         ++transactions_;
                          if (stay == Stay::extended) ++long_inside_;
                          admitted();
                        },
@@ -44,6 +45,7 @@ void SlotLockTable::arrive(runtime::Task admitted, Stay stay) {
 }
 
 void SlotLockTable::depart(Stay stay) {
+  --transactions_;
   if (stay == Stay::extended) --long_inside_;
   on_departure();
 }

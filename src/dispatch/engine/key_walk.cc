@@ -132,6 +132,11 @@ void KeyWalk::rows_read(std::vector<storage::ColdResult> results, bool more) {
   using Kind = storage::ColdResult::Kind;
   for (const storage::ColdResult& result : results) {
     if (result.kind == Kind::failed) return done_(std::unexpected(result.error));
+    if (result.kind == Kind::damaged && range_.fails_on_damage &&
+        store_.damage().note_if_needed(result.key)) {
+      return done_(
+          runtime::fail("a row of slot " + std::to_string(result.key.slot) + " is damaged"));
+    }
     if (result.kind == Kind::found) add_row(result);
   }
   seen_ += results.size();

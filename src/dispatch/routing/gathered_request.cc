@@ -43,6 +43,7 @@ GatheredRequest::GatheredRequest(ShardEngine& engine, const Request& request, Mi
       remaining_(slots) {
   request_.add(request);
   request_.seal();
+  if (writes()) ++engine_.flushes_in_flight();
   deadline_us_ = now_us() + timeout_us();
   unsettled_deadline_us_ = now_us() + kUnsettledTimeoutUs;
 }
@@ -175,6 +176,7 @@ void GatheredRequest::finish(runtime::Status status) {
     status = runtime::fail("UNCERTAIN done for some slots and not for others: " +
                            status.error().message);
   }
+  if (writes()) --engine_.flushes_in_flight();
   std::exchange(done_, nullptr)(status, reply_);
 }
 

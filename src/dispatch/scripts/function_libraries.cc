@@ -7,6 +7,7 @@
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/scripts/command_times.h"
 #include "quorate/protocol/table/command_table.h"
+#include "quorate/rdb/rdb_file.h"
 
 namespace quorate::redis {
 namespace {
@@ -152,6 +153,15 @@ void FunctionLibraries::take(const std::shared_ptr<const cluster::SharedTexts>& 
 std::shared_ptr<Script> FunctionLibraries::find(std::string_view function) const {
   const auto at = functions_.find(in_lower_case(function));
   return at == functions_.end() ? nullptr : at->second;
+}
+
+std::string FunctionLibraries::encode() const {
+  RdbOutput output;
+  for (const auto& [name, library] : libraries_) {
+    output.byte(kFunctionsInFile);
+    output.text(library->code);
+  }
+  return output.take();
 }
 
 }  // namespace quorate::redis

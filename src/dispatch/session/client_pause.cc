@@ -23,6 +23,11 @@ void ClientPause::end() {
   update();
 }
 
+void ClientPause::set_by_snapshot(bool paused) {
+  by_snapshot_ = paused;
+  update();
+}
+
 void ClientPause::check_backlog() {
   if (backlogged_.empty()) backlogged_.resize(engine_.shards());
   // Writes that the store refuses anyway need not wait.
@@ -49,6 +54,7 @@ void ClientPause::update() {
   const bool backlogged = std::ranges::find(backlogged_, true) != backlogged_.end();
   const Scope before = paused_;
   paused_ = std::max(by_command_, backlogged ? Scope::writes : Scope::nothing);
+  if (by_snapshot_) paused_ = Scope::all;
   if (paused_ >= before) return;
   for (const auto& session : std::exchange(waiting_, {})) session->unblock();
 }

@@ -6,6 +6,7 @@
 #include <functional>
 #include <initializer_list>
 #include <memory>
+#include <spdlog/spdlog.h>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -23,6 +24,8 @@
 #include "quorate/rdb/dump_payload.h"
 #include "quorate/rdb/rdb_file.h"
 
+#include "dispatch/snapshot/snapshot_dump.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -37,7 +40,7 @@ constexpr size_t kPieceBytes = 1 << 20;
 class DumpSaver final : public LocalClient {
  public:
   DumpSaver(ShardEngine& engine, runtime::Executor& disk, std::shared_ptr<runtime::File> file,
-            DumpFor purpose, SaveEnded ended)
+            DumpFor purpose, SaveEnded ended, DumpMethod method)
       : LocalClient(engine.loop(), "dump:0"),
         engine_(engine),
         disk_(disk),
@@ -46,16 +49,7 @@ class DumpSaver final : public LocalClient {
         databases_(engine.settings().databases),
         map_(engine.databases()),
         ended_(std::move(ended)) {
-    request({"CLIENT", "NO-TOUCH", "ON"});
-    purpose == DumpFor::tool ? request({"FUNCTION", "DUMP"})
-                             : request({"DYN.QUORUM", "R", "1", "W", "1"});
-    check_piece_support(engine, [this, back = loop_poster()](bool supported) {
-      back([this, supported] {
-        in_pieces_ = supported;
-        waiting_ = false;
-        go_on();
-      });
-    });
+    method == DumpMethod::snapshot ? begin_snapshot() : begin_scan();
   }
 
  private:
@@ -66,6 +60,8 @@ class DumpSaver final : public LocalClient {
     RdbFileWriter writer;
   };
 
+  void begin_snapshot();
+  void begin_scan();
   void make_requests() override;
   void replied(std::string_view reply) override;
   void closed() override { end(runtime::fail("the node has ended")); }
@@ -93,6 +89,9 @@ class DumpSaver final : public LocalClient {
   const unsigned databases_;
   const cluster::DatabaseMap map_;  // SWAPDB does not affect a running save.
   SaveEnded ended_;                 // null once it was called
+  std::unique_ptr<SnapshotDump> snapshot_;
+
+  // The remaining members are for the scan.
   unsigned db_ = 0;
   std::string cursor_ = "0";
   bool scanned_ = false;               // SCAN has reached the end of db_.
@@ -111,6 +110,30 @@ class DumpSaver final : public LocalClient {
   uint16_t slot_ = 0;
   boost::unordered_flat_set<std::pair<uint64_t, uint64_t>> seen_in_slot_;
 };
+
+void DumpSaver::begin_snapshot() {
+  const auto ended = [this](runtime::Status status) {
+    if (status || status.error().code != SnapshotDump::kUnsupported) return end(std::move(status));
+    spdlog::warn("This dump is not a point-in-time snapshot, because {}", status.error().message);
+    begin_scan();
+  };
+  snapshot_ = std::make_unique<SnapshotDump>(engine_, disk_, file_->file, purpose_, ended);
+}
+
+// ---- the scan
+
+void DumpSaver::begin_scan() {
+  request({"CLIENT", "NO-TOUCH", "ON"});
+  purpose_ == DumpFor::tool ? request({"FUNCTION", "DUMP"})
+                            : request({"DYN.QUORUM", "R", "1", "W", "1"});
+  check_piece_support(engine_, [this, back = loop_poster()](bool supported) {
+    back([this, supported] {
+      in_pieces_ = supported;
+      waiting_ = false;
+      go_on();
+    });
+  });
+}
 
 void DumpSaver::make_requests() {
   if (unanswered() != 0) return;
@@ -308,6 +331,7 @@ void DumpSaver::finish() {
 
 void DumpSaver::end(runtime::Status status) {
   if (!ended_) return;
+  if (snapshot_ != nullptr) snapshot_->cancel();
   if (lock_ != nullptr) std::exchange(lock_, nullptr)->abandon();
   version_.clear();
   std::exchange(ended_, nullptr)(std::move(status));
@@ -318,8 +342,10 @@ void DumpSaver::end(runtime::Status status) {
 
 std::unique_ptr<runtime::Stream> make_dump_saver(ShardEngine& engine, runtime::Executor& disk,
                                                  std::shared_ptr<runtime::File> file,
-                                                 DumpFor purpose, SaveEnded ended) {
-  return std::make_unique<DumpSaver>(engine, disk, std::move(file), purpose, std::move(ended));
+                                                 DumpFor purpose, SaveEnded ended,
+                                                 DumpMethod method) {
+  return std::make_unique<DumpSaver>(engine, disk, std::move(file), purpose, std::move(ended),
+                                     method);
 }
 
 }  // namespace quorate::redis

@@ -465,6 +465,10 @@ bool TransactionParticipant::has_locked(uint64_t transaction_id, const object::K
   return at != branches_.end() && at->second->has_locked(key);
 }
 
+bool TransactionParticipant::has_unprepared_changes() const {
+  return std::ranges::any_of(branches_, [](const auto& of) { return of.second->changed; });
+}
+
 void TransactionParticipant::handle_step(const object::NodeId& from, std::string_view step,
                                          Done done) {
   const auto step_handler = std::make_shared<Step>(*this, from, std::move(done));

@@ -355,4 +355,12 @@ void TransactionRecords::end_recovery_if_done() {
   if (std::ranges::none_of(records_, is_recovering)) saved.end_recovery();
 }
 
+bool TransactionRecords::has_recovering() const {
+  const uint64_t now = engine_.loop().clock().monotonic_us();
+  return std::ranges::any_of(records_, [now](const auto& of) {
+    const Record& record = of.second;
+    return record.delivering || record.recovering || now >= record.since_us + kRecordLateUs;
+  });
+}
+
 }  // namespace quorate::redis

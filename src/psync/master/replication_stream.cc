@@ -8,7 +8,6 @@
 #include "quorate/dispatch/scripts/function_libraries.h"
 #include "quorate/protocol/resp/command_text.h"
 #include "quorate/rdb/dump_payload.h"
-#include "quorate/rdb/rdb_file.h"
 
 namespace quorate::redis {
 namespace {
@@ -261,12 +260,7 @@ void ReplicationStream::append_swaps() {
 
 // Redis before 7.0 has no functions and refuses this command.
 void ReplicationStream::append_functions() {
-  RdbOutput output;
-  for (const auto& [name, library] : engine_.functions().all()) {
-    output.byte(kFunctionsInFile);
-    output.text(library->code);
-  }
-  append({"FUNCTION", "RESTORE", seal_payload(output.take()), "FLUSH"});
+  append({"FUNCTION", "RESTORE", seal_payload(engine_.functions().encode()), "FLUSH"});
 }
 
 // ---- flushes

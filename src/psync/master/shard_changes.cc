@@ -70,9 +70,7 @@ void ShardChanges::on_write(RecordType type, const object::Key& key, std::string
     lost_ = true;
     return schedule_send();
   }
-  const bool of_key = type == RecordType::put || type == RecordType::remove ||
-                      type == RecordType::merged || type == RecordType::joined;
-  if (!of_key || key.name == kReplicaOffsetKey) return;
+  if (!storage::writes_key(type) || key.name == kReplicaOffsetKey) return;
   try {
     note(key, element);
   } catch (const storage::UnreadableSegment&) {
@@ -87,7 +85,9 @@ void ShardChanges::note(const object::Key& key, std::string_view element) {
   Entry* const entry = engine_.store().find(key);
   const bool ordered =
       storage::is_visible(entry) && type_ops_in(engine_, storage::type_of(entry->state())).ordered;
-  if (element.empty() || !storage::is_visible(entry) || (ordered && copying_)) {
+  // The write may revive a key that has expired here, and that the replica therefore lacks.
+  const bool exists = entry != nullptr && entry->live_at(engine_.store().now_ms());
+  if (element.empty() || !exists || (ordered && copying_)) {
     change.whole = true;
     change.elements.clear();
     return;

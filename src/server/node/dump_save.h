@@ -1,8 +1,7 @@
 // DumpSave writes all keys to one RDB file in the data directory, which Redis can load.
 //
-// It works as an internal client of a shard (dispatch/session/dump_client.h) and blocks no client,
-// so the file is no point-in-time snapshot: each key is saved as it is when it is read. The file
-// gets its final name only when it is complete.
+// An internal client of a shard (dispatch/session/dump_client.h) writes the file, which gets its
+// final name only when it is complete.
 //
 // Thread: the control thread; stats() may be called from any.
 #pragma once

@@ -21,6 +21,7 @@
 #include "quorate/dispatch/scripts/function_libraries.h"
 #include "quorate/dispatch/scripts/script_library.h"
 #include "quorate/dispatch/session/session_table.h"
+#include "quorate/dispatch/snapshot/snapshot_participant.h"
 #include "quorate/dispatch/transactions/transaction_participant.h"
 #include "quorate/psync/master/change_feeds.h"
 #include "quorate/psync/master/change_sources.h"
@@ -61,6 +62,10 @@ ShardAssembly::ShardAssembly(redis::ShardEngine::Parts parts, unsigned shard,
     first.loop().post([&first, client_id] { first.outgoing().left(client_id); });
   });
   services.clients = sessions_.get();
+  make_service(
+      snapshots_, services.snapshots, engine_,
+      [this](bool paused) { sessions_->pause().set_by_snapshot(paused); },
+      [this](const object::Key& key) { change_feeds_->note_details(key); });
 
   apply_key_event_classes();
   times_->apply(engine_.settings());
@@ -81,6 +86,7 @@ void ShardAssembly::serve_peers(coordinator::ShardCluster& cluster) {
   redis::serve_node_requests(engine_, calls);
   tracking_feed_->serve(calls);
   change_feeds_->serve(calls);
+  snapshots_->serve(calls);
   make_service(peer_key_waits_, engine_.services().peer_key_waits, engine_, calls);
   make_service(participant_, engine_.services().participant, engine_);
   participant_->serve(calls);

@@ -49,6 +49,9 @@ Entry* CollectionWriter::rename(const object::Key& from, Entry* entry, const obj
                                 Entry* before) {
   QUORATE_ASSERT(!core_.replicated());
   if (entry->collection() == nullptr) return nullptr;
+  // Subscribers must see the old key before its elements leave it, and may want to keep them.
+  store_.log().feed().will_write(RecordType::remove, from, {});
+  if (core_.table().is_kept(entry->collection())) return nullptr;
   const object::Dot first = core_.clocks().next(to.slot);
   const auto last = entry->collection()->renumber(first);
   if (!last) return nullptr;
@@ -90,9 +93,9 @@ Entry* CollectionWriter::expire_elements(const object::Key& key, Entry* entry) {
     }
     return true;
   });
+  if (!due.empty()) store_.log().feed().will_lose(key, Loss::fields);
   elements.set_expiry_scan_times(next,
                                  elements.size() > kSmallCollection ? now + kLargeAgainMs : 0);
-  if (!due.empty()) store_.log().feed().will_lose(key, Loss::fields);
   for (const std::string& id : due) entry = store_.remove_element(key, entry, id);
   return entry;
 }

@@ -26,7 +26,7 @@ void ExpiryCycle::start() {
 
 void ExpiryCycle::run() {
   if (!store_.write_refusal().empty()) return;  // a removal could not be recorded
-  if (store_.removals().is_suspended()) return;
+  if (store_.removals().is_suspended() || store_.removals().is_active_expiry_paused()) return;
   left_ = kEntriesPerCycle;
   databases_left_ = store_.shape().databases + 1;  // the first one is entered in the middle
   if (!walking_) walk_some();
@@ -36,7 +36,7 @@ void ExpiryCycle::run() {
 
 void ExpiryCycle::walk_some() {
   walking_ = false;
-  if (!store_.write_refusal().empty()) return;
+  if (!store_.write_refusal().empty() || store_.removals().is_active_expiry_paused()) return;
   const auto& shape = store_.shape();
   size_t budget = std::min(left_, kEntriesPerTurn);
   left_ -= budget;

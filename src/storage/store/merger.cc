@@ -310,6 +310,7 @@ bool Merger::store_joined(const object::Key& key, Entry* entry, const object::Ob
   }
   const EntryState state = entry_state_of(after, core_.collection_context(), dot, hlc, scratch_);
   store_.contexts().note_context(key, state);
+  store_.log().feed().will_write(RecordType::joined, key, {});
   core_.store(key, entry, state);
   return true;
 }

@@ -76,9 +76,26 @@ void Table::destroy(Entry* entry) {
 
 void Table::discard(OwnedEntry entry) {
   const Collection* const elements = entry->collection();
-  if (elements != nullptr && elements->tree().memory_bytes() > kLargeBytes) {
+  if (elements == nullptr) return;
+  if (const auto kept = kept_.find(elements); kept != kept_.end()) {
+    *kept->second = entry->release_collection();
+  } else if (elements->tree().memory_bytes() > kLargeBytes) {
     discarded_.push_back(entry->release_collection());
   }
+}
+
+std::shared_ptr<const Collection> Table::keep(const Collection& elements) {
+  auto& owner = kept_[&elements];
+  if (owner == nullptr) owner = std::make_shared<std::unique_ptr<Collection>>();
+  return {owner, &elements};
+}
+
+void Table::discard_unshared() {
+  std::erase_if(kept_, [this](const auto& kept) {
+    if (kept.second.use_count() > 1) return false;
+    discarded_.push_back(std::move(*kept.second));
+    return true;
+  });
 }
 
 void Table::insert(const object::Key& key, Entry* entry) {

@@ -11,13 +11,6 @@ namespace {
 
 constexpr size_t kNumberBytes = sizeof(uint64_t);
 
-std::string bound_at(const ElementOrder& point) {
-  if (point.number < ElementTree::kHashed) return std::string(point.id);
-  std::string bound(kNumberBytes, '\0');
-  object::put_big_endian(bound.data(), point.number);
-  return bound.append(point.id);
-}
-
 // Returns the bound at which the leaf begins. A hashed id may be long, so it is omitted unless the
 // previous leaf has the same number.
 std::string bound_before(const ElementTree& tree, const ElementTree::Leaf& leaf) {
@@ -29,6 +22,13 @@ std::string bound_before(const ElementTree& tree, const ElementTree::Leaf& leaf)
 }
 
 }  // namespace
+
+std::string bound_at(const ElementOrder& point) {
+  if (point.number < ElementTree::kHashed) return std::string(point.id);
+  std::string bound(kNumberBytes, '\0');
+  object::put_big_endian(bound.data(), point.number);
+  return bound.append(point.id);
+}
 
 ElementOrder order_of_bound(std::string_view bound) {
   std::array<char, kNumberBytes> first{};

@@ -1,8 +1,7 @@
 // Converts between hashes and RDB values.
 #include <algorithm>
-#include <cstddef>
 #include <cstdint>
-#include <string>
+#include <span>
 #include <string_view>
 
 #include "quorate/rdb/rdb_ops.h"
@@ -58,15 +57,14 @@ void write_hash_value(RdbOutput& output, KeySpace& space, const KeyRef& key, Rdb
   });
 }
 
-WrittenPiece write_hash_piece(RdbOutput& output, KeySpace& space, const KeyRef& key,
-                              PieceCursor& cursor, size_t bytes) {
-  std::string scratch;
-  const auto write_field = [&](std::string_view field, const storage::EntryState& state) {
-    if (cursor.encoding == RdbEncoding::hash_expiring) output.length(state.expiry_ms);
-    output.text(field);
-    output.text(space.text(state, scratch));
-  };
-  return write_hashed_piece(output, space, key, cursor, bytes, write_field);
+uint64_t write_hash_piece(RdbOutput& output, std::span<const DumpedElement> fields,
+                          RdbEncoding encoding) {
+  for (const DumpedElement& field : fields) {
+    if (encoding == RdbEncoding::hash_expiring) output.length(field.expiry_ms);
+    output.text(field.name);
+    output.text(field.value);
+  }
+  return fields.size();
 }
 
 // Adds the value that it visits to a key.
@@ -99,6 +97,7 @@ constinit const RdbOps kHashRdb{
     .rdb9_encoding = RdbEncoding::hash,
     .write = write_hash_value,
     .write_piece = write_hash_piece,
+    .write_tail = write_no_tail,
     .read = read_hash_value,
 };
 

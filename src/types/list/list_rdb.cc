@@ -1,5 +1,4 @@
 // Converts between lists and RDB values.
-#include <cstddef>
 #include <cstdint>
 #include <string_view>
 
@@ -23,21 +22,6 @@ void write_list_value(RdbOutput& output, KeySpace& space, const KeyRef& key,
     output.text(value);
     return true;
   });
-}
-
-WrittenPiece write_list_piece(RdbOutput& output, KeySpace& space, const KeyRef& key,
-                              PieceCursor& cursor, size_t bytes) {
-  const ListRef list(space, key);
-  uint64_t& index = cursor.position.ms;
-  uint64_t items = 0;
-  if (index < list.size()) {
-    list.visit_from(index, ListRef::Way::forward, [&](std::string_view value) {
-      output.text(value);
-      return output.size() + ++items * kDumpedElementBytes < bytes;
-    });
-  }
-  index += items;
-  return {.items = items, .last = index >= list.size()};
 }
 
 // Adds the value that it visits to a key.
@@ -65,7 +49,8 @@ constinit const RdbOps kListRdb{
     .encoding_of_pieces = fixed_encoding<RdbEncoding::list>,
     .rdb9_encoding = RdbEncoding::list,
     .write = write_list_value,
-    .write_piece = write_list_piece,
+    .write_piece = write_texts<&DumpedElement::value>,
+    .write_tail = write_no_tail,
     .read = read_list_value,
 };
 

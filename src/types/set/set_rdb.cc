@@ -1,5 +1,4 @@
 // Converts between sets and RDB values.
-#include <cstddef>
 #include <cstdint>
 #include <string_view>
 
@@ -23,14 +22,6 @@ void write_set_value(RdbOutput& output, KeySpace& space, const KeyRef& key,
     output.text(member);
     return true;
   });
-}
-
-WrittenPiece write_set_piece(RdbOutput& output, KeySpace& space, const KeyRef& key,
-                             PieceCursor& cursor, size_t bytes) {
-  const auto write_member = [&](std::string_view member, const storage::EntryState&) {
-    output.text(member);
-  };
-  return write_hashed_piece(output, space, key, cursor, bytes, write_member);
 }
 
 // Adds the value that it visits to a key.
@@ -58,7 +49,8 @@ constinit const RdbOps kSetRdb{
     .encoding_of_pieces = fixed_encoding<RdbEncoding::set>,
     .rdb9_encoding = RdbEncoding::set,
     .write = write_set_value,
-    .write_piece = write_set_piece,
+    .write_piece = write_texts<&DumpedElement::name>,
+    .write_tail = write_no_tail,
     .read = read_set_value,
 };
 

@@ -3,7 +3,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
-#include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -22,25 +22,16 @@ namespace {
 using coordinator::KeyRef;
 using coordinator::KeySpace;
 
-// Returns the entries from that id on, until they add up to `bytes_max` bytes.
-std::vector<StreamEntry> entries_of(const StreamRef& stream, StreamId from, size_t bytes_max) {
-  std::vector<StreamEntry> entries;
-  size_t bytes = 0;
-  stream.visit_entries(from, StreamId::last(), StreamRef::Way::forward,
-                       [&](StreamId id, std::string_view fields) {
-                         auto names = std::make_shared<StreamEntry::Names>();
-                         StreamEntry entry;
-                         entry.id = id;
-                         for (object::ByteReader in(fields); in.ok() && in.remaining() > 0;) {
-                           names->emplace_back(in.sized());
-                           entry.values.emplace_back(in.sized());
-                         }
-                         entry.names = std::move(names);
-                         entries.push_back(std::move(entry));
-                         bytes += kDumpedElementBytes + fields.size();
-                         return bytes < bytes_max;
-                       });
-  return entries;
+StreamEntry rdb_entry_of(StreamId id, std::string_view fields) {
+  auto names = std::make_shared<StreamEntry::Names>();
+  StreamEntry entry;
+  entry.id = id;
+  for (object::ByteReader in(fields); in.ok() && in.remaining() > 0;) {
+    names->emplace_back(in.sized());
+    entry.values.emplace_back(in.sized());
+  }
+  entry.names = std::move(names);
+  return entry;
 }
 
 StreamGroup group_of(const StreamRef& stream, const std::string& name,
@@ -73,22 +64,29 @@ StreamValue value_of(StreamRef stream, std::vector<StreamEntry> entries) {
 void write_stream_value(RdbOutput& output, KeySpace& space, const KeyRef& key,
                         RdbEncoding encoding) {
   const StreamRef stream(space, key);
-  write_stream(output, value_of(stream, entries_of(stream, {}, SIZE_MAX)), encoding);
+  std::vector<StreamEntry> entries;
+  stream.visit_entries({}, StreamId::last(), StreamRef::Way::forward,
+                       [&](StreamId id, std::string_view fields) {
+                         entries.push_back(rdb_entry_of(id, fields));
+                         return true;
+                       });
+  write_stream(output, value_of(stream, std::move(entries)), encoding);
 }
 
-WrittenPiece write_stream_piece(RdbOutput& output, KeySpace& space, const KeyRef& key,
-                                PieceCursor& cursor, size_t bytes) {
-  const StreamRef stream(space, key);
-  const std::vector<StreamEntry> entries = entries_of(stream, cursor.position, bytes);
-  const auto next = entries.empty() ? std::nullopt : entries.back().id.next();
-  const WrittenPiece piece{.items = write_listpacks(output, entries), .last = !next};
-  if (next) {
-    cursor.position = *next;
-  } else {
-    write_stream_end(output, value_of(stream, {}), stream.length(),
-                     stream.first_id().value_or(StreamId{}), cursor.encoding);
+uint64_t write_stream_piece(RdbOutput& output, std::span<const DumpedElement> elements,
+                            RdbEncoding /*encoding*/) {
+  std::vector<StreamEntry> entries;
+  for (const DumpedElement& element : elements) {
+    entries.push_back(rdb_entry_of(StreamRef::part_of(element.name).id, element.value));
   }
-  return piece;
+  return write_listpacks(output, entries);
+}
+
+void write_stream_tail(RdbOutput& output, KeySpace& space, const KeyRef& key, RdbEncoding encoding,
+                       uint64_t omitted) {
+  const StreamRef stream(space, key);
+  write_stream_end(output, value_of(stream, {}), stream.length() + omitted,
+                   stream.first_id().value_or(StreamId{}), encoding);
 }
 
 void read_stream_value(RdbInput& input, RdbEncoding encoding, KeySpace& space, const KeyRef& key,
@@ -129,6 +127,7 @@ constinit const RdbOps kStreamRdb{
     .rdb9_encoding = RdbEncoding::stream_1,
     .write = write_stream_value,
     .write_piece = write_stream_piece,
+    .write_tail = write_stream_tail,
     .read = read_stream_value,
 };
 

@@ -1,5 +1,4 @@
 // Converts between strings and RDB values.
-#include <cstddef>
 #include <cstdint>
 #include <string>
 
@@ -19,13 +18,6 @@ void write_string_value(RdbOutput& output, KeySpace& space, const KeyRef& key,
   output.text(space.text(key, scratch));
 }
 
-// RDB has no way to divide a string, so the first piece is the last.
-WrittenPiece write_string_piece(RdbOutput& output, KeySpace& space, const KeyRef& key,
-                                PieceCursor& cursor, size_t /*bytes*/) {
-  write_string_value(output, space, key, cursor.encoding);
-  return {.items = 1, .last = true};
-}
-
 void read_string_value(RdbInput& input, RdbEncoding /*encoding*/, KeySpace& space,
                        const KeyRef& key, uint64_t expiry_ms) {
   std::string scratch;
@@ -42,7 +34,8 @@ constinit const RdbOps kStringRdb{
     .encoding_of_pieces = fixed_encoding<RdbEncoding::string>,
     .rdb9_encoding = RdbEncoding::string,
     .write = write_string_value,
-    .write_piece = write_string_piece,
+    .write_piece = write_texts<&DumpedElement::value>,  // unused: RDB cannot divide a string
+    .write_tail = write_no_tail,
     .read = read_string_value,
 };
 

@@ -1,7 +1,6 @@
 // Converts between sorted sets and RDB values.
-#include <cstddef>
 #include <cstdint>
-#include <string>
+#include <span>
 #include <string_view>
 
 #include "quorate/object/score.h"
@@ -28,14 +27,13 @@ void write_sorted_set_value(RdbOutput& output, KeySpace& space, const KeyRef& ke
   });
 }
 
-WrittenPiece write_sorted_set_piece(RdbOutput& output, KeySpace& space, const KeyRef& key,
-                                    PieceCursor& cursor, size_t bytes) {
-  std::string scratch;
-  const auto write_member = [&](std::string_view member, const storage::EntryState& state) {
-    output.text(member);
-    output.binary_double(object::score_of(space.text(state, scratch)));
-  };
-  return write_hashed_piece(output, space, key, cursor, bytes, write_member);
+uint64_t write_sorted_set_piece(RdbOutput& output, std::span<const DumpedElement> members,
+                                RdbEncoding /*encoding*/) {
+  for (const DumpedElement& member : members) {
+    output.text(member.name);
+    output.binary_double(object::score_of(member.value));
+  }
+  return members.size();
 }
 
 // Adds the value that it visits to a key.
@@ -64,6 +62,7 @@ constinit const RdbOps kSortedSetRdb{
     .rdb9_encoding = RdbEncoding::sorted_set,
     .write = write_sorted_set_value,
     .write_piece = write_sorted_set_piece,
+    .write_tail = write_no_tail,
     .read = read_sorted_set_value,
 };
 

@@ -72,6 +72,10 @@ class SlotLockTable {
   void acquire_all(runtime::Task granted);
   void release_all();
 
+  // Whether a transaction holds locks here or waits for them.
+  bool has_transactions() const { return transactions_ != 0 || blocks_all_; }
+  bool has_extended_transactions() const { return long_inside_ != 0 && !key_locks_.empty(); }
+
  private:
   struct Waiting {
     runtime::Task task;
@@ -103,7 +107,8 @@ class SlotLockTable {
   std::unordered_map<uint16_t, SlotState> slots_;
   std::unordered_map<uint64_t, KeyLock> key_locks_;  // by id_of()
   // The state of the lock on all slots.
-  unsigned inside_ = 0;  // commands in flight, and transactions that have arrived
+  unsigned inside_ = 0;        // commands in flight, and transactions that have arrived
+  unsigned transactions_ = 0;  // only those transactions
   bool all_locked_ = false;
   bool granting_arrivals_ = false;
   std::deque<Waiting> arrivals_;

@@ -188,6 +188,11 @@ class Replicator final : public storage::StoreSubscriber,
   void offer(const object::NodeId& node);
   // Whether the node missed changes that will not be sent again, and has not caught up since.
   bool behind(const object::NodeId& node) const;
+  // Whether every change so far was sent, and the node has acknowledged all that were sent to it.
+  bool has_acknowledged_all(const object::NodeId& node) const {
+    return turn_of_last_change() == tracker_.last_turn() &&
+           stats_of(node).unacknowledged_bytes == 0;
+  }
 
   // Changes from now on commit with `write` copies, the local one included, if that is less than
   // the cluster's W. Passing kWriteQuorumOfCluster restores the cluster's W.

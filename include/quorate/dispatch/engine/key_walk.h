@@ -9,7 +9,7 @@
 // The guarantee is that of SCAN in Redis: a walk that has reached position p has visited every key
 // below p that existed throughout the walk, even if the key moved between memory and disk meanwhile
 // (key_walk.cc explains how). A key that was removed during the walk may be visited, but none that
-// was removed before it. A damaged row has no readable name and is skipped.
+// was removed before it. A damaged row has no readable name.
 //
 // Thread: the shard's. The engine must outlive the walk, which ends with the loop at the latest.
 // See docs/internals/storage.md. Source: Redis 7.2 SCAN.
@@ -69,6 +69,7 @@ class KeyWalk : public std::enable_shared_from_this<KeyWalk> {
     uint64_t keys_max = UINT64_MAX;
     uint64_t places_max = UINT64_MAX;
     const object::SlotSet* slots = nullptr;  // must outlive the walk; null: all
+    bool fails_on_damage = false;            // otherwise a damaged row is skipped
   };
 
   // Starts the walk. `done` may be called before this returns.

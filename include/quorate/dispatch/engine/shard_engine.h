@@ -55,6 +55,7 @@ class ReplicationStream;
 class ScriptLibrary;
 class Session;
 class SessionTable;
+class SnapshotParticipant;
 class Subscriptions;
 class Tracking;
 class TrackingFeed;
@@ -86,6 +87,7 @@ class ShardEngine {
     CommandRunner* runner = nullptr;
     SessionTable* sessions = nullptr;
     ConnectedClients* clients = nullptr;
+    SnapshotParticipant* snapshots = nullptr;
     // These two are null without a shard_cluster().
     PeerKeyWaits* peer_key_waits = nullptr;
     TransactionParticipant* participant = nullptr;
@@ -172,6 +174,9 @@ class ShardEngine {
   // because a BatchRun that has such replies may outlive the engine.
   const std::shared_ptr<size_t>& peer_reply_bytes() const { return peer_reply_bytes_; }
 
+  // The number of cluster-wide flushes that this shard has begun and not finished.
+  unsigned& flushes_in_flight() { return flushes_in_flight_; }
+
   // ---- keys
 
   // Maps the database numbers that clients select to those under which keys are stored (SWAPDB).
@@ -208,6 +213,7 @@ class ShardEngine {
   TrackingFeed& tracking_feed() { return *services_.tracking_feed; }
   CommandTimes& times() { return *services_.times; }
   ChangeFeeds& change_feeds() { return *services_.change_feeds; }
+  SnapshotParticipant& snapshots() { return *services_.snapshots; }
   // REQUIRES, of both: shard_cluster() is not null.
   PeerKeyWaits& peer_key_waits() { return *services_.peer_key_waits; }
   TransactionParticipant& participant() { return *services_.participant; }
@@ -233,6 +239,7 @@ class ShardEngine {
   Availability availability_{*this};
   std::vector<ShardEngine*> engines_;
   Services services_;
+  unsigned flushes_in_flight_ = 0;
   bool journal_failing_ = false;
   std::unique_ptr<runtime::Timer> journal_retry_;
   boost::unordered_flat_map<uint64_t, std::unique_ptr<runtime::Timer>> delayed_;

@@ -52,6 +52,8 @@ class FunctionLibraries {
   // Replaces the installed libraries with `libraries`, and compiles those that have changed.
   void take(const std::shared_ptr<const cluster::SharedTexts>& libraries);
   const ByName& all() const { return libraries_; }
+  // Returns all libraries as an RDB file and the payload of FUNCTION DUMP contain them.
+  std::string encode() const;
   // Looks up a function, ignoring case. Returns null if there is none.
   std::shared_ptr<Script> find(std::string_view function) const;
   size_t functions() const { return functions_.size(); }

@@ -1,4 +1,5 @@
-// ClientPause makes the sessions of one shard wait, for CLIENT PAUSE and for backpressure.
+// ClientPause makes the sessions of one shard wait: for CLIENT PAUSE, for the barrier of a
+// snapshot, and for backpressure.
 //
 // Backpressure applies while the checkpoint of any shard lags behind its journal. It pauses writes
 // on all shards, because any session may write to the lagging one. A session that reaches a paused
@@ -24,6 +25,8 @@ class ClientPause {
   // CLIENT PAUSE. A second pause can only make the current one longer and stricter.
   void begin(uint64_t until_ms, bool only_writes);
   void end();
+  // Pauses all commands while the barrier of a snapshot lasts.
+  void set_by_snapshot(bool paused);
   // Notifies all shards if this shard's backlog has begun or ended. It is called in every turn.
   void check_backlog();
 
@@ -48,8 +51,9 @@ class ClientPause {
   void update();
 
   ShardEngine& engine_;
-  Scope paused_ = Scope::nothing;      // for either reason
+  Scope paused_ = Scope::nothing;      // for any reason
   Scope by_command_ = Scope::nothing;  // by CLIENT PAUSE
+  bool by_snapshot_ = false;
   uint64_t until_ms_ = 0;
   std::unique_ptr<runtime::Timer> end_timer_;
   std::vector<bool> backlogged_;  // by shard

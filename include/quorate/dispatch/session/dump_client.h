@@ -1,10 +1,14 @@
 // The dump saver is an internal client that writes all keys and functions to an RDB file.
 //
-// It is the client's end of a session (dispatch/session/local_client.h). The file is no
-// point-in-time snapshot: each key is saved as it is when it is read, and a large collection is
-// read in pieces under a lock. In a cluster it saves the keys of all nodes. Thread: the loop's.
+// The file is a point-in-time snapshot (dispatch/snapshot/snapshot_dump.h), which in a cluster has
+// the keys of all nodes. The saver is the client's end of a session (local_client.h), so it ends
+// when the node stops.
+//
+// While a member runs release 0.5.0 or older, the saver reads the keys with SCAN and DYN.DUMP
+// instead. Each key is then saved as it is when it is read. Thread: the loop's.
 #pragma once
 
+#include <cstdint>
 #include <functional>
 #include <memory>
 
@@ -18,6 +22,8 @@ namespace quorate::redis {
 
 class ShardEngine;
 
+// The method that the saver tries first.
+enum class DumpMethod : uint8_t { snapshot, scan };
 using SaveEnded = std::move_only_function<void(runtime::Status)>;
 
 // Returns the stream for a session of `engine` with InternalClient::sees_stored. It writes and
@@ -25,6 +31,7 @@ using SaveEnded = std::move_only_function<void(runtime::Status)>;
 // the keys, because the replication stream continues from those.
 std::unique_ptr<runtime::Stream> make_dump_saver(ShardEngine& engine, runtime::Executor& disk,
                                                  std::shared_ptr<runtime::File> file,
-                                                 DumpFor purpose, SaveEnded ended);
+                                                 DumpFor purpose, SaveEnded ended,
+                                                 DumpMethod method = DumpMethod::snapshot);
 
 }  // namespace quorate::redis

@@ -120,6 +120,8 @@ class TransactionParticipant {
   // that have prepared changes and have lost a slot. The new coordinator must find these changes
   // here, unless they are aborted.
   std::vector<uint16_t> before_promises();
+  // Whether a branch is writing a large value in pieces, which take effect without a commit.
+  bool has_unprepared_changes() const;
   size_t size() const { return branches_.size(); }
   TransactionRecords& records() { return records_; }
 

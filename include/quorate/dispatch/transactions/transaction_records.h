@@ -44,6 +44,9 @@ class TransactionRecords {
   // Serves the requests of other nodes. REQUIRES: the engine and `calls` outlive this object.
   void serve(cluster::PeerCalls& calls);
   bool has(uint64_t transaction_id) const { return records_.contains(transaction_id); }
+  bool empty() const { return records_.empty(); }
+  // Whether a transaction is being completed after a failure, which may take long.
+  bool has_recovering() const;
   // Completes the transactions whose coordinator has failed or is late, and those that recovery
   // has found. REQUIRES: the shard's cluster has a view.
   void complete_late_transactions();

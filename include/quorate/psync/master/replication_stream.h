@@ -4,8 +4,8 @@
 // A full resynchronisation has three steps:
 //   1. Every shard starts to record its changes (shard_changes.h).
 //   2. An internal client writes all keys to an RDB file (dump_client.h), which the replica gets.
-//   3. The replica gets the stream from the offset of step 1. The file is no point-in-time
-//      snapshot, but the stream corrects every key that changed while the file was written.
+//   3. The replica gets the stream from the offset of step 1. The file is a snapshot of a later
+//      instant, so the stream may repeat changes that the file already has.
 //
 // The stream continues for an hour without replicas, so that a replica whose connection broke can
 // resume with a partial resynchronisation. A new stream, with a new replication ID, begins when the

@@ -62,6 +62,7 @@ class ShardAssembly final : private redis::CommandRunner::Notifier {
   std::unique_ptr<redis::ReplicationStream> outgoing_;  // null except on shard 0
   std::unique_ptr<redis::CommandRunner> runner_;
   std::unique_ptr<redis::SessionTable> sessions_;
+  std::unique_ptr<redis::SnapshotParticipant> snapshots_;
   bool has_view_ = false;
   unsigned seconds_ = 0;
   std::unique_ptr<runtime::Timer> second_timer_;

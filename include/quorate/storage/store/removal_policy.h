@@ -31,8 +31,12 @@ class RemovalPolicy {
   void hide_expired(bool on) { hides_expired_ = on; }
   bool shows_expired() const { return suspended_ && !hides_expired_; }
 
+  // Pauses active expiry for a moment. Commands still remove the expired keys that they use.
+  void pause_active_expiry(bool on) { active_expiry_paused_ = on; }
+  bool is_active_expiry_paused() const { return active_expiry_paused_; }
+
  private:
-  bool suspended_ = false, hides_expired_ = false;
+  bool suspended_ = false, hides_expired_ = false, active_expiry_paused_ = false;
   std::function<bool(uint16_t, Removal)> may_;
 };
 

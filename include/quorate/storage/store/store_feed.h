@@ -35,6 +35,12 @@ enum class Loss : uint8_t {
   fields,   // fields of a hash have expired
 };
 
+// Whether will_write() with this type announces a change of one key.
+constexpr bool writes_key(RecordType type) {
+  return type == RecordType::put || type == RecordType::remove || type == RecordType::merged ||
+         type == RecordType::joined;
+}
+
 class StoreSubscriber {
  public:
   virtual ~StoreSubscriber() = default;
@@ -42,7 +48,7 @@ class StoreSubscriber {
   // Called before any change is stored, whichever node made it, but not during a prepare. The
   // subscriber may read the store, which still has the old value. An empty `element` stands for the
   // whole key. A key without a name stands for all keys of its slot and database, or of all
-  // databases if the type is RecordType::dropped.
+  // databases if the type is RecordType::dropped. The call may be repeated during the change.
   virtual void will_write(RecordType /*type*/, const object::Key& /*key*/,
                           std::string_view /*element*/) {}
   // Called before this node expires or evicts a key, or expires fields of it.

@@ -17,6 +17,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <map>
 #include <memory>
 #include <utility>
 #include <vector>
@@ -141,8 +142,13 @@ class Table {
   // Returns the large collections whose entries were destroyed. Freeing them is slow, so the caller
   // can do it on another thread.
   std::vector<std::unique_ptr<Collection>> take_discarded() {
+    if (!kept_.empty()) [[unlikely]]
+      discard_unshared();
     return std::exchange(discarded_, {});
   }
+  // Returns a pointer that keeps the collection alive after its entry is destroyed.
+  std::shared_ptr<const Collection> keep(const Collection& elements);
+  bool is_kept(const Collection* elements) const { return kept_.contains(elements); }
 
   // REQUIRES: slot % shards == shard, db < databases.
   SlotCounts& counts(uint16_t db, uint16_t slot);
@@ -202,6 +208,7 @@ class Table {
   void tally(const Entry& entry, ptrdiff_t times);
   void destroy(Entry* entry);
   void discard(OwnedEntry entry);
+  void discard_unshared();
   const Run& leaf_at_random(const Database& database, size_t rank, uint64_t random,
                             size_t* index) const;
 
@@ -216,6 +223,8 @@ class Table {
   KeyHash hash_of_;
   std::unique_ptr<RunEditor> editor_;
   std::vector<std::unique_ptr<Collection>> discarded_;
+  // The owners for keep(). An owner is empty until the collection's entry is destroyed.
+  std::map<const Collection*, std::shared_ptr<std::unique_ptr<Collection>>> kept_;
   std::deque<Run> detached_;
   size_t detached_place_ = 0;  // the next leaf to free, if detached_.front() is a directory
 };

@@ -22,6 +22,7 @@ namespace quorate::storage {
 
 using object::ElementRange;
 
+std::string bound_at(const ElementOrder& point);
 ElementOrder order_of_bound(std::string_view bound);
 bool contains(const ElementTree& tree, const ElementRange& range, std::string_view id);
 

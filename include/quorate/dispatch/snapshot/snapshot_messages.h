@@ -1,0 +1,69 @@
+// These are the messages of PeerService::snapshot. The node that writes a dump sends the requests
+// to every shard of every node (docs/internals/snapshots.md).
+//
+//   request  = step u8, id fixed64, pause_us varint, for_replica u8, coordinated slots, read slots
+//   response = kind u8, number varint, bytes
+//
+// Decoding validates all input. Thread: any.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "quorate/object/slot_set.h"
+
+namespace quorate::redis {
+
+inline constexpr uint64_t kSnapshotPauseMaxUs = 2'000'000;
+// A shard drops a snapshot for which it has received no request for this long.
+inline constexpr uint64_t kSnapshotLeaseUs = 20'000'000;
+
+struct SnapshotRequest {
+  enum class Step : uint8_t {
+    prepare,  // Register the snapshot, and check that nothing would prolong the pause.
+    capture,  // Pause the clients. Start the snapshot, or confirm that no key has changed since.
+    resume,   // End the pause. This step is repeated to renew the lease.
+    read,     // Return the next part of the RDB file.
+    end,
+  };
+  Step step = Step::end;
+  uint64_t id = 0;
+  // Only `prepare` uses the other fields.
+  uint64_t pause_us = 0;     // The pause ends by itself after this time.
+  bool for_replica = false;  // See DumpFor.
+  // The slots that the receiving node must coordinate, and those whose keys it must return.
+  object::SlotSet coordinated = {}, read = {};
+
+  std::string encode() const;
+  static std::optional<SnapshotRequest> decode(std::string_view bytes);
+};
+
+struct SnapshotResponse {
+  enum class Kind : uint8_t {
+    // These four are parts of the file. The parts of a large key are consecutive.
+    keys,        // `bytes` has whole keys of the stored database `number`.
+    head,        // `bytes` begins a large key of the stored database `number`.
+    piece,       // `bytes` continues that key.
+    last_piece,  // `bytes` ends that key, which has `number` items.
+    expired,     // All elements of that key have expired, so it must be left out.
+    done,        // The step has succeeded, or there is nothing left to read.
+    // The others are refusals, in ascending order of severity. `bytes` has the reason.
+    changed,      // Keys have changed since the last `capture`, or a transaction is in progress.
+    busy,         // The shard will be ready when some work has ended.
+    unavailable,  // The shard cannot be reached, has lost slots, or has lost the snapshot.
+    unsupported,  // The node runs a release without snapshots.
+    failed,       // Data cannot be read.
+  };
+  Kind kind = Kind::done;
+  std::string bytes = {};
+  uint64_t number = 0;
+
+  bool is_refusal() const { return kind > Kind::done; }
+  std::string encode() const;
+  // A malformed response is decoded as Kind::failed.
+  static SnapshotResponse decode(std::string_view bytes);
+};
+
+}  // namespace quorate::redis

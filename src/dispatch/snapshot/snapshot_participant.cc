@@ -1,0 +1,177 @@
+#include "quorate/dispatch/snapshot/snapshot_participant.h"
+
+#include <algorithm>
+
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/routing/slot_requests.h"
+#include "quorate/dispatch/transactions/transaction_participant.h"
+#include "quorate/runtime/mutants.h"
+
+#include "dispatch/snapshot/shard_snapshot.h"
+
+namespace quorate::redis {
+namespace {
+
+constexpr uint64_t kSnapshotStepTimeoutUs = 2'000'000;
+// A read may have to load a collection of many gigabytes first.
+constexpr uint64_t kSnapshotReadTimeoutUs = 600'000'000;
+
+}  // namespace
+
+// ---- transport
+
+void SnapshotParticipant::serve(cluster::PeerCalls& calls) {
+  calls.serve(cluster::PeerService::snapshot, [this](const object::NodeId& from,
+                                                     std::string_view body,
+                                                     cluster::PeerCalls::Reply reply) {
+    const auto respond = [reply](const SnapshotResponse& response) { reply(response.encode()); };
+    const auto request = SnapshotRequest::decode(body);
+    request ? handle(from, *request, respond) : respond({Kind::failed, "a request is malformed"});
+  });
+}
+
+// Each shard is connected only to the shards with the same number on other nodes.
+void SnapshotParticipant::send(const Destination& to, const SnapshotRequest& request,
+                               Respond respond) {
+  auto respond_here = [&loop = engine_.loop(),
+                       respond = std::move(respond)](SnapshotResponse response) mutable {
+    loop.post([respond = std::move(respond), response = std::move(response)]() mutable {
+      respond(std::move(response));
+    });
+  };
+  ShardEngine& via = engine_.engine(to.shard);
+  via.loop().post([&via, to, request, respond = std::move(respond_here)]() mutable {
+    if (to.node) return via.snapshots().call(*to.node, request, std::move(respond));
+    via.snapshots().handle({}, request, std::move(respond));
+  });
+}
+
+void SnapshotParticipant::call(const object::NodeId& node, const SnapshotRequest& request,
+                               Respond respond) {
+  const bool reads = request.step == SnapshotRequest::Step::read;
+  engine_.shard_cluster()->calls().call(
+      node, cluster::PeerService::snapshot, request.encode(),
+      cluster::CallTimeout::while_healthy(reads ? kSnapshotReadTimeoutUs : kSnapshotStepTimeoutUs),
+      [respond = std::move(respond)](cluster::PeerCalls::Response response) mutable {
+        if (response) return respond(SnapshotResponse::decode(*response));
+        if (response.error() == cluster::CallFailure::unknown_service) {
+          return respond({Kind::unsupported, "a node runs an older release"});
+        }
+        respond({Kind::unavailable, "a node cannot be reached"});
+      });
+}
+
+// ---- steps
+
+void SnapshotParticipant::handle(const std::optional<object::NodeId>& from,
+                                 const SnapshotRequest& request, Respond respond) {
+  using Step = SnapshotRequest::Step;
+  if (request.step != Step::prepare && !parts_.contains(request.id)) {
+    return respond({Kind::unavailable, "a node has lost its part of the snapshot"});
+  }
+  Part& part = parts_[request.id];
+  part.lease =
+      engine_.loop().start_timer(kSnapshotLeaseUs, 0, [this, id = request.id] { end(id); });
+  switch (request.step) {
+    case Step::prepare:
+      part.plan = request;
+      part.from = from;
+      return respond(check_ready(part));
+    case Step::capture:
+      return respond(capture(part));
+    case Step::resume:
+      set_paused(part, false);
+      return respond({});
+    case Step::read:
+      if (part.snapshot == nullptr) return respond({Kind::failed, "the snapshot has not begun"});
+      return part.snapshot->read(std::move(respond));
+    case Step::end:
+      end(request.id);
+      return respond({});
+  }
+}
+
+// Checks the conditions that a pause of the clients would not bring about soon.
+SnapshotResponse SnapshotParticipant::check_ready(const Part& part) {
+  const SnapshotRequest& plan = part.plan;
+  if (engine_.clustered() && engine_.participant().records().has_recovering()) {
+    return {Kind::busy, "a transaction is being recovered"};
+  }
+  if (plan.coordinated.empty() && part.from) return {};
+  if (engine_.availability().loading()) return {Kind::unavailable, "a node is loading its keys"};
+  if (!engine_.availability().killer().empty()) return {Kind::busy, "a script is running"};
+  if (engine_.coordinator().lock_table().has_extended_transactions() ||
+      (engine_.clustered() && engine_.participant().has_unprepared_changes())) {
+    return {Kind::busy, "a large key is being moved or restored"};
+  }
+  if (!engine_.clustered()) return {};
+  coordinator::ShardCluster& cluster = *engine_.shard_cluster();
+  // A node without a quorum may still feed its replicas.
+  const coordinator::QuorumChoice quorums{.read = static_cast<uint8_t>(plan.for_replica ? 1 : 0)};
+  if (const auto all = cluster.admission().has_all_keys(plan.coordinated, quorums); !all) {
+    const std::string& reason = all.error().message;
+    return {is_unsettled(reason) ? Kind::busy : Kind::unavailable, reason};
+  }
+  if (!has_complete_copies(part)) return {Kind::busy, "a node is still receiving slots"};
+  return {};
+}
+
+bool SnapshotParticipant::has_complete_copies(const Part& part) {
+  const SnapshotRequest& plan = part.plan;
+  const auto is_read = [&](const auto& damaged) { return plan.read.contains(damaged.first); };
+  if (std::ranges::any_of(engine_.store().damage().all(), is_read)) return false;
+  if (!plan.for_replica) return true;
+  coordinator::ShardCluster& cluster = *engine_.shard_cluster();
+  if (part.from) return !cluster.replicator().behind(*part.from);
+  const cluster::ClusterView& view = *cluster.view();
+  bool moving = false;
+  plan.read.for_each([&](uint16_t slot) {
+    moving = moving || std::ranges::count(view.preference_list(slot), view.self()) == 0;
+  });
+  return !moving && !cluster.catch_up().behind();
+}
+
+// Whether no transaction can be half applied as far as this shard knows. A file for a replica is
+// read from the requesting node's own copies, so that node must also have all changes made here.
+bool SnapshotParticipant::is_quiescent(const Part& part) {
+  if (runtime::mutant(runtime::Mutant::snapshot_within_transaction)) return true;
+  if (engine_.coordinator().lock_table().has_transactions()) return false;
+  if (!engine_.clustered()) return true;
+  if (!engine_.participant().records().empty() || engine_.flushes_in_flight() != 0) return false;
+  return !part.plan.for_replica || !part.from ||
+         engine_.shard_cluster()->replicator().has_acknowledged_all(*part.from);
+}
+
+SnapshotResponse SnapshotParticipant::capture(Part& part) {
+  if (SnapshotResponse ready = check_ready(part); ready.is_refusal()) return ready;
+  if (part.pause_timeout == nullptr) {
+    set_paused(part, true);
+    part.pause_timeout = engine_.loop().start_timer(part.plan.pause_us, 0,
+                                                    [this, &part] { set_paused(part, false); });
+  }
+  if (!is_quiescent(part)) {
+    part.snapshot = nullptr;
+    return {Kind::changed, "transactions do not end while the clients are paused"};
+  }
+  if (part.snapshot != nullptr &&
+      (!part.snapshot->has_changed() || runtime::mutant(runtime::Mutant::snapshot_unvalidated))) {
+    return {};
+  }
+  part.snapshot = std::make_shared<ShardSnapshot>(engine_, part.plan, details_omitted_);
+  return {Kind::changed, "keys keep changing while the clients are paused"};
+}
+
+void SnapshotParticipant::set_paused(Part& part, bool paused) {
+  part.pauses = paused;
+  const bool any = std::ranges::any_of(parts_, [](const auto& of) { return of.second.pauses; });
+  pause_clients_(any);
+  engine_.store().removals().pause_active_expiry(any);
+}
+
+void SnapshotParticipant::end(uint64_t id) {
+  auto ended = parts_.extract(id);
+  set_paused(ended.mapped(), false);
+  if (ended.mapped().snapshot != nullptr) ended.mapped().snapshot->abandon();
+}
+
+}  // namespace quorate::redis

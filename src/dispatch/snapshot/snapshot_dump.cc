@@ -35,6 +35,8 @@ constexpr uint64_t kBusyTimeoutUs = 120'000'000;
 constexpr unsigned kFilesBegunMax = 10;
 constexpr uint64_t kSnapshotRenewalUs = kSnapshotLeaseUs / 10;
 constexpr size_t kUnwrittenBytesMax = size_t{1} << 20;
+// One sync of the whole file would keep the journal and checkpoints waiting for the disk.
+constexpr size_t kUnsyncedBytesMax = size_t{8} << 20;
 
 void write_snapshot_part(RdbFileWriter& writer, const SnapshotResponse& part) {
   using Kind = SnapshotResponse::Kind;
@@ -161,7 +163,10 @@ void SnapshotDump::on_read(SnapshotResponse part) {
     on_disk(
         [part = std::move(part)](Output& output) {
           write_snapshot_part(*output.writer, part);
-          return runtime::Status();
+          output.unsynced_bytes += part.bytes.size();
+          if (output.unsynced_bytes < kUnsyncedBytesMax) return runtime::Status();
+          output.unsynced_bytes = 0;
+          return output.file->sync_data();
         },
         [this, bytes] {
           unwritten_bytes_ -= bytes;

@@ -40,6 +40,7 @@ class SnapshotDump {
   struct Output {
     std::shared_ptr<runtime::File> file;
     std::unique_ptr<RdbFileWriter> writer;
+    size_t unsynced_bytes = 0;
   };
 
   void pass_barrier();

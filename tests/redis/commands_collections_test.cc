@@ -4,6 +4,8 @@
 #include <gtest/gtest.h>
 #include <string>
 
+#include "quorate/dispatch/session/session_table.h"
+
 #include "redis/command_harness.h"
 #include "redis/reply_text.h"
 
@@ -333,6 +335,18 @@ TEST_P(CollectionCommands, WhatIsMovedWakesWhoWaitsThere) {
   harness_.settle();
   EXPECT_EQ(other_->received(), bulk("v"));
   EXPECT_EQ(third_->received(), array({bulk("b"), bulk("v")}));
+}
+
+TEST(BlockedClient, IsNotReportedBeforeAnotherShardHasFoundItsKeyEmpty) {
+  CommandHarness harness({.shards = 2});
+  const auto client = harness.connect(1 - object::key_slot("list") % 2);
+  client->run({"PING"});
+  const auto session = harness.engine(client->shard()).sessions().find(client->id());
+  client->send(Words{"BLPOP", "list", "0"});
+  ASSERT_TRUE(harness.run_until([&] { return session->waits(); }));
+  EXPECT_FALSE(session->is_reported_blocked());
+  harness.settle();
+  EXPECT_THAT(harness.run({"INFO", "clients"}), testing::HasSubstr("blocked_clients:1\r"));
 }
 
 }  // namespace

@@ -99,7 +99,7 @@ void count_client_buffers(const ShardEngine& engine, ShardStats& stats) {
     stats.input_bytes_max = std::max<uint64_t>(stats.input_bytes_max, session->input_bytes());
     stats.output_bytes_max = std::max<uint64_t>(stats.output_bytes_max, session->output_bytes());
     stats.client_bytes += session->memory_bytes();
-    stats.blocked_clients += session->waits() ? 1 : 0;
+    stats.blocked_clients += session->is_reported_blocked() ? 1 : 0;
     const ClientState& client = session->client();
     stats.pubsub_clients += client.topics != nullptr ? 1 : 0;
     stats.watching_clients += client.watched.empty() ? 0 : 1;

@@ -171,6 +171,7 @@ void BlockingPop::try_next() {
     if (std::exchange(keys_[i].due, false)) next.push_back(i);
   }
   if (next.empty()) {
+    has_waited_ = true;
     timeout_ms_ ? start_timer() : time_out();
     return;
   }

@@ -34,6 +34,8 @@ class BlockingPop : public std::enable_shared_from_this<BlockingPop> {
 
   BlockingPop(Session& session, const Request& request);
 
+  // Whether all keys were found empty at least once.
+  bool has_waited() const { return has_waited_; }
   // Moves the waits on this node to the current owners of the keys. Other nodes end a wait by
   // themselves when they lose the key.
   void reroute();
@@ -91,6 +93,7 @@ class BlockingPop : public std::enable_shared_from_this<BlockingPop> {
   std::optional<uint64_t> timeout_ms_;  // nothing: it does not wait; 0: it waits for ever
   bool may_wait_ = false;               // timeout_ms_ had a value at the start
   std::vector<KeyState> keys_;
+  bool has_waited_ = false;
   bool trying_ = false;  // an attempt is in flight
   std::string failure_;  // the reply of fail(), in case that attempt finds nothing
   std::unique_ptr<runtime::Timer> timer_;

@@ -22,7 +22,7 @@ std::string flags_of(const ShardEngine& engine, const Session& session) {
   if (client.transaction != nullptr) flags += 'x';
   if (client.close_after_reply) flags += 'c';
   if (client.local_address.starts_with('/')) flags += 'U';
-  if (session.waits() || engine.sessions().pause().is_waiting(session)) flags += 'b';
+  if (session.is_reported_blocked() || engine.sessions().pause().is_waiting(session)) flags += 'b';
   if (client.tracking != nullptr) {
     flags += 't';
     if (client.tracking->broken) flags += 'R';

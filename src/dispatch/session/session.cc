@@ -114,6 +114,10 @@ void Session::swap_databases(const DatabaseMove& move) {
   if (const auto pop = blocking_pop_) pop->swap_databases(move);
 }
 
+bool Session::is_reported_blocked() const {
+  return blocking_pop_ != nullptr ? blocking_pop_->has_waited() : waits();
+}
+
 bool Session::unblock_client(bool as_error) {
   if (!waits()) return false;
   if (blocking_pop_ == nullptr) {

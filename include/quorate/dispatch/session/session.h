@@ -64,6 +64,9 @@ class Session : public runtime::StreamHandler, public std::enable_shared_from_th
 
   // Whether the client waits in a blocking pop or in WAIT.
   bool waits() const { return blocking_pop_ != nullptr || client_.unblock; }
+  // The same, but a blocking pop counts only once it has found its keys empty and is queued on
+  // them.
+  bool is_reported_blocked() const;
   // Ends that command with an error, or as if it had timed out. Returns false if there is none.
   bool unblock_client(bool as_error);
   // Reports that such a command has ended without what it waited for. If the client has already

@@ -44,7 +44,7 @@ class SnapshotBarrier : public std::enable_shared_from_this<SnapshotBarrier> {
   SnapshotParticipant::Respond passed_;
   std::vector<Destination> shards_;
   size_t pending_ = 0;
-  SnapshotResponse worst_;  // of this round
+  SnapshotResponse worst_;  // The most severe response of the current round.
   unsigned captures_ = 0;
   uint64_t pause_end_us_ = 0;
   std::unique_ptr<runtime::Timer> next_round_;

@@ -1,4 +1,4 @@
-// quorate-server --import and --compare: which servers are meant.
+// The operands and options of the tools of quorate-server, such as --import and --backup.
 #include <gtest/gtest.h>
 #include <string_view>
 #include <vector>
@@ -33,6 +33,35 @@ TEST(CopyArguments, AreRefusedIfSomethingIsMissing) {
   EXPECT_FALSE(read({"--compare", "a"}));
   EXPECT_FALSE(read({"--import", "redis://a", "--rate"}));
   EXPECT_FALSE(read({"--import", "redis://a", "--rate", "0"}));
+}
+
+TEST(CopyArguments, NameTheFolderOfABackupAndItsOptions) {
+  const auto backup = read({"--backup", "redis://a", "/b", "--keep", "36h", "--base-every", "90s"});
+  ASSERT_TRUE(backup);
+  EXPECT_EQ(backup->action, Action::back_up);
+  EXPECT_EQ(backup->source, "redis://a");
+  EXPECT_EQ(backup->folder, "/b");
+  EXPECT_EQ(backup->keep_s, 36U * 3600);
+  EXPECT_EQ(backup->base_every_s, 90U);
+  const auto restore =
+      read({"--restore", "b", "redis://a", "--until", "1970-01-02T00:00:01Z", "--match", "user:*"});
+  ASSERT_TRUE(restore);
+  EXPECT_EQ(restore->action, Action::restore);
+  EXPECT_EQ(restore->target, "redis://a");
+  EXPECT_EQ(restore->until_s, 86'401U);
+  EXPECT_EQ(restore->pattern, "user:*");
+}
+
+TEST(CopyArguments, OfABackupAreRefusedIfTheyAreWrong) {
+  EXPECT_FALSE(read({"--backup", "redis://a"}));
+  EXPECT_FALSE(read({"--backup", "/b", "redis://a"}));
+  EXPECT_FALSE(read({"--backup", "redis://a", "--keep", "7d"}));
+  EXPECT_FALSE(read({"--backup", "redis://a", "/b", "--keep", "7"}));
+  EXPECT_FALSE(read({"--backup", "redis://a", "/b", "--keep", "0d"}));
+  EXPECT_FALSE(read({"--backup", "redis://a", "/b", "--until", "5"}));
+  EXPECT_FALSE(read({"--restore", "/b"}));  // It must not guess which server to overwrite.
+  EXPECT_FALSE(read({"--restore", "/b", "redis://a", "--until", "yesterday"}));
+  EXPECT_FALSE(read({"--restore", "/b", "redis://a", "--match", ""}));
 }
 
 }  // namespace

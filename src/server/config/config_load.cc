@@ -237,34 +237,6 @@ Plan plan_of(std::span<const std::string_view> arguments) {
   return plan;
 }
 
-// Parses --import or --compare and their arguments into `into`. Returns the remaining arguments.
-runtime::Result<std::vector<std::string_view>> parse_copy_arguments(
-    std::span<const std::string_view> arguments, CommandLine& into) {
-  std::vector<std::string_view> rest(arguments.begin(), arguments.end());
-  const auto at = std::ranges::find_if(rest, [](std::string_view argument) {
-    return argument == "--import" || argument == "--compare";
-  });
-  if (at == rest.end()) return rest;
-  into.action =
-      *at == "--import" ? CommandLine::Action::import_keys : CommandLine::Action::compare_keys;
-  auto end = at + 1;
-  for (std::string* const url : {&into.source, &into.target}) {
-    if (end != rest.end() && end->find("://") != end->npos) *url = *end++;
-  }
-  if (into.source.empty()) {
-    return runtime::fail(std::string(*at) + " needs a server: redis://host:6379");
-  }
-  rest.erase(at, end);
-  const auto rate = std::ranges::find(rest, "--rate");
-  if (rate == rest.end()) return rest;
-  const std::string_view text = rate + 1 == rest.end() ? std::string_view() : *(rate + 1);
-  const auto number = parse_integer(text, 1, 1'000'000'000);
-  if (!number) return runtime::fail("--rate needs a number of keys a second");
-  into.keys_per_second = static_cast<uint64_t>(*number);
-  rest.erase(rate, rate + 2);
-  return rest;
-}
-
 struct FileCloser {
   void operator()(std::FILE* file) const { std::fclose(file); }
 };
@@ -320,8 +292,8 @@ runtime::Result<CommandLine> read_command_line(std::span<const std::string_view>
       return only;
     }
   }
-  CommandLine copying;
-  const auto rest = parse_copy_arguments(arguments, copying);
+  ToolArguments tool;
+  const auto rest = parse_tool_arguments(arguments, tool);
   if (!rest) return std::unexpected(rest.error());
   const Plan plan = plan_of(*rest);
   Loader loader(files, version);
@@ -335,10 +307,7 @@ runtime::Result<CommandLine> read_command_line(std::span<const std::string_view>
   if (!status) return std::unexpected(status.error());
   CommandLine result = loader.finish();
   result.config_file = plan.file.value_or("");
-  result.action = copying.action;
-  result.source = std::move(copying.source);
-  result.target = std::move(copying.target);
-  result.keys_per_second = copying.keys_per_second;
+  static_cast<ToolArguments&>(result) = std::move(tool);
   return result;
 }
 

@@ -29,6 +29,7 @@
 #include "quorate/runtime/error.h"
 #include "quorate/runtime/files.h"
 #include "quorate/runtime/tls.h"
+#include "quorate/server/config/tool_arguments.h"
 
 namespace quorate::server {
 
@@ -215,14 +216,7 @@ struct ConfigFiles {
 // as in Redis.
 [[nodiscard]] ConfigFiles process_config_files();
 
-struct CommandLine {
-  enum class Action : uint8_t { serve, show_version, show_help, import_keys, compare_keys };
-
-  Action action = Action::serve;
-  // The redis:// URLs for import_keys and compare_keys. An empty target means the server that this
-  // configuration describes.
-  std::string source, target;
-  uint64_t keys_per_second = 50'000;
+struct CommandLine : ToolArguments {
   Config config;
   std::string config_file;            // as given; empty: none
   std::vector<std::string> warnings;  // to be logged once at startup
@@ -231,7 +225,7 @@ struct CommandLine {
 // Parses arguments in the form of redis-server's, without the program name:
 //   [file] [--name value … | '--name value …'] … [-]     "-": also standard input
 //   -v, --version, -h, --help                            only as the first argument
-//   --import or --compare, source [target] [--rate keys per second]
+//   a tool such as --import, with its operands and options (tool_arguments.h)
 // Later sources win: defaults, file, standard input, options. The first argument after a --name is
 // its value even if it begins with dashes. An error's message is ready to print, for example:
 //   *** FATAL CONFIG FILE ERROR (Quorate 0.1.0) ***

@@ -346,6 +346,42 @@ class Copying(ReplicationCase):
         self.assertIn("10 keys differ", said)
         self.assert_fails(("--compare", url(target), url(nodes[0])), "10 keys differ")
 
+    def test_a_pattern_selects_keys_and_leaves_functions_alone(self):
+        source, target = self.redis(), self.node()
+        run_all(source, ("MSET", "user:1", 1, "user:2", 2, "other", 3), ("FUNCTION", "LOAD", LIBRARY))
+        call(target, "MSET", "user:3", 3, "own", 4)
+        both = (url(source), url(target), "--match", "user:*")
+        self.assert_succeeds("--import", *both)
+        self.assert_fails(("--compare", *both), 'Differs: "user:3"', "1 keys differ")
+        self.assert_succeeds("--import", *both, "--delete")
+        self.assert_succeeds("--compare", *both)
+        self.assertEqual(sorted(call(target, "KEYS", "*")), [b"own", b"user:1", b"user:2"])
+        self.assertEqual(call(target, "FUNCTION", "LIST"), [])
+
+    def test_delete_removes_only_what_the_source_is_known_to_lack(self):
+        source, target = self.redis(), self.cluster().nodes[0]
+        run_all(source, ("MSET", "a1", 1, "b1", 1), ("ACL", "SETUSER", "reader", "on", ">p", "~a*", "+@all"))
+        run_all(target, ("MSET", "a2", 2, "b1", 2, "b2", 2), ("SELECT", 3), ("SET", "a3", 3))
+        arguments = ("--import", url(source, "reader:p@", "/0"), url(target), "--delete")
+        self.assert_fails(arguments, 'Not removed: "b2" in database 0: PTTL was refused: NOPERM')
+        self.assertEqual(self.contents(target).keys(), {(0, b"a1"), (0, b"b1"), (0, b"b2"), (3, b"a3")})
+        self.copy(source, target, "--delete")
+        self.assertEqual(self.contents(target), self.contents(source))
+
+    def test_delete_keeps_a_key_that_is_between_two_masters(self):
+        old, new = self.redis_cluster([(0, SLOTS - 2), (SLOTS - 1, SLOTS - 1)])
+        target = self.node()
+        call(old, "SET", "{a}moved", 1)
+        call(target, "MSET", "{a}moved", 0, "extra", 0)
+        slot = call(old, "CLUSTER", "KEYSLOT", "a")
+        call(new, "CLUSTER", "SETSLOT", slot, "IMPORTING", call(old, "CLUSTER", "MYID"))
+        self.assertEqual(call(old, "MIGRATE", new.host, new.port, "{a}moved", 0, 30000), b"OK")
+        self.assert_fails(("--import", url(old), url(target), "--delete"), "its slot is migrating")
+        self.assertEqual(call(target, "MGET", "{a}moved", "extra"), [b"0", None])
+        call(old, "CLUSTER", "SETSLOT", slot, "MIGRATING", call(new, "CLUSTER", "MYID"))
+        self.copy(old, target, "--delete")
+        self.assertEqual(call(target, "GET", "{a}moved"), b"1")
+
     def test_differences_are_named(self):
         source, target = self.redis(), self.node()
         self.fill(source)

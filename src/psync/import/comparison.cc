@@ -105,7 +105,7 @@ class Comparison {
         fmt::format("{} keys compared, {} to be looked at again", compared_, suspects_.size()));
     if (auto status = examine_suspects(worker, *both); !status) return status;
     for (const auto& [key, suspect] : suspects_) judge(name_of_key(key.first, key.second), suspect);
-    compare_libraries(worker, *both);
+    if (copying_.pattern.empty()) compare_libraries(worker, *both);
     return conclude(copying_, {&different_, &not_compared_, &libraries_});
   }
 

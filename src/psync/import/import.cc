@@ -5,12 +5,14 @@
 #include <cstdint>
 #include <fmt/format.h>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
 #include "quorate/dispatch/engine/arguments.h"
+#include "quorate/object/key.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/psync/import/import_tool.h"
 #include "quorate/psync/import/reply_parts.h"
@@ -47,7 +49,7 @@ class Import {
     }
     if (auto status = copy_libraries(worker, *both); !status) return status;
     report();
-    return conclude(copying_, {&failed_, &changed_, &failed_libraries_});
+    return conclude(copying_, {&failed_, &not_removed_, &changed_, &failed_libraries_});
   }
 
  private:
@@ -69,6 +71,7 @@ class Import {
     ++pass_;
     seen_ = 0;
     failed_.clear();
+    not_removed_.clear();
     changed_.clear();
     if (pass_ == 2) copying_.say("All keys were read once. What has changed meanwhile follows");
     auto status = for_each_page(worker, copying_, both, Side::source,
@@ -76,10 +79,11 @@ class Import {
                                   return copy(own, servers, page);
                                 });
     const auto gone = [this](const auto& of) { return of.second.pass < pass_; };
-    if (!status || std::ranges::none_of(copies_, gone)) return status;
+    if (!status || (!copying_.delete_extra_keys && std::ranges::none_of(copies_, gone)))
+      return status;
     status = for_each_page(worker, copying_, both, Side::target,
-                           [this](Worker& own, Servers& servers, const KeyPage& page) {
-                             return remove_gone(own, servers, page);
+                           [&](Worker& own, Servers& servers, const KeyPage& page) {
+                             return remove_gone(own, both.source, servers, page);
                            });
     boost::unordered::erase_if(copies_, gone);
     return status;
@@ -164,33 +168,58 @@ class Import {
     if (restore.is_change && pass_ > 1) note_change(db, restore.key);
   }
 
-  // Removes the keys that were copied, were not found in this pass, and are gone at the source.
-  runtime::Status remove_gone(Worker& worker, Servers& servers, const KeyPage& page) {
-    std::vector<std::string_view> missed, gone;
-    Pipeline pipeline, removals;
+  // Returns the keys of a page of the target that the source's scan has not found in this pass.
+  // Keys that this import has not copied count only if extra keys are to be removed.
+  std::vector<std::string_view> keys_not_found(const KeyPage& page) const {
+    std::vector<std::string_view> missed;
     for (const std::string& key : page.keys) {
       const auto copy = copies_.find(hash_of(key, page.db));
-      if (copy == copies_.end() || copy->second.pass == pass_) continue;
-      missed.emplace_back(key);
-      pipeline.add({"PTTL", key});
+      if (copy == copies_.end() ? copying_.delete_extra_keys : copy->second.pass != pass_) {
+        missed.emplace_back(key);
+      }
     }
-    if (missed.empty()) return {};
-    const auto ttls = servers.source.execute(worker, page.db, pipeline);
-    if (!ttls) return std::unexpected(ttls.error());
-    for (size_t i = 0; i < missed.size(); ++i) {
-      Copy& copy = copies_[hash_of(missed[i], page.db)];
-      const bool is_gone = integer_in_reply((*ttls)->each[i]) == -2;
+    return missed;
+  }
+
+  // Decides on a key that the source's scan has not found, given the source's reply to PTTL.
+  bool must_remove(const Topology& source, unsigned db, std::string_view key,
+                   std::string_view ttl) {
+    Copy& copy = copies_[hash_of(key, db)];
+    const std::optional<int64_t> ttl_ms = integer_in_reply(ttl);
+    if (!ttl_ms) {
+      note_not_removed(db, key, failure_of("PTTL", ttl));
+    } else if (*ttl_ms != -2) {
+      note_change(db, key);
+    } else if (source.open_slots.contains(object::key_slot(key))) {
+      // If only one master knows of the migration, no redirection leads to a key that has moved.
+      note_not_removed(db, key, "its slot is migrating at the source");
+    } else {
       const bool expired =
           copy.expiry_ms != 0 && ttl_ms_until(copy.expiry_ms) <= kExpiryToleranceMs;
-      if (!is_gone || !expired) note_change(page.db, missed[i]);
-      if (!is_gone) {
-        copy.pass = pass_;
-        continue;
-      }
+      if (copy.pass != 0 && !expired) note_change(db, key);
+      return true;
+    }
+    copy.pass = pass_;
+    return false;
+  }
+
+  runtime::Status remove_gone(Worker& worker, const Topology& source, Servers& servers,
+                              const KeyPage& page) {
+    const std::vector<std::string_view> missed = keys_not_found(page);
+    if (missed.empty()) return {};
+    Pipeline pipeline, removals;
+    for (const std::string_view key : missed) pipeline.add({"PTTL", key});
+    const auto ttls = servers.source.execute(worker, page.db, pipeline);
+    if (!ttls) return std::unexpected(ttls.error());
+    std::vector<std::string_view> gone;
+    for (size_t i = 0; i < missed.size(); ++i) {
+      if (!must_remove(source, page.db, missed[i], (*ttls)->each[i])) continue;
       gone.push_back(missed[i]);
       removals.add({"DEL", missed[i]});
     }
     if (gone.empty()) return {};
+    // The replies prove nothing if a migration or a failover has begun since the scan.
+    if (auto unchanged = check_scan_was_complete(worker, source); !unchanged) return unchanged;
     const auto removed = servers.target.execute(worker, page.db, removals);
     if (!removed) return std::unexpected(removed.error());
     for (size_t i = 0; i < gone.size(); ++i) {
@@ -199,12 +228,13 @@ class Import {
         continue;
       }
       copies_[hash_of(gone[i], page.db)] = {.pass = pass_};
-      note_failure(page.db, gone[i], failure_of("DEL", (*removed)->each[i]));
+      note_not_removed(page.db, gone[i], failure_of("DEL", (*removed)->each[i]));
     }
     return {};
   }
 
   runtime::Status copy_libraries(Worker& worker, const Topologies& both) {
+    if (!copying_.pattern.empty()) return {};
     const auto libraries = read_libraries(worker, both.source);
     if (!libraries) {
       failed_libraries_.add("Not copied: the functions: " + libraries.error().message);
@@ -233,6 +263,9 @@ class Import {
   void note_failure(unsigned db, std::string_view key, std::string_view reason) {
     failed_.add(fmt::format("Not copied: {}: {}", name_of_key(db, key), reason));
   }
+  void note_not_removed(unsigned db, std::string_view key, std::string_view reason) {
+    not_removed_.add(fmt::format("Not removed: {}: {}", name_of_key(db, key), reason));
+  }
   void note_change(unsigned db, std::string_view key) {
     changed_.add("Still being written: " + name_of_key(db, key));
   }
@@ -260,8 +293,9 @@ class Import {
   boost::unordered_flat_map<uint64_t, Copy> copies_;
   unsigned pass_ = 0;
   uint64_t seen_ = 0, copied_ = 0, copied_again_ = 0, removed_ = 0;
-  // These two cover only the current pass, because the next one retries their keys.
+  // These three cover only the current pass, because the next one retries their keys.
   Findings failed_{"keys could not be copied"};
+  Findings not_removed_{"keys could not be removed"};
   Findings changed_{"keys changed during the last pass: stop the writes and import again"};
   Findings failed_libraries_{"errors in copying functions"};
   const uint64_t began_us_;

@@ -17,8 +17,10 @@ constexpr std::string_view kKeysAtATime = "512";
 // Scans one node and hands its pages to several workers, within the rate limit.
 class PageQueue {
  public:
-  PageQueue(std::vector<unsigned> databases, uint64_t keys_per_second)
-      : databases_(std::move(databases)), keys_per_second_(keys_per_second) {}
+  PageQueue(std::vector<unsigned> databases, const ImportJob& copying)
+      : databases_(std::move(databases)),
+        pattern_(copying.pattern),
+        keys_per_second_(copying.keys_per_second) {}
 
   // Returns nothing when the scan is complete or a worker has failed.
   std::optional<KeyPage> next(Worker& worker, RemoteServer& server) {
@@ -39,8 +41,11 @@ class PageQueue {
 
  private:
   std::optional<KeyPage> scan(Worker& worker, RemoteServer& server) {
-    const auto reply =
-        server.execute(worker, databases_.front(), {"SCAN", cursor_, "COUNT", kKeysAtATime});
+    std::vector<std::string_view> command{"SCAN", cursor_, "COUNT", kKeysAtATime};
+    if (!pattern_.empty()) command.insert(command.end(), {"MATCH", pattern_});
+    Pipeline pipeline;
+    pipeline.add(command);
+    const auto reply = server.execute(worker, databases_.front(), pipeline);
     if (!reply || is_error((*reply)->text)) {
       status = reply ? runtime::fail(server.url().address() + ": " +
                                      std::string(reason_of((*reply)->text)))
@@ -70,6 +75,7 @@ class PageQueue {
   }
 
   std::vector<unsigned> databases_;
+  const std::string pattern_;
   const uint64_t keys_per_second_;
   std::string cursor_ = "0";
   bool scanning_ = false;
@@ -79,10 +85,10 @@ class PageQueue {
 
 runtime::Result<PageQueue> queue_of(Worker& worker, const ImportJob& copying, RemoteServer& node) {
   const std::optional<unsigned> db = copying.source.url.db;
-  if (db) return PageQueue({*db}, copying.keys_per_second);
+  if (db) return PageQueue({*db}, copying);
   auto databases = databases_of_node(worker, node);
   if (!databases) return std::unexpected(databases.error());
-  return PageQueue(*std::move(databases), copying.keys_per_second);
+  return PageQueue(*std::move(databases), copying);
 }
 
 runtime::Status visit_node(Worker& worker, const ImportJob& copying, const Topologies& both,

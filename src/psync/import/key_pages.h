@@ -45,8 +45,8 @@ enum class Side : uint8_t { source, target };
 
 using VisitPage = std::function<runtime::Status(Worker&, Servers&, const KeyPage&)>;
 
-// Succeeds only if it has visited every key that existed during the whole scan. A key may be
-// visited twice.
+// Succeeds only if it has visited every selected key that existed during the whole scan. A key may
+// be visited twice.
 runtime::Status for_each_page(Worker& worker, const ImportJob& copying, const Topologies& both,
                               Side side, const VisitPage& visit);
 

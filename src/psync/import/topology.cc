@@ -156,6 +156,17 @@ void add_migrations(const std::vector<SlotMaster>& masters, Topology& topology) 
   }
 }
 
+// A node's own line of CLUSTER NODES has "[slot->-id]" or "[slot-<-id]" for each open slot.
+void add_open_slots(std::string_view line, Topology& topology) {
+  for (size_t at = line.find(" ["); at != line.npos; at = line.find(" [", at + 1)) {
+    uint16_t slot = object::kSlots;
+    std::from_chars(line.data() + at + 2, line.data() + line.size(), slot);
+    if (slot >= object::kSlots) continue;
+    topology.open_slots.add(slot);
+    topology.slot_state += fmt::format("{} is open\n", slot);
+  }
+}
+
 // Returns the numbers that follow "db" in INFO keyspace.
 std::vector<unsigned> databases_in(std::string_view info) {
   std::vector<unsigned> databases;
@@ -203,6 +214,7 @@ runtime::Result<Topology> read_topology(Worker& worker, const ServerAccess& serv
     const runtime::Status located = locate_master(worker, server, shares_port, master);
     if (!located) return std::unexpected(located.error());
     topology.nodes.push_back(master.url);
+    add_open_slots(own_line_in(master.cluster_nodes), topology);
   }
   add_migrations(*masters, topology);
   return topology;

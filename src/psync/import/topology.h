@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "quorate/object/slot_set.h"
 #include "quorate/psync/import/import_tool.h"
 #include "quorate/runtime/error.h"
 
@@ -22,6 +23,7 @@ struct Topology {
   // The owners of all slots and the migrations under way. It is only compared for equality.
   std::string slot_state = {};
   int64_t unassigned_slots = 0;
+  object::SlotSet open_slots = {};  // Those that a master is migrating or importing.
 };
 
 // Errors: a node cannot be reached, or does not say what is needed to find all nodes.

@@ -82,11 +82,14 @@ constexpr ToolOption kToolOptions[] = {
        into.keys_per_second = static_cast<uint64_t>(number.value_or(1));
        return number.has_value();
      }},
-    {"--match", for_tools({ToolAction::restore}), "a pattern such as 'user:*'",
+    {"--match", for_tools({ToolAction::import_keys, ToolAction::compare_keys, ToolAction::restore}),
+     "a pattern such as 'user:*'",
      [](ToolArguments& into, std::string_view value) {
        into.pattern = value;
        return !value.empty();
      }},
+    {"--delete", for_tools({ToolAction::import_keys}), "",
+     [](ToolArguments& into, std::string_view) { return into.delete_extra_keys = true; }},
     {"--base-every", for_tools({ToolAction::back_up}), kNeedsDuration,
      [](ToolArguments& into, std::string_view value) {
        return set_duration(into.base_every_s, value);

@@ -71,7 +71,9 @@ runtime::Status run_copy_tool(const CommandLine& command_line) {
        {*source, source->tls ? source_tls->get() : plain},
        {*target, target->tls ? target_tls->get() : plain},
        command_line.keys_per_second,
-       &print_line},
+       &print_line,
+       command_line.pattern,
+       command_line.delete_extra_keys},
       [&](runtime::Status ended) {
         status = std::move(ended);
         loop->stop();

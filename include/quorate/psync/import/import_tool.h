@@ -29,6 +29,10 @@ struct ImportJob {
   uint64_t keys_per_second = 50'000;  // at least 1
   // Prints a line of progress or a finding.
   std::function<void(const std::string& line)> say;
+  // A glob pattern that selects the keys. If it is not empty, function libraries are left alone.
+  std::string pattern = {};
+  // An import also removes those of the selected keys of the target that the source lacks.
+  bool delete_extra_keys = false;
 };
 
 using ImportDone = std::function<void(runtime::Status)>;

@@ -99,6 +99,12 @@ DESCRIPTIONS = {
         [Backups](../operating/backups.md).""",
         "`OK` when the load has finished.",
     ),
+    "dyn.upload": Description(
+        "Stores a part of an RDB file in the data directory, for DYN.LOAD.",
+        """`--restore` sends its keys this way. The file is `upload-<id>.rdb`, and a part has at most 1 MiB. Offset 0
+        removes earlier uploads; with empty `bytes` it does nothing else. A later part must not leave a hole.""",
+        "`OK`.",
+    ),
     "dyn.members": Description(
         "Lists the members of the cluster as this node sees them.",
         """`status` is the member's stage: `joining`, `handover`, `normal`, `leaving`, `parting` or `left`. `liveness`

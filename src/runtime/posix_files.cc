@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
+#include <cstdio>
 #include <dirent.h>
 #include <fcntl.h>
 #include <filesystem>
@@ -192,7 +193,7 @@ class PosixFileSystem final : public FileSystem {
   }
 
   Status remove(const std::string& path) override {
-    if (::unlink(path.c_str()) < 0) return fail_errno(errno, "remove " + path);
+    if (std::remove(path.c_str()) < 0) return fail_errno(errno, "remove " + path);
     return {};
   }
 

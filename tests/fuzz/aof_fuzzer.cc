@@ -1,4 +1,4 @@
-// Arbitrary bytes as an append-only file, and as its manifest.
+// Arbitrary bytes as an append-only file, as its manifest, and as the index of a backup.
 //
 // Nothing may crash. What is read are whole commands, each as clients send it, in the order of the
 // file; only a last one may be cut off.
@@ -8,7 +8,9 @@
 #include <string>
 #include <string_view>
 
+#include "quorate/psync/backup/backup_index.h"
 #include "quorate/rdb/aof_file.h"
+#include "quorate/runtime/utc_time.h"
 
 #include "server/node/redis_files.h"
 #include "sim/sim_file_system.h"
@@ -41,6 +43,18 @@ void check_file(std::string_view bytes) {
   require(reader.cut_off_bytes() <= bytes.size());
 }
 
+void check_backup_index(std::string_view bytes) {
+  const auto index = BackupIndex::parse(bytes);
+  if (!index) return;
+  require(bytes.starts_with(index->first_line()) && index->whole_lines_bytes <= bytes.size());
+  for (const RestorePoint& point : index->points) require(bytes.contains(point.line()));
+}
+
+void check_time(std::string_view bytes) {
+  const auto seconds = runtime::parse_utc_time(bytes);
+  require(!seconds || runtime::parse_utc_time(runtime::format_utc_time(*seconds)) == seconds);
+}
+
 }  // namespace
 }  // namespace quorate::redis
 
@@ -48,6 +62,8 @@ void check_file(std::string_view bytes) {
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const std::string_view bytes(reinterpret_cast<const char*>(data), size);
   quorate::redis::check_file(bytes);
+  quorate::redis::check_backup_index(bytes);
+  quorate::redis::check_time(bytes);
   [[maybe_unused]] const auto manifest = quorate::server::parse_manifest(bytes);
   return 0;
 }

@@ -40,7 +40,7 @@ FOLDERS = {
         "snapshot",
         "session",
     ),
-    "psync": ("replica", "master", "import"),
+    "psync": ("replica", "master", "import", "backup"),
     "commands": ("generic", "admin"),
     "server": ("config", "process", "membership", "node"),
 }

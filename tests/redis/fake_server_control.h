@@ -115,6 +115,9 @@ class FakeServerControl final : public ServerControl {
       status ? shutdown() : refused();
     });
   }
+  runtime::Status upload_dump(uint64_t, uint64_t, const std::string&) override {
+    return runtime::fail("this server has no data directory");
+  }
   LoadingStats loading() const override { return loading_facts; }
   DumpStats dump() const override { return dump_facts; }
   bool save_dump(std::move_only_function<void(runtime::Status)> ended) override {

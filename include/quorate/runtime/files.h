@@ -53,7 +53,7 @@ class FileSystem {
  public:
   virtual ~FileSystem() = default;
   virtual Result<std::unique_ptr<File>> open(const std::string& path, OpenMode mode) = 0;
-  virtual Status remove(const std::string& path) = 0;
+  virtual Status remove(const std::string& path) = 0;  // a file or an empty directory
   // Replaces `to` if it exists, atomically.
   virtual Status rename(const std::string& from, const std::string& to) = 0;
   // Names (not paths) of the directory's entries, sorted.

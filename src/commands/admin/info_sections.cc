@@ -170,6 +170,8 @@ void write_persistence(const NodeStats& stats, InfoSection& out) {
   out.field("rdb_last_cow_size", 0);
   out.field("rdb_last_load_keys_expired", 0);
   out.field("rdb_last_load_keys_loaded", stats.keys_loading.rdb_keys);
+  out.field("backup_clients", shards.outgoing.backups);
+  out.field("backup_last_time", shards.outgoing.backup_time_ms / 1000);
   out.field("aof_enabled", 1);
   out.field("aof_rewrite_in_progress", shards.checkpoint_running ? 1 : 0);
   out.field("aof_rewrite_scheduled", 0);

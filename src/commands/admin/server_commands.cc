@@ -111,6 +111,18 @@ void accept_partial_load(CommandContext& context) {
       });
 }
 
+// Defers the reply. The returned function sends it, and may be called on any thread.
+auto reply_with_status(CommandContext& context) {
+  return [&loop = context.engine.loop(),
+          finish = std::make_shared<Finish>(context.defer())](runtime::Status status) {
+    loop.post([finish, status = std::move(status)] {
+      (*finish)([&](ReplyWriter& reply) {
+        status ? reply.ok() : reply.error("ERR " + status.error().message);
+      });
+    });
+  };
+}
+
 void dyn_load_command(CommandContext& context) {
   if (context.args.size() > 2) return accept_partial_load(context);
   const std::string_view file = context.args[1];
@@ -119,15 +131,24 @@ void dyn_load_command(CommandContext& context) {
   }
   if (context.engine.role().is_replica()) return context.reply.error(kReadOnlyReplica);
   ServerControl& control = context.engine.control();
-  control.executor().post([&control, &loop = context.engine.loop(), name = std::string(file),
-                           finish = std::make_shared<Finish>(context.defer())] {
-    control.load_dump(name, [&loop, finish](runtime::Status status) {
-      loop.post([finish, status = std::move(status)] {
-        (*finish)([&](ReplyWriter& reply) {
-          status ? reply.ok() : reply.error("ERR " + status.error().message);
-        });
-      });
-    });
+  control.executor().post([&control, name = std::string(file), done = reply_with_status(context)] {
+    control.load_dump(name, done);
+  });
+}
+
+void dyn_upload_command(CommandContext& context) {
+  constexpr size_t kPartBytesMax = size_t{1} << 20;  // The control thread writes it.
+  const int64_t id = object::parse_integer(context.args[1]).value_or(-1);
+  const int64_t offset = object::parse_integer(context.args[2]).value_or(-1);
+  if (id < 0 || offset < 0) return context.reply.error(kNotAnInteger);
+  if (context.args[3].size() > kPartBytesMax) {
+    return context.reply.error("ERR a part of an upload has at most 1 MiB");
+  }
+  if (context.engine.role().is_replica()) return context.reply.error(kReadOnlyReplica);
+  ServerControl& control = context.engine.control();
+  control.executor().post([&control, id, offset, bytes = std::string(context.args[3]),
+                           done = reply_with_status(context)] {
+    done(control.upload_dump(static_cast<uint64_t>(id), static_cast<uint64_t>(offset), bytes));
   });
 }
 
@@ -299,6 +320,10 @@ constexpr CommandSpec kServerDynamoCommands[] = {
                 "what<file:string|accept-partial(ACCEPT PARTIAL)>", "0.1.0",
                 "O(N) where N is the number of keys",
                 "Replaces all keys and functions by those of an RDB file in the data directory."),
+    CommandSpec("dyn.upload", 4, kAdmin | kNoScript | kNoMulti, {}, &dyn_upload_command,
+                "id:integer offset:integer bytes:string", "0.7.0",
+                "O(N) where N is the number of bytes",
+                "Stores a part of an RDB file in the data directory, for DYN.LOAD."),
 };
 
 }  // namespace

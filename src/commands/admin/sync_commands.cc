@@ -34,9 +34,23 @@ void acknowledge(ShardEngine& first, uint64_t client, std::string_view offset) {
   });
 }
 
+// See psync/master/restore_points.h.
+void confirm_backup(ShardEngine& first, uint64_t client, Args args) {
+  const int64_t offset = object::parse_integer(args[2]).value_or(-1);
+  const int64_t time_ms = object::parse_integer(args[3]).value_or(-1);
+  if (offset < 0 || time_ms < 0) return;
+  first.loop().post([&first, client, offset, time_ms] {
+    first.outgoing().backup_confirmed(client, static_cast<uint64_t>(offset),
+                                      static_cast<uint64_t>(time_ms));
+  });
+}
+
 void replconf_command(CommandContext& context) {
   const Args args = context.args;
   ClientState& client = *context.client;
+  if (client.replicates && args.size() == 4 && same_name(args[1], "BACKUP")) {
+    return confirm_backup(context.engine.engine(0), client.id, args);
+  }
   if (args.size() % 2 == 0) return context.reply.error(kSyntaxError);
   for (size_t i = 1; i < args.size(); i += 2) {
     const std::string_view value = args[i + 1];

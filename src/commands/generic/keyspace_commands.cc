@@ -19,6 +19,7 @@
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/listeners/key_waits.h"
 #include "quorate/dispatch/listeners/tracking_feed.h"
+#include "quorate/dispatch/routing/flush_log.h"
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/glob.h"
@@ -242,6 +243,7 @@ void flush_every_shard(ShardEngine& engine, Databases databases, const object::S
 
 // Flushes all shards or none. They are all checked first, because a flush cannot be undone.
 void flush(CommandContext& context, Databases databases) {
+  if (context.slots == nullptr) log_flush(context.engine, context.spec, context.db, context.client);
   context.engine.on_every_shard<std::string>(
       [slots = context.slots](ShardEngine& engine) { return flush_refusal(engine, slots); },
       [&engine = context.engine, databases = std::move(databases), slots = context.slots,

@@ -8,6 +8,7 @@
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/listeners/tracking_feed.h"
 #include "quorate/dispatch/routing/cluster_scan.h"
+#include "quorate/dispatch/routing/flush_log.h"
 #include "quorate/dispatch/routing/peer_requests.h"
 #include "quorate/dispatch/routing/slot_requests.h"
 
@@ -180,7 +181,9 @@ void GatheredRequest::finish(runtime::Status status) {
   std::exchange(done_, nullptr)(status, reply_);
 }
 
-void reply_from_cluster(ShardEngine& engine, const Request& request, Finish finish) {
+void reply_from_cluster(ShardEngine& engine, const Request& request, const ClientState* client,
+                        Finish finish) {
+  if (request.spec->has(command_flag::kWrite)) log_flush(engine, *request.spec, request.db, client);
   if (request.spec->gather == Gather::pages) {
     return ClusterScan::start(engine, request, std::move(finish));
   }

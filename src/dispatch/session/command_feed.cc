@@ -94,9 +94,10 @@ void CommandFeed::refused(std::string_view error) {
     text += " of the key " + quoted(command[keys[0]]);
   }
   text += " was refused: " + std::string(error);
-  if (spec == nullptr || !runs_script(*spec)) return end(runtime::fail(text));
+  const bool skipped = error.starts_with("WRONGTYPE") && source_->skips_wrong_type();
+  if (!skipped && (spec == nullptr || !runs_script(*spec))) return end(runtime::fail(text));
   spdlog::warn("{}", text);
-  source_->script_failed();
+  source_->command_failed();
 }
 
 void CommandFeed::end(runtime::Status status) {

@@ -32,8 +32,10 @@ class CommandSource {
   virtual ~CommandSource() = default;
   // Applies the next commands, which may be none.
   virtual runtime::Result<Next> next(CommandFeed& feed) = 0;
-  // A script that it applied has failed, so some of the script's writes may be missing.
-  virtual void script_failed() {}
+  // Whether a command that fails with WRONGTYPE is skipped. Otherwise it ends the feed.
+  virtual bool skips_wrong_type() const { return false; }
+  // A script has failed, so that some of its writes may be missing, or a command was skipped.
+  virtual void command_failed() {}
 };
 
 class CommandFeed final : public LocalClient {

@@ -49,7 +49,10 @@ class FileCommands final : public CommandSource {
         bytes_left_(files_.bytes()) {}
 
   runtime::Result<Next> next(CommandFeed& feed) override;
-  void script_failed() override { ++loaded_->failed_scripts; }
+  // The increments of a backup begin a little before its base, in which a key may already have
+  // another type. Redis skips such commands too.
+  bool skips_wrong_type() const override { return files_.append_only; }
+  void command_failed() override { ++loaded_->failed_commands; }
 
  private:
   const SourceFile& file() const { return files_.files[at_]; }
@@ -290,7 +293,7 @@ runtime::Status FileCommands::end_commands() {
 
 // The load has replaced all keys, so its counts replace those of the cluster.
 void save_left_out(ShardEngine& engine, const LoadedFiles& loaded, SettingsChanged done) {
-  const cluster::LeftOut counts{.commands = loaded.failed_scripts, .keys = loaded.module_keys};
+  const cluster::LeftOut counts{.commands = loaded.failed_commands, .keys = loaded.module_keys};
   if (counts == engine.cluster().view().left_out()) return done({});
   change_settings(
       engine,

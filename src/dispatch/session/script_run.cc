@@ -278,7 +278,7 @@ void ScriptRun::call_all_nodes() {
   if (is_monitored(engine_)) show_request(engine_, call, engine_.scripts().client());
   changed_ = changed_ || call.spec->may_write();
   if (call.spec->may_write()) cluster_lock_->note_change();
-  reply_from_cluster(engine_, call, defer());
+  reply_from_cluster(engine_, call, nullptr, defer());
 }
 
 void ScriptRun::finish() {
@@ -504,7 +504,7 @@ void ScriptRun::run_call(const CommandSpec& spec) {
   if (is_monitored(engine_)) show_request(engine_, request, client);
   calling_ = true;
   if (engine_.clustered() && is_gathered(spec)) {
-    reply_from_cluster(engine_, request, defer());
+    reply_from_cluster(engine_, request, nullptr, defer());
   } else {
     engine_.runner().run(request, reply_, &client, std::move(deferred));
   }

@@ -390,11 +390,13 @@ Dispatch Session::run_admitted(const Request& request) {
       return Dispatch::stop;
     if (engine_.clustered() && is_gathered(*request.spec)) [[unlikely]] {
       if (request.spec->has(command_flag::kWrite)) client_.written.note_everywhere();
-      reply_from_cluster(engine_, request, defer());
+      reply_from_cluster(engine_, request, &client_, defer());
       return Dispatch::go_on;
     }
     if (request.spec->changes_unnamed_keys()) {
-      router_.run_over_shards(request, true);
+      Request with_client = request;
+      with_client.client = &client_;
+      router_.run_over_shards(with_client, true);
     } else {
       run_here(request, replies_.tail());
     }

@@ -36,7 +36,8 @@ ShardSnapshot::ShardSnapshot(ShardEngine& engine, const SnapshotRequest& plan,
                              SnapshotParticipant::DetailsOmitted details_omitted)
     : engine_(engine),
       store_(engine.store()),
-      slots_(std::make_shared<object::SlotSet>(plan.read)),
+      slots_(std::make_shared<object::SlotSet>(plan.is_for_restore_point() ? object::SlotSet()
+                                                                           : plan.read)),
       watched_(plan.coordinated),
       for_replica_(plan.for_replica),
       details_omitted_(std::move(details_omitted)) {

@@ -33,7 +33,8 @@ namespace quorate::redis {
 class ShardSnapshot final : public std::enable_shared_from_this<ShardSnapshot>,
                             private storage::StoreSubscriber {
  public:
-  // `plan` is the request of the step `prepare`.
+  // `plan` is the request of the step `prepare`. For a restore point, it copies no key and only
+  // provides has_changed().
   ShardSnapshot(ShardEngine& engine, const SnapshotRequest& plan,
                 SnapshotParticipant::DetailsOmitted details_omitted);
   ~ShardSnapshot() override;

@@ -1,4 +1,4 @@
-#include "dispatch/snapshot/snapshot_barrier.h"
+#include "quorate/dispatch/snapshot/snapshot_barrier.h"
 
 #include <utility>
 
@@ -11,12 +11,11 @@ constexpr uint64_t kCaptureIntervalUs = 1000;
 
 }  // namespace
 
-SnapshotBarrier::SnapshotBarrier(ShardEngine& engine, DumpFor purpose, uint64_t pause_us)
-    : engine_(engine),
-      request_{.step = SnapshotRequest::Step::prepare,
-               .id = engine.random().next(),
-               .pause_us = pause_us,
-               .for_replica = purpose == DumpFor::replica} {}
+SnapshotBarrier::SnapshotBarrier(ShardEngine& engine, const SnapshotRequest& prepare,
+                                 IsUnchanged is_unchanged)
+    : engine_(engine), request_(prepare), is_unchanged_(std::move(is_unchanged)) {
+  request_.id = engine.random().next();
+}
 
 void SnapshotBarrier::pass(SnapshotParticipant::Respond passed) {
   passed_ = std::move(passed);
@@ -83,6 +82,9 @@ void SnapshotBarrier::send(const Destination& to, const SnapshotRequest& request
 
 void SnapshotBarrier::end_round() {
   SnapshotResponse worst = std::exchange(worst_, {});
+  if (captures_ != 0 && is_unchanged_ && !is_unchanged_() && !worst.is_refusal()) {
+    worst = {Kind::changed, "keys keep changing while the clients are paused"};
+  }
   const uint64_t now_us = engine_.loop().clock().monotonic_us();
   if (captures_ == 0 && !worst.is_refusal()) {
     pause_end_us_ = now_us + request_.pause_us;

@@ -74,7 +74,10 @@ void SnapshotDump::end(runtime::Status status) {
 
 void SnapshotDump::pass_barrier() {
   const uint64_t pause_us = kBarrierAttempts.at(failed_pauses_).pause_ms * 1000;
-  barrier_ = std::make_shared<SnapshotBarrier>(engine_, purpose_, pause_us);
+  barrier_ = std::make_shared<SnapshotBarrier>(
+      engine_, SnapshotRequest{.step = SnapshotRequest::Step::prepare,
+                               .pause_us = pause_us,
+                               .for_replica = purpose_ == DumpFor::replica});
   barrier_->pass([this](const SnapshotResponse& outcome) {
     if (outcome.kind != Kind::unavailable) unavailable_since_us_.reset();
     outcome.is_refusal() ? retry(outcome) : begin_file();

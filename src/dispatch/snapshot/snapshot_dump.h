@@ -13,10 +13,9 @@
 #include <memory>
 #include <optional>
 
+#include "quorate/dispatch/snapshot/snapshot_barrier.h"
 #include "quorate/rdb/rdb_file.h"
 #include "quorate/runtime/files.h"
-
-#include "dispatch/snapshot/snapshot_barrier.h"
 
 namespace quorate::redis {
 

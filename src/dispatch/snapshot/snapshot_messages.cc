@@ -24,7 +24,8 @@ std::optional<SnapshotRequest> SnapshotRequest::decode(std::string_view bytes) {
     if (!decoded) return std::nullopt;
     *slots = *decoded;
   }
-  const bool valid = request.step <= Step::end && request.pause_us <= kSnapshotPauseMaxUs;
+  const bool valid =
+      request.step <= Step::prepare_restore_point && request.pause_us <= kSnapshotPauseMaxUs;
   return valid && in.finished() ? std::optional(request) : std::nullopt;
 }
 

@@ -66,7 +66,8 @@ void SnapshotParticipant::call(const object::NodeId& node, const SnapshotRequest
 void SnapshotParticipant::handle(const std::optional<object::NodeId>& from,
                                  const SnapshotRequest& request, Respond respond) {
   using Step = SnapshotRequest::Step;
-  if (request.step != Step::prepare && !parts_.contains(request.id)) {
+  const bool prepares = request.step == Step::prepare || request.is_for_restore_point();
+  if (!prepares && !parts_.contains(request.id)) {
     return respond({Kind::unavailable, "a node has lost its part of the snapshot"});
   }
   Part& part = parts_[request.id];
@@ -74,6 +75,7 @@ void SnapshotParticipant::handle(const std::optional<object::NodeId>& from,
       engine_.loop().start_timer(kSnapshotLeaseUs, 0, [this, id = request.id] { end(id); });
   switch (request.step) {
     case Step::prepare:
+    case Step::prepare_restore_point:
       part.plan = request;
       part.from = from;
       return respond(check_ready(part));
@@ -104,10 +106,14 @@ SnapshotResponse SnapshotParticipant::check_ready(const Part& part) {
       (engine_.clustered() && engine_.participant().has_unprepared_changes())) {
     return {Kind::busy, "a large key is being moved or restored"};
   }
+  if (stream_lag(part) == StreamLag::large) {
+    return {Kind::busy, "the stream has yet to get a large key or many changes"};
+  }
   if (!engine_.clustered()) return {};
   coordinator::ShardCluster& cluster = *engine_.shard_cluster();
-  // A node without a quorum may still feed its replicas.
-  const coordinator::QuorumChoice quorums{.read = static_cast<uint8_t>(plan.for_replica ? 1 : 0)};
+  // A node without a quorum may still feed its replicas, but it may lack acknowledged writes.
+  const bool needs_quorum = !plan.for_replica || plan.is_for_restore_point();
+  const coordinator::QuorumChoice quorums{.read = static_cast<uint8_t>(needs_quorum ? 0 : 1)};
   if (const auto all = cluster.admission().has_all_keys(plan.coordinated, quorums); !all) {
     const std::string& reason = all.error().message;
     return {is_unsettled(reason) ? Kind::busy : Kind::unavailable, reason};
@@ -129,6 +135,13 @@ bool SnapshotParticipant::has_complete_copies(const Part& part) {
     moving = moving || std::ranges::count(view.preference_list(slot), view.self()) == 0;
   });
   return !moving && !cluster.catch_up().behind();
+}
+
+// Another node feeds the stream only with the slots that the requesting node does not store.
+StreamLag SnapshotParticipant::stream_lag(const Part& part) {
+  const bool feeds_stream =
+      part.plan.is_for_restore_point() && !(part.from && part.plan.read.empty());
+  return feeds_stream ? flush_stream_(part.from) : StreamLag::none;
 }
 
 // Whether no transaction can be half applied as far as this shard knows. A file for a replica is
@@ -155,7 +168,8 @@ SnapshotResponse SnapshotParticipant::capture(Part& part) {
   }
   if (part.snapshot != nullptr &&
       (!part.snapshot->has_changed() || runtime::mutant(runtime::Mutant::snapshot_unvalidated))) {
-    return {};
+    if (stream_lag(part) == StreamLag::none) return {};
+    return {Kind::changed, "the stream does not get all changes while the clients are paused"};
   }
   part.snapshot = std::make_shared<ShardSnapshot>(engine_, part.plan, details_omitted_);
   return {Kind::changed, "keys keep changing while the clients are paused"};

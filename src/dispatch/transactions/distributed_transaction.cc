@@ -304,7 +304,7 @@ void DistributedTransaction::run_at_origin() {
   };
   if (origin_.clustered() && is_gathered(*command.spec)) {
     if (command.spec->may_write()) cluster_lock_->note_change();
-    return reply_from_cluster(origin_, command, finish);
+    return reply_from_cluster(origin_, command, command.client, finish);
   }
   bool deferred = false;
   origin_.runner().run(command, *reply, command.client, [finish, &deferred] {

@@ -74,7 +74,7 @@ runtime::Result<std::unique_ptr<PipelineReplies>> RemoteServer::execute_here(
     if (status) status = exchange(worker, pipeline);
     if (status) return std::move(replies_);
     drop();
-    if (refused_ || !reached_ || attempt_number == kAttemptsMax) {
+    if (refused_ || !reached_ || attempt_number >= options_.attempts) {
       return runtime::fail(url_.address() + ": " + status.error().message);
     }
     worker.sleep(kRetryDelayUs);
@@ -112,6 +112,7 @@ runtime::Status RemoteServer::log_in(Worker& worker) {
     // Like redis-cli, this goes on if the server needs no password.
     if (!is_error(reply) || reply.contains("without any password configured")) continue;
     const std::string_view reason = reason_of(reply);
+    if (options_.accepts_loading && reason.starts_with("LOADING")) continue;
     refused_ = !reason.starts_with("LOADING") && !reason.starts_with("BUSY");
     return runtime::fail(std::string(reason));
   }
@@ -128,7 +129,8 @@ runtime::Status RemoteServer::exchange(Worker& worker, const Pipeline& pipeline)
   if (!unsent_.empty()) stream_->write(unsent_);
   bool late = false;
   uint64_t bytes_before = received_bytes_;
-  const auto timer = worker.loop().start_timer(kResponseTimeoutUs, kResponseTimeoutUs, [&] {
+  const uint64_t timeout_us = options_.response_timeout_us;
+  const auto timer = worker.loop().start_timer(timeout_us, timeout_us, [&] {
     late = std::exchange(bytes_before, received_bytes_) == received_bytes_;
     if (late) worker.wake();
   });

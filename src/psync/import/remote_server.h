@@ -61,6 +61,12 @@ ServerUrl url_of_node(const ServerUrl& sender, std::string_view address);
 
 class RemoteServer final : private runtime::StreamHandler {
  public:
+  struct Options {
+    uint64_t response_timeout_us = 60'000'000;  // the longest time without a byte of the replies
+    unsigned attempts = 30;                     // how often commands are sent at most
+    bool accepts_loading = false;  // The connection is used even while the server replies -LOADING.
+  };
+
   // `nodes` are those of its cluster, for redirections that name no host. REQUIRES: the connector
   // and the nodes outlive it.
   RemoteServer(runtime::Connector& connector, ServerUrl url, std::span<const ServerUrl> nodes = {})
@@ -69,6 +75,8 @@ class RemoteServer final : private runtime::StreamHandler {
   RemoteServer(const RemoteServer&) = delete;
   RemoteServer& operator=(const RemoteServer&) = delete;
 
+  void set_options(const Options& options) { options_ = options; }
+  bool has_refused_login() const { return refused_; }
   const ServerUrl& url() const { return url_; }
   uint64_t received_bytes() const { return received_bytes_; }
   // Returns the error for a refusal or a malformed reply.
@@ -86,9 +94,7 @@ class RemoteServer final : private runtime::StreamHandler {
   }
 
  private:
-  static constexpr uint64_t kConnectUs = 5'000'000, kResponseTimeoutUs = 60'000'000,
-                            kRetryDelayUs = 1'000'000;
-  static constexpr unsigned kAttemptsMax = 30;
+  static constexpr uint64_t kConnectUs = 5'000'000, kRetryDelayUs = 1'000'000;
   static constexpr size_t kReadBytes = size_t{64} << 10;
 
   // StreamHandler
@@ -110,6 +116,7 @@ class RemoteServer final : private runtime::StreamHandler {
   runtime::Connector& connector_;
   const ServerUrl url_;
   const std::span<const ServerUrl> nodes_;
+  Options options_;
   Worker* worker_ = nullptr;  // The worker that waits for replies.
   std::unique_ptr<runtime::Stream> stream_;
   std::string close_reason_;

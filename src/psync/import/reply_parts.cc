@@ -1,6 +1,7 @@
 #include "quorate/psync/import/reply_parts.h"
 
 #include <cstddef>
+#include <string>
 
 #include "quorate/object/counter.h"
 #include "quorate/protocol/resp/reply_reader.h"
@@ -27,6 +28,13 @@ std::string_view text_in_reply(std::string_view reply) {
 std::optional<int64_t> integer_in_reply(std::string_view reply) {
   if (!reply.starts_with(':')) return std::nullopt;
   return object::parse_integer(reply.substr(1, reply.find('\r') - 1));
+}
+
+std::string_view info_field(std::string_view reply, std::string_view name) {
+  const size_t at = reply.find("\n" + std::string(name) + ":");
+  if (at == std::string_view::npos) return {};
+  reply.remove_prefix(at + name.size() + 2);
+  return reply.substr(0, reply.find('\r'));
 }
 
 std::string_view field_in_reply(std::string_view reply, std::string_view name) {

@@ -130,6 +130,12 @@ void ChangeFeeds::will_write(storage::RecordType type, const object::Key& key,
   for (ShardChanges* const each : changes_) each->on_write(type, key, element);
 }
 
+StreamLag ChangeFeeds::flush(const std::optional<object::NodeId>& node) {
+  if (!node) return sources == nullptr ? StreamLag::large : sources->flush();
+  const auto at = subscribers_.find(*node);
+  return at == subscribers_.end() ? StreamLag::large : at->second.changes->flush();
+}
+
 // ---- subscribers on other nodes
 
 void ChangeFeeds::serve(cluster::PeerCalls& calls) {

@@ -1,5 +1,6 @@
 #include "quorate/psync/master/change_sources.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "quorate/dispatch/engine/shard_engine.h"
@@ -30,6 +31,7 @@ class ChangeSources::Remote {
   }
 
   void poll() {
+    requests_keys_ = next_.slots || !next_.all.empty();
     engine_.shard_cluster()->calls().call(
         source_.node, cluster::PeerService::change_feed, next_.encode(),
         cluster::CallTimeout::while_healthy(kPollTimeoutUs),
@@ -45,6 +47,8 @@ class ChangeSources::Remote {
   }
   void pause_pieces(bool paused) { next_.pieces_paused = paused && can_pause_; }
   void note_all(uint16_t db) { next_.all.push_back(db); }
+  // Whether the other node knows of all keys that it must send.
+  bool is_informed() const { return !requests_keys_ && next_.all.empty(); }
 
  private:
   void on_response(const cluster::PeerCalls::Response& bytes) {
@@ -67,6 +71,7 @@ class ChangeSources::Remote {
   const RemoteSlots source_;
   const Deliver deliver_;
   ChangesRequest next_;
+  bool requests_keys_ = false;  // The last request has named slots or databases.
   bool can_pause_ = false;
   runtime::Task begun_;
   std::shared_ptr<Remote*> alive_ = std::make_shared<Remote*>(this);
@@ -74,7 +79,7 @@ class ChangeSources::Remote {
 
 ChangeSources::ChangeSources(ShardEngine& engine, uint64_t number,
                              const std::vector<RemoteSlots>& remote_slots, const Send& send)
-    : number_(number) {
+    : number_(number), catch_up_(engine) {
   object::SlotSet own = object::SlotSet::all();
   for (const RemoteSlots& of : remote_slots) {
     own.remove(of.slots);
@@ -113,6 +118,13 @@ void ChangeSources::end_full_sync() {
 void ChangeSources::pause_pieces(bool paused) {
   own_->pause_pieces(paused);
   for (const auto& each : remote_) each->pause_pieces(paused);
+}
+
+StreamLag ChangeSources::flush() {
+  catch_up_.check_members();
+  const auto is_informed = [](const auto& each) { return each->is_informed(); };
+  if (catch_up_.is_running() || !std::ranges::all_of(remote_, is_informed)) return StreamLag::large;
+  return own_->flush();
 }
 
 bool ChangeSources::note_all(uint16_t db) {

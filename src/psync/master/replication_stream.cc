@@ -29,7 +29,13 @@ constexpr std::string_view kOutOfReach =
 }  // namespace
 
 ReplicationStream::ReplicationStream(ShardEngine& engine)
-    : engine_(engine), replicas_(engine, backlog_, [this] { pace_pieces(); }) {
+    : engine_(engine),
+      replicas_(engine, backlog_, [this] { pace_pieces(); }),
+      restore_points_(engine, {[this] {
+                                 return RestorePoints::StreamState{backlog_.end(), writing_rdb_,
+                                                                   !flushed_.empty()};
+                               },
+                               [this](const RestorePointMark& mark) { append(mark); }}) {
   id_ = engine.control().info().run_id;
 }
 
@@ -77,6 +83,16 @@ void ReplicationStream::join(NewReplica replica) {
   if (!writing_rdb_) begin_full_sync();
 }
 
+void ReplicationStream::left(uint64_t client) {
+  replicas_.left(client);
+  restore_points_.left(client);
+}
+
+void ReplicationStream::backup_confirmed(uint64_t client, uint64_t offset, uint64_t time_ms) {
+  if (!replicas_.contains(client)) return;
+  restore_points_.confirmed(client, std::min(offset, backlog_.end()), time_ms);
+}
+
 void ReplicationStream::start() {
   running_ = true;
   ++number_;
@@ -108,6 +124,7 @@ void ReplicationStream::end() {
   if (!running_) return;
   running_ = writing_rdb_ = pieces_paused_ = false;
   replicas_.close_all();
+  restore_points_.clear();
   waiting_.clear();
   syncing_.clear();
   flushed_.clear();
@@ -228,6 +245,11 @@ void ReplicationStream::append(std::initializer_list<std::string_view> command) 
   backlog_.append(bytes);
 }
 
+void ReplicationStream::append(const RestorePointMark& mark) {
+  append({"PING", mark.argument()});
+  send_and_trim();
+}
+
 void ReplicationStream::select(uint16_t db) {
   const uint16_t shown = databases_.shown(db);
   if (std::exchange(selected_, shown) != shown) append({"SELECT", std::to_string(shown)});
@@ -307,7 +329,8 @@ void ReplicationStream::append_flushes() {
 void ReplicationStream::send_and_trim() {
   replicas_.send_appended();
   const uint64_t kept = std::min(backlog_.end(), engine_.settings().replication_backlog_bytes);
-  backlog_.discard_before(std::min(backlog_.end() - kept, replicas_.first_needed()));
+  backlog_.discard_before(
+      std::min({backlog_.end() - kept, replicas_.first_needed(), restore_points_.first_needed()}));
   pace_pieces();
 }
 
@@ -329,6 +352,7 @@ void ReplicationStream::pace_pieces() {
 void ReplicationStream::each_second() {
   ++seconds_;
   replicas_.each_second();
+  restore_points_.each_second();
   if (!replicas_.empty()) last_replica_s_ = seconds_;
   if (seconds_ - last_replica_s_ > kBacklogTtlS) return end();
   if (seconds_ % kPingS == 0 && !replicas_.empty()) append({"PING"});
@@ -343,6 +367,8 @@ ReplicationStreamStats ReplicationStream::stats() const {
           .copies = full_syncs_,
           .partial_syncs = partial_syncs_,
           .refused_partial_syncs = refused_partial_syncs_,
+          .backups = restore_points_.connected_backups(),
+          .backup_time_ms = restore_points_.last_stored_ms(),
           .readers = replicas_.stats()};
 }
 

@@ -23,6 +23,7 @@ constexpr uint64_t kBatchDelayUs = 1000;
 constexpr size_t kBatchBytesMax = size_t{1} << 20;
 // A list or stream above this size is not sent until the RDB file for a replica is complete.
 constexpr size_t kSmallBytesMax = size_t{64} << 10;
+constexpr size_t kSmallLagKeysMax = 16'384;
 constexpr size_t kDbBytes = 2;
 
 void write_id(const object::Key& key, std::string& id) {
@@ -181,6 +182,14 @@ void ShardChanges::schedule_send() {
 void ShardChanges::acknowledge_batch() {
   sending_ = false;
   if (!order_.empty() || !flushed_.empty() || lost_ || has_piece_to_send()) schedule_send();
+}
+
+StreamLag ShardChanges::flush() {
+  const auto has_large_key = [this] { return transfer_ || !postponed_.empty(); };
+  if (has_large_key() || order_.size() > kSmallLagKeysMax) return StreamLag::large;
+  send();
+  if (has_large_key()) return StreamLag::large;
+  return sending_ || !changes_.empty() ? StreamLag::small : StreamLag::none;
 }
 
 void ShardChanges::send() {

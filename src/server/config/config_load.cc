@@ -318,6 +318,8 @@ std::string command_line_help() {
        quorate-server -h or --help
        quorate-server --import redis://old:6379 (copy all keys to the running server)
        quorate-server --compare redis://old:6379 (name the keys that differ)
+       quorate-server --backup redis://host:6379 FOLDER [--keep 7d] [--base-every 1d]
+       quorate-server --restore FOLDER redis://host:6379 [--until TIME] [--match PATTERN]
 
 Options that most people need:
        --port 6379                     where clients connect

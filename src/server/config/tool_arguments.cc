@@ -88,7 +88,7 @@ constexpr ToolOption kToolOptions[] = {
        into.pattern = value;
        return !value.empty();
      }},
-    {"--delete", for_tools({ToolAction::import_keys}), "",
+    {"--delete", for_tools({ToolAction::import_keys, ToolAction::restore}), "",
      [](ToolArguments& into, std::string_view) { return into.delete_extra_keys = true; }},
     {"--base-every", for_tools({ToolAction::back_up}), kNeedsDuration,
      [](ToolArguments& into, std::string_view value) {

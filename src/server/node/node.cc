@@ -12,6 +12,7 @@
 #include "quorate/storage/store/cache_budget.h"
 
 #include "server/config/access.h"
+#include "server/node/dump_upload.h"
 #include "server/node/node_impl.h"
 #include "server/node/settings_of.h"
 
@@ -308,6 +309,11 @@ void NodeImpl::load_dump(const std::string& name,
                         loading_.end();
                         ended(std::move(status));
                       });
+}
+
+runtime::Status NodeImpl::upload_dump(uint64_t id, uint64_t offset, const std::string& bytes) {
+  if (loading().began_ms != 0) return runtime::fail("Keys are being loaded already");
+  return write_upload(*files_, data_.path(), id, offset, bytes);
 }
 
 // A member of a cluster does not save, because the other nodes have the keys and keep changing

@@ -61,6 +61,9 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
 
   runtime::Status open();
   bool run() override;
+  void request_stop() override {
+    loop_->post([this] { stop(); });
+  }
 
   // redis::ServerControl
   runtime::Executor& executor() override { return *loop_; }
@@ -86,6 +89,7 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   }
   void load_dump(const std::string& name,
                  std::move_only_function<void(runtime::Status)> ended) override;
+  runtime::Status upload_dump(uint64_t id, uint64_t offset, const std::string& bytes) override;
   void connection_closed() override {
     clients_.count_closed();
     drain_.connection_closed();

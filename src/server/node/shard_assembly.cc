@@ -65,7 +65,8 @@ ShardAssembly::ShardAssembly(redis::ShardEngine::Parts parts, unsigned shard,
   make_service(
       snapshots_, services.snapshots, engine_,
       [this](bool paused) { sessions_->pause().set_by_snapshot(paused); },
-      [this](const object::Key& key) { change_feeds_->note_details(key); });
+      [this](const object::Key& key) { change_feeds_->note_details(key); },
+      [this](const auto& node) { return change_feeds_->flush(node); });
 
   apply_key_event_classes();
   times_->apply(engine_.settings());
@@ -110,7 +111,7 @@ void ShardAssembly::set_cluster(std::shared_ptr<const redis::ClusterReplies> clu
   apply_users(&view, was_alone && !view.alone());
   if (outgoing_ != nullptr) outgoing_->cluster_changed();
   // This is posted because the ShardCluster gets the view only after this call.
-  if (engine_.shard_cluster() != nullptr) engine_.loop().post([this] { reroute_waits(); });
+  if (engine_.shard_cluster() != nullptr) engine_.loop().post([this] { follow_view(); });
 }
 
 void ShardAssembly::apply(const redis::EngineSettings& settings) {
@@ -147,13 +148,15 @@ void ShardAssembly::apply_databases(const cluster::DatabaseMap& databases) {
   for (const auto& [id, session] : *sessions_) session->swap_databases(move);
 }
 
-// Moves every wait for a key to the node that coordinates the key under the new view.
-void ShardAssembly::reroute_waits() {
+// Moves every wait for a key to the node that coordinates the key under the new view, and updates
+// the other services that depend on the shard's cluster.
+void ShardAssembly::follow_view() {
   const auto& view = engine_.shard_cluster()->view();
   if (view == nullptr) return;  // The node is still starting.
   participant_->check_branches();
   peer_key_waits_->follow(*view);
   sessions_->reroute_blocking_pops();
+  if (change_feeds_->sources != nullptr) change_feeds_->sources->cluster_changed();
 }
 
 // ---- turns

@@ -33,7 +33,7 @@ struct Request {
   RemoteKeys* remote_keys = nullptr;       // CommandContext::remote_keys
   bool may_exceed_memory = false;          // as a script with allow-oom, or after its first write
   bool by_internal_client = false;         // ClientState::is_internal
-  ClientState* client = nullptr;           // for EXEC: the client whose transaction it runs
+  ClientState* client = nullptr;           // the sender of an EXEC or of a flush
   // This is set for a command in a transaction that already has its locks. In a cluster it points
   // to that ClusterLock; on a single node the transaction has locked all slots.
   const std::shared_ptr<ClusterLock>* cluster_lock = nullptr;

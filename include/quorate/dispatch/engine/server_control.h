@@ -105,6 +105,8 @@ class ServerControl {
   // `ended` on the control thread. After an error nothing has changed, unless the error says so.
   virtual void load_dump(const std::string& name,
                          std::move_only_function<void(runtime::Status)> ended) = 0;
+  // Stores a part of the RDB file upload-<id>.rdb in the data directory, for a later load_dump().
+  virtual runtime::Status upload_dump(uint64_t id, uint64_t offset, const std::string& bytes) = 0;
   // Reports that a client's connection has closed.
   virtual void connection_closed() = 0;
 };

@@ -93,7 +93,9 @@ inline bool is_about_own_keys(const ShardEngine& engine, const Request& request)
   return engine.settings().redirects && request.db == 0 && !request.spec->may_write() &&
          !request.by_internal_client;
 }
-// Runs the request on all nodes and replies with the merged result. REQUIRES: is_gathered().
-void reply_from_cluster(ShardEngine& engine, const Request& request, Finish finish);
+// Runs the request on all nodes and replies with the merged result. `client` is null in a
+// script. REQUIRES: is_gathered().
+void reply_from_cluster(ShardEngine& engine, const Request& request, const ClientState* client,
+                        Finish finish);
 
 }  // namespace quorate::redis

@@ -43,7 +43,7 @@ struct LoadedFiles {
   uint64_t keys = 0;         // from a dump, or from the RDB preamble of an AOF
   uint64_t commands = 0;     // applied
   uint64_t module_keys = 0;  // skipped, because their types are not supported
-  uint64_t failed_scripts = 0;
+  uint64_t failed_commands = 0;
 };
 
 // Returns the creation time that the dump states, if it has one.

@@ -27,15 +27,19 @@ struct SnapshotRequest {
     resume,   // End the pause. This step is repeated to renew the lease.
     read,     // Return the next part of the RDB file.
     end,
+    // Like `prepare`, for a restore point in the requesting node's replication stream. No key is
+    // read. Release 0.6.0 responds with Kind::failed.
+    prepare_restore_point,
   };
   Step step = Step::end;
   uint64_t id = 0;
-  // Only `prepare` uses the other fields.
+  // Only the two steps that prepare use the other fields.
   uint64_t pause_us = 0;     // The pause ends by itself after this time.
   bool for_replica = false;  // See DumpFor.
   // The slots that the receiving node must coordinate, and those whose keys it must return.
   object::SlotSet coordinated = {}, read = {};
 
+  bool is_for_restore_point() const { return step == Step::prepare_restore_point; }
   std::string encode() const;
   static std::optional<SnapshotRequest> decode(std::string_view bytes);
 };

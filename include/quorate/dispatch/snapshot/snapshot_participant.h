@@ -23,6 +23,13 @@ namespace quorate::redis {
 class ShardEngine;
 class ShardSnapshot;
 
+// How much of a shard's changes a replication stream has yet to get.
+enum class StreamLag : uint8_t {
+  none,
+  small,  // They can be sent while the clients are paused.
+  large,
+};
+
 class SnapshotParticipant {
  public:
   using Respond = std::move_only_function<void(SnapshotResponse)>;
@@ -30,12 +37,16 @@ class SnapshotParticipant {
   using PauseClients = std::function<void(bool paused)>;
   // Receives each key of which a file for a replica omits details (RdbOps::rdb9_encoding).
   using DetailsOmitted = std::function<void(const object::Key&)>;
+  // Sends the shard's changes to the replication stream of that node, or else of this one, without
+  // the usual delay. Returns what has not arrived there yet.
+  using FlushStream = std::function<StreamLag(const std::optional<object::NodeId>& node)>;
 
   SnapshotParticipant(ShardEngine& engine, PauseClients pause_clients,
-                      DetailsOmitted details_omitted)
+                      DetailsOmitted details_omitted, FlushStream flush_stream)
       : engine_(engine),
         pause_clients_(std::move(pause_clients)),
-        details_omitted_(std::move(details_omitted)) {}
+        details_omitted_(std::move(details_omitted)),
+        flush_stream_(std::move(flush_stream)) {}
 
   // Serves the requests of other nodes. REQUIRES: `calls` outlives this object.
   void serve(cluster::PeerCalls& calls);
@@ -59,6 +70,7 @@ class SnapshotParticipant {
               Respond respond);
   SnapshotResponse check_ready(const Part& part);
   bool has_complete_copies(const Part& part);
+  StreamLag stream_lag(const Part& part);
   bool is_quiescent(const Part& part);
   SnapshotResponse capture(Part& part);
   void set_paused(Part& part, bool paused);
@@ -67,6 +79,7 @@ class SnapshotParticipant {
   ShardEngine& engine_;
   const PauseClients pause_clients_;
   const DetailsOmitted details_omitted_;
+  const FlushStream flush_stream_;
   std::map<uint64_t, Part> parts_;  // by SnapshotRequest::id
 };
 

@@ -23,6 +23,9 @@ std::string_view text_in_reply(std::string_view reply);
 
 std::optional<int64_t> integer_in_reply(std::string_view reply);
 
+// The value of a field in the reply to INFO.
+std::string_view info_field(std::string_view reply, std::string_view name);
+
 // The reply that follows `name` in an array of names and values.
 std::string_view field_in_reply(std::string_view reply, std::string_view name);
 

@@ -67,6 +67,8 @@ class ChangeFeeds final : private storage::StoreSubscriber {
   void note_details(const object::Key& key) {
     for (ShardChanges* const each : changes_) each->note_details(key);
   }
+  // See SnapshotParticipant::FlushStream.
+  StreamLag flush(const std::optional<object::NodeId>& node);
 
   // The sources of this node's replication stream. It is null while that stream is not running.
   std::unique_ptr<ChangeSources> sources;

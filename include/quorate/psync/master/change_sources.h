@@ -13,6 +13,7 @@
 
 #include "quorate/cluster/node_id.h"
 #include "quorate/psync/master/change_feeds.h"
+#include "quorate/psync/master/failover_catch_up.h"
 #include "quorate/psync/master/shard_changes.h"
 #include "quorate/runtime/executor.h"
 
@@ -43,11 +44,16 @@ class ChangeSources {
   void end_full_sync();
   void pause_pieces(bool paused);
   bool note_all(uint16_t db);
+  // Called when the shard's cluster has a new view.
+  void cluster_changed() { catch_up_.check_members(); }
+  // See ShardChanges::flush(). What other nodes have yet to send is not included.
+  StreamLag flush();
 
  private:
   class Remote;
 
   const uint64_t number_;
+  FailoverCatchUp catch_up_;
   std::unique_ptr<ShardChanges> own_;
   std::vector<std::unique_ptr<Remote>> remote_;
   runtime::Task begun_;

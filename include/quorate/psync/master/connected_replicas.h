@@ -62,6 +62,7 @@ class ConnectedReplicas {
       : engine_(engine), backlog_(backlog), advanced_(std::move(advanced)) {}
 
   bool empty() const { return replicas_.empty(); }
+  bool contains(uint64_t client) const { return replicas_.contains(client); }
   // Registers a replica. It gets only keepalive newlines until send_rdb() or send_stream().
   void add(const NewReplica& replica);
   void left(uint64_t client) { replicas_.erase(client); }

@@ -29,6 +29,7 @@
 #include "quorate/psync/master/change_sources.h"
 #include "quorate/psync/master/connected_replicas.h"
 #include "quorate/psync/master/replication_backlog.h"
+#include "quorate/psync/master/restore_points.h"
 
 namespace quorate::redis {
 
@@ -38,8 +39,10 @@ class ReplicationStream {
 
   // Serves SYNC or PSYNC with a partial resynchronisation if possible, or else with a full one.
   void join(NewReplica replica);
-  void left(uint64_t client) { replicas_.left(client); }
+  void left(uint64_t client);
   void acknowledged(uint64_t client, uint64_t offset) { replicas_.acknowledged(client, offset); }
+  // See restore_points.h.
+  void backup_confirmed(uint64_t client, uint64_t offset, uint64_t time_ms);
   // Called when the engine has a new view of the cluster.
   void cluster_changed();
   ReplicationStreamStats stats() const;
@@ -58,6 +61,7 @@ class ReplicationStream {
   void on_batch(unsigned shard, size_t source, const ShardChanges::Batch& batch);
   void append(const ShardChanges::Batch& batch);
   void append(std::initializer_list<std::string_view> command);
+  void append(const RestorePointMark& mark);
   void select(uint16_t db);
   void append_swaps();
   void append_functions();
@@ -70,6 +74,7 @@ class ReplicationStream {
   ShardEngine& engine_;
   ReplicationBacklog backlog_;
   ConnectedReplicas replicas_;
+  RestorePoints restore_points_;
   std::string id_;       // the replication ID
   uint64_t number_ = 0;  // Counts the streams, so that batches of an earlier one are ignored.
   bool running_ = false;

@@ -32,6 +32,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "quorate/dispatch/snapshot/snapshot_participant.h"
 #include "quorate/object/key.h"
 #include "quorate/object/slot_set.h"
 #include "quorate/psync/master/key_commands.h"
@@ -66,6 +67,8 @@ class ShardChanges {
   void on_write(storage::RecordType type, const object::Key& key, std::string_view element);
   // Confirms that the last batch was consumed, so that the next one may be sent.
   void acknowledge_batch();
+  // Sends the next batch now if possible. Returns how much has not been acknowledged.
+  StreamLag flush();
 
   bool copying() const { return copying_; }
   void begin_full_sync();

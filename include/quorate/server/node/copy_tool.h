@@ -1,5 +1,5 @@
-// The entry point of `quorate-server --import` and `--compare`, which act as a client of another
-// server and of a running Quorate. Thread: the caller's, which is blocked until the end.
+// The entry point of the tools of quorate-server, such as --import and --backup, which act as
+// clients of running servers. Thread: the caller's, which is blocked until the end.
 #pragma once
 
 #include "quorate/runtime/error.h"
@@ -7,7 +7,7 @@
 
 namespace quorate::server {
 
-// Prints its progress on standard output. REQUIRES: the action is one of those two.
+// Prints its progress on standard output. REQUIRES: the action is that of a tool.
 [[nodiscard]] runtime::Status run_copy_tool(const CommandLine& command_line);
 
 }  // namespace quorate::server

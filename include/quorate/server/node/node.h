@@ -34,6 +34,8 @@ class Node {
   virtual ~Node() = default;
   // Serves until the node is told to stop. Returns false if the stop was not a clean one.
   virtual bool run() = 0;
+  // Tells the node to stop. Thread: any.
+  virtual void request_stop() = 0;
 };
 
 }  // namespace quorate::server

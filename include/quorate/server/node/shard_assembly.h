@@ -42,7 +42,7 @@ class ShardAssembly final : private redis::CommandRunner::Notifier {
   // `reauthenticate` is for the users of a cluster that the node has only just joined.
   void apply_users(const cluster::ClusterView* view, bool reauthenticate);
   void apply_databases(const cluster::DatabaseMap& databases);
-  void reroute_waits();
+  void follow_view();
 
   // A member may use those before it in its destructor.
   redis::ShardEngine engine_;

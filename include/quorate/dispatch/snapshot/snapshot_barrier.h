@@ -4,11 +4,12 @@
 // It repeats the step `capture` until, in one round, every shard confirms that it is quiescent and
 // that none of its keys has changed since its snapshot began. Between the last two rounds, all
 // snapshots then equalled the live data. Pausing the clients only makes such a round likely, so a
-// pause that ends early never causes a wrong result. Thread: the shard that writes the dump.
+// pause that ends early never causes a wrong result. Thread: the caller's shard.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <vector>
 
@@ -19,7 +20,13 @@ namespace quorate::redis {
 
 class SnapshotBarrier : public std::enable_shared_from_this<SnapshotBarrier> {
  public:
-  SnapshotBarrier(ShardEngine& engine, DumpFor purpose, uint64_t pause_us);
+  // The caller's own part of the validation. It is called after every round of `capture`, and
+  // returns whether nothing has changed since its previous call.
+  using IsUnchanged = std::function<bool()>;
+
+  // `prepare` is the first request, without an id and without slots.
+  SnapshotBarrier(ShardEngine& engine, const SnapshotRequest& prepare,
+                  IsUnchanged is_unchanged = nullptr);
 
   // Calls `passed` with Kind::done or with the most severe refusal, unless this object is destroyed
   // first. The caller must then send `resume` or `end` to all shards.
@@ -40,7 +47,8 @@ class SnapshotBarrier : public std::enable_shared_from_this<SnapshotBarrier> {
   void end_round();
 
   ShardEngine& engine_;
-  const SnapshotRequest request_;  // for `prepare`, without slots
+  SnapshotRequest request_;  // for `prepare`, without slots
+  const IsUnchanged is_unchanged_;
   SnapshotParticipant::Respond passed_;
   std::vector<Destination> shards_;
   size_t pending_ = 0;

@@ -1,0 +1,41 @@
+// FailoverCatchUp completes this node's own copies after another member has failed, because the
+// replication stream is produced from these copies.
+//
+// A write that the failed coordinator has committed may be on one other replica and not here.
+// Quorum reads find it there, so anti-entropy would wait until that member returns. This class
+// pulls the member's slots from their healthy replicas at once. Thread: the shard's.
+#pragma once
+
+#include <cstddef>
+#include <memory>
+#include <vector>
+
+#include "quorate/cluster/node_id.h"
+
+namespace quorate::redis {
+
+class ShardEngine;
+
+class FailoverCatchUp {
+ public:
+  explicit FailoverCatchUp(ShardEngine& engine) : engine_(engine) { check_members(); }
+
+  // Starts to pull if a member has failed since the last call.
+  void check_members();
+  bool is_running() const { return round_ != nullptr; }
+
+ private:
+  struct Round {
+    size_t pulls = 1;  // unfinished ones, and one while they are being started
+    bool failed = false;
+  };
+
+  void start();
+  void pulled();
+
+  ShardEngine& engine_;
+  std::vector<object::NodeId> failed_;
+  std::shared_ptr<Round> round_;  // Callbacks hold a weak pointer to it.
+};
+
+}  // namespace quorate::redis

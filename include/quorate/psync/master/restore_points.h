@@ -1,0 +1,93 @@
+// RestorePoints marks, once a second, a position of the replication stream at which a replica has
+// exactly the keys that the cluster had at one instant. A continuous backup can be restored to
+// these positions (docs/internals/snapshots.md, "Restore points").
+//
+// It passes the barrier of a snapshot, in which every shard also confirms that the stream has all
+// its changes, and appends the mark before any further change. It works only for backups, which
+// announce themselves and confirm what they have stored with
+//
+//   REPLCONF BACKUP <offset> <Unix ms of the last stored restore point, or 0>
+//
+// A backup that has disconnected still counts for a while, so that it can resume without a gap.
+// Thread: that of shard 0.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "quorate/dispatch/snapshot/snapshot_barrier.h"
+#include "quorate/protocol/resp/request_parser.h"
+
+namespace quorate::redis {
+
+// The mark is a PING with an argument, which every replica ignores.
+struct RestorePointMark {
+  uint64_t time_ms = 0;
+  // An RDB file was being written. That file may be newer than this mark.
+  bool during_full_sync = false;
+
+  std::string argument() const;
+  // Returns nothing if the command is no mark.
+  static std::optional<RestorePointMark> of(Args command);
+};
+
+class RestorePoints {
+ public:
+  struct StreamState {
+    uint64_t offset = 0;
+    bool writing_rdb = false;
+    bool flush_pending = false;  // A FLUSHDB has yet to be appended.
+
+    friend bool operator==(const StreamState&, const StreamState&) = default;
+  };
+  struct Stream {
+    std::function<StreamState()> state;
+    std::function<void(const RestorePointMark&)> append;
+  };
+
+  RestorePoints(ShardEngine& engine, Stream stream) : engine_(engine), stream_(std::move(stream)) {}
+
+  void confirmed(uint64_t client, uint64_t offset, uint64_t time_ms);
+  void left(uint64_t client);
+  void each_second();
+  // Forgets all backups, because the stream has ended.
+  void clear();
+
+  // The lowest offset from which a backup may resume, or UINT64_MAX if there is none.
+  uint64_t first_needed() const;
+  uint64_t connected_backups() const;
+  // The newest restore point that a backup has confirmed since the node started, or 0.
+  uint64_t last_stored_ms() const { return last_stored_ms_; }
+
+ private:
+  struct Backup {
+    uint64_t offset = 0;
+    std::optional<uint64_t> absent_s = {};  // for how long it has been disconnected
+  };
+
+  void attempt();
+  bool is_stream_unchanged();
+  void attempt_ended(const SnapshotResponse& outcome);
+  void attempt_after(uint64_t delay_ms);
+  void end_barrier();
+  uint64_t now_ms() const { return engine_.loop().clock().wall_ms(); }
+
+  ShardEngine& engine_;
+  const Stream stream_;
+  std::map<uint64_t, Backup> backups_;        // by client ID
+  std::shared_ptr<SnapshotBarrier> barrier_;  // null between attempts
+  std::unique_ptr<runtime::Timer> timer_;
+  std::optional<StreamState> observed_;  // after the barrier's previous round
+  uint64_t observed_ms_ = 0;             // when the stream was first seen in that state
+  uint64_t last_point_s_ = 0, last_stored_ms_ = 0;
+  uint64_t seconds_without_point_ = 0;
+  unsigned failed_pauses_ = 0;
+  std::string last_refusal_;
+};
+
+}  // namespace quorate::redis

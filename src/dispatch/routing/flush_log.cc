@@ -1,0 +1,34 @@
+#include "quorate/dispatch/routing/flush_log.h"
+
+#include <fmt/format.h>
+#include <spdlog/spdlog.h>
+#include <string>
+
+#include "quorate/dispatch/acl/acl_user.h"
+#include "quorate/protocol/resp/quoted_text.h"
+#include "quorate/runtime/utc_time.h"
+
+namespace quorate::redis {
+namespace {
+
+std::string sender_of_flush(const ClientState* client) {
+  if (client != nullptr && client->is_internal) return "a load or the master";
+  if (client == nullptr || client->peer_address.empty()) return "a script";
+  return fmt::format("the client id={} addr={} name={} user={}", client->id, client->peer_address,
+                     redis::quoted(client->name),
+                     redis::quoted(client->user == nullptr ? "" : client->user->name()));
+}
+
+}  // namespace
+
+void log_flush(ShardEngine& engine, const CommandSpec& spec, uint16_t db,
+               const ClientState* client) {
+  const std::string what = spec.full_name == "flushall" ? "FLUSHALL"
+                                                        : fmt::format("FLUSHDB of database {}",
+                                                                      engine.databases().shown(db));
+  spdlog::info("{} at {} by {}", what,
+               runtime::format_utc_time(engine.loop().clock().wall_ms() / 1000),
+               sender_of_flush(client));
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,158 @@
+#include "quorate/psync/master/restore_points.h"
+
+#include <algorithm>
+#include <spdlog/spdlog.h>
+#include <string_view>
+
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/object/counter.h"
+
+namespace quorate::redis {
+namespace {
+
+constexpr std::string_view kMarkPrefix = "restore-point ", kMarkDuringFullSync = " full-sync";
+
+// The limit of the pause doubles after every four attempts in which it was too short. The delay
+// after such an attempt keeps clients running for at least nine tenths of the time.
+constexpr uint64_t kFirstPointPauseMs = 30;
+constexpr unsigned kAttemptsPerPause = 4, kPauseDoublingsMax = 6;
+constexpr uint64_t kDelayPerPause = 9;
+constexpr uint64_t kPointRefusalDelayMs = 50;  // after a refusal that has paused no client
+constexpr uint64_t kWarnWithoutPointS = 10;
+
+// A backup that is disconnected for longer, or is further behind, needs a full resynchronisation.
+constexpr uint64_t kBackupAbsentSecondsMax = 600;
+constexpr uint64_t kBackupBacklogBytesMax = uint64_t{64} << 20;
+
+uint64_t point_pause_ms(unsigned failed_pauses) {
+  return kFirstPointPauseMs << std::min(failed_pauses / kAttemptsPerPause, kPauseDoublingsMax);
+}
+
+}  // namespace
+
+std::string RestorePointMark::argument() const {
+  return std::string(kMarkPrefix) + std::to_string(time_ms) +
+         std::string(during_full_sync ? kMarkDuringFullSync : "");
+}
+
+std::optional<RestorePointMark> RestorePointMark::of(Args command) {
+  if (command.size() != 2 || !same_name(command[0], "PING")) return std::nullopt;
+  std::string_view text = command[1];
+  if (!text.starts_with(kMarkPrefix)) return std::nullopt;
+  text.remove_prefix(kMarkPrefix.size());
+  const bool during_full_sync = text.ends_with(kMarkDuringFullSync);
+  if (during_full_sync) text.remove_suffix(kMarkDuringFullSync.size());
+  const int64_t time_ms = object::parse_integer(text).value_or(0);
+  if (time_ms <= 0) return std::nullopt;
+  return RestorePointMark{static_cast<uint64_t>(time_ms), during_full_sync};
+}
+
+// ---- backups
+
+void RestorePoints::confirmed(uint64_t client, uint64_t offset, uint64_t time_ms) {
+  last_stored_ms_ = std::max(last_stored_ms_, std::min(time_ms, now_ms()));
+  const bool is_first = backups_.empty();
+  if (backups_.insert_or_assign(client, Backup{offset}).second) {  // It may be one that returns.
+    std::erase_if(backups_, [](const auto& of) { return of.second.absent_s.has_value(); });
+  }
+  if (is_first) attempt();
+}
+
+void RestorePoints::left(uint64_t client) {
+  if (const auto at = backups_.find(client); at != backups_.end()) at->second.absent_s = 0;
+}
+
+void RestorePoints::each_second() {
+  const uint64_t end = stream_.state().offset;
+  std::erase_if(backups_, [end](const auto& of) {
+    const Backup& backup = of.second;
+    return backup.absent_s && (*backup.absent_s >= kBackupAbsentSecondsMax ||
+                               backup.offset + kBackupBacklogBytesMax < end);
+  });
+  if (backups_.empty()) return clear();
+  for (auto& [client, backup] : backups_) {
+    if (backup.absent_s) ++*backup.absent_s;
+  }
+  if (++seconds_without_point_ == kWarnWithoutPointS) {
+    spdlog::warn("The backup has had no restore point for {} s, because {}", kWarnWithoutPointS,
+                 last_refusal_);
+  }
+}
+
+void RestorePoints::clear() {
+  backups_.clear();
+  timer_ = nullptr;
+  end_barrier();
+  seconds_without_point_ = 0;
+  failed_pauses_ = 0;
+}
+
+uint64_t RestorePoints::first_needed() const {
+  uint64_t first = UINT64_MAX;
+  for (const auto& [client, backup] : backups_) first = std::min(first, backup.offset);
+  const uint64_t end = stream_.state().offset;
+  return std::max(first, end - std::min(end, kBackupBacklogBytesMax));
+}
+
+uint64_t RestorePoints::connected_backups() const {
+  return static_cast<uint64_t>(
+      std::ranges::count_if(backups_, [](const auto& of) { return !of.second.absent_s; }));
+}
+
+// ---- attempts
+
+void RestorePoints::attempt() {
+  const uint64_t now = now_ms();
+  if (now / 1000 == last_point_s_) return attempt_after(1000 - now % 1000);
+  observed_.reset();
+  last_refusal_ = "a node does not respond";
+  barrier_ = std::make_shared<SnapshotBarrier>(
+      engine_,
+      SnapshotRequest{.step = SnapshotRequest::Step::prepare_restore_point,
+                      .pause_us = point_pause_ms(failed_pauses_) * 1000,
+                      .for_replica = true},
+      [this] { return is_stream_unchanged(); });
+  barrier_->pass([this](const SnapshotResponse& outcome) { attempt_ended(outcome); });
+}
+
+// The shards confirm that the stream has all their changes, but one whose pause has timed out may
+// have added more since.
+bool RestorePoints::is_stream_unchanged() {
+  const StreamState state = stream_.state();
+  if (std::exchange(observed_, state) == state) return !state.flush_pending;
+  observed_ms_ = now_ms();
+  return false;
+}
+
+void RestorePoints::attempt_ended(const SnapshotResponse& outcome) {
+  using Kind = SnapshotResponse::Kind;
+  end_barrier();
+  last_refusal_ = outcome.bytes;
+  if (outcome.kind == Kind::changed) {
+    return attempt_after(kDelayPerPause * point_pause_ms(failed_pauses_++));
+  }
+  if (outcome.kind > Kind::unavailable) {
+    last_refusal_ = "a node runs an older release";
+    return attempt_after(1000);
+  }
+  if (outcome.is_refusal()) return attempt_after(kPointRefusalDelayMs);
+  if (std::exchange(seconds_without_point_, 0) >= kWarnWithoutPointS) {
+    spdlog::info("The backup gets restore points again");
+  }
+  failed_pauses_ = 0;
+  last_point_s_ = observed_ms_ / 1000;
+  stream_.append({observed_ms_, observed_->writing_rdb});
+  attempt_after(0);
+}
+
+void RestorePoints::attempt_after(uint64_t delay_ms) {
+  // This may run inside the timer's callback, so the timer is destroyed later.
+  engine_.loop().post([old = std::move(timer_)] {});
+  timer_ = engine_.loop().start_timer(delay_ms * 1000, 0, [this] { attempt(); });
+}
+
+void RestorePoints::end_barrier() {
+  if (barrier_ != nullptr) std::exchange(barrier_, nullptr)->notify_all(SnapshotRequest::Step::end);
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,122 @@
+#include "server/node/backup_tool.h"
+
+#include <cstdio>
+#include <cstdlib>
+#include <fmt/format.h>
+#include <optional>
+#include <utility>
+
+#include "quorate/psync/backup/backup_tools.h"
+#include "quorate/runtime/random.h"
+#include "quorate/runtime/utc_time.h"
+#include "quorate/server/process/log.h"
+#include "quorate/types/all_types.h"
+
+#include "server/node/staging_node.h"
+#include "server/node/tool_runner.h"
+
+namespace quorate::server {
+namespace {
+
+// Verifies the backup, and makes it the file that the staging node loads.
+runtime::Result<redis::RestorePoint> stage_backup(const redis::BackupFolder& folder,
+                                                  std::optional<uint64_t> until_s,
+                                                  StagingNode& staging, runtime::UvLoop& loop) {
+  constexpr uint64_t kReportUs = 2'000'000;
+  const auto file = staging.create_file();
+  if (!file) return std::unexpected(file.error());
+  uint64_t reported_us = loop.clock().monotonic_us();
+  return folder.extract(until_s, **file, [&](uint64_t done, uint64_t all) {
+    const uint64_t now_us = loop.clock().monotonic_us();
+    if (now_us < reported_us + kReportUs) return;
+    reported_us = now_us;
+    ToolRunner::say(fmt::format("Verifying the backup: {} %", 100 * done / all));
+    loop.run_ready();  // It handles signals.
+  });
+}
+
+// Returns the job without its source.
+runtime::Result<redis::RestoreJob> restore_job(const CommandLine& command_line, ToolRunner& runner,
+                                               runtime::FileSystem& files) {
+  const auto target = runner.target(command_line.target);
+  if (!target) return std::unexpected(target.error());
+  if (target->url.db && command_line.pattern.empty()) {
+    return runtime::fail("A restore replaces all databases: add --match '*' to copy only one");
+  }
+  return redis::RestoreJob{.copying = {.loop = runner.loop(),
+                                       .types = redis::all_types(),
+                                       .source = {},
+                                       .target = *target,
+                                       .keys_per_second = command_line.keys_per_second,
+                                       .say = &ToolRunner::say,
+                                       .pattern = command_line.pattern,
+                                       .delete_extra_keys = command_line.delete_extra_keys},
+                           .files = files,
+                           .upload_id = runtime::make_system_random()->next() >> 1};
+}
+
+// A wrong URL or password is reported before the replay, which may take long.
+runtime::Status check_target(const CommandLine& command_line, runtime::FileSystem& files) {
+  ToolRunner runner(command_line.config);
+  const auto job = restore_job(command_line, runner, files);
+  if (!job) return std::unexpected(job.error());
+  return runner.run([&](auto done) { check_restore_target(*job, std::move(done)); });
+}
+
+}  // namespace
+
+runtime::Status run_backup(const CommandLine& command_line) {
+  ToolRunner runner(command_line.config);
+  const auto source = runner.source(command_line.source);
+  if (!source) return std::unexpected(source.error());
+  if (source->url.db) return runtime::fail("A backup has all databases: name none in the URL");
+  const auto files = runtime::make_posix_file_system();
+  const auto say = [&clock = runner.loop().clock()](const std::string& line) {
+    ToolRunner::say(runtime::format_utc_time(clock.wall_ms() / 1000) + " " + line);
+  };
+  std::function<void()> stop;
+  if (auto caught = runner.on_stop_signal([&stop] { stop(); }); !caught) return caught;
+  return runner.run([&](redis::ImportDone done) {
+    stop = redis::keep_backup({.loop = runner.loop(),
+                               .folder = {*files, command_line.folder},
+                               .source = *source,
+                               .base_every_s = command_line.base_every_s,
+                               .keep_s = command_line.keep_s,
+                               .say = say},
+                              std::move(done));
+  });
+}
+
+runtime::Status run_restore(const CommandLine& command_line) {
+  const auto files = runtime::make_posix_file_system();
+  runtime::Status status = check_target(command_line, *files);
+  if (status) status = set_up_log("", LogLevel::warning);  // for the staging node
+  if (!status) return status;
+  ToolRunner runner(command_line.config);
+  auto job = restore_job(command_line, runner, *files);
+  if (!job) return std::unexpected(job.error());
+  std::optional<StagingNode> staging(*files);
+  status = runner.on_stop_signal([&staging] {
+    staging.reset();
+    std::fputs("The restore was interrupted. A load that the server has begun goes on.\n", stderr);
+    std::_Exit(EXIT_FAILURE);
+  });
+  if (!status) return status;
+
+  const auto point =
+      stage_backup({*files, command_line.folder}, command_line.until_s, *staging, runner.loop());
+  if (!point) return std::unexpected(point.error());
+  std::string time = runtime::format_utc_time(point->second());
+  time.insert(time.size() - 1, fmt::format(".{:03}", point->time_ms % 1000));
+  ToolRunner::say("The backup is intact. Replaying it up to " + time);
+  const auto url = staging->start(command_line.config, runner.loop());
+  if (!url) return std::unexpected(url.error());
+  job->copying.source = {*url, &runner.loop()};
+  job->copying.source.url.db = job->copying.target.url.db;
+  job->staging_dump = staging->dump_path();
+  status = runner.run([&](auto done) { restore_keys(*job, std::move(done)); });
+  if (status) ToolRunner::say("Restored to " + time);
+  return status;
+}
+
+}  // namespace quorate::server

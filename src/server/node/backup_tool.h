@@ -1,0 +1,14 @@
+// These functions run `quorate-server --backup` and `--restore`, and print their progress on
+// standard output. Thread: the caller's, which is blocked until the end.
+#pragma once
+
+#include "quorate/runtime/error.h"
+#include "quorate/server/config/config.h"
+
+namespace quorate::server {
+
+// Runs until SIGINT or SIGTERM.
+[[nodiscard]] runtime::Status run_backup(const CommandLine& command_line);
+[[nodiscard]] runtime::Status run_restore(const CommandLine& command_line);
+
+}  // namespace quorate::server

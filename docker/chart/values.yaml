@@ -22,7 +22,8 @@ tls:
   # Whether clients, and Prometheus, must show a certificate.
   authClients: false
 
-# Directives of quorate.conf, such as {maxmemory: 1gb, maxmemory-policy: allkeys-lru}.
+# Directives of quorate.conf, such as {maxmemory: 1gb, maxmemory-policy: allkeys-lru}. Those that hold a secret, such
+# as cluster-secret and masterauth, reach the pods through a Secret that the chart creates.
 config: {}
 
 storage:
@@ -34,6 +35,29 @@ resources:
   requests: {cpu: 250m, memory: 256Mi}
 nodeSelector: {}
 tolerations: []
+priorityClassName: ""
+# For the nodes' pods. The hook and the backup get only its nodeAffinity.
+affinity: {}
+# For the nodes' pods.
+podAnnotations: {}
+
+# The Service for clients: ClusterIP, NodePort or LoadBalancer.
+service:
+  type: ClusterIP
+  annotations: {}
+
+# A continuous backup, by one more pod with a volume of its own. The volume outlives the release.
+backup:
+  enabled: false
+  # How often a new base is saved, and how far back a restore can go. The units are s, m, h and d.
+  baseEvery: 1d
+  keep: 7d
+  # It holds every base within `keep`, and all writes since the oldest one.
+  storage:
+    size: 32Gi
+    className: ""
+  # If this is empty, the pod gets the nodes' `resources`.
+  resources: {}
 
 clusterDomain: cluster.local
 
@@ -45,3 +69,6 @@ serviceMonitor:
 
 # How long nodes may take to hand over their keys when `replicas` falls. Give helm as long a --timeout.
 leaveSeconds: 3600
+# For the hook, which runs before every upgrade and rollback. If this is empty, it requests 10m of CPU and 32Mi of
+# memory, and is limited to 100m and 64Mi.
+hookResources: {}

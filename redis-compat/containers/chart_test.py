@@ -1,9 +1,12 @@
 #!/usr/bin/env python3
 """The Helm chart: helm finds nothing, and its objects fit each other. stateful_set_test.py runs them."""
 
+import base64
 import pathlib
 import re
+import subprocess
 import sys
+import tempfile
 import unittest
 
 import yaml
@@ -11,6 +14,7 @@ import yaml
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 import compat_case
 import helm
+import server as server_module
 
 PLAIN = {"password": {"secret": "pw"}}
 FULL = {
@@ -19,8 +23,19 @@ FULL = {
     "serviceMonitor": {"enabled": True, "labels": {"release": "prometheus"}},
     "config": {"maxmemory": 2_000_000_000, "appendfsync": "always", "lazyfree-lazy-expire": True, "save": ""},
     "storage": {"className": "fast"},
+    "backup": {"enabled": True},
+    "affinity": {"nodeAffinity": {"a": "b"}, "podAntiAffinity": {"c": "d"}},
+    "podAnnotations": {"port": 9121},
+    "priorityClassName": "high",
+    "service": {"type": "LoadBalancer", "annotations": {"internal": True}},
 }
 NODES = ("StatefulSet", "shop-quorate")
+BACKUP = ("StatefulSet", "shop-quorate-backup")
+HOOK = ("Job", "shop-quorate-shrink")
+
+
+def pod_of(objects, name):
+    return objects[name]["spec"]["template"]["spec"]
 
 
 class Chart(unittest.TestCase):
@@ -55,11 +70,102 @@ class Chart(unittest.TestCase):
         expected = ["--appendfsync", "always", "--lazyfree-lazy-expire", "yes", "--maxmemory", "2000000000"]
         self.assertEqual(arguments[-8:], [*expected, "--save", ""])
 
+    def test_secret_directives_reach_the_server_through_a_secret(self):
+        secret = "s3cret \"é\" \\ '\nport 1"
+        config = {"cluster-secret": "s3cret", "MasterAuth": secret, "masteruser": 7, "user": "bob on >s3cret +ping"}
+        objects = helm.render({**PLAIN, "config": config})
+        self.assertNotIn("s3cret", str(objects))
+        arguments = pod_of(objects, NODES)["containers"][0]["args"]
+        self.assertEqual(arguments[-2:], ["--include", "/run/directives/secret.conf"])
+        file = self.enterContext(tempfile.NamedTemporaryFile(buffering=0))
+        file.write(base64.b64decode(objects["Secret", "shop-quorate-directives"]["data"]["secret.conf"]))
+        with server_module.Server(compat_case.binary(), options=[("include", file.name)]) as server:
+            with server.connect() as connection:
+                self.assertEqual(connection.call("CONFIG", "GET", "masterauth")[1], secret.encode())
+                self.assertEqual(connection.call("CONFIG", "GET", "masteruser")[1], b"7")
+                self.assertEqual(connection.call("AUTH", "bob", "s3cret"), b"OK")
+        changed = helm.render({**PLAIN, "config": {**config, "cluster-secret": "another"}})
+        self.assertNotEqual(changed[NODES]["spec"]["template"], objects[NODES]["spec"]["template"])
+
+    def test_every_directive_that_the_server_hides_is_secret(self):
+        sources = "".join(path.read_text() for path in (helm.CHART.parents[1] / "src/server/config").glob("*.cc"))
+        hidden = re.findall(r'push_back\([^";]*"([a-z-]+)"[^;]*kSensitive', sources)
+        self.assertIn("requirepass", hidden)
+        self.assertNotIn("s3cret", str(helm.render({**PLAIN, "config": dict.fromkeys(hidden, "s3cret")})))
+
+    def test_a_reference_to_a_variable_stays_an_argument(self):
+        objects = helm.render({**PLAIN, "config": {"masterauth": "$(REDIS_PASSWORD)"}})
+        self.assertEqual(pod_of(objects, NODES)["containers"][0]["args"][-2:], ["--masterauth", "$(REDIS_PASSWORD)"])
+
+    def test_unknown_values_are_named(self):
+        defaults = yaml.safe_load((helm.CHART / "values.yaml").read_text())
+        self.assertNotIn("WARNING", helm.run("template", "shop", values={**defaults, **FULL}).stdout)
+        output = helm.run("template", "shop", values={**PLAIN, "replicaCount": 5, "backup": {"storage": {"a\nb": 1}}})
+        self.assertIn('unknown values: "backup.storage.a\\nb", "replicaCount"\n', output.stdout)
+
+    def test_refuses_a_wrong_service_type_or_duration(self):
+        refusal = helm.run("template", "shop", values={**PLAIN, "service": {"type": "Public"}, "backup": {"keep": "7"}})
+        self.assertIn("service.type", refusal.stderr)
+        self.assertIn("backup.keep", refusal.stderr)
+
+    def test_values_for_scheduling_and_the_service(self):
+        objects = helm.render(FULL)
+        self.assertEqual(pod_of(objects, NODES)["affinity"], FULL["affinity"])
+        for name in (BACKUP, HOOK):
+            self.assertEqual(pod_of(objects, name)["affinity"], {"nodeAffinity": {"a": "b"}})
+        for name in (NODES, BACKUP, HOOK):
+            self.assertEqual(pod_of(objects, name)["priorityClassName"], "high")
+            self.assertIn("memory", pod_of(objects, name)["containers"][0]["resources"]["requests"])
+        self.assertEqual(objects[NODES]["spec"]["template"]["metadata"]["annotations"], {"port": "9121"})
+        service = objects["Service", "shop-quorate"]
+        self.assertEqual(service["spec"]["type"], "LoadBalancer")
+        self.assertEqual(service["metadata"]["annotations"], {"internal": "true"})
+
+    def test_renders_without_the_values_that_older_charts_lack(self):
+        """`helm upgrade --reuse-values` does not add the new chart's defaults. Null removes one."""
+        newer = ("affinity", "backup", "hookResources", "podAnnotations", "priorityClassName", "service")
+        self.assertEqual(helm.render({**PLAIN, **dict.fromkeys(newer)}), helm.render(PLAIN))
+
+    def test_the_backup_is_optional_and_gets_no_clients(self):
+        self.assertNotIn(BACKUP, helm.render(PLAIN))
+        objects = helm.render(FULL)
+        labels = objects[BACKUP]["spec"]["template"]["metadata"]["labels"].items()
+        self.assertFalse(objects["Service", "shop-quorate"]["spec"]["selector"].items() <= labels)
+
     def test_chart_and_image_have_the_projects_version(self):
         root = helm.CHART.parents[1]
         version = re.search(r"project\(quorate VERSION (\S+)", (root / "CMakeLists.txt").read_text())[1]
         self.assertEqual(yaml.safe_load((helm.CHART / "Chart.yaml").read_text())["appVersion"], version)
         self.assertIn(f'image.version="{version}"', (root / "docker" / "Dockerfile").read_text())
+
+
+class Hook(unittest.TestCase):
+    """Runs the hook's script where every connection fails. `getent` and `redis-cli` print what the real ones do."""
+
+    def run_hook(self, dns_works, reason):
+        folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        programs = {
+            "getent": f'[ "$2" = kubernetes.default.svc.cluster.local ] && {str(dns_works).lower()}',
+            "redis-cli": f'echo "Could not connect to Redis at $2:6379: {reason}" >&2; exit 1',
+            "sleep": "",
+        }
+        for name, text in programs.items():
+            (folder / name).write_text(f"#!/bin/sh\n{text}\n")
+            (folder / name).chmod(0o755)
+        command = ["sh", helm.CHART / "files/shrink", "3", "shop", "shop-nodes.svc.svc.cluster.local"]
+        done = subprocess.run(command, env={"PATH": f"{folder}:/usr/bin:/bin"}, capture_output=True, text=True)
+        return done.returncode, done.stdout
+
+    def test_needs_no_node_if_no_pod_has_to_go(self):
+        self.assertEqual(self.run_hook(True, "Name or service not known"), (0, ""))
+
+    def test_fails_when_dns_fails(self):
+        for case in ((False, "Name or service not known"), (True, "Temporary failure in name resolution")):
+            status, output = self.run_hook(*case)
+            self.assertEqual((status, output[:3]), (1, "DNS"))
+
+    def test_gives_up_on_a_cluster_that_does_not_respond(self):
+        self.assertEqual(self.run_hook(True, "Connection refused")[0], 1)
 
 
 if __name__ == "__main__":

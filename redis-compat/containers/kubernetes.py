@@ -103,6 +103,7 @@ class Release:
     def __init__(self, containers, values, secrets):
         self._runtime, self._values, self._secrets = containers, values, secrets
         self.pods = []
+        containers.alias("kubernetes.default.svc.cluster.local", "127.0.0.1")
         self.port = server_module.free_port()  # the Service's, on loopback
         self._loop = asyncio.new_event_loop()
         self._loop.run_until_complete(asyncio.start_server(self._forward, "127.0.0.1", self.port))

@@ -34,6 +34,7 @@ class Runtime:
         self._network = network.Network(HOSTS)
         self._free = collections.deque(range(HOSTS))
         self._hosts = {}  # by name
+        self._aliases = {"localhost": "127.0.0.1"}
         self._processes = []
         programs = self.volume("bin")
         shutil.copy(server, programs / "quorate-server")
@@ -69,14 +70,19 @@ class Runtime:
         self._write_hosts()
         return self._network.address(self._hosts[name])
 
+    def alias(self, name, address):
+        self._aliases[name] = address
+        self._write_hosts()
+
     def disconnect(self, name):
         self._free.append(self._hosts.pop(name))
         self._write_hosts()
 
     def _write_hosts(self):
         lines = [f"{self._network.address(host)} {name}\n" for name, host in self._hosts.items()]
+        lines += [f"{address} {name}\n" for name, address in self._aliases.items()]
         with open(os.open(self.folder / "hosts", os.O_WRONLY | os.O_CREAT, 0o644), "w") as file:
-            file.write("".join(["127.0.0.1 localhost\n", *lines]).ljust(4096))  # never empty for a reader
+            file.write("".join(lines).ljust(4096))  # never empty for a reader
 
     def run(self, name, command, environment, directory="/", mounts=()):
         """Starts a process in the network of that name. `mounts`: pairs of a folder and a path below /run."""

@@ -1,4 +1,4 @@
-{{/* What the pods of the nodes and of the hook have in common. */}}
+{{/* What the pods of the nodes, the hook and the backup have in common. It ends with the list of volumes. */}}
 {{- define "quorate.pod" -}}
 automountServiceAccountToken: false
 enableServiceLinks: false
@@ -12,11 +12,37 @@ securityContext:
 imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
 nodeSelector: {{ toJson .Values.nodeSelector }}
 tolerations: {{ toJson .Values.tolerations }}
+{{- with .Values.priorityClassName }}
+priorityClassName: {{ quote . }}
+{{- end }}
 volumes:
   - {name: state, emptyDir: {}}
   {{- with .Values.tls.secret }}
   - {name: tls, secret: {secretName: {{ quote . }}, defaultMode: 288}}
   {{- end }}
+{{- end -}}
+
+{{/* The affinity of the hook and the backup. Rules about other pods are meant for the nodes, and could leave no machine. */}}
+{{- define "quorate.nodeAffinity" -}}
+affinity: {{ pick (.Values.affinity | default dict) "nodeAffinity" | toJson }}
+{{- end -}}
+
+{{/* Annotations must be strings, but `--set` makes numbers and booleans. */}}
+{{- define "quorate.annotations" -}}
+{{- $strings := dict }}
+{{- range $key, $value := . }}
+{{- $_ := set $strings $key (toString $value) }}
+{{- end }}
+{{- toJson $strings }}
+{{- end -}}
+
+{{- define "quorate.tlsFiles" -}}
+- --tls-cert-file
+- /run/tls/tls.crt
+- --tls-key-file
+- /run/tls/tls.key
+- --tls-ca-cert-file
+- /run/tls/ca.crt
 {{- end -}}
 
 {{- define "quorate.container" -}}

@@ -4,7 +4,11 @@ kind: Service
 metadata:
   name: {{ include "quorate.name" . }}
   labels: {{- include "quorate.labels" . | nindent 4 }}
+  {{- with (.Values.service).annotations }}
+  annotations: {{ include "quorate.annotations" . }}
+  {{- end }}
 spec:
+  type: {{ (.Values.service).type | default "ClusterIP" }}
   selector: {{- include "quorate.selector" . | nindent 4 }}
   ports:
     - {name: redis, port: 6379, targetPort: redis}

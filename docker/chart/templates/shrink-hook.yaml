@@ -9,14 +9,22 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
   activeDeadlineSeconds: {{ int .Values.leaveSeconds }}
+  backoffLimit: 3
   template:
     spec:
       {{- include "quorate.pod" . | nindent 6 }}
-      restartPolicy: OnFailure
+      {{- include "quorate.nodeAffinity" . | nindent 6 }}
+      # The log of a failed pod stays readable.
+      restartPolicy: Never
       containers:
         - name: shrink
           {{- include "quorate.container" . | nindent 10 }}
           command: {{ include "quorate.script" (.Files.Get "files/shrink") }}
+          {{- with .Values.hookResources }}
+          resources: {{ toJson . }}
+          {{- else }}
+          resources: {requests: {cpu: 10m, memory: 32Mi}, limits: {cpu: 100m, memory: 64Mi}}
+          {{- end }}
           args:
             - {{ quote .Values.replicas }}
             - {{ include "quorate.name" . }}

@@ -2,6 +2,15 @@
 {{- fail "Name a Secret with the password in password.secret, or set password.none=true" }}
 {{- end }}
 {{- $name := include "quorate.name" . }}
+{{- $secrets := include "quorate.secretDirectives" . }}
+{{- $annotations := deepCopy (.Values.podAnnotations | default dict) }}
+{{- if $secrets }}
+{{- /* A changed secret must restart the pods, like any other directive. */}}
+{{- $_ := set $annotations "checksum/secret-directives" (sha256sum $secrets) }}
+{{- end }}
+{{- with include "quorate.unknownValues" . }}
+# {{ . }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -17,8 +26,17 @@ spec:
   template:
     metadata:
       labels: {{- include "quorate.labels" . | nindent 8 }}
+      {{- with $annotations }}
+      annotations: {{ include "quorate.annotations" . }}
+      {{- end }}
     spec:
       {{- include "quorate.pod" . | nindent 6 }}
+        {{- if $secrets }}
+        - {name: directives, secret: {secretName: {{ $name }}-directives, defaultMode: 288}}
+        {{- end }}
+      {{- with .Values.affinity }}
+      affinity: {{ toJson . }}
+      {{- end }}
       terminationGracePeriodSeconds: 60
       topologySpreadConstraints:
         {{- range list "topology.kubernetes.io/zone" "kubernetes.io/hostname" }}
@@ -50,21 +68,18 @@ spec:
             {{- range splitList " " "--port 0 --tls-port 6379 --tls-cluster yes" }}
             - {{ quote . }}
             {{- end }}
-            - --tls-cert-file
-            - /run/tls/tls.crt
-            - --tls-key-file
-            - /run/tls/tls.key
-            - --tls-ca-cert-file
-            - /run/tls/ca.crt
+            {{- include "quorate.tlsFiles" . | nindent 12 }}
             - --tls-auth-clients
             - {{ ternary "yes" "no" .Values.tls.authClients | quote }}
             {{- end }}
+            {{- if $secrets }}
+            - --include
+            - /run/directives/secret.conf
+            {{- end }}
             {{- range $directive, $value := .Values.config }}
+            {{- if not (include "quorate.isSecret" (list $directive $value)) }}
             - --{{ $directive }}
-            {{- if kindIs "bool" $value }}
-            - {{ ternary "yes" "no" $value | quote }}
-            {{- else }}
-            - {{ kindIs "string" $value | ternary $value (int64 $value) | quote }}
+            - {{ include "quorate.directiveValue" $value | quote }}
             {{- end }}
             {{- end }}
           env:
@@ -100,6 +115,9 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: state, mountPath: /run/state}
+            {{- if $secrets }}
+            - {name: directives, mountPath: /run/directives, readOnly: true}
+            {{- end }}
             {{- if .Values.tls.secret }}
             - {name: tls, mountPath: /run/tls, readOnly: true}
             {{- end }}

@@ -1,0 +1,137 @@
+#!/usr/bin/env python3
+"""The Helm chart against a real Kubernetes API server and its controllers (api_server.py).
+
+Every namespace enforces the restricted Pod Security Standard. No pod runs, so the test reports the result of the
+hook's pod in place of a kubelet. stateful_set_test.py runs the pods' commands.
+"""
+
+import json
+import pathlib
+import sys
+import unittest
+from typing import Any
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import api_server
+import compat_case
+import helm
+from waiting import wait_until
+
+NODES = ["quorate-0", "quorate-1", "quorate-2"]
+
+
+class Chart(unittest.TestCase):
+    plane: api_server.ControlPlane
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        cls.plane = api_server.ControlPlane()
+        cls.addClassCleanup(cls.plane.close)
+        cls.plane.start()
+
+    def setUp(self) -> None:
+        self.namespace = self._testMethodName.replace("_", "-")[:63].rstrip("-")
+        self.kubectl("create", "namespace", self.namespace)
+        self.kubectl("label", "namespace", self.namespace, "pod-security.kubernetes.io/enforce=restricted")
+        self.wait_for("serviceaccounts", ["default"])
+
+    def kubectl(self, *arguments: str) -> str:
+        return self.plane.run("kubectl", "-n", self.namespace, *arguments)
+
+    def objects(self, kind: str) -> dict[str, Any]:
+        return self.plane.objects(self.namespace, kind)
+
+    def wait_for(self, kind: str, names: list[str]) -> dict[str, Any]:
+        def exist() -> bool:
+            return sorted(self.objects(kind)) == sorted(names)
+
+        wait_until(f"{kind} {names}", exist, api_server.WITHIN_S, 0.5, lambda: self.kubectl("get", "events"))
+        return self.objects(kind)
+
+    def install(self, *settings: str, release: str = "quorate") -> str:
+        values = ",".join(["password.secret=password", *settings])
+        return self.plane.run("helm", "-n", self.namespace, "install", release, str(helm.CHART), "--set", values)
+
+    def with_hook(self, *arguments: str, runs: bool = True) -> tuple[int, str]:
+        """Runs helm, and lets the hook's pod succeed if it `runs`. Returns helm's exit status and output."""
+        process = self.plane.launch("helm", "-n", self.namespace, *arguments, "--timeout", f"{api_server.WITHIN_S}s")
+        self.addCleanup(process.kill)
+
+        def has_ended() -> bool:
+            for name, pod in self.objects("pods").items():
+                if runs and "-shrink-" in name and pod["status"]["phase"] == "Pending":
+                    status = json.dumps({"status": {"phase": "Succeeded"}})
+                    self.kubectl("patch", "pod", name, "--subresource", "status", "-p", status)
+            return process.poll() is not None
+
+        wait_until("helm ends", has_ended, 2 * api_server.WITHIN_S, 0.5)
+        return process.returncode, process.communicate()[0]
+
+    def upgrade(self, *settings: str, runs: bool = True) -> tuple[int, str]:
+        values = ",".join(settings)
+        return self.with_hook("upgrade", "quorate", str(helm.CHART), "--reuse-values", "--set", values, runs=runs)
+
+    def assert_succeeds(self, result: tuple[int, str]) -> None:
+        self.assertEqual(result[0], 0, result[1])
+
+    def test_scaling_and_a_rollback_restart_no_pod(self) -> None:
+        self.assertNotIn("WARNING", self.install())
+        before = self.wait_for("pods", NODES)
+        self.assert_succeeds(self.upgrade("replicas=4"))
+        self.wait_for("pods", [*NODES, "quorate-3"])
+        self.assert_succeeds(self.with_hook("rollback", "quorate", "1"))
+        after = self.wait_for("pods", NODES)
+        for name in NODES:
+            self.assertEqual(after[name]["metadata"]["uid"], before[name]["metadata"]["uid"])
+        status = self.objects("statefulsets")["quorate"]["status"]
+        self.assertEqual(status["updateRevision"], status["currentRevision"])
+
+    def test_an_upgrade_works_under_a_quota(self) -> None:
+        hard = "--hard=requests.cpu=8,requests.memory=16Gi,limits.cpu=8,limits.memory=16Gi"
+        self.kubectl("create", "quota", "all", hard)
+        wait_until("the quota counts", lambda: self.objects("quota")["all"]["status"], api_server.WITHIN_S, 0.5)
+        self.install("resources.limits.cpu=1", "resources.limits.memory=1Gi")
+        self.wait_for("pods", NODES)
+        self.assert_succeeds(self.upgrade("backup.enabled=true"))
+        self.wait_for("pods", [*NODES, "quorate-backup-0"])
+
+    def test_a_hook_past_its_deadline_fails_the_upgrade(self) -> None:
+        self.install()
+        status, output = self.upgrade("replicas=2", "leaveSeconds=2", runs=False)
+        self.assertNotEqual(status, 0, output)
+        conditions = self.objects("jobs")["quorate-shrink"]["status"]["conditions"]
+        self.assertIn("DeadlineExceeded", [condition["reason"] for condition in conditions])
+        self.assertEqual(self.objects("statefulsets")["quorate"]["spec"]["replicas"], 3)
+
+    def test_common_values_work_and_others_are_named(self) -> None:
+        self.kubectl("create", "priorityclass", "high", "--value", "1000")
+        rule = "affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution[0].topologyKey=rack"
+        known = (rule, "podAnnotations.port=9121", "priorityClassName=high", "service.type=LoadBalancer")
+        notes = self.install(*known, "replicaCount=5", "image.pullpolicy=Always")
+        self.assertIn('WARNING: The chart ignores these unknown values: "image.pullpolicy", "replicaCount"\n', notes)
+        pod = self.wait_for("pods", NODES)["quorate-0"]
+        self.assertEqual(pod["metadata"]["annotations"], {"port": "9121"})
+        self.assertEqual(pod["spec"]["priority"], 1000)
+        self.assertIn("podAntiAffinity", pod["spec"]["affinity"])
+        self.assertEqual(self.objects("services")["quorate"]["spec"]["type"], "LoadBalancer")
+
+    def test_no_secret_is_in_a_pod(self) -> None:
+        self.install("config.cluster-secret=s3cret", "config.masterauth=s3cret", "tls.secret=certificates")
+        self.assertNotIn("s3cret", json.dumps(self.wait_for("pods", NODES)))
+        self.assertIn("quorate-directives", self.objects("secrets"))
+
+    def test_the_backup_volume_outlives_the_release(self) -> None:
+        release = "quorate-" + "x" * 45  # the longest name that Helm allows
+        notes = self.install("replicas=1", "backup.enabled=true", "backup.storage.size=5Gi", release=release)
+        backup = f"{release[:45]}-backup-0"
+        self.assertIn(f"exec {backup} -- quorate-entrypoint --restore backup redis://{release[:46]}:6379", notes)
+        self.wait_for("pods", [f"{release[:46]}-0", backup])
+        self.plane.run("helm", "-n", self.namespace, "uninstall", release)
+        self.wait_for("pods", [])
+        claim = self.objects("persistentvolumeclaims")[f"data-{backup}"]
+        self.assertEqual(claim["spec"]["resources"]["requests"]["storage"], "5Gi")
+
+
+if __name__ == "__main__":
+    api_server.programs()
+    compat_case.main()

@@ -9,10 +9,26 @@ string(REPLACE "\nhttp-port 0\n" "\nhttp-port 9121\n" QUORATE_CONF "${QUORATE_CO
 file(GENERATE OUTPUT ${CMAKE_BINARY_DIR}/installed/quorate.conf CONTENT "${QUORATE_CONF}")
 configure_file(${CMAKE_SOURCE_DIR}/conf/quorate-server.service.in installed/quorate-server.service @ONLY)
 
+set(CPACK_PACKAGE_CONTACT "The authors of Quorate <quorate@localhost>")
+string(TIMESTAMP QUORATE_PACKAGE_DATE "%a, %d %b %Y %H:%M:%S +0000" UTC)
+configure_file(${CMAKE_SOURCE_DIR}/conf/debian/changelog.in installed/changelog @ONLY)
+
+# Installs a file compressed, as Debian's policy requires of manual pages and changelogs.
+function(quorate_install_gzipped source destination)
+  get_filename_component(name ${source} NAME)
+  set(gzipped ${CMAKE_BINARY_DIR}/installed/${name}.gz)
+  install(CODE "execute_process(COMMAND gzip -9n INPUT_FILE \"${source}\" OUTPUT_FILE \"${gzipped}\"
+    COMMAND_ERROR_IS_FATAL ANY)")
+  install(FILES ${gzipped} DESTINATION ${destination})
+endfunction()
+
 install(TARGETS quorate-server RUNTIME)
 install(FILES ${CMAKE_BINARY_DIR}/installed/quorate.conf DESTINATION ${CMAKE_INSTALL_FULL_SYSCONFDIR}/quorate)
 install(FILES ${CMAKE_BINARY_DIR}/installed/quorate-server.service DESTINATION lib/systemd/system)
-install(FILES ${CMAKE_SOURCE_DIR}/docs/quorate-server.1 DESTINATION ${CMAKE_INSTALL_MANDIR}/man1)
+install(FILES conf/debian/logrotate DESTINATION ${CMAKE_INSTALL_FULL_SYSCONFDIR}/logrotate.d RENAME quorate)
+quorate_install_gzipped(${CMAKE_SOURCE_DIR}/docs/quorate-server.1 ${CMAKE_INSTALL_MANDIR}/man1)
+quorate_install_gzipped(${CMAKE_BINARY_DIR}/installed/changelog ${CMAKE_INSTALL_DOCDIR})
+install(FILES LICENSE DESTINATION ${CMAKE_INSTALL_DOCDIR} RENAME copyright)
 install(FILES README.md ARCHITECTURE.md LICENSE SECURITY.md THIRD_PARTY_NOTICES.md
   DESTINATION ${CMAKE_INSTALL_DOCDIR})
 install(DIRECTORY conf/monitoring DESTINATION ${CMAKE_INSTALL_DATADIR}/quorate)
@@ -20,11 +36,11 @@ install(DIRECTORY docs DESTINATION ${CMAKE_INSTALL_DOCDIR} PATTERN "*.1" EXCLUDE
 
 set(CPACK_GENERATOR DEB)
 set(CPACK_PACKAGE_NAME quorate)
-set(CPACK_PACKAGE_CONTACT "The authors of Quorate <quorate@localhost>")
 set(CPACK_PACKAGE_DESCRIPTION_SUMMARY "Redis-compatible server that stays writable when nodes fail")
 set(CPACK_PACKAGE_DESCRIPTION
-  "Clients and tools of Redis work unchanged. One node keeps its data on disk; several share it,
-copy each key, and go on when some of them fail.")
+  "Clients and tools of Redis work unchanged. One node keeps its data on disk.
+Several nodes share the data, replicate each key, and keep working when some
+of them fail.")
 set(CPACK_PACKAGING_INSTALL_PREFIX /usr)
 set(CPACK_STRIP_FILES ON)
 set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)

@@ -5,6 +5,7 @@ that the package and the container image run as root follow no links."""
 import os
 import pathlib
 import re
+import shutil
 import stat
 import subprocess
 import sys
@@ -25,14 +26,15 @@ def run(*command, **arguments):
 
 
 class Package(unittest.TestCase):
-    def setUp(self):
-        self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+    @classmethod
+    def setUpClass(cls):
+        cls.folder = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
         build = pathlib.Path(compat_case.binary()).resolve().parent
         run("cmake", "-DCMAKE_INSTALL_PREFIX=/usr", build)  # as scripts/package
-        run("cpack", "-G", "DEB", "-B", self.folder, "--config", build / "CPackConfig.cmake")
-        (self.package,) = self.folder.glob("quorate_*.deb")
-        self.root = self.folder / "root"
-        run("dpkg-deb", "-x", self.package, self.root)
+        run("cpack", "-G", "DEB", "-B", cls.folder, "--config", build / "CPackConfig.cmake")
+        (cls.package,) = cls.folder.glob("quorate_*.deb")
+        cls.root = cls.folder / "root"
+        run("dpkg-deb", "-x", cls.package, cls.root)
 
     def test_what_is_installed_runs(self):
         config = self.root / "etc/quorate/quorate.conf"
@@ -50,14 +52,24 @@ class Package(unittest.TestCase):
             self.assertIn(needed, fields)
         control = self.folder / "control"
         run("dpkg-deb", "-e", self.package, control)
-        self.assertEqual((control / "conffiles").read_text(), "/etc/quorate/quorate.conf\n")
+        conffiles = (control / "conffiles").read_text()
+        self.assertEqual(conffiles, "/etc/quorate/quorate.conf\n/etc/logrotate.d/quorate\n")
         for script in ("postinst", "prerm", "postrm"):
             run("sh", "-n", control / script)
         unit = (self.root / "usr/lib/systemd/system/quorate-server.service").read_text()
         self.assertIn("ExecStart=/usr/bin/quorate-server /etc/quorate/quorate.conf", unit)
         self.assertNotIn("@CMAKE", unit)
+        for directory in ("Logs", "Runtime"):  # scripts/try-package writes to them under systemd
+            self.assertIn(f"\n{directory}Directory=quorate\n", unit)
         for name in ("LICENSE", "SECURITY.md", "THIRD_PARTY_NOTICES.md"):
             self.assertTrue((self.root / "usr/share/doc/quorate" / name).is_file(), name)
+
+    @unittest.skipUnless(shutil.which("lintian"), "lintian is missing")
+    def test_lintian_finds_no_error(self):
+        address = "bogus-mail-host,bogus-mail-host-in-debian-changelog"  # The project has no mail address.
+        command = ["lintian", "--fail-on", "error", "--suppress-tags", address, self.package]
+        done = subprocess.run(command, capture_output=True, text=True)
+        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
 
 
 @unittest.skipUnless(os.geteuid() == 0, "only root can change the owner of a file")

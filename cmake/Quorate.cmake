@@ -19,7 +19,7 @@ find_path(QUORATE_LUA_HEADERS lua.hpp PATH_SUFFIXES lua5.1 REQUIRED)
 find_library(QUORATE_CJSON NAMES liblua5.1-cjson.a REQUIRED)
 find_library(QUORATE_BITOP NAMES liblua5.1-bitop.a REQUIRED)
 find_library(QUORATE_LUA NAMES liblua5.1.a REQUIRED)
-find_file(QUORATE_CHART_JS chart.min.js PATHS /usr/share/javascript/chart.js REQUIRED)
+find_file(QUORATE_CHART_JS chart.min.js PATHS /usr/share/javascript/chart.js NO_CMAKE_FIND_ROOT_PATH REQUIRED)
 
 find_program(QUORATE_CCACHE ccache)
 if(QUORATE_CCACHE AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
@@ -49,6 +49,10 @@ endif()
 if(CMAKE_SYSTEM_PROCESSOR MATCHES "x86_64|AMD64")
   # CRC32C needs SSE 4.2. Every x86-64 server of the last decade supports this level.
   target_compile_options(quorate_flags INTERFACE -march=x86-64-v2)
+elseif(CMAKE_SYSTEM_PROCESSOR MATCHES "aarch64|arm64")
+  # The CRC instructions are optional in ARMv8.0 and required from ARMv8.1. The other two flags make arithmetic give
+  # the same results as on x86-64, because a cluster may have nodes of both kinds.
+  target_compile_options(quorate_flags INTERFACE -march=armv8-a+crc -fsigned-char -ffp-contract=off)
 endif()
 if(NOT QUORATE_LTO)
   target_compile_definitions(quorate_flags INTERFACE QUORATE_MUTANTS)  # runtime/mutants.h

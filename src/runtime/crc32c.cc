@@ -4,8 +4,12 @@
 #include <bit>
 #include <cstring>
 
-#ifdef __SSE4_2__
+#if defined(__SSE4_2__)
 #include <nmmintrin.h>
+#define QUORATE_HARDWARE_CRC
+#elif defined(__ARM_FEATURE_CRC32)
+#include <arm_acle.h>
+#define QUORATE_HARDWARE_CRC
 #endif
 
 namespace quorate::runtime {
@@ -40,7 +44,18 @@ uint64_t load_word(const unsigned char* at) {
   return word;
 }
 
+#ifdef QUORATE_HARDWARE_CRC
+
+// The processor's instructions, which advance a CRC register over eight bytes or over one.
 #ifdef __SSE4_2__
+uint64_t crc_of_word(uint64_t crc, uint64_t word) { return _mm_crc32_u64(crc, word); }
+uint32_t crc_of_byte(uint32_t crc, uint8_t byte) { return _mm_crc32_u8(crc, byte); }
+#else
+uint64_t crc_of_word(uint64_t crc, uint64_t word) {
+  return __crc32cd(static_cast<uint32_t>(crc), word);
+}
+uint32_t crc_of_byte(uint32_t crc, uint8_t byte) { return __crc32cb(crc, byte); }
+#endif
 
 // The length of each of the three streams. It is short, so that small batches benefit too.
 constexpr size_t kStreamBytes = 512;
@@ -83,17 +98,17 @@ uint32_t extend_register(uint32_t crc, const unsigned char* at, size_t size) {
     uint64_t second = 0;
     uint64_t third = 0;
     for (size_t i = 0; i < kStreamBytes; i += 8) {
-      state = _mm_crc32_u64(state, load_word(at + i));
-      second = _mm_crc32_u64(second, load_word(at + kStreamBytes + i));
-      third = _mm_crc32_u64(third, load_word(at + 2 * kStreamBytes + i));
+      state = crc_of_word(state, load_word(at + i));
+      second = crc_of_word(second, load_word(at + kStreamBytes + i));
+      third = crc_of_word(third, load_word(at + 2 * kStreamBytes + i));
     }
     state = shift(shift(state) ^ second) ^ third;
     at += 3 * kStreamBytes;
     size -= 3 * kStreamBytes;
   }
-  for (; size >= 8; at += 8, size -= 8) state = _mm_crc32_u64(state, load_word(at));
+  for (; size >= 8; at += 8, size -= 8) state = crc_of_word(state, load_word(at));
   auto last = static_cast<uint32_t>(state);
-  for (; size > 0; ++at, --size) last = _mm_crc32_u8(last, *at);
+  for (; size > 0; ++at, --size) last = crc_of_byte(last, *at);
   return last;
 }
 
@@ -102,7 +117,7 @@ uint32_t extend_register(uint32_t crc, const unsigned char* at, size_t size) {
 }  // namespace
 
 uint32_t crc32c_extend(uint32_t crc, const void* data, size_t size) {
-#ifdef __SSE4_2__
+#ifdef QUORATE_HARDWARE_CRC
   return ~extend_register(~crc, static_cast<const unsigned char*>(data), size);
 #else
   return crc32c_extend_portable(crc, data, size);

@@ -6,6 +6,7 @@ must arrive, once, on one node and on a cluster, through broken links and dead n
 """
 
 import pathlib
+import random
 import sys
 import tempfile
 import time
@@ -134,7 +135,7 @@ class Follow(ReplicationCase):
         for node in filter(server_module.Server.running, nodes.nodes):
             with node.connect() as connection:
                 facts = info(connection)
-            if facts.get("slave_repl_offset", "0") != "0" and facts["master_link_status"] == "up":
+            if facts.get("master_link_here") == "1" and facts["master_link_status"] == "up":
                 found.append(node)
         return found
 
@@ -329,14 +330,19 @@ class Follow(ReplicationCase):
                 self.assertEqual(connection.call("DYN.LEFTOUT", "RESET"), b"OK")
             self.wait_for_info(replica, left_out_commands="0")
 
-    def test_a_node_of_a_redis_cluster_is_reported_as_one_shard(self):
-        master = self.master(options=[("cluster-enabled", "yes"), ("cluster-port", server_module.free_port())])
-        node = self.node()
+    def test_a_cache_keeps_on_disk_what_its_master_has_beyond_maxmemory(self):
+        master = self.master()
+        node = self.node(maxmemory="16mb", options=[("maxmemory-policy", "allkeys-lru")])
         self.follow(node, master.port)
-        self.wait_for_info(node, master_link_status="up", master_is_cluster_shard="1")
-        self.assertIn("only the keys of its own slots", node.log())
-        self.follow(node, self.master().port)
-        self.wait_for_info(node, master_link_status="up", master_is_cluster_shard="0")
+        self.wait_for_stream(master)
+        rng = random.Random(1)
+        with master.connect() as connection, node.connect() as reader:
+            for begin in range(0, 8000, 500):
+                connection.pipeline([("SET", f"k{i}", rng.randbytes(8000)) for i in range(begin, begin + 500)])
+            self.assertEqual(connection.call("WAIT", 1, EQUAL_WITHIN_S * 1000), 1)
+            wait_until("keys on disk", lambda: int(info(reader, "memory")["used_memory_dataset"]) <= 16 << 20)
+            self.assertEqual(reader.call("DBSIZE"), 8000)
+            self.assertEqual(reader.call("GET", "k0"), connection.call("GET", "k0"))
 
     def test_failover_swaps_the_roles(self):
         for replica in (self.node(), self.cluster()):

@@ -107,10 +107,10 @@ def value_of(connection, key: bytes) -> object:
     return (read(connection, "XRANGE", key, "-", "+"), groups, pending)
 
 
-def contents(connection) -> Contents:
+def contents(connection, databases: int = 4) -> Contents:
     """Every key with its value and the moment when it expires."""
     found: Contents = {}
-    for database in range(4):
+    for database in range(databases):
         read(connection, "SELECT", database)
         for key in read(connection, "KEYS", "*"):
             expiry_ms = read(connection, "PEXPIRETIME", key)

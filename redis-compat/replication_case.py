@@ -22,10 +22,10 @@ def info(connection, section="replication"):
     return dict(line.split(":", 1) for line in lines if ":" in line)
 
 
-def contents_of(connection):
+def contents_of(connection, databases=4):
     """Every key, but for what a replica of Redis does not know either: consumers of streams that
     never got an entry, and how many entries a group has read."""
-    found = moving_test.contents(connection)
+    found = moving_test.contents(connection, databases)
     for value, _ in found.values():
         for group in value[1] if isinstance(value, tuple) else ():
             facts = dict(zip(group[::2], group[1::2]))

@@ -9,7 +9,6 @@ namespace {
 // Each of these flags is set while its value is the version of kReplicaOfSetting, so every
 // REPLICAOF clears them all.
 constexpr std::string_view kLinkSetting = "replicaof-link";
-constexpr std::string_view kShardSetting = "replicaof-shard";
 constexpr std::string_view kWrittenSetting = "replicaof-written";
 
 bool is_flag_set(const MemberList& members, std::string_view name, uint64_t order) {
@@ -37,7 +36,6 @@ std::optional<ReplicatedMaster> ReplicatedMaster::of(const MemberList& members) 
   master.host.assign(end + 1, last);
   master.order = setting->version;
   master.linked = is_flag_set(members, kLinkSetting, master.order);
-  master.is_shard = is_flag_set(members, kShardSetting, master.order);
   return master;
 }
 
@@ -54,13 +52,6 @@ std::vector<Setting> ReplicatedMaster::link_setting(const MemberList& members, b
   const auto master = of(members);
   if (!master || master->linked == linked) return {};
   return {next_setting(members, kLinkSetting, linked ? std::to_string(master->order) : "")};
-}
-
-std::vector<Setting> ReplicatedMaster::shard_setting(const MemberList& members, uint64_t order,
-                                                     bool is_shard) {
-  const auto master = of(members);
-  if (!master || master->order != order || master->is_shard == is_shard) return {};
-  return {next_setting(members, kShardSetting, is_shard ? std::to_string(order) : "")};
 }
 
 Promotion promotion_of(const MemberList& members) {

@@ -63,7 +63,7 @@ constexpr Metric kMetrics[] = {
      "Commands of a replicated or loaded server that could not be applied."},
     {"quorate_left_out_keys", "left_out_keys", "Keys of modules that could not be loaded."},
     {"quorate_master_is_cluster_shard", "master_is_cluster_shard",
-     "1 if the master holds only some slots of a Redis Cluster."},
+     "Always 0, because all masters of a Redis Cluster are replicated."},
     {"quorate_compressed_values", "compressed_values", "Values in memory that are compressed."},
     {"quorate_compression_saved_bytes", "compression_saved_memory", "Memory saved by compression."},
     {"quorate_compression_waiting_values", "compression_waiting_values",

@@ -74,12 +74,13 @@ Actor read_actor(ByteReader& in) {
 
 std::vector<Actor> read_actors(ByteReader& in) {
   std::vector<Actor> actors;
-  ActorTable distinct;
   for (uint64_t left = in.count(kMinActorBytes); left > 0 && in.ok(); --left) {
     actors.push_back(read_actor(in));
-    distinct.intern(actors.back());
-    if (distinct.size() != actors.size()) in.reject();
   }
+  if (actors.size() < 2) return actors;
+  ActorTable distinct;
+  for (const Actor& actor : actors) distinct.intern(actor);
+  if (distinct.size() != actors.size()) in.reject();
   return actors;
 }
 

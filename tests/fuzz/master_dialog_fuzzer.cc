@@ -1,5 +1,6 @@
 // Feeds the dialog with a master arbitrary answers, whole and in pieces: both must be taken for the
-// same, but for where keys up to a mark end, which their last piece says.
+// same, but for where keys up to a mark end, which their last piece says. The same bytes also
+// go to the parsers of a cluster node's report and of the stored position.
 #include <cstddef>
 #include <cstdint>
 #include <cstdlib>
@@ -9,6 +10,7 @@
 #include <string_view>
 
 #include "psync/replica/master_protocol.h"
+#include "psync/replica/node_report.h"
 
 namespace {
 
@@ -46,6 +48,16 @@ Heard hear(std::string_view answers, size_t step) {
   return heard;
 }
 
+void parse_cluster_texts(std::string_view text) {
+  using quorate::redis::decode_position;
+  if (const auto report = quorate::redis::parse_node_report(text, text, {"asked", 1}, true)) {
+    const std::string listed = quorate::redis::format_slots(report->slots);
+    if (quorate::redis::parse_slots(listed) != report->slots) std::abort();
+  }
+  const auto position = decode_position(text, 1);
+  if (position && decode_position(encode_position(*position, 1), 1) != position) std::abort();
+}
+
 }  // namespace
 
 // NOLINTNEXTLINE(readability-identifier-naming): libFuzzer calls it so.
@@ -54,5 +66,6 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const std::string_view answers(reinterpret_cast<const char*>(data) + 1, size - 1);
   const Heard whole = hear(answers, answers.size() + 1), cut = hear(answers, 1 + data[0] % 64);
   if (!whole.marked && whole.text != cut.text) std::abort();
+  parse_cluster_texts(answers);
   return 0;
 }

@@ -127,9 +127,9 @@ class FakeServerControl final : public ServerControl {
     return true;
   }
   void make_dump(DumpFor /*whom*/, DumpMade made) override { made(runtime::fail("no disk")); }
-  void load_dump(const std::string& name,
+  void load_dump(const std::vector<std::string>& names,
                  std::move_only_function<void(runtime::Status)> ended) override {
-    loaded_file = name;
+    loaded_file = names[0];
     ended(load_result);
   }
   // The save that was asked for ends.

@@ -20,6 +20,7 @@ class Heard final : public MasterProtocol::Listener {
     text += "keys behind " + std::to_string(behind.offset) + " of " + behind.replication_id[0] +
             (bytes ? ", " + std::to_string(*bytes) : "") + ": ";
   }
+  void on_cluster_node() override { text += "cluster; "; }
   void on_rdb_bytes(std::string_view rdb) override { text += rdb; }
   void on_rdb_end() override { text += " end; "; }
   void on_partial_resync(const std::string& id) override {
@@ -91,8 +92,8 @@ TEST_F(MasterDialogTest, RecognisesANodeOfARedisCluster) {
     MasterProtocol dialog({"", "", 6379}, StreamPosition{kId, 99, 0}, heard);
     const std::string bulk = "$" + std::to_string(info.size()) + "\r\n" + info + "\r\n";
     for (const char byte : greeted(bulk) + "+CONTINUE\r\n") EXPECT_TRUE(dialog.receive({&byte, 1}));
-    EXPECT_EQ(heard.text, "goes on as a: ");
-    return dialog.master_is_shard();
+    EXPECT_TRUE(heard.text.ends_with("goes on as a: "));
+    return heard.text.starts_with("cluster; ");
   };
   EXPECT_TRUE(is_shard("# Server\r\nredis_mode:cluster\r\n"));
   EXPECT_TRUE(is_shard("# Server\r\nserver_mode:cluster\r\n"));
@@ -119,7 +120,7 @@ TEST_F(MasterDialogTest, SaysWhyTheMasterRefuses) {
 }
 
 TEST(StreamPositionText, IsReadUnderItsOrderOnly) {
-  const StreamPosition position{kId, 12345, 3};
+  const SourcePosition position{.masters = {{{kId, 12345, 3}}}};
   const std::string text = encode_position(position, 7);
   EXPECT_EQ(decode_position(text, 7), position);
   EXPECT_EQ(decode_position(text, 8), std::nullopt);

@@ -3,8 +3,10 @@
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+#include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "quorate/dispatch/engine/own_key.h"
@@ -25,8 +27,17 @@ class StreamApplierTest : public testing::TestWithParam<unsigned> {
  protected:
   // What a feed knows and says, which may be gone.
   struct Heard {
+    Heard() = default;
+    Heard(const Heard&) = delete;
+    ~Heard() {
+      if (running != nullptr && failed.empty()) running->stop();
+    }
+
+    StreamApplier* running = nullptr;
     bool looked = false;
     std::optional<StreamPosition> found;
+    std::unique_ptr<SourceStreams> streams;
+    SourceStreams::Master* master = nullptr;
     uint64_t applied = 0;
     bool asked = false;
     std::string refused, failed;
@@ -36,27 +47,35 @@ class StreamApplierTest : public testing::TestWithParam<unsigned> {
     StreamApplier::Handler handler;
     handler.found = [&heard](auto position) {
       heard.looked = true;
-      heard.found = std::move(position);
+      if (position) heard.found = position->masters[0].stream;
     };
-    handler.applied = [&heard](uint64_t offset, bool asked) {
-      heard.applied = offset;
-      heard.asked = heard.asked || asked;
+    handler.applied = [&heard] {
+      heard.applied = heard.master->stream.applied().offset;
+      heard.asked = heard.master->asks_offset;
     };
     handler.refused = [&heard](const std::string& why) { heard.refused += why; };
-    handler.failed = [&heard](const runtime::Error& error) { heard.failed = error.message; };
+    handler.failed = [&heard](const runtime::Error& error, auto) { heard.failed = error.message; };
     auto feed = std::make_unique<StreamApplier>(harness_.engine(), order, std::move(handler));
     StreamApplier& opened = *feed;
     harness_.engine().sessions().open(std::move(feed), kFeedId + ++feeds_, InternalClient::yes);
     EXPECT_TRUE(harness_.run_until([&] { return heard.looked; }));
     return opened;
   }
+  void begin(StreamApplier& feed, Heard& heard) {
+    heard.streams = std::make_unique<SourceStreams>(harness_.engine(), nullptr);
+    heard.master = &heard.streams->add({kBegin});
+    heard.running = &feed;
+    feed.begin(*heard.streams);
+  }
+  static void stop(Heard& heard) { std::exchange(heard.running, nullptr)->stop(); }
   // Gives it these commands, in pieces, and waits until all have taken effect.
   void repeat(StreamApplier& feed, Heard& heard, const std::vector<Words>& commands) {
     std::string stream;
     for (const Words& command : commands) stream += encode_request(command);
     sent_ += stream.size();
     for (size_t at = 0; at < stream.size(); at += 50) {
-      feed.receive(std::string_view(stream).substr(at, 50));
+      EXPECT_TRUE(heard.master->stream.receive(std::string_view(stream).substr(at, 50)));
+      feed.go_on();
       harness_.run_until([] { return true; });
     }
     const uint64_t end = kBegin.offset + sent_;
@@ -74,10 +93,10 @@ TEST_P(StreamApplierTest, GoesOnBehindWhatTookEffect) {
   Heard first, second, other;
   StreamApplier& feed = open(first);
   EXPECT_EQ(first.found, std::nullopt);
-  feed.begin(kBegin);
+  begin(feed, first);
   repeat(feed, first,
          {{"SELECT", "2"}, {"INCR", "n"}, {"MULTI"}, {"INCR", "n"}, {"RPUSH", "l", "a"}, {"EXEC"}});
-  feed.stop();
+  stop(first);
   open(second).stop();
   ASSERT_TRUE(second.found);
   EXPECT_EQ(second.found->offset, kBegin.offset + sent_);
@@ -92,7 +111,7 @@ TEST_P(StreamApplierTest, GoesOnBehindWhatTookEffect) {
 TEST_P(StreamApplierTest, StopsWhenAnotherNodeHasGoneOn) {
   Heard heard;
   StreamApplier& feed = open(heard);
-  feed.begin(kBegin);
+  begin(feed, heard);
   repeat(feed, heard, {{"INCR", "n"}});
   run({"SET", std::string(kReplicaOffsetKey), "another's"});
   repeat(feed, heard, {{"INCR", "n"}});
@@ -103,7 +122,7 @@ TEST_P(StreamApplierTest, StopsWhenAnotherNodeHasGoneOn) {
 TEST_P(StreamApplierTest, CommandsAboutAllKeysRunAlone) {
   Heard heard, again;
   StreamApplier& feed = open(heard);
-  feed.begin(kBegin);
+  begin(feed, heard);
   repeat(feed, heard,
          {{"SET", "a", "0"},
           {"FLUSHALL"},
@@ -114,16 +133,37 @@ TEST_P(StreamApplierTest, CommandsAboutAllKeysRunAlone) {
   EXPECT_EQ(run({"KEYS", "*"}), "*1\r\n$1\r\nc\r\n");
   run({"SELECT", "1"});
   EXPECT_EQ(run({"KEYS", "*"}), "*1\r\n$1\r\nb\r\n");
-  feed.stop();
+  stop(heard);
   open(again).stop();
   ASSERT_TRUE(again.found);
   EXPECT_EQ(again.found->offset, kBegin.offset + sent_);
 }
 
+TEST_P(StreamApplierTest, KeepsTheOrderAroundACommandWithTwoDatabases) {
+  Heard heard;
+  StreamApplier& feed = open(heard);
+  begin(feed, heard);
+  repeat(feed, heard,
+         {{"MULTI"},
+          {"SELECT", "2"},
+          {"SET", "n", "5"},
+          {"SELECT", "1"},
+          {"INCR", "text"},
+          {"SELECT", "2"},
+          {"MOVE", "n", "1"},
+          {"SELECT", "1"},
+          {"INCR", "n"},
+          {"LPUSH", "n", "x"},
+          {"EXEC"}});
+  EXPECT_THAT(heard.refused, HasSubstr(R"("LPUSH" "n")"));
+  run({"SELECT", "1"});
+  EXPECT_EQ(run({"GET", "n"}), "$1\r\n6\r\n");
+}
+
 TEST_P(StreamApplierTest, LeavesOutWhatItDoesNotKnow) {
   Heard heard;
   StreamApplier& feed = open(heard);
-  feed.begin(kBegin);
+  begin(feed, heard);
   run({"SET", "text", "x"});
   repeat(feed, heard,
          {{"FT.CREATE", "i\r\n"}, {"INCR", "text"}, {"INCR", "n"}, {"REPLCONF", "GETACK", "*"}});
@@ -136,10 +176,10 @@ TEST_P(StreamApplierTest, LeavesOutWhatItDoesNotKnow) {
 TEST_P(StreamApplierTest, DoesNotLeaveOutTheSameCommandAgainAfterARestart) {
   Heard heard, again;
   StreamApplier& feed = open(heard);
-  feed.begin(kBegin);
+  begin(feed, heard);
   repeat(feed, heard, {{"JSON.SET", "j", "$", "1"}});
   EXPECT_THAT(heard.refused, HasSubstr("JSON.SET"));
-  feed.stop();
+  stop(heard);
   open(again).stop();
   ASSERT_TRUE(again.found);
   EXPECT_EQ(again.found->offset, kBegin.offset + sent_);
@@ -148,7 +188,7 @@ TEST_P(StreamApplierTest, DoesNotLeaveOutTheSameCommandAgainAfterARestart) {
 TEST_P(StreamApplierTest, AppliesTrimmingAsAMasterPropagatesIt) {
   Heard heard;
   StreamApplier& feed = open(heard);
-  feed.begin(kBegin);
+  begin(feed, heard);
   repeat(feed, heard,
          {{"XADD", "s", "1-1", "a", "b"},
           {"XADD", "s", "MAXLEN", "=", "2", "LIMIT", "1", "2-1", "a", "b"},

@@ -24,8 +24,6 @@ struct ReplicatedMaster {
   // under this one.
   uint64_t order = 0;
   bool linked = false;  // some member is receiving the replication stream
-  // The master is a node of a Redis Cluster, so it sends only the keys of its own slots.
-  bool is_shard = false;
 
   // Returns nullopt if the cluster does not replicate a master.
   static std::optional<ReplicatedMaster> of(const MemberList& members);
@@ -34,10 +32,6 @@ struct ReplicatedMaster {
   static Setting none(const MemberList& members);
   // Returns the setting that records `linked`. Empty if nothing changes.
   static std::vector<Setting> link_setting(const MemberList& members, bool linked);
-  // Returns the setting that records `is_shard` for the master with that `order`. Empty if nothing
-  // changes.
-  static std::vector<Setting> shard_setting(const MemberList& members, uint64_t order,
-                                            bool is_shard);
 
   friend bool operator==(const ReplicatedMaster&, const ReplicatedMaster&) = default;
 };

@@ -309,7 +309,11 @@ void write_master(const NodeStats& stats, InfoSection& out) {
   out.field("slave_read_only", stats.settings.read_only_replica ? 1 : 0);
   out.field("replica_announced", stats.settings.replica_announced ? 1 : 0);
   out.field("master_refused_commands", stats.view.left_out().total());
-  out.field("master_is_cluster_shard", stats.view.followed()->is_shard ? 1 : 0);
+  out.field("master_is_cluster_shard", 0);  // All shards of a Redis Cluster are replicated.
+  out.field("master_link_here", elsewhere ? 0 : 1);
+  out.field("master_shards", master_link.masters);
+  out.field("master_shards_up", master_link.masters_up);
+  out.field("master_lag_bytes", master_link.lag_bytes);
 }
 
 std::string_view stage_text(ReplicationStreamStats::Reader::Stage stage) {

@@ -132,7 +132,7 @@ void dyn_load_command(CommandContext& context) {
   if (context.engine.role().is_replica()) return context.reply.error(kReadOnlyReplica);
   ServerControl& control = context.engine.control();
   control.executor().post([&control, name = std::string(file), done = reply_with_status(context)] {
-    control.load_dump(name, done);
+    control.load_dump({name}, done);
   });
 }
 

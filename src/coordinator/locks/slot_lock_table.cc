@@ -82,7 +82,7 @@ void SlotLockTable::unlock(const KeyIds& keys) {
     const auto at = key_locks_.find(key);
     QUORATE_ASSERT(at != key_locks_.end());
     if (--at->second.times != 0) continue;
-    std::deque<Waiting> waiting = std::move(at->second.queue);
+    std::vector<Waiting> waiting = std::move(at->second.queue);
     key_locks_.erase(at);
     std::vector<uint16_t> slots;
     for (; !waiting.empty(); waiting.pop_back()) {

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 #include <cassert>
-#include <map>
+#include <numeric>
 #include <utility>
 
 namespace quorate::coordinator {
@@ -71,29 +71,43 @@ void PreparedChanges::rolled_back(const object::Key& key, storage::OwnedEntry en
   of.changes.clear();
 }
 
+template <class Visit>
+void PreparedChanges::for_each_slot(std::vector<size_t>& indexes, const Visit& visit) const {
+  constexpr int kSlotShift = 48;
+  for (size_t& i : indexes) i |= size_t{changes_[i].change.slot} << kSlotShift;
+  std::ranges::sort(indexes);
+  for (size_t begin = 0, end = 0; begin < indexes.size(); begin = end) {
+    const size_t slot = indexes[begin] >> kSlotShift;
+    for (; end < indexes.size() && indexes[end] >> kSlotShift == slot; ++end) {
+      indexes[end] ^= slot << kSlotShift;
+    }
+    visit(static_cast<uint16_t>(slot), std::span(indexes).subspan(begin, end - begin));
+  }
+}
+
 void PreparedChanges::end() {
   store_.preparer().end();
-  // In this order, each dot extends the last run or starts a new one.
-  std::ranges::sort(newly_kept_);
-  std::map<uint16_t, object::CausalContext> by_slot;
-  for (const size_t i : newly_kept_) {
-    const object::Change& change = changes_[i].change;
-    by_slot[change.slot].add(change.dot);
-  }
-  for (const auto& [slot, dots] : by_slot) slots_[slot].dots.join(dots);
+  for_each_slot(newly_kept_, [this](uint16_t slot, std::span<const size_t> of_slot) {
+    // In this order, each dot extends the last run or starts a new one.
+    object::CausalContext dots;
+    for (const size_t i : of_slot) dots.add(changes_[i].change.dot);
+    slots_[slot].dots.join(dots);
+  });
   newly_kept_.clear();
 }
 
 std::vector<SlotChanges> PreparedChanges::take_new() {
-  std::map<uint16_t, std::vector<size_t>> by_slot;
-  for (size_t i = taken_; i < changes_.size(); ++i) by_slot[changes_[i].change.slot].push_back(i);
+  std::vector<size_t> fresh(changes_.size() - taken_);
+  std::iota(fresh.begin(), fresh.end(), taken_);
   std::vector<SlotChanges> taken;
-  for (const auto& [slot, places] : by_slot) {
-    object::ChangeWriter writer(actors_);
-    for (const size_t i : places) writer.add(changes_[i].change);
-    taken.push_back({slot, {}});
-    writer.finish(taken.back().batch);
-  }
+  object::ChangeWriter writer(actors_);
+  for_each_slot(fresh, [&](uint16_t slot, std::span<const size_t> of_slot) {
+    for (const size_t i : of_slot) writer.add(changes_[i].change);
+    constexpr size_t kActorListBytes = 64;
+    std::string& batch = taken.emplace_back(SlotChanges{slot, {}}).batch;
+    batch.reserve(writer.bytes() + kActorListBytes);
+    writer.finish(batch);
+  });
   taken_ = changes_.size();
   return taken;
 }

@@ -35,6 +35,7 @@ void Availability::update() {
   const bool replica = engine_.role().is_replica();
   engine_.store().removals().suspend(replica || (loader_ != 0 && !recovering_));
   engine_.store().removals().hide_expired(replica);
+  engine_.store().settings().replicates_master = replica;
 }
 
 }  // namespace quorate::redis

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <boost/unordered/unordered_flat_map.hpp>
+#include <ranges>
 #include <utility>
 
 #include "quorate/coordinator/shard_cluster.h"
@@ -80,7 +81,18 @@ void BatchRun::start_locked(runtime::Executor& receiver, runtime::Task ended) {
 void BatchRun::run_locked() {
   seal();
   parts_ = size();
-  for (size_t i = 0; i < size(); ++i) run(i, load_blocking(request(i)));
+  const storage::ShardStore& store = engine_.store();
+  const auto is_here = [&](size_t i) {
+    return !request(i).keys.empty() && store.shape().owns(request(i).keys[0].slot);
+  };
+  const bool prefetches = std::ranges::all_of(std::views::iota(size_t{0}, size()), is_here);
+  for (size_t i = 0; i < size(); ++i) {
+    if (prefetches) {
+      store.prefetch_ahead(i, size(), storage::ShardStore::For::change,
+                           [this](size_t at) -> const object::Key& { return request(at).keys[0]; });
+    }
+    run(i, load_blocking(request(i)));
+  }
 }
 
 void BatchRun::read_replies(object::ByteReader& in) {

@@ -59,6 +59,23 @@ std::optional<std::vector<std::string_view>> drop_options(Args command, size_t f
   return words;
 }
 
+// Returns the command with REPLACE at the index `at`, in place of the words from there to `end`.
+std::vector<std::string_view> with_replace(Args command, size_t at, size_t end) {
+  std::vector<std::string_view> words(command.begin(), command.begin() + at);
+  words.emplace_back("REPLACE");
+  words.insert(words.end(), command.begin() + end, command.end());
+  return words;
+}
+
+// Every master of a Redis Cluster propagates its own copy of a library.
+std::optional<std::vector<std::string_view>> replacing_libraries(Args command) {
+  if (command.size() == 3 && same_name(command[1], "LOAD")) return with_replace(command, 2, 2);
+  const bool appends =
+      command.size() == 3 || (command.size() == 4 && same_name(command[3], "APPEND"));
+  if (appends && same_name(command[1], "RESTORE")) return with_replace(command, 3, command.size());
+  return std::nullopt;
+}
+
 }  // namespace
 
 std::optional<std::vector<std::string_view>> client_form_of(Args command) {
@@ -66,6 +83,11 @@ std::optional<std::vector<std::string_view>> client_form_of(Args command) {
   if (same_name(command[0], "SET")) return drop_options(command, 3, &set_option_at);
   if (same_name(command[0], "XADD") || same_name(command[0], "XTRIM")) {
     return drop_options(command, 2, &stream_option_at);
+  }
+  if (same_name(command[0], "FUNCTION")) return replacing_libraries(command);
+  // After a MIGRATE that has timed out, two masters have the key.
+  if (same_name(command[0], "RESTORE-ASKING") && command.size() >= 4) {
+    return with_replace(command, 4, 4);
   }
   return std::nullopt;
 }

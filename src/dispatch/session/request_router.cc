@@ -281,8 +281,8 @@ void RequestRouter::send_indivisible(const Request& request, std::shared_ptr<Rep
     return (key.db == request.db || request.spec->second_database != nullptr) &&
            owner_of(key) == to;
   };
-  const bool together =
-      !request.spec->transfers_value && std::ranges::all_of(request.keys, is_there);
+  const bool together = !request.spec->transfers_value && !needs_commit_record(request) &&
+                        std::ranges::all_of(request.keys, is_there);
   if (!together && !request.spec->has(command_flag::kNoMandatoryKeys)) {
     if (access_of(request) == coordinator::Access::change) client_.written.note_everywhere();
     return DistributedTransaction::start(engine_, request, std::move(sink));

@@ -1,7 +1,7 @@
 #include "dispatch/transactions/change_applier.h"
 
 #include <algorithm>
-#include <set>
+#include <boost/unordered/unordered_flat_set.hpp>
 #include <utility>
 
 #include "quorate/coordinator/shard_cluster.h"
@@ -10,6 +10,13 @@
 #include "quorate/dispatch/listeners/tracking_feed.h"
 
 namespace quorate::redis {
+namespace {
+
+struct HashOfKey {
+  size_t operator()(const object::Key& key) const { return key.hash + key.db; }
+};
+
+}  // namespace
 
 void ChangeApplier::decode(std::move_only_function<void(runtime::Status)> decoded) {
   std::vector<object::Actor> actors;  // without duplicates
@@ -34,7 +41,8 @@ runtime::Status ChangeApplier::decode_batches(std::span<const object::ActorId> h
   std::vector<object::ActorId> all;
   all.reserve(actors_.size());
   for (const size_t actor : actors_) all.push_back(handles[actor]);
-  std::set<std::pair<uint16_t, std::string_view>> known;  // keys, by database and name
+  boost::unordered_flat_set<object::Key, HashOfKey> known;
+  known.reserve(slots_.size());
   size_t first = 0;
   for (const coordinator::SlotChanges& of : slots_) {
     auto reader = object::ChangeReader::open(of.batch);
@@ -51,7 +59,7 @@ runtime::Status ChangeApplier::decode_batches(std::span<const object::ActorId> h
       }
       const std::string_view name = changes_.emplace_back(change).key;
       const object::Key key{name, object::key_hash(name, shape.hash_seed), change.slot, change.db};
-      if (known.emplace(key.db, name).second) keys_.push_back(key);
+      if (known.insert(key).second) keys_.push_back(key);
     }
   }
   return {};
@@ -76,8 +84,14 @@ void ChangeApplier::apply_as_replica() {
 }
 
 runtime::Status ChangeApplier::commit(uint64_t origin) {
+  storage::ShardStore& store = engine_.store();
+  size_t prefetched = 0;  // The keys are in the order of their first changes.
   for (const object::OwnedChange& of : changes_) {
-    if (auto applied = engine_.store().preparer().commit(of.change); !applied) return applied;
+    if (prefetched < keys_.size()) {
+      store.prefetch_ahead(prefetched++, keys_.size(), storage::ShardStore::For::change,
+                           [this](size_t i) -> const object::Key& { return keys_[i]; });
+    }
+    if (auto applied = store.preparer().commit(of.change); !applied) return applied;
   }
   for (const object::Key& key : keys_) {
     engine_.key_waits().wake(key);

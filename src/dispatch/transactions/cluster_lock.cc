@@ -306,7 +306,7 @@ void ClusterLock::commit(ChangeDelivery::Locks locks, ChangeDelivery::Applied ap
     std::ranges::copy(participant.changes, std::back_inserter(all));
     parcels.push_back({participant.at, std::exchange(participant.changes, {})});
   }
-  if (parcels.size() <= 1) {
+  if (parcels.size() <= (requires_record_ ? 0U : 1U)) {
     return ChangeDelivery::start(origin_, id_, std::move(parcels), locks, std::move(applied));
   }
   std::ranges::sort(others);
@@ -336,7 +336,8 @@ void ClusterLock::end(Ended ended) {
       return self->release(
           Which::all, [outcome, ended = std::move(ended)](Outcome) mutable { ended(outcome); });
     }
-    if (may_abort && std::ranges::count_if(self->participants_, &Participant::has_changes) == 1) {
+    const auto changed = std::ranges::count_if(self->participants_, &Participant::has_changes);
+    if (may_abort && changed == 1 && !self->requires_record_) {
       return self->commit_one_phase(std::move(ended));
     }
     self->commit(ChangeDelivery::Locks::release,

@@ -40,6 +40,18 @@ std::vector<std::vector<size_t>> remote_positions(const Request& command,
 
 }  // namespace
 
+class DistributedTransaction::CommandSink final : public ReplySink {
+ public:
+  CommandSink(std::shared_ptr<DistributedTransaction> transaction, Next next, size_t command)
+      : transaction_(std::move(transaction)), next_(next), command_(command) {}
+  void replied(std::string_view reply) override { (*transaction_.*next_)(command_, reply); }
+
+ private:
+  const std::shared_ptr<DistributedTransaction> transaction_;
+  const Next next_;
+  const size_t command_;
+};
+
 void DistributedTransaction::start(ShardEngine& origin, const Request& request,
                                    std::shared_ptr<ReplySink> sink, bool any_keys) {
   const auto transaction = std::make_shared<DistributedTransaction>(origin, std::move(sink));
@@ -96,6 +108,7 @@ void DistributedTransaction::write_in_one_step(std::shared_ptr<ClusterLock> lock
 void DistributedTransaction::lock_in_cluster(std::shared_ptr<ClusterLock> lock) {
   const Request& request = request_.request(0);
   if (lock == nullptr) lock = std::make_shared<ClusterLock>(origin_, request.keys, any_keys_);
+  if (needs_commit_record(request)) lock->require_record();
   if (run_per_key_) {
     lock->wait_out_contention([&origin = origin_, &request](std::string_view refusal) {
       return !SplitRequest::may_retry(origin, request, refusal) ||
@@ -433,10 +446,7 @@ size_t DistributedTransaction::target_of(const object::Key& key) const {
 }
 
 std::shared_ptr<ReplySink> DistributedTransaction::sink_calling(Next next, size_t command) {
-  const auto resume = [self = shared_from_this(), next, command](const auto& replies) {
-    (self.get()->*next)(command, replies[0]);
-  };
-  return std::make_shared<ReplyParts>(1, resume)->sink(0);
+  return std::make_shared<CommandSink>(shared_from_this(), next, command);
 }
 
 void DistributedTransaction::add(const Request& request, const std::shared_ptr<ReplySink>& sink) {

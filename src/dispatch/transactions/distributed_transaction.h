@@ -59,6 +59,7 @@ class DistributedTransaction : public std::enable_shared_from_this<DistributedTr
     std::vector<std::shared_ptr<ReplySink>> sinks;
   };
   using Next = void (DistributedTransaction::*)(size_t command, std::string_view reply);
+  class CommandSink;
 
   void write_in_one_step(std::shared_ptr<ClusterLock> lock);
   void lock_in_cluster(std::shared_ptr<ClusterLock> lock = nullptr);

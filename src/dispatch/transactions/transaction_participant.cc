@@ -229,7 +229,11 @@ class TransactionParticipant::Step : public std::enable_shared_from_this<Step> {
     const bool blind = !has(kPrepare) && has(kEndBranch) && run_->size() == 1 &&
                        run_->request(0).spec->full_name == "mset";
     admission().on_requests_arrived();
-    for (const object::Key& key : keys_to_lock_) {
+    for (size_t i = 0; i < keys_to_lock_.size(); ++i) {
+      const object::Key& key = keys_to_lock_[i];
+      engine_.store().prefetch_ahead(
+          i, keys_to_lock_.size(), storage::ShardStore::For::look_up,
+          [this](size_t at) -> const object::Key& { return keys_to_lock_[at]; });
       const bool passes =
           admission().pass(key, Need::change, {}) &&
           (blind || admission().is_current(key, coordinator::Admission::Certainty::to_read));

@@ -8,6 +8,8 @@
 #include "quorate/protocol/resp/command_text.h"
 #include "quorate/protocol/resp/quoted_text.h"
 
+#include "psync/replica/reply_words.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -23,21 +25,6 @@ std::string encoded(std::initializer_list<std::string_view> arguments) {
 std::string escaped(std::string_view text) {
   std::string safe = quoted(text);
   return safe.substr(1, safe.size() - 2);
-}
-
-std::string_view next_word(std::string_view& line) {
-  const size_t end = std::min(line.find(' '), line.size());
-  const std::string_view word = line.substr(0, end);
-  line.remove_prefix(std::min(end + 1, line.size()));
-  return word;
-}
-
-std::optional<uint64_t> number_in(std::string_view text) {
-  uint64_t number = 0;
-  const char* const end = text.data() + text.size();
-  const auto [at, error] = std::from_chars(text.data(), end, number);
-  if (error != std::errc{} || at != end || text.empty()) return std::nullopt;
-  return number;
 }
 
 }  // namespace
@@ -74,7 +61,7 @@ void MasterProtocol::acknowledge(uint64_t offset) {
 }
 
 runtime::Status MasterProtocol::receive(std::string_view bytes) {
-  while (!bytes.empty()) {
+  while (!bytes.empty() && !stopped_) {
     if (stage_ == Stage::stream) {
       listener_.on_stream_bytes(bytes);
       return {};
@@ -162,8 +149,9 @@ void MasterProtocol::read_info(std::string_view& bytes) {
   const std::string info = std::exchange(line_, {});
   // The field is redis_mode or, in Valkey, server_mode. A node of Quorate sends all keys of its
   // cluster.
-  master_is_shard_ = info.find("_mode:cluster") != std::string::npos &&
-                     info.find("quorate_version:") == std::string::npos;
+  if (info.contains("_mode:cluster") && !info.contains("quorate_version:")) {
+    listener_.on_cluster_node();
+  }
   send_next();
 }
 

@@ -32,6 +32,8 @@ class MasterProtocol {
   class Listener {
    public:
     virtual ~Listener() = default;
+    // The master is a node of a Redis Cluster. This is not called if the master refuses INFO.
+    virtual void on_cluster_node() {}
     // A full resynchronisation begins: the master sends an RDB file and then the stream from
     // `position`. `bytes` is the size of the file, which is unknown in a diskless transfer.
     virtual void on_rdb_begin(const StreamPosition& position, std::optional<uint64_t> bytes) = 0;
@@ -57,9 +59,8 @@ class MasterProtocol {
   // Queues REPLCONF ACK. REQUIRES: the master has continued the stream, or has sent the whole RDB
   // file.
   void acknowledge(uint64_t offset);
-  // Whether the master is a node of a Redis Cluster; false if it refuses INFO. Valid from the first
-  // call of the listener.
-  bool master_is_shard() const { return master_is_shard_; }
+  // Ends all calls of the listener, which may call this.
+  void stop() { stopped_ = true; }
 
  private:
   enum class Stage : uint8_t { handshake, info, psync, rdb_header, rdb_sized, rdb_marked, stream };
@@ -85,7 +86,7 @@ class MasterProtocol {
   std::string output_;
   std::string line_;       // The incomplete line or INFO reply received so far.
   size_t info_bytes_ = 0;  // The size of the reply to INFO.
-  bool master_is_shard_ = false;
+  bool stopped_ = false;
   StreamPosition after_rdb_;     // Where the stream begins after the RDB file.
   uint64_t rdb_bytes_left_ = 0;  // Used in Stage::rdb_sized.
   std::string mark_;             // The delimiter that ends Stage::rdb_marked.

@@ -29,11 +29,11 @@ struct RdbDownload::Output {
     bytes += piece.size();
   }
 
-  runtime::Result<uint64_t> stream_db() const {
+  runtime::Result<Summary> summary() const {
     if (!status) return std::unexpected(status.error());
     RdbFileReader reader(*file, bytes);
-    std::ignore = reader.next();  // The load reports a file that cannot be read.
-    return reader.stream_db();
+    const auto first = reader.next();  // The load reports a file that cannot be read.
+    return Summary{reader.stream_db(), !first || *first || reader.skipped().module_keys != 0};
   }
 };
 
@@ -72,8 +72,8 @@ void RdbDownload::finish(Finished done) {
   send_piece();
   disk_->post([output = output_, done = std::move(done), &loop = loop_,
                alive = std::weak_ptr(alive_)]() mutable {
-    loop.post([alive, done = std::move(done), stream_db = output->stream_db()] {
-      if (!alive.expired()) done(stream_db);
+    loop.post([alive, done = std::move(done), summary = output->summary()] {
+      if (!alive.expired()) done(summary);
     });
   });
 }

@@ -31,9 +31,12 @@ class RdbDownload {
   void keep_file() { keeps_file_ = true; }
   void write(std::string_view bytes);
   size_t waiting_bytes() const { return waiting_bytes_; }
-  // `done` is called on the loop once all is written, with the database in which the master's
-  // stream continues (RdbFileReader::stream_db) or with the error.
-  using Finished = std::function<void(const runtime::Result<uint64_t>& stream_db)>;
+  struct Summary {
+    uint64_t stream_db = 0;  // where the master's stream continues (RdbFileReader::stream_db)
+    bool has_keys = true;
+  };
+  // `done` is called on the loop once all is written.
+  using Finished = std::function<void(const runtime::Result<Summary>& summary)>;
   void finish(Finished done);
 
  private:

@@ -51,7 +51,8 @@ class PositionRead final : public LocalClient {
   }
   void replied(std::string_view reply) override {
     if (is_error(reply) || reply.starts_with("$-1")) return;
-    position_ = decode_position(ReplyReader(reply).bulk(), order_);
+    const auto stored = decode_position(ReplyReader(reply).bulk(), order_);
+    if (stored) position_ = stored->masters[0].stream;
   }
   void closed() override {}
 

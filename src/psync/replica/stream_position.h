@@ -1,14 +1,21 @@
 // StreamPosition is a position in the replication stream of a master: what a replica needs for a
-// partial resynchronisation.
+// partial resynchronisation. SourcePosition is that of all masters that the cluster replicates, in
+// the form that is stored in the keyspace (dispatch/engine/own_key.h):
 //
-// Thread: values.
+//   one master        order db offset id
+//   a Redis Cluster   order "cluster", and for each master a line: db offset id port host slots
+//
+// `order` is cluster::ReplicatedMaster::order, and `slots` is as in format_slots(). Thread: values.
 #pragma once
 
-#include <charconv>
+#include <compare>
 #include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
+
+#include "quorate/object/slot_set.h"
 
 namespace quorate::redis {
 
@@ -20,29 +27,37 @@ struct StreamPosition {
   friend bool operator==(const StreamPosition&, const StreamPosition&) = default;
 };
 
-// Returns the form that is stored in the keyspace: "order db offset id".
-inline std::string encode_position(const StreamPosition& position, uint64_t order) {
-  return std::to_string(order) + " " + std::to_string(position.db) + " " +
-         std::to_string(position.offset) + " " + position.replication_id;
-}
+struct MasterAddress {
+  std::string host = {};
+  uint16_t port = 0;
 
-// Returns nothing if the text is malformed, or was stored under another REPLICAOF
-// (cluster::ReplicatedMaster::order).
-inline std::optional<StreamPosition> decode_position(std::string_view text, uint64_t order) {
-  StreamPosition position;
-  const char* at = text.data();
-  const char* const end = text.data() + text.size();
-  const auto take = [&](auto& number) {
-    const auto [next, error] = std::from_chars(at, end, number);
-    const bool ok = error == std::errc{} && next != end && *next == ' ';
-    at = ok ? next + 1 : end;
-    return ok;
+  std::string text() const { return host + ":" + std::to_string(port); }
+  friend auto operator<=>(const MasterAddress&, const MasterAddress&) = default;
+};
+
+struct SourcePosition {
+  struct Master {
+    StreamPosition stream;
+    // Only the masters of a Redis Cluster have these two. `slots` are those that the master owns at
+    // this position.
+    MasterAddress address = {};
+    std::string slots = {};
+
+    friend bool operator==(const Master&, const Master&) = default;
   };
-  uint64_t kept_under = 0;
-  if (!take(kept_under) || !take(position.db) || !take(position.offset)) return std::nullopt;
-  if (kept_under != order || at == end) return std::nullopt;
-  position.replication_id.assign(at, end);
-  return position;
-}
+
+  bool is_cluster = false;
+  std::vector<Master> masters = {};  // exactly one, unless is_cluster
+
+  friend bool operator==(const SourcePosition&, const SourcePosition&) = default;
+};
+
+std::string encode_position(const SourcePosition& position, uint64_t order);
+// Returns nothing if the text is malformed, or was stored under another REPLICAOF.
+std::optional<SourcePosition> decode_position(std::string_view text, uint64_t order);
+
+// Slots as CLUSTER NODES lists them: "0-99 512 600-610".
+std::string format_slots(const object::SlotSet& slots);
+std::optional<object::SlotSet> parse_slots(std::string_view text);
 
 }  // namespace quorate::redis

@@ -2,7 +2,10 @@
 
 #include <algorithm>
 #include <fmt/ranges.h>
+#include <set>
+#include <span>
 #include <spdlog/spdlog.h>
+#include <sstream>
 #include <tuple>
 #include <utility>
 
@@ -41,17 +44,21 @@ runtime::Status DumpLoad::forget_begun() {
   return removed ? files_.sync_directory(directory_) : removed;
 }
 
-// The marker may name a backup that DYN.LOAD began to load, rather than a file that a Redis has
-// left.
+// The marker may name dumps that DYN.LOAD or a replica began to load, one on each line, rather than
+// a file that a Redis has left.
 void DumpLoad::find_marked_backup() {
-  const std::string named = runtime::read_file(files_, mark()).value_or("");
-  const size_t slash = named.rfind('/');
-  if (slash == std::string::npos) return;
-  const std::string path = directory_ + named.substr(slash, named.find('\n') - slash);
-  const bool known = std::ranges::find(found_.paths, path) != found_.paths.end();
-  if (known || !files_.exists(path)) return;
+  std::istringstream lines(runtime::read_file(files_, mark()).value_or(""));
+  std::vector<std::string> paths;
+  for (std::string named; std::getline(lines, named);) {
+    const size_t slash = named.rfind('/');
+    if (slash == std::string::npos) return;
+    const std::string& path = paths.emplace_back(directory_ + named.substr(slash));
+    const bool known = std::ranges::find(found_.paths, path) != found_.paths.end();
+    if (known || !files_.exists(path)) return;
+  }
+  if (paths.empty()) return;
   found_ = {};
-  found_.paths = {path};
+  found_.paths = std::move(paths);
 }
 
 // Such files come from a restored backup, or from a Redis that has run in this directory since.
@@ -71,7 +78,8 @@ runtime::Result<redis::SourceFiles> DumpLoad::open() {
   if (!opened) return opened;
   opened->begun = replaces_ || files_.exists(mark());
   if (!marks_) return opened;
-  auto marked = runtime::replace_file(files_, mark(), found_.paths.back() + "\n");
+  const auto named = std::span(found_.paths).last(found_.append_only ? 1 : found_.paths.size());
+  auto marked = runtime::replace_file(files_, mark(), fmt::format("{}\n", fmt::join(named, "\n")));
   if (!marked) return std::unexpected(marked.error());
   return opened;
 }
@@ -79,12 +87,19 @@ runtime::Result<redis::SourceFiles> DumpLoad::open() {
 runtime::Result<std::vector<std::string>> DumpLoad::check(unsigned databases) const {
   const auto opened = found_.open(files_);
   if (!opened) return std::unexpected(opened.error());
-  return redis::check_dump(opened->files[0], databases);
+  std::set<std::string> libraries;  // Each master of a Redis Cluster has its own copy of them.
+  for (const redis::SourceFile& dump : opened->files) {
+    auto found = redis::check_dump(dump, databases);
+    if (!found) return found;
+    libraries.insert(found->begin(), found->end());
+  }
+  return std::vector(libraries.begin(), libraries.end());
 }
 
-void DumpLoad::replace(const std::string& name, const Shards& shards, uint64_t client_id,
-                       bool alone, std::move_only_function<void(runtime::Status)> ended) {
-  found_.paths = {directory_ + "/" + name};
+void DumpLoad::replace(const std::vector<std::string>& names, const Shards& shards,
+                       uint64_t client_id, bool alone,
+                       std::move_only_function<void(runtime::Status)> ended) {
+  for (const std::string& name : names) found_.paths.push_back(directory_ + "/" + name);
   replaces_ = true;
   marks_ = alone;
   ended_ = std::move(ended);

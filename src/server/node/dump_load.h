@@ -2,8 +2,8 @@
 // directory, and DYN.LOAD replaces all keys by those of a backup.
 //
 // Clients get -LOADING until all keys are loaded and durable. A marker file in the directory names
-// the file of an unfinished load, so that a single node that ends meanwhile repeats the load at its
-// next start. The LoadFence covers the other members of a cluster, and a load that fails.
+// the files of an unfinished load, so that a single node that ends meanwhile repeats the load at
+// its next start. The LoadFence covers the other members of a cluster, and a load that fails.
 //
 // Thread: the control thread.
 #pragma once
@@ -48,10 +48,10 @@ class DumpLoad {
   // outlive this.
   void start(const Shards& shards, uint64_t client_id,
              std::move_only_function<void(runtime::Status)> ended);
-  // The same for the dump with that name, which replaces all keys of the whole cluster. Nothing is
-  // removed unless the file can be read to its end.
-  void replace(const std::string& name, const Shards& shards, uint64_t client_id, bool alone,
-               std::move_only_function<void(runtime::Status)> ended);
+  // The same for the dumps with these names, which together replace all keys of the whole cluster.
+  // Nothing is removed unless every file can be read to its end.
+  void replace(const std::vector<std::string>& names, const Shards& shards, uint64_t client_id,
+               bool alone, std::move_only_function<void(runtime::Status)> ended);
   // Reports that the node stops. A load that does not complete is repeated at the next start.
   void leave() { stopping_ = true; }
 

@@ -296,14 +296,14 @@ void NodeImpl::load_found_dump() {
   });
 }
 
-void NodeImpl::load_dump(const std::string& name,
+void NodeImpl::load_dump(const std::vector<std::string>& names,
                          std::move_only_function<void(runtime::Status)> ended) {
   if (loading().began_ms != 0) return ended(runtime::fail("Keys are being loaded already"));
   if (dump().began_ms != 0) return ended(runtime::fail("Background save already in progress"));
   loading_.begin();
   dump_load_ = std::make_unique<DumpLoad>(*loop_, loading_, *load_fence_, *files_, data_.path());
   const bool alone = cluster_->members().size() == 1;
-  dump_load_->replace(name, shards_, clients_.next_client_id(), alone,
+  dump_load_->replace(names, shards_, clients_.next_client_id(), alone,
                       [this, ended = std::move(ended)](runtime::Status status) mutable {
                         if (!status) spdlog::error("{}", status.error().message);
                         loading_.end();

@@ -87,7 +87,7 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   void make_dump(redis::DumpFor purpose, DumpMade made) override {
     dumps_.make_copy(purpose, std::move(made));
   }
-  void load_dump(const std::string& name,
+  void load_dump(const std::vector<std::string>& names,
                  std::move_only_function<void(runtime::Status)> ended) override;
   runtime::Status upload_dump(uint64_t id, uint64_t offset, const std::string& bytes) override;
   void connection_closed() override {

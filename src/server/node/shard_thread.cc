@@ -171,6 +171,7 @@ void ShardThread::apply(const Config& config, unsigned shards) {
     tls_ = tls;
     if (master_link_ != nullptr) master_link_->apply(link_settings);
     store_->settings() = store;
+    this->engine().availability().update();
     store_->journal().set_policy(policy);
     coordinator_->set_syncs_always(policy == storage::SyncPolicy::always);
   });

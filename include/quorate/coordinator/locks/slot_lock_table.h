@@ -16,6 +16,7 @@
 // transaction may brief ones overtake it. Thread: the shard's. See ARCHITECTURE.md.
 #pragma once
 
+#include <boost/unordered/unordered_flat_map.hpp>
 #include <cstdint>
 #include <deque>
 #include <span>
@@ -92,7 +93,7 @@ class SlotLockTable {
   };
   struct KeyLock {
     unsigned times = 0;  // above 1 only if hashes collide
-    std::deque<Waiting> queue;
+    std::vector<Waiting> queue;
   };
   bool blocked(const object::Key& key) const {
     const auto at = slots_.find(key.slot);
@@ -105,7 +106,7 @@ class SlotLockTable {
   bool should_block_all() const { return all_locked_ || (!arrivals_.empty() && long_inside_ == 0); }
 
   std::unordered_map<uint16_t, SlotState> slots_;
-  std::unordered_map<uint64_t, KeyLock> key_locks_;  // by id_of()
+  boost::unordered_flat_map<uint64_t, KeyLock> key_locks_;  // by id_of()
   // The state of the lock on all slots.
   unsigned inside_ = 0;        // commands in flight, and transactions that have arrived
   unsigned transactions_ = 0;  // only those transactions

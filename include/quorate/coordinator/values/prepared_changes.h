@@ -14,6 +14,7 @@
 // Thread: the shard's. begin() and end() must be called in the same turn.
 #pragma once
 
+#include <boost/container/small_vector.hpp>
 #include <boost/unordered/unordered_flat_map.hpp>
 #include <cstdint>
 #include <deque>
@@ -62,9 +63,10 @@ class PreparedChanges final : private storage::PrepareObserver {
 
  private:
   struct KeyState {
-    std::vector<size_t> changes;  // The indexes of the changes that `kept` lacks.
-    uint64_t step = 0;            // The last prepare step that used the key.
-    uint64_t applied = 0;         // The changes that were replayed in all steps.
+    boost::container::small_vector<size_t, 1>
+        changes;           // The indexes of the changes that `kept` lacks.
+    uint64_t step = 0;     // The last prepare step that used the key.
+    uint64_t applied = 0;  // The changes that were replayed in all steps.
     storage::OwnedEntry kept = nullptr;
   };
   // The dots of all kept entries of a slot. They are stored per slot because the dots of a single
@@ -74,6 +76,9 @@ class PreparedChanges final : private storage::PrepareObserver {
     uint64_t step = 0;  // The last prepare step that added the dots to the slot clock.
   };
 
+  // Sorts these indexes of changes by slot, and calls visit(slot, its indexes in ascending order).
+  template <class Visit>
+  void for_each_slot(std::vector<size_t>& indexes, const Visit& visit) const;
   void lend_kept(const object::Key& key, storage::OwnedEntry entry);
   void changed(const object::Change& change) override;
   void used(const object::Key& key) override;

@@ -101,9 +101,9 @@ class ServerControl {
   // written one after the other.
   using DumpMade = std::move_only_function<void(runtime::Result<std::shared_ptr<runtime::File>>)>;
   virtual void make_dump(DumpFor purpose, DumpMade made) = 0;
-  // Replaces all keys by those of the RDB file with that name in the data directory, and calls
+  // Replaces all keys by those of the RDB files with these names in the data directory, and calls
   // `ended` on the control thread. After an error nothing has changed, unless the error says so.
-  virtual void load_dump(const std::string& name,
+  virtual void load_dump(const std::vector<std::string>& names,
                          std::move_only_function<void(runtime::Status)> ended) = 0;
   // Stores a part of the RDB file upload-<id>.rdb in the data directory, for a later load_dump().
   virtual runtime::Status upload_dump(uint64_t id, uint64_t offset, const std::string& bytes) = 0;

@@ -45,6 +45,11 @@ bool runs_script(const CommandSpec& spec);
 // Whether a command may be queued in a transaction: it names all keys that it uses, needs no data,
 // or is about the server or all keys.
 bool may_be_queued(const CommandSpec& spec);
+// Whether the request is the EXEC of an internal client. That repeats a transaction with an
+// uncertain outcome if it finds no effect, so the first attempt must not take effect later.
+inline bool needs_commit_record(const Request& request) {
+  return request.by_internal_client && request.client != nullptr;
+}
 
 // Builds the DYN.EXEC request, and owns its arguments and keys.
 class ExecRequest {

@@ -28,7 +28,7 @@ struct SourceFile {
 
 struct SourceFiles {
   std::vector<SourceFile> files;  // in the order in which they were written
-  bool append_only = false;       // Otherwise there is one file, a dump.
+  bool append_only = false;       // Otherwise the files are dumps.
   bool may_be_cut_off = true;     // The last file may be truncated (aof-load-truncated).
   bool begun = false;             // Existing keys and functions are removed first.
 

@@ -64,6 +64,9 @@ class ClusterLock : public std::enable_shared_from_this<ClusterLock> {
   // as `is_final` returns true for a refusal. REQUIRES: locking has not begun.
   using IsFinal = std::move_only_function<bool(std::string_view refusal)>;
   void wait_out_contention(IsFinal is_final) { is_final_ = std::move(is_final); }
+  // Writes a commit record even if only one participant has changes. They then take effect before
+  // anybody else uses the keys, or never, and not when a failed node returns.
+  void require_record() { requires_record_ = true; }
   // Locks the keys. On failure nothing is locked, and the error is the text of the client's reply.
   // REQUIRES: the keys and their names stay valid until `locked` is called.
   void take(Locked locked);
@@ -154,6 +157,7 @@ class ClusterLock : public std::enable_shared_from_this<ClusterLock> {
   Locked locked_;
   std::unique_ptr<runtime::Timer> renewal_;
   bool prepares_ = true;
+  bool requires_record_ = false;
   bool changed_ = false;                 // there is an effect that an abort cannot undo
   bool refused_ = false, lost_ = false;  // a step was refused; the result of a write is unknown
 };

@@ -18,7 +18,7 @@ class ShardStore;
 // Whether keys are evicted at `maxmemory`, instead of being demoted to disk.
 inline bool is_cache(const StoreSettings& settings) {
   return settings.memory_bytes_max != 0 && settings.disk_bytes_max == 0 &&
-         settings.eviction.policy != EvictionPolicy::noeviction;
+         settings.eviction.policy != EvictionPolicy::noeviction && !settings.replicates_master;
 }
 
 class CacheBudget {

@@ -38,6 +38,8 @@ struct StoreSettings {
   uint64_t memory_bytes_max = 0;  // the shard's part; 0: unlimited
   uint64_t disk_bytes_max = 0;    // 0: unlimited; the whole node's
   EvictionSettings eviction;
+  // A Redis master decides which keys exist, so keys are demoted whatever the eviction policy is.
+  bool replicates_master = false;
   CompressionSettings compression;
   unsigned checkpoint_growth_percent = 100;
   uint64_t checkpoint_bytes_min = 64ull << 20;

@@ -1,0 +1,189 @@
+#include "psync/replica/cluster_survey.h"
+
+#include <algorithm>
+#include <array>
+#include <utility>
+
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/protocol/resp/command_text.h"
+#include "quorate/protocol/resp/quoted_text.h"
+#include "quorate/protocol/resp/reply_reader.h"
+
+#include "psync/replica/reply_words.h"
+
+namespace quorate::redis {
+namespace {
+
+constexpr uint64_t kSurveyIntervalUs = 1'000'000, kHurriedSurveyUs = 10'000;
+constexpr uint64_t kProbeTimeoutUs = 3'000'000;
+constexpr size_t kProbeReplyBytesMax = size_t{4} << 20;
+constexpr size_t kSurveyedNodesMax = 2048;
+
+}  // namespace
+
+// The connection to one node. It stays open between surveys.
+class ClusterSurvey::Probe final : private runtime::StreamHandler {
+ public:
+  Probe(ClusterSurvey& survey, MasterAddress address)
+      : survey_(survey), address_(std::move(address)) {}
+
+  // Calls ClusterSurvey::responded() once, in a later turn.
+  void ask() {
+    const MasterLinkSettings& settings = survey_.settings_;
+    const auto connector = survey_.parts_.connector(settings.tls);
+    const std::string reason = connector ? "it does not respond" : connector.error().message;
+    timeout_ = loop().start_timer(connector ? kProbeTimeoutUs : 0, 0,
+                                  [this, reason] { end(runtime::fail(reason)); });
+    if (stream_ != nullptr) return send(false);
+    if (!connector) return;
+    connecting_ =
+        (*connector)->connect_tcp(address_.host, address_.port, kProbeTimeoutUs, [this](auto made) {
+          if (!made) return end(std::unexpected(made.error()));
+          stream_ = *std::move(made);
+          stream_->start(*this);
+          send(!survey_.settings_.password.empty());
+        });
+  }
+
+ private:
+  std::span<char> read_buffer() override { return read_; }
+  void on_drained() override {}
+  void on_closed() override { end(runtime::fail("the connection has ended")); }
+
+  runtime::Loop& loop() { return survey_.parts_.engine.loop(); }
+
+  void send(bool logs_in) {
+    const MasterLinkSettings& settings = survey_.settings_;
+    logs_in_ = logs_in;
+    requests_.clear();
+    if (logs_in && settings.user.empty()) append_command(requests_, {"AUTH", settings.password});
+    if (logs_in && !settings.user.empty()) {
+      append_command(requests_, {"AUTH", settings.user, settings.password});
+    }
+    append_command(requests_, {"CLUSTER", "NODES"});
+    append_command(requests_, {"INFO", "replication"});
+    const size_t sent = stream_->try_write(requests_);
+    if (sent < requests_.size()) stream_->write(std::string_view(requests_).substr(sent));
+  }
+
+  void on_read(size_t size) override {
+    if (stream_ == nullptr) return;
+    replies_.append(read_.data(), size);
+    if (replies_.size() > kProbeReplyBytesMax) return end(runtime::fail("its reply is too long"));
+    std::vector<std::string_view> each;
+    std::string_view rest = replies_;
+    while (each.size() < (logs_in_ ? 3U : 2U)) {
+      const size_t bytes = reply_bytes(rest);
+      if (bytes == 0) return;
+      if (is_error(rest)) {
+        // The error for AUTH may contain the password, so only its code is reported.
+        std::string_view reason = reason_of(rest);
+        return end(runtime::fail(quoted(logs_in_ && each.empty() ? next_word(reason) : reason)));
+      }
+      each.push_back(ReplyReader(rest.substr(0, bytes)).bulk());
+      rest.remove_prefix(bytes);
+    }
+    end(parse_node_report(each[each.size() - 2], each.back(), address_, survey_.settings_.tls));
+  }
+
+  // This may run inside a callback of the stream, so the stream is destroyed later.
+  void end(runtime::Result<NodeReport> report) {
+    const auto timeout = std::move(timeout_);
+    connecting_ = nullptr;
+    replies_.clear();
+    if (!report && stream_ != nullptr) {
+      stream_->close();
+      loop().post([old = std::move(stream_)] {});
+    }
+    if (timeout != nullptr) survey_.responded(address_, std::move(report));
+  }
+
+  ClusterSurvey& survey_;
+  const MasterAddress address_;
+  std::unique_ptr<runtime::Timer> timeout_;  // runs while a report is due
+  std::unique_ptr<runtime::PendingConnection> connecting_;
+  bool logs_in_ = false;  // The first reply is that to AUTH.
+  std::string requests_, replies_;
+  std::array<char, 4096> read_{};
+  std::unique_ptr<runtime::Stream> stream_;
+};
+
+ClusterSurvey::ClusterSurvey(const MasterLink::Parts& parts, const MasterLinkSettings& settings,
+                             std::set<MasterAddress> seeds, Handler handler)
+    : parts_(parts),
+      settings_(settings),
+      seeds_(std::move(seeds)),
+      handler_(std::move(handler)),
+      known_(seeds_) {
+  schedule(0);
+}
+
+ClusterSurvey::~ClusterSurvey() = default;
+
+void ClusterSurvey::hurry() {
+  if (!std::exchange(hurried_, true) && timer_ != nullptr) schedule(kHurriedSurveyUs);
+}
+
+void ClusterSurvey::schedule(uint64_t delay_us) {
+  timer_ = parts_.engine.loop().start_timer(delay_us, 0, [this] {
+    const auto timer = std::move(timer_);
+    begin();
+  });
+}
+
+void ClusterSurvey::begin() {
+  std::erase_if(probes_, [this](const auto& probe) { return !asked_.contains(probe.first); });
+  hurried_ = false;
+  asked_.clear();
+  result_ = {};
+  for (const MasterAddress& address : handler_.begins()) ask(address);
+  end_if_complete();
+}
+
+void ClusterSurvey::ask(const MasterAddress& address) {
+  if (asked_.size() >= kSurveyedNodesMax || !asked_.insert(address).second) return;
+  std::unique_ptr<Probe>& probe = probes_[address];
+  if (probe == nullptr) probe = std::make_unique<Probe>(*this, address);
+  ++pending_;
+  probe->ask();
+}
+
+void ClusterSurvey::responded(const MasterAddress& address, runtime::Result<NodeReport> report) {
+  --pending_;
+  if (!report) {
+    result_.failure = address.text() + ": " + report.error().message;
+    return end_if_complete();
+  }
+  for (const NodeReport::Peer& peer : report->peers) {
+    if (peer.is_master) ask(peer.address);
+  }
+  // A seed may be another name for a node that is also asked at its announced address.
+  const auto same = std::ranges::find(result_.reports, report->address, &NodeReport::address);
+  if (same == result_.reports.end()) result_.reports.push_back(*std::move(report));
+  end_if_complete();
+}
+
+void ClusterSurvey::end_if_complete() {
+  if (pending_ != 0) return;
+  if (!result_.reports.empty()) known_ = seeds_;
+  for (const NodeReport& report : result_.reports) {
+    known_.insert(report.address);
+    for (const NodeReport::Peer& peer : report.peers) known_.insert(peer.address);
+  }
+  if (!slots_without_master(result_.reports).empty()) {
+    for (const MasterAddress& address : known_) ask(address);
+    if (pending_ != 0) return;
+  }
+  schedule(hurried_ ? kHurriedSurveyUs : kSurveyIntervalUs);
+  handler_.ended(result_);
+}
+
+object::SlotSet slots_without_master(const std::vector<NodeReport>& reports) {
+  object::SlotSet slots = object::SlotSet::all();
+  for (const NodeReport& report : reports) {
+    if (report.is_master) slots.remove(report.slots);
+  }
+  return slots;
+}
+
+}  // namespace quorate::redis

@@ -166,6 +166,19 @@ DESCRIPTIONS = {
         """an array with one map per version, the newest first: `value`, `kind` (`value` or `increments`), `node`,
         `epoch` and `n` (together the version's dot), `time-ms` and `expiry-ms` (Unix times; -1 for no expiry).""",
     ),
+    "dyn.status": Description(
+        "Diagnoses the cluster: its problems, a summary, and the state of each member.",
+        """`quorate-server --status` and the status page display
+        [this reply](../operating/monitoring.md#check-a-cluster).
+        All members observe their counters for `milliseconds`, which is at most 10,000 and defaults to 1,000. With 0,
+        problems that show only in rates are not found. The texts are meant for people, and may change.""",
+        """a map with `healthy` (1 or 0), `problems`, `summary` and `nodes`. `problems` is an array of maps with
+        `severity`, `problem`, `advice` and `command`, the worst first. `summary` maps `nodes`, `keys`, `slots`, `disk`,
+        `source` and `backup` to a line of text. `nodes` has one map per member: `id`, `address`, `zone`, `status`,
+        `liveness`, `readiness`, `version`, `uptime-seconds`, `clients`, `commands-per-second`, `memory-bytes`,
+        `maxmemory-bytes`, `disk-free-bytes` and `disk-total-bytes`. An unknown text is empty, and an unknown number is
+        null.""",
+    ),
     "dyn.why": Description(
         "Shows what each node stores for a key.",
         "The command reads each node's own copy without a quorum, so it shows replicas that differ.",

@@ -8,6 +8,7 @@ import json
 import os
 import pathlib
 import re
+import shutil
 import signal
 import socket
 import ssl
@@ -25,7 +26,10 @@ HERE = pathlib.Path(__file__).resolve().parent
 MONITORING = HERE.parent / "conf" / "monitoring"
 WITHIN_S = 30
 MARKUP = '<img src=x onerror="document.title=1">'
-GUARDED = ("/", "/page.mjs", "/metrics", "/api/history", "/api/slowlog", "/api/why?key=k")
+GUARDED = ("/", "/page.mjs", "/metrics", "/api/history", "/api/status", "/api/slowlog", "/api/why?key=k")
+# These exist only during a long task, or while the cluster follows a master.
+SOMETIMES_SERVED = {"quorate_progress_left_seconds", "redis_master_link_up", "quorate_master_lag_bytes",
+                    "quorate_master_shards", "quorate_master_shards_up"}
 
 
 def with_http(node):
@@ -64,15 +68,8 @@ def metrics(node):
 
 
 def findings(node):
-    """The headlines that the page makes of the node's metrics."""
-    page = (HERE.parent / "src" / "http" / "page").as_uri()
-    script = f"""import {{ readFileSync }} from 'node:fs';
-        import {{ Interval, Metrics }} from '{page}/figures.mjs';
-        import {{ findings }} from '{page}/findings.mjs';
-        const now = new Metrics(readFileSync(0, 'utf8'));
-        for (const [, what] of findings(new Interval(now, now), [now], [])) console.log(what);"""
-    command = ["node", "--input-type=module", "--eval", script]
-    return subprocess.check_output(command, input=get(node, "/metrics")[1], text=True).splitlines()
+    """The headlines that the page shows."""
+    return [of["problem"] for of in json.loads(get(node, "/api/status")[1])["problems"]]
 
 
 def promtool(*arguments, text=None):
@@ -91,7 +88,7 @@ class Metrics(unittest.TestCase):
             client.pipeline([("GET", f"k{i}") for i in range(70)])
             client.pipeline([("SET", "gone", 1, "PX", 1), ("SELECT", 3), ("SET", "a", 1, "EX", 999), ("SET", "b", 1)])
             wait_until("a key has expired", lambda: metrics(node)["redis_expired_keys_total"])
-            now = metrics(node)
+            now, disk = metrics(node), shutil.disk_usage(node.directory)
             waiter.send("BLPOP", "nothing", 0)
             wait_until("a client is blocked", lambda: metrics(node)["redis_blocked_clients"] == 1)
         expected = {
@@ -111,8 +108,12 @@ class Metrics(unittest.TestCase):
             "redis_expired_keys_total": 1,
             "redis_evicted_keys_total": 0,
             "quorate_ready": 1,
+            "quorate_slots_under_replicated": 0,
+            "quorate_backup_last_timestamp_seconds": 0,
+            "quorate_disk_size_bytes": disk.total,
         }
         self.assertEqual({name: now[name] for name in expected}, expected)
+        self.assertAlmostEqual(now["quorate_disk_free_bytes"], disk.free, delta=2**30)
         grown = {name: now[name] - before[name] for name in before.keys() & now}
         self.assertEqual(grown["redis_commands_processed_total"], 124)
         for name in ("redis_net_input_bytes_total", "redis_net_output_bytes_total"):
@@ -144,7 +145,7 @@ class Metrics(unittest.TestCase):
         with master, lone_node() as replica, master.connect() as client, replica.connect() as other:
             other.call("REPLICAOF", master.host, master.port)
             wait_until("linked", lambda: metrics(replica).get("redis_master_link_up"))
-            self.assertEqual(findings(replica), ["No problems found."])
+            wait_until("no problem is left", lambda: findings(replica) == [])
             client.call("JSON.APPEND", "k", "v")
             wait_until("a command is left out", lambda: metrics(replica)["quorate_left_out_commands"] == 1)
             other.call("REPLICAOF", "NO", "ONE")
@@ -159,7 +160,48 @@ class Metrics(unittest.TestCase):
         self.assertEqual(len(set(re.findall(r'redis_errors_total\{err="A.+B"\} 1', text))), 5)
         self.assertEqual(promtool("check", "rules", MONITORING / "alerts.yml")[0], 0)
         used = {*re.findall(r"\b(?:redis|quorate)_\w+", "".join(map(pathlib.Path.read_text, MONITORING.iterdir())))}
-        self.assertEqual(used - {*re.findall(r"TYPE (\w+)", text), "quorate_progress_left_seconds"}, set())
+        self.assertEqual(used - {*re.findall(r"(?m)^(?:# TYPE )?(\w+)", text)} - SOMETIMES_SERVED, set())
+
+    def test_have_histograms_that_agree_with_the_calls(self):
+        with three_nodes() as nodes, nodes.nodes[0].connect() as client:
+            client.pipeline([("ECHO", i) for i in range(200)])
+            client.call("EVAL", "for i = 1, 3e6 do end", 0)
+            for i in range(30):
+                client.call("SET", f"k{i}", i)
+            now = metrics(nodes.nodes[0])
+        for family, label, calls in (
+            ("redis_commands_latencies_usec", 'cmd="echo"', 200),
+            ("quorate_quorum_write_duration_seconds", "", now["quorate_quorum_write_waits_total"]),
+        ):
+            buckets = [count for series, count in now.items() if series.startswith(f"{family}_bucket{{{label}")]
+            self.assertEqual((len(buckets), buckets), (24, sorted(buckets)))
+            self.assertGreater(calls, 0)
+            self.assertEqual([buckets[-1], now[f"{family}_count" + (label and f"{{{label}}}")]], [calls] * 2)
+        took_us = now['redis_commands_latencies_usec_sum{cmd="eval"}']
+        for bits in range(23):
+            bucket = f'redis_commands_latencies_usec_bucket{{cmd="eval",le="{2**bits}"}}'
+            self.assertEqual(now[bucket], took_us < 2**bits, bucket)
+
+    def test_raise_the_alerts_about_disks_copies_sources_and_backups(self):
+        series = {
+            "quorate_disk_free_bytes": "1000+0x20", "quorate_disk_size_bytes": "1000000+0x20",
+            "quorate_slots_under_replicated": "5+0x20", "quorate_master_lag_bytes": "99000000+0x20",
+            "quorate_master_shards": "3+0x20", "quorate_master_shards_up": "2+0x20",
+            "quorate_backup_last_timestamp_seconds": "60 60 0+0x18",  # The node restarts.
+        }
+        names = ("DiskLow", "DiskNearlyFull", "SlotsLackCopies", "SourceLags", "SourceLinkDown", "BackupStale")
+        firing = f'count(ALERTS{{alertstate="firing", alertname=~"Quorate({"|".join(names)})"}}) or vector(0)'
+        test = {
+            "interval": "1m",
+            "input_series": [{"series": f'{name}{{job="quorate"}}', "values": of} for name, of in series.items()],
+            "promql_expr_test": [{"expr": firing, "eval_time": when, "exp_samples": [{"labels": "{}", "value": count}]}
+                                 for when, count in (("0m", 0), ("15m", len(names)))],
+        }
+        with tempfile.NamedTemporaryFile("w") as file:
+            json.dump({"rule_files": [str(MONITORING / "alerts.yml")], "tests": [test]}, file)
+            file.flush()
+            code, said = promtool("test", "rules", file.name)
+        self.assertEqual(code, 0, said)
 
     def test_of_the_dashboard_are_asked_for_in_promql(self):
         panels = json.loads((MONITORING / "grafana-dashboard.json").read_text())["panels"]
@@ -179,6 +221,7 @@ class Health(unittest.TestCase):
             wait_until("all are ready", lambda: all(get(node, "/readyz") == (200, "yes\n") for node in nodes.nodes))
             third.kill()
             wait_until("two healthy members", lambda: metrics(first)["quorate_members_healthy"] == 2)
+            self.assertEqual(metrics(first)["quorate_slots_under_replicated"], 16384)
             unwell = [of for of, value in metrics(first).items() if of.startswith("quorate_peer_healthy") and not value]
             self.assertRegex("".join(unwell), f'^[^,]*,address="{third.host}:{third.port}"}}$')
             self.assertEqual(get(first, "/readyz")[0], 200)
@@ -227,22 +270,22 @@ class Guards(unittest.TestCase):
     def test_all_but_health_needs_the_password_and_a_users_permission(self):
         with lone_node(password="pass:word") as node, node.connect() as client:
             self.assertEqual([get(node, path)[0] for path in ("/healthz", "/readyz")], [200, 200])
-            self.assertEqual(self.statuses(node), [401] * 6)
-            self.assertEqual(self.statuses(node, login=":wrong"), [401] * 6)
+            self.assertEqual(self.statuses(node), [401] * 7)
+            self.assertEqual(self.statuses(node, login=":wrong"), [401] * 7)
             self.assertIn(b"HTTP", client.call("ACL", "LOG")[0])
-            self.assertEqual(self.statuses(node, login="default:pass:word"), [200] * 6)
-            self.assertEqual(self.statuses(node, Authorization="Bearer pass:word"), [200] * 6)
+            self.assertEqual(self.statuses(node, login="default:pass:word"), [200] * 7)
+            self.assertEqual(self.statuses(node, Authorization="Bearer pass:word"), [200] * 7)
             client.call("ACL", "SETUSER", "scraper", "on", ">its", "+info")
-            self.assertEqual(self.statuses(node, login="scraper:its"), [200, 200, 200, 200, 403, 403])
+            self.assertEqual(self.statuses(node, login="scraper:its"), [200, 200, 200, 200, 200, 403, 403])
             client.call("ACL", "SETUSER", "scraper", "off")
-            self.assertEqual(self.statuses(node, login="scraper:its"), [401] * 6)
+            self.assertEqual(self.statuses(node, login="scraper:its"), [401] * 7)
 
     def test_without_a_password_a_foreign_name_gets_metrics_only(self):
         with lone_node(options=[("protected-mode", "no")]) as node, node.connect() as client:
-            self.assertEqual(self.statuses(node, Host="localhost:9121"), [200] * 6)
-            self.assertEqual(self.statuses(node, Host="foreign.example"), [403, 403, 200, 403, 403, 403])
+            self.assertEqual(self.statuses(node, Host="localhost:9121"), [200] * 7)
+            self.assertEqual(self.statuses(node, Host="foreign.example"), [403, 403, 200, 403, 403, 403, 403])
             client.call("CONFIG", "SET", "requirepass", "secret")
-            self.assertEqual(self.statuses(node, login=":secret", Host="foreign.example"), [200] * 6)
+            self.assertEqual(self.statuses(node, login=":secret", Host="foreign.example"), [200] * 7)
 
     def test_all_but_health_needs_tls_where_there_is_some(self):
         with tempfile.TemporaryDirectory() as folder:
@@ -254,8 +297,8 @@ class Guards(unittest.TestCase):
                     self.enterContext(socket.create_connection((node.host, node.http_port)))
                 tls = ssl.create_default_context(cafile=signer.certificate)
                 self.assertEqual([get(node, "/readyz", tls=of)[0] for of in (None, tls)], [200, 200])
-                self.assertEqual(self.statuses(node), [403] * 6)
-                self.assertEqual(self.statuses(node, tls=tls), [200] * 6)
+                self.assertEqual(self.statuses(node), [403] * 7)
+                self.assertEqual(self.statuses(node, tls=tls), [200] * 7)
                 self.assertEqual(get(node, "/chart.min.js", tls=tls)[1].count("Chart.js v"), 1)
 
 

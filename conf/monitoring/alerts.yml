@@ -12,6 +12,11 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations: {summary: "{{ $value }} slots cannot be written through {{ $labels.instance }}."}
+      - alert: QuorateSlotsLackCopies
+        expr: max by (job) (quorate_slots_under_replicated) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $value }} slots lack copies; quorate-server --status names the nodes."}
       - alert: QuoratePeerUnwell
         expr: quorate_peer_healthy == 0
         for: 2m
@@ -27,6 +32,31 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations: {summary: "The disk of {{ $labels.instance }} is full or fails."}
+      - alert: QuorateDiskLow
+        expr: quorate_disk_free_bytes < 10 * 2^30 and quorate_disk_free_bytes / quorate_disk_size_bytes < 0.1
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "The disk of {{ $labels.instance }} has only {{ $value | humanize1024 }}B free."}
+      - alert: QuorateDiskNearlyFull
+        expr: quorate_disk_free_bytes < 2^30 and quorate_disk_free_bytes / quorate_disk_size_bytes < 0.02
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "The disk of {{ $labels.instance }} has only {{ $value | humanize1024 }}B free, and will soon refuse writes."}
+      # A node forgets the time when it restarts, so the rule looks back for a day.
+      - alert: QuorateBackupStale
+        expr: time() - (max by (job) (max_over_time(quorate_backup_last_timestamp_seconds[1d])) > 0) > 600
+        labels: {severity: warning}
+        annotations: {summary: "The last restore point of the backup is {{ $value | humanizeDuration }} old."}
+      - alert: QuorateSourceLinkDown
+        expr: redis_master_link_up == 0 and quorate_members or quorate_master_shards_up < quorate_master_shards
+        for: 2m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} does not receive the changes of a master that the cluster follows."}
+      - alert: QuorateSourceLags
+        expr: quorate_master_lag_bytes > 16 * 2^20
+        for: 2m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} is {{ $value | humanize1024 }}B behind the master that the cluster follows."}
       - alert: QuorateDamagedRows
         expr: increase(quorate_damaged_rows_total[10m]) > 0
         labels: {severity: critical}

@@ -17,7 +17,10 @@ try {
   await page.goto(url);
   const shows = (selector, hasText) => page.locator(selector, { hasText }).first().waitFor();
 
-  await shows('#findings', `Node ${down} is down`);
+  await shows('#findings li:first-child', `Node ${down} is down`);
+  await shows('#findings li:first-child code', 'CLUSTER FORGET');
+  await shows('#summary', '16,384 of 16,384 lack copies');
+  await shows('#summary', 'free of');
   await shows('#nodes tr', `${down}dead`);
   await shows('#largest tbody tr:first-child', key);
   await shows('#slowest tbody tr:first-child', 'EVAL for i = 1');

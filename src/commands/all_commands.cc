@@ -32,6 +32,7 @@ void register_sort_commands(CommandTable& table);
 void register_transaction_commands(CommandTable& table);
 void register_monitor_commands(CommandTable& table);
 void register_slot_stats_commands(CommandTable& table);
+void register_status_commands(CommandTable& table);
 void register_sync_commands(CommandTable& table);
 void register_tracking_commands(CommandTable& table);
 void register_object_commands(CommandTable& table);
@@ -66,6 +67,7 @@ void register_all_commands(CommandTable& table) {
   register_transaction_commands(table);
   register_monitor_commands(table);
   register_slot_stats_commands(table);
+  register_status_commands(table);
   register_sync_commands(table);
   register_tracking_commands(table);
   register_object_commands(table);

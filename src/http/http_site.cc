@@ -17,6 +17,7 @@
 #include "quorate/protocol/resp/reply_reader.h"
 
 #include "http/http_exchange.h"
+#include "http/metric_histograms.h"
 #include "http/metric_history.h"
 #include "http/metrics.h"
 #include "http/page_files.h"
@@ -29,17 +30,24 @@ constexpr size_t kExchangesMax = 128;
 constexpr std::string_view kJsonType = "application/json";
 
 // A path that runs a command and responds with its reply as JSON. The user must be allowed to run
-// that command.
+// that command, or INFO if the reply has only what INFO says on the members.
 struct CommandPath {
   std::string_view path, command;
   bool takes_key = false;
+  bool needs_only_info = false;
 };
 constexpr CommandPath kCommandPaths[] = {
-    {"/api/clients", "client list"}, {"/api/largest", "dyn.largest"},
-    {"/api/members", "dyn.members"}, {"/api/progress", "dyn.progress"},
-    {"/api/ring", "dyn.ring"},       {"/api/slowlog", "slowlog get 128"},
+    {"/api/clients", "client list"},
+    {"/api/largest", "dyn.largest"},
+    {"/api/members", "dyn.members"},
+    {"/api/progress", "dyn.progress"},
+    {"/api/ring", "dyn.ring"},
+    {"/api/slowlog", "slowlog get 128"},
     {"/api/why", "dyn.why", true},
+    {"/api/status", "dyn.status 0", false, true},
+    {"/api/watch", "dyn.status 2000", false, true},
 };
+constexpr std::string_view kInfoCall[] = {"info"};
 
 std::string_view content_type(std::string_view name) {
   if (name.ends_with(".html")) return "text/html; charset=utf-8";
@@ -118,8 +126,7 @@ void Site::serve(uint64_t id, const HttpRequest& request, Guards guards) {
   const auto user = authenticate(exchanges_.at(id).stream(), request, guards);
   if (!user) return respond(id, user.error());
   if (path == "/metrics" || path == "/api/history") {
-    constexpr std::string_view kInfo[] = {"info"};
-    if (!may_run(id, **user, kInfo)) return;
+    if (!may_run(id, **user, kInfoCall)) return;
     return path == "/metrics" ? serve_metrics(id) : respond(id, {200, history_.json(), kJsonType});
   }
   const auto* const command = std::ranges::find(kCommandPaths, path, &CommandPath::path);
@@ -177,7 +184,8 @@ bool Site::may_run(uint64_t id, const AclUser& user, Args args) {
 
 void Site::serve_metrics(uint64_t id) {
   gather_node_stats(engine_, KeysOf::cluster, [this, id](const NodeStats& stats) {
-    respond(id, {200, metrics_text(all_info_fields(stats)), "text/plain; version=0.0.4"});
+    respond(id, {200, metrics_text(all_info_fields(stats)) + histograms_text(stats),
+                 "text/plain; version=0.0.4"});
   });
 }
 
@@ -194,6 +202,7 @@ void Site::serve_command(uint64_t id, const HttpRequest& request, const CommandP
   const auto call = std::make_shared<Call>();
   call->args = rules_in(path.command);
   call->client.protocol = 3;
+  call->client.local_address = exchanges_.at(id).stream().local_address();
   if (path.takes_key) {
     const auto key = request.query.find("key"), db = request.query.find("db");
     const int64_t shown =
@@ -205,7 +214,7 @@ void Site::serve_command(uint64_t id, const HttpRequest& request, const CommandP
     call->args.emplace_back(call->key);
     call->client.db = engine_.databases().stored(static_cast<uint16_t>(shown));
   }
-  if (may_run(id, user, call->args)) run(id, call);
+  if (may_run(id, user, path.needs_only_info ? Args(kInfoCall) : Args(call->args))) run(id, call);
 }
 
 void Site::run(uint64_t id, const std::shared_ptr<Call>& call) {

@@ -17,22 +17,9 @@ std::string_view field_value(const InfoFields& fields, std::string_view name) {
   return at == fields.end() ? std::string_view() : at->value;
 }
 
-// Returns the named part of a value such as "calls=1,usec=2", or an empty view if it is missing.
-std::string_view part_of(std::string_view value, std::string_view name) {
-  for (size_t at = 0; at < value.size();) {
-    const size_t end = std::min(value.find(',', at), value.size());
-    const std::string_view part = value.substr(at, end - at);
-    if (part.starts_with(name) && part.substr(name.size()).starts_with('=')) {
-      return part.substr(name.size() + 1);
-    }
-    at = end + 1;
-  }
-  return {};
-}
-
 double value_of(const Metric& metric, const InfoField& field) {
   const std::string_view text =
-      metric.part.empty() ? field.value : part_of(field.value, metric.part);
+      metric.part.empty() ? field.value : info_part(field.value, metric.part);
   if (text == "ok" || text == "up" || text == kReady) return 1;
   double number = 0;
   std::from_chars(text.begin(), text.end(), number);
@@ -42,7 +29,7 @@ double value_of(const Metric& metric, const InfoField& field) {
 bool matches_field(const Metric& metric, const InfoField& field) {
   if (metric.label.empty()) return field.name == metric.field;
   return field.name.starts_with(metric.field.substr(0, metric.field.size() - 1)) &&
-         !part_of(field.value, metric.part).empty();
+         !info_part(field.value, metric.part).empty();
 }
 
 // Percent-encodes a label value. Scripts choose their own error codes, which become labels, and a
@@ -60,7 +47,7 @@ std::string labels_of(const Metric& metric, const InfoField& field) {
   if (metric.label.empty()) return {};
   // The prefix "db" stays in the label, because redis_exporter writes db="db0".
   const size_t prefix = metric.field.ends_with("_*") ? metric.field.size() - 1 : 0;
-  const std::string_view address = part_of(field.value, "address");
+  const std::string_view address = info_part(field.value, "address");
   return fmt::format("{{{}=\"{}\"{}}}", metric.label, label_value(field.name.substr(prefix)),
                      address.empty() ? "" : fmt::format(",address=\"{}\"", label_value(address)));
 }

@@ -40,7 +40,7 @@ FOLDERS = {
         "snapshot",
         "session",
     ),
-    "psync": ("replica", "master", "import", "backup"),
+    "psync": ("replica", "master", "import", "backup", "status"),
     "commands": ("generic", "admin"),
     "server": ("config", "process", "membership", "node"),
 }

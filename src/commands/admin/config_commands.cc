@@ -17,6 +17,7 @@
 #include "quorate/dispatch/scripts/script_library.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
+#include "quorate/psync/master/replication_stream.h"
 
 #include "commands/admin/user_changes.h"
 
@@ -122,6 +123,7 @@ void config_resetstat_command(CommandContext& context) {
     engine.reset_statistics();
     engine.times().reset_statistics();
     engine.scripts().reset_statistics();
+    if (engine.shard() == 0) engine.outgoing().reset_statistics();
   });
 }
 

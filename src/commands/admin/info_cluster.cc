@@ -23,13 +23,15 @@ void write_cluster(const NodeStats& stats, InfoSection& out) {
 
 void write_quorum(const NodeStats& stats, InfoSection& out) {
   const coordinator::ClusterStats& cluster = stats.shards.cluster;
-  uint64_t without_quorum = 0;
+  uint64_t without_quorum = 0, under_replicated = 0;
   for (uint16_t slot = 0; slot < object::kSlots; ++slot) {
     without_quorum += stats.view.healthy_replicas(slot) < stats.view.quorum().write ? 1 : 0;
+    under_replicated += stats.view.healthy_replicas(slot) < stats.view.quorum().replicas ? 1 : 0;
   }
   out.field("members", stats.view.members().size());
   out.field("members_healthy", stats.view.healthy_members());
   out.field("slots_without_quorum", without_quorum);
+  out.field("slots_under_replicated", under_replicated);
   out.field("coordinated_slots", cluster.coordinated_slots);
   out.field("settled_slots", cluster.settled_slots);
   out.field("read_lease_slots", cluster.read_lease_slots);

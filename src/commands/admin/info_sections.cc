@@ -8,6 +8,7 @@
 #include "quorate/commands/admin/info.h"
 #include "quorate/commands/admin/info_section.h"
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/runtime/disk_space.h"
 #include "quorate/runtime/process.h"
 
 #include "commands/admin/info_cluster.h"
@@ -202,6 +203,10 @@ void write_persistence(const NodeStats& stats, InfoSection& out) {
   out.field("checkpoint_last_us", shards.store.checkpoint_us_last);
   out.field("dirty_bytes", shards.dirty_bytes);
   out.field("damaged_rows", shards.store.damaged_rows);
+  if (const auto disk = runtime::disk_space(stats.server.data_directory)) {
+    out.field("disk_free_bytes", disk->free);
+    out.field("disk_total_bytes", disk->total);
+  }
   out.field("recovered_keys", stats.server.recovered_keys);
   out.field("recovery_ms", stats.server.recovery_ms);
 }
@@ -311,6 +316,7 @@ void write_master(const NodeStats& stats, InfoSection& out) {
   out.field("master_refused_commands", stats.view.left_out().total());
   out.field("master_is_cluster_shard", 0);  // All shards of a Redis Cluster are replicated.
   out.field("master_link_here", elsewhere ? 0 : 1);
+  if (elsewhere) return;
   out.field("master_shards", master_link.masters);
   out.field("master_shards_up", master_link.masters_up);
   out.field("master_lag_bytes", master_link.lag_bytes);

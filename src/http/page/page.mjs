@@ -2,7 +2,6 @@
 // because clients choose key names and client names.
 import { colourOf, drawHistory, drawRing } from './charts.mjs';
 import { Interval, Metrics, addressOf, bytes, count, duration, moment } from './figures.mjs';
-import { findings } from './findings.mjs';
 
 const STATE_MS = 2000, DETAILS_MS = 10000, TIMEOUT_MS = 8000;
 const READINGS = 6; // Rates are computed over these readings, which span ten seconds.
@@ -15,8 +14,12 @@ const WORK = {
   repair: 'is repairing slots',
 };
 
+const COLOURS = { critical: 'bad', warning: 'warning', notice: 'notice' };
+const SUMMARY = { slots: 'Slots', disk: 'Disk', source: 'Replication source', backup: 'Backup' };
+
 const readings = [];
 let members = [];
+let reports = []; // The nodes of the last DYN.STATUS.
 
 function element(tag, className, ...children) {
   const made = document.createElement(tag);
@@ -61,9 +64,43 @@ async function fill(id, path, make) {
 
 // ---- the state
 
-function showFindings(all) {
-  show('findings', ...all.map(([severity, what, why]) =>
-    element('li', severity, element('strong', '', what), ' ', element('span', '', why))));
+const definitions = (entries) => entries.map(([title, value]) => element('div', '', element('dt', '', title), element('dd', '', value)));
+
+function finding(className, headline, advice = '', command = '') {
+  return element('li', className, element('strong', '', headline), ' ', element('span', '', advice),
+    command ? element('code', '', command) : '');
+}
+
+// Keeps the items that have not changed, so that a selected command can be copied.
+function showFindings(items) {
+  const list = document.getElementById('findings');
+  items.forEach((item, i) => {
+    const shown = list.children[i];
+    if (!shown) list.append(item);
+    else if (!shown.isEqualNode(item)) shown.replaceWith(item);
+  });
+  while (list.children.length > items.length) list.lastChild.remove();
+}
+
+// Shows the node's diagnosis (DYN.STATUS). Returns whether it has arrived.
+async function showStatus(path) {
+  let status;
+  try {
+    status = await request(path);
+  } catch (error) {
+    showFindings([finding('bad', 'This node sends no status; the data below may be stale.', error.message)]);
+    return false;
+  }
+  reports = status.nodes;
+  showFindings([...status.healthy ? [finding('good', 'The cluster is healthy.')] : [],
+    ...status.problems.map((of) => finding(COLOURS[of.severity], of.problem, of.advice, of.command))]);
+  show('summary', ...definitions(Object.entries(SUMMARY).map(([field, title]) => [title, status.summary[field]])));
+  return true;
+}
+
+// The node responds to api/watch after it has observed the cluster for two seconds.
+async function watchStatus() {
+  if (!await showStatus('api/watch')) await new Promise((later) => setTimeout(later, STATE_MS));
 }
 
 function showFigures(interval) {
@@ -74,7 +111,7 @@ function showFigures(interval) {
   const hits = interval.increase('redis_keyspace_hits_total');
   const reads = hits + interval.increase('redis_keyspace_misses_total');
   const limit = now.sum('redis_memory_max_bytes');
-  show('figures', ...Object.entries({
+  show('figures', ...definitions(Object.entries({
     'Healthy nodes': `${now.sum('quorate_members_healthy')} of ${now.sum('quorate_members')}`,
     'Keys': count(now.sum('redis_db_keys')),
     'Commands per second': count(interval.commandRate()),
@@ -82,7 +119,7 @@ function showFigures(interval) {
     'Write quorum wait': duration(interval.quorumWait('write')),
     'Memory': bytes(now.sum('redis_memory_used_bytes')) + (limit ? ` of ${bytes(limit)}` : ''),
     'Clients': count(now.sum('redis_connected_clients')),
-  }).map(([title, value]) => element('div', '', element('dt', '', title), element('dd', '', value))));
+  })));
 }
 
 function replicationLag(member, now) {
@@ -92,12 +129,17 @@ function replicationLag(member, now) {
   return queued ? `${bytes(queued)}, for ${duration(now.sum('quorate_peer_lag_seconds', peer))}` : '–';
 }
 
+function freeDisk(member) {
+  const report = reports.find((of) => of.id === member.id);
+  return report?.['disk-total-bytes'] ? `${bytes(report['disk-free-bytes'])} of ${bytes(report['disk-total-bytes'])}` : '–';
+}
+
 function nodesTable(ring, now) {
   drawRing(ring, members);
   show('ring-caption', `Colours show which nodes hold each range of keys. Reads need ${ring.r} of ${ring.n} replicas, writes ${ring.w}.`);
   const share = (id) => ring.ranges.reduce((sum, [first, last, ids]) => sum + (ids.includes(id) ? last - first + 1 : 0), 0);
   const severity = { alive: 'good', returning: 'warning' };
-  return table(['Node', 'Health', 'Status', 'Zone', 'Holds', 'Lag behind this node'], members.map((member) => {
+  return table(['Node', 'Health', 'Status', 'Zone', 'Holds', 'Free disk', 'Lag behind this node'], members.map((member) => {
     const swatch = element('span', 'swatch');
     swatch.style.background = colourOf(member);
     return [
@@ -106,6 +148,7 @@ function nodesTable(ring, now) {
       element('span', member.status === 'normal' ? '' : 'warning', member.status),
       member.zone || '–',
       `${Math.round(share(member.id) * 100 / SLOTS)} % of the keys`,
+      freeDisk(member),
       replicationLag(member, now),
     ];
   }), 'This user may not see the members.');
@@ -125,28 +168,18 @@ function workBar(node, work) {
     ` ${amount(work.done)}${work.all ? ` of ${amount(work.all)}` : ''}${work.unit === 'bytes' ? '' : ` ${work.unit}`}`, bar);
 }
 
-// Returns the progress bars. If no slots are moving, it also says why joining or leaving members wait.
-function workBars(nodes) {
-  const bars = nodes.flatMap(({ node, work }) => work.map((of) => workBar(node, of)));
-  if (nodes.some(({ work }) => work.some((of) => of.name === 'moving'))) return bars;
-  const down = members.filter((of) => ['suspected', 'dead'].includes(of.liveness)).map(addressOf).join(' and ');
-  const waiting = members.filter((of) => of.status !== 'normal').map((member) => element('p', 'warning',
-    `Node ${addressOf(member)} ${isJoining(member) ? 'is joining' : 'is leaving'}: ` +
-    (down ? `this is blocked until ${down} is back or has been removed.` : 'it is waiting to start.')));
-  return [...bars, ...waiting];
-}
+const workBars = (nodes) => nodes.flatMap(({ node, work }) => work.map((of) => workBar(node, of)));
 
 async function showState() {
   let now;
   try {
     [now, members] = await Promise.all([request('metrics'), request('api/members').catch(() => [])]);
-  } catch (error) {
-    return showFindings([['bad', 'This node is not responding; the data below is stale.', error.message]]);
+  } catch {
+    return; // showStatus() reports the failure.
   }
   members.sort((a, b) => a.id.localeCompare(b.id));
   if (readings.push(now) > READINGS) readings.shift();
   const interval = new Interval(readings[0], now);
-  showFindings(findings(interval, readings, members));
   showFigures(interval);
   await Promise.all([fill('nodes', 'api/ring', (ring) => nodesTable(ring, now)), fill('work', 'api/progress', workBars)]);
 }
@@ -205,5 +238,6 @@ document.getElementById('ask').addEventListener('submit', (event) => {
   event.preventDefault();
   fill('why', `api/why?${new URLSearchParams(new FormData(event.target))}`, whyTable);
 });
+showStatus('api/status').then(() => repeat(watchStatus, 0));
 repeat(showState, STATE_MS);
 repeat(showDetails, DETAILS_MS);

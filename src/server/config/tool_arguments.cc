@@ -46,6 +46,7 @@ constexpr Tool kTools[] = {
      ToolAction::restore,
      {kFolderOperand, {&ToolArguments::target}},
      "a folder and a server: /backups redis://host:6379"},
+    {"--status", ToolAction::show_status, {kTargetOperand}, ""},
 };
 
 constexpr unsigned for_tools(std::initializer_list<ToolAction> actions) {

@@ -3,17 +3,31 @@
 #include <utility>
 
 #include "quorate/psync/import/import_tool.h"
+#include "quorate/psync/status/status_tool.h"
 #include "quorate/types/all_types.h"
 
 #include "server/node/backup_tool.h"
 #include "server/node/tool_runner.h"
 
 namespace quorate::server {
+namespace {
+
+runtime::Status run_status(const CommandLine& command_line) {
+  ToolRunner runner(command_line.config);
+  const auto server = runner.target(command_line.target);
+  if (!server) return std::unexpected(server.error());
+  return runner.run([&](redis::ImportDone done) {
+    redis::show_status(runner.loop(), *server, &ToolRunner::say, std::move(done));
+  });
+}
+
+}  // namespace
 
 runtime::Status run_copy_tool(const CommandLine& command_line) {
   using Action = CommandLine::Action;
   if (command_line.action == Action::back_up) return run_backup(command_line);
   if (command_line.action == Action::restore) return run_restore(command_line);
+  if (command_line.action == Action::show_status) return run_status(command_line);
   ToolRunner runner(command_line.config);
   const auto source = runner.source(command_line.source);
   if (!source) return std::unexpected(source.error());

@@ -313,6 +313,7 @@ void ShardStore::reset_statistics() {
   StoreStatistics& counts = core_.statistics();
   counts.expired_keys = counts.evicted_keys = counts.demoted_keys = counts.loaded_keys = 0;
   counts.segments_released = counts.segments_loaded = counts.segments_waited_for = 0;
+  counts.damaged_rows = 0;
 }
 
 uint64_t ShardStore::memory_bytes() const {

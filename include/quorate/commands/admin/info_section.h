@@ -1,6 +1,7 @@
 // InfoSection formats and collects the fields of one section of INFO. Thread: one at a time.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <cstdint>
 #include <fmt/format.h>
@@ -24,6 +25,19 @@ struct InfoField {
   std::string name, value;
 };
 using InfoFields = std::vector<InfoField>;
+
+// Returns the named part of a value such as "calls=1,usec=2", or an empty view if it is missing.
+inline std::string_view info_part(std::string_view value, std::string_view name) {
+  for (size_t at = 0; at < value.size();) {
+    const size_t end = std::min(value.find(',', at), value.size());
+    const std::string_view part = value.substr(at, end - at);
+    if (part.starts_with(name) && part.substr(name.size()).starts_with('=')) {
+      return part.substr(name.size() + 1);
+    }
+    at = end + 1;
+  }
+  return {};
+}
 
 class InfoSection {
  public:

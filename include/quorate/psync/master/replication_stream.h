@@ -43,6 +43,7 @@ class ReplicationStream {
   void acknowledged(uint64_t client, uint64_t offset) { replicas_.acknowledged(client, offset); }
   // See restore_points.h.
   void backup_confirmed(uint64_t client, uint64_t offset, uint64_t time_ms);
+  void reset_statistics() { restore_points_.reset_statistics(); }
   // Called when the engine has a new view of the cluster.
   void cluster_changed();
   ReplicationStreamStats stats() const;

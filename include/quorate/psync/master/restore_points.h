@@ -61,8 +61,10 @@ class RestorePoints {
   // The lowest offset from which a backup may resume, or UINT64_MAX if there is none.
   uint64_t first_needed() const;
   uint64_t connected_backups() const;
-  // The newest restore point that a backup has confirmed since the node started, or 0.
+  // The newest restore point that a backup has confirmed since the node started or since
+  // reset_statistics(), or 0.
   uint64_t last_stored_ms() const { return last_stored_ms_; }
+  void reset_statistics() { last_stored_ms_ = 0; }
 
  private:
   struct Backup {

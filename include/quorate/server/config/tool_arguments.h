@@ -25,6 +25,7 @@ struct ToolArguments {
     compare_keys,
     back_up,
     restore,
+    show_status,
   };
 
   Action action = Action::serve;

@@ -1,0 +1,60 @@
+// ClusterStatus is the input of the diagnosis: the members as one node sees them, and the report
+// that each has sent. Its methods derive the facts that span several reports.
+//
+// Thread: a value type. Units: in the names.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "quorate/cluster/cluster_view.h"
+
+#include "commands/admin/node_report.h"
+
+namespace quorate::redis {
+
+struct MemberReport {
+  cluster::ClusterView::Node node;
+  NodeReport report = {};  // empty if the member has sent none
+  // From the report or, for a release without DYN.STATUS, from DYN.PROGRESS. It is empty if the
+  // member has responded to neither.
+  std::string readiness = {};
+
+  // Returns "ip:port", or "port N" if the address is unknown.
+  std::string address() const;
+};
+
+struct ClusterStatus {
+  // The Redis master that the cluster replicates.
+  struct Source {
+    std::string address;
+    bool link_up = false, full_sync = false;
+    uint64_t shards = 0, shards_up = 0;      // the masters of a Redis Cluster; 0 if unknown
+    std::optional<uint64_t> lag_bytes = {};  // known if the member with the link has reported
+    const MemberReport* linked = nullptr;    // that member
+  };
+  // The continuous backups that the members have served since they started.
+  struct Backup {
+    uint64_t clients = 0;
+    std::optional<uint64_t> age_s = {};    // of the newest restore point
+    const MemberReport* served = nullptr;  // the member that has served that point
+  };
+
+  std::vector<MemberReport> members;
+  size_t self = 0;        // an index of `members`
+  unsigned replicas = 0;  // the configured N
+
+  const MemberReport& own() const { return members.at(self); }
+  // Returns the largest value that a member reports for the field.
+  uint64_t largest(std::string_view field) const;
+  std::optional<Source> source() const;
+  Backup backup() const;
+  // Returns one line each about the nodes, keys, slots, disks, source and backup, with its name.
+  std::vector<std::pair<std::string_view, std::string>> summary() const;
+};
+
+}  // namespace quorate::redis

@@ -1,0 +1,436 @@
+#include "commands/admin/diagnosis.h"
+
+#include <algorithm>
+#include <array>
+#include <fmt/format.h>
+#include <functional>
+#include <utility>
+
+#include "quorate/commands/admin/info_section.h"
+#include "quorate/runtime/readable_numbers.h"
+
+namespace quorate::redis {
+namespace {
+
+using cluster::Liveness;
+using cluster::MemberStatus;
+using runtime::readable_bytes;
+using runtime::readable_count;
+using runtime::readable_duration;
+
+// A disk is short of space if both its free share and its free bytes are below the limits. The
+// rules in conf/monitoring/alerts.yml use the same thresholds as this file.
+struct DiskLimit {
+  double share;
+  uint64_t bytes;
+};
+constexpr DiskLimit kDiskLow{0.1, uint64_t{10} << 30}, kDiskNearlyFull{0.02, uint64_t{1} << 30};
+constexpr uint64_t kSourceLagBytesMax = uint64_t{16} << 20;
+// A backup that is connected may be receiving a new base.
+constexpr uint64_t kAbsentBackupAgeMaxS = 60, kRunningBackupAgeMaxS = 600;
+constexpr uint64_t kPeerLagMsMax = 5000, kSyncLagMsMax = 2000;
+constexpr double kSlowWriteS = 0.02;
+constexpr double kSlowCommandS = 0.001, kSlowCommandThreadShare = 0.1;
+constexpr double kDiskReadsPerSecondMax = 100;
+constexpr size_t kNamedMembersMax = 3;
+
+using ReportedMembers = std::vector<const MemberReport*>;
+
+// Returns, for example, "a, b and c" or "a, b, c and 2 more".
+std::string addresses_of(const ReportedMembers& members) {
+  const size_t named = std::min(members.size(), kNamedMembersMax);
+  std::string text;
+  for (size_t i = 0; i < named; ++i) {
+    if (i != 0) text += i + 1 == members.size() ? " and " : ", ";
+    text += members[i]->address();
+  }
+  return named == members.size() ? text
+                                 : fmt::format("{} and {} more", text, members.size() - named);
+}
+
+std::string redis_cli(const MemberReport& to, std::string_view command) {
+  const cluster::NodeAddress& address = to.node.address;
+  return fmt::format("redis-cli {}-p {} {}", address.ip.empty() ? "" : "-h " + address.ip + " ",
+                     address.port, command);
+}
+
+bool is_short_of_disk(const NodeReport& report, const DiskLimit& limit) {
+  const uint64_t free = report.number("disk_free_bytes");
+  return report.has("disk_free_bytes") && free < limit.bytes &&
+         quotient(free, report.number("disk_total_bytes")) < limit.share;
+}
+
+// Describes the first long-running task of a member in a sentence that follows another one.
+std::string progress_sentence(const NodeReport& report) {
+  const auto tasks = report.fields("progress_");
+  if (tasks.empty()) return {};
+  const std::string_view task = tasks.front();
+  const uint64_t all = report.number(task, "all"), left_s = report.number(task, "seconds_left");
+  if (all == 0) return {};
+  return fmt::format(" It has done {:.0f} %{}.", percent(report.number(task, "done"), all),
+                     left_s == 0 ? ""
+                                 : ", and needs about " +
+                                       readable_duration(static_cast<double>(left_s)) + " more");
+}
+
+class Diagnosis {
+ public:
+  explicit Diagnosis(const ClusterStatus& status) : status_(status) {}
+
+  // Problems of the same severity keep the order of these checks, so a cause precedes its effects.
+  std::vector<Problem> run() && {
+    check_quorum();
+    check_loads();
+    check_disks();
+    for (const MemberReport& member : status_.members) check_liveness(member);
+    check_lost_data();
+    for (const MemberReport& member : status_.members) check_membership(member);
+    check_copies();
+    check_source();
+    check_backup();
+    check_clients();
+    check_reports();
+    for (const MemberReport& member : status_.members) check_latency(member);
+    std::ranges::stable_sort(problems_, {}, &Problem::severity);
+    return std::move(problems_);
+  }
+
+ private:
+  using enum Problem::Severity;
+
+  void check_quorum();
+  void check_loads();
+  void check_disks();
+  void check_liveness(const MemberReport& member);
+  void check_lost_data();
+  void check_membership(const MemberReport& member);
+  void check_copies();
+  void check_source();
+  void check_backup();
+  void check_clients();
+  void check_reports();
+  void check_latency(const MemberReport& member);
+
+  ReportedMembers members_where(const std::function<bool(const MemberReport&)>& holds) const {
+    ReportedMembers found;
+    for (const MemberReport& member : status_.members) {
+      if (holds(member)) found.push_back(&member);
+    }
+    return found;
+  }
+  ReportedMembers members_with(std::string_view field, std::string_view value) const {
+    return members_where([&](const MemberReport& of) { return of.report.text(field) == value; });
+  }
+  ReportedMembers unreachable_members() const {
+    return members_where(
+        [](const MemberReport& of) { return !of.node.responds() && !of.node.removed(); });
+  }
+  // Returns the healthy members that lag behind `sender` by more than that.
+  ReportedMembers lagging_behind(const MemberReport& sender, double seconds) const {
+    return members_where([&](const MemberReport& of) {
+      const std::string peer = "peer_" + object::node_id_text(of.node.id);
+      return of.node.healthy() && quotient(sender.report.number(peer, "lag_ms"), 1000) > seconds;
+    });
+  }
+  void add(Problem::Severity severity, std::string headline, std::string advice,
+           std::string command = {}) {
+    problems_.push_back({severity, std::move(headline), std::move(advice), std::move(command)});
+  }
+  // Adds a problem unless `members` is empty. Their addresses end the headline.
+  void add_for(const ReportedMembers& members, Problem::Severity severity,
+               std::string_view headline, std::string advice, std::string command = {}) {
+    if (members.empty()) return;
+    add(severity, fmt::format("{} {}.", headline, addresses_of(members)), std::move(advice),
+        std::move(command));
+  }
+
+  const ClusterStatus& status_;
+  std::vector<Problem> problems_;
+};
+
+void Diagnosis::check_quorum() {
+  const uint64_t slots = status_.largest("slots_without_quorum");
+  const ReportedMembers down = unreachable_members();
+  if (slots == 0) {
+    return add_for(members_with("readiness", "cut_off"), critical, "Reads reach no quorum on",
+                   "Too few replicas are healthy; clients get NOQUORUM errors.");
+  }
+  std::string headline = fmt::format("{} of {} slots cannot be written.", readable_count(slots),
+                                     readable_count(object::kSlots));
+  if (down.empty())
+    return add(critical, std::move(headline), "Too few of their replicas are healthy.");
+  add(critical, std::move(headline),
+      fmt::format("Too few of their replicas are healthy. Start {} again, or repair the network. "
+                  "With the Debian package, run this where a node is down:",
+                  addresses_of(down)),
+      "systemctl start quorate-server");
+}
+
+void Diagnosis::check_loads() {
+  const auto with_readiness = [this](std::string_view value) {
+    return members_where([&](const MemberReport& of) { return of.readiness == value; });
+  };
+  if (!with_readiness("load_interrupted").empty()) {
+    add(critical, "A load was interrupted, so keys are missing.",
+        "Clients get LOADING errors. Repeat --restore, or load a dump from the node's directory:",
+        redis_cli(status_.own(), "DYN.LOAD dump.rdb"));
+  }
+  add_for(with_readiness("conflict"), critical, "Another cluster of the same name was found by",
+          "A seed holds the data of that cluster. The log says what to do.");
+  const ReportedMembers loading = with_readiness("loading");
+  const auto busy = std::ranges::find_if(
+      loading, [](const MemberReport* of) { return of->report.has("progress_loading"); });
+  add_for(loading, warning, "Keys are being loaded on",
+          "Clients get LOADING errors until the load has finished." +
+              (busy == loading.end() ? "" : progress_sentence((*busy)->report)));
+}
+
+void Diagnosis::check_disks() {
+  for (const MemberReport& member : status_.members) {
+    const NodeReport& report = member.report;
+    const std::string space = report.has("disk_free_bytes")
+                                  ? fmt::format("It has {} free of {}. ",
+                                                readable_bytes(report.number("disk_free_bytes")),
+                                                readable_bytes(report.number("disk_total_bytes")))
+                                  : "";
+    if (report.text("aof_last_write_status") == "err") {
+      add(critical, fmt::format("The disk of {} refuses writes.", member.address()),
+          space + "Free some space or enlarge the volume. If the disk fails, the log says so.");
+    } else if (report.text("aof_last_bgrewrite_status") == "err") {
+      add(critical, fmt::format("Checkpoints fail on the disk of {}.", member.address()),
+          space + "The journal grows until one succeeds. The log says why they fail.");
+    } else if (member.node.liveness == Liveness::impaired) {
+      add(critical, fmt::format("Node {} cannot store data.", member.address()),
+          "Its disk is full or failing, or it is shutting down. Other nodes coordinate its slots.");
+    } else if (is_short_of_disk(report, kDiskLow)) {
+      add(is_short_of_disk(report, kDiskNearlyFull) ? critical : warning,
+          fmt::format("The disk of {} is nearly full.", member.address()),
+          space + "Free some space or enlarge the volume, before the node refuses writes.");
+    }
+  }
+}
+
+void Diagnosis::check_liveness(const MemberReport& member) {
+  const std::string address = member.address();
+  if (member.node.removed()) return;
+  if (member.node.liveness == Liveness::returning) {
+    add(warning, fmt::format("Node {} is catching up.", address),
+        "It coordinates its slots again once it has the writes that it missed. Stop no other node "
+        "until then." +
+            progress_sentence(member.report));
+  } else if (member.node.liveness == Liveness::suspected) {
+    add(critical, fmt::format("Node {} is not responding.", address),
+        "It will be declared dead unless it responds soon. Check its process and the network.");
+  } else if (member.node.liveness == Liveness::dead) {
+    // CLUSTER FORGET is refused by a member that joins or leaves.
+    const ReportedMembers able = members_where([](const MemberReport& of) {
+      return of.node.healthy() && of.node.status == MemberStatus::normal;
+    });
+    add(critical, fmt::format("Node {} is down.", address),
+        "Start it again, and it catches up. Only if its disk is lost for good, start an empty node "
+        "and remove this one:",
+        redis_cli(able.empty() ? status_.own() : *able.front(),
+                  "CLUSTER FORGET " + object::node_id_text(member.node.id)));
+  }
+}
+
+void Diagnosis::check_lost_data() {
+  for (const MemberReport& member : status_.members) {
+    const uint64_t rows = member.report.number("damaged_rows");
+    if (rows == 0) continue;
+    add(critical,
+        fmt::format("The disk of {} has damaged data (rows: {}).", member.address(),
+                    readable_count(rows)),
+        "The log says which. Replace the disk, and restore a backup if no other replica has the "
+        "keys. This resets the count:",
+        redis_cli(member, "CONFIG RESETSTAT"));
+  }
+  const NodeReport& own = status_.own().report;
+  const uint64_t commands = own.number("left_out_commands"), keys = own.number("left_out_keys");
+  if (commands != 0 || keys != 0) {
+    add(critical,
+        fmt::format("Data of another server was left out (commands: {}, keys: {}).",
+                    readable_count(commands), readable_count(keys)),
+        "The log of the node that replicated or loaded it says which. This accepts the loss:",
+        redis_cli(status_.own(), "DYN.LEFTOUT RESET"));
+  }
+  add_for(members_where([](const MemberReport& of) {
+            return of.report.increase("quorum_writes_uncertain") != 0;
+          }),
+          critical, "Writes fail with -UNCERTAIN on",
+          "Too few replicas acknowledge them in time. Check the other nodes and the network.");
+}
+
+void Diagnosis::check_membership(const MemberReport& member) {
+  const MemberStatus stage = member.node.status;
+  if (stage == MemberStatus::left) {
+    return add(critical, fmt::format("Node {} is no longer a member.", member.address()),
+               "It serves no clients. Empty its directory and restart it to let it join again.");
+  }
+  if (stage == MemberStatus::normal && member.readiness != "joining") return;
+  const std::string_view move = member.node.removed()          ? "being removed"
+                                : stage > MemberStatus::normal ? "leaving"
+                                                               : "joining";
+  const ReportedMembers down = unreachable_members();
+  std::string advice =
+      "Slots are moving, and clients keep working." + progress_sentence(member.report);
+  if (!down.empty()) {
+    advice = fmt::format("This is blocked until {} {} back or removed.", addresses_of(down),
+                         down.size() == 1 ? "is" : "are");
+  } else if (status_.members.size() == 1) {
+    advice = "It has not found its cluster yet. Check cluster-seeds, and the log for refusals.";
+  }
+  add(warning, fmt::format("Node {} is {}.", member.address(), move), std::move(advice));
+}
+
+void Diagnosis::check_copies() {
+  const uint64_t slots = status_.largest("slots_under_replicated");
+  if (slots > status_.largest("slots_without_quorum")) {
+    add(warning,
+        fmt::format("{} of {} slots lack copies.", readable_count(slots),
+                    readable_count(object::kSlots)),
+        "Some of their replicas are not healthy. Stop no other node until those are back or "
+        "replaced.");
+  }
+  const auto is_behind = [this](const MemberReport& member) {
+    const std::string peer = "peer_" + object::node_id_text(member.node.id);
+    return member.node.liveness == Liveness::alive &&
+           std::ranges::any_of(status_.members, [&](const MemberReport& sender) {
+             return sender.report.number(peer, "behind") != 0 ||
+                    sender.report.number(peer, "lag_ms") > kPeerLagMsMax;
+           });
+  };
+  add_for(members_where(is_behind), warning, "Recent writes are missing on",
+          "Replication is behind. If that lasts, check the disk, the CPU and the network there.");
+  const size_t members = status_.members.size();
+  if (members > 1 && members < status_.replicas) {
+    add(notice, fmt::format("Keys have {} copies instead of {}.", members, status_.replicas),
+        "The cluster has fewer members than `replicas`. Start another node with its seeds.");
+  }
+}
+
+void Diagnosis::check_source() {
+  const auto source = status_.source();
+  if (!source) return;
+  const std::string log = source->linked == nullptr
+                              ? "The logs say"
+                              : "The log of " + source->linked->address() + " says";
+  if (source->full_sync) {
+    add(warning, fmt::format("A full sync from {} is in progress.", source->address),
+        "Do not move clients here before it has finished." +
+            (source->linked == nullptr ? "" : progress_sentence(source->linked->report)));
+  } else if (source->shards_up != 0 && source->shards_up < source->shards) {
+    add(warning,
+        fmt::format("Only {} of the {} masters of {} are linked.", source->shards_up,
+                    source->shards, source->address),
+        "The keys of the others grow stale. " + log + " why.");
+  } else if (!source->link_up) {
+    add(warning, fmt::format("The replication link to {} is down.", source->address),
+        log + " why. Only if that master is gone for good, stop following it and accept writes:",
+        redis_cli(status_.own(), "REPLICAOF NO ONE"));
+  } else if (source->lag_bytes.value_or(0) > kSourceLagBytesMax) {
+    add(warning,
+        fmt::format("Replication is {} behind {}.", readable_bytes(source->lag_bytes.value_or(0)),
+                    source->address),
+        "The master writes faster than its changes are applied. Do not move clients here yet.");
+  }
+}
+
+void Diagnosis::check_backup() {
+  const ClusterStatus::Backup backup = status_.backup();
+  const bool runs = backup.clients != 0;
+  if (!backup.age_s || *backup.age_s <= (runs ? kRunningBackupAgeMaxS : kAbsentBackupAgeMaxS))
+    return;
+  std::string headline = fmt::format("The backup's last restore point is {} old.",
+                                     readable_duration(static_cast<double>(*backup.age_s)));
+  if (runs) {
+    return add(warning, std::move(headline),
+               "It is connected, and may be receiving a new base. Its output and the node's log "
+               "say why it has no newer one.");
+  }
+  add(warning, std::move(headline),
+      fmt::format("No backup is connected. If that is intended, send CONFIG RESETSTAT to {}. "
+                  "Otherwise start it again with its folder:",
+                  backup.served->address()),
+      fmt::format("quorate-server --backup redis://{} FOLDER",
+                  backup.served->node.address.ip.empty() ? "HOST:PORT" : backup.served->address()));
+}
+
+void Diagnosis::check_clients() {
+  for (const MemberReport& member : status_.members) {
+    const NodeReport& report = member.report;
+    if (report.increase("rejected_connections") == 0) continue;
+    std::string headline = fmt::format("Node {} refuses connections.", member.address());
+    const uint64_t limit = report.number("maxclients");
+    if (report.number("connected_clients") < limit - limit / 10) {
+      add(warning, std::move(headline), "Protected mode rejects them, or maxclients was reached.");
+    } else {
+      add(warning, std::move(headline), "It has reached maxclients. This raises the limit:",
+          redis_cli(member, fmt::format("CONFIG SET maxclients {}", 2 * limit)));
+    }
+  }
+}
+
+void Diagnosis::check_reports() {
+  add_for(members_where(
+              [](const MemberReport& of) { return of.node.responds() && of.readiness.empty(); }),
+          warning, "No status has arrived from",
+          "Such a node has just failed, is overloaded, or runs release 0.1.0.");
+  add_for(members_where(
+              [](const MemberReport& of) { return of.report.empty() && !of.readiness.empty(); }),
+          notice, "Only the readiness is known of",
+          "A release before 0.7.0 does not report its disk, its link to a master or its load.");
+}
+
+void Diagnosis::check_latency(const MemberReport& member) {
+  const NodeReport& report = member.report;
+  const std::string address = member.address();
+  const double wait_s =
+      quotient(report.increase("quorum_write_wait_usec"), report.increase("quorum_write_waits")) /
+      1e6;
+  if (wait_s > kSlowWriteS) {
+    const ReportedMembers lagging = lagging_behind(member, kSlowWriteS);
+    add(notice,
+        fmt::format("Writes on {} wait {} for their quorum.", address, readable_duration(wait_s)),
+        lagging.empty() ? "Other nodes, or the links to them, are slow."
+                        : fmt::format("They wait for {}.", addresses_of(lagging)));
+  }
+  const uint64_t unsynced_ms = report.number("journal_sync_lag_ms");
+  if (unsynced_ms > kSyncLagMsMax) {
+    add(notice,
+        fmt::format("Changes on {} have not been synced for {}.", address,
+                    readable_duration(quotient(unsynced_ms, 1000))),
+        "Its disk is slow, unless appendfsync is `no`.");
+  }
+  constexpr std::string_view kCommandPrefix = "cmdstat_";
+  for (const std::string_view field : report.fields(kCommandPrefix)) {
+    const double share = report.rate(field, "usec") / 1e6;
+    const double each_s =
+        quotient(report.increase(field, "usec"), report.increase(field, "calls")) / 1e6;
+    if (share <= kSlowCommandThreadShare || each_s <= kSlowCommandS) continue;
+    add(notice,
+        fmt::format("The command {} delays others on {}.", field.substr(kCommandPrefix.size()),
+                    address),
+        fmt::format(
+            "Each call takes {}, together {:.0f} % of a thread. This lists the slowest calls:",
+            readable_duration(each_s), share * 100),
+        redis_cli(member, "SLOWLOG GET"));
+  }
+  const double reads = report.rate("loaded_keys");
+  if (reads > kDiskReadsPerSecondMax && report.number("maxmemory") != 0) {
+    add(notice, fmt::format("Node {} reads {:.0f} keys per second from disk.", address, reads),
+        fmt::format("Not all keys in use fit into its maxmemory of {}.",
+                    readable_bytes(report.number("maxmemory"))));
+  }
+}
+
+}  // namespace
+
+std::string_view severity_text(Problem::Severity severity) {
+  constexpr std::array<std::string_view, 3> kNames{"critical", "warning", "notice"};
+  return kNames.at(static_cast<size_t>(severity));
+}
+
+std::vector<Problem> diagnose(const ClusterStatus& status) { return Diagnosis(status).run(); }
+
+}  // namespace quorate::redis

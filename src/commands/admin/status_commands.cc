@@ -1,0 +1,249 @@
+// DYN.STATUS, which collects a report from every member (node_report.h) and replies with the
+// diagnosis of the cluster (diagnosis.h).
+#include <algorithm>
+#include <map>
+#include <memory>
+#include <string>
+#include <tuple>
+#include <utility>
+#include <vector>
+
+#include "quorate/commands/admin/info.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/routing/node_requests.h"
+#include "quorate/object/counter.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/protocol/table/spec_parts.h"
+#include "quorate/psync/import/reply_parts.h"
+
+#include "commands/admin/diagnosis.h"
+
+namespace quorate::redis {
+namespace {
+
+constexpr int64_t kStatusWindowMs = 1000, kStatusWindowMsMax = 10'000;
+constexpr uint64_t kStatusReportTimeoutUs = 2'000'000;  // after the end of the window
+
+using ReportDone = std::function<void(const std::string& before, const std::string& after)>;
+
+// Calls `done` with the texts of this node's INFO before and after the window.
+void observe_node(ShardEngine& engine, uint64_t window_us, KeysOf keys, ReportDone done) {
+  const auto finish = [&engine, keys, done = std::move(done)](const std::string& before) {
+    gather_node_stats(engine, keys, [before, done](const NodeStats& stats) {
+      const std::string sections[] = {"default", "commandstats"};
+      done(before, info_text(stats, sections));
+    });
+  };
+  if (window_us == 0) return finish({});
+  gather_node_stats(engine, KeysOf::node, [&engine, window_us, finish](const NodeStats& stats) {
+    const std::string sections[] = {"server", "stats", "quorum", "commandstats"};
+    engine.run_after(window_us, [finish, before = info_text(stats, sections)] { finish(before); });
+  });
+}
+
+void write_status_problems(const std::vector<Problem>& problems, ReplyWriter& reply) {
+  reply.array(problems.size());
+  for (const Problem& problem : problems) {
+    reply.map(4);
+    for (const std::string_view text : std::initializer_list<std::string_view>{
+             "severity", severity_text(problem.severity), "problem", problem.headline, "advice",
+             problem.advice, "command", problem.command}) {
+      reply.bulk(text);
+    }
+  }
+}
+
+void write_status_member(const MemberReport& member, ReplyWriter& reply) {
+  const std::pair<std::string_view, std::string> texts[] = {
+      {"id", object::node_id_text(member.node.id)},
+      {"address", member.address()},
+      {"zone", member.node.zone},
+      {"status", std::string(member_status_text(member.node.status))},
+      {"liveness", std::string(liveness_text(member.node.liveness))},
+      {"readiness", member.readiness},
+      {"version", std::string(member.report.text("quorate_version"))},
+  };
+  constexpr std::pair<std::string_view, std::string_view> kNumbers[] = {
+      {"uptime-seconds", "uptime_in_seconds"},
+      {"clients", "connected_clients"},
+      {"commands-per-second", "instantaneous_ops_per_sec"},
+      {"memory-bytes", "used_memory"},
+      {"maxmemory-bytes", "maxmemory"},
+      {"disk-free-bytes", "disk_free_bytes"},
+      {"disk-total-bytes", "disk_total_bytes"},
+  };
+  reply.map(std::size(texts) + std::size(kNumbers));
+  for (const auto& [name, text] : texts) {
+    reply.bulk(name);
+    reply.bulk(text);
+  }
+  for (const auto& [name, field] : kNumbers) {
+    reply.bulk(name);
+    member.report.has(field) ? reply.integer(static_cast<int64_t>(member.report.number(field)))
+                             : reply.null();
+  }
+}
+
+void write_status(const ClusterStatus& status, ReplyWriter& reply) {
+  const std::vector<Problem> problems = diagnose(status);
+  const bool healthy = problems.empty() || problems.front().severity == Problem::Severity::notice;
+  reply.map(4);
+  reply.bulk("healthy");
+  reply.integer(healthy ? 1 : 0);
+  reply.bulk("problems");
+  write_status_problems(problems, reply);
+  reply.bulk("summary");
+  const auto summary = status.summary();
+  reply.map(summary.size());
+  for (const auto& [name, text] : summary) {
+    reply.bulk(name);
+    reply.bulk(text);
+  }
+  reply.bulk("nodes");
+  reply.array(status.members.size());
+  for (const MemberReport& member : status.members) write_status_member(member, reply);
+}
+
+// Returns the IP address of "ip:port" or "[ip]:port", and nothing for a Unix socket.
+std::string ip_in_address(std::string_view address) {
+  if (address.starts_with('/')) return {};
+  address = address.substr(0, address.rfind(':'));
+  if (address.starts_with('[')) address = address.substr(1, address.size() - 2);
+  return std::string(address);
+}
+
+// One run of DYN.STATUS on the client's node. The pending requests keep it alive.
+class StatusRun : public std::enable_shared_from_this<StatusRun> {
+ public:
+  explicit StatusRun(CommandContext& context)
+      : engine_(context.engine),
+        local_ip_(context.client == nullptr ? "" : ip_in_address(context.client->local_address)),
+        finish_(context.defer()) {}
+
+  void start(const Request& request, uint64_t window_us) {
+    const auto self = shared_from_this();
+    observe_node(engine_, window_us, KeysOf::cluster,
+                 [self](const std::string& before, const std::string& after) {
+                   self->own_ = NodeReport(before, after);
+                   self->part_ended();
+                 });
+    run_on_other_nodes(
+        engine_, request,
+        [self](const NodeReplies& replies) {
+          for (const std::string& reply : replies) {
+            NodeReport report = NodeReport::parse(reply);
+            const std::string id(report.text("node_id"));
+            self->readiness_[id] = report.text("readiness");
+            self->reports_[id] = std::move(report);
+          }
+          self->part_ended();
+        },
+        window_us + kStatusReportTimeoutUs);
+  }
+
+ private:
+  void part_ended() {
+    if (--open_parts_ != 0) return;
+    const ClusterStatus status = assemble();
+    const bool complete = std::ranges::none_of(status.members, [](const MemberReport& member) {
+      return member.node.responds() && member.report.empty();
+    });
+    if (!complete) return request_readiness();
+    finish_([&](ReplyWriter& reply) { write_status(status, reply); });
+  }
+
+  // A release before 0.7.0 ignores DYN.STATUS. Its response to DYN.PROGRESS distinguishes it from a
+  // node that has failed.
+  void request_readiness() {
+    Request request;
+    request.spec = engine_.commands().find("dyn.progress");
+    request.args = {&request.spec->name, 1};
+    request.protocol = 2;
+    run_on_other_nodes(engine_, request, [self = shared_from_this()](const NodeReplies& replies) {
+      for (const std::string& reply : replies) {
+        self->readiness_.emplace(text_in_reply(field_in_reply(reply, "node")),
+                                 text_in_reply(field_in_reply(reply, "readiness")));
+      }
+      self->finish_([&](ReplyWriter& reply) { write_status(self->assemble(), reply); });
+    });
+  }
+
+  ClusterStatus assemble() const {
+    const cluster::ClusterView& view = engine_.cluster().view();
+    ClusterStatus status{.members = {}, .replicas = view.configured().replicas};
+    MemberReport own{.node = {}, .report = own_, .readiness = std::string(own_.text("readiness"))};
+    own.node.id = own.node.move_driver = view.self_id();
+    own.node.status = cluster::MemberStatus::left;
+    own.node.address.port = engine_.control().info().tcp_port;
+    for (const cluster::ClusterView::Node& node : view.members()) {
+      if (node.id == view.self_id()) {
+        own.node = node;
+        continue;
+      }
+      MemberReport& member = status.members.emplace_back(MemberReport{node});
+      const std::string id = object::node_id_text(node.id);
+      if (const auto at = reports_.find(id); at != reports_.end()) member.report = at->second;
+      if (const auto at = readiness_.find(id); at != readiness_.end())
+        member.readiness = at->second;
+    }
+    // A node learns its address from its first peer.
+    if (own.node.address.ip.empty()) own.node.address.ip = local_ip_;
+    status.members.push_back(std::move(own));
+    std::ranges::sort(status.members, {}, [](const MemberReport& of) {
+      return std::tie(of.node.address.ip, of.node.address.port, of.node.id);
+    });
+    while (status.own().node.id != view.self_id()) ++status.self;
+    return status;
+  }
+
+  ShardEngine& engine_;
+  const std::string local_ip_;
+  Finish finish_;
+  int open_parts_ = 2;  // this node's report, and those of all other nodes
+  NodeReport own_;
+  std::map<std::string, NodeReport> reports_;     // by node ID
+  std::map<std::string, std::string> readiness_;  // by node ID
+};
+
+void dyn_status_command(CommandContext& context) {
+  if (context.args.size() > 2) return context.reply.error("ERR syntax error");
+  const int64_t window_ms = context.args.size() == 1
+                                ? kStatusWindowMs
+                                : object::parse_integer(context.args[1]).value_or(-1);
+  if (window_ms < 0 || window_ms > kStatusWindowMsMax) {
+    return context.reply.error("ERR the window must be between 0 and 10000 milliseconds");
+  }
+  const auto window_us = static_cast<uint64_t>(window_ms) * 1000;
+  if (context.slots == nullptr) {
+    return std::make_shared<StatusRun>(context)->start(context.request(), window_us);
+  }
+  observe_node(context.engine, window_us, KeysOf::node,
+               [finish = std::make_shared<Finish>(context.defer())](const std::string& before,
+                                                                    const std::string& after) {
+                 (*finish)([&](ReplyWriter& reply) {
+                   reply.array(2);
+                   reply.bulk(before);
+                   reply.bulk(after);
+                 });
+               });
+}
+
+// ---- the table's entries
+
+constexpr CommandSpec kStatusCommands[] = {
+    CommandSpec("dyn.status", -1,
+                command_flag::kAdmin | command_flag::kLoading | command_flag::kStale |
+                    command_flag::kNoScript | command_flag::kNoMulti,
+                {}, &dyn_status_command, "milliseconds:integer?", "0.7.0",
+                "O(N) where N is the number of members",
+                "Returns the problems of the cluster and the state of each member.",
+                {.tips = kNondeterministicTips, .everywhere = true}),
+};
+
+}  // namespace
+
+void register_status_commands(CommandTable& table) {
+  table.add(command_group::kDynamo, 0, kStatusCommands);
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,93 @@
+// The thresholds and the order of the diagnosis, for states that are hard to bring about on real
+// servers. redis-compat/status_test.py tests it on those.
+#include "commands/admin/diagnosis.h"
+
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+#include <string>
+#include <vector>
+
+#include "quorate/psync/status/status_tool.h"
+
+namespace quorate::redis {
+namespace {
+
+using DiagnosisLines = std::vector<std::string>;
+
+// Returns a cluster of live members at the ports 1, 2 and so on. Each text has fields of INFO,
+// with spaces between them.
+ClusterStatus status_with_info(const std::vector<std::string>& texts) {
+  ClusterStatus status{.members = {}, .replicas = 1};
+  for (const std::string& text : texts) {
+    std::string info = "readiness:ready\r\n";
+    for (const char byte : text) info += byte == ' ' ? "\r\n" : std::string(1, byte);
+    MemberReport member{.node = {}, .report = NodeReport("", info), .readiness = "ready"};
+    member.node.address = {"10.0.0.1", static_cast<uint16_t>(status.members.size() + 1), 0};
+    status.members.push_back(member);
+  }
+  return status;
+}
+
+DiagnosisLines diagnosis_lines(const ClusterStatus& status) {
+  DiagnosisLines lines;
+  for (const Problem& problem : diagnose(status)) {
+    lines.push_back(fmt::format("{}: {}", severity_text(problem.severity), problem.headline));
+  }
+  return lines;
+}
+
+std::string disk_info(uint64_t free_mib, uint64_t total_mib) {
+  return fmt::format("disk_free_bytes:{} disk_total_bytes:{}", free_mib << 20, total_mib << 20);
+}
+
+TEST(Diagnosis, ADiskIsShortOnlyByShareAndByBytesAndTheFullestComesFirst) {
+  const ClusterStatus status =
+      status_with_info({disk_info(50'000, 4'000'000), disk_info(200, 256), disk_info(5000, 100'000),
+                        disk_info(500, 100'000), ""});
+  EXPECT_EQ(diagnosis_lines(status),
+            (DiagnosisLines{"critical: The disk of 10.0.0.1:4 is nearly full.",
+                            "warning: The disk of 10.0.0.1:3 is nearly full."}));
+  EXPECT_EQ(status.summary().at(3).second, "200 MiB free of 256 MiB on 10.0.0.1:2 (the least)");
+}
+
+TEST(Diagnosis, TheSourceIsDescribedByTheMemberWithTheLink) {
+  const std::string master = "master_host:old master_port:6379 master_link_status:up ";
+  const std::string other = master + "master_last_io_seconds_ago:-1";
+  const std::string linked =
+      master + "master_link_here:1 master_shards:3 master_lag_bytes:33554432 ";
+  const ClusterStatus lagging = status_with_info({other, linked + "master_shards_up:3"});
+  EXPECT_EQ(diagnosis_lines(lagging),
+            DiagnosisLines{"warning: Replication is 32 MiB behind old:6379."});
+  EXPECT_EQ(lagging.summary().at(4).second, "old:6379, 3 of 3 masters linked, lag 32 MiB");
+  EXPECT_EQ(diagnosis_lines(status_with_info({other, linked + "master_shards_up:2"})),
+            DiagnosisLines{"warning: Only 2 of the 3 masters of old:6379 are linked."});
+  EXPECT_EQ(status_with_info({other}).summary().at(4).second, "old:6379, link up, lag unknown");
+}
+
+TEST(Diagnosis, TheNewestRestorePointOfAnyMemberCounts) {
+  const std::string now = "server_time_usec:10000000000 ";
+  const std::string stale = now + "backup_last_time:1000", recent = now + "backup_last_time:9900";
+  EXPECT_EQ(diagnosis_lines(status_with_info({stale, recent + " backup_clients:1"})),
+            DiagnosisLines{});
+  EXPECT_EQ(diagnosis_lines(status_with_info({stale, recent})),
+            DiagnosisLines{"warning: The backup's last restore point is 100 s old."});
+}
+
+TEST(Diagnosis, AnOlderReleaseIsANoticeAndSilenceIsAWarning) {
+  ClusterStatus status = status_with_info({"", "", ""});
+  status.members[1].report = status.members[2].report = {};
+  status.members[2].readiness.clear();
+  EXPECT_EQ(diagnosis_lines(status),
+            (DiagnosisLines{"warning: No status has arrived from 10.0.0.1:3.",
+                            "notice: Only the readiness is known of 10.0.0.1:2."}));
+}
+
+TEST(Diagnosis, TheScreenHasNoControlCharactersOfTheServer) {
+  const auto screen =
+      status_screen("*4\r\n+healthy\r\n:0\r\n+summary\r\n*2\r\n+source\r\n$6\r\n\x1b[2J\n\x9b\r\n");
+  EXPECT_TRUE(screen.value_or(StatusScreen()).text.contains("source    ?[2J??\n"));
+  EXPECT_FALSE(status_screen("+OK\r\n"));
+}
+
+}  // namespace
+}  // namespace quorate::redis

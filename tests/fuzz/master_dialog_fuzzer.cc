@@ -10,7 +10,7 @@
 #include <string_view>
 
 #include "psync/replica/master_protocol.h"
-#include "psync/replica/node_report.h"
+#include "psync/replica/redis_node_report.h"
 
 namespace {
 
@@ -50,7 +50,7 @@ Heard hear(std::string_view answers, size_t step) {
 
 void parse_cluster_texts(std::string_view text) {
   using quorate::redis::decode_position;
-  if (const auto report = quorate::redis::parse_node_report(text, text, {"asked", 1}, true)) {
+  if (const auto report = quorate::redis::parse_redis_node_report(text, text, {"asked", 1}, true)) {
     const std::string listed = quorate::redis::format_slots(report->slots);
     if (quorate::redis::parse_slots(listed) != report->slots) std::abort();
   }

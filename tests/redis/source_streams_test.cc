@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "psync/replica/node_report.h"
+#include "psync/replica/redis_node_report.h"
 #include "redis/command_harness.h"
 #include "redis/reply_text.h"
 
@@ -129,8 +129,8 @@ TEST_F(SourceStreamsTest, AFlushOfOneMasterIsNotApplied) {
   EXPECT_THAT(apply(), HasSubstr("only some of the slots"));
 }
 
-TEST(NodeReportTest, TrustsOnlyTheNodesOwnLine) {
-  const auto report = parse_node_report(
+TEST(RedisNodeReportTest, TrustsOnlyTheNodesOwnLine) {
+  const auto report = parse_redis_node_report(
       "1 10.0.0.2:7001@17001,two master - 0 0 2 connected 100-200\n"
       "2 :7000@17000 myself,master - 0 0 5 connected 0-9 50 [3->-1] [100-<-1]\n"
       "3 10.0.0.3:7002@17002 master,fail - 0 0 1 disconnected\n"
@@ -147,8 +147,8 @@ TEST(NodeReportTest, TrustsOnlyTheNodesOwnLine) {
   ASSERT_EQ(report->peers.size(), 2);
   EXPECT_EQ(report->peers[0].address.text(), "two:7001");
   EXPECT_EQ(report->peers[1].address.text(), "::1:7003");
-  EXPECT_FALSE(parse_node_report("2 :7000@1 myself,master - 0 0 5 connected 9-16384\n",
-                                 "master_replid:a\nmaster_repl_offset:1", {}, false));
+  EXPECT_FALSE(parse_redis_node_report("2 :7000@1 myself,master - 0 0 5 connected 9-16384\n",
+                                       "master_replid:a\nmaster_repl_offset:1", {}, false));
 }
 
 TEST(SourcePositionTest, ReadsWhatEarlierReleasesHaveStored) {

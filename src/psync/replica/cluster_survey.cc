@@ -83,11 +83,12 @@ class ClusterSurvey::Probe final : private runtime::StreamHandler {
       each.push_back(ReplyReader(rest.substr(0, bytes)).bulk());
       rest.remove_prefix(bytes);
     }
-    end(parse_node_report(each[each.size() - 2], each.back(), address_, survey_.settings_.tls));
+    end(parse_redis_node_report(each[each.size() - 2], each.back(), address_,
+                                survey_.settings_.tls));
   }
 
   // This may run inside a callback of the stream, so the stream is destroyed later.
-  void end(runtime::Result<NodeReport> report) {
+  void end(runtime::Result<RedisNodeReport> report) {
     const auto timeout = std::move(timeout_);
     connecting_ = nullptr;
     replies_.clear();
@@ -148,17 +149,18 @@ void ClusterSurvey::ask(const MasterAddress& address) {
   probe->ask();
 }
 
-void ClusterSurvey::responded(const MasterAddress& address, runtime::Result<NodeReport> report) {
+void ClusterSurvey::responded(const MasterAddress& address,
+                              runtime::Result<RedisNodeReport> report) {
   --pending_;
   if (!report) {
     result_.failure = address.text() + ": " + report.error().message;
     return end_if_complete();
   }
-  for (const NodeReport::Peer& peer : report->peers) {
+  for (const RedisNodeReport::Peer& peer : report->peers) {
     if (peer.is_master) ask(peer.address);
   }
   // A seed may be another name for a node that is also asked at its announced address.
-  const auto same = std::ranges::find(result_.reports, report->address, &NodeReport::address);
+  const auto same = std::ranges::find(result_.reports, report->address, &RedisNodeReport::address);
   if (same == result_.reports.end()) result_.reports.push_back(*std::move(report));
   end_if_complete();
 }
@@ -166,9 +168,9 @@ void ClusterSurvey::responded(const MasterAddress& address, runtime::Result<Node
 void ClusterSurvey::end_if_complete() {
   if (pending_ != 0) return;
   if (!result_.reports.empty()) known_ = seeds_;
-  for (const NodeReport& report : result_.reports) {
+  for (const RedisNodeReport& report : result_.reports) {
     known_.insert(report.address);
-    for (const NodeReport::Peer& peer : report.peers) known_.insert(peer.address);
+    for (const RedisNodeReport::Peer& peer : report.peers) known_.insert(peer.address);
   }
   if (!slots_without_master(result_.reports).empty()) {
     for (const MasterAddress& address : known_) ask(address);
@@ -178,9 +180,9 @@ void ClusterSurvey::end_if_complete() {
   handler_.ended(result_);
 }
 
-object::SlotSet slots_without_master(const std::vector<NodeReport>& reports) {
+object::SlotSet slots_without_master(const std::vector<RedisNodeReport>& reports) {
   object::SlotSet slots = object::SlotSet::all();
-  for (const NodeReport& report : reports) {
+  for (const RedisNodeReport& report : reports) {
     if (report.is_master) slots.remove(report.slots);
   }
   return slots;

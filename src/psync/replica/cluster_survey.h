@@ -1,4 +1,5 @@
-// ClusterSurvey finds the nodes of a Redis Cluster and collects their reports (node_report.h).
+// ClusterSurvey finds the nodes of a Redis Cluster and collects their reports
+// (redis_node_report.h).
 //
 // A Redis Cluster does not notify a replica of failovers or slot migrations, so a survey runs every
 // second, and sooner on request. It asks the masters and the nodes that the caller names. If that
@@ -16,15 +17,15 @@
 #include "quorate/psync/replica/master_link.h"
 #include "quorate/runtime/loop.h"
 
-#include "psync/replica/node_report.h"
+#include "psync/replica/redis_node_report.h"
 
 namespace quorate::redis {
 
 class ClusterSurvey {
  public:
   struct Result {
-    std::vector<NodeReport> reports = {};  // one for each node that has responded
-    std::string failure = {};              // why one of the others has not
+    std::vector<RedisNodeReport> reports = {};  // one for each node that has responded
+    std::string failure = {};                   // why one of the others has not
   };
   struct Handler {
     // A survey begins. Returns the nodes that it must ask in any case.
@@ -49,7 +50,7 @@ class ClusterSurvey {
   void schedule(uint64_t delay_us);
   void begin();
   void ask(const MasterAddress& address);
-  void responded(const MasterAddress& address, runtime::Result<NodeReport> report);
+  void responded(const MasterAddress& address, runtime::Result<RedisNodeReport> report);
   void end_if_complete();
 
   const MasterLink::Parts& parts_;
@@ -67,6 +68,6 @@ class ClusterSurvey {
 };
 
 // Returns the slots that no master among the reports owns.
-object::SlotSet slots_without_master(const std::vector<NodeReport>& reports);
+object::SlotSet slots_without_master(const std::vector<RedisNodeReport>& reports);
 
 }  // namespace quorate::redis

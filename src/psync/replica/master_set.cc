@@ -18,7 +18,7 @@ std::string instability_of(const ClusterSurvey::Result& survey) {
   }
   size_t claims = 0;
   bool migrating = false;
-  for (const NodeReport& node : survey.reports) {
+  for (const RedisNodeReport& node : survey.reports) {
     if (node.is_master) claims += node.slots.size();
     if (node.is_master && !node.migrating.empty()) migrating = true;
   }
@@ -29,11 +29,11 @@ std::string instability_of(const ClusterSurvey::Result& survey) {
 
 // Returns the master that serves the stream now, or null. A master that has been replaced may not
 // know it yet.
-const NodeReport* master_of(const MasterConnection& connection,
-                            const std::vector<NodeReport>& reports) {
+const RedisNodeReport* master_of(const MasterConnection& connection,
+                                 const std::vector<RedisNodeReport>& reports) {
   const std::string& id = connection.master()->stream.applied().replication_id;
-  const NodeReport* found = nullptr;
-  for (const NodeReport& node : reports) {
+  const RedisNodeReport* found = nullptr;
+  for (const RedisNodeReport& node : reports) {
     const bool matches = node.continues(id) || node.address == connection.address();
     if (node.is_master && matches && (found == nullptr || node.epoch > found->epoch)) found = &node;
   }
@@ -201,13 +201,13 @@ void MasterSet::plan_full_resync(const ClusterSurvey::Result& survey) {
   const std::string instability = instability_of(survey);
   if (links_.empty()) {
     if (!instability.empty()) return handler_.delayed(instability);
-    for (const NodeReport& node : survey.reports) {
+    for (const RedisNodeReport& node : survey.reports) {
       if (node.is_master) connect(node.address).planned_slots = node.slots;
     }
     return handler_.changed();
   }
   const auto is_unchanged = [&](const Link& link) {
-    return std::ranges::any_of(survey.reports, [&](const NodeReport& node) {
+    return std::ranges::any_of(survey.reports, [&](const RedisNodeReport& node) {
       return node.is_master && node.address == link.connection->address() &&
              node.slots == link.planned_slots;
     });
@@ -248,14 +248,14 @@ std::vector<MasterAddress> MasterSet::begin_survey() {
   return addresses;
 }
 
-void MasterSet::follow_changes(const std::vector<NodeReport>& reports) {
+void MasterSet::follow_changes(const std::vector<RedisNodeReport>& reports) {
   const object::SlotSet unclaimed = slots_without_master(reports);
-  std::set<const NodeReport*> followed;
+  std::set<const RedisNodeReport*> followed;
   std::set<const MasterConnection*> retired;
   for (auto& [connection, planned_slots, surveyed_offset] : links_) {
     if (connection->master() == nullptr) continue;
     const MasterStream& stream = connection->master()->stream;
-    const NodeReport* node = master_of(*connection, reports);
+    const RedisNodeReport* node = master_of(*connection, reports);
     if (node != nullptr && node->address != connection->address()) {
       spdlog::info("The master {} has replaced {}", node->address.text(),
                    connection->address().text());
@@ -269,7 +269,8 @@ void MasterSet::follow_changes(const std::vector<NodeReport>& reports) {
       if (!slots.empty()) continue;  // A failover is due.
       // A master that has given away its last slot becomes a replica. Until it has synchronised, it
       // still reports the end of its own stream.
-      const auto former = std::ranges::find(reports, connection->address(), &NodeReport::address);
+      const auto former =
+          std::ranges::find(reports, connection->address(), &RedisNodeReport::address);
       if (former == reports.end() || former->replication_id != stream.applied().replication_id) {
         return handler_.failed(
             "the end of the stream of " + connection->address().text() + " is missing", true);
@@ -294,12 +295,12 @@ void MasterSet::follow_changes(const std::vector<NodeReport>& reports) {
   handler_.changed();
 }
 
-void MasterSet::connect_to_new_masters(const std::vector<NodeReport>& reports,
-                                       const std::set<const NodeReport*>& followed) {
+void MasterSet::connect_to_new_masters(const std::vector<RedisNodeReport>& reports,
+                                       const std::set<const RedisNodeReport*>& followed) {
   object::SlotSet claimed;
-  for (const NodeReport* const node : followed) claimed.add(node->slots);
+  for (const RedisNodeReport* const node : followed) claimed.add(node->slots);
   std::set<MasterAddress> added;
-  for (const NodeReport& node : reports) {
+  for (const RedisNodeReport& node : reports) {
     // A master that claims the slots of another has not yet learned that it was replaced.
     object::SlotSet contested = node.slots;
     contested.keep(claimed);

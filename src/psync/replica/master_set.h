@@ -102,9 +102,9 @@ class MasterSet final : private MasterConnection::Owner {
   std::vector<MasterAddress> begin_survey();
   void plan_full_resync(const ClusterSurvey::Result& survey);
   void report_downloads();
-  void follow_changes(const std::vector<NodeReport>& reports);
-  void connect_to_new_masters(const std::vector<NodeReport>& reports,
-                              const std::set<const NodeReport*>& followed);
+  void follow_changes(const std::vector<RedisNodeReport>& reports);
+  void connect_to_new_masters(const std::vector<RedisNodeReport>& reports,
+                              const std::set<const RedisNodeReport*>& followed);
 
   const MasterLink::Parts& parts_;
   const MasterLinkSettings& settings_;

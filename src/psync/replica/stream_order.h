@@ -33,7 +33,7 @@ class StreamOrder {
   struct Mark {
     uint64_t complete_before = 0;         // MasterStream::complete_offset() when the survey began
     std::optional<uint64_t> offset = {};  // The master's own offset, if it has responded.
-    object::SlotSet slots = {}, migrating = {};  // as in NodeReport
+    object::SlotSet slots = {}, migrating = {};  // as in RedisNodeReport
   };
   using Marks = std::map<const MasterStream*, Mark>;
   enum class Verdict : uint8_t { take, wait, ambiguous };

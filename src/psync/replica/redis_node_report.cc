@@ -1,4 +1,4 @@
-#include "psync/replica/node_report.h"
+#include "psync/replica/redis_node_report.h"
 
 #include <algorithm>
 #include <optional>
@@ -31,7 +31,7 @@ std::optional<MasterAddress> address_in(std::string_view word, const MasterAddre
 }
 
 // Reads the end of a node's own line: "master ping pong epoch link 0-99 [100->-id] [200-<-id]".
-bool read_own_slots(std::string_view line, NodeReport& report) {
+bool read_own_slots(std::string_view line, RedisNodeReport& report) {
   for (int skipped = 0; skipped < 3; ++skipped) next_word(line);
   const auto epoch = number_in(next_word(line));
   next_word(line);
@@ -48,7 +48,7 @@ bool read_own_slots(std::string_view line, NodeReport& report) {
   return true;
 }
 
-bool read_replication(std::string_view info, NodeReport& report) {
+bool read_replication(std::string_view info, RedisNodeReport& report) {
   std::optional<uint64_t> offset;
   while (!info.empty()) {
     std::string_view line = next_word(info, '\n');
@@ -63,9 +63,10 @@ bool read_replication(std::string_view info, NodeReport& report) {
 
 }  // namespace
 
-runtime::Result<NodeReport> parse_node_report(std::string_view cluster_nodes, std::string_view info,
-                                              const MasterAddress& asked, bool by_name) {
-  NodeReport report;
+runtime::Result<RedisNodeReport> parse_redis_node_report(std::string_view cluster_nodes,
+                                                         std::string_view info,
+                                                         const MasterAddress& asked, bool by_name) {
+  RedisNodeReport report;
   bool has_own_line = false;
   while (!cluster_nodes.empty()) {
     std::string_view line = next_word(cluster_nodes, '\n');

@@ -1,5 +1,5 @@
-// NodeReport is what one node of a Redis Cluster says about itself and its peers, in its replies to
-// CLUSTER NODES and to a following INFO replication.
+// RedisNodeReport is what one node of a Redis Cluster says about itself and its peers, in its
+// replies to CLUSTER NODES and to a following INFO replication.
 //
 // Only a node's own line is reliable for its role and slots, because the other lines come from
 // gossip. Source: the pages of CLUSTER NODES and INFO in Redis's documentation. Thread: values.
@@ -17,7 +17,7 @@
 
 namespace quorate::redis {
 
-struct NodeReport {
+struct RedisNodeReport {
   struct Peer {
     MasterAddress address;
     bool is_master = false;
@@ -40,7 +40,8 @@ struct NodeReport {
 
 // `asked` is where the replies came from, and stands in for a host that the cluster does not know.
 // With `by_name`, announced host names are preferred to IP addresses.
-runtime::Result<NodeReport> parse_node_report(std::string_view cluster_nodes, std::string_view info,
-                                              const MasterAddress& asked, bool by_name);
+runtime::Result<RedisNodeReport> parse_redis_node_report(std::string_view cluster_nodes,
+                                                         std::string_view info,
+                                                         const MasterAddress& asked, bool by_name);
 
 }  // namespace quorate::redis

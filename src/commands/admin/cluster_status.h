@@ -40,7 +40,7 @@ struct ClusterStatus {
   // The continuous backups that the members have served since they started.
   struct Backup {
     uint64_t clients = 0;
-    std::optional<uint64_t> age_s = {};    // of the newest restore point
+    std::optional<uint64_t> age_s = {};    // The age of the newest restore point.
     const MemberReport* served = nullptr;  // the member that has served that point
   };
 

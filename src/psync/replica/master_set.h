@@ -115,7 +115,7 @@ class MasterSet final : private MasterConnection::Owner {
   std::vector<Link> links_;
   unsigned files_ = 0;                     // how many names for RDB files have been used
   std::unique_ptr<ClusterSurvey> survey_;  // null unless the source is a Redis Cluster
-  StreamOrder::Marks marks_;               // of the running survey
+  StreamOrder::Marks marks_;               // What the running survey has recorded so far.
   // During a full resynchronisation of a Redis Cluster: the running survey began after the last
   // fork, and such a survey has confirmed the owners.
   bool survey_follows_forks_ = false, owners_confirmed_ = false;

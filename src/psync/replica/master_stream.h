@@ -38,11 +38,11 @@ class MasterStream {
     by_slots,  // A master of a Redis Cluster removes or imports whole slots.
   };
   struct Command {
-    uint64_t offset = 0;  // of its first byte
+    uint64_t offset = 0;  // The stream offset at which the command begins.
     size_t bytes = 0;
     Kind kind = Kind::plain;
     uint16_t db = 0;                 // The database that is selected after it.
-    uint16_t slot = object::kSlots;  // Of its first key, if the master is part of a Redis Cluster.
+    uint16_t slot = object::kSlots;  // The first key's slot; set only for a Redis Cluster.
     bool asks_offset = false;        // REPLCONF GETACK
     bool unrepeatable = false;       // An interruption requires a full resynchronisation.
     bool rewritten = false;          // It is applied as client_form_of() gives it.
@@ -89,7 +89,7 @@ class MasterStream {
   const bool of_cluster_;
   StreamPosition applied_;
   std::string bytes_;
-  uint64_t first_offset_;  // of bytes_[0]
+  uint64_t first_offset_;  // The stream offset of bytes_[0].
   uint64_t parsed_offset_, complete_offset_;
   uint16_t parsed_db_;
   bool in_transaction_ = false;  // at parsed_offset_

@@ -148,7 +148,8 @@ runtime::Status save_members(runtime::FileSystem& files, const std::string& path
   std::string bytes(kMagic);
   bytes += members.encode();
   object::ByteWriter(bytes).fixed64(object::key_hash(bytes, 0));
-  return runtime::replace_file(files, path, bytes);
+  // The settings may include masterauth.
+  return runtime::replace_file(files, path, bytes, runtime::OpenMode::create_private);
 }
 
 }  // namespace quorate::cluster

@@ -6,11 +6,14 @@
 namespace quorate::cluster {
 namespace {
 
-constexpr std::string_view kLibraryPrefix = "function-library/", kUserPrefix = "user/";
-static_assert(std::max(kLibraryPrefix.size(), kUserPrefix.size()) + kTextNameBytesMax <=
+constexpr std::string_view kLibraryPrefix = "function-library/", kUserPrefix = "user/",
+                           kDirectivePrefix = "directive/";
+static_assert(std::max({kLibraryPrefix.size(), kUserPrefix.size(), kDirectivePrefix.size()}) +
+                  kTextNameBytesMax <=
               Setting::kNameBytesMax);
 
 std::string_view prefix_of(TextKind kind) {
+  if (kind == TextKind::directive) return kDirectivePrefix;
   return kind == TextKind::user ? kUserPrefix : kLibraryPrefix;
 }
 
@@ -33,6 +36,18 @@ SharedTexts shared_texts_of(const MemberList& members, TextKind kind) {
     texts.emplace(setting.name.substr(prefix_of(kind).size()), std::move(setting.value));
   }
   return texts;
+}
+
+std::map<std::string, Setting> text_records(const MemberList& members, TextKind kind) {
+  std::map<std::string, Setting> records;
+  for (const Setting& setting : settings_of(members, kind)) {
+    records.emplace(setting.name.substr(prefix_of(kind).size()), setting);
+  }
+  return records;
+}
+
+bool is_text_of(TextKind kind, const Setting& setting) {
+  return setting.name.starts_with(prefix_of(kind));
 }
 
 bool knows_functions(const MemberList& members) {

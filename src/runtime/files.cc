@@ -13,8 +13,9 @@ std::string directory_of(const std::string& path) {
 }
 
 // `path` may be left over from a process that crashed before the rename.
-Status write_synced(FileSystem& files, const std::string& path, std::string_view contents) {
-  auto file = files.open(path, OpenMode::create);
+Status write_synced(FileSystem& files, const std::string& path, std::string_view contents,
+                    OpenMode mode) {
+  auto file = files.open(path, mode);
   if (!file) return std::unexpected(file.error());
   if (auto cut = (*file)->truncate(0); !cut) return cut;
   if (auto written = (*file)->write_at(0, contents); !written) return written;
@@ -35,9 +36,10 @@ Result<std::string> read_file(FileSystem& files, const std::string& path) {
   return contents;
 }
 
-Status replace_file(FileSystem& files, const std::string& path, std::string_view contents) {
+Status replace_file(FileSystem& files, const std::string& path, std::string_view contents,
+                    OpenMode mode) {
   const std::string temporary = path + ".tmp";
-  Status replaced = write_synced(files, temporary, contents);
+  Status replaced = write_synced(files, temporary, contents, mode);
   if (replaced) replaced = files.rename(temporary, path);
   if (!replaced) {
     std::ignore = files.remove(temporary);

@@ -47,9 +47,10 @@ auto uninterrupted(Call call) {
   return result;
 }
 
-Descriptor open_descriptor(const std::string& path, int flags) {
+Descriptor open_descriptor(const std::string& path, int flags,
+                           mode_t permissions = kFilePermissions) {
   return Descriptor(
-      uninterrupted([&] { return ::open(path.c_str(), flags | O_CLOEXEC, kFilePermissions); }));
+      uninterrupted([&] { return ::open(path.c_str(), flags | O_CLOEXEC, permissions); }));
 }
 
 class PosixFile final : public File {
@@ -177,6 +178,7 @@ int open_flags(OpenMode mode) {
     case OpenMode::read_write:
       return O_RDWR;
     case OpenMode::create:
+    case OpenMode::create_private:
       return O_RDWR | O_CREAT;
     case OpenMode::create_new:
       return O_RDWR | O_CREAT | O_EXCL;
@@ -187,7 +189,8 @@ int open_flags(OpenMode mode) {
 class PosixFileSystem final : public FileSystem {
  public:
   Result<std::unique_ptr<File>> open(const std::string& path, OpenMode mode) override {
-    Descriptor descriptor = open_descriptor(path, open_flags(mode));
+    const mode_t permissions = mode == OpenMode::create_private ? 0600 : kFilePermissions;
+    Descriptor descriptor = open_descriptor(path, open_flags(mode), permissions);
     if (!descriptor.valid()) return fail_errno(errno, "open " + path);
     return std::make_unique<PosixFile>(std::move(descriptor), path);
   }

@@ -15,6 +15,9 @@ namespace quorate::redis {
 // Directives are whatever was set.
 class FakeSettings final : public Settings {
  public:
+  cluster::SharedTexts shared_texts(std::span<const std::string> /*names*/) const override {
+    return {};
+  }
   void get(std::span<const std::string_view> patterns, const Sink& sink) const override {
     for (const auto& [name, value] : values) {
       for (const std::string_view pattern : patterns) {

@@ -558,6 +558,7 @@ TEST(ConfigDocumentation, TheShippedFileExplainsEveryTypedDirective) {
     ASSERT_NE(found, comments.end()) << directive.name << " is not in conf/quorate.conf";
     EXPECT_EQ(found->second.find("[runtime]") != std::string::npos, directive.has(kMutable))
         << directive.name;
+    EXPECT_EQ(found->second.contains("[shared]"), directive.has(kShared)) << directive.name;
   }
 }
 

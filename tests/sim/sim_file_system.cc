@@ -187,7 +187,7 @@ Result<std::unique_ptr<runtime::File>> SimFileSystem::open(const std::string& pa
   if (auto begun = begin(FileOperation::open, path); !begun) return std::unexpected(begun.error());
   const auto found = names_.find(path);
   std::shared_ptr<Inode> inode = found == names_.end() ? nullptr : found->second;
-  const bool makes = mode == runtime::OpenMode::create || mode == runtime::OpenMode::create_new;
+  const bool makes = mode != runtime::OpenMode::read_only && mode != runtime::OpenMode::read_write;
   if (inode && mode == runtime::OpenMode::create_new) return runtime::fail_errno(EEXIST, path);
   if (!inode && !makes) return runtime::fail_errno(ENOENT, path);
   if (!inode) {

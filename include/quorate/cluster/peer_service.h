@@ -86,6 +86,14 @@ enum class PeerService : uint8_t {
   // handles
   // it. Releases up to 0.5.0 do not serve it.
   snapshot = 48,
+  // Like node_command, for commands such as CLIENT PAUSE, to which releases up to 0.6.0 would not
+  // respond there. serve_node_requests() handles it.
+  admin_command = 52,
+  // A node requests the state of another node's stream to Redis replicas, or that the stream gets
+  // all changes. serve_stream_requests() handles it.
+  replication_stream = 53,
+  // A node sends the directives that CONFIG SET has changed. serve_shared_directives() handles it.
+  shared_directives = 54,
 
   // PeerCalls itself sends and handles the remaining ones, to route around a broken link.
 

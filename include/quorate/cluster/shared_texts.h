@@ -1,6 +1,7 @@
 // Shared texts are named texts that are stored as one cluster setting each: function libraries
-// (FUNCTION LOAD) and users (ACL SETUSER). Every member therefore has them on disk, and a node that
-// joins or was down receives them by gossip (docs/using/scripts.md, docs/operating/users.md).
+// (FUNCTION LOAD), users (ACL SETUSER) and directives (CONFIG SET). Every member therefore has them
+// on disk, and a node that joins or was down receives them by gossip (docs/using/scripts.md,
+// docs/operating/users.md).
 //
 // A deleted text remains as a tombstone, a setting with an empty value. Otherwise a member that
 // missed the deletion would bring the text back. Thread: pure functions.
@@ -14,7 +15,7 @@
 
 namespace quorate::cluster {
 
-enum class TextKind : uint8_t { function_library, user };
+enum class TextKind : uint8_t { function_library, user, directive };
 // Maps names to texts.
 using SharedTexts = std::map<std::string, std::string, std::less<>>;
 
@@ -22,6 +23,11 @@ inline constexpr size_t kTextNameBytesMax = 200;
 inline constexpr size_t kTextBytesMax = Setting::kValueBytesMax;
 
 SharedTexts shared_texts_of(const MemberList& members, TextKind kind);
+// Returns the settings that store the texts of that kind, including tombstones, by the texts'
+// names.
+std::map<std::string, Setting> text_records(const MemberList& members, TextKind kind);
+// Whether the setting stores a text of that kind.
+bool is_text_of(TextKind kind, const Setting& setting);
 // Whether a function library has ever been stored, even if it has since been deleted.
 bool knows_functions(const MemberList& members);
 // Returns the settings that apply `changes`, in which an empty text is a deletion. Nodes with equal

@@ -43,10 +43,11 @@ class FileLock {
 };
 
 enum class OpenMode : uint8_t {
-  read_only,   // must exist
-  read_write,  // must exist
-  create,      // created if missing
-  create_new,  // must not exist
+  read_only,       // must exist
+  read_write,      // must exist
+  create,          // created if missing
+  create_new,      // must not exist
+  create_private,  // like `create`, but only the owner may read a new file
 };
 
 class FileSystem {
@@ -79,6 +80,7 @@ void disable_copy_on_write(int descriptor);
 // These read and replace whole files. replace_file() is atomic and durable: it writes and syncs a
 // temporary file, renames it, and syncs the directory.
 Result<std::string> read_file(FileSystem& files, const std::string& path);
-Status replace_file(FileSystem& files, const std::string& path, std::string_view contents);
+Status replace_file(FileSystem& files, const std::string& path, std::string_view contents,
+                    OpenMode mode = OpenMode::create);
 
 }  // namespace quorate::runtime

@@ -11,14 +11,17 @@
 
 #include "quorate/dispatch/acl/acl_users.h"
 #include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/ask_control.h"
 #include "quorate/dispatch/engine/client_names.h"
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/routing/node_requests.h"
 #include "quorate/dispatch/session/client_line.h"
 #include "quorate/dispatch/session/session_table.h"
 #include "quorate/object/counter.h"
+#include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
+
+#include "commands/admin/pause_commands.h"
 
 namespace quorate::redis {
 namespace {
@@ -26,6 +29,9 @@ namespace {
 // A client ID and its line of CLIENT LIST.
 using ClientLine = std::pair<uint64_t, std::string>;
 using ClientLines = std::vector<ClientLine>;
+
+constexpr std::string_view kIdWithAllNodes =
+    "ERR ID cannot be combined with NODES ALL, because each node numbers its own clients";
 
 enum class ClientType : uint8_t { normal, subscriber, replica, master };
 
@@ -47,12 +53,13 @@ ClientLines lines_of(ShardEngine& engine, std::optional<ClientType> type) {
 }
 
 // Collects the lines of the node's clients in the order of their IDs, and replies with text(lines).
-void reply_lines(CommandContext& context, std::function<std::string(const ClientLines&)> text,
+void reply_lines(ShardEngine& here, Finish finish,
+                 std::function<std::string(const ClientLines&)> text,
                  std::optional<ClientType> type = {}) {
-  context.engine.on_every_shard<ClientLines>(
+  here.on_every_shard<ClientLines>(
       [type](ShardEngine& engine) { return lines_of(engine, type); },
       [text = std::move(text),
-       finish = std::make_shared<Finish>(context.defer())](std::vector<ClientLines> shards) {
+       finish = std::make_shared<Finish>(std::move(finish))](std::vector<ClientLines> shards) {
         ClientLines all;
         for (ClientLines& lines : shards) std::ranges::move(lines, std::back_inserter(all));
         std::ranges::sort(all);
@@ -84,24 +91,50 @@ std::optional<ClientType> client_type(std::string_view name) {
   return std::nullopt;
 }
 
-void list_by_id(CommandContext& context) {
+// Parses the value of the option NODES, and returns whether it is ALL.
+std::optional<bool> means_all_nodes(std::string_view value) {
+  if (same_name(value, "ALL")) return true;
+  return same_name(value, "LOCAL") ? std::optional(false) : std::nullopt;
+}
+
+// Runs a command with NODES ALL on the other nodes first, unless it comes from one.
+void run_on_others_if(bool all_nodes, CommandContext& context, NodesResponded done) {
+  if (!all_nodes || context.slots != nullptr) return done({});
+  run_admin_command(context.engine, context.args, std::move(done));
+}
+
+void list_by_id(CommandContext& context, size_t end) {
   std::vector<int64_t> ids;
-  for (size_t i = 3; i < context.args.size(); ++i) {
+  for (size_t i = 3; i < end; ++i) {
     const auto id = integer_argument(context, i, "ERR Invalid client ID");
     if (!id) return;
     ids.push_back(*id);
   }
-  reply_lines(context, [ids = std::move(ids)](const ClientLines& lines) {
+  reply_lines(context.engine, context.defer(), [ids = std::move(ids)](const ClientLines& lines) {
     return lines_with_ids(lines, ids);
   });
 }
 
-void list_by_type(CommandContext& context) {
-  const std::optional<ClientType> type = client_type(context.args[3]);
-  if (!type) {
-    return context.reply.error("ERR Unknown client type '" + std::string(context.args[3]) + "'");
-  }
-  reply_lines(context, all_lines, type);
+// Each line ends with the field `node`. This node's clients come first.
+void list_on_all_nodes(CommandContext& context, std::optional<ClientType> type) {
+  auto list_here = [&engine = context.engine, type,
+                    finish = context.defer()](const NodeResponses& responses) mutable {
+    if (const auto failure = first_failure(engine, responses)) {
+      return finish([&](ReplyWriter& reply) { reply.error("TRYAGAIN " + *failure); });
+    }
+    std::string others;
+    for (const NodeResponse& response : responses) others += ReplyReader(*response.body).bulk();
+    auto text = [&node = engine.control().info().node_id,
+                 others = std::move(others)](const ClientLines& lines) {
+      std::string own;
+      for (const auto& [id, line] : lines) {
+        own.append(line, 0, line.size() - 1).append(" node=").append(node).append("\n");
+      }
+      return own + others;
+    };
+    reply_lines(engine, std::move(finish), std::move(text), type);
+  };
+  run_on_others_if(true, context, std::move(list_here));
 }
 
 // The filters of CLIENT KILL.
@@ -110,6 +143,7 @@ struct KillFilter {
   std::optional<ClientType> type;
   std::string address, local_address, user;  // empty: any
   bool spares_caller = true;
+  bool all_nodes = false;
   uint64_t now_ms = 0;
   uint64_t age_s = 0;  // MAXAGE: clients that are younger are spared
 
@@ -148,6 +182,8 @@ std::optional<std::string> add_filter(const AclUsers& users, KillFilter& filter,
     filter.user = value;
   } else if (same_name(name, "SKIPME") && (same_name(value, "YES") || same_name(value, "NO"))) {
     filter.spares_caller = same_name(value, "YES");
+  } else if (same_name(name, "NODES") && means_all_nodes(value).has_value()) {
+    filter.all_nodes = means_all_nodes(value) == true;
   } else {
     return std::string(kSyntaxError);
   }
@@ -175,7 +211,7 @@ void set_flag(CommandContext& context, bool& flag) {
   context.reply.ok();
 }
 
-constexpr std::array<std::string_view, 56> kClientHelp{
+constexpr std::array<std::string_view, 60> kClientHelp{
     "CLIENT <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
     "CACHING (YES|NO)",
     "    Enable/disable tracking of the keys for next command in OPTIN/OPTOUT modes.",
@@ -201,12 +237,16 @@ constexpr std::array<std::string_view, 56> kClientHelp{
     "      Kill by id; by user; spare the current connection (default: yes).",
     "    * MAXAGE <seconds>",
     "      Kill connections that are at least this old.",
+    "    * NODES (ALL|LOCAL)",
+    "      Kill connections on all nodes of the cluster, or on this one (default).",
     "LIST [options ...]",
     "    Return information about client connections. Options:",
     "    * TYPE (NORMAL|MASTER|REPLICA|PUBSUB)",
     "      Return clients of specified type.",
     "    * ID <id> [<id> ...]",
     "      Return clients of specified IDs only.",
+    "    * NODES (ALL|LOCAL)",
+    "      Return clients of all nodes of the cluster, or of this one (default).",
     "PAUSE <timeout> [WRITE|ALL]",
     "    Suspend all, or just write, clients for <timeout> milliseconds.",
     "REPLY (ON|OFF|SKIP)",
@@ -274,27 +314,53 @@ void client_kill_command(CommandContext& context) {
     const auto error = add_filter(context.engine.users(), filter, args[at], args[at + 1]);
     if (error) return context.reply.error(*error);
   }
-  ClientState& caller = *context.client;
-  const bool kills_caller = filter.matches(caller, caller.id);
-  context.engine.on_every_shard<int64_t>(
-      [filter, id = caller.id](ShardEngine& engine) { return kill_clients(engine, filter, id); },
-      [by_address, kills_caller, &caller,
-       finish = std::make_shared<Finish>(context.defer())](const std::vector<int64_t>& killed) {
-        const int64_t all = std::accumulate(killed.begin(), killed.end(), int64_t{0});
-        if (kills_caller) caller.close_after_reply = true;
-        (*finish)([&](ReplyWriter& reply) {
-          if (!by_address) return reply.integer(all);
-          all == 0 ? reply.error("ERR No such client") : reply.ok();
+  if (filter.id && filter.all_nodes) return context.reply.error(kIdWithAllNodes);
+  auto kill_here = [&here = context.engine, filter, by_address, caller = context.client,
+                    finish =
+                        std::make_shared<Finish>(context.defer())](const NodeResponses& others) {
+    const uint64_t id = caller == nullptr ? 0 : caller->id;  // There is none on other nodes.
+    const bool kills_caller = caller != nullptr && filter.matches(*caller, id);
+    int64_t elsewhere = 0;
+    for (const NodeResponse& other : others) {
+      if (other.body) elsewhere += static_cast<int32_t>(ReplyReader(*other.body).number(':'));
+    }
+    here.on_every_shard<int64_t>(
+        [filter, id](ShardEngine& engine) { return kill_clients(engine, filter, id); },
+        [by_address, kills_caller, caller, elsewhere, finish,
+         failure = first_failure(here, others)](const std::vector<int64_t>& killed) {
+          const int64_t all = std::accumulate(killed.begin(), killed.end(), elsewhere);
+          if (kills_caller) caller->close_after_reply = true;
+          (*finish)([&](ReplyWriter& reply) {
+            if (failure) return reply.error("UNCERTAIN some clients may be left: " + *failure);
+            if (!by_address) return reply.integer(all);
+            all == 0 ? reply.error("ERR No such client") : reply.ok();
+          });
         });
-      });
+  };
+  run_on_others_if(filter.all_nodes, context, std::move(kill_here));
 }
 
 void client_list_command(CommandContext& context) {
-  const Args args = context.args;
-  if (args.size() == 4 && same_name(args[2], "TYPE")) return list_by_type(context);
-  if (args.size() > 3 && same_name(args[2], "ID")) return list_by_id(context);
-  if (args.size() != 2) return context.reply.error(kSyntaxError);
-  reply_lines(context, all_lines);
+  Args args = context.args;
+  bool all_nodes = false;
+  if (args.size() >= 4 && same_name(args[args.size() - 2], "NODES")) {
+    const std::optional<bool> all = means_all_nodes(args.back());
+    if (!all) return context.reply.error(kSyntaxError);
+    all_nodes = *all;
+    args = args.first(args.size() - 2);
+  }
+  if (args.size() > 3 && same_name(args[2], "ID")) {
+    return all_nodes ? context.reply.error(kIdWithAllNodes) : list_by_id(context, args.size());
+  }
+  std::optional<ClientType> type;
+  if (args.size() == 4 && same_name(args[2], "TYPE")) {
+    type = client_type(args[3]);
+    if (!type) return context.reply.error("ERR Unknown client type '" + std::string(args[3]) + "'");
+  } else if (args.size() != 2) {
+    return context.reply.error(kSyntaxError);
+  }
+  if (all_nodes) return list_on_all_nodes(context, type);
+  reply_lines(context.engine, context.defer(), all_lines, type);
 }
 
 // Source: what redis-py, node-redis, Lettuce and go-redis send when they connect.
@@ -311,25 +377,6 @@ void client_no_evict_command(CommandContext& context) {
 
 void client_no_touch_command(CommandContext& context) {
   set_flag(context, context.client->no_touch);
-}
-
-void client_pause_command(CommandContext& context) {
-  const Args args = context.args;
-  const bool only_writes = args.size() == 4 && same_name(args[3], "WRITE");
-  if (args.size() > 4 || (args.size() == 4 && !only_writes && !same_name(args[3], "ALL"))) {
-    return context.reply.error("ERR CLIENT PAUSE mode must be WRITE or ALL");
-  }
-  const auto timeout_ms = object::parse_integer(args[2]);
-  if (!timeout_ms) return context.reply.error("ERR timeout is not an integer or out of range");
-  if (*timeout_ms < 0) return context.reply.error("ERR timeout is negative");
-  do_on_all_shards(
-      context,
-      [only_writes, until_ms = context.now_ms() + static_cast<uint64_t>(*timeout_ms)](
-          ShardEngine& engine) { engine.sessions().pause().begin(until_ms, only_writes); });
-}
-
-void client_unpause_command(CommandContext& context) {
-  do_on_all_shards(context, [](ShardEngine& engine) { engine.sessions().pause().end(); });
 }
 
 // Only CLIENT REPLY ON gets a reply (Session::run_requests).
@@ -439,14 +486,16 @@ constexpr CommandSpec kClientSubcommands[] = {
                 "filter<old-format/ip:port|new-format<ID=client-id:integer?|"
                 "TYPE=client-type<NORMAL|MASTER|SLAVE|REPLICA|PUBSUB>?|USER=username?|"
                 "ADDR=addr/ip:port?|LADDR=laddr/ip:port?|SKIPME=skipme<YES|NO>?|"
-                "MAXAGE=maxage:integer?@7.4.0>+>",
+                "MAXAGE=maxage:integer?@7.4.0|NODES=nodes<ALL|LOCAL>?>+>",
                 "2.4.0", "O(N) where N is the number of client connections",
-                "Terminates open connections.", {.history = kClientKillHistory}),
+                "Terminates open connections.",
+                {.history = kClientKillHistory, .everywhere = true}),
     CommandSpec(
         "list", -2, kAdmin | kNoScript | kLoading | kStale, {}, &client_list_command,
-        "TYPE=client-type<NORMAL|MASTER|REPLICA|PUBSUB>?@5.0.0 ID=client-id:integer?*@6.2.0",
+        "TYPE=client-type<NORMAL|MASTER|REPLICA|PUBSUB>?@5.0.0 ID=client-id:integer?*@6.2.0 "
+        "NODES=nodes<ALL|LOCAL>?",
         "2.4.0", "O(N) where N is the number of client connections", "Lists open connections.",
-        {.tips = kNondeterministicTips, .history = kClientListHistory}),
+        {.tips = kNondeterministicTips, .history = kClientListHistory, .everywhere = true}),
     CommandSpec("maint_notifications", -3, kNoScript | kLoading | kStale | kConstantTime, {},
                 &client_maint_notifications_command, "enabled<ON|OFF> moving-endpoint-type=type?",
                 "8.0.0", "O(1)",
@@ -460,7 +509,8 @@ constexpr CommandSpec kClientSubcommands[] = {
         "Controls whether commands sent by the client affect the LRU/LFU of accessed keys."),
     CommandSpec("pause", -3, kAdmin | kNoScript | kLoading | kStale | kConstantTime, {},
                 &client_pause_command, "timeout:integer mode<WRITE|ALL>?@6.2.0", "2.9.50", "O(1)",
-                "Suspends commands processing.", {.history = kClientPauseHistory}),
+                "Suspends commands processing.",
+                {.history = kClientPauseHistory, .everywhere = true}),
     CommandSpec("reply", 3, kNoScript | kLoading | kStale | kConstantTime, {},
                 &client_reply_command, "on-off-skip<ON|OFF|SKIP>", "3.2.0", "O(1)",
                 "Instructs the server whether to reply to commands."),
@@ -477,7 +527,7 @@ constexpr CommandSpec kClientSubcommands[] = {
                 "Unblocks a client blocked by a blocking command from a different connection."),
     CommandSpec("unpause", 2, kAdmin | kNoScript | kLoading | kStale, {}, &client_unpause_command,
                 "", "6.2.0", "O(N) Where N is the number of paused clients",
-                "Resumes processing commands from paused clients."),
+                "Resumes processing commands from paused clients.", {.everywhere = true}),
 };
 
 constexpr CommandSpec kClientCommands[] = {

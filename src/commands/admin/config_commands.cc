@@ -13,6 +13,7 @@
 #include "quorate/dispatch/engine/ask_control.h"
 #include "quorate/dispatch/engine/help.h"
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/routing/shared_directives.h"
 #include "quorate/dispatch/scripts/command_times.h"
 #include "quorate/dispatch/scripts/script_library.h"
 #include "quorate/protocol/table/command_table.h"
@@ -61,6 +62,17 @@ runtime::Status change(Settings& settings, const Words& words) {
   return settings.set(changes);
 }
 
+// Returns the last step of a successful CONFIG SET, which also replies.
+std::function<void(Finish)> sharing_step(const CommandContext& context) {
+  Words names;
+  for (size_t i = kArgumentsBegin; i < context.args.size(); i += 2) {
+    names.emplace_back(context.args[i]);
+  }
+  return [&engine = context.engine, names = std::move(names)](Finish finish) {
+    share_directives(engine, names, std::move(finish));
+  };
+}
+
 // Returns the new value of requirepass if it must also be written to stored ACL rules of the
 // default user. In a cluster that includes an unchanged value, since another node may have changed
 // the rules.
@@ -89,7 +101,7 @@ void change_password(CommandContext& context, const std::string& password) {
     return cluster::SharedTexts{
         {user->first, rules_with_password(user->second, password, engine.commands())}};
   };
-  change_user(context, std::string(kDefaultUser), std::move(change_both));
+  change_user(context, std::string(kDefaultUser), std::move(change_both), sharing_step(context));
 }
 
 void config_get_command(CommandContext& context) {
@@ -110,12 +122,16 @@ void config_get_command(CommandContext& context) {
 void config_set_command(CommandContext& context) {
   if (context.args.size() % 2 != 0) return context.reply.error(kSyntaxError);
   if (const auto password = new_password(context)) return change_password(context, *password);
-  ask_control(
-      context,
-      [changes = arguments_of(context)](ServerControl& control) {
-        return change(control.settings(), changes);
-      },
-      &reply_status);
+  ShardEngine& engine = context.engine;
+  engine.control().executor().post([&engine, changes = arguments_of(context),
+                                    share = sharing_step(context),
+                                    finish = context.defer()]() mutable {
+    engine.loop().post([status = change(engine.control().settings(), changes),
+                        share = std::move(share), finish = std::move(finish)]() mutable {
+      if (status) return share(std::move(finish));
+      finish([&](ReplyWriter& reply) { reply_status(reply, status); });
+    });
+  });
 }
 
 void config_resetstat_command(CommandContext& context) {

@@ -18,6 +18,7 @@
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/psync/master/replication_stream.h"
+#include "quorate/psync/master/stream_requests.h"
 
 namespace quorate::redis {
 namespace {
@@ -262,13 +263,18 @@ void info_command(CommandContext& context) {
       context.client != nullptr && context.engine.is_sentinel_for(*context.client);
   std::vector<std::string> names(args.begin(), args.end());
   const KeysOf keys = asks_for_keyspace(names) ? KeysOf::cluster : KeysOf::node;
-  gather_node_stats(
-      context.engine, keys,
-      [is_sentinel, names = std::move(names),
-       finish = std::make_shared<Finish>(context.defer())](NodeStats stats) {
-        stats.for_sentinels = is_sentinel;
-        (*finish)([&](ReplyWriter& to) { to.verbatim("txt", info_text(stats, names)); });
-      });
+  // A script may be unable to wait for other nodes.
+  const bool with_other_streams =
+      asks_for_replication(names) && context.client != nullptr && context.client->id != 0;
+  auto gather = [&engine = context.engine, keys, is_sentinel, names = std::move(names),
+                 finish = std::make_shared<Finish>(context.defer())](const OtherStreams& others) {
+    gather_node_stats(engine, keys, [is_sentinel, names, others, finish](NodeStats stats) {
+      stats.for_sentinels = is_sentinel;
+      stats.other_streams = others;
+      (*finish)([&](ReplyWriter& to) { to.verbatim("txt", info_text(stats, names)); });
+    });
+  };
+  with_other_streams ? fetch_other_streams(context.engine, std::move(gather)) : gather({});
 }
 
 // ---- the table's entries

@@ -9,6 +9,7 @@
 #include "quorate/commands/admin/info_section.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/runtime/disk_space.h"
+#include "quorate/psync/master/stream_requests.h"
 #include "quorate/runtime/process.h"
 
 #include "commands/admin/info_cluster.h"
@@ -333,14 +334,15 @@ void write_replicas(const ReplicationStreamStats& outgoing, InfoSection& out) {
     const ReplicationStreamStats::Reader& replica = outgoing.readers[i];
     out.field(fmt::format("slave{}", i),
               fmt::format("ip={},port={},state={},offset={},lag={}", replica.address, replica.port,
-                          stage_text(replica.stage), replica.offset, replica.lag_s));
+                          stage_text(replica.stage), static_cast<int64_t>(replica.offset),
+                          replica.lag_s));
   }
 }
 
 // A node that is both a replica and a master reports the ID and offset of the stream that it sends.
 void write_replication(const NodeStats& stats, InfoSection& out) {
   const MasterLinkStats& master_link = stats.shards.following;
-  const ReplicationStreamStats& outgoing = stats.shards.outgoing;
+  const auto outgoing = joined_streams(stats.shards.outgoing, stats.other_streams);
   const bool sends = outgoing.running;
   const std::string& id = sends ? outgoing.replication_id : master_link.replication_id;
   out.field("role", stats.view.followed() ? "slave" : "master");
@@ -483,6 +485,12 @@ bool asks_for(std::span<const std::string> names, const SectionSpec& section) {
 bool asks_for_keyspace(std::span<const std::string> names) {
   return std::ranges::any_of(kSections, [&](const SectionSpec& section) {
     return section.write == &write_keyspace && asks_for(names, section);
+  });
+}
+
+bool asks_for_replication(std::span<const std::string> names) {
+  return std::ranges::any_of(kSections, [&](const SectionSpec& section) {
+    return section.write == &write_replication && asks_for(names, section);
   });
 }
 

@@ -17,6 +17,7 @@
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/psync/master/replication_stream.h"
+#include "quorate/psync/master/stream_requests.h"
 
 namespace quorate::redis {
 namespace {
@@ -108,13 +109,14 @@ std::string_view state_text(const ReplicatedMaster& master, MasterLinkStats::Lin
   return "connected";
 }
 
-void reply_as_master(CommandContext& context) {
-  context.engine.on_every_shard<ReplicationStreamStats>(
+void reply_as_master(ShardEngine& here, OtherStreams others, Finish finish) {
+  here.on_every_shard<ReplicationStreamStats>(
       [](ShardEngine& engine) {
         return engine.shard() == 0 ? engine.outgoing().stats() : ReplicationStreamStats();
       },
-      [finish = std::make_shared<Finish>(context.defer())](const auto& shards) {
-        const ReplicationStreamStats& outgoing = shards[0];
+      [others = std::move(others),
+       finish = std::make_shared<Finish>(std::move(finish))](const auto& shards) {
+        const ReplicationStreamStats outgoing = joined_streams(shards[0], others);
         (*finish)([&](ReplyWriter& reply) {
           reply.array(3);
           reply.bulk("master");
@@ -124,7 +126,7 @@ void reply_as_master(CommandContext& context) {
             reply.array(3);
             reply.bulk(replica.address);
             reply.bulk(std::to_string(replica.port));
-            reply.bulk(std::to_string(replica.offset));
+            reply.bulk(std::to_string(static_cast<int64_t>(replica.offset)));
           }
         });
       });
@@ -132,7 +134,12 @@ void reply_as_master(CommandContext& context) {
 
 void role_command(CommandContext& context) {
   const auto& followed = context.engine.cluster().view().followed();
-  if (!followed) return reply_as_master(context);
+  if (!followed) {
+    return fetch_other_streams(context.engine, [&engine = context.engine, finish = context.defer()](
+                                                   OtherStreams others) mutable {
+      reply_as_master(engine, std::move(others), std::move(finish));
+    });
+  }
   context.engine.on_every_shard<MasterLinkStats>(
       [](ShardEngine& engine) { return engine.role().master_link(); },
       [master = *followed, finish = std::make_shared<Finish>(context.defer())](const auto& shards) {

@@ -30,13 +30,15 @@ void broadcast_user(ShardEngine& engine, const std::string& name,
 
 }  // namespace
 
-void change_user(CommandContext& context, const std::string& name, TextChange change) {
+void change_user(CommandContext& context, const std::string& name, TextChange change,
+                 std::function<void(Finish)> then) {
   auto changed = [&engine = context.engine, name, from_node = context.slots != nullptr,
-                  finish = context.defer()](const auto& changes) mutable {
+                  then = std::move(then), finish = context.defer()](const auto& changes) mutable {
     if (!changes) {
       return finish([&](ReplyWriter& reply) { reply.error("ERR " + changes.error().message); });
     }
-    auto reply_ok = [finish = std::move(finish)](const NodeReplies&) mutable {
+    auto reply_ok = [then, finish = std::move(finish)](const NodeReplies&) mutable {
+      if (then) return then(std::move(finish));
       finish([](ReplyWriter& reply) { reply.ok(); });
     };
     from_node ? reply_ok({}) : broadcast_user(engine, name, std::move(reply_ok));

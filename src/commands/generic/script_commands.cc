@@ -260,33 +260,56 @@ void script_flush_command(CommandContext& context) {
       context, [](ShardEngine& engine) { engine.scripts().clear(); }, std::string(reply::kOk));
 }
 
+// The outcome of SCRIPT KILL on a shard. Nodes send these numbers to each other, and the highest
+// one determines the reply.
+enum class KillOutcome : uint8_t { none, killed, other_kind, has_written };
+
+KillOutcome kill_busy_script(ShardEngine& engine, bool functions) {
+  const std::shared_ptr<ScriptRun> run = engine.scripts().busy();
+  if (run == nullptr) return KillOutcome::none;
+  if (run->script().is_function != functions) return KillOutcome::other_kind;
+  return run->kill() ? KillOutcome::killed : KillOutcome::has_written;
+}
+
+void reply_kill_outcome(ReplyWriter& reply, KillOutcome outcome, bool functions) {
+  if (outcome == KillOutcome::killed) return reply.ok();
+  if (outcome == KillOutcome::none)
+    return reply.error("NOTBUSY No scripts in execution right now.");
+  if (outcome == KillOutcome::other_kind) {
+    return reply.error(busy_text(functions ? "SCRIPT KILL" : "FUNCTION KILL"));
+  }
+  reply.error(
+      "UNKILLABLE Sorry the script already executed write commands against the "
+      "dataset. You can either wait the script termination or kill the server in a "
+      "hard way using the SHUTDOWN NOSAVE command.");
+}
+
 void script_kill_command(CommandContext& context) {  // and FUNCTION KILL
-  enum class Found : uint8_t { none, killed, other, has_written };
   const bool functions = context.spec.container->name == "function";
-  context.engine.on_every_shard<Found>(
-      [functions](ShardEngine& engine) {
-        const std::shared_ptr<ScriptRun> run = engine.scripts().busy();
-        if (run == nullptr) return Found::none;
-        if (run->script().is_function != functions) return Found::other;
-        return run->kill() ? Found::killed : Found::has_written;
-      },
-      [functions,
-       finish = std::make_shared<Finish>(context.defer())](const std::vector<Found>& shards) {
-        const Found found = *std::ranges::max_element(shards);
-        (*finish)([&](ReplyWriter& reply) {
-          if (found == Found::killed) return reply.ok();
-          if (found == Found::none) {
-            return reply.error("NOTBUSY No scripts in execution right now.");
+  const bool by_node = context.slots != nullptr;
+  auto kill_here = [&here = context.engine, functions, by_node,
+                    finish =
+                        std::make_shared<Finish>(context.defer())](const NodeResponses& others) {
+    here.on_every_shard<KillOutcome>(
+        [functions](ShardEngine& engine) { return kill_busy_script(engine, functions); },
+        [&here, functions, by_node, finish, others](std::vector<KillOutcome> all) {
+          for (const NodeResponse& other : others) {
+            if (!other.body) continue;
+            all.push_back(static_cast<KillOutcome>(ReplyReader(*other.body).number(':')));
           }
-          if (found == Found::other) {
-            return reply.error(busy_text(functions ? "SCRIPT KILL" : "FUNCTION KILL"));
-          }
-          reply.error(
-              "UNKILLABLE Sorry the script already executed write commands against the "
-              "dataset. You can either wait the script termination or kill the server in a "
-              "hard way using the SHUTDOWN NOSAVE command.");
+          const KillOutcome outcome = std::ranges::max(all);
+          const auto failure = first_failure(here, others);
+          (*finish)([&](ReplyWriter& reply) {
+            if (by_node) return reply.integer(std::to_underlying(outcome));
+            if (failure && outcome == KillOutcome::none) {
+              return reply.error("UNCERTAIN a script may still be running: " + *failure);
+            }
+            reply_kill_outcome(reply, outcome, functions);
+          });
         });
-      });
+  };
+  if (by_node || !acts_as_one_server(context.engine)) return kill_here({});
+  run_admin_command(context.engine, context.args, std::move(kill_here));
 }
 
 void script_show_command(CommandContext& context) {
@@ -361,7 +384,8 @@ constexpr CommandSpec kScriptSubcommands[] = {
                 "O(1)", "Returns helpful text about the different subcommands."),
     CommandSpec("kill", 2, command_flag::kNoScript | kAllowBusy | kConstantTime, {},
                 &script_kill_command, "", "2.6.0", "O(1)",
-                "Terminates a server-side Lua script during execution.", {.tips = kKillTips}),
+                "Terminates a server-side Lua script during execution.",
+                {.tips = kKillTips, .everywhere = true}),
     CommandSpec("load", 3, command_flag::kNoScript | kStale, {}, &script_load_command, "script",
                 "2.6.0", "O(N) with N being the length in bytes of the script body.",
                 "Loads a server-side Lua script to the script cache.",
@@ -374,7 +398,7 @@ constexpr CommandSpec kScriptSubcommands[] = {
 constexpr CommandSpec kFunctionKill[] = {
     CommandSpec("kill", 2, command_flag::kNoScript | kAllowBusy | kConstantTime, {},
                 &script_kill_command, "", "7.0.0", "O(1)",
-                "Terminates a function during execution.", {.tips = kKillTips}),
+                "Terminates a function during execution.", {.tips = kKillTips, .everywhere = true}),
 };
 
 constexpr CommandSpec kScriptCommands[] = {

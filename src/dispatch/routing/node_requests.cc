@@ -1,11 +1,13 @@
 #include "quorate/dispatch/routing/node_requests.h"
 
+#include <fmt/format.h>
 #include <memory>
 #include <utility>
 
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/request_codec.h"
 #include "quorate/dispatch/routing/slot_requests.h"
+#include "quorate/protocol/resp/reply_reader.h"
 
 namespace quorate::redis {
 namespace {
@@ -20,7 +22,75 @@ struct Gathering {
   }
 };
 
+struct OpenNodeCalls {
+  NodesResponded done;
+  NodeResponses responses = {};
+  size_t missing = 1;  // The extra one ends when all calls have been made.
+
+  void one_ended() {
+    if (--missing == 0) done(responses);
+  }
+};
+
+std::string node_name_in(const cluster::ClusterView& view, const object::NodeId& node) {
+  const auto place = view.find(node);
+  if (place == cluster::ClusterView::kNobody) return object::node_id_text(node);
+  const cluster::NodeAddress& address = view.member(place).address;
+  return fmt::format("{}:{}", address.ip, address.port);
+}
+
 }  // namespace
+
+bool acts_as_one_server(const ShardEngine& engine) {
+  return engine.clustered() && !engine.settings().redirects;
+}
+
+void call_other_nodes(ShardEngine& engine, cluster::PeerService service, std::string_view body,
+                      uint64_t timeout_us, NodesResponded done) {
+  if (!engine.clustered()) return done({});
+  const auto open = std::make_shared<OpenNodeCalls>(std::move(done));
+  coordinator::ShardCluster& cluster = *engine.shard_cluster();
+  const auto timeout = cluster::CallTimeout::while_healthy(timeout_us);
+  for (const auto& member : cluster.view()->members()) {
+    if (member.id == cluster.view()->self_id()) continue;
+    if (!member.responds()) {
+      cluster.calls().call(member.id, service, body, timeout, [](const auto&) {});
+      continue;
+    }
+    ++open->missing;
+    cluster.calls().call(member.id, service, body, timeout,
+                         [&cluster, open, node = member.id](cluster::PeerCalls::Response response) {
+                           if (response) {
+                             open->responses.push_back({node, std::string(*response)});
+                           } else if (cluster.seems_reachable(node)) {
+                             open->responses.push_back({node, std::unexpected(response.error())});
+                           }
+                           open->one_ended();
+                         });
+  }
+  open->one_ended();
+}
+
+void run_admin_command(ShardEngine& engine, Args args, NodesResponded done, uint64_t timeout_us) {
+  Request request;
+  request.args = args;
+  std::string encoded;
+  encode_request(request, encoded);
+  call_other_nodes(engine, cluster::PeerService::admin_command, encoded, timeout_us,
+                   std::move(done));
+}
+
+std::optional<std::string> first_failure(const ShardEngine& engine,
+                                         const NodeResponses& responses) {
+  for (const auto& [node, body] : responses) {
+    if (body && !is_error(*body)) continue;
+    const std::string name = "node " + node_name_in(engine.cluster().view(), node);
+    if (body) return fmt::format("{} reports: {}", name, reason_of(*body));
+    const bool is_old = body.error() == cluster::CallFailure::unknown_service;
+    return name + (is_old ? " runs an older release" : " does not respond");
+  }
+  return std::nullopt;
+}
 
 void run_on_other_nodes(ShardEngine& engine, const Request& request,
                         std::move_only_function<void(const NodeReplies&)> done,
@@ -66,17 +136,18 @@ void change_texts(CommandContext& context, cluster::TextKind kind, TextChange ch
 }
 
 void serve_node_requests(ShardEngine& engine, cluster::PeerCalls& calls) {
-  calls.serve(
-      cluster::PeerService::node_command,
-      [&engine](const object::NodeId&, std::string_view body, cluster::PeerCalls::Reply reply) {
-        object::ByteReader in(body);
-        std::vector<std::string_view> args;
-        const auto request = decode_request(in, engine, args);
-        if (!request || !in.finished() || !request->spec->everywhere) return;
-        ++engine.statistics().peer_commands;
-        run_for_slots(engine, *request, object::SlotSet::all(),
-                      [reply](std::string_view part) { reply(part); });
-      });
+  const auto serve = [&engine](const object::NodeId&, std::string_view body,
+                               cluster::PeerCalls::Reply reply) {
+    object::ByteReader in(body);
+    std::vector<std::string_view> args;
+    const auto request = decode_request(in, engine, args);
+    if (!request || !in.finished() || !request->spec->everywhere) return;
+    ++engine.statistics().peer_commands;
+    run_for_slots(engine, *request, object::SlotSet::all(),
+                  [reply](std::string_view part) { reply(part); });
+  };
+  calls.serve(cluster::PeerService::node_command, serve);
+  calls.serve(cluster::PeerService::admin_command, serve);
 }
 
 }  // namespace quorate::redis

@@ -14,7 +14,7 @@
 #include "quorate/dispatch/listeners/key_waits.h"
 #include "quorate/dispatch/listeners/peer_key_waits.h"
 #include "quorate/dispatch/listeners/tracking.h"
-#include "quorate/dispatch/session/session.h"
+#include "quorate/dispatch/session/session_table.h"
 #include "quorate/dispatch/session/stream_read.h"
 #include "quorate/protocol/resp/reply_sink.h"
 
@@ -152,6 +152,15 @@ void BlockingPop::drop() {
 
 bool BlockingPop::reads_streams() const { return SingleKeyPop::reads_streams(spec()); }
 
+// A push from before a CLIENT PAUSE may wake the pop during it.
+bool BlockingPop::is_paused() const {
+  return has_waited_ && spec().may_write() && engine_.sessions().pause().is_by_command();
+}
+
+void BlockingPop::end_pause() {
+  if (has_waited_ && !trying_ && finish_ != nullptr) try_next();
+}
+
 // The timer starts only when all keys have been tried, so that even a request with a very short
 // timeout gets an element that was already there.
 void BlockingPop::start_timer() {
@@ -166,6 +175,10 @@ void BlockingPop::start_timer() {
 }
 
 void BlockingPop::try_next() {
+  if (is_paused()) {
+    if (!timeout_ms_) time_out();  // It has timed out during its last attempt.
+    return;
+  }
   KeyIndexList next;
   for (size_t i = 0; i < keys_.size() && (next.empty() || reads_streams()); ++i) {
     if (std::exchange(keys_[i].due, false)) next.push_back(i);
@@ -241,8 +254,8 @@ KeyWaits::WakeResult BlockingPop::deferred_result() const {
 
 KeyWaits::WakeResult BlockingPop::pop_here(size_t i) {
   const SingleKeyPop part(request(), i, keys_[i].from);
-  const bool now =
-      !trying_ && !engine_.clustered() && engine_.coordinator().ready(part.request().keys);
+  const bool now = !trying_ && !is_paused() && !engine_.clustered() &&
+                   engine_.coordinator().ready(part.request().keys);
   if (!now) {
     on_filled(i);
     return deferred_result();

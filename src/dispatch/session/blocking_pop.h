@@ -36,6 +36,10 @@ class BlockingPop : public std::enable_shared_from_this<BlockingPop> {
 
   // Whether all keys were found empty at least once.
   bool has_waited() const { return has_waited_; }
+  // Whether an attempt to pop is in flight.
+  bool is_trying() const { return trying_; }
+  // Tries the keys that were filled during a CLIENT PAUSE.
+  void end_pause();
   // Moves the waits on this node to the current owners of the keys. Other nodes end a wait by
   // themselves when they lose the key.
   void reroute();
@@ -64,6 +68,7 @@ class BlockingPop : public std::enable_shared_from_this<BlockingPop> {
   const object::Key& key(size_t i) const { return request().keys[i]; }
   uint64_t id() const { return session_.client().id; }
   bool reads_streams() const;
+  bool is_paused() const;
 
   // `tried` says that all keys have just been found empty.
   void start(bool tried);

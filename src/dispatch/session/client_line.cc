@@ -65,8 +65,9 @@ std::string client_line(const ShardEngine& engine, const Session& session, uint6
                  session.transaction_bytes(), session.output_bytes(), session.output_bytes(),
                  session.memory_bytes());
   fmt::format_to(to, " events=r cmd={} user={} redir={} resp={} lib-name={} lib-ver={}\n",
-                 client.last_command, user_name_of(client), redirect_of(client), client.protocol,
-                 client.library_name, client.library_version);
+                 client.last_command == nullptr ? "NULL" : client.last_command->full_name,
+                 user_name_of(client), redirect_of(client), client.protocol, client.library_name,
+                 client.library_version);
   return line;
 }
 

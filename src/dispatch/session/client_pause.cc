@@ -1,26 +1,83 @@
 #include "quorate/dispatch/session/client_pause.h"
 
 #include <algorithm>
+#include <array>
+#include <string>
 #include <utility>
 
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/routing/node_requests.h"
 #include "quorate/dispatch/session/session_table.h"
+
+#include "dispatch/session/blocking_pop.h"
 
 namespace quorate::redis {
 
 void ClientPause::begin(uint64_t until_ms, bool only_writes) {
   by_command_ = std::max(by_command_, only_writes ? Scope::writes : Scope::all);
   until_ms_ = std::max(until_ms_, until_ms);
-  const uint64_t now_ms = engine_.loop().clock().wall_ms();
-  const uint64_t delay_ms = until_ms_ - std::min(now_ms, until_ms_);
-  end_timer_ = engine_.loop().start_timer(delay_ms * 1000, 0, [this] { end(); });
+  end_timer_ = engine_.loop().start_timer(remaining_ms() * 1000, 0, [this] { end(); });
   update();
 }
 
 void ClientPause::end() {
   by_command_ = Scope::nothing;
   until_ms_ = 0;
+  extends_ = false;
   update();
+  std::vector<std::shared_ptr<BlockingPop>> pops;
+  for (const auto& [id, session] : engine_.sessions()) {
+    if (session->blocking_pop() != nullptr) pops.push_back(session->blocking_pop());
+  }
+  for (const auto& pop : pops) pop->end_pause();
+}
+
+uint64_t ClientPause::remaining_ms() const {
+  return until_ms_ - std::min(engine_.loop().clock().wall_ms(), until_ms_);
+}
+
+void ClientPause::follow_view() {
+  if (!extends_) return;
+  const std::string timeout = std::to_string(remaining_ms());
+  const std::array<std::string_view, 5> command{
+      "client", "pause", timeout, by_command_ == Scope::all ? "ALL" : "WRITE", kWithoutDrain};
+  run_admin_command(engine_, command, [](const NodeResponses&) {});
+}
+
+void ClientPause::drain(std::move_only_function<void(bool drained)> done) {
+  std::vector<Writer> writers;
+  for (const auto& [id, session] : engine_.sessions()) {
+    const ReplyQueue& replies = session->replies();
+    Writer writer{session, replies.completed_count() + replies.pending_count()};
+    if (!session->client().is_internal && !has_finished(writer)) {
+      writers.push_back(std::move(writer));
+    }
+  }
+  if (writers.empty()) return done(true);
+  const uint64_t deadline_us = engine_.loop().clock().monotonic_us() + kDrainTimeoutUs;
+  drains_.push_back({std::move(writers), deadline_us, std::move(done)});
+  engine_.run_after(kDrainTimeoutUs, [this] { check_drains(); });
+}
+
+// A write in flight has a pending reply, or blocks its session.
+bool ClientPause::has_finished(const Writer& writer) const {
+  const std::shared_ptr<Session> session = writer.session.lock();
+  if (session == nullptr || session->is_closed()) return true;
+  if (session->blocking_pop() != nullptr) return !session->blocking_pop()->is_trying();
+  if (session->replies().completed_count() < writer.replies_end) return false;
+  const CommandSpec* const last = session->client().last_command;
+  return !session->is_blocked() || last == nullptr || !last->may_write() || is_waiting(*session);
+}
+
+void ClientPause::complete_drains() {
+  const uint64_t now_us = engine_.loop().clock().monotonic_us();
+  drains_.remove_if([&](Drain& drain) {
+    std::erase_if(drain.writers, [this](const Writer& writer) { return has_finished(writer); });
+    const bool drained = drain.writers.empty() || !is_by_command();
+    if (!drained && now_us < drain.deadline_us) return false;
+    engine_.loop().post([done = std::move(drain.done), drained]() mutable { done(drained); });
+    return true;
+  });
 }
 
 void ClientPause::set_by_snapshot(bool paused) {

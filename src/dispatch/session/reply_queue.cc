@@ -17,6 +17,7 @@ bool ReplyQueue::complete(PendingReply& reply) {
     }
     pending_bytes_ -= pending_.front().counted_bytes;
     pending_.pop_front();
+    ++completed_;
   }
   return true;
 }

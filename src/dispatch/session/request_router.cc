@@ -10,7 +10,10 @@
 
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/routing/node_requests.h"
+#include "quorate/dispatch/routing/request_codec.h"
 #include "quorate/dispatch/session/session.h"
+#include "quorate/protocol/resp/reply_reader.h"
 
 #include "dispatch/routing/moved_reply.h"
 #include "dispatch/routing/split_request.h"
@@ -133,6 +136,36 @@ void RequestRouter::send_to_shard(const Request& request, unsigned shard) {
   }
   batches_[batch_to({{}, shard})]->add(request, replies_.reserve());
   ++engine_.statistics().forwarded_commands;
+}
+
+bool RequestRouter::counts_receivers(const CommandSpec& spec) const {
+  return spec.has(command_flag::kPubsub) && spec.has(command_flag::kMayReplicate) &&
+         !client_.is_internal && acts_as_one_server(engine_);
+}
+
+Dispatch RequestRouter::publish(const Request& request) {
+  if (replies_.pending_count() > publishes_) return Dispatch::stop;
+  ++publishes_;
+  PendingReply& place = replies_.reserve();  // The client's own messages follow its reply.
+  static const object::SlotSet kAllSlots = object::SlotSet::all();
+  Request local = request;
+  local.slots = &kAllSlots;  // This keeps the handler from broadcasting the message.
+  OutputBuffer reply;
+  session_.run_here(local, reply);
+  std::string encoded;
+  encode_request(request, encoded);
+  call_other_nodes(
+      engine_, cluster::PeerService::node_command, encoded, kNodeResponseTimeoutUs,
+      [this, session = session_.shared_from_this(), &place,
+       receivers = ReplyReader(reply.view()).number(':')](const NodeResponses& responses) mutable {
+        for (const NodeResponse& response : responses) {
+          if (response.body) receivers += ReplyReader(*response.body).number(':');
+        }
+        --publishes_;
+        ReplyWriter(place.bytes, 2).integer(static_cast<int64_t>(receivers));
+        session->reply_done(place);
+      });
+  return Dispatch::go_on;
 }
 
 void RequestRouter::send_filled_batches() {

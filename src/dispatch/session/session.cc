@@ -383,11 +383,14 @@ bool Session::passes_pause(bool writes) {
 }
 
 Dispatch Session::run_admitted(const Request& request) {
-  client_.last_command = request.spec->full_name.data();
+  client_.last_command = request.spec;
+  if (replies_.pending_count() >= kPendingMax) return Dispatch::stop;
   if (request.keys.empty()) {
+    if (router_.counts_receivers(*request.spec)) return router_.publish(request);
     // Only commands about the connection itself may run before earlier replies are complete.
-    if (request.spec->group.subject != Subject::connection && replies_.has_pending())
-      return Dispatch::stop;
+    const bool is_about_connection =
+        request.spec->group.subject == Subject::connection && !request.spec->everywhere;
+    if (!is_about_connection && replies_.has_pending()) return Dispatch::stop;
     if (engine_.clustered() && is_gathered(*request.spec)) [[unlikely]] {
       if (request.spec->has(command_flag::kWrite)) client_.written.note_everywhere();
       reply_from_cluster(engine_, request, &client_, defer());
@@ -402,7 +405,6 @@ Dispatch Session::run_admitted(const Request& request) {
     }
     return Dispatch::go_on;
   }
-  if (replies_.pending_count() >= kPendingMax) return Dispatch::stop;
   if (is_sort(*request.spec)) [[unlikely]] {
     if (const SortScript script(request, engine_); script) return run_admitted(script.request());
   }

@@ -35,7 +35,9 @@ ReplicationStream::ReplicationStream(ShardEngine& engine)
                                  return RestorePoints::StreamState{backlog_.end(), writing_rdb_,
                                                                    !flushed_.empty()};
                                },
-                               [this](const RestorePointMark& mark) { append(mark); }}) {
+                               [this](const RestorePointMark& mark) { append(mark); }}),
+      flush_(engine, {[this] { return running_ && !replicas_.empty(); },
+                      [this] { return !flushed_.empty(); }}) {
   id_ = engine.control().info().run_id;
 }
 

@@ -146,7 +146,7 @@ void add_cluster_directives(std::vector<Directive>& table) {
                           "Replicas that a write needs: W"));
   table.push_back(yes_no("read-leases", &C::read_leases, kMutable,
                          "Replicas serve reads from their own memory, and writes wait for them"));
-  table.push_back(integer("siblings-max", &C::siblings_max, 1, kSiblingsMax, kMutable,
+  table.push_back(integer("siblings-max", &C::siblings_max, 1, kSiblingsMax, kMutable | kShared,
                           "Siblings of a key beyond which DYN.PUT is refused"));
   table.push_back({"conflict-policy", "", "prefix siblings|lww|sloppy|sloppy-lww …",
                    kWords | kAccumulates, "Whether keys keep siblings, or the last write wins",

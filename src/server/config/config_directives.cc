@@ -318,7 +318,7 @@ void add_process(Table& table) {
                    [](const Config&) { return std::string(); }});
   table.push_back(text("aclfile", &C::aclfile, 0, "File with ACL users; empty for none"));
   table.push_back(choice("acl-pubsub-default", &C::acl_all_channels,
-                         {"resetchannels", "allchannels"}, kMutable,
+                         {"resetchannels", "allchannels"}, kMutable | kShared,
                          "The channels of a new user: none or all"));
   table.push_back(
       integer("acllog-max-len", &C::acllog_max_len, 0, kLongMax, kMutable, "Entries of ACL LOG"));
@@ -368,9 +368,9 @@ void add_memory(Table& table) {
   table.push_back(choice("maxmemory-policy", &C::maxmemory_policy,
                          {"volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl",
                           "allkeys-lru", "allkeys-lfu", "allkeys-random", "noeviction"},
-                         kMutable, "Which keys are evicted"));
-  table.push_back(integer("maxmemory-samples", &C::maxmemory_samples, 1, kIntMax, kMutable,
-                          "Keys sampled for one eviction"));
+                         kMutable | kShared, "Which keys are evicted"));
+  table.push_back(integer("maxmemory-samples", &C::maxmemory_samples, 1, kIntMax,
+                          kMutable | kShared, "Keys sampled for one eviction"));
   table.push_back(memory("max-disk", &C::max_disk_bytes, 0, kMemoryMax, kMutable,
                          "Disk space for the data; 0 for no limit"));
   table.push_back(choice("value-compression", &C::value_compression,
@@ -378,9 +378,9 @@ void add_memory(Table& table) {
                          "Compress values that are not in use; auto: when memory is short"));
   table.push_back(integer("value-compression-delay", &C::value_compression_delay_s, 0, kIntMax,
                           kMutable, "Seconds without use before a value is compressed"));
-  table.push_back(integer("lfu-log-factor", &C::lfu_log_factor, 0, kIntMax, kMutable,
+  table.push_back(integer("lfu-log-factor", &C::lfu_log_factor, 0, kIntMax, kMutable | kShared,
                           "How slowly the LFU counter grows"));
-  table.push_back(integer("lfu-decay-time", &C::lfu_decay_time_min, 0, kIntMax, kMutable,
+  table.push_back(integer("lfu-decay-time", &C::lfu_decay_time_min, 0, kIntMax, kMutable | kShared,
                           "Minutes until the LFU counter decays; 0 for at every scan"));
   table.push_back(integer("active-expire-effort", &C::active_expire_effort, 1, 10, kMutable,
                           "Effort to find expired keys"));
@@ -399,7 +399,7 @@ void add_memory(Table& table) {
 void add_clients(Table& table) {
   using C = Config;
   table.push_back(memory("proto-max-bulk-len", &C::proto_max_bulk_len_bytes, kMiB, kMemoryMax,
-                         kMutable, "Longest argument of a command"));
+                         kMutable | kShared, "Longest argument of a command"));
   table.push_back(memory("client-query-buffer-limit", &C::client_query_buffer_limit_bytes, kMiB,
                          kMemoryMax, kMutable, "Limit of a client's query buffer"));
   table.push_back({"client-output-buffer-limit", "", "class hard soft seconds …", kMutable | kWords,
@@ -409,17 +409,18 @@ void add_clients(Table& table) {
                    "Memory limit for all clients together; 0 for none", set_client_memory,
                    get_client_memory});
   table.push_back(integer("busy-reply-threshold", &C::busy_reply_threshold_ms, 0, kLongMax,
-                          kMutable, "Milliseconds from which a script is busy"));
+                          kMutable | kShared, "Milliseconds from which a script is busy"));
   table.back().alias = "lua-time-limit";
-  table.push_back({"notify-keyspace-events", "", "event classes", kMutable,
+  table.push_back({"notify-keyspace-events", "", "event classes", kMutable | kShared,
                    "The classes of keyspace events to publish", set_event_classes,
                    [](const Config& config) { return config.notify_keyspace_events; }});
   table.push_back(integer("tracking-table-max-keys", &C::tracking_table_max_keys, 0, kLongMax,
                           kMutable, "Keys tracked for client-side caching, per thread"));
   table.push_back(integer("stream-node-max-entries", &C::stream_node_max_entries, 0, kLongMax,
-                          kMutable, "Entries of a stream that MAXLEN ~ removes together"));
+                          kMutable | kShared,
+                          "Entries of a stream that MAXLEN ~ removes together"));
   table.push_back(memory("stream-node-max-bytes", &C::stream_node_max_bytes, 0, kMemoryMax,
-                         kMutable, "Maximum bytes that MAXLEN ~ removes together"));
+                         kMutable | kShared, "Maximum bytes that MAXLEN ~ removes together"));
 }
 
 void add_observation(Table& table) {

@@ -22,22 +22,24 @@
 namespace quorate::server {
 
 // Flags of a directive.
-inline constexpr uint8_t kMutable = 1;    // CONFIG SET may change it
-inline constexpr uint8_t kSensitive = 2;  // its value is never shown in an error or a log
-inline constexpr uint8_t kWords = 4;  // takes any number of words; arguments are split at spaces
+inline constexpr uint16_t kMutable = 1;    // CONFIG SET may change it
+inline constexpr uint16_t kSensitive = 2;  // its value is never shown in an error or a log
+inline constexpr uint16_t kWords = 4;  // takes any number of words; arguments are split at spaces
 // Each line of a file adds to its value, and an empty value clears it.
-inline constexpr uint8_t kAccumulates = 8;
-inline constexpr uint8_t kHidden = 16;    // CONFIG GET finds it only by name, not by pattern
-inline constexpr uint8_t kFileOnly = 32;  // CONFIG GET and CONFIG SET do not know it
-inline constexpr uint8_t kIgnored = 64;   // it has no effect in Quorate
+inline constexpr uint16_t kAccumulates = 8;
+inline constexpr uint16_t kHidden = 16;    // CONFIG GET finds it only by name, not by pattern
+inline constexpr uint16_t kFileOnly = 32;  // CONFIG GET and CONFIG SET do not know it
+inline constexpr uint16_t kIgnored = 64;   // it has no effect in Quorate
 // The directive is ignored, except when an empty node loads the files that a Redis has left.
-inline constexpr uint8_t kForRedisFiles = 128;
+inline constexpr uint16_t kForRedisFiles = 128;
+// CONFIG SET changes it on all nodes of a cluster (dispatch/routing/shared_directives.h).
+inline constexpr uint16_t kShared = 256;
 
 struct Directive {
   std::string_view name;
   std::string_view alias;  // an older name in Redis, or empty
   std::string type;        // for the documentation, such as "yes or no" or "0..65535"
-  uint8_t flags = 0;
+  uint16_t flags = 0;
   std::string_view summary;  // one line; empty for ignored directives
   // Parses and stores the value. Only apply_directive() calls this, with exactly one word unless
   // the directive has kWords. After an error the Config may be partly changed and must be
@@ -46,7 +48,7 @@ struct Directive {
   // Returns the value as one string, which apply_directive() accepts as its only word.
   std::function<std::string(const Config&)> get;
 
-  [[nodiscard]] bool has(uint8_t flag) const { return (flags & flag) != 0; }
+  [[nodiscard]] bool has(uint16_t flag) const { return (flags & flag) != 0; }
 };
 
 // Returns the typed directives in the order of conf/quorate.conf, followed by the ignored ones.

@@ -14,11 +14,11 @@ namespace {
 
 constexpr int64_t kInt = std::numeric_limits<int32_t>::max();
 constexpr int64_t kLong = std::numeric_limits<int64_t>::max();
-constexpr uint8_t kFixed = 0;  // not mutable, as in Redis
+constexpr uint16_t kFixed = 0;  // not mutable, as in Redis
 
 struct YesNoRow {
   std::string_view name, alias, default_value;
-  uint8_t flags = kMutable;
+  uint16_t flags = kMutable;
 };
 
 constexpr YesNoRow kYesNo[] = {
@@ -64,7 +64,7 @@ constexpr YesNoRow kYesNo[] = {
 struct IntegerRow {
   std::string_view name, alias, default_value;
   int64_t min, max;
-  uint8_t flags = kMutable;
+  uint16_t flags = kMutable;
 };
 
 constexpr IntegerRow kIntegers[] = {
@@ -117,7 +117,7 @@ constexpr MemoryRow kMemory[] = {
 struct ChoiceRow {
   std::string_view name, default_value;
   std::array<std::string_view, 9> choices;  // unused ones are empty
-  uint8_t flags = kMutable;
+  uint16_t flags = kMutable;
 };
 
 constexpr ChoiceRow kChoices[] = {
@@ -145,7 +145,7 @@ constexpr ChoiceRow kChoices[] = {
 
 struct TextRow {
   std::string_view name, alias, default_value;
-  uint8_t flags = kMutable;
+  uint16_t flags = kMutable;
 };
 
 constexpr TextRow kTexts[] = {
@@ -168,7 +168,7 @@ constexpr TextRow kTexts[] = {
 using Check = std::function<runtime::Result<std::string>(Words)>;
 
 void add(std::vector<Directive>& table, std::string_view name, std::string_view alias,
-         std::string_view default_value, uint8_t flags, std::string type, Check check) {
+         std::string_view default_value, uint16_t flags, std::string type, Check check) {
   const auto set = [name, check = std::move(check)](Config& config,
                                                     Words words) -> runtime::Status {
     auto value = check(words);
@@ -181,7 +181,7 @@ void add(std::vector<Directive>& table, std::string_view name, std::string_view 
     return found == config.ignored.end() ? std::string(default_value) : found->second;
   };
   table.push_back(
-      {name, alias, std::move(type), static_cast<uint8_t>(flags | kIgnored), "", set, get});
+      {name, alias, std::move(type), static_cast<uint16_t>(flags | kIgnored), "", set, get});
 }
 
 runtime::Result<std::string> check_choices(Words words, Words choices) {
@@ -225,7 +225,7 @@ Check at_least(size_t count) {
 }
 
 void add_special(std::vector<Directive>& table) {
-  constexpr uint8_t kLine = kWords | kFileOnly;
+  constexpr uint16_t kLine = kWords | kFileOnly;
   for (const std::string_view name : {"appendfilename", "appenddirname"}) {
     const std::string_view default_value =
         name == "appendfilename" ? "appendonly.aof" : "appendonlydir";

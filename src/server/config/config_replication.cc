@@ -29,23 +29,23 @@ void add_replication_directives(std::vector<Directive>& table) {
   constexpr uint64_t kMemoryMax = std::numeric_limits<int64_t>::max();
   table.push_back({"replicaof", "slaveof", "host port", kWords, "The Redis to follow",
                    set_replicaof, [](const Config& config) { return config.replicaof; }});
-  table.push_back(text("masteruser", &Config::masteruser, kMutable | kSensitive,
+  table.push_back(text("masteruser", &Config::masteruser, kMutable | kShared | kSensitive,
                        "User for that Redis; empty for the default one"));
-  table.push_back(text("masterauth", &Config::masterauth, kMutable | kSensitive,
+  table.push_back(text("masterauth", &Config::masterauth, kMutable | kShared | kSensitive,
                        "Password for that Redis; empty for none"));
-  table.push_back(yes_no("tls-replication", &Config::tls_replication, kMutable,
+  table.push_back(yes_no("tls-replication", &Config::tls_replication, kMutable | kShared,
                          "Connect to that Redis over TLS"));
-  table.push_back(with_alias("slave-read-only",
-                             yes_no("replica-read-only", &Config::replica_read_only, kMutable,
-                                    "Refuse clients' writes while a Redis is followed")));
   table.push_back(with_alias(
-      "slave-priority", integer("replica-priority", &Config::replica_priority, 0, kIntMax, kMutable,
-                                "Sentinels promote the lowest; 0 for never")));
-  table.push_back(yes_no("replica-announced", &Config::replica_announced, kMutable,
+      "slave-read-only", yes_no("replica-read-only", &Config::replica_read_only, kMutable | kShared,
+                                "Refuse clients' writes while a Redis is followed")));
+  table.push_back(with_alias(
+      "slave-priority", integer("replica-priority", &Config::replica_priority, 0, kIntMax,
+                                kMutable | kShared, "Sentinels promote the lowest; 0 for never")));
+  table.push_back(yes_no("replica-announced", &Config::replica_announced, kMutable | kShared,
                          "Let Sentinels list this replica to their clients"));
-  table.push_back(memory("repl-backlog-size", &Config::repl_backlog_bytes, 1, kMemoryMax, kMutable,
-                         "Bytes of changes kept for replicas that come again"));
-  table.push_back(integer("repl-timeout", &Config::repl_timeout_s, 1, kIntMax, kMutable,
+  table.push_back(memory("repl-backlog-size", &Config::repl_backlog_bytes, 1, kMemoryMax,
+                         kMutable | kShared, "Bytes of changes kept for replicas that come again"));
+  table.push_back(integer("repl-timeout", &Config::repl_timeout_s, 1, kIntMax, kMutable | kShared,
                           "Seconds without a word from that Redis until it is connected to anew"));
 }
 

@@ -37,6 +37,9 @@ void find_pattern(std::string_view pattern, Found& found) {
   }
 }
 
+// Begins the text of a shared directive, because an empty text would be a deletion.
+constexpr std::string_view kSharedValuePrefix = "=";
+
 constexpr const char* kNoAclFile =
     "This Redis instance is not configured to use an ACL file. You may want to specify users via "
     "the ACL SETUSER command and then issue a CONFIG REWRITE (assuming you have a Redis "
@@ -65,6 +68,10 @@ runtime::Status check_names(std::span<const redis::Settings::Change> changes,
     }
     if (!directive->has(kMutable) && directive->get(current) != changes[i].second) {
       return refused(name, "can't set immutable config");
+    }
+    const size_t bytes_max = cluster::kTextBytesMax - kSharedValuePrefix.size();
+    if (directive->has(kShared) && changes[i].second.size() > bytes_max) {
+      return refused(name, fmt::format("argument must be at most {} bytes long", bytes_max));
     }
     for (size_t j = 0; j < i; ++j) {
       if (equal_nocase(changes[j].first, name)) return refused(name, "duplicate parameter");
@@ -120,6 +127,39 @@ runtime::Status ConfigStore::set(std::span<const Change> changes) {
   current_ = std::move(next);
   on_change_(current_);
   return {};
+}
+
+cluster::SharedTexts ConfigStore::shared_texts(std::span<const std::string> names) const {
+  cluster::SharedTexts texts;
+  for (const std::string& name : names) {
+    const Directive* const directive = find_directive(name);
+    if (directive == nullptr || !directive->has(kShared) || current_->cluster_enabled) continue;
+    texts.emplace(directive->name, std::string(kSharedValuePrefix) + directive->get(*current_));
+  }
+  return texts;
+}
+
+// No value is logged, because it may be a secret.
+void ConfigStore::adopt_shared(const cluster::MemberList& members) {
+  if (current_->cluster_enabled) return;
+  const auto before = std::exchange(adopted_, text_records(members, cluster::TextKind::directive));
+  for (const auto& [name, record] : adopted_) {
+    const auto known = before.find(name);
+    if (known != before.end() && known->second == record) continue;
+    const Directive* const directive = find_directive(name);  // A newer release may share more.
+    if (directive == nullptr || !directive->has(kShared)) continue;
+    if (!record.value.starts_with(kSharedValuePrefix)) continue;
+    const Change change{name, std::string_view(record.value).substr(kSharedValuePrefix.size())};
+    const std::string own = directive->get(*current_);
+    if (own == change.second) continue;
+    if (const auto status = set({&change, 1}); !status) {
+      spdlog::warn("The cluster's '{}' cannot be applied: {}", name, status.error().message);
+    } else if (known == before.end() && own != directive->get(Config())) {
+      spdlog::warn("The cluster's '{}', set with CONFIG SET, overrides the configuration", name);
+    } else {
+      spdlog::info("Applied the cluster's '{}'", name);
+    }
+  }
 }
 
 runtime::Status ConfigStore::rewrite() {

@@ -20,7 +20,7 @@ template <class Field>
 using ValueOf = std::remove_cvref_t<std::invoke_result_t<Field, Config&>>;
 
 template <class Field>
-Directive yes_no(std::string_view name, Field field, uint8_t flags, std::string_view summary) {
+Directive yes_no(std::string_view name, Field field, uint16_t flags, std::string_view summary) {
   return {name,
           "",
           "yes or no",
@@ -36,7 +36,7 @@ Directive yes_no(std::string_view name, Field field, uint8_t flags, std::string_
 }
 
 template <class Field>
-Directive integer(std::string_view name, Field field, int64_t min, int64_t max, uint8_t flags,
+Directive integer(std::string_view name, Field field, int64_t min, int64_t max, uint16_t flags,
                   std::string_view summary) {
   return {name,
           "",
@@ -53,7 +53,7 @@ Directive integer(std::string_view name, Field field, int64_t min, int64_t max, 
 }
 
 template <class Field>
-Directive memory(std::string_view name, Field field, uint64_t min, uint64_t max, uint8_t flags,
+Directive memory(std::string_view name, Field field, uint64_t min, uint64_t max, uint16_t flags,
                  std::string_view summary) {
   return {name,
           "",
@@ -70,7 +70,7 @@ Directive memory(std::string_view name, Field field, uint64_t min, uint64_t max,
 }
 
 template <class Field>
-Directive text(std::string_view name, Field field, uint8_t flags, std::string_view summary) {
+Directive text(std::string_view name, Field field, uint16_t flags, std::string_view summary) {
   return {name,
           "",
           "text",
@@ -85,7 +85,7 @@ Directive text(std::string_view name, Field field, uint8_t flags, std::string_vi
 
 template <class Field>
 Directive choice(std::string_view name, Field field, std::vector<std::string_view> names,
-                 uint8_t flags, std::string_view summary) {
+                 uint16_t flags, std::string_view summary) {
   return {name,
           "",
           join(names, ", "),

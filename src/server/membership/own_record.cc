@@ -73,7 +73,9 @@ MemberList list_alone(const ClusterControlSettings& settings, const MemberList* 
   if (list_before != nullptr) {
     copy_texts(*list_before, list, cluster::TextKind::function_library);
     copy_seed_marks(*list_before, list);
-    copy_texts(*list_before, list, cluster::TextKind::user, cluster::kClusterTextVersion);
+    for (const auto kind : {cluster::TextKind::user, cluster::TextKind::directive}) {
+      copy_texts(*list_before, list, kind, cluster::kClusterTextVersion);
+    }
     for (const std::string_view name : {cluster::kDatabasesSetting, cluster::kReplicaOfSetting,
                                         cluster::kLoadSetting, cluster::kLeftOutSetting}) {
       const cluster::Setting* const kept = list_before->setting(name);

@@ -31,8 +31,8 @@ std::optional<uint64_t> cluster_key_of(const cluster::Setting& setting);
 cluster::MemberList list_at_start(const ClusterControlSettings& settings,
                                   std::optional<cluster::MemberList> file);
 // Returns the member list of a cluster of one. `before` is the previous list, or null. This node's
-// record is carried over from it, as are function libraries, users defined in a cluster, seed
-// marks, the database map, and the state of replication and loading.
+// record is carried over from it, as are function libraries, users and directives set in a cluster,
+// seed marks, the database map, and the state of replication and loading.
 cluster::MemberList list_alone(const ClusterControlSettings& settings,
                                const cluster::MemberList* before);
 

@@ -154,6 +154,7 @@ runtime::Status NodeImpl::open_cluster() {
       {*loop_, connector, *random_, *files_, workers_.sync_thread(), *this}, std::move(settings));
   if (!control) return std::unexpected(control.error());
   cluster_ = std::move(*control);
+  config_.adopt_shared(cluster_->members());
   load_fence_ = std::make_unique<LoadFence>(*loop_, *cluster_, data_.identity().node);
   loop_->set_turn_end([this] { cluster_->end_turn(); });
   peer_acceptor_ = std::make_unique<PeerAcceptor>(
@@ -352,6 +353,7 @@ void NodeImpl::save_and_shutdown(std::move_only_function<void()> refused) {
 
 void NodeImpl::view_changed(std::shared_ptr<const cluster::ClusterView> view) {
   config_.update_users(*view->users());
+  config_.adopt_shared(cluster_->members());
   actors_->expect(*view);
   auto replies = std::make_shared<const redis::ClusterReplies>(std::move(view));
   publish_proof();

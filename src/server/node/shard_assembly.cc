@@ -16,6 +16,7 @@
 #include "quorate/dispatch/notifications/key_events.h"
 #include "quorate/dispatch/routing/node_requests.h"
 #include "quorate/dispatch/routing/peer_requests.h"
+#include "quorate/dispatch/routing/shared_directives.h"
 #include "quorate/dispatch/routing/slot_requests.h"
 #include "quorate/dispatch/scripts/command_times.h"
 #include "quorate/dispatch/scripts/function_libraries.h"
@@ -26,6 +27,7 @@
 #include "quorate/psync/master/change_feeds.h"
 #include "quorate/psync/master/change_sources.h"
 #include "quorate/psync/master/replication_stream.h"
+#include "quorate/psync/master/stream_requests.h"
 
 namespace quorate::server {
 namespace {
@@ -85,6 +87,8 @@ void ShardAssembly::serve_peers(coordinator::ShardCluster& cluster) {
   redis::serve_peer_requests(engine_, sessions_->turn_batches(), calls);
   redis::serve_slot_requests(engine_, calls);
   redis::serve_node_requests(engine_, calls);
+  redis::serve_shared_directives(engine_, calls);
+  redis::serve_stream_requests(engine_, calls);
   tracking_feed_->serve(calls);
   change_feeds_->serve(calls);
   snapshots_->serve(calls);
@@ -156,6 +160,7 @@ void ShardAssembly::follow_view() {
   participant_->check_branches();
   peer_key_waits_->follow(*view);
   sessions_->reroute_blocking_pops();
+  sessions_->pause().follow_view();
   if (change_feeds_->sources != nullptr) change_feeds_->sources->cluster_changed();
 }
 
@@ -170,6 +175,7 @@ void ShardAssembly::end_turn() {
     sessions_->pause().check_backlog();
   }
   sessions_->flush();
+  sessions_->pause().check_drains();
 }
 
 void ShardAssembly::every_second() {

@@ -86,6 +86,8 @@ struct NodeStats {
   bool is_cluster = false;
   bool loading = false;
   bool for_sentinels = false;  // The client is connected to sentinel-port.
+  // The streams to Redis replicas of other nodes, which the section Replication includes.
+  std::vector<ReplicationStreamStats> other_streams = {};
 };
 
 // Whether the key counts cover only this node, or all reachable nodes of the cluster.
@@ -102,6 +104,8 @@ std::vector<LongWork> long_work(const NodeStats& stats);
 
 // Whether these arguments of INFO select the section Keyspace.
 bool asks_for_keyspace(std::span<const std::string> names);
+// The same for the section Replication.
+bool asks_for_replication(std::span<const std::string> names);
 // Formats the sections that these arguments of INFO select, or the default ones if there are none.
 // Unknown names are ignored.
 std::string info_text(const NodeStats& stats, std::span<const std::string> names);

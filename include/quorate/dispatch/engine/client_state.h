@@ -20,6 +20,7 @@ namespace quorate::redis {
 class AclUser;
 struct ClientTopics;
 struct ClientTracking;
+struct CommandSpec;
 struct Transaction;
 
 // A key with the version that WATCH has seen.
@@ -82,7 +83,7 @@ struct ClientState {
   uint64_t last_command_ms = 0;
   uint64_t last_active_ms = 0;  // when output was last written to it
   uint64_t commands = 0;
-  const char* last_command = "NULL";  // full name of a CommandSpec
+  const CommandSpec* last_command = nullptr;
 };
 
 }  // namespace quorate::redis

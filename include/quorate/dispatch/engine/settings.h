@@ -7,9 +7,11 @@
 
 #include <functional>
 #include <span>
+#include <string>
 #include <string_view>
 #include <utility>
 
+#include "quorate/cluster/shared_texts.h"
 #include "quorate/runtime/error.h"
 
 namespace quorate::redis {
@@ -32,6 +34,10 @@ class Settings {
   // as "CONFIG SET failed (possibly related to argument 'maxmemory') - argument must be a memory
   // value".
   [[nodiscard]] virtual runtime::Status set(std::span<const Change> changes) = 0;
+
+  // Returns the current values of those among the named settings that all nodes share, as texts of
+  // TextKind::directive.
+  virtual cluster::SharedTexts shared_texts(std::span<const std::string> names) const = 0;
 
   // Writes the settings to the configuration file with which the server was started.
   [[nodiscard]] virtual runtime::Status rewrite() = 0;

@@ -8,7 +8,10 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
+#include <list>
 #include <memory>
+#include <string_view>
 #include <vector>
 
 #include "quorate/runtime/loop.h"
@@ -20,15 +23,32 @@ class ShardEngine;
 
 class ClientPause {
  public:
+  static constexpr uint64_t kDrainTimeoutUs = 5'000'000;
+  // The last argument of a CLIENT PAUSE from another node that does not wait for drain().
+  static constexpr std::string_view kWithoutDrain = "NOWAIT";
+
   explicit ClientPause(ShardEngine& engine) : engine_(engine) {}
 
   // CLIENT PAUSE. A second pause can only make the current one longer and stricter.
   void begin(uint64_t until_ms, bool only_writes);
   void end();
+  bool is_by_command() const { return by_command_ != Scope::nothing; }
+  // Calls `done` with true when the writes that began before the CLIENT PAUSE have their replies,
+  // or when the pause ends. After kDrainTimeoutUs it calls it with false. It may be called at once.
+  void drain(std::move_only_function<void(bool drained)> done);
+  // Makes this shard responsible for pausing the nodes that return or join during the current
+  // CLIENT PAUSE. It does so in follow_view(), which is called with each new view.
+  void extend_to_new_nodes() { extends_ = is_by_command(); }
+  void follow_view();
   // Pauses all commands while the barrier of a snapshot lasts.
   void set_by_snapshot(bool paused);
   // Notifies all shards if this shard's backlog has begun or ended. It is called in every turn.
   void check_backlog();
+  // Completes the drains that have nothing left to wait for. It is called in every turn.
+  void check_drains() {
+    if (!drains_.empty()) [[unlikely]]
+      complete_drains();
+  }
 
   // Whether a command must wait now.
   bool applies_to(bool writes) const {
@@ -47,6 +67,19 @@ class ClientPause {
  private:
   enum class Scope : uint8_t { nothing, writes, all };
 
+  struct Writer {
+    std::weak_ptr<Session> session;
+    uint64_t replies_end = 0;  // ReplyQueue::completed_count() once its pending replies have left
+  };
+  struct Drain {
+    std::vector<Writer> writers;
+    uint64_t deadline_us = 0;
+    std::move_only_function<void(bool drained)> done;
+  };
+
+  bool has_finished(const Writer& writer) const;
+  void complete_drains();
+  uint64_t remaining_ms() const;
   void set_backlogged(unsigned shard, bool on);
   void update();
 
@@ -54,10 +87,12 @@ class ClientPause {
   Scope paused_ = Scope::nothing;      // for any reason
   Scope by_command_ = Scope::nothing;  // by CLIENT PAUSE
   bool by_snapshot_ = false;
+  bool extends_ = false;  // see extend_to_new_nodes()
   uint64_t until_ms_ = 0;
   std::unique_ptr<runtime::Timer> end_timer_;
   std::vector<bool> backlogged_;  // by shard
   std::vector<std::shared_ptr<Session>> waiting_;
+  std::list<Drain> drains_;
 };
 
 }  // namespace quorate::redis

@@ -7,6 +7,7 @@
 
 #include <boost/container/deque.hpp>
 #include <cstddef>
+#include <cstdint>
 #include <string>
 #include <string_view>
 
@@ -32,6 +33,8 @@ class ReplyQueue {
   const OutputBuffer& ready() const { return ready_; }
   bool has_pending() const { return !pending_.empty(); }
   size_t pending_count() const { return pending_.size(); }
+  // How many pending replies have left the queue so far.
+  uint64_t completed_count() const { return completed_; }
   // The size of the complete replies that wait behind an incomplete one, as last counted.
   size_t pending_bytes() const { return pending_bytes_; }
 
@@ -82,6 +85,7 @@ class ReplyQueue {
   OutputBuffer ready_;
   Pending pending_;
   size_t pending_bytes_ = 0;
+  uint64_t completed_ = 0;
   bool muted_ = false;
   OutputBuffer discarded_;
 };

@@ -51,6 +51,10 @@ class RequestRouter {
   // Runs the request wherever its keys are, and gives the reply to `sink`.
   // REQUIRES: no other request is in flight, and send_batches() follows.
   void send(const Request& request, std::shared_ptr<ReplySink> sink);
+  // Whether the command is a PUBLISH or SPUBLISH whose reply counts the subscribers of all nodes.
+  bool counts_receivers(const CommandSpec& spec) const;
+  // Runs such a command on all nodes. It waits for earlier replies, except those of its own kind.
+  Dispatch publish(const Request& request);
   // Sends the batches that have been filled.
   void send_batches() {
     if (!batches_.empty()) send_filled_batches();
@@ -95,6 +99,7 @@ class RequestRouter {
   boost::unordered_flat_map<uint64_t, Flight> flights_;  // by key_number(); only in a cluster
   uint64_t round_ = 0;                                   // how often batches have been sent
   size_t flight_bytes_ = 0;  // of the arguments of unanswered requests with one key
+  size_t publishes_ = 0;     // the calls of publish() whose replies are incomplete
 };
 
 }  // namespace quorate::redis

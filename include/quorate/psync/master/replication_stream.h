@@ -30,6 +30,7 @@
 #include "quorate/psync/master/connected_replicas.h"
 #include "quorate/psync/master/replication_backlog.h"
 #include "quorate/psync/master/restore_points.h"
+#include "quorate/psync/master/stream_flush.h"
 
 namespace quorate::redis {
 
@@ -44,6 +45,8 @@ class ReplicationStream {
   // See restore_points.h.
   void backup_confirmed(uint64_t client, uint64_t offset, uint64_t time_ms);
   void reset_statistics() { restore_points_.reset_statistics(); }
+  // See stream_flush.h.
+  void flush(StreamFlush::Done done) { flush_.start(std::move(done)); }
   // Called when the engine has a new view of the cluster.
   void cluster_changed();
   ReplicationStreamStats stats() const;
@@ -76,6 +79,7 @@ class ReplicationStream {
   ReplicationBacklog backlog_;
   ConnectedReplicas replicas_;
   RestorePoints restore_points_;
+  StreamFlush flush_;
   std::string id_;       // the replication ID
   uint64_t number_ = 0;  // Counts the streams, so that batches of an earlier one are ignored.
   bool running_ = false;

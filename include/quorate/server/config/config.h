@@ -262,11 +262,15 @@ class ConfigStore final : public redis::Settings {
 
   void get(std::span<const std::string_view> patterns, const Sink& sink) const override;
   [[nodiscard]] runtime::Status set(std::span<const Change> changes) override;
+  cluster::SharedTexts shared_texts(std::span<const std::string> names) const override;
   [[nodiscard]] runtime::Status rewrite() override;
   [[nodiscard]] runtime::Result<std::string> read_users() const override;
   [[nodiscard]] runtime::Status write_users(const std::string& lines) override;
   // Updates Config::users from the cluster settings, without calling `on_change`.
   void update_users(const cluster::SharedTexts& users);
+  // Applies the shared directives that have changed in the cluster settings since the last call.
+  // With `cluster-enabled`, no directive is shared.
+  void adopt_shared(const cluster::MemberList& members);
 
  private:
   Snapshot current_;
@@ -274,6 +278,7 @@ class ConfigStore final : public redis::Settings {
   const std::string path_;
   std::function<void(const Snapshot&)> on_change_;
   Check check_;
+  std::map<std::string, cluster::Setting> adopted_;  // by the directive's name
 };
 
 }  // namespace quorate::server

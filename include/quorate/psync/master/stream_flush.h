@@ -1,0 +1,48 @@
+// StreamFlush waits until this node's replication stream has every change that any node has
+// acknowledged. A replica that reaches the stream's offset afterwards has all those changes.
+//
+// It passes the barrier of a restore point (restore_points.h), which succeeds quickly while clients
+// are paused. Thread: that of shard 0.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <utility>
+#include <vector>
+
+#include "quorate/dispatch/snapshot/snapshot_barrier.h"
+#include "quorate/runtime/error.h"
+
+namespace quorate::redis {
+
+class StreamFlush {
+ public:
+  static constexpr uint64_t kTimeoutUs = 5'000'000;
+
+  struct Stream {
+    std::function<bool()> has_replicas;
+    std::function<bool()> has_pending_flushdb;
+  };
+  using Done = std::move_only_function<void(runtime::Status)>;
+
+  StreamFlush(ShardEngine& engine, Stream stream) : engine_(engine), stream_(std::move(stream)) {}
+
+  // Calls `done`, at once if there is no replica. After kTimeoutUs it fails with the reason.
+  void start(Done done);
+
+ private:
+  void attempt();
+  void attempt_ended(const SnapshotResponse& outcome);
+  void end_barrier();
+  void finish(const runtime::Status& status);
+
+  ShardEngine& engine_;
+  const Stream stream_;
+  std::vector<Done> waiters_;
+  uint64_t deadline_us_ = 0;
+  std::shared_ptr<SnapshotBarrier> barrier_;  // null between attempts
+  std::unique_ptr<runtime::Timer> retry_;
+};
+
+}  // namespace quorate::redis

@@ -1,0 +1,41 @@
+// Each node has its own replication stream for the Redis replicas that are connected to it. These
+// functions reach the streams of all nodes (PeerService::replication_stream).
+//
+//   request           = "s" for the stats, or "f" for a flush
+//   response to "s"   = replication ID, first offset varint, offset varint, replica …
+//   replica           = address, port varint, stage u8, offset varint, lag_s varint
+//   response to "f"   = +OK or an error, in RESP
+//
+// Thread: any shard's.
+#pragma once
+
+#include <functional>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "quorate/cluster/peer_calls.h"
+#include "quorate/dispatch/engine/replication_stream_stats.h"
+
+namespace quorate::redis {
+
+class ShardEngine;
+
+// Calls `done` when all streams have all acknowledged changes (stream_flush.h), or with the reason
+// why one has not.
+void flush_all_streams(ShardEngine& engine,
+                       std::function<void(std::optional<std::string> failure)> done);
+
+using OtherStreams = std::vector<ReplicationStreamStats>;
+// Fetches the stats of the other nodes' streams that have replicas. There are none unless
+// acts_as_one_server(), and a node that does not respond is left out. `done` may be called at once.
+void fetch_other_streams(ShardEngine& engine, std::move_only_function<void(OtherStreams)> done);
+
+// Returns one stream with the replicas of all. It has the ID and the offsets of `own` if that has
+// replicas, and otherwise those of the longest stream. A replica of any other stream gets the
+// offset that keeps its distance to the end. That offset may be negative, in two's complement.
+ReplicationStreamStats joined_streams(ReplicationStreamStats own, OtherStreams others);
+
+void serve_stream_requests(ShardEngine& engine, cluster::PeerCalls& calls);
+
+}  // namespace quorate::redis

@@ -52,9 +52,11 @@ def repeating(server, *command):
         thread.join()
 
 
-class Copying(ReplicationCase):
+class CopyingCase(ReplicationCase):
+    redis_binary = "redis-server"
+
     def redis(self, **arguments):
-        return self.start("redis-server", **arguments)
+        return self.start(self.redis_binary, **arguments)
 
     def run_tool(self, *arguments):
         """(exit status, what it says)"""
@@ -86,7 +88,7 @@ class Copying(ReplicationCase):
             bus_port = server_module.free_port()
             own = [("cluster-enabled", "yes"), ("cluster-port", bus_port), ("cluster-announce-ip", host)]
             own += [("protected-mode", "no"), *options]
-            node = server_module.Server("redis-server", host=host, options=own)
+            node = server_module.Server(self.redis_binary, host=host, options=own)
             self.addCleanup(node.close)
             if one_port and nodes:
                 node.port = nodes[0].port
@@ -116,6 +118,8 @@ class Copying(ReplicationCase):
         with Load(server) as load:
             load.wait_for_writes(300)
 
+
+class Copying(CopyingCase):
     def test_everything_arrives(self):
         source = self.redis()
         self.fill(source)

@@ -45,11 +45,35 @@ void confirm_backup(ShardEngine& first, uint64_t client, Args args) {
   });
 }
 
+// See psync/master/replication_stream.h.
+void request_restore_point(ShardEngine& first, uint64_t client, std::string_view text) {
+  const auto number = object::parse_integer(text);
+  if (!number) return;
+  first.loop().post([&first, client, number = *number] {
+    first.outgoing().request_restore_point(client, number);
+  });
+}
+
+void request_resend(ShardEngine& engine, uint64_t client, Args args) {
+  const int64_t db = object::parse_integer(args[2]).value_or(-1);
+  if (db < 0 || std::cmp_greater_equal(db, engine.settings().databases)) return;
+  ShardEngine& first = engine.engine(0);
+  first.loop().post([&first, client, db, name = std::string(args[3])] {
+    first.outgoing().resend(client, static_cast<uint16_t>(db), name);
+  });
+}
+
 void replconf_command(CommandContext& context) {
   const Args args = context.args;
   ClientState& client = *context.client;
   if (client.replicates && args.size() == 4 && same_name(args[1], "BACKUP")) {
     return confirm_backup(context.engine.engine(0), client.id, args);
+  }
+  if (client.replicates && args.size() == 4 && same_name(args[1], "RESEND")) {
+    return request_resend(context.engine, client.id, args);
+  }
+  if (client.replicates && args.size() == 3 && same_name(args[1], "RESTORE-POINT")) {
+    return request_restore_point(context.engine.engine(0), client.id, args[2]);
   }
   if (args.size() % 2 == 0) return context.reply.error(kSyntaxError);
   for (size_t i = 1; i < args.size(); i += 2) {

@@ -6,8 +6,6 @@
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/psync/import/reply_parts.h"
 
-#include "psync/import/remote_server.h"
-
 namespace quorate::redis {
 namespace {
 
@@ -44,10 +42,7 @@ runtime::Result<SourceNodes::Probe> SourceNodes::probe(Worker& worker, const Ser
   pipeline.add({"INFO", "persistence", "progress"});
   pipeline.add({"CLUSTER", "NODES"});
   const auto replies = server.execute(worker, 0, pipeline);
-  if (!replies) {
-    return std::unexpected(
-        runtime::Error{server.has_refused_login() ? kRefused : 0, replies.error().message});
-  }
+  if (!replies) return std::unexpected(replies.error());
   const std::string_view info = (*replies)->each[0];
   if (!is_error(info) && info_field(info, "backup_last_time").empty()) {
     return std::unexpected(

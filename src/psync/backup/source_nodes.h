@@ -14,14 +14,14 @@
 
 #include "quorate/psync/backup/backup_tools.h"
 
-#include "psync/import/worker.h"
+#include "psync/import/remote_server.h"
 
 namespace quorate::redis {
 
 class SourceNodes {
  public:
   // The error code if the server at the URL refuses the credentials or has no backups.
-  static constexpr int kRefused = -1;
+  static constexpr int kRefused = RemoteServer::kRefused;
 
   // REQUIRES: the job outlives this object.
   explicit SourceNodes(const BackupJob& job);

@@ -60,6 +60,9 @@ runtime::Result<std::unique_ptr<PipelineReplies>> RemoteServer::execute(Worker& 
 
 runtime::Result<std::unique_ptr<PipelineReplies>> RemoteServer::execute_here(
     Worker& worker, unsigned db, const Pipeline& pipeline) {
+  if (reached_ && stream_ == nullptr && !options_.reconnects) {
+    return runtime::fail(url_.address() + ": the connection was lost");
+  }
   for (unsigned attempt_number = 1;; ++attempt_number) {
     runtime::Status status = stream_ != nullptr ? runtime::Status() : connect(worker);
     if (status && selected_ != db) {
@@ -74,8 +77,9 @@ runtime::Result<std::unique_ptr<PipelineReplies>> RemoteServer::execute_here(
     if (status) status = exchange(worker, pipeline);
     if (status) return std::move(replies_);
     drop();
-    if (refused_ || !reached_ || attempt_number >= options_.attempts) {
-      return runtime::fail(url_.address() + ": " + status.error().message);
+    if (refused_ || !reached_ || !options_.reconnects || attempt_number >= options_.attempts) {
+      return std::unexpected(
+          runtime::Error{refused_ ? kRefused : 0, url_.address() + ": " + status.error().message});
     }
     worker.sleep(kRetryDelayUs);
   }
@@ -154,27 +158,29 @@ runtime::Status RemoteServer::follow_redirections(Worker& worker, unsigned db,
                                                   PipelineReplies& result) {
   const size_t attempts = 5 + 2 * nodes_.size();
   std::vector<std::unique_ptr<PipelineReplies>> kept;
-  std::vector<bool> asking(pipeline.count());  // The key has left the owner of its slot.
+  std::vector<PipelineReplies::Route>& routes = result.routes;
+  routes.resize(pipeline.count());
   for (size_t attempt = 0; attempt < attempts; ++attempt) {
     std::map<RemoteServer*, std::vector<size_t>> redirected;
     for (size_t i = 0; i < pipeline.count(); ++i) {
       if (!is_redirection(result.each[i])) continue;
-      if (result.each[i].starts_with("-ASK ")) asking[i] = true;
-      redirected[&node_named_in(result.each[i], attempt)].push_back(i);
+      RemoteServer& node = node_named_in(result.each[i], attempt);
+      routes[i] = {routes[i].redirections + 1, &node.url_,
+                   routes[i].asking || result.each[i].starts_with("-ASK ")};
+      redirected[&node].push_back(i);
     }
     if (redirected.empty()) break;
     for (const auto& [node, places] : redirected) {
       Pipeline again;
       for (const size_t i : places) {
-        if (asking[i]) again.add({"ASKING"});
-        again.text += pipeline.each(i);
-        again.ends.push_back(again.text.size());
+        if (routes[i].asking) again.add({"ASKING"});
+        again.add_encoded(pipeline.each(i));
       }
       auto replies = node->execute_here(worker, db, again);
       if (!replies) return std::unexpected(replies.error());
       size_t next = 0;
       for (const size_t i : places) {
-        if (asking[i]) ++next;
+        if (routes[i].asking) ++next;
         result.each[i] = (*replies)->each[next++];
       }
       kept.push_back(*std::move(replies));
@@ -198,6 +204,7 @@ RemoteServer& RemoteServer::node_named_in(std::string_view redirection, size_t a
   }
   std::unique_ptr<RemoteServer>& node = others_[url.address()];
   if (node == nullptr) node = std::make_unique<RemoteServer>(connector_, url);
+  node->options_ = options_;
   return *node;
 }
 

@@ -42,6 +42,10 @@ struct Pipeline {
   void add(std::initializer_list<std::string_view> arguments) {
     add(std::span(arguments.begin(), arguments.size()));
   }
+  void add_encoded(std::string_view command) {
+    text += command;
+    ends.push_back(text.size());
+  }
   std::string_view each(size_t i) const {
     const size_t begin = i == 0 ? 0 : ends[i - 1];
     return std::string_view(text).substr(begin, ends[i] - begin);
@@ -49,8 +53,17 @@ struct Pipeline {
 };
 
 struct PipelineReplies {
+  // How a command has reached the node that replied. Commands with different routes may have run in
+  // another order than that of the pipeline.
+  struct Route {
+    unsigned redirections = 0;
+    const ServerUrl* node = nullptr;  // Null without redirections. The RemoteServer owns it.
+    bool asking = false;              // The node does not own the slot yet.
+  };
+
   std::string text;
   std::vector<std::string_view> each;  // Views of `text`, one for each command.
+  std::vector<Route> routes;           // Empty if no command was redirected.
 };
 
 // Describes why `reply` is not what `command` should have returned.
@@ -61,10 +74,14 @@ ServerUrl url_of_node(const ServerUrl& sender, std::string_view address);
 
 class RemoteServer final : private runtime::StreamHandler {
  public:
+  // The code of an error that a retry cannot cure: the server has refused the login or a command.
+  static constexpr int kRefused = -1;
+
   struct Options {
     uint64_t response_timeout_us = 60'000'000;  // the longest time without a byte of the replies
     unsigned attempts = 30;                     // how often commands are sent at most
     bool accepts_loading = false;  // The connection is used even while the server replies -LOADING.
+    bool reconnects = true;        // Otherwise every command fails once a connection has been lost.
   };
 
   // `nodes` are those of its cluster, for redirections that name no host. REQUIRES: the connector
@@ -76,12 +93,12 @@ class RemoteServer final : private runtime::StreamHandler {
   RemoteServer& operator=(const RemoteServer&) = delete;
 
   void set_options(const Options& options) { options_ = options; }
-  bool has_refused_login() const { return refused_; }
   const ServerUrl& url() const { return url_; }
   uint64_t received_bytes() const { return received_bytes_; }
   // Returns the error for a refusal or a malformed reply.
   std::unexpected<runtime::Error> refusal(std::string_view command, std::string_view reply) const {
-    return runtime::fail(url_.address() + ": " + failure_of(command, reply));
+    return std::unexpected(
+        runtime::Error{kRefused, url_.address() + ": " + failure_of(command, reply)});
   }
   // Executes the commands in database `db`, and suspends the worker until all replies have arrived.
   runtime::Result<std::unique_ptr<PipelineReplies>> execute(Worker& worker, unsigned db,

@@ -20,6 +20,7 @@ runtime::Status StreamReader::read(Worker& worker, const std::optional<StreamPos
     if (unread_.empty()) {
       if (stream_ == nullptr) break;
       worker.wait();
+      if (streaming_ && unread_.empty()) status_ = listener.on_idle();
       continue;
     }
     const std::string bytes = std::exchange(unread_, {});
@@ -57,7 +58,7 @@ void StreamReader::fail(const std::string& reason) {
 }
 
 void StreamReader::each_second() {
-  if (streaming_) send({"REPLCONF", "ACK", std::to_string(position_.offset)});
+  if (streaming_) acknowledge();
   if (paused_ || ++silent_s_ <= kSilentSecondsMax) return;
   close_reason_ = "it does not respond";
   stream_ = nullptr;
@@ -69,6 +70,10 @@ void StreamReader::each_second() {
 void StreamReader::send(std::initializer_list<std::string_view> command) {
   append_command(unsent_, command);
   write({});
+}
+
+void StreamReader::acknowledge() {
+  send({"REPLCONF", "ACK", std::to_string(listener_->acknowledged_offset(position_.offset))});
 }
 
 void StreamReader::write(std::string_view bytes) {
@@ -113,7 +118,7 @@ void StreamReader::on_rdb_end() { on_partial_resync(position_.replication_id); }
 void StreamReader::on_partial_resync(const std::string& replication_id) {
   position_.replication_id = replication_id;
   streaming_ = true;
-  send({"REPLCONF", "ACK", std::to_string(position_.offset)});
+  acknowledge();
   if (status_) status_ = listener_->on_stream_begin();
 }
 

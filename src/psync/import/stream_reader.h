@@ -40,8 +40,10 @@ class StreamReader final : private runtime::StreamHandler, private MasterProtoco
     virtual runtime::Status on_stream_begin() = 0;
     // `encoded` is the command in RESP. position() is already behind it.
     virtual runtime::Status on_command(Args words, std::string_view encoded) = 0;
-    // The commands that have arrived so far were passed on.
+    // The commands that have arrived so far were passed on, or the worker was woken.
     virtual runtime::Status on_idle() { return {}; }
+    // Returns the offset for REPLCONF ACK.
+    virtual uint64_t acknowledged_offset(uint64_t passed_on) const { return passed_on; }
   };
 
   // REQUIRES: the connector outlives this object.
@@ -56,6 +58,8 @@ class StreamReader final : private runtime::StreamHandler, private MasterProtoco
   void stop();
   // Sends a command that gets no reply. REQUIRES: the commands have begun.
   void send(std::initializer_list<std::string_view> command);
+  // Sends REPLCONF ACK now. It is also sent every second. REQUIRES: the commands have begun.
+  void acknowledge();
   // StreamPosition::db is not maintained.
   const StreamPosition& position() const { return position_; }
 

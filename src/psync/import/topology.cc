@@ -128,6 +128,12 @@ runtime::Status locate_master(Worker& worker, const ServerAccess& server, bool s
   return runtime::fail(fmt::format("The master {} cannot be reached: {}", master.id, reason));
 }
 
+// Returns the URL of the node in a line of the sender's CLUSTER NODES.
+ServerUrl url_in_line(const ServerUrl& sender, std::string_view line) {
+  const std::string_view address = line.substr(line.find(' ') + 1);
+  return url_of_node(sender, address.substr(0, address.find_first_of("@ ")));
+}
+
 // A destination that has no slot yet is missing from CLUSTER SLOTS.
 ServerUrl url_of_destination(std::string_view id, const SlotMaster& from,
                              const std::vector<SlotMaster>& masters) {
@@ -135,8 +141,7 @@ ServerUrl url_of_destination(std::string_view id, const SlotMaster& from,
   if (master != masters.end()) return master->url;
   const std::string_view line =
       find_line(from.cluster_nodes, [&](std::string_view each) { return each.starts_with(id); });
-  const std::string_view address = line.substr(line.find(' ') + 1);
-  return url_of_node(from.url, address.substr(0, address.find_first_of("@ ")));
+  return url_in_line(from.url, line);
 }
 
 // A node's own line of CLUSTER NODES has "[slot->-id]" for each slot that it is migrating.
@@ -218,6 +223,22 @@ runtime::Result<Topology> read_topology(Worker& worker, const ServerAccess& serv
   }
   add_migrations(*masters, topology);
   return topology;
+}
+
+runtime::Result<std::vector<ServerUrl>> read_all_nodes(Worker& worker, const ServerAccess& server) {
+  RemoteServer first(*server.connector, server.url);
+  const auto sharded = is_sharded(worker, first);
+  if (!sharded) return std::unexpected(sharded.error());
+  std::vector<ServerUrl> nodes{server.url};
+  if (!*sharded) return nodes;
+  const auto reply = first.execute(worker, 0, {"CLUSTER", "NODES"});
+  if (!reply) return std::unexpected(reply.error());
+  if (is_error((*reply)->text)) return first.refusal("CLUSTER NODES", (*reply)->text);
+  find_line(text_in_reply((*reply)->text), [&](std::string_view line) {
+    if (!line.contains(" myself,")) nodes.push_back(url_in_line(server.url, line));
+    return false;
+  });
+  return nodes;
 }
 
 runtime::Status check_scan_was_complete(Worker& worker, const Topology& before) {

@@ -29,6 +29,9 @@ struct Topology {
 // Errors: a node cannot be reached, or does not say what is needed to find all nodes.
 runtime::Result<Topology> read_topology(Worker& worker, const ServerAccess& server);
 
+// Returns the masters and replicas of a Redis Cluster, or else the one server.
+runtime::Result<std::vector<ServerUrl>> read_all_nodes(Worker& worker, const ServerAccess& server);
+
 // Fails if a scan of `before.nodes` that has just ended may have missed keys.
 runtime::Status check_scan_was_complete(Worker& worker, const Topology& before);
 

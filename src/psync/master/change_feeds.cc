@@ -13,7 +13,7 @@ namespace {
 constexpr uint64_t kLongPollUs = 200'000;  // The longest time that a response waits for changes.
 // A subscriber expires after this time without a request.
 constexpr uint64_t kSubscriberExpiryUs = 10'000'000;
-constexpr uint8_t kPiecesPaused = 2;
+constexpr uint8_t kPiecesPaused = 2, kKeysFollow = 4;
 
 std::optional<uint16_t> read_database(object::ByteReader& in, unsigned databases) {
   const uint64_t db = in.varint();
@@ -45,8 +45,14 @@ std::string ChangesRequest::encode() const {
   object::ByteWriter out(bytes);
   out.fixed64(number);
   const uint8_t paused = pieces_paused ? kPiecesPaused : 0;
-  out.byte(copying ? 1 : paused);
+  const uint8_t state = copying ? 1 : paused;
+  out.byte(keys.empty() ? state : static_cast<uint8_t>(state + kKeysFollow));
   write_databases(out, all);
+  if (!keys.empty()) out.varint(keys.size());
+  for (const auto& [db, name] : keys) {
+    out.varint(db);
+    out.sized(name);
+  }
   if (slots) slots->encode(bytes);
   return bytes;
 }
@@ -55,12 +61,18 @@ std::optional<ChangesRequest> ChangesRequest::decode(std::string_view bytes, uns
   object::ByteReader in(bytes);
   ChangesRequest request;
   request.number = in.fixed64();
-  const uint8_t state = in.byte();
+  const uint8_t flags = in.byte();
+  const int state = flags & ~kKeysFollow;
   request.pieces_paused = state == kPiecesPaused;
   request.copying = state != 0 && !request.pieces_paused;
   auto all = read_databases(in, databases);
   if (!all) return std::nullopt;
   request.all = *std::move(all);
+  for (uint64_t left = (flags & kKeysFollow) != 0 ? in.varint() : 0; left > 0; --left) {
+    const auto db = read_database(in, databases);
+    if (!db) return std::nullopt;
+    request.keys.emplace_back(*db, in.sized());
+  }
   if (in.finished()) return request;
   request.slots = object::SlotSet::decode(in);
   return request.slots && in.finished() ? std::optional(std::move(request)) : std::nullopt;
@@ -164,6 +176,9 @@ void ChangeFeeds::on_request(const object::NodeId& from, ChangesRequest request,
     return reply(ChangesResponse{.lost = true}.encode());
   }
   ShardChanges& changes = *subscriber.changes;
+  for (const auto& [db, name] : request.keys) {
+    changes.note_whole(object::Key::of(name, db, engine_.hash_seed()));
+  }
   const bool toggled = changes.copying() != request.copying;
   if (toggled) request.copying ? changes.begin_full_sync() : changes.end_full_sync();
   changes.pause_pieces(request.pieces_paused);

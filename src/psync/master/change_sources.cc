@@ -31,7 +31,7 @@ class ChangeSources::Remote {
   }
 
   void poll() {
-    requests_keys_ = next_.slots || !next_.all.empty();
+    requests_keys_ = next_.slots || !next_.all.empty() || !next_.keys.empty();
     engine_.shard_cluster()->calls().call(
         source_.node, cluster::PeerService::change_feed, next_.encode(),
         cluster::CallTimeout::while_healthy(kPollTimeoutUs),
@@ -40,6 +40,7 @@ class ChangeSources::Remote {
         });
     next_.slots.reset();
     next_.all.clear();
+    next_.keys.clear();
   }
   void set_full_sync(bool on, runtime::Task begun = nullptr) {
     next_.copying = on;
@@ -47,8 +48,11 @@ class ChangeSources::Remote {
   }
   void pause_pieces(bool paused) { next_.pieces_paused = paused && can_pause_; }
   void note_all(uint16_t db) { next_.all.push_back(db); }
+  void note_whole(const object::Key& key) {
+    if (source_.slots.contains(key.slot)) next_.keys.emplace_back(key.db, key.name);
+  }
   // Whether the other node knows of all keys that it must send.
-  bool is_informed() const { return !requests_keys_ && next_.all.empty(); }
+  bool is_informed() const { return !requests_keys_ && next_.all.empty() && next_.keys.empty(); }
 
  private:
   void on_response(const cluster::PeerCalls::Response& bytes) {
@@ -71,7 +75,7 @@ class ChangeSources::Remote {
   const RemoteSlots source_;
   const Deliver deliver_;
   ChangesRequest next_;
-  bool requests_keys_ = false;  // The last request has named slots or databases.
+  bool requests_keys_ = false;  // The last request has named slots, databases or keys.
   bool can_pause_ = false;
   runtime::Task begun_;
   std::shared_ptr<Remote*> alive_ = std::make_shared<Remote*>(this);
@@ -130,6 +134,11 @@ StreamLag ChangeSources::flush() {
 bool ChangeSources::note_all(uint16_t db) {
   for (const auto& each : remote_) each->note_all(db);
   return own_->note_all(db);
+}
+
+void ChangeSources::note_whole(const object::Key& key) {
+  for (const auto& each : remote_) each->note_whole(key);
+  own_->note_whole(key);
 }
 
 }  // namespace quorate::redis

@@ -10,13 +10,28 @@ namespace {
 using coordinator::KeyRef;
 using coordinator::KeySpace;
 
-// The name has the key's slot, unless the key has a closing brace but no hash tag.
+constexpr std::string_view kTemporaryPrefix = "__quorate:partial:5f0c1b7e:{";
+
+// The name has the key's slot, so that a Redis Cluster can rename it. A key with a closing brace
+// cannot be a hash tag, and follows a number that has its slot.
 std::string temporary_name_of(std::string_view key) {
-  const std::string name(key), mark = "__quorate:partial:5f0c1b7e";
-  return name.contains('}') ? name + ":" + mark : mark + ":{" + name + "}";
+  const std::string prefix(kTemporaryPrefix), name(key);
+  if (!name.contains('}')) return prefix + name + "}";
+  const uint16_t slot = object::key_slot(key);
+  unsigned tag = 0;
+  while (object::key_slot(std::to_string(tag)) != slot) ++tag;
+  return prefix + std::to_string(tag) + "}" + name;
 }
 
 }  // namespace
+
+std::optional<std::string_view> key_of_temporary(std::string_view name) {
+  if (!name.starts_with(kTemporaryPrefix)) return std::nullopt;
+  name.remove_prefix(kTemporaryPrefix.size());
+  const size_t brace = name.find('}');
+  if (brace == name.npos) return std::nullopt;
+  return brace + 1 == name.size() ? name.substr(0, brace) : name.substr(brace + 1);
+}
 
 KeyTransfer::KeyTransfer(const TypeOps& type, const KeyRef& key)
     : temporary_(temporary_name_of(key.key.name)), type_(&type) {}

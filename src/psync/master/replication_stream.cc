@@ -95,6 +95,23 @@ void ReplicationStream::backup_confirmed(uint64_t client, uint64_t offset, uint6
   restore_points_.confirmed(client, std::min(offset, backlog_.end()), time_ms);
 }
 
+void ReplicationStream::request_restore_point(uint64_t client, int64_t number) {
+  if (!replicas_.contains(client)) return;
+  append({"PING", std::to_string(number)});
+  send_and_trim();
+  restore_points_.request_one(client);
+}
+
+void ReplicationStream::resend(uint64_t client, uint16_t shown_db, std::string name) {
+  if (!replicas_.contains(client)) return;
+  const uint16_t db = databases_.stored(shown_db);
+  ShardEngine& there = engine_.engine_of(object::key_slot(name, db));
+  on_shard(there, [&there, db, name = std::move(name)] {
+    const auto& sources = there.change_feeds().sources;
+    if (sources != nullptr) sources->note_whole(object::Key::of(name, db, there.hash_seed()));
+  });
+}
+
 void ReplicationStream::start() {
   running_ = true;
   ++number_;
@@ -162,6 +179,8 @@ void ReplicationStream::begin_full_sync() {
 void ReplicationStream::write_rdb() {
   const uint64_t offset = backlog_.end();
   selected_.reset();
+  append(
+      {"PING"});  // The offset of a replica that has yet to load the file is thus not the newest.
   libraries_ = engine_.cluster().view().function_libraries().get();
   if (!engine_.functions().all().empty()) append_functions();
   for (const NewReplica& replica : std::exchange(waiting_, {})) {

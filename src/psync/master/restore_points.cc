@@ -51,14 +51,21 @@ std::optional<RestorePointMark> RestorePointMark::of(Args command) {
 
 void RestorePoints::confirmed(uint64_t client, uint64_t offset, uint64_t time_ms) {
   last_stored_ms_ = std::max(last_stored_ms_, std::min(time_ms, now_ms()));
-  const bool is_first = backups_.empty();
+  const bool is_first = !is_wanted();
   if (backups_.insert_or_assign(client, Backup{offset}).second) {  // It may be one that returns.
     std::erase_if(backups_, [](const auto& of) { return of.second.absent_s.has_value(); });
   }
   if (is_first) attempt();
 }
 
+void RestorePoints::request_one(uint64_t client) {
+  const bool is_first = !is_wanted();
+  requesting_.insert(client);
+  if (is_first) attempt();
+}
+
 void RestorePoints::left(uint64_t client) {
+  if (requesting_.erase(client) != 0 && !is_wanted()) clear();
   if (const auto at = backups_.find(client); at != backups_.end()) at->second.absent_s = 0;
 }
 
@@ -69,7 +76,7 @@ void RestorePoints::each_second() {
     return backup.absent_s && (*backup.absent_s >= kBackupAbsentSecondsMax ||
                                backup.offset + kBackupBacklogBytesMax < end);
   });
-  if (backups_.empty()) return clear();
+  if (!is_wanted()) return clear();
   for (auto& [client, backup] : backups_) {
     if (backup.absent_s) ++*backup.absent_s;
   }
@@ -81,6 +88,7 @@ void RestorePoints::each_second() {
 
 void RestorePoints::clear() {
   backups_.clear();
+  requesting_.clear();
   timer_ = nullptr;
   end_barrier();
   seconds_without_point_ = 0;
@@ -102,6 +110,7 @@ uint64_t RestorePoints::connected_backups() const {
 // ---- attempts
 
 void RestorePoints::attempt() {
+  if (barrier_ != nullptr || !is_wanted()) return;
   const uint64_t now = now_ms();
   if (now / 1000 == last_point_s_) return attempt_after(1000 - now % 1000);
   observed_.reset();
@@ -141,6 +150,7 @@ void RestorePoints::attempt_ended(const SnapshotResponse& outcome) {
   }
   failed_pauses_ = 0;
   last_point_s_ = observed_ms_ / 1000;
+  requesting_.clear();
   stream_.append({observed_ms_, observed_->writing_rdb});
   attempt_after(0);
 }

@@ -122,6 +122,10 @@ void ShardChanges::note_details(const object::Key& key) {
   if (slots_.contains(key.slot)) change_of(key).details = true;
 }
 
+void ShardChanges::note_whole(const object::Key& key) {
+  if (slots_.contains(key.slot) && key.name != kReplicaOffsetKey) change_of(key).whole = true;
+}
+
 bool ShardChanges::note_all(uint16_t db) {
   const storage::ShardStore& store = engine_.store();
   if (!store.table().has_database(db)) return true;

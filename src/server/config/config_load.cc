@@ -318,6 +318,7 @@ std::string command_line_help() {
        quorate-server -h or --help
        quorate-server --status [redis://host:6379] (show the cluster; exit 1 if it is not healthy)
        quorate-server --import redis://old:6379 (copy all keys to the running server)
+       quorate-server --import redis://from:6379 redis://to:6379 [--users] [--follow]
        quorate-server --compare redis://old:6379 (name the keys that differ)
        quorate-server --backup redis://host:6379 FOLDER [--keep 7d] [--base-every 1d]
        quorate-server --restore FOLDER redis://host:6379 [--until TIME] [--match PATTERN]

@@ -91,6 +91,15 @@ constexpr ToolOption kToolOptions[] = {
      }},
     {"--delete", for_tools({ToolAction::import_keys, ToolAction::restore}), "",
      [](ToolArguments& into, std::string_view) { return into.delete_extra_keys = true; }},
+    {"--follow", for_tools({ToolAction::import_keys}), "",
+     [](ToolArguments& into, std::string_view) { return into.follow = true; }},
+    {"--users", for_tools({ToolAction::import_keys}), "",
+     [](ToolArguments& into, std::string_view) { return into.copy_users = true; }},
+    {"--users-only", for_tools({ToolAction::import_keys}), "",
+     [](ToolArguments& into, std::string_view) {
+       into.copy_keys = false;
+       return into.copy_users = true;
+     }},
     {"--base-every", for_tools({ToolAction::back_up}), kNeedsDuration,
      [](ToolArguments& into, std::string_view value) {
        return set_duration(into.base_every_s, value);

@@ -1,5 +1,9 @@
 #include "quorate/server/node/copy_tool.h"
 
+#include <cerrno>
+#include <cstdio>
+#include <cstdlib>
+#include <unistd.h>
 #include <utility>
 
 #include "quorate/psync/import/import_tool.h"
@@ -18,6 +22,46 @@ runtime::Status run_status(const CommandLine& command_line) {
   if (!server) return std::unexpected(server.error());
   return runner.run([&](redis::ImportDone done) {
     redis::show_status(runner.loop(), *server, &ToolRunner::say, std::move(done));
+  });
+}
+
+runtime::Result<std::unique_ptr<runtime::File>> make_temporary_file(runtime::FileSystem& files) {
+  const char* const parent = std::getenv("TMPDIR");
+  std::string path = std::string(parent == nullptr ? "/tmp" : parent) + "/quorate-import-XXXXXX";
+  const int descriptor = ::mkstemp(path.data());
+  if (descriptor < 0) return runtime::fail_errno(errno, "create " + path);
+  ::close(descriptor);
+  auto file = files.open(path, runtime::OpenMode::read_write);
+  if (const auto removed = files.remove(path); !removed) return std::unexpected(removed.error());
+  return file;
+}
+
+[[noreturn]] void abort_import(const runtime::Error& error) {
+  std::fprintf(stderr, "%s\n", error.message.c_str());
+  std::_Exit(EXIT_FAILURE);
+}
+
+// Users are copied first, so that a refusal is reported before the keys have taken their time.
+runtime::Status run_import(const CommandLine& command_line, ToolRunner& runner,
+                           const redis::ImportJob& job) {
+  if (command_line.follow && !command_line.copy_keys) {
+    return runtime::fail("--follow copies keys, so it needs --users instead of --users-only");
+  }
+  const auto files = runtime::make_posix_file_system();
+  std::function<void()> stop = [] { abort_import({.message = "The import was interrupted"}); };
+  if (command_line.follow) {
+    if (auto caught = runner.on_stop_signal([&stop] { stop(); }); !caught) return caught;
+  }
+  const auto copy_keys = [&](redis::ImportDone done) {
+    if (!command_line.follow) return redis::import_keys(job, std::move(done));
+    stop = redis::follow_keys(
+        {job, [&files] { return make_temporary_file(*files); }, &abort_import}, std::move(done));
+  };
+  return runner.run([&](const redis::ImportDone& done) {
+    if (!command_line.copy_users) return copy_keys(done);
+    redis::import_users(job, [&, done](const runtime::Status& status) {
+      status&& command_line.copy_keys ? copy_keys(done) : done(status);
+    });
   });
 }
 
@@ -44,9 +88,10 @@ runtime::Status run_copy_tool(const CommandLine& command_line) {
                              .say = &ToolRunner::say,
                              .pattern = command_line.pattern,
                              .delete_extra_keys = command_line.delete_extra_keys};
-  const auto run =
-      command_line.action == Action::import_keys ? &redis::import_keys : &redis::compare_keys;
-  return runner.run([&](redis::ImportDone done) { run(job, std::move(done)); });
+  if (command_line.action == Action::compare_keys) {
+    return runner.run([&](redis::ImportDone done) { redis::compare_keys(job, std::move(done)); });
+  }
+  return run_import(command_line, runner, job);
 }
 
 }  // namespace quorate::server

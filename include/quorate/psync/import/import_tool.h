@@ -7,12 +7,14 @@
 
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <string>
 
 #include "quorate/protocol/table/type_ops.h"
 #include "quorate/psync/import/server_url.h"
 #include "quorate/runtime/connector.h"
 #include "quorate/runtime/error.h"
+#include "quorate/runtime/files.h"
 #include "quorate/runtime/loop.h"
 
 namespace quorate::redis {
@@ -42,7 +44,24 @@ using ImportDone = std::function<void(runtime::Status)>;
 // last pass found no change. Otherwise it prints what may be incomplete.
 void import_keys(const ImportJob& copying, ImportDone done);
 
+// Copies the source's ACL users to every node of the target, and overwrites those with the same
+// names. It leaves alone the users as which the tool and the target's replicas log in there.
+void import_users(const ImportJob& copying, ImportDone done);
+
 // Succeeds only if every key and function library was seen to be equal. It prints the others.
 void compare_keys(const ImportJob& copying, ImportDone done);
+
+struct FollowJob {
+  ImportJob copying;
+  // Creates an empty file, which vanishes when it is closed.
+  std::function<runtime::Result<std::unique_ptr<runtime::File>>()> make_temporary_file;
+  // Ends the process with this error. It is called if a stop cannot wait for the servers.
+  std::function<void(const runtime::Error&)> abort;
+};
+
+// Replaces the target's selected keys with those of the source, which is a Quorate, and keeps
+// writing its changes. Returns the function that stops it. It succeeds only if the target then has
+// every change, and the source is no longer being written.
+std::function<void()> follow_keys(const FollowJob& job, ImportDone done);
 
 }  // namespace quorate::redis

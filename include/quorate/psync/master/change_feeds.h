@@ -4,14 +4,15 @@
 //
 // That node long-polls each shard for the next batch (PeerService::change_feed):
 //
-//   request  = number fixed64, copying u8, all varint n * db varint, [slots]
+//   request  = number fixed64, copying u8, all varint n * db varint, [keys], [slots]
+//   keys     = varint n * (db varint, name sized)
 //   response = lost u8, copying u8, [batch]
 //
 // Only the first request has `slots`. `all` lists the databases of which every key must be sent
-// again. In a request, `copying` is 1 during a full resynchronisation, and 2 to pause the pieces of
-// large keys. The response is delayed until there are changes, and has no batch if none occur
-// within 0.2 s. It has `lost` set if the node does not know the stream's number or cannot deliver
-// every change.
+// again, and `keys` lists single keys. In a request, `copying` is 1 during a full
+// resynchronisation, and 2 to pause the pieces of large keys; 4 is added if `keys` follows. The
+// response is delayed until there are changes, and has no batch if none occur within 0.2 s. It has
+// `lost` set if the node does not know the stream's number or cannot deliver every change.
 //
 // Thread: the shard's.
 #pragma once
@@ -21,6 +22,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "quorate/cluster/node_id.h"
@@ -38,6 +40,8 @@ struct ChangesRequest {
   bool copying = false;
   bool pieces_paused = false;  // Release 0.4.0 and older would take this for `copying`.
   std::vector<uint16_t> all = {};
+  // Release 0.6.0 and older do not respond to a request with keys, which ends the stream.
+  std::vector<std::pair<uint16_t, std::string>> keys = {};
   std::optional<object::SlotSet> slots = {};
 
   std::string encode() const;

@@ -44,6 +44,7 @@ class ChangeSources {
   void end_full_sync();
   void pause_pieces(bool paused);
   bool note_all(uint16_t db);
+  void note_whole(const object::Key& key);
   // Called when the shard's cluster has a new view.
   void cluster_changed() { catch_up_.check_members(); }
   // See ShardChanges::flush(). What other nodes have yet to send is not included.

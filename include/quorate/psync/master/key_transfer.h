@@ -10,13 +10,18 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
+#include <string_view>
 
 #include "quorate/coordinator/values/key_space.h"
 #include "quorate/psync/master/key_commands.h"
 #include "quorate/psync/master/replica_ops.h"
 
 namespace quorate::redis {
+
+// Returns the key that a temporary key will replace, or nothing if `name` is no temporary key.
+std::optional<std::string_view> key_of_temporary(std::string_view name);
 
 class KeyTransfer {
  public:

@@ -12,6 +12,11 @@
 // node restarts or when slots that it does not store get another coordinator. All replicas then
 // need a full resynchronisation. The stream numbers databases as clients see them after SWAPDB.
 //
+// Tools that replicate the node have two more requests, which get no reply:
+//
+//   REPLCONF RESEND <db> <key>       The stream sends the key's whole value, or its removal.
+//   REPLCONF RESTORE-POINT <number>  The stream gets PING <number>, and then a restore point.
+//
 // Thread: that of shard 0. The engine outlives this object. Source: Redis 7.2 replication.c.
 #pragma once
 
@@ -47,6 +52,8 @@ class ReplicationStream {
   void reset_statistics() { restore_points_.reset_statistics(); }
   // See stream_flush.h.
   void flush(StreamFlush::Done done) { flush_.start(std::move(done)); }
+  void request_restore_point(uint64_t client, int64_t number);
+  void resend(uint64_t client, uint16_t shown_db, std::string name);
   // Called when the engine has a new view of the cluster.
   void cluster_changed();
   ReplicationStreamStats stats() const;

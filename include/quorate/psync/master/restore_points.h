@@ -9,7 +9,7 @@
 //   REPLCONF BACKUP <offset> <Unix ms of the last stored restore point, or 0>
 //
 // A backup that has disconnected still counts for a while, so that it can resume without a gap.
-// Thread: that of shard 0.
+// Other replicas can request a single mark. Thread: that of shard 0.
 #pragma once
 
 #include <cstdint>
@@ -17,6 +17,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 
@@ -53,6 +54,8 @@ class RestorePoints {
   RestorePoints(ShardEngine& engine, Stream stream) : engine_(engine), stream_(std::move(stream)) {}
 
   void confirmed(uint64_t client, uint64_t offset, uint64_t time_ms);
+  // Makes attempts until a mark has been appended or the client has left.
+  void request_one(uint64_t client);
   void left(uint64_t client);
   void each_second();
   // Forgets all backups, because the stream has ended.
@@ -72,6 +75,7 @@ class RestorePoints {
     std::optional<uint64_t> absent_s = {};  // for how long it has been disconnected
   };
 
+  bool is_wanted() const { return !backups_.empty() || !requesting_.empty(); }
   void attempt();
   bool is_stream_unchanged();
   void attempt_ended(const SnapshotResponse& outcome);
@@ -82,6 +86,7 @@ class RestorePoints {
   ShardEngine& engine_;
   const Stream stream_;
   std::map<uint64_t, Backup> backups_;        // by client ID
+  std::set<uint64_t> requesting_;             // The clients that wait for one mark.
   std::shared_ptr<SnapshotBarrier> barrier_;  // null between attempts
   std::unique_ptr<runtime::Timer> timer_;
   std::optional<StreamState> observed_;  // after the barrier's previous round

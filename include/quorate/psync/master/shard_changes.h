@@ -80,6 +80,8 @@ class ShardChanges {
   void note_details(const object::Key& key);
   // Marks every key of the database as changed. Returns false if some keys are not in memory.
   bool note_all(uint16_t db);
+  // Marks the key as changed, so that its whole value or its removal is sent.
+  void note_whole(const object::Key& key);
 
  private:
   struct Change : KeyChanges {

@@ -44,7 +44,7 @@ class MasterDialogTest : public testing::Test {
     }
     return heard.text;
   }
-  static std::string greeted(const std::string& info = "-NOPERM no permission for INFO\r\n") {
+  static std::string greeted(const std::string& info = "-NOPERM INFO\r\n-ERR unknown HELLO\r\n") {
     return "+PONG\r\n+OK\r\n+OK\r\n-ERR Unrecognized option\r\n" + info;
   }
 };
@@ -101,6 +101,15 @@ TEST_F(MasterDialogTest, RecognisesANodeOfARedisCluster) {
   EXPECT_FALSE(is_shard("quorate_version:0.1.0\r\nredis_mode:cluster\r\n"));
   EXPECT_FALSE(is_shard(""));
   EXPECT_THAT(hear(greeted("$99999999\r\n"), 1), HasSubstr("too long"));
+}
+
+TEST_F(MasterDialogTest, AsksHelloForTheModeIfInfoIsRefused) {
+  const auto heard_for = [](const std::string& mode) {
+    const std::string hello = "*4\r\n$4\r\nmode\r\n" + mode + "\r\n$7\r\nmodules\r\n*0\r\n";
+    return hear(greeted("-NOPERM\r\n" + hello) + "+CONTINUE\r\n", 3, StreamPosition{kId, 99, 0});
+  };
+  EXPECT_EQ(heard_for("$7\r\ncluster"), "cluster; goes on as a: ");
+  EXPECT_EQ(heard_for("$10\r\nstandalone"), "goes on as a: ");
 }
 
 TEST_F(MasterDialogTest, SaysWhyTheMasterRefuses) {

@@ -7,6 +7,7 @@
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/protocol/resp/command_text.h"
 #include "quorate/protocol/resp/quoted_text.h"
+#include "quorate/protocol/resp/reply_reader.h"
 
 #include "psync/replica/reply_words.h"
 
@@ -42,7 +43,6 @@ MasterProtocol::MasterProtocol(const Introduction& introduction, std::optional<S
   handshake_.push_back(encoded({"REPLCONF", "capa", "eof", "capa", "psync2"}));
   // Without this, Valkey 9 omits the expiry times of hash fields. Redis refuses the option.
   handshake_.push_back(encoded({"REPLCONF", "version", "9.0.0"}));
-  handshake_.push_back(encoded({"INFO", "server"}));
   send_next();
 }
 
@@ -51,6 +51,11 @@ void MasterProtocol::send_next() {
     output_ += handshake_[handshake_step_];
     return;
   }
+  stage_ = Stage::info;
+  output_ += encoded({"INFO", "server"});
+}
+
+void MasterProtocol::send_psync() {
   stage_ = Stage::psync;
   const std::string id = from_ ? from_->replication_id : "?";
   output_ += encoded({"PSYNC", id, from_ ? std::to_string(from_->offset + 1) : "-1"});
@@ -70,8 +75,8 @@ runtime::Status MasterProtocol::receive(std::string_view bytes) {
       read_marked_rdb(bytes);
       return {};
     }
-    if (stage_ == Stage::info) {
-      read_info(bytes);
+    if (stage_ == Stage::info || stage_ == Stage::hello) {
+      if (auto status = read_mode(bytes); !status) return status;
       continue;
     }
     if (stage_ == Stage::rdb_sized) {
@@ -108,7 +113,6 @@ runtime::Status MasterProtocol::on_line(std::string_view line) {
 }
 
 runtime::Status MasterProtocol::on_handshake_reply(std::string_view line) {
-  if (handshake_step_ + 1 == handshake_.size()) return on_info_header(line);
   const bool about_replica = handshake_[handshake_step_].find("REPLCONF") != std::string::npos;
   const bool refused = line.starts_with('-');
   // Older masters do not know every REPLCONF option, which is harmless.
@@ -127,32 +131,33 @@ runtime::Status MasterProtocol::on_handshake_reply(std::string_view line) {
   return {};
 }
 
-// A user for replication often lacks the permission for INFO, so any reply will do.
-runtime::Status MasterProtocol::on_info_header(std::string_view line) {
-  ++handshake_step_;
-  const auto bytes = line.starts_with('$') ? number_in(line.substr(1)) : std::nullopt;
-  if (bytes.value_or(0) == 0) {
-    send_next();
+// A user for replication often lacks the permission for INFO. HELLO needs none, but Redis 5 does
+// not know it, so its refusal is no error.
+runtime::Status MasterProtocol::read_mode(std::string_view& bytes) {
+  const size_t before = line_.size();
+  line_ += bytes.substr(0, kModeReplyBytesMax);
+  const size_t size = reply_bytes(line_);
+  bytes.remove_prefix(std::max(before, size == 0 ? line_.size() : size) - before);
+  if (size == 0) {
+    const uint64_t announced = ReplyReader(line_).number('$');
+    if (std::max<uint64_t>(announced, line_.size()) <= kModeReplyBytesMax) return {};
+    return runtime::fail("the master's reply to INFO or HELLO is too long");
+  }
+  const std::string reply = std::exchange(line_, {}).substr(0, size);
+  if (stage_ == Stage::info && is_error(reply)) {
+    stage_ = Stage::hello;
+    output_ += encoded({"HELLO", "2"});
     return {};
   }
-  if (*bytes > kInfoBytesMax) return runtime::fail("the master's reply to INFO is too long");
-  info_bytes_ = static_cast<size_t>(*bytes);
-  stage_ = Stage::info;
-  return {};
-}
-
-void MasterProtocol::read_info(std::string_view& bytes) {
-  const size_t size = std::min(info_bytes_ - line_.size(), bytes.size());
-  line_ += bytes.substr(0, size);
-  bytes.remove_prefix(size);
-  if (line_.size() < info_bytes_) return;
-  const std::string info = std::exchange(line_, {});
-  // The field is redis_mode or, in Valkey, server_mode. A node of Quorate sends all keys of its
-  // cluster.
-  if (info.contains("_mode:cluster") && !info.contains("quorate_version:")) {
+  // INFO has the field redis_mode or, in Valkey, server_mode. A node of Quorate sends all keys of
+  // its cluster.
+  if (stage_ == Stage::hello
+          ? reply.contains("\nmode\r\n$7\r\ncluster\r")
+          : reply.contains("_mode:cluster") && !reply.contains("quorate_version:")) {
     listener_.on_cluster_node();
   }
-  send_next();
+  send_psync();
+  return {};
 }
 
 runtime::Status MasterProtocol::on_psync_reply(std::string_view line) {

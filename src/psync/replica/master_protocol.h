@@ -4,6 +4,7 @@
 //   replica                                master
 //   AUTH, PING, REPLCONF …  ────────────>  <────────────  +OK, +PONG
 //   INFO server             ────────────>  <────────────  its mode, or an error
+//   HELLO, after that error ────────────>  <────────────  its mode, or an error
 //   PSYNC id offset         ────────────>  <────────────  +CONTINUE, the stream
 //                                   or     <────────────  +FULLRESYNC id offset, an RDB file
 //   REPLCONF ACK offset     ────────────>  <────────────  then the stream
@@ -32,7 +33,7 @@ class MasterProtocol {
   class Listener {
    public:
     virtual ~Listener() = default;
-    // The master is a node of a Redis Cluster. This is not called if the master refuses INFO.
+    // The master is a node of a Redis Cluster.
     virtual void on_cluster_node() {}
     // A full resynchronisation begins: the master sends an RDB file and then the stream from
     // `position`. `bytes` is the size of the file, which is unknown in a diskless transfer.
@@ -63,15 +64,24 @@ class MasterProtocol {
   void stop() { stopped_ = true; }
 
  private:
-  enum class Stage : uint8_t { handshake, info, psync, rdb_header, rdb_sized, rdb_marked, stream };
+  enum class Stage : uint8_t {
+    handshake,
+    info,
+    hello,
+    psync,
+    rdb_header,
+    rdb_sized,
+    rdb_marked,
+    stream
+  };
 
-  static constexpr size_t kLineBytesMax = 4096, kInfoBytesMax = size_t{64} << 10;
+  static constexpr size_t kLineBytesMax = 4096, kModeReplyBytesMax = size_t{64} << 10;
 
   void send_next();
   runtime::Status on_line(std::string_view line);
   runtime::Status on_handshake_reply(std::string_view line);
-  runtime::Status on_info_header(std::string_view line);
-  void read_info(std::string_view& bytes);
+  runtime::Status read_mode(std::string_view& bytes);
+  void send_psync();
   runtime::Status on_psync_reply(std::string_view line);
   runtime::Status on_rdb_header(std::string_view line);
   void read_marked_rdb(std::string_view bytes);
@@ -84,8 +94,7 @@ class MasterProtocol {
   size_t handshake_step_ = 0;
   Stage stage_ = Stage::handshake;
   std::string output_;
-  std::string line_;       // The incomplete line or INFO reply received so far.
-  size_t info_bytes_ = 0;  // The size of the reply to INFO.
+  std::string line_;  // The incomplete line or reply received so far.
   bool stopped_ = false;
   StreamPosition after_rdb_;     // Where the stream begins after the RDB file.
   uint64_t rdb_bytes_left_ = 0;  // Used in Stage::rdb_sized.

@@ -11,7 +11,7 @@ namespace {
 using Kind = MasterStream::Kind;
 
 // The limits of one batch. A transaction of a master may exceed them.
-constexpr size_t kBatchCommandsMax = 1000, kBatchBytesMax = size_t{1} << 20;
+constexpr size_t kTransactionCommandsMax = 1000, kTransactionBytesMax = size_t{1} << 20;
 // The streams take turns after this many commands.
 constexpr size_t kShareCommands = 100;
 
@@ -65,7 +65,8 @@ runtime::Result<SourceStreams::Stop> SourceStreams::take_share(Master& master, B
   const size_t share_end = batch.items.size() + kShareCommands;
   bool in_transaction = false;
   while (const MasterStream::Command* const command = stream.next()) {
-    const bool full = batch.items.size() >= kBatchCommandsMax || bytes >= kBatchBytesMax;
+    const bool full =
+        batch.items.size() >= kTransactionCommandsMax || bytes >= kTransactionBytesMax;
     if (full && !in_transaction) return Stop::batch_ends;
     if (batch.items.size() >= share_end && !in_transaction) return Stop::share_taken;
     if (command->kind == Kind::alone && !batch.items.empty()) return Stop::batch_ends;

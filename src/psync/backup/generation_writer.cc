@@ -11,6 +11,16 @@ namespace {
 
 constexpr size_t kUnwrittenIncrementsMax = size_t{16} << 20;
 
+// Writes to an open file succeed even after it has been removed.
+runtime::Status check_files_exist(runtime::FileSystem& files, const BackupGeneration& generation) {
+  for (const auto name :
+       {BackupGeneration::kBase, BackupGeneration::kIncrements, BackupGeneration::kIndex}) {
+    const auto file = files.open(generation.file(name), runtime::OpenMode::read_only);
+    if (!file) return std::unexpected(file.error());
+  }
+  return {};
+}
+
 }  // namespace
 
 GenerationWriter::~GenerationWriter() {
@@ -79,6 +89,7 @@ runtime::Status GenerationWriter::add_point(uint64_t time_ms, uint64_t offset) {
   unwritten_ += fmt::format("#TS:{}\r\n", time_ms / 1000);
   runtime::Status status = write_increments();
   if (status) status = increments_->sync_data();
+  if (status) status = check_files_exist(folder_.files(), generation_);
   if (!status) return status;
   const RestorePoint point{time_ms, written_, offset};
   point_in_doubt_ = true;

@@ -23,7 +23,7 @@ using namespace quorate;
 constexpr size_t kStepsMax = 32;
 constexpr uint64_t kTickUs = 10'000;
 
-const std::array<redis::Words, 16> kCommands = {{
+const std::array<redis::Words, 20> kCommands = {{
     {"SET", "key", "value"},
     {"GET", "key"},
     {"APPEND", "key", "more"},
@@ -40,6 +40,10 @@ const std::array<redis::Words, 16> kCommands = {{
     {"RENAME", "a", "b"},
     {"EVAL", "return redis.call('LMOVE', KEYS[1], ARGV[1], 'LEFT', 'LEFT')", "1", "a", "b"},
     {"MGET", "a", "b", "c"},
+    {"INFO", "replication"},
+    {"CLIENT", "LIST", "NODES", "ALL"},
+    {"SCRIPT", "KILL"},
+    {"PUBLISH", "channel", "message"},
 }};
 
 void require(bool holds) {

@@ -8,8 +8,8 @@
 #include "quorate/commands/admin/info.h"
 #include "quorate/commands/admin/info_section.h"
 #include "quorate/dispatch/engine/shard_engine.h"
-#include "quorate/runtime/disk_space.h"
 #include "quorate/psync/master/stream_requests.h"
+#include "quorate/runtime/disk_space.h"
 #include "quorate/runtime/process.h"
 
 #include "commands/admin/info_cluster.h"
@@ -281,12 +281,11 @@ int64_t seconds_since(const NodeStats& stats, uint64_t moment_ms) {
   return moment_ms == 0 ? -1 : over(stats.now_ms, moment_ms) / 1000;
 }
 
-// Writes the fields about the cluster's Redis master. Those that only the node with the link knows
-// are 0 on other nodes.
-void write_master(const NodeStats& stats, InfoSection& out) {
+// Writes the fields about the cluster's Redis master. If the node with the link was not asked or
+// has not responded, the fields that only it knows are 0 or missing.
+void write_master(const NodeStats& stats, const MasterLinkStats& master_link, InfoSection& out) {
   using Link = MasterLinkStats::Link;
-  const MasterLinkStats& master_link = stats.shards.following;
-  const bool elsewhere = master_link.link == Link::none;
+  const bool known = master_link.link != Link::none;
   const bool up = master_link.is_link_up(stats.view.followed()->linked);
   const bool syncs = master_link.link == Link::syncing || master_link.link == Link::loading;
   out.field("master_host", stats.view.followed()->host);
@@ -304,7 +303,7 @@ void write_master(const NodeStats& stats, InfoSection& out) {
     out.ratio("master_sync_perc", percent(master_link.sync_bytes, master_link.sync_bytes_all));
     out.field("master_sync_last_io_seconds_ago", seconds_since(stats, master_link.last_io_ms));
   }
-  if (!up && !elsewhere) {
+  if (!up && known) {
     out.field("master_link_down_since_seconds", seconds_since(stats, master_link.down_since_ms));
   }
   // A Sentinel promotes no replica of priority 0. The value in the stock redis.conf is no sign that
@@ -316,8 +315,8 @@ void write_master(const NodeStats& stats, InfoSection& out) {
   out.field("replica_announced", stats.settings.replica_announced ? 1 : 0);
   out.field("master_refused_commands", stats.view.left_out().total());
   out.field("master_is_cluster_shard", 0);  // All shards of a Redis Cluster are replicated.
-  out.field("master_link_here", elsewhere ? 0 : 1);
-  if (elsewhere) return;
+  out.field("master_link_here", stats.shards.following.link == Link::none ? 0 : 1);
+  if (!known) return;
   out.field("master_shards", master_link.masters);
   out.field("master_shards_up", master_link.masters_up);
   out.field("master_lag_bytes", master_link.lag_bytes);
@@ -341,12 +340,12 @@ void write_replicas(const ReplicationStreamStats& outgoing, InfoSection& out) {
 
 // A node that is both a replica and a master reports the ID and offset of the stream that it sends.
 void write_replication(const NodeStats& stats, InfoSection& out) {
-  const MasterLinkStats& master_link = stats.shards.following;
-  const auto outgoing = joined_streams(stats.shards.outgoing, stats.other_streams);
+  const MasterLinkStats& master_link = stats.other_streams.link_or(stats.shards.following);
+  const auto outgoing = joined_streams(stats.shards.outgoing, stats.other_streams.outgoing);
   const bool sends = outgoing.running;
   const std::string& id = sends ? outgoing.replication_id : master_link.replication_id;
   out.field("role", stats.view.followed() ? "slave" : "master");
-  if (stats.view.followed()) write_master(stats, out);
+  if (stats.view.followed()) write_master(stats, master_link, out);
   write_replicas(outgoing, out);
   out.field("master_failover_state", "no-failover");
   out.field("master_replid", id.empty() ? stats.server.run_id : id);

@@ -109,49 +109,46 @@ std::string_view state_text(const ReplicatedMaster& master, MasterLinkStats::Lin
   return "connected";
 }
 
-void reply_as_master(ShardEngine& here, OtherStreams others, Finish finish) {
-  here.on_every_shard<ReplicationStreamStats>(
-      [](ShardEngine& engine) {
-        return engine.shard() == 0 ? engine.outgoing().stats() : ReplicationStreamStats();
-      },
-      [others = std::move(others),
-       finish = std::make_shared<Finish>(std::move(finish))](const auto& shards) {
-        const ReplicationStreamStats outgoing = joined_streams(shards[0], others);
-        (*finish)([&](ReplyWriter& reply) {
-          reply.array(3);
-          reply.bulk("master");
-          reply.integer(static_cast<int64_t>(outgoing.offset));
-          reply.array(outgoing.readers.size());
-          for (const ReplicationStreamStats::Reader& replica : outgoing.readers) {
-            reply.array(3);
-            reply.bulk(replica.address);
-            reply.bulk(std::to_string(replica.port));
-            reply.bulk(std::to_string(static_cast<int64_t>(replica.offset)));
-          }
-        });
-      });
+void reply_as_master(ReplyWriter& reply, const ReplicationStreamStats& outgoing) {
+  reply.array(3);
+  reply.bulk("master");
+  reply.integer(static_cast<int64_t>(outgoing.offset));
+  reply.array(outgoing.readers.size());
+  for (const ReplicationStreamStats::Reader& replica : outgoing.readers) {
+    reply.array(3);
+    reply.bulk(replica.address);
+    reply.bulk(std::to_string(replica.port));
+    reply.bulk(std::to_string(static_cast<int64_t>(replica.offset)));
+  }
+}
+
+void reply_as_replica(ReplyWriter& reply, const ReplicatedMaster& master,
+                      const MasterLinkStats& link) {
+  reply.array(5);
+  reply.bulk("slave");
+  reply.bulk(master.host);
+  reply.integer(master.port);
+  reply.bulk(state_text(master, link.link));
+  reply.integer(static_cast<int64_t>(link.offset));
 }
 
 void role_command(CommandContext& context) {
-  const auto& followed = context.engine.cluster().view().followed();
-  if (!followed) {
-    return fetch_other_streams(context.engine, [&engine = context.engine, finish = context.defer()](
-                                                   OtherStreams others) mutable {
-      reply_as_master(engine, std::move(others), std::move(finish));
-    });
-  }
-  context.engine.on_every_shard<MasterLinkStats>(
-      [](ShardEngine& engine) { return engine.role().master_link(); },
-      [master = *followed, finish = std::make_shared<Finish>(context.defer())](const auto& shards) {
-        (*finish)([&](ReplyWriter& reply) {
-          reply.array(5);
-          reply.bulk("slave");
-          reply.bulk(master.host);
-          reply.integer(master.port);
-          reply.bulk(state_text(master, shards[0].link));
-          reply.integer(static_cast<int64_t>(shards[0].offset));
+  using OwnStreams = std::pair<ReplicationStreamStats, MasterLinkStats>;
+  auto add_own = [&here = context.engine, master = context.engine.cluster().view().followed(),
+                  finish = std::make_shared<Finish>(context.defer())](const OtherStreams& others) {
+    here.on_every_shard<OwnStreams>(
+        [](ShardEngine& each) {
+          if (each.shard() != 0) return OwnStreams();
+          return OwnStreams(each.outgoing().stats(), each.role().master_link());
+        },
+        [master, finish, others](const std::vector<OwnStreams>& shards) {
+          (*finish)([&](ReplyWriter& reply) {
+            if (master) return reply_as_replica(reply, *master, others.link_or(shards[0].second));
+            reply_as_master(reply, joined_streams(shards[0].first, others.outgoing));
+          });
         });
-      });
+  };
+  fetch_other_streams(context.engine, std::move(add_own));
 }
 
 // ---- the table's entries

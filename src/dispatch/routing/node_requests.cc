@@ -12,16 +12,6 @@
 namespace quorate::redis {
 namespace {
 
-// Collects the replies. Each pending call shares its ownership, so `done` runs after the last one.
-struct Gathering {
-  std::move_only_function<void(const NodeReplies&)> done;
-  NodeReplies replies;
-
-  ~Gathering() {
-    if (done) done(replies);
-  }
-};
-
 struct OpenNodeCalls {
   NodesResponded done;
   NodeResponses responses = {};
@@ -95,20 +85,17 @@ std::optional<std::string> first_failure(const ShardEngine& engine,
 void run_on_other_nodes(ShardEngine& engine, const Request& request,
                         std::move_only_function<void(const NodeReplies&)> done,
                         uint64_t timeout_us) {
-  const auto gathering = std::make_shared<Gathering>();
-  gathering->done = std::move(done);
-  if (!engine.clustered()) return;
   std::string encoded;
-  encode_request(request, encoded);
-  coordinator::ShardCluster& cluster = *engine.shard_cluster();
-  for (const auto& node : cluster.view()->members()) {
-    if (node.id == cluster.view()->self_id()) continue;
-    cluster.calls().call(node.id, cluster::PeerService::node_command, encoded,
-                         cluster::CallTimeout::while_healthy(timeout_us),
-                         [gathering](cluster::PeerCalls::Response response) {
-                           if (response) gathering->replies.emplace_back(*response);
-                         });
-  }
+  if (engine.clustered()) encode_request(request, encoded);
+  call_other_nodes(engine, cluster::PeerService::node_command, encoded, timeout_us,
+                   [done = std::move(done)](const NodeResponses& responses) mutable {
+                     if (!done) return;
+                     NodeReplies replies;
+                     for (const NodeResponse& response : responses) {
+                       if (response.body) replies.push_back(*response.body);
+                     }
+                     done(replies);
+                   });
 }
 
 void broadcast_to_other_nodes(ShardEngine& engine, Args args) {

@@ -11,7 +11,6 @@
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/node_requests.h"
-#include "quorate/dispatch/routing/request_codec.h"
 #include "quorate/dispatch/session/session.h"
 #include "quorate/protocol/resp/reply_reader.h"
 
@@ -152,15 +151,11 @@ Dispatch RequestRouter::publish(const Request& request) {
   local.slots = &kAllSlots;  // This keeps the handler from broadcasting the message.
   OutputBuffer reply;
   session_.run_here(local, reply);
-  std::string encoded;
-  encode_request(request, encoded);
-  call_other_nodes(
-      engine_, cluster::PeerService::node_command, encoded, kNodeResponseTimeoutUs,
+  run_on_other_nodes(
+      engine_, request,
       [this, session = session_.shared_from_this(), &place,
-       receivers = ReplyReader(reply.view()).number(':')](const NodeResponses& responses) mutable {
-        for (const NodeResponse& response : responses) {
-          if (response.body) receivers += ReplyReader(*response.body).number(':');
-        }
+       receivers = ReplyReader(reply.view()).number(':')](const NodeReplies& counts) mutable {
+        for (const std::string& count : counts) receivers += ReplyReader(count).number(':');
         --publishes_;
         ReplyWriter(place.bytes, 2).integer(static_cast<int64_t>(receivers));
         session->reply_done(place);

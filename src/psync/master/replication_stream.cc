@@ -179,8 +179,8 @@ void ReplicationStream::begin_full_sync() {
 void ReplicationStream::write_rdb() {
   const uint64_t offset = backlog_.end();
   selected_.reset();
-  append(
-      {"PING"});  // The offset of a replica that has yet to load the file is thus not the newest.
+  // The PING keeps a replica that has yet to load the file from showing the newest offset.
+  append({"PING"});
   libraries_ = engine_.cluster().view().function_libraries().get();
   if (!engine_.functions().all().empty()) append_functions();
   for (const NewReplica& replica : std::exchange(waiting_, {})) {

@@ -16,9 +16,22 @@ using StreamReplica = ReplicationStreamStats::Reader;
 
 constexpr std::string_view kStreamStatsRequest = "s", kStreamFlushRequest = "f";
 
-std::string encode_stream_stats(const ReplicationStreamStats& stats) {
+constexpr uint64_t MasterLinkStats::* kLinkNumbers[] = {
+    &MasterLinkStats::masters,       &MasterLinkStats::masters_up,
+    &MasterLinkStats::offset,        &MasterLinkStats::read_offset,
+    &MasterLinkStats::lag_bytes,     &MasterLinkStats::last_io_ms,
+    &MasterLinkStats::down_since_ms, &MasterLinkStats::sync_bytes,
+    &MasterLinkStats::sync_bytes_all};
+
+// REQUIRES: the engine is that of shard 0.
+std::string encode_stream_stats(ShardEngine& engine) {
   std::string bytes;
   object::ByteWriter out(bytes);
+  const MasterLinkStats link = engine.role().master_link();
+  out.byte(static_cast<uint8_t>(link.link));
+  out.sized(link.replication_id);
+  for (const auto number : kLinkNumbers) out.varint(link.*number);
+  const ReplicationStreamStats stats = engine.outgoing().stats();
   out.sized(stats.replication_id);
   out.varint(stats.first_offset);
   out.varint(stats.offset);
@@ -39,8 +52,14 @@ std::string read_info_word(object::ByteReader& in) {
   return std::string(text);
 }
 
-std::optional<ReplicationStreamStats> decode_stream_stats(std::string_view bytes) {
+// Adds nothing if the bytes are malformed.
+void add_stream_stats(std::string_view bytes, OtherStreams& streams) {
   object::ByteReader in(bytes);
+  MasterLinkStats link;
+  link.link = MasterLinkStats::Link{in.byte()};
+  if (link.link > MasterLinkStats::Link::up) in.reject();
+  link.replication_id = read_info_word(in);
+  for (const auto number : kLinkNumbers) link.*number = in.varint() & INT64_MAX;
   ReplicationStreamStats stats;
   stats.running = true;
   stats.replication_id = read_info_word(in);
@@ -55,8 +74,9 @@ std::optional<ReplicationStreamStats> decode_stream_stats(std::string_view bytes
     replica.offset = in.varint();
     replica.lag_s = in.varint();
   }
-  if (!in.ok() || stats.first_offset > stats.offset) return std::nullopt;
-  return stats;
+  if (!in.ok() || stats.first_offset > stats.offset) return;
+  if (link.link > streams.master_link.link) streams.master_link = std::move(link);
+  if (!stats.readers.empty()) streams.outgoing.push_back(std::move(stats));
 }
 
 void flush_own_stream(ShardEngine& engine, std::function<void(const runtime::Status&)> done) {
@@ -87,15 +107,14 @@ void fetch_other_streams(ShardEngine& engine, std::move_only_function<void(Other
                    [done = std::move(done)](const NodeResponses& responses) mutable {
                      OtherStreams streams;
                      for (const NodeResponse& response : responses) {
-                       if (!response.body) continue;
-                       auto stats = decode_stream_stats(*response.body);
-                       if (stats && !stats->readers.empty()) streams.push_back(*std::move(stats));
+                       if (response.body) add_stream_stats(*response.body, streams);
                      }
                      done(std::move(streams));
                    });
 }
 
-ReplicationStreamStats joined_streams(ReplicationStreamStats own, OtherStreams others) {
+ReplicationStreamStats joined_streams(ReplicationStreamStats own,
+                                      std::vector<ReplicationStreamStats> others) {
   if (own.readers.empty() && !others.empty()) {
     const auto longest = std::ranges::max_element(others, {}, &ReplicationStreamStats::offset);
     own = std::move(*longest);
@@ -111,21 +130,21 @@ ReplicationStreamStats joined_streams(ReplicationStreamStats own, OtherStreams o
 }
 
 void serve_stream_requests(ShardEngine& engine, cluster::PeerCalls& calls) {
-  calls.serve(cluster::PeerService::replication_stream, [&engine](const object::NodeId&,
-                                                                  std::string_view body,
-                                                                  cluster::PeerCalls::Reply reply) {
-    if (body == kStreamFlushRequest) {
-      flush_own_stream(engine, [reply](const runtime::Status& status) {
-        reply(status ? "+OK\r\n" : "-" + status.error().message + "\r\n");
+  calls.serve(
+      cluster::PeerService::replication_stream,
+      [&engine](const object::NodeId&, std::string_view body, cluster::PeerCalls::Reply reply) {
+        if (body == kStreamFlushRequest) {
+          flush_own_stream(engine, [reply](const runtime::Status& status) {
+            reply(status ? "+OK\r\n" : "-" + status.error().message + "\r\n");
+          });
+        } else if (body == kStreamStatsRequest) {
+          // The other shards are not involved, so a busy one does not delay INFO.
+          ShardEngine& first = engine.engine(0);
+          first.loop().post([&first, &loop = engine.loop(), reply] {
+            loop.post([reply, bytes = encode_stream_stats(first)] { reply(bytes); });
+          });
+        }
       });
-    } else if (body == kStreamStatsRequest) {
-      // The other shards are not involved, so a busy one does not delay INFO.
-      ShardEngine& first = engine.engine(0);
-      first.loop().post([&first, &loop = engine.loop(), reply] {
-        loop.post([reply, bytes = encode_stream_stats(first.outgoing().stats())] { reply(bytes); });
-      });
-    }
-  });
 }
 
 }  // namespace quorate::redis

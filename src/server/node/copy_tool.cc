@@ -60,7 +60,8 @@ runtime::Status run_import(const CommandLine& command_line, ToolRunner& runner,
   return runner.run([&](const redis::ImportDone& done) {
     if (!command_line.copy_users) return copy_keys(done);
     redis::import_users(job, [&, done](const runtime::Status& status) {
-      status&& command_line.copy_keys ? copy_keys(done) : done(status);
+      if (!status || !command_line.copy_keys) return done(status);
+      copy_keys(done);
     });
   });
 }

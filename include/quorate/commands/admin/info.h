@@ -27,6 +27,7 @@
 #include "quorate/dispatch/engine/server_control.h"
 #include "quorate/dispatch/scripts/command_times.h"
 #include "quorate/protocol/table/command_table.h"
+#include "quorate/psync/master/stream_requests.h"
 
 namespace quorate::redis {
 
@@ -85,9 +86,8 @@ struct NodeStats {
   uint64_t now_ms = 0;
   bool is_cluster = false;
   bool loading = false;
-  bool for_sentinels = false;  // The client is connected to sentinel-port.
-  // The streams to Redis replicas of other nodes, which the section Replication includes.
-  std::vector<ReplicationStreamStats> other_streams = {};
+  bool for_sentinels = false;       // The client is connected to sentinel-port.
+  OtherStreams other_streams = {};  // The section Replication includes them.
 };
 
 // Whether the key counts cover only this node, or all reachable nodes of the cluster.

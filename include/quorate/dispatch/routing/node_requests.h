@@ -51,7 +51,7 @@ void run_admin_command(ShardEngine& engine, Args args, NodesResponded done,
 std::optional<std::string> first_failure(const ShardEngine& engine, const NodeResponses& responses);
 
 // Runs the request on all other nodes. Calls `done`, unless it is null, with the replies received
-// once every node has responded or failed. On a lone node it calls `done` at once.
+// when call_other_nodes() ends.
 void run_on_other_nodes(ShardEngine& engine, const Request& request,
                         std::move_only_function<void(const NodeReplies&)> done,
                         uint64_t timeout_us = kNodeResponseTimeoutUs);

@@ -1,8 +1,10 @@
-// Each node has its own replication stream for the Redis replicas that are connected to it. These
-// functions reach the streams of all nodes (PeerService::replication_stream).
+// Each node has its own replication stream for the Redis replicas that are connected to it, and one
+// node receives the stream of the cluster's Redis master. These functions reach the streams of all
+// nodes (PeerService::replication_stream).
 //
 //   request           = "s" for the stats, or "f" for a flush
-//   response to "s"   = replication ID, first offset varint, offset varint, replica …
+//   response to "s"   = link, replication ID, first offset varint, offset varint, replica …
+//   link              = state u8, replication ID, the numbers of MasterLinkStats as varints
 //   replica           = address, port varint, stage u8, offset varint, lag_s varint
 //   response to "f"   = +OK or an error, in RESP
 //
@@ -15,6 +17,7 @@
 #include <vector>
 
 #include "quorate/cluster/peer_calls.h"
+#include "quorate/dispatch/engine/master_link_stats.h"
 #include "quorate/dispatch/engine/replication_stream_stats.h"
 
 namespace quorate::redis {
@@ -26,15 +29,25 @@ class ShardEngine;
 void flush_all_streams(ShardEngine& engine,
                        std::function<void(std::optional<std::string> failure)> done);
 
-using OtherStreams = std::vector<ReplicationStreamStats>;
-// Fetches the stats of the other nodes' streams that have replicas. There are none unless
+struct OtherStreams {
+  std::vector<ReplicationStreamStats> outgoing = {};  // those that have replicas
+  MasterLinkStats master_link = {};
+
+  // Returns the stats of the link to the master, on whichever node it is.
+  const MasterLinkStats& link_or(const MasterLinkStats& own) const {
+    return own.link == MasterLinkStats::Link::none ? master_link : own;
+  }
+};
+
+// Fetches the stats of the other nodes' streams. There are none unless
 // acts_as_one_server(), and a node that does not respond is left out. `done` may be called at once.
 void fetch_other_streams(ShardEngine& engine, std::move_only_function<void(OtherStreams)> done);
 
 // Returns one stream with the replicas of all. It has the ID and the offsets of `own` if that has
 // replicas, and otherwise those of the longest stream. A replica of any other stream gets the
 // offset that keeps its distance to the end. That offset may be negative, in two's complement.
-ReplicationStreamStats joined_streams(ReplicationStreamStats own, OtherStreams others);
+ReplicationStreamStats joined_streams(ReplicationStreamStats own,
+                                      std::vector<ReplicationStreamStats> others);
 
 void serve_stream_requests(ShardEngine& engine, cluster::PeerCalls& calls);
 

@@ -14,14 +14,13 @@ import shutil
 import signal
 import subprocess
 import tempfile
-import threading
 import time
 
 import compat_case
 import moving_test
 import server as server_module
 import wire
-from replication_case import ReplicationCase, contents_of, info
+from replication_case import Clients, ReplicationCase, call, contents_of, info, url
 from snapshot_test import ACCOUNTS, JOBS, QUEUES
 from waiting import wait_until
 
@@ -30,17 +29,8 @@ REDIS = shutil.which(os.environ.get("QUORATE_BACKUP_REDIS", "redis-server"))
 BASE, INCREMENTS, INDEX = "appendonly.aof.1.base.rdb", "appendonly.aof.1.incr.aof", "restore-points"
 
 
-def url(node):
-    return f"redis://127.0.0.1:{node.port}"
-
-
 def utc(second):
     return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(second))
-
-
-def call(node, *command):
-    with node.connect() as connection:
-        return connection.call(*command)
 
 
 class Backup:
@@ -95,7 +85,7 @@ class Backup:
         return run.returncode, run.stdout + run.stderr
 
 
-class Transfers:
+class Transfers(Clients):
     """Clients that move amounts and jobs. Each numbers its writes, and notes when they were acknowledged."""
 
     def __init__(self, nodes):
@@ -103,24 +93,13 @@ class Transfers:
         with nodes[0].connect() as connection:
             connection.pipeline([("RPUSH", QUEUES[job % len(QUEUES)], job) for job in range(JOBS)])
         self.acknowledged = [[] for _ in nodes]
-        self._done = threading.Event()
-        self._threads = [threading.Thread(target=self._run, args=each) for each in enumerate(nodes)]
+        super().__init__(enumerate(nodes))
 
-    def __enter__(self):
-        for thread in self._threads:
-            thread.start()
-        return self
-
-    def __exit__(self, *_):
-        self._done.set()
-        for thread in self._threads:
-            thread.join()
-
-    def _run(self, client, node):
+    def work(self, client, node):
         choose = random.Random(client)
         with contextlib.suppress(OSError, EOFError), node.connect() as connection:
             for number in range(10**9):
-                if self._done.is_set():
+                if self.ended.is_set():
                     return
                 amount = choose.randint(1, 99)
                 *_, added = connection.pipeline([
@@ -320,7 +299,8 @@ class Failures(BackupCase):
             first.kill()
             time.sleep(2)
             backup.start()
-            after = backup.next_second()
+            backup.next_second()
+            after = min(second for second in backup.seconds() if second > before)
             backup.next_second()
             backup.stop()
         self.assertIn(f"gap after {utc(before)}", backup.log())

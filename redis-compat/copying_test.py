@@ -11,20 +11,11 @@ import threading
 import authority as authority_module
 import compat_case
 import server as server_module
-from replication_case import Load, ReplicationCase, contents_of
+from replication_case import Load, ReplicationCase, call, contents_of, url
 from waiting import wait_until
 
 SLOTS = 16384
 LIBRARY = "#!lua name=library\nredis.register_function('one', function() return 1 end)"
-
-
-def url(server, credentials="", database=""):
-    return f"redis://{credentials}127.0.0.1:{server.port}{database}"
-
-
-def call(server, *command):
-    with server.connect() as connection:
-        return connection.call(*command)
 
 
 def run_all(server, *commands):

@@ -8,8 +8,8 @@ import os
 import signal
 
 import compat_case
-from redis_cluster import RedisCluster, Writers, call, fill, slot_of
-from replication_case import ReplicationCase, contents_of, info
+from redis_cluster import RedisCluster, Writers, fill, slot_of
+from replication_case import ReplicationCase, call, contents_of, info
 from waiting import wait_until
 
 SOURCE = os.environ.get("QUORATE_SOURCE_REDIS", "redis-server")
@@ -160,6 +160,18 @@ class Failures(SourceCase):
         node.process.send_signal(signal.SIGCONT)
         wait_until("another load", lambda: node.log().count(LOADS) == 2, details=node.log)
         self.assert_follows(source, node, loads=2)
+
+    def test_a_user_without_info_does_not_get_the_slots_of_one_master(self):
+        source, node = self.source(), self.node(options=[("masteruser", "copy"), ("masterauth", "secret")])
+        fill(source, 100)
+        for master in source.nodes:
+            call(master, "ACL", "SETUSER", "copy", "on", ">secret", "+psync", "+replconf", "+ping")
+        self.follow(node, source)
+        wait_until("the refusal", lambda: "NOPERM" in node.log(), details=node.log)
+        self.assertEqual((fields_of(node)["master_link_status"], call(node, "DBSIZE")), ("down", 0))
+        for master in source.nodes:
+            call(master, "ACL", "SETUSER", "copy", "+info", "+cluster|nodes")
+        self.assert_follows(source, node)
 
     def test_the_first_copy_waits_for_an_open_slot(self):
         source, node = self.source(), self.node()

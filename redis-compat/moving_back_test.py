@@ -9,13 +9,12 @@ import random
 import signal
 import subprocess
 import tempfile
-import threading
 
 import compat_case
 import moving_test
 import wire
-from copying_test import LIBRARY, CopyingCase, call, run_all, url
-from replication_case import Load, info
+from copying_test import LIBRARY, CopyingCase, run_all
+from replication_case import Clients, Load, call, info, url
 from waiting import wait_until
 
 REDIS = os.environ.get("QUORATE_TARGET_REDIS", "redis-server")
@@ -44,35 +43,19 @@ class Follower:
         return self.process.wait(30)
 
 
-class Writers:
+class Writers(Clients):
     """A client of each node changes keys of all types in database 0, and a long queue."""
 
     def __init__(self, nodes):
-        self.rounds = 0
-        self._ended = threading.Event()
-        self._threads = [threading.Thread(target=self._work, args=each) for each in enumerate(nodes)]
+        super().__init__(enumerate(nodes))
 
-    def _work(self, seed, node):
+    def work(self, seed, node):
         rng = random.Random(seed)
         with node.connect() as connection:
-            while not self._ended.is_set():
+            while not self.ended.is_set():
                 commands = [command for command in moving_test.some_commands(rng) if command[0] != "SELECT"]
                 connection.pipeline([*commands, ("RPUSH", "queue", self.rounds), ("LPOP", "queue")])
                 self.rounds += 1
-
-    def wait_for_writes(self, rounds=100):
-        wanted = self.rounds + rounds
-        wait_until("more writes", lambda: self.rounds >= wanted, 60)
-
-    def __enter__(self):
-        for thread in self._threads:
-            thread.start()
-        return self
-
-    def __exit__(self, *_):
-        self._ended.set()
-        for thread in self._threads:
-            thread.join()
 
 
 def has_caught_up(source):

@@ -13,16 +13,11 @@ import threading
 import cluster
 import compat_case
 import wire
-from replication_case import ReplicationCase, info
+from replication_case import ReplicationCase, call, info
 from waiting import wait_until
 
 SECRET = "a secret of the master"
 LOOP = "while true do end"
-
-
-def call(node, *command):
-    with node.connect() as connection:
-        return connection.call(*command)
 
 
 def setting(node, name):
@@ -269,6 +264,19 @@ class OtherShapes(Case):
 
     def test_the_way_back_from_more_nodes_than_replicas(self):
         self.move_back(self.cluster(4).nodes)
+
+    def test_every_node_shows_the_offset_in_the_masters_stream(self):
+        options = [("repl-diskless-sync-delay", 0), ("repl-ping-replica-period", 3600)]
+        master, nodes = self.start("redis-server", options=options), self.cluster(threads=2).nodes
+        self.assertEqual(call(nodes[0], "REPLICAOF", master.host, master.port), b"OK")
+        wait_until("the link", lambda: nodes[0].info("replication")["master_link_status"] == "up")
+        call(master, "SET", "key", 1)
+        wait_until("equal offsets", lambda: list(replicas_of(master).values()) == [0])
+        offset, name = (master.info("replication")[field] for field in ("master_repl_offset", "master_replid"))
+        wanted = {"slave_repl_offset": offset, "master_repl_offset": offset, "master_replid": name}
+        for node in nodes:
+            self.assertEqual({field: node.info("replication")[field] for field in wanted}, wanted)
+            self.assertEqual(call(node, "ROLE")[3:], [b"connected", int(offset)])
 
     def test_a_node_that_hangs_delays_publish_only_until_it_is_suspected(self):
         first, second, last = self.cluster().nodes

@@ -2,22 +2,16 @@
 
 import binascii
 import random
-import threading
 
 import moving_test
 import server as server_module
 import wire
-from replication_case import contents_of, info
+from replication_case import Clients, call, contents_of, info
 from waiting import wait_until
 
 SLOTS = 16384
 OPTIONS = [("cluster-enabled", "yes"), ("repl-diskless-sync-delay", 0), ("repl-backlog-size", 64 << 20)]
 OPTIONS += [("cluster-node-timeout", 3000), ("cluster-replica-validity-factor", 0), ("appendonly", "no")]
-
-
-def call(node, *command):
-    with node.connect() as connection:
-        return connection.call(*command)
 
 
 def slot_of(key):
@@ -147,18 +141,16 @@ class Client:
         return None
 
 
-class Writers:
+class Writers(Clients):
     """Clients that change keys of all types with these hash tags, until the end of the block."""
 
     def __init__(self, cluster, tags, pause_s=0.002):
         self._cluster, self._tags, self._pause_s = cluster, tags, pause_s
-        self._ended = threading.Event()
-        self._threads = [threading.Thread(target=self._work, args=(seed,)) for seed in range(2)]
-        self.rounds = 0
+        super().__init__([(0,), (1,)])
 
-    def _work(self, seed):
+    def work(self, seed):
         rng, client = random.Random(seed), Client(self._cluster)
-        while not self._ended.wait(self._pause_s):
+        while not self.ended.wait(self._pause_s):
             tag = rng.choice(self._tags)
             commands = [("INCR", "count"), ("RPUSH", "queue", self.rounds), *moving_test.some_commands(rng)]
             for name, *words in commands:
@@ -167,20 +159,6 @@ class Writers:
                     client.call(slot_of(tag), name, *[f"{{{tag}}}{key}" for key in words[:keys]], *words[keys:])
             self.rounds += 1
         client.close()
-
-    def wait_for_writes(self, rounds=100):
-        wanted = self.rounds + rounds
-        wait_until("more writes", lambda: self.rounds >= wanted, 60)
-
-    def __enter__(self):
-        for thread in self._threads:
-            thread.start()
-        return self
-
-    def __exit__(self, *_):
-        self._ended.set()
-        for thread in self._threads:
-            thread.join()
 
 
 def fill(cluster, keys, value="v" * 100):

@@ -16,6 +16,15 @@ EQUAL_WITHIN_S = 30
 WORKERS = 3
 
 
+def url(server, credentials="", database=""):
+    return f"redis://{credentials}127.0.0.1:{server.port}{database}"
+
+
+def call(server, *command):
+    with server.connect() as connection:
+        return connection.call(*command)
+
+
 def info(connection, section="replication"):
     """Fields of INFO."""
     lines = connection.call("INFO", section).decode().splitlines()
@@ -33,21 +42,43 @@ def contents_of(connection, databases=4):
     return found
 
 
-class Load:
+class Clients:
+    """Runs work() in a thread for each tuple of arguments. It returns once `ended` is set, at the end of the block."""
+
+    def __init__(self, arguments):
+        self.rounds = 0
+        self.ended = threading.Event()
+        self._threads = [threading.Thread(target=self.work, args=each) for each in arguments]
+
+    def wait_for_writes(self, rounds=100):
+        wanted = self.rounds + rounds
+        wait_until("more writes", lambda: self.rounds >= wanted, 60)
+
+    def __enter__(self):
+        for thread in self._threads:
+            thread.start()
+        return self
+
+    def __exit__(self, *_):
+        self.ended.set()
+        for thread in self._threads:
+            thread.join()
+
+
+class Load(Clients):
     """Clients that change the master until the end of the block."""
 
     def __init__(self, master, workers=WORKERS, pause_s=0.0):
         self._master = master
         self._pause_s = pause_s
-        self._ended = threading.Event()
         self._rounds = [0] * workers
-        self._threads = [threading.Thread(target=self._work, args=(i,)) for i in range(workers)]
+        super().__init__((seed,) for seed in range(workers))
 
-    def _work(self, seed):
+    def work(self, seed):
         rng = random.Random(seed)
-        while not self._ended.is_set():
+        while not self.ended.is_set():
             with contextlib.suppress(OSError, EOFError), self._master.connect() as connection:
-                while not self._ended.is_set():
+                while not self.ended.is_set():
                     for command in moving_test.some_commands(rng):
                         connection.call(*command)
                     connection.call("INCR", f"count{seed}")
@@ -58,16 +89,6 @@ class Load:
         """Waits until each client has sent that many more rounds of commands."""
         before = list(self._rounds)
         wait_until("more writes", lambda: all(now >= then + rounds for now, then in zip(self._rounds, before)))
-
-    def __enter__(self):
-        for thread in self._threads:
-            thread.start()
-        return self
-
-    def __exit__(self, *_):
-        self._ended.set()
-        for thread in self._threads:
-            thread.join()
 
 
 class ReplicationCase(unittest.TestCase):

@@ -11,8 +11,8 @@ import time
 
 import compat_case
 import wire
-from backup_test import Backup, call, url
-from replication_case import ReplicationCase
+from backup_test import Backup
+from replication_case import ReplicationCase, call, url
 from waiting import wait_until
 
 

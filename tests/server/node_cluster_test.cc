@@ -72,7 +72,9 @@ class RunningNode {
   // Asks until the answer has the text.
   bool answers(const std::string& command, const std::string& text) {
     constexpr uint64_t kPatienceUs = 100'000;
-    for (int tries = 0; tries < 200; ++tries) {
+    // A node that is still starting refuses connections at once, so attempts are not counted.
+    const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(20);
+    while (std::chrono::steady_clock::now() < deadline) {
       if (!ask(config_.port, command, text, kPatienceUs).empty()) return true;
     }
     return false;

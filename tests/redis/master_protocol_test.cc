@@ -104,7 +104,7 @@ TEST_F(MasterDialogTest, RecognisesANodeOfARedisCluster) {
 }
 
 TEST_F(MasterDialogTest, AsksHelloForTheModeIfInfoIsRefused) {
-  const auto heard_for = [](const std::string& mode) {
+  const auto heard_for = [this](const std::string& mode) {
     const std::string hello = "*4\r\n$4\r\nmode\r\n" + mode + "\r\n$7\r\nmodules\r\n*0\r\n";
     return hear(greeted("-NOPERM\r\n" + hello) + "+CONTINUE\r\n", 3, StreamPosition{kId, 99, 0});
   };

@@ -156,6 +156,9 @@ if(QUORATE_COMPAT_REDIS_SERVER)
     compat_test(cluster_moving_back 600 moving_back_test.py RedisCluster Failures)
     compat_test(cluster_round_trip 900 round_trip_test.py)
     compat_test(cluster_disasters 600 disasters_test.py)
+    # Writes that may conflict take other paths, and must get the same replies.
+    compat_test(cluster_replies_without_majority 600 replies/random_test.py --nodes 3 --reference ${QUORATE_COMPAT_REDIS_SERVER}
+      --option write-quorum=1 --option read-quorum=3)
     compat_test(status 180 status_test.py LoneNode)
     compat_test(suite 600 suite/suite_test.py)
     compat_test(cluster_suite 600 suite/suite_test.py --nodes 3 unit/type/hash)

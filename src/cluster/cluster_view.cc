@@ -5,6 +5,7 @@
 #include <string_view>
 #include <utility>
 
+#include "quorate/cluster/data_format.h"
 #include "quorate/cluster/tls_port.h"
 
 namespace quorate::cluster {
@@ -94,6 +95,7 @@ std::shared_ptr<const ClusterView> ClusterView::make(const Source& source,
     const bool same = previous != nullptr && *(previous->*texts) == now;
     (*view).*texts = same ? previous->*texts : std::make_shared<const SharedTexts>(std::move(now));
   }
+  view->data_format_ = common_data_format(source.members);
   view->databases_ = DatabaseMap::of(source.members);
   view->followed_ = ReplicatedMaster::of(source.members);
   view->promotion_ = promotion_of(source.members);

@@ -4,6 +4,7 @@
 #include <spdlog/spdlog.h>
 #include <utility>
 
+#include "quorate/cluster/data_format.h"
 #include "quorate/storage/store/commit_records.h"
 
 namespace quorate::coordinator {
@@ -223,8 +224,24 @@ void ShardCluster::set_view(std::shared_ptr<const ClusterView> view) {
 bool ShardCluster::may_remove(uint16_t slot, Removal why) {
   if (!view_->self_coordinates(slot)) return false;
   if (why == Removal::evicted) return true;
+  if (why == Removal::expired_unless_prolonged) {
+    const auto is_alive = [this](ClusterView::Place place) {
+      return view_->member(place).liveness == cluster::Liveness::alive;
+    };
+    return coordinator_.loop().clock().monotonic_us() >= reunion_ends_us_ &&
+           std::ranges::all_of(view_->replicas(slot), is_alive);
+  }
   admission_.check_for_pause();
   return settled_.settled(slot);
+}
+
+bool ShardCluster::may_conflict(std::span<const object::Key> keys, QuorumChoice quorums) const {
+  if (view_->data_format() < cluster::kConflictMetadataFormat) return false;
+  const cluster::Quorum quorum = quorums.in(view_->quorum());
+  if (2 * quorum.write <= quorum.replicas) return true;
+  const cluster::ConflictPolicies& policies = view_->conflict_policies();
+  return !policies.empty() &&
+         std::ranges::any_of(keys, [&](const auto& key) { return policies.sloppy(key.name); });
 }
 
 // Whether this node no longer coordinates some slot that it coordinated in `before`.
@@ -251,6 +268,8 @@ void ShardCluster::apply_health_changes(const ClusterView& before) {
       }
     }
     if (now == ClusterView::kNobody || view_->member(now).healthy() == node.healthy()) continue;
+    constexpr uint64_t kReunionUs = 10'000'000;
+    if (!node.healthy()) reunion_ends_us_ = now_us + kReunionUs;
     for (cluster::PeerCalls* const calls : {&calls_, &bulk_}) {
       if (node.healthy()) {
         // A node that shuts down cleanly still responds to the remaining calls.

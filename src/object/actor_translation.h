@@ -31,7 +31,7 @@ bool translate_totals(const Totals& totals, HandleOf& handle_of, Totals& result)
   for (const ActorTotal& item : totals.items()) {
     const std::optional<ActorId> handle = handle_of(item.dot.actor);
     if (!handle) return false;
-    result.raise({Dot{*handle, item.dot.n}, item.total, item.since});
+    result.raise({Dot{*handle, item.dot.n}, item.total, item.since, item.fraction});
   }
   return true;
 }

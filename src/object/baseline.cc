@@ -6,20 +6,31 @@ namespace quorate::object {
 
 namespace {
 
-// Format 1, written by releases with journal format 2, has no `since` in its totals.
-constexpr uint8_t kBaselineFormat = 2;
+// Format 1, written by releases with journal format 2, has no `since` in its totals. Format 3 is
+// used only if a total has a fraction.
+constexpr uint8_t kOldestTotals = 1, kIntegerTotals = 2, kFractionalTotals = 3;
+constexpr Int128 kNoFraction = -1;
 constexpr std::size_t kMinItemBytes = 4;
 
-void write_total(const ActorTotal& item, ByteWriter& out) {
+void write_total(const ActorTotal& item, ByteWriter& out, uint8_t format) {
   out.signed128(item.total);
   out.varint(item.since);
+  if (format == kFractionalTotals) out.signed128(item.fraction.value_or(kNoFraction));
 }
 
-ActorTotal read_total(Dot dot, ByteReader& in, bool has_since) {
+ActorTotal read_total(Dot dot, ByteReader& in, uint8_t format) {
   const Int128 total = in.signed128();
-  const ActorTotal item{dot, total, has_since ? in.varint() : 0};
+  ActorTotal item{dot, total, format == kOldestTotals ? 0 : in.varint()};
+  const Int128 fraction = format == kFractionalTotals ? in.signed128() : kNoFraction;
+  if (fraction != kNoFraction) item.fraction = fraction;
+  if (fraction < kNoFraction || fraction >= Decimal::kOne) in.reject();
   if (total > kMaxTotal || total < -kMaxTotal || item.since > dot.n) in.reject();
   return item;
+}
+
+uint8_t format_for(const Baseline& baseline) {
+  const bool fractional = baseline.erased.has_fractions() || baseline.absorbed.has_fractions();
+  return fractional ? kFractionalTotals : kIntegerTotals;
 }
 
 bool actor_before(const ActorTotal& item, ActorId actor) { return item.dot.actor < actor; }
@@ -53,22 +64,26 @@ const ActorTotal* Totals::find(ActorId actor) const {
   return at != items_.end() && at->dot.actor == actor ? &*at : nullptr;
 }
 
-void Totals::write_to(ByteWriter& out) const {
+bool Totals::has_fractions() const {
+  return std::ranges::any_of(items_, [](const auto& item) { return item.fraction.has_value(); });
+}
+
+void Totals::write_to(ByteWriter& out, uint8_t format) const {
   out.varint(items_.size());
   for (const ActorTotal& item : items_) {
     out.varint(static_cast<uint64_t>(item.dot.actor));
     out.varint(item.dot.n);
-    write_total(item, out);
+    write_total(item, out, format);
   }
 }
 
-Totals Totals::read_from(ByteReader& in, bool has_since) {
+Totals Totals::read_from(ByteReader& in, uint8_t format) {
   Totals totals;
   const uint64_t count = in.count(kMinItemBytes);
   for (uint64_t i = 0; i < count && in.ok(); ++i) {
     const uint64_t actor = in.varint();
     const uint64_t n = in.varint();
-    const ActorTotal item = read_total(Dot{static_cast<ActorId>(actor), n}, in, has_since);
+    const ActorTotal item = read_total(Dot{static_cast<ActorId>(actor), n}, in, format);
     if (actor > UINT32_MAX || n == 0 || n > Dot::kMaxN) in.reject();
     if (i > 0 && item.dot.actor <= totals.items_.back().dot.actor) in.reject();
     totals.items_.push_back(item);
@@ -80,9 +95,10 @@ BlobRef Baseline::encode() const {
   if (erased.empty() && absorbed.empty()) return {};
   std::string bytes;
   ByteWriter out(bytes);
-  out.byte(kBaselineFormat);
-  erased.write_to(out);
-  absorbed.write_to(out);
+  const uint8_t format = format_for(*this);
+  out.byte(format);
+  erased.write_to(out, format);
+  absorbed.write_to(out, format);
   return Blob::make(bytes);
 }
 
@@ -90,10 +106,11 @@ std::optional<Baseline> Baseline::decode(std::string_view bytes) {
   if (bytes.empty()) return Baseline{};
   ByteReader in(bytes);
   const uint8_t format = in.byte();
-  if (format == 0 || format > kBaselineFormat) return std::nullopt;
+  if (format == 0 || format > kFractionalTotals) return std::nullopt;
   Baseline baseline;
-  baseline.erased = Totals::read_from(in, format != 1);
-  baseline.absorbed = Totals::read_from(in, format != 1);
+  baseline.erased = Totals::read_from(in, format);
+  baseline.absorbed = Totals::read_from(in, format);
+  if (format > format_for(baseline)) return std::nullopt;
   if (!in.finished() || (baseline.erased.empty() && baseline.absorbed.empty())) return std::nullopt;
   return baseline;
 }
@@ -101,15 +118,15 @@ std::optional<Baseline> Baseline::decode(std::string_view bytes) {
 BlobRef encode_total(const ActorTotal& item) {
   std::string bytes;
   ByteWriter out(bytes);
-  write_total(item, out);
+  write_total(item, out, item.fraction ? kFractionalTotals : kIntegerTotals);
   return Blob::make(bytes);
 }
 
 std::optional<ActorTotal> total_of(const Version& version) {
-  for (const bool has_since : {true, false}) {
+  for (const uint8_t format : {kIntegerTotals, kFractionalTotals, kOldestTotals}) {
     ByteReader in(version.payload.view());
-    const ActorTotal item = read_total(version.dot, in, has_since);
-    if (in.finished()) return item;
+    const ActorTotal item = read_total(version.dot, in, format);
+    if (in.finished() && item.fraction.has_value() == (format == kFractionalTotals)) return item;
   }
   return std::nullopt;
 }

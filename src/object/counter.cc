@@ -14,17 +14,63 @@ namespace {
 
 // Returns a delta that replaces all siblings with their sum, which includes the increment `own`.
 Delta resolved(const Object& object, const ActorTable& actors, const StringState& state,
-               const ActorTotal& own, Hlc hlc, int64_t value) {
+               const ActorTotal& own, Hlc hlc, const Decimal& value) {
   Baseline baseline{state.erased, state.latest.later_than(state.erased)};
   baseline.absorbed.raise(own);
   Delta delta;
   delta.write("", Version{.dot = own.dot,
                           .hlc = hlc,
                           .expiry_ms = read_expiry(object, actors).value_or(0),
-                          .payload = Blob::make(std::to_string(value)),
+                          .payload = Blob::make(value.text()),
                           .baseline = baseline.encode(),
                           .kind = Kind::raw});
   delta.supersede_all(object);
+  return delta;
+}
+
+// One increment, which takes the value from `before` to `after`.
+struct Step {
+  Dot dot;
+  Hlc hlc = 0;
+  Decimal before, after;
+  bool fractional = false;
+  MayConflict may_conflict = MayConflict::no;
+};
+
+// Returns the actor's total after the step.
+ActorTotal total_after(const StringState& state, const Step& step) {
+  const ActorTotal* const last = state.latest.find(step.dot.actor);
+  const ActorTotal* const erased = state.erased.find(step.dot.actor);
+  const bool continues = last != nullptr && (erased == nullptr || erased->dot.n < last->dot.n);
+  ActorTotal own = continues ? *last : ActorTotal{step.dot, 0, step.dot.n};
+  const Decimal sum = own.sum() + step.after - step.before;
+  own.dot = step.dot;
+  own.total = sum.whole;
+  if (step.fractional) own.fraction = sum.fraction;
+  return own;
+}
+
+std::expected<Delta, CounterError> delta_for(const Object& object, const ActorTable& actors,
+                                             const StringState& state, const Step& step) {
+  const ActorTotal own = total_after(state, step);
+  if (own.total > kMaxTotal || own.total < -kMaxTotal)
+    return std::unexpected(CounterError::overflow);
+  if (count_values(object) > 1) return resolved(object, actors, state, own, step.hlc, step.after);
+  const bool repeats_expiry = step.may_conflict == MayConflict::yes || state.winner == nullptr;
+  Delta delta;
+  delta.write("", Version{.dot = step.dot,
+                          .hlc = step.hlc,
+                          .expiry_ms = repeats_expiry ? state.expiry_ms() : 0,
+                          .payload = encode_total(own),
+                          .baseline = {},
+                          .kind = Kind::counter});
+  if (const Element* string = object.find("")) {
+    for (const Version& version : string->versions) {
+      if (version.kind == Kind::counter && version.dot.actor == step.dot.actor) {
+        delta.supersede(version.dot);
+      }
+    }
+  }
   return delta;
 }
 
@@ -64,42 +110,26 @@ std::expected<int64_t, CounterError> counter_value(const Object& object, const A
 }
 
 std::expected<Increment, CounterError> increment(const Object& object, const ActorTable& actors,
-                                                 Dot dot, Hlc hlc, int64_t amount) {
+                                                 Dot dot, Hlc hlc, int64_t amount,
+                                                 MayConflict may_conflict) {
   const StringState state = StringState::of(object, actors);
-  auto value = state.value();
-  if (!value) return std::unexpected(value.error());
-  const ActorTotal* const last = state.latest.find(dot.actor);
-  const ActorTotal* const erased = state.erased.find(dot.actor);
-  ActorTotal own{dot, 0, dot.n};
-  if (last != nullptr && (erased == nullptr || erased->dot.n < last->dot.n)) {
-    own.total = last->total;
-    own.since = last->since;
-  }
-  own.total += amount;
-  if (__builtin_add_overflow(*value, amount, &*value) || own.total > kMaxTotal ||
-      own.total < -kMaxTotal) {
+  const auto before = state.value();
+  if (!before) return std::unexpected(before.error());
+  int64_t after = 0;
+  if (__builtin_add_overflow(*before, amount, &after))
     return std::unexpected(CounterError::overflow);
-  }
-  Increment result;
-  result.value = *value;
-  if (count_values(object) > 1) {
-    result.delta = resolved(object, actors, state, own, hlc, *value);
-    return result;
-  }
-  result.delta.write("", Version{.dot = dot,
-                                 .hlc = hlc,
-                                 .expiry_ms = 0,
-                                 .payload = encode_total(own),
-                                 .baseline = {},
-                                 .kind = Kind::counter});
-  if (const Element* string = object.find("")) {
-    for (const Version& version : string->versions) {
-      if (version.kind == Kind::counter && version.dot.actor == dot.actor) {
-        result.delta.supersede(version.dot);
-      }
-    }
-  }
-  return result;
+  auto delta =
+      delta_for(object, actors, state, {dot, hlc, {*before}, {after}, false, may_conflict});
+  if (!delta) return std::unexpected(delta.error());
+  return Increment{*std::move(delta), after};
+}
+
+std::expected<Delta, CounterError> increment_to(const Object& object, const ActorTable& actors,
+                                                Dot dot, Hlc hlc, const Decimal& sum) {
+  const StringState state = StringState::of(object, actors);
+  const auto before = state.sum(true);
+  if (!before) return std::unexpected(before.error());
+  return delta_for(object, actors, state, {dot, hlc, *before, sum, true, MayConflict::yes});
 }
 
 }  // namespace quorate::object

@@ -39,7 +39,7 @@ bool is_valid(const Version& version) {
     case Kind::hyperloglog:
       return true;
     case Kind::counter:
-      return version.baseline.empty() && version.expiry_ms == 0 && total_of(version).has_value();
+      return version.baseline.empty() && total_of(version).has_value();
     case Kind::reset:
       return version.payload.empty() && version.expiry_ms == 0 && !version.baseline.empty();
   }

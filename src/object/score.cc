@@ -16,18 +16,18 @@ char* copy(char* to, const char* from, int count) { return std::copy_n(from, cou
 
 // Digits d1 d2 ... of a number 0.d1d2... x 10^(point): `point` digits stand before the decimal
 // point.
-struct Decimal {
+struct ShortestDigits {
   char digits[20] = {};
   int count = 0;
   int point = 0;
 };
 
 // The fewest digits that read back as `value`, a finite positive number.
-Decimal shortest(double value) {
+ShortestDigits shortest(double value) {
   char text[kDoubleBytesMax];
   const char* const end =
       std::to_chars(text, text + sizeof(text), value, std::chars_format::scientific).ptr;
-  Decimal decimal;
+  ShortestDigits decimal;
   const char* at = text;
   for (; at < end && *at != 'e'; ++at) {
     if (*at != '.') decimal.digits[decimal.count++] = *at;
@@ -39,7 +39,7 @@ Decimal shortest(double value) {
   return decimal;
 }
 
-char* put_scientific(char* to, const Decimal& decimal) {
+char* put_scientific(char* to, const ShortestDigits& decimal) {
   *to++ = decimal.digits[0];
   if (decimal.count > 1) {
     *to++ = '.';
@@ -52,7 +52,7 @@ char* put_scientific(char* to, const Decimal& decimal) {
 }
 
 // Chooses between plain and scientific notation exactly where Redis 7.2 does.
-char* put_decimal(char* to, const Decimal& decimal) {
+char* put_decimal(char* to, const ShortestDigits& decimal) {
   const int trailing_zeros = decimal.point - decimal.count;  // negative: digits after the point
   const int magnitude = std::abs(decimal.point - 1);
   if (trailing_zeros >= 0 && magnitude < decimal.count + 7) {

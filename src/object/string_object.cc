@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <string>
 
+#include "quorate/object/hyperloglog.h"
+
 #include "string_state.h"
 
 namespace quorate::object {
@@ -18,14 +20,32 @@ bool has_absorbed(const Version& version) {
   return baseline && !baseline->absorbed.empty();
 }
 
-// Whether both versions could come from EXPIREs of one value: they have the same bytes, or each has
-// absorbed the increments that its writer had seen.
-bool same_value(const Version& a, const Version& b) {
-  return a.kind == b.kind && (a.payload == b.payload || (has_absorbed(a) && has_absorbed(b)));
+bool is_hyperloglog(const Version& version) {
+  const std::string_view bytes = version.payload.view();
+  return holds_value(version) && hyperloglog::has_header(bytes) && hyperloglog::is_intact(bytes);
 }
 
-uint64_t longer(uint64_t a_ms, uint64_t b_ms) {
-  return a_ms == 0 || b_ms == 0 ? 0 : std::max(a_ms, b_ms);
+// Whether both versions could come from EXPIREs of one value: they have the same bytes, each has
+// absorbed the increments that its writer had seen, or they are HyperLogLogs.
+bool same_value(const Version& a, const Version& b) {
+  return a.kind == b.kind && (a.payload == b.payload || (has_absorbed(a) && has_absorbed(b)) ||
+                              (is_hyperloglog(a) && is_hyperloglog(b)));
+}
+
+// Returns the winner's bytes. A HyperLogLog is united with its siblings, except with those that had
+// expired when it was written.
+BlobRef joined_payload(const Object& object, const Version& winner) {
+  if (!is_hyperloglog(winner)) return winner.payload;
+  hyperloglog::Registers own{};
+  hyperloglog::merge(own, winner.payload.view());
+  hyperloglog::Registers all = own;
+  for (const Version& version : object.find("")->versions) {
+    const bool expired = version.expiry_ms != 0 && version.expiry_ms <= hlc_ms(winner.hlc);
+    if (&version == &winner || expired || !is_hyperloglog(version)) continue;
+    hyperloglog::merge(all, version.payload.view());
+  }
+  if (all == own) return winner.payload;
+  return Blob::make(hyperloglog::encode(all, hyperloglog::Encoding::smaller));
 }
 
 uint64_t effective_expiry_ms(const Object& object, const Version& winner) {
@@ -73,9 +93,10 @@ std::vector<SiblingValue> read_siblings(const Object& object, const ActorTable& 
   std::ranges::sort(values, [&](const SiblingValue& a, const SiblingValue& b) {
     return is_newer(*a.version, *b.version, actors);
   });
+  if (!values.empty() && is_hyperloglog(*values.front().version)) return values;
   const auto read = read_string(object, actors);
   if (!read || !*read) return values;  // on overflow, omit the increments
-  if (values.empty()) values.emplace_back();
+  if (values.empty()) values.push_back({{}, (*read)->expiry_ms});
   values.front().bytes = (*read)->bytes;
   return values;
 }
@@ -84,14 +105,15 @@ std::expected<std::optional<StringValue>, CounterError> read_string(const Object
                                                                     const ActorTable& actors) {
   const StringState state = StringState::of(object, actors);
   if (!state.exists()) return std::nullopt;
-  StringValue read;
+  StringValue read{{}, state.expiry_ms()};
   if (state.winner != nullptr) {
-    read = {state.winner->payload, effective_expiry_ms(object, *state.winner), state.winner->kind};
+    read = {joined_payload(object, *state.winner), effective_expiry_ms(object, *state.winner),
+            state.winner->kind};
   }
   if (!state.counted) return read;
-  const auto value = state.value();
+  const auto value = state.sum();
   if (value) {
-    read.bytes = Blob::make(std::to_string(*value));
+    read.bytes = Blob::make(value->text());
   } else if (value.error() == CounterError::overflow) {
     return std::unexpected(value.error());
   }
@@ -101,7 +123,7 @@ std::expected<std::optional<StringValue>, CounterError> read_string(const Object
 std::optional<uint64_t> read_expiry(const Object& object, const ActorTable& actors) {
   const StringState state = StringState::of(object, actors);
   if (!state.exists()) return std::nullopt;
-  return state.winner == nullptr ? 0 : effective_expiry_ms(object, *state.winner);
+  return state.winner == nullptr ? state.expiry_ms() : effective_expiry_ms(object, *state.winner);
 }
 
 Delta write_string(const Object& object, Dot dot, Hlc hlc, BlobRef payload, uint64_t expiry_ms,

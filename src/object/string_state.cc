@@ -17,9 +17,11 @@ StringState StringState::of(const Object& object, const ActorTable& actors) {
   state.winner = object::winner(object, actors);
   const Element* string = object.find("");
   if (string == nullptr) return state;
+  std::optional<uint64_t> repeated_ms;
   for (const Version& version : string->versions) {
     if (version.kind == Kind::counter) {
       if (const auto total = total_of(version)) state.latest.raise(*total);
+      repeated_ms = longer(repeated_ms.value_or(version.expiry_ms), version.expiry_ms);
     } else if (!version.baseline.empty()) {
       const Baseline baseline = baseline_of(version);
       state.erased.join(baseline.erased);
@@ -28,6 +30,7 @@ StringState StringState::of(const Object& object, const ActorTable& actors) {
       if (&version == state.winner) state.absorbed = baseline.absorbed;
     }
   }
+  state.repeated_expiry_ms = repeated_ms.value_or(0);
   state.counted = !state.latest.later_than(state.accounted()).empty();
   return state;
 }
@@ -38,22 +41,32 @@ Totals StringState::accounted() const {
   return totals;
 }
 
-std::expected<int64_t, CounterError> StringState::value() const {
-  Int128 sum = 0;
-  if (winner != nullptr) {
-    const auto integer =
-        winner->kind == Kind::raw ? parse_integer(winner->payload.view()) : std::nullopt;
-    if (!integer) return std::unexpected(CounterError::not_an_integer);
-    sum = *integer;
+std::expected<Decimal, CounterError> StringState::sum(bool fractional) const {
+  std::optional<Decimal> sum;
+  if (winner == nullptr) {
+    sum.emplace();
+  } else if (const auto integer = parse_integer(winner->payload.view())) {
+    sum = Decimal{*integer};
+  } else if (fractional || (counted && latest.later_than(erased).has_fractions())) {
+    sum = Decimal::parse(winner->payload.view());
+  }
+  if (!sum || (winner != nullptr && winner->kind != Kind::raw)) {
+    return std::unexpected(CounterError::not_an_integer);
   }
   const Totals before = accounted();
   const Totals on_top = latest.later_than(before);
-  for (const ActorTotal& item : on_top.items()) {
-    const Int128 counts = item.beyond(before.find(item.dot.actor));
-    if (__builtin_add_overflow(sum, counts, &sum)) return std::unexpected(CounterError::overflow);
-  }
-  if (sum < INT64_MIN || sum > INT64_MAX) return std::unexpected(CounterError::overflow);
-  return static_cast<int64_t>(sum);
+  for (const ActorTotal& item : on_top.items())
+    *sum = *sum + item.beyond(before.find(item.dot.actor));
+  if (sum->whole < INT64_MIN || sum->whole > INT64_MAX)
+    return std::unexpected(CounterError::overflow);
+  return *sum;
+}
+
+std::expected<int64_t, CounterError> StringState::value() const {
+  const auto decimal = sum();
+  if (!decimal) return std::unexpected(decimal.error());
+  if (decimal->fraction != 0) return std::unexpected(CounterError::not_an_integer);
+  return static_cast<int64_t>(decimal->whole);
 }
 
 Totals all_totals(const Object& object) {

@@ -4,6 +4,8 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "quorate/cluster/data_format.h"
+
 #include "server/control_cluster.h"
 #include "server/membership/joining.h"
 
@@ -53,6 +55,7 @@ TEST_P(ClusterControlTest, MembersAreFoundThroughOthers) {
   for (unsigned node = 1; node < 5; ++node) cluster_.meet(node, node + 1);
   run_for_s(15);
   EXPECT_TRUE(cluster_.agree(5)) << cluster_.log();
+  EXPECT_EQ(cluster_.view(1).data_format(), cluster::kConflictMetadataFormat);
 }
 
 TEST_P(ClusterControlTest, ManyMeetOneAtOnce) {

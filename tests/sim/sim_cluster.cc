@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 #include <utility>
 
+#include "quorate/cluster/data_format.h"
 #include "quorate/cluster/token_choice.h"
 
 namespace quorate::sim {
@@ -63,6 +64,7 @@ void SimCluster::start(unsigned i) {
     ids_.push_back(member.id);
   }
   members_.merge(member);
+  members_.merge(cluster::data_format_setting(member.id));
   const bool complete = ids_.size() >= founders_;
   if (!std::exchange(formed_, complete) && formed_) {
     for (const auto& setting : cluster::quorum_settings(quorum_, ids_[0])) members_.merge(setting);

@@ -133,6 +133,8 @@ class ClusterView {
   const Quorum& configured() const { return configured_; }
   const Quorum& quorum() const { return quorum_; }
   const ConflictPolicies& conflict_policies() const { return *conflict_policies_; }
+  // The newest data format that all members can read (data_format.h).
+  uint64_t data_format() const { return data_format_; }
   // These return the same object as in the previous view unless the texts have changed.
   const std::shared_ptr<const SharedTexts>& function_libraries() const { return libraries_; }
   const std::shared_ptr<const SharedTexts>& users() const { return users_; }
@@ -218,6 +220,7 @@ class ClusterView {
   Place mover_ = kNobody;
   uint64_t ring_digest_ = 0;
   Quorum configured_, quorum_;
+  uint64_t data_format_ = 0;
   std::shared_ptr<const ConflictPolicies> conflict_policies_;
   std::shared_ptr<const SharedTexts> libraries_, users_;
   DatabaseMap databases_;

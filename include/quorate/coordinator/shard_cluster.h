@@ -96,6 +96,9 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   // Returns null before the first call of set_view().
   const std::shared_ptr<const cluster::ClusterView>& view() const { return view_; }
   bool alone() const { return alone_; }
+  // Whether a write to these keys can be acknowledged without a majority of their replicas. This is
+  // false while a member could not read the metadata of such a write.
+  bool may_conflict(std::span<const object::Key> keys, QuorumChoice quorums) const;
   // Whether the shard has fetched what the other members had when this node started or joined.
   bool caught_up() const { return caught_up_; }
 
@@ -234,6 +237,7 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   bool caught_up_ = false;
   std::optional<uint64_t> pages_at_join_;
   bool alone_ = true;
+  uint64_t reunion_ends_us_ = 0;  // Until then, a member that has returned may deliver its changes.
   // The last turn with changes under the previous ring, and the last one before this node lost the
   // coordination of some slot.
   uint64_t turn_of_ring_ = 0, turn_of_loss_ = 0;

@@ -14,6 +14,7 @@
 
 #include "quorate/object/blob.h"
 #include "quorate/object/codec.h"
+#include "quorate/object/decimal.h"
 #include "quorate/object/dot.h"
 #include "quorate/object/version.h"
 
@@ -26,10 +27,13 @@ struct ActorTotal {
   Dot dot;  // the last increment included
   Int128 total = 0;
   uint64_t since = 0;  // the n of the first increment included; 0 means all of them
+  // This is set once the total includes a fractional increment. It is Decimal::fraction.
+  std::optional<Int128> fraction = {};
 
+  [[nodiscard]] Decimal sum() const { return {total, fraction.value_or(0)}; }
   // Returns the part of the total that `accounted`, which may be null, does not already include.
-  [[nodiscard]] Int128 beyond(const ActorTotal* accounted) const {
-    return accounted == nullptr || accounted->dot.n < since ? total : total - accounted->total;
+  [[nodiscard]] Decimal beyond(const ActorTotal* accounted) const {
+    return accounted == nullptr || accounted->dot.n < since ? sum() : sum() - accounted->sum();
   }
 
   friend bool operator==(const ActorTotal&, const ActorTotal&) = default;
@@ -52,8 +56,10 @@ class Totals {
   [[nodiscard]] const std::vector<ActorTotal>& items() const& { return items_; }
   const std::vector<ActorTotal>& items() const&& = delete;  // a loop over it would dangle
 
-  void write_to(ByteWriter& out) const;
-  static Totals read_from(ByteReader& in, bool has_since);
+  [[nodiscard]] bool has_fractions() const;
+
+  void write_to(ByteWriter& out, uint8_t format) const;
+  static Totals read_from(ByteReader& in, uint8_t format);
 
  private:
   std::vector<ActorTotal> items_;

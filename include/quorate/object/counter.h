@@ -33,11 +33,17 @@
 // EXPIRE would, and records the increment itself as absorbed. Two such concurrent increments leave
 // two siblings, and still add up, because each sibling's totals are counted on top of the winner.
 //
+// Totals may have a fraction. The command computes a fractional sum in floating point, as Redis
+// does, and the total grows by the exact difference between the two decimal texts. Without
+// concurrent increments the value is therefore rounded exactly as in Redis.
+//
+// The key's expiry is the winner's. A contribution may repeat it, and that copy counts if a
+// concurrent removal leaves no winner.
+//
 // An actor must increment serially, on objects to which all its own deltas have been applied.
-// Contributions have no expiry; the key's expiry is the winner's. If the winner is not an integer
-// (SET "x" on another node), it is returned unchanged and increments are ignored. Known limit: a
-// FLUSHALL that is only a causal context erases no totals, so counters that are flushed while
-// another node increments them need explicit resets.
+// If the winner is not a number (SET "x" on another node), it is returned unchanged and increments
+// are ignored. Known limit: a FLUSHALL that is only a causal context erases no totals, so counters
+// that are flushed while another node increments them need explicit resets.
 //
 // Thread: pure functions.
 #pragma once
@@ -47,11 +53,16 @@
 #include <optional>
 #include <string_view>
 
+#include "quorate/object/decimal.h"
 #include "quorate/object/object.h"
 
 namespace quorate::object {
 
 enum class CounterError : uint8_t { not_an_integer, overflow };
+
+// Whether a write may be acknowledged while another node writes the same key. Such a write records
+// more for the merge (docs/internals/merging.md, "Writes that may conflict").
+enum class MayConflict : bool { no, yes };
 
 // Like Redis's string2ll, this accepts only the canonical decimal form.
 [[nodiscard]] std::optional<int64_t> parse_integer(std::string_view text);
@@ -70,8 +81,14 @@ struct Increment {
 
 // Performs INCRBY as the actor of `dot`. Fails in the same cases as Redis, and then changes
 // nothing.
-[[nodiscard]] std::expected<Increment, CounterError> increment(const Object& object,
-                                                               const ActorTable& actors, Dot dot,
-                                                               Hlc hlc, int64_t amount);
+[[nodiscard]] std::expected<Increment, CounterError> increment(
+    const Object& object, const ActorTable& actors, Dot dot, Hlc hlc, int64_t amount,
+    MayConflict may_conflict = MayConflict::no);
+
+// Adds the difference between `sum` and the current value, as a write that may conflict. Fails if
+// that value is no Decimal.
+[[nodiscard]] std::expected<Delta, CounterError> increment_to(const Object& object,
+                                                              const ActorTable& actors, Dot dot,
+                                                              Hlc hlc, const Decimal& sum);
 
 }  // namespace quorate::object

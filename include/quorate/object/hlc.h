@@ -20,6 +20,7 @@ inline constexpr uint64_t kMaxClockLead_ms = 500;
 
 constexpr Hlc hlc_at(uint64_t wall_ms) { return wall_ms << kHlcLogicalBits; }
 constexpr uint64_t hlc_ms(Hlc hlc) { return hlc >> kHlcLogicalBits; }
+constexpr Hlc hlc_just_after(Hlc hlc) { return std::min(hlc, kMaxHlc - 1) + 1; }
 
 class HlcClock {
  public:
@@ -36,7 +37,7 @@ class HlcClock {
   Hlc next_after(Hlc covered, uint64_t wall_ms) {
     const Hlc own = next(wall_ms);
     if (covered < own) return own;
-    const Hlc above = std::min(covered, kMaxHlc - 1) + 1;
+    const Hlc above = hlc_just_after(covered);
     if (!too_far_ahead(above, wall_ms)) last_ = above;
     return above;
   }

@@ -3,9 +3,10 @@
 //
 // Reads use last-writer-wins. Among the versions that have a value (raw, HyperLogLog), the *winner*
 // is the one with the highest (HLC, dot), which is the same on every node. If it is an integer,
-// increments that it has not seen are added to it (counter.h). The key's expiry is the winner's,
-// even if a losing sibling expires later. Siblings with the same value use the latest of their
-// expiries, so the longest of several concurrent EXPIREs wins.
+// increments that it has not seen are added to it (counter.h). If it is a HyperLogLog, it is united
+// with its siblings. The key's expiry is the winner's, even if a losing sibling expires later.
+// Siblings with the same value use the latest of their expiries, so the longest of several
+// concurrent EXPIREs wins.
 //
 // A client that resolves siblings itself reads all values with read_siblings(). Its write then
 // supersedes only the covered_part() of the object, the versions that it has seen.

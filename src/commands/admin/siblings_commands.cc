@@ -98,7 +98,7 @@ bool refuses_sibling(CommandContext& context, const Object& object, const Object
 
 std::string text_of(const Version& version) {
   if (version.kind != object::Kind::counter) return std::string(version.payload.view());
-  return fmt::format("{}", object::total_of(version).value_or(object::ActorTotal{}).total);
+  return object::total_of(version).value_or(object::ActorTotal{}).sum().text();
 }
 
 void reply_version(CommandContext& context, const Version& version) {

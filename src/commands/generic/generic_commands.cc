@@ -176,6 +176,7 @@ void del_command(CommandContext& context) {
   int64_t removed = 0;
   for (const object::Key& name : context.keys) {
     KeyRef key = context.space.open(name, Touch::no);
+    context.space.complete_expiry(key);
     if (!key.exists) continue;
     context.space.remove(key);
     ++removed;

@@ -94,6 +94,7 @@ void KeySpace::will_lose(const object::Key& key, storage::Loss loss) {
 }
 
 void KeySpace::put(KeyRef& ref, std::string_view payload, uint64_t expiry_ms, Form form) {
+  complete_expiry(ref);
   note_if_new(ref);
   ref.entry = store_.put(ref.key, ref.entry, {form, expiry_ms, payload});
   ref.exists = true;
@@ -109,7 +110,11 @@ void KeySpace::remove(KeyRef& ref) {
 
 void KeySpace::set_expiry(KeyRef& ref, uint64_t expiry_ms) {
   assert(ref.exists);
-  refresh(ref, store_.set_expiry(ref.key, ref.entry, expiry_ms));
+  refresh(ref, store_.set_expiry(ref.key, ref.entry, expiry_ms, may_conflict_));
+  if (may_conflict() && ref.exists &&
+      (ref.type() != storage::ElementType::string || ref.in_pieces())) {
+    repeat_expiry(ref);
+  }
   notify(ref.key);
 }
 
@@ -210,9 +215,10 @@ KeySpace::Sum KeySpace::increment(KeyRef& ref, int64_t amount, std::string_view 
   if (!element.empty()) remove_element_if_expired(ref, element);
   if (store_.replicated()) {
     // The counter is a CRDT with one total for each actor, which object::increment() maintains.
-    const auto after = store_.increment(ref.key, ref.entry, amount, element);
+    const auto after = store_.increment(ref.key, ref.entry, amount, element, may_conflict_);
     if (!after) return after;
-    refresh(ref, store_.find(ref.key));
+    element.empty() ? refresh(ref, store_.find(ref.key))
+                    : element_written(ref, store_.find(ref.key));
     notify(ref.key);
     return after;
   }
@@ -243,7 +249,39 @@ KeySpace::Sum KeySpace::increment(KeyRef& ref, int64_t amount, std::string_view 
   return after;
 }
 
+void KeySpace::put_sum(KeyRef& ref, std::string_view sum, uint64_t expiry_ms,
+                       std::string_view element) {
+  const auto decimal = may_conflict() ? object::Decimal::parse(sum) : std::nullopt;
+  if (decimal && !(ref.exists && ref.in_pieces())) {
+    remove_if_expired(ref);
+    if (!element.empty()) remove_element_if_expired(ref, element);
+    const bool counted = store_.increment_to(ref.key, ref.entry, *decimal, element);
+    storage::Entry* const entry = store_.find(ref.key);
+    counted && !element.empty() ? element_written(ref, entry) : refresh(ref, entry);
+    if (counted) return notify(ref.key);
+  }
+  element.empty() ? put(ref, sum, expiry_ms) : put_element(ref, element, sum, expiry_ms);
+}
+
 // ---- elements
+
+// A new collection records that it has no expiry, because a concurrent write may repeat that of a
+// removed one.
+void KeySpace::element_written(KeyRef& ref, storage::Entry* entry) {
+  const bool is_new = !ref.exists;
+  refresh(ref, entry);
+  if (!may_conflict() || !ref.exists) [[likely]]
+    return;
+  if (is_new || (ref.expiry_ms() != 0 && !ref.repeated_expiry)) repeat_expiry(ref);
+}
+
+// The elements that a command writes survive a concurrent DEL, so their expiry must survive too.
+// One copy is enough for all elements of a command.
+void KeySpace::repeat_expiry(KeyRef& ref) {
+  ref.repeated_expiry = true;
+  refresh(ref, store_.put_element(ref.key, ref.entry, storage::Collection::kRepeatedExpiryId,
+                                  {Form::raw, ref.expiry_ms(), {}}));
+}
 
 void KeySpace::refresh(KeyRef& ref, storage::Entry* entry) const {
   ref.entry = entry;
@@ -265,6 +303,7 @@ size_t KeySpace::size(const KeyRef& ref) const {
 // Removes an expired collection that is still in the table, so that adding an element does not
 // revive the others.
 void KeySpace::remove_if_expired(KeyRef& ref) {
+  complete_expiry(ref);
   note_if_new(ref);
   if (ref.exists || !storage::is_visible(ref.entry)) return;
   store_.remove(ref.key, ref.entry);
@@ -297,7 +336,18 @@ void KeySpace::put_element(KeyRef& ref, std::string_view id, std::string_view pa
 void KeySpace::note_element(KeyRef& ref, std::string_view id, std::string_view payload,
                             uint64_t expiry_ms) {
   remove_if_expired(ref);
-  refresh(ref, store_.put_element(ref.key, ref.entry, id, {Form::raw, expiry_ms, payload}));
+  element_written(ref, store_.put_element(ref.key, ref.entry, id, {Form::raw, expiry_ms, payload}));
+}
+
+void KeySpace::set_element_expiry(KeyRef& ref, std::string_view id, uint64_t expiry_ms) {
+  // Among elements of several types, an earlier timestamp could change the key's type.
+  if (!may_conflict() || elements(ref).shadows() != 0) {
+    std::string scratch;
+    return put_element(ref, id, std::string(text(*element(ref, id), scratch)), expiry_ms);
+  }
+  storage::WriteTarget at = store_.core().target(ref.key, ref.entry, id);
+  element_written(ref, store_.objects().set_expiry(at, expiry_ms, may_conflict_));
+  notify(ref.key);
 }
 
 void KeySpace::remove_element(KeyRef& ref, std::string_view id) {
@@ -318,8 +368,8 @@ void KeySpace::keep_elements(KeyRef& ref, const std::vector<std::string>& ids) {
   const storage::Collection& all = elements(ref);
   storage::Collection rest(all.tree().context());
   for (const std::string& id : ids) rest.set(id, *all.find(id));
-  if (const auto expiry = all.find(storage::Collection::kExpiryId)) {
-    rest.set(storage::Collection::kExpiryId, *expiry);
+  for (const auto id : {storage::Collection::kExpiryId, storage::Collection::kRepeatedExpiryId}) {
+    if (const auto expiry = all.find(id)) rest.set(id, *expiry);
   }
   refresh(ref, store_.collections().put_copy(ref.key, ref.entry, rest, ref.expiry_ms()));
   notify(ref.key);

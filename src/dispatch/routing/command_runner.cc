@@ -52,7 +52,11 @@ void CommandRunner::run(const Request& request, OutputBuffer& out, ClientState* 
   const CommandSpec& spec = *request.spec;
   EngineStatistics& statistics = engine_.statistics();
   ReplyWriter reply(out, request.protocol);
-  if (spec.has(command_flag::kWrite) && refuses_write(request, reply)) return;
+  if (spec.has(command_flag::kWrite)) {
+    if (refuses_write(request, reply)) return;
+    keys_.set_may_conflict(engine_.clustered() &&
+                           engine_.shard_cluster()->may_conflict(request.keys, request.quorums));
+  }
   if (!request.by_internal_client) [[likely]] {
     ++statistics.commands;
     ++statistics.calls[spec.id];
@@ -72,7 +76,8 @@ void CommandRunner::run(const Request& request, OutputBuffer& out, ClientState* 
                          request.remote_keys,
                          request.origin,
                          request.restricted_as,
-                         request.cluster_lock};
+                         request.cluster_lock,
+                         request.quorums};
   const unsigned weight = request.by_internal_client ? 0 : times_.weight(spec, request.args.size());
   const uint64_t began_us = weight == 0 ? 0 : times_.now_us();
   ++depth_;

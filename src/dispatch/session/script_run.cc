@@ -485,9 +485,15 @@ void ScriptRun::note_reach(const object::Key& key) {
 
 Request ScriptRun::request_for(const CommandSpec& spec) const {
   const uint16_t db = engine_.databases().stored(db_);
-  Request request{&spec, args_,           call_keys_,
-                  db,    protocol_,       request_.no_touch,
-                  {},    request_.origin, request_.restricted_as};
+  Request request{&spec,
+                  args_,
+                  call_keys_,
+                  db,
+                  protocol_,
+                  request_.no_touch,
+                  request_.quorums,
+                  request_.origin,
+                  request_.restricted_as};
   request.may_exceed_memory = wrote_ || changed_ || script_->has(script_flag::kAllowOom);
   return request;
 }

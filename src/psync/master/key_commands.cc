@@ -30,7 +30,10 @@ bool is_sent_whole(KeySpace& space, const KeyRef& key, const KeyChanges& changes
 bool write_changes(const ReplicaOps& ops, const ReplicaCopy& copy, const KeyChanges& changes) {
   if (is_sent_whole(copy.space, copy.key, changes)) return false;
   if (!ops.write_changes(copy, changes, nullptr)) return false;
-  if (changes.elements.contains(Collection::kExpiryId)) write_expiry(copy.to, copy.key);
+  if (changes.elements.contains(Collection::kExpiryId) ||
+      changes.elements.contains(Collection::kRepeatedExpiryId)) {
+    write_expiry(copy.to, copy.key);
+  }
   return true;
 }
 
@@ -38,7 +41,7 @@ bool write_changes(const ReplicaOps& ops, const ReplicaCopy& copy, const KeyChan
 
 bool KeyChanges::are_all_of(ElementType type) const {
   return std::ranges::all_of(elements, [type](const auto& of) {
-    return of.first == Collection::kExpiryId || Collection::type_of(of.first) == type;
+    return Collection::is_expiry(of.first) || Collection::type_of(of.first) == type;
   });
 }
 

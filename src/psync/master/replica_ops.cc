@@ -38,7 +38,7 @@ void write_named_changes(const NamedCommands& commands, const ReplicaCopy& copy,
   ElementCommand put(copy.to, commands.put, copy.name);
   ElementCommand remove(copy.to, commands.remove, copy.name);
   for (const auto& [id, had] : changes.elements) {
-    if (id == storage::Collection::kExpiryId) continue;
+    if (storage::Collection::is_expiry(id)) continue;
     const std::string_view name = std::string_view(id).substr(1);
     if (const auto state = copy.space.element(copy.key, id)) {
       commands.add_element(put, copy, name, *state);

@@ -6,6 +6,7 @@
 #include <spdlog/spdlog.h>
 #include <utility>
 
+#include "quorate/cluster/data_format.h"
 #include "quorate/cluster/token_choice.h"
 #include "quorate/runtime/connector.h"
 
@@ -70,6 +71,7 @@ MemberList list_alone(const ClusterControlSettings& settings, const MemberList* 
   own.tokens = cluster::choose_tokens({}, own.on_ring(), settings.quorum.replicas);
   MemberList list;
   list.merge(own);
+  list.merge(cluster::data_format_setting(settings.node));
   if (list_before != nullptr) {
     copy_texts(*list_before, list, cluster::TextKind::function_library);
     copy_seed_marks(*list_before, list);
@@ -123,6 +125,7 @@ MemberList list_at_start(const ClusterControlSettings& settings, std::optional<M
     ++own.version;
     file->merge(own);
   }
+  file->merge(cluster::data_format_setting(settings.node));
   return *std::move(file);
 }
 

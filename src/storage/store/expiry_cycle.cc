@@ -16,6 +16,7 @@ constexpr uint64_t kRestPerScan = 50;
 constexpr size_t kColdRowsPerScan = 1024;
 constexpr size_t kColdBytesPerScan = 1u << 20;
 constexpr uint64_t kUntilScannedMs = 10'000;  // the delay before a failed scan is retried
+constexpr uint64_t kRemovalRetryMs = 1000;    // for an expired key that may not be removed yet
 
 }  // namespace
 
@@ -106,7 +107,7 @@ void ExpiryCycle::remove_due() {
   const auto key_of = [&](const std::string& name) {
     return object::Key{name, object::key_hash(name, store_.shape().hash_seed), at_.slot, at_.db};
   };
-  left_ += kEntriesPerDue * (due_.size() + with_due_elements_.size());
+  left_ += kEntriesPerDue * with_due_elements_.size();
   for (Entry* const entry : with_due_elements_) {
     if (!entry->live_at(store_.now_ms())) continue;
     const std::string name(entry->key());
@@ -114,7 +115,11 @@ void ExpiryCycle::remove_due() {
   }
   for (Entry* const entry : due_) {
     const std::string name(entry->key());
-    store_.expire_if_due(key_of(name), entry);
+    if (store_.expire_if_due(key_of(name), entry)) {
+      left_ += kEntriesPerDue;
+    } else {
+      next_ms_ = std::min(next_ms_, store_.now_ms() + kRemovalRetryMs);
+    }
   }
   due_.clear();
   with_due_elements_.clear();

@@ -1,5 +1,6 @@
 #include "quorate/storage/store/object_writer.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "quorate/object/string_object.h"
@@ -12,6 +13,17 @@ namespace {
 
 bool shows_unseen(const object::Object& object, const object::CausalContext& seen) {
   return !object::uncovered_part(object, seen).elements.empty();
+}
+
+// Returns when the string was set or, if it has only increments, the time of the oldest total.
+// REQUIRES: it has a value.
+object::Hlc hlc_of_value(const object::Object& object, const object::ActorTable& actors) {
+  if (const object::Version* const winner = object::winner(object, actors)) return winner->hlc;
+  object::Hlc oldest = object.highest_hlc();
+  for (const object::Version& version : object.find("")->versions) {
+    if (version.kind == object::Kind::counter) oldest = std::min(oldest, version.hlc);
+  }
+  return oldest;
 }
 
 }  // namespace
@@ -83,24 +95,38 @@ Entry* ObjectWriter::replace_collection(WriteTarget& at, const NewValue& value) 
   return commit_delta(at, left, delta, hlc);
 }
 
-Entry* ObjectWriter::set_expiry(WriteTarget& at, uint64_t expiry_ms) {
-  const object::Object object = core_.values().object_of(at.entry);
-  const object::Hlc hlc = core_.hlc().next_after(at.entry->hlc(), core_.now_ms());
+Entry* ObjectWriter::set_expiry(WriteTarget& at, uint64_t expiry_ms,
+                                object::MayConflict may_conflict) {
+  const object::Object object = core_.values().object_of(at.before);
+  const object::Hlc now = core_.hlc().next_after(at.entry->hlc(), core_.now_ms());
+  const object::Hlc hlc = may_conflict == object::MayConflict::yes
+                              ? object::hlc_just_after(hlc_of_value(object, core_.actors()))
+                              : now;
   const auto delta =
       object::set_expiry(object, core_.actors(), core_.clocks().next(at.key.slot), hlc, expiry_ms);
   // A counter whose sum exceeds 64 bits cannot be read, and keeps its expiry.
-  return delta ? commit_delta(at, object, *delta, hlc) : at.entry;
+  return delta ? commit_delta(at, object, *delta, now) : at.entry;
 }
 
-std::expected<int64_t, object::CounterError> ObjectWriter::increment(WriteTarget& at,
-                                                                     int64_t amount) {
+std::expected<int64_t, object::CounterError> ObjectWriter::increment(
+    WriteTarget& at, int64_t amount, object::MayConflict may_conflict) {
   const object::Object object = core_.values().object_of(at.before);
   const object::Hlc hlc = core_.hlc().next_after(at.entry->hlc(), core_.now_ms());
-  const auto done =
-      object::increment(object, core_.actors(), core_.clocks().next(at.key.slot), hlc, amount);
+  const auto done = object::increment(object, core_.actors(), core_.clocks().next(at.key.slot), hlc,
+                                      amount, may_conflict);
   if (!done) return std::unexpected(done.error());
   commit_delta(at, object, done->delta, hlc);
   return done->value;
+}
+
+bool ObjectWriter::increment_to(WriteTarget& at, const object::Decimal& sum) {
+  const object::Object object = core_.values().object_of(at.before);
+  const object::Hlc hlc =
+      core_.hlc().next_after(at.entry != nullptr ? at.entry->hlc() : 0, core_.now_ms());
+  const auto delta =
+      object::increment_to(object, core_.actors(), core_.clocks().next(at.key.slot), hlc, sum);
+  if (delta) commit_delta(at, object, *delta, hlc);
+  return delta.has_value();
 }
 
 // ---- changes based on what a client has seen. If it has seen all versions, they are ordinary

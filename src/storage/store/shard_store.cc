@@ -128,7 +128,8 @@ void ShardStore::remove(const object::Key& key, Entry* before) {
   core_.drop(key, before, state);
 }
 
-Entry* ShardStore::set_expiry(const object::Key& key, Entry* entry, uint64_t expiry_ms) {
+Entry* ShardStore::set_expiry(const object::Key& key, Entry* entry, uint64_t expiry_ms,
+                              object::MayConflict may_conflict) {
   const Collection* const elements = entry->collection();
   if (entry->packed() || (elements != nullptr && elements->type() != ElementType::string)) {
     return put_element(key, entry, Collection::kExpiryId, {Form::raw, expiry_ms, {}});
@@ -136,9 +137,11 @@ Entry* ShardStore::set_expiry(const object::Key& key, Entry* entry, uint64_t exp
   // A string that was merged with concurrent versions keeps that form when the node is alone again.
   if (core_.replicated() || entry->form() == Form::encoded || elements != nullptr) [[unlikely]] {
     WriteTarget at = core_.target(key, entry, {});
-    if (entry->form() != Form::raw) return objects_.set_expiry(at, expiry_ms);
+    if (entry->form() != Form::raw) return objects_.set_expiry(at, expiry_ms, may_conflict);
     const Value value{Form::raw, expiry_ms, read(key, *entry).payload};
-    return write_simple(at, core_.next_state(key, entry, value));
+    EntryState state = core_.next_state(key, entry, value);
+    if (may_conflict == object::MayConflict::yes) state.hlc = object::hlc_just_after(entry->hlc());
+    return write_simple(at, state);
   }
   const EntryState state = core_.next_state(
       key, entry, {entry->form(), expiry_ms, core_.values().read(key, *entry).payload});
@@ -173,13 +176,13 @@ Entry* ShardStore::remove_element(const object::Key& key, Entry* before, std::st
   return write(std::move(at), kNoValue);
 }
 
-std::expected<int64_t, object::CounterError> ShardStore::increment(const object::Key& key,
-                                                                   Entry* before, int64_t amount,
-                                                                   std::string_view id) {
+std::expected<int64_t, object::CounterError> ShardStore::increment(
+    const object::Key& key, Entry* before, int64_t amount, std::string_view id,
+    object::MayConflict may_conflict) {
   QUORATE_ASSERT(core_.replicated());
   WriteTarget at = core_.target(key, before, id);
   const auto cleared = id.empty() ? std::nullopt : remove_leftovers(at);
-  if (cleared) return increment(key, *cleared, amount, id);
+  if (cleared) return increment(key, *cleared, amount, id, may_conflict);
   const bool ours =
       at.before && is_contribution(*at.before) && at.before->dot.actor == core_.shape().actor;
   if (!at.before || is_bare_tombstone(at.before->form, at.before->payload) || ours) {
@@ -193,7 +196,15 @@ std::expected<int64_t, object::CounterError> ShardStore::increment(const object:
     write_simple(at, state);
     return own.total;
   }
-  return objects_.increment(at, amount);
+  return objects_.increment(at, amount, may_conflict);
+}
+
+bool ShardStore::increment_to(const object::Key& key, Entry* before, const object::Decimal& sum,
+                              std::string_view id) {
+  QUORATE_ASSERT(core_.replicated());
+  WriteTarget at = core_.target(key, before, id);
+  const auto cleared = id.empty() ? std::nullopt : remove_leftovers(at);
+  return cleared ? increment_to(key, *cleared, sum, id) : objects_.increment_to(at, sum);
 }
 
 // Removes what earlier merges have left in the key and must not apply to the element that is about
@@ -201,9 +212,12 @@ std::expected<int64_t, object::CounterError> ShardStore::increment(const object:
 std::optional<Entry*> ShardStore::remove_leftovers(const WriteTarget& at) {
   const bool visible = is_visible(at.entry);
   // The collection's expiry outlived all elements in a merge, and must not apply to new ones.
-  const bool outlived =
-      !visible && at.element != Collection::kExpiryId && at.made->expiry_ms() != 0;
-  if (outlived) return write(core_.target(at.key, at.entry, Collection::kExpiryId), kNoValue);
+  const bool outlived = !visible && !Collection::is_expiry(at.element) && at.made->expiry_ms() != 0;
+  if (outlived) {
+    const auto id = at.made->find(Collection::kExpiryId) ? Collection::kExpiryId
+                                                         : Collection::kRepeatedExpiryId;
+    return write(core_.target(at.key, at.entry, id), kNoValue);
+  }
   if (!visible || at.elements()->shadows() == 0) return std::nullopt;
   return collections_.remove_shadows(at.key, at.entry);
 }
@@ -231,9 +245,14 @@ Entry* ShardStore::write_simple(WriteTarget& at, const EntryState& state) {
   return was_transferred ? merger_.remember_superseded(at, entry, {superseded}) : entry;
 }
 
-bool ShardStore::expire_if_due(const object::Key& key, Entry* entry) {
+bool ShardStore::expire_if_due(const object::Key& key, Entry* entry, Removal why) {
   if (entry->form() == Form::tombstone || entry->live_at(due_ms())) return false;
   if (!removals_.may_expire(key.slot)) return false;
+  // EXPIRE rewrites a string, but not the elements of a collection, so this removal would win.
+  if (entry->form() == Form::collection && !removals_.may_expire(key.slot, why) &&
+      core_.target(key, entry, Collection::kRepeatedExpiryId).before) {
+    return false;
+  }
   log_.feed().will_lose(key, Loss::expired);
   remove(key, entry);
   ++core_.statistics().expired_keys;

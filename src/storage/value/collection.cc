@@ -216,7 +216,8 @@ void Collection::rescan_type() {
 }
 
 uint64_t Collection::expiry_ms() const {
-  const auto state = find(type_ == ElementType::string ? std::string_view() : kExpiryId);
+  auto state = find(type_ == ElementType::string ? std::string_view() : kExpiryId);
+  if (!state && type_ != ElementType::string) state = find(kRepeatedExpiryId);
   return state ? state->expiry_ms : 0;
 }
 
@@ -416,7 +417,7 @@ bool PackedCollection::holds(std::string_view encoded) {
   bool plain = in.finished() && block.count > 0;
   const bool whole = plain && ElementBlock::unpack(block, [&](const ElementView& element) {
                        const EntryState& state = element.state;
-                       if (element.id == Collection::kExpiryId) {
+                       if (Collection::is_expiry(element.id)) {
                          plain = plain && state.form == Form::raw;
                          return;
                        }

@@ -26,9 +26,16 @@ const object::Version* only_version(const object::Object& object) {
   return version.baseline.empty() ? &version : nullptr;
 }
 
+// Returns the total of a counter contribution that has neither a fraction nor an expiry.
+std::optional<object::ActorTotal> plain_total(const object::Version* version) {
+  if (version == nullptr || version->kind != object::Kind::counter) return std::nullopt;
+  const auto item = object::total_of(*version);
+  return item && !item->fraction && version->expiry_ms == 0 ? item : std::nullopt;
+}
+
 // Returns the total of a counter contribution if it fits in a simple entry.
 std::optional<SmallTotal> small_total(const object::Version& version) {
-  const auto item = object::total_of(version);
+  const auto item = plain_total(&version);
   if (!item || item->total < INT64_MIN || item->total > INT64_MAX) return std::nullopt;
   return SmallTotal{static_cast<int64_t>(item->total), item->since};
 }
@@ -140,8 +147,7 @@ EntryState entry_state_of(const object::Object& object, const object::ActorTable
   EntryState state;
   scratch.clear();
   if (const object::Version* version = only_version(object)) {
-    const auto total =
-        version->kind == object::Kind::counter ? small_total(*version) : std::nullopt;
+    const auto total = small_total(*version);
     if (version->kind == object::Kind::raw || total) {
       scratch = total ? total->bytes() : version->payload.view();
       state.form = total ? Form::counter : Form::raw;
@@ -190,13 +196,13 @@ object::Change change_of(const object::Delta& delta, object::Dot dot, object::Hl
     change.kind = object::ChangeKind::remove;
   } else if (version != nullptr && version->kind == object::Kind::raw) {
     change.kind = object::ChangeKind::raw;
+    change.hlc = version->hlc;
     change.expiry_ms = version->expiry_ms;
     payload = version->payload.view();
-  } else if (version != nullptr && version->kind == object::Kind::counter) {
+  } else if (const auto item = plain_total(version)) {
     change.kind = object::ChangeKind::counter;
-    const object::ActorTotal item = object::total_of(*version).value_or(object::ActorTotal{});
-    change.total = item.total;
-    change.since = item.since;
+    change.total = item->total;
+    change.since = item->since;
   } else {
     delta.encode(payload);
   }

@@ -120,7 +120,7 @@ bool make_terse(const EntryState& packed, std::string& out) {
   TerseElements elements;
   bool fits = true;
   PackedCollection(packed.payload).visit_all([&](const ElementView& element) {
-    const uint64_t expiry_ms = element.id == Collection::kExpiryId ? packed.expiry_ms : 0;
+    const uint64_t expiry_ms = Collection::is_expiry(element.id) ? packed.expiry_ms : 0;
     fits = fits && elements.size() < elements.capacity() && element.state.expiry_ms == expiry_ms;
     if (fits) elements.push_back(element);
   });
@@ -145,7 +145,7 @@ void expand_terse(const EntryState& terse, std::string& out) {
   TerseElements elements;
   while (in.remaining() > 0) {
     ElementView& element = elements.emplace_back(read_terse(in, expected, ids));
-    if (element.id == Collection::kExpiryId) element.state.expiry_ms = terse.expiry_ms;
+    if (Collection::is_expiry(element.id)) element.state.expiry_ms = terse.expiry_ms;
   }
   if (oldest_first) std::ranges::reverse(elements);
   PackedCollection::encode(expected.type, {elements.data(), elements.size()}, out);

@@ -297,7 +297,7 @@ void hincrbyfloat_command(CommandContext& context) {
     return context.reply.error("ERR increment would produce NaN or Infinity");
   }
   const std::string after = float_text(sum);
-  hash->set(context.args[2], after, hash->expiry_ms(context.args[2]).value_or(0));
+  hash->set_sum(context.args[2], after);
   context.reply.bulk(after);
 }
 

@@ -57,7 +57,7 @@ class ListWriter {
 
   void classify(const KeyChanges& changes) {
     for (const auto& [id, had] : changes.elements) {
-      if (id == storage::Collection::kExpiryId || (until_ && id >= *until_)) continue;
+      if (storage::Collection::is_expiry(id) || (until_ && id >= *until_)) continue;
       const storage::ElementPlace place = tree_.place_of(id);
       const size_t rank = tree_.rank_of(place) - first_rank_;
       if (!place.found) {

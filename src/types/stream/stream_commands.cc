@@ -108,10 +108,7 @@ void xadd_command(CommandContext& context) {
   std::string bytes;
   object::ByteWriter out(bytes);
   for (const std::string_view word : args.subspan(options->end + 1)) out.sized(word);
-  head.last_id = *id;
-  ++head.entries_added;
-  stream->set_head(head);
-  stream->add(*id, bytes);
+  stream->append(std::move(head), *id, bytes);
   if (trim(*stream, *options, context.engine.settings()) > 0) {
     context.engine.key_events().also("xtrim");
   }

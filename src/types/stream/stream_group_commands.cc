@@ -110,7 +110,11 @@ size_t deliver_new(const GroupRead& read, ReplyWriter& reply) {
   StreamGroupState state = *stream.group(group);
   const StreamHead head = stream.head();
   std::vector<StreamId> ids;
-  if (const auto next = state.last_delivered.next()) {
+  const bool has_marks = !head.added_by_node.empty();
+  if (has_marks) ids = stream.take_unread(group, state.last_delivered, read.options.count);
+  std::string scratch;
+  for (const StreamId id : ids) reply_entry(reply, id, *stream.fields(id, scratch));
+  if (const auto next = state.last_delivered.next(); next && ids.size() < read.options.count) {
     stream.visit_entries(*next, StreamId::last(), StreamRef::Way::forward,
                          [&](StreamId id, std::string_view fields) {
                            reply_entry(reply, id, fields);
@@ -119,16 +123,19 @@ size_t deliver_new(const GroupRead& read, ReplyWriter& reply) {
                          });
   }
   if (ids.empty()) return 0;
+  if (has_marks) stream.take_unread(group, ids.back());
   for (const StreamId id : ids) {
     const bool counted = state.entries_read != StreamGroupState::kUnknown;
     if (counted && !has_removed_since(stream, head, id)) {
       ++state.entries_read;
+    } else if (id < state.last_delivered) {
+      state.entries_read = StreamGroupState::kUnknown;
     } else if (head.entries_added > 0) {
       state.entries_read = entries_up_to(stream, head, id);
     }
-    state.last_delivered = id;
+    state.last_delivered = std::max(state.last_delivered, id);
   }
-  stream.set_group(group, state);
+  stream.advance_group(group, state);
   for (const StreamId id : ids) {
     if (read.options.acknowledged) break;
     stream.set_delivery(group, id, {read.now_ms, 1, std::string(read.options.consumer)});

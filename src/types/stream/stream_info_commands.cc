@@ -48,7 +48,14 @@ void reply_known(ReplyWriter& reply, uint64_t number) {
 }
 
 // Returns how many entries the group has yet to deliver, or StreamGroupState::kUnknown.
-uint64_t lag_of(const StreamRef& stream, const StreamHead& head, const StreamGroupState& group) {
+uint64_t lag_of(const StreamRef& stream, const StreamHead& head, std::string_view name,
+                const StreamGroupState& group) {
+  // The counts say nothing about entries that a merge has inserted behind the group's position.
+  const size_t late = stream.count_unread(name, group.last_delivered);
+  if (late != 0) {
+    const auto next = group.last_delivered.next();
+    return late + (next ? stream.length() - stream.rank(*next) : 0);
+  }
   const bool counted = group.entries_read != StreamGroupState::kUnknown &&
                        !has_removed_since(stream, head, group.last_delivered);
   if (head.entries_added == 0) return 0;
@@ -139,7 +146,7 @@ void reply_whole_group(ReplyWriter& reply, const StreamRef& stream, const Stream
   reply.bulk("entries-read");
   reply_known(reply, state.entries_read);
   reply.bulk("lag");
-  reply_known(reply, lag_of(stream, head, state));
+  reply_known(reply, lag_of(stream, head, name, state));
   reply.bulk("pel-count");
   reply.integer(static_cast<int64_t>(all.size()));
   reply.bulk("pending");
@@ -232,7 +239,7 @@ void xinfo_groups_command(CommandContext& context) {
     context.reply.bulk("entries-read");
     reply_known(context.reply, state.entries_read);
     context.reply.bulk("lag");
-    reply_known(context.reply, lag_of(*stream, head, state));
+    reply_known(context.reply, lag_of(*stream, head, name, state));
   }
 }
 

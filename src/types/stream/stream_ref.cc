@@ -1,24 +1,17 @@
 #include "quorate/types/stream/stream_ref.h"
 
+#include <algorithm>
+#include <cstring>
 #include <vector>
 
 #include "quorate/object/codec.h"
+#include "quorate/object/string_object.h"
 
 namespace quorate::redis {
 namespace {
 
 constexpr size_t kIdBytes = 16;
 constexpr size_t kGroupSizeBytes = 2;
-
-void write_id(object::ByteWriter& out, StreamId id) {
-  out.varint(id.ms);
-  out.varint(id.sequence);
-}
-
-StreamId read_id(object::ByteReader& in) {
-  const uint64_t ms = in.varint();
-  return {ms, in.varint()};
-}
 
 }  // namespace
 
@@ -56,7 +49,7 @@ StreamRef::Part StreamRef::part_of(std::string_view name) {
   if (name.front() == kEntry) return {Kind::entry, id_in(name)};
   const std::string_view group = group_in(name);
   const std::string_view rest = name.substr(1 + kGroupSizeBytes + group.size());
-  if (rest.front() == kState) return {Kind::group, {}, group};
+  if (rest.front() == kState) return {rest.size() == 1 ? Kind::group : Kind::unread, {}, group};
   if (rest.front() == kConsumer) return {Kind::consumer, {}, group, rest.substr(1)};
   return {Kind::delivery, id_in(name), group};
 }
@@ -71,6 +64,25 @@ size_t StreamRef::rank_of(std::string_view name) const {
   return exists() ? elements().tree().rank_of(place_from(name)) : 0;
 }
 
+template <class Metadata>
+std::optional<Metadata> StreamRef::joined(std::string_view name) const {
+  const auto state = space_.element(key_, std::string(1, static_cast<char>(kType)).append(name));
+  if (!state) return std::nullopt;
+  if (state->form == storage::Form::raw) [[likely]]
+    return Metadata::decode(state->payload);
+  std::optional<Metadata> result;
+  const object::Object versions = storage::object_of(*state);
+  for (const object::SiblingValue& sibling : object::read_siblings(versions, space_.actors())) {
+    Metadata next = Metadata::decode(sibling.bytes.view());
+    if (result) {
+      result->join(next);
+    } else {
+      result = std::move(next);
+    }
+  }
+  return result;
+}
+
 // ---- entries
 
 // Adding an entry changes the head, and removing one changes the length.
@@ -79,25 +91,10 @@ uint64_t StreamRef::version() {
   return (head ? space_.actors().digest(head->dot) : 0) + length() + key_.expiry_ms();
 }
 
-StreamHead StreamRef::head() {
-  std::string scratch;
-  const auto value = get(std::string_view(&kHead, 1), scratch);
-  if (!value) return {};
-  object::ByteReader in(*value);
-  StreamHead head;
-  head.last_id = read_id(in);
-  head.max_deleted_id = read_id(in);
-  head.entries_added = in.varint();
-  return head;
-}
+StreamHead StreamRef::head() { return joined<StreamHead>({&kHead, 1}).value_or(StreamHead()); }
 
 void StreamRef::set_head(const StreamHead& head) {
-  std::string value;
-  object::ByteWriter out(value);
-  write_id(out, head.last_id);
-  write_id(out, head.max_deleted_id);
-  out.varint(head.entries_added);
-  space_.note_element(key_, id_of(std::string_view(&kHead, 1)), value, 0);
+  space_.note_element(key_, id_of(std::string_view(&kHead, 1)), head.encode(), 0);
 }
 
 size_t StreamRef::length() const {
@@ -112,6 +109,20 @@ void StreamRef::add(StreamId id, std::string_view fields) {
   space_.put_element(key_, id_of(entry_name(id)), fields, 0);
 }
 
+void StreamRef::append(StreamHead head, StreamId id, std::string_view fields) {
+  head.last_id = id;
+  ++head.entries_added;
+  if (space_.may_conflict()) {
+    uint64_t node = 0;
+    std::memcpy(&node, space_.actors().actor(space_.store().shape().actor)->node.data(),
+                sizeof node);
+    ++head.added_by_node[node];
+    mark_unread(id);
+  }
+  set_head(head);
+  add(id, fields);
+}
+
 std::optional<StreamId> StreamRef::first_id() const {
   std::optional<StreamId> first;
   visit_entries({}, StreamId::last(), Way::forward, [&](StreamId id, std::string_view) {
@@ -123,26 +134,55 @@ std::optional<StreamId> StreamRef::first_id() const {
 
 // ---- groups
 
-StreamGroupState StreamRef::state_in(std::string_view value) {
-  object::ByteReader in(value);
-  StreamGroupState state;
-  state.last_delivered = read_id(in);
-  state.entries_read = in.varint();
-  return state;
+std::optional<StreamGroupState> StreamRef::group(std::string_view name) const {
+  return joined<StreamGroupState>(group_name(name, kState));
 }
 
-std::optional<StreamGroupState> StreamRef::group(std::string_view name) {
-  std::string scratch;
-  const auto value = get(group_name(name, kState), scratch);
-  return value ? std::optional(state_in(*value)) : std::nullopt;
+void StreamRef::set_group(std::string_view name, StreamGroupState state) {
+  if (const auto before = group(name)) {
+    const bool rewinds = space_.may_conflict() && state.last_delivered < before->last_delivered;
+    state.rewinds = before->rewinds + (rewinds ? 1 : 0);
+  }
+  advance_group(name, state);
+  take_unread(name, state.last_delivered);
 }
 
-void StreamRef::set_group(std::string_view name, const StreamGroupState& state) {
-  std::string value;
-  object::ByteWriter out(value);
-  write_id(out, state.last_delivered);
-  out.varint(state.entries_read);
-  space_.note_element(key_, id_of(group_name(name, kState)), value, 0);
+void StreamRef::advance_group(std::string_view name, StreamGroupState state) {
+  state.joins = space_.may_conflict();
+  space_.note_element(key_, id_of(group_name(name, kState)), state.encode(), 0);
+}
+
+// This also removes the marks of trimmed entries, which would pile up in a group that has no
+// reader.
+void StreamRef::mark_unread(StreamId id) {
+  const auto trimmed = first_id().value_or(id).previous();
+  visit_groups([&](const std::string& group, const StreamGroupState& state) {
+    if (trimmed) take_unread(group, *trimmed);
+    if (id > state.last_delivered) {
+      space_.note_element(key_, id_of(unread_name(group, id)), "", 0);
+    }
+    return true;
+  });
+}
+
+std::vector<StreamId> StreamRef::take_unread(std::string_view group, StreamId last, size_t count) {
+  std::vector<StreamId> entries;
+  while (entries.size() < count) {
+    std::optional<StreamId> id;
+    walk(unread_name(group, {}), unread_name(group, last), Way::forward,
+         [&](std::string_view name, std::string_view) {
+           id = id_in(name);
+           return false;
+         });
+    if (!id) break;
+    space_.forget_element(key_, id_of(unread_name(group, *id)));
+    if (contains(*id)) entries.push_back(*id);
+  }
+  return entries;
+}
+
+size_t StreamRef::count_unread(std::string_view group, StreamId last) const {
+  return rank_of(unread_name(group, last) + '\0') - rank_of(unread_name(group, {}));
 }
 
 void StreamRef::remove_group(std::string_view name) {

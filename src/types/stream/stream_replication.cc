@@ -83,7 +83,7 @@ class StreamWriter {
  private:
   // Returns nothing for an element that does not belong to the copy.
   std::optional<StreamRef::Part> part_of(std::string_view id) const {
-    if (id == storage::Collection::kExpiryId) return std::nullopt;
+    if (storage::Collection::is_expiry(id)) return std::nullopt;
     const StreamRef::Part part = StreamRef::part_of(id.substr(1));
     const bool has_id = part.kind == Kind::entry || part.kind == Kind::delivery;
     if (has_id && until_ && part.id >= *until_) return std::nullopt;

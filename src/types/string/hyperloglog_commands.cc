@@ -5,15 +5,16 @@
 
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/read_key.h"
+#include "quorate/object/hyperloglog.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 
-#include "types/string/hyperloglog.h"
 #include "types/string/string_type.h"
 
 namespace quorate::redis {
 namespace {
 
+namespace hyperloglog = object::hyperloglog;
 using coordinator::KeyRef;
 
 struct Counted {

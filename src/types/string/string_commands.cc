@@ -298,7 +298,7 @@ void incrbyfloat_command(CommandContext& context) {
     return context.reply.error("ERR increment would produce NaN or Infinity");
   }
   const std::string after = float_text(sum);
-  context.space.put(*key, after, key->exists ? key->expiry_ms() : 0);
+  context.space.put_sum(*key, after, key->exists ? key->expiry_ms() : 0);
   context.reply.bulk(after);
 }
 

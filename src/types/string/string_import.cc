@@ -2,10 +2,10 @@
 #include <string_view>
 #include <vector>
 
+#include "quorate/object/hyperloglog.h"
 #include "quorate/psync/import/import_ops.h"
 #include "quorate/psync/import/reply_parts.h"
 
-#include "types/string/hyperloglog.h"
 #include "types/string/string_type.h"
 
 namespace quorate::redis {
@@ -16,10 +16,10 @@ class StringDigest final : public ValueDigest {
   // Only the registers of a HyperLogLog count. Servers differ in when they cache the estimate and
   // in how they encode runs.
   void string(std::string_view text) override {
-    if (!hyperloglog::has_header(text) || !hyperloglog::is_intact(text))
+    if (!object::hyperloglog::has_header(text) || !object::hyperloglog::is_intact(text))
       return add_unordered(hash_of(text));
-    hyperloglog::Registers registers{};
-    hyperloglog::merge(registers, text);
+    object::hyperloglog::Registers registers{};
+    object::hyperloglog::merge(registers, text);
     add_unordered(hash_of({reinterpret_cast<const char*>(registers.data()), registers.size()}, 1));
   }
 };

@@ -29,6 +29,7 @@ struct KeyRef {
   object::Key key;
   storage::Entry* entry = nullptr;  // Null if there is no entry. It may be a tombstone.
   bool exists = false;              // Whether clients see the key now.
+  bool repeated_expiry = false;     // See KeySpace::repeat_expiry().
   // Caches the elements of a packed entry once KeySpace::elements() has unpacked them.
   mutable std::shared_ptr<const storage::Collection> unpacked = nullptr;
 
@@ -55,6 +56,11 @@ class KeySpace final : private storage::StoreSubscriber {
  public:
   KeySpace(storage::ShardStore& store, const object::ActorTable& actors)
       : store_(store), actors_(actors) {}
+
+  // Says whether the writes of the next command may conflict. REQUIRES: if so, the store is
+  // replicated.
+  void set_may_conflict(bool may) { may_conflict_ = object::MayConflict{may}; }
+  bool may_conflict() const { return may_conflict_ == object::MayConflict::yes; }
 
   enum class Touch : uint8_t { yes, no };
   // Looks the key up, and removes it first if it has expired.
@@ -93,10 +99,22 @@ class KeySpace final : private storage::StoreSubscriber {
   // REQUIRES: ref.exists.
   void remove(KeyRef& ref);
   void set_expiry(KeyRef& ref, uint64_t expiry_ms);
+  // Removes an expired collection that open() has only hidden, because another replica might have
+  // prolonged it.
+  void complete_expiry(KeyRef& ref) {
+    if (ref.exists || !storage::is_visible(ref.entry)) [[likely]]
+      return;
+    store_.expire_if_due(ref.key, ref.entry, storage::Removal::expired);
+    ref.entry = store_.find(ref.key);
+  }
   // Adds to the integer value of the key or, if an id is given, of that element. A missing value
   // counts as 0.
   using Sum = std::expected<int64_t, object::CounterError>;
   Sum increment(KeyRef& ref, int64_t amount, std::string_view element = {});
+  // Writes the result of a fractional increment of the key or its element, whose expiry is
+  // `expiry_ms`. If the write may conflict, it is recorded as an increment where that is possible.
+  void put_sum(KeyRef& ref, std::string_view sum, uint64_t expiry_ms,
+               std::string_view element = {});
 
   // ---- elements of collections (ShardStore::put_element)
   //
@@ -113,6 +131,8 @@ class KeySpace final : private storage::StoreSubscriber {
   std::optional<storage::EntryState> element(const KeyRef& ref, std::string_view id) const;
   void put_element(KeyRef& ref, std::string_view id, std::string_view payload, uint64_t expiry_ms);
   void remove_element(KeyRef& ref, std::string_view id);
+  // REQUIRES: the element exists.
+  void set_element_expiry(KeyRef& ref, std::string_view id, uint64_t expiry_ms);
   // Removes `count` elements of an ordered collection, from the rank `first` on. REQUIRES: at least
   // one element remains.
   void remove_run(KeyRef& ref, size_t first, size_t count);
@@ -183,6 +203,8 @@ class KeySpace final : private storage::StoreSubscriber {
       ++created_[place_of(ref.key)];
   }
   void refresh(KeyRef& ref, storage::Entry* entry) const;
+  void element_written(KeyRef& ref, storage::Entry* entry);
+  void repeat_expiry(KeyRef& ref);
   void remove_if_expired(KeyRef& ref);
   void join_unless_seen(KeyRef& ref, const object::CausalContext& seen);
   void remove_element_if_expired(KeyRef& ref, std::string_view id);
@@ -191,6 +213,7 @@ class KeySpace final : private storage::StoreSubscriber {
   const object::ActorTable& actors_;
   std::vector<KeyListener*> listeners_;
   bool has_notified_ = false;
+  object::MayConflict may_conflict_ = object::MayConflict::no;
   // Counts the created keys by hash bucket. It is allocated when the version of a missing key is
   // first requested.
   std::vector<uint32_t> created_;

@@ -53,6 +53,7 @@ class CommandContext {
   uint64_t origin;                        // Request::origin
   uint64_t restricted_as;                 // Request::restricted_as
   const std::shared_ptr<ClusterLock>* cluster_lock;  // Request::cluster_lock
+  coordinator::QuorumChoice quorums = {};            // Request::quorums
 
   // Looks up the i-th declared key. REQUIRES: if is_away(i), the key is only read.
   coordinator::KeyRef open(size_t i) {

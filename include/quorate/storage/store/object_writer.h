@@ -33,8 +33,12 @@ class ObjectWriter {
   // ---- for ShardStore. REQUIRES: the target exists.
   // Supersedes all versions of the target by `value`, which may be kNoValue.
   Entry* write(WriteTarget& at, const NewValue& value);
-  Entry* set_expiry(WriteTarget& at, uint64_t expiry_ms);
-  std::expected<int64_t, object::CounterError> increment(WriteTarget& at, int64_t amount);
+  // If the write may conflict, it is dated just after the value, so that a concurrent SET wins.
+  Entry* set_expiry(WriteTarget& at, uint64_t expiry_ms, object::MayConflict may_conflict);
+  std::expected<int64_t, object::CounterError> increment(WriteTarget& at, int64_t amount,
+                                                         object::MayConflict may_conflict);
+  // This also accepts a target that does not exist.
+  bool increment_to(WriteTarget& at, const object::Decimal& sum);
 
  private:
   template <class MakeDelta>

@@ -12,15 +12,20 @@
 
 namespace quorate::storage {
 
-enum class Removal : uint8_t { evicted, expired };
+enum class Removal : uint8_t {
+  evicted,
+  expired,
+  // A collection has expired here, but a replica that is cut off may have prolonged it.
+  expired_unless_prolonged,
+};
 
 class RemovalPolicy {
  public:
   // Null, the default, allows removals in all slots.
   void restrict_to(std::function<bool(uint16_t slot, Removal why)> may) { may_ = std::move(may); }
   bool may_evict(uint16_t slot) const { return !may_ || may_(slot, Removal::evicted); }
-  bool may_expire(uint16_t slot) const {
-    return !suspended_ && (!may_ || may_(slot, Removal::expired));
+  bool may_expire(uint16_t slot, Removal why = Removal::expired) const {
+    return !suspended_ && (!may_ || may_(slot, why));
   }
 
   // Suspends all expiry and eviction while the replication stream of a Redis master is replayed.

@@ -175,7 +175,8 @@ class ShardStore {
   Entry* put(const object::Key& key, Entry* before, const Value& value);
   // REQUIRES: `before` is no tombstone.
   void remove(const object::Key& key, Entry* before);
-  Entry* set_expiry(const object::Key& key, Entry* entry, uint64_t expiry_ms);
+  Entry* set_expiry(const object::Key& key, Entry* entry, uint64_t expiry_ms,
+                    object::MayConflict may_conflict = object::MayConflict::no);
   // These change one element of the key's collection (collection.h). The collection is created if
   // the key is not visible, and the key is removed with its last element. REQUIRES: the key is no
   // string, and `value` does not view its memory.
@@ -184,13 +185,18 @@ class ShardStore {
   Entry* remove_element(const object::Key& key, Entry* before, std::string_view id);
   // Adds to the integer of the key or, with an id, of its element, as an increment of this node's
   // actor in a counter CRDT (counter.h). An absent value counts as 0. REQUIRES: replicated().
-  std::expected<int64_t, object::CounterError> increment(const object::Key& key, Entry* before,
-                                                         int64_t amount, std::string_view id = {});
+  std::expected<int64_t, object::CounterError> increment(
+      const object::Key& key, Entry* before, int64_t amount, std::string_view id = {},
+      object::MayConflict may_conflict = object::MayConflict::no);
+  // The same for object::increment_to(). Returns false if the value is no decimal number.
+  bool increment_to(const object::Key& key, Entry* before, const object::Decimal& sum,
+                    std::string_view id);
   // Supersedes the visible versions of the target by `value`, which may be kNoValue. Unlike the
   // methods above, it does not check the rest of a collection; it is for the parts of the store.
   Entry* write(WriteTarget at, const Value& value);
   // Removes the key, and returns true, if it has expired and removals() allows it.
-  bool expire_if_due(const object::Key& key, Entry* entry);
+  bool expire_if_due(const object::Key& key, Entry* entry,
+                     Removal why = Removal::expired_unless_prolonged);
   // The same for its elements. A large collection is checked at most once a second.
   Entry* expire_some(const object::Key& key, Entry* entry) {
     const Collection* const elements = entry->collection();

@@ -66,6 +66,10 @@ constexpr ElementType key_type(ElementType elements) {
 class Collection {
  public:
   static constexpr std::string_view kExpiryId = "x";
+  // Writes that may conflict repeat the key's expiry in this element. It counts only if a
+  // concurrent removal of the key has taken kExpiryId away.
+  static constexpr std::string_view kRepeatedExpiryId = "xr";
+  static bool is_expiry(std::string_view id) { return type_of(id) == ElementType::expiry; }
 
   explicit Collection(const CollectionContext& context) : tree_(context) {}
   // Builds the collection that equals `object`. REQUIRES: the object is at rest (object/object.h).

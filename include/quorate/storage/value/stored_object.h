@@ -44,7 +44,7 @@ struct SmallTotal {
 SmallTotal total_of(const EntryState& state);
 
 // Returns the object that the state represents. A counter with an expiry, which only a lone node
-// creates, becomes its decimal text, because a counter contribution cannot have an expiry.
+// creates, becomes its decimal text, because a contribution can only repeat an expiry.
 // REQUIRES: the state is not compressed.
 object::Object object_of(const EntryState& state);
 

@@ -28,9 +28,12 @@ class HashRef : public coordinator::CollectionRef {
   }
   // Changes only the expiry of the field. REQUIRES: has(field).
   void set_expiry(std::string_view field, uint64_t expiry_ms) {
-    std::string scratch;
-    const std::string value(*get(field, scratch));
-    space_.put_element(key_, id_of(field), value, expiry_ms);
+    space_.set_element_expiry(key_, id_of(field), expiry_ms);
+  }
+  // Writes the result of HINCRBYFLOAT.
+  void set_sum(std::string_view field, std::string_view sum) {
+    const uint64_t kept_expiry_ms = expiry_ms(field).value_or(0);
+    space_.put_sum(key_, sum, kept_expiry_ms, id_of(field));
   }
   coordinator::KeySpace::Sum increment(std::string_view field, int64_t amount) {
     return space_.increment(key_, amount, id_of(field));

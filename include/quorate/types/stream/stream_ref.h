@@ -7,6 +7,7 @@
 //   entry     the id; the value holds field names and values, each prefixed with its size
 //   group     the size and name of a consumer group, followed by one of:
 //     state     nothing; the value holds the last delivered id and the count of entries read
+//     unread    the id of an entry that a write that may conflict has added, until it is delivered
 //     consumer  its name
 //     pending   the id of an entry that was delivered and not acknowledged
 //
@@ -18,23 +19,12 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "quorate/coordinator/values/collection_ref.h"
-#include "quorate/rdb/stream_id.h"
+#include "quorate/types/stream/stream_metadata.h"
 
 namespace quorate::redis {
-
-struct StreamHead {
-  StreamId last_id;
-  StreamId max_deleted_id;
-  uint64_t entries_added = 0;
-};
-
-struct StreamGroupState {
-  static constexpr uint64_t kUnknown = UINT64_MAX;
-  StreamId last_delivered;
-  uint64_t entries_read = kUnknown;
-};
 
 struct StreamConsumerState {
   uint64_t seen_ms = 0;    // when it last tried to read
@@ -68,6 +58,9 @@ class StreamRef : public coordinator::CollectionRef {
   // `fields` holds alternating names and values, each prefixed with its size. REQUIRES: the stream
   // has no entry with this id.
   void add(StreamId id, std::string_view fields);
+  // Adds the entry of an XADD, and updates the head. REQUIRES: `head` is head(), with a lower last
+  // id.
+  void append(StreamHead head, StreamId id, std::string_view fields);
   // Returns whether it existed.
   bool erase(StreamId id) { return remove(entry_name(id)); }
   // Removes the oldest `count` entries. REQUIRES: there are that many.
@@ -91,7 +84,7 @@ class StreamRef : public coordinator::CollectionRef {
 
   // The parsed name of an element. It views that name.
   struct Part {
-    enum class Kind : uint8_t { head, entry, group, consumer, delivery };
+    enum class Kind : uint8_t { head, entry, group, consumer, delivery, unread };
     Kind kind{};
     StreamId id = {};  // of an entry or a delivery
     std::string_view group = {}, consumer = {};
@@ -104,23 +97,29 @@ class StreamRef : public coordinator::CollectionRef {
   // XREADGROUP would then wake itself and all others. A command calls this where it is needed.
   void notify() { space_.notify(key_.key); }
   static constexpr size_t kGroupBytesMax = UINT16_MAX;  // of a name
-  std::optional<StreamGroupState> group(std::string_view name);
-  void set_group(std::string_view name, const StreamGroupState& state);
+  std::optional<StreamGroupState> group(std::string_view name) const;
+  // Sets the state, and makes the group skip all entries up to its id.
+  void set_group(std::string_view name, StreamGroupState state);
+  // Sets the state after a delivery.
+  void advance_group(std::string_view name, StreamGroupState state);
+  // A merge can insert entries behind a group's position, which it finds by their unread marks.
+  // This removes marks up to `last`, and returns at most `count` of their entries that still exist.
+  std::vector<StreamId> take_unread(std::string_view group, StreamId last, size_t count = SIZE_MAX);
+  size_t count_unread(std::string_view group, StreamId last) const;
   void remove_group(std::string_view name);
   // Calls visit(name, state) for each group until it returns false.
   template <class Visit>
   void visit_groups(Visit&& visit) const {
     for (std::string from(1, kGroup);;) {
-      std::optional<std::string> group;
-      StreamGroupState state;
-      walk(from, std::string(1, kEnd), Way::forward,
-           [&](std::string_view name, std::string_view value) {
-             group = group_in(name);
-             state = state_in(value);
-             return false;
-           });
-      if (!group || !visit(*group, state)) return;
-      from = group_name(*group, kBehind);
+      std::optional<std::string> found;
+      walk(from, std::string(1, kEnd), Way::forward, [&](std::string_view name, std::string_view) {
+        found = group_in(name);
+        return false;
+      });
+      if (!found) return;
+      // Parts of a group outlive an XGROUP DESTROY that was concurrent with their writes.
+      if (const auto state = group(*found); state && !visit(*found, *state)) return;
+      from = group_name(*found, kBehind);
     }
   }
 
@@ -162,12 +161,20 @@ class StreamRef : public coordinator::CollectionRef {
   static std::string id_bytes(StreamId id);
   static std::string entry_name(StreamId id) { return std::string(1, kEntry) + id_bytes(id); }
   static std::string group_name(std::string_view group, char part, std::string_view rest = {});
+  // A mark extends the name of the state, where releases before 0.8.0 skip it.
+  static std::string unread_name(std::string_view group, StreamId id) {
+    return group_name(group, kState, id_bytes(id));
+  }
   // These parse the names and values of elements.
   static StreamId id_in(std::string_view name);
   static std::string_view group_in(std::string_view name);
-  static StreamGroupState state_in(std::string_view value);
   static StreamConsumerState consumer_in(std::string_view value);
   static StreamDelivery delivery_in(std::string_view value);
+
+  // Decodes the element with this name, and joins its concurrent versions.
+  template <class Metadata>
+  std::optional<Metadata> joined(std::string_view name) const;
+  void mark_unread(StreamId id);
 
   // Returns the lower bound of the name. The place may be one past the last element of a leaf.
   storage::ElementPlace place_from(std::string_view name) const;

@@ -63,7 +63,8 @@ class SortedSetRef : public coordinator::CollectionRef {
     ranks_ = nullptr;
   }
   // Returns the new score. If the store is replicated, integer increments are counters, so that
-  // concurrent ones add up. REQUIRES: the sum is not NaN, and `before` is score(member).
+  // concurrent ones add up. So are other increments that may conflict. REQUIRES: the sum is not
+  // NaN, and `before` is score(member).
   double increment(std::string_view member, double amount, std::optional<double> before) {
     ranks_ = nullptr;
     const double start = before.value_or(0), sum = start + amount;
@@ -76,7 +77,8 @@ class SortedSetRef : public coordinator::CollectionRef {
         return static_cast<double>(*added);
       }
     }
-    set(member, sum);
+    char text[object::kDoubleBytesMax];
+    space_.put_sum(key_, {text, object::format_double(sum, text)}, 0, id_of(member));
     return sum;
   }
 

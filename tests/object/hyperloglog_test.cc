@@ -1,9 +1,9 @@
-#include "types/string/hyperloglog.h"
+#include "quorate/object/hyperloglog.h"
 
 #include <gtest/gtest.h>
 #include <vector>
 
-namespace quorate::redis::hyperloglog {
+namespace quorate::object::hyperloglog {
 namespace {
 
 // Of the elements "0", "1", … in steps.
@@ -95,4 +95,4 @@ TEST(HyperLogLog, AnEstimateThatIsUpToDateCounts) {
 }
 
 }  // namespace
-}  // namespace quorate::redis::hyperloglog
+}  // namespace quorate::object::hyperloglog

@@ -22,7 +22,7 @@
 #include <string>
 #include <string_view>
 
-namespace quorate::redis::hyperloglog {
+namespace quorate::object::hyperloglog {
 
 // A HyperLogLog without elements.
 inline constexpr std::string_view kEmpty{"HYLL\1\0\0\0\0\0\0\0\0\0\0\x80\x7f\xff", 18};
@@ -51,4 +51,4 @@ uint64_t estimate(const Registers& registers);
 // Describes the runs of a sparse value for PFDEBUG DECODE.
 std::string describe_runs(std::string_view value);
 
-}  // namespace quorate::redis::hyperloglog
+}  // namespace quorate::object::hyperloglog

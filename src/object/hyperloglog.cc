@@ -1,4 +1,4 @@
-#include "types/string/hyperloglog.h"
+#include "quorate/object/hyperloglog.h"
 
 #include <algorithm>
 #include <bit>
@@ -8,7 +8,7 @@
 #include <fmt/format.h>
 #include <limits>
 
-namespace quorate::redis::hyperloglog {
+namespace quorate::object::hyperloglog {
 namespace {
 
 constexpr size_t kHeaderBytes = 16;
@@ -329,4 +329,4 @@ std::string describe_runs(std::string_view value) {
   return text;
 }
 
-}  // namespace quorate::redis::hyperloglog
+}  // namespace quorate::object::hyperloglog

@@ -1,0 +1,22 @@
+// Each member announces the newest data format that it can read, so that no node writes a value
+// that another member would reject during a rolling upgrade. The announcement is a cluster setting,
+// because older releases forward unknown settings unchanged.
+//
+// The numbers are those of the journal (docs/internals/storage.md). Thread: pure functions.
+#pragma once
+
+#include <cstdint>
+
+#include "quorate/cluster/member_list.h"
+
+namespace quorate::cluster {
+
+// The format that added the metadata of writes that may conflict (docs/internals/merging.md).
+inline constexpr uint64_t kConflictMetadataFormat = 9;
+
+// Returns the setting with which a node of this release announces its format.
+Setting data_format_setting(const object::NodeId& node);
+// Returns the newest format that all members can read, or 0 if one has announced none.
+uint64_t common_data_format(const MemberList& members);
+
+}  // namespace quorate::cluster

@@ -1,0 +1,25 @@
+#include "quorate/cluster/data_format.h"
+
+#include <algorithm>
+#include <string>
+
+#include "quorate/cluster/node_id.h"
+
+namespace quorate::cluster {
+
+// The format is the setting's version, so the announcement of a newer release wins.
+Setting data_format_setting(const object::NodeId& node) {
+  return {"data-format " + object::node_id_text(node), kConflictMetadataFormat, node, ""};
+}
+
+uint64_t common_data_format(const MemberList& members) {
+  uint64_t format = kConflictMetadataFormat;
+  for (const auto& [id, member] : members.members()) {
+    if (!member.belongs()) continue;
+    const Setting* const announced = members.setting(data_format_setting(id).name);
+    format = std::min(format, announced == nullptr ? 0 : announced->version);
+  }
+  return format;
+}
+
+}  // namespace quorate::cluster

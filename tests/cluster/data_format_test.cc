@@ -1,0 +1,23 @@
+#include "quorate/cluster/data_format.h"
+
+#include <gtest/gtest.h>
+
+namespace quorate::cluster {
+namespace {
+
+TEST(DataFormat, IsCommonOnlyOnceEveryMemberHasAnnouncedIt) {
+  Member upgraded, older;
+  upgraded.id.fill(1);
+  older.id.fill(2);
+  MemberList members;
+  members.merge(upgraded);
+  members.merge(data_format_setting(upgraded.id));
+  EXPECT_EQ(common_data_format(members), kConflictMetadataFormat);
+  members.merge(older);
+  EXPECT_EQ(common_data_format(members), 0U);
+  members.merge(data_format_setting(older.id));
+  EXPECT_EQ(common_data_format(members), kConflictMetadataFormat);
+}
+
+}  // namespace
+}  // namespace quorate::cluster

@@ -191,8 +191,11 @@ class ThreeNodes(Case):
             subscriber.call(command, "news")
         publisher = self.connect(self.nodes[0])
         commands = [("PUBLISH", "news", i) for i in range(100)]
+        writes = int(self.nodes[0].info("stats")["total_writes_processed"])
         replies = publisher.pipeline([("SET", "before", 1), *commands, ("PUBLISH", "other", 1), ("GET", "before")])
         self.assertEqual(replies, [b"OK", *[2] * 100, 0, b"1"])
+        writes = int(self.nodes[0].info("stats")["total_writes_processed"]) - writes
+        self.assertLess(writes, len(commands), "pipelined messages share their round trips")
         for subscriber in subscribers[1:]:
             self.assertEqual([int(subscriber.read()[-1]) for _ in commands], list(range(100)))
         self.assertEqual(call(self.nodes[1], "SPUBLISH", "news", "x"), 1)

@@ -143,7 +143,8 @@ bool RequestRouter::counts_receivers(const CommandSpec& spec) const {
 }
 
 Dispatch RequestRouter::publish(const Request& request) {
-  if (replies_.pending_count() > publishes_) return Dispatch::stop;
+  // Only requests with one key begin while an earlier PUBLISH waits for its reply.
+  if (publishes_ == 0 ? replies_.has_pending() : flight_bytes_ != 0) return Dispatch::stop;
   ++publishes_;
   PendingReply& place = replies_.reserve();  // The client's own messages follow its reply.
   static const object::SlotSet kAllSlots = object::SlotSet::all();

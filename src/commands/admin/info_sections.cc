@@ -286,7 +286,8 @@ int64_t seconds_since(const NodeStats& stats, uint64_t moment_ms) {
 void write_master(const NodeStats& stats, const MasterLinkStats& master_link, InfoSection& out) {
   using Link = MasterLinkStats::Link;
   const bool known = master_link.link != Link::none;
-  const bool up = master_link.is_link_up(stats.view.followed()->linked);
+  // The status is the one by which this node accepts or refuses PSYNC.
+  const bool up = stats.shards.following.is_link_up(stats.view.followed()->linked);
   const bool syncs = master_link.link == Link::syncing || master_link.link == Link::loading;
   out.field("master_host", stats.view.followed()->host);
   out.field("master_port", stats.view.followed()->port);

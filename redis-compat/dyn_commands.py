@@ -139,6 +139,14 @@ DESCRIPTIONS = {
         [Choosing quorums](../using/conflicts.md#choosing-quorums).""",
         "`OK`, or without arguments a map with `R` and `W`.",
     ),
+    "dyn.regions": Description(
+        "Returns the state of the links to other regions, or gives up a region.",
+        """The numbers cover all members that respond. [Regions](../operating/regions.md#watch-the-links) explains the
+        states. After `FORGET`, no region keeps tombstones for the named one, and it can only return empty.""",
+        """a map of `region`, `stage` and `links`. Each link is a map of `region`, `state`, `error`, `lag-ms`,
+        `queued-bytes`, `slots-behind`, `clock-skew-ms`, `round-trip-ms`, `sent-bytes` and `received-bytes`. `FORGET`
+        returns `OK`.""",
+    ),
     "dyn.repair": Description(
         "Runs anti-entropy now: compares the replicas of all slots, or of one slot, and repairs differences.",
         "Each node compares the slots that it coordinates. The same comparison runs continuously in the background.",
@@ -178,6 +186,12 @@ DESCRIPTIONS = {
         `liveness`, `readiness`, `version`, `uptime-seconds`, `clients`, `commands-per-second`, `memory-bytes`,
         `maxmemory-bytes`, `disk-free-bytes` and `disk-total-bytes`. An unknown text is empty, and an unknown number is
         null.""",
+    ),
+    "dyn.wait": Description(
+        "Waits until other regions have the writes of this connection.",
+        """A [region](../using/regions.md) counts once the writes have reached its write quorum. The timeout is in
+        milliseconds, and 0 means none.""",
+        "an integer, the number of other regions that had confirmed the writes when the wait ended.",
     ),
     "dyn.why": Description(
         "Shows what each node stores for a key.",

@@ -80,6 +80,21 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.address }} is {{ $value | humanizeDuration }} behind {{ $labels.instance }}."}
+      - alert: QuorateRegionLinkDown
+        expr: quorate_region_link_up == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "{{ $labels.instance }} has no link to region {{ $labels.link }}. DYN.REGIONS says why."}
+      - alert: QuorateRegionLags
+        expr: quorate_region_lag_seconds > 10 and quorate_region_link_up == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "Region {{ $labels.link }} is {{ $value | humanizeDuration }} behind {{ $labels.instance }}."}
+      - alert: QuorateRegionClockSkew
+        expr: abs(quorate_region_clock_skew_seconds) > 1
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "The clocks of {{ $labels.instance }} and region {{ $labels.link }} differ by {{ $value | humanizeDuration }}."}
       - alert: QuorateTooManyClients
         expr: redis_connected_clients / redis_config_maxclients > 0.9 and quorate_members
         for: 5m

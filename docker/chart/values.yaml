@@ -46,6 +46,16 @@ service:
   type: ClusterIP
   annotations: {}
 
+# Links this cluster to other regions, such as {name: eu, links: {us: "rediss://link:secret@us.example:6379"}}. The URLs
+# reach the pods through a Secret that the chart creates. Give a new region its links when you install it.
+region:
+  name: ""
+  links: {}
+  # The Service NAME-link, to which the other regions connect.
+  service:
+    type: ClusterIP
+    annotations: {}
+
 # A continuous backup, by one more pod with a volume of its own. The volume outlives the release.
 backup:
   enabled: false

@@ -70,6 +70,21 @@ class Chart(unittest.TestCase):
         expected = ["--appendfsync", "always", "--lazyfree-lazy-expire", "yes", "--maxmemory", "2000000000"]
         self.assertEqual(arguments[-8:], [*expected, "--save", ""])
 
+    def test_links_to_regions_are_secret_and_reach_pods_that_are_not_ready(self):
+        links = {"us": f"redis://link:s3cret$$@127.0.0.1:{server_module.free_port()}"}
+        objects = helm.render({**PLAIN, "region": {"name": "eu", "links": links}})
+        self.assertNotIn("s3cret", str(objects))
+        self.assertIn("--region eu", " ".join(pod_of(objects, NODES)["containers"][0]["args"]))
+        self.assertTrue(objects["Service", "shop-quorate-link"]["spec"]["publishNotReadyAddresses"])
+        self.assertNotIn(("Service", "shop-quorate-link"), helm.render(PLAIN))
+        self.assertIn("region.name", helm.run("template", "shop", values={**PLAIN, "region": {"links": links}}).stderr)
+        with tempfile.NamedTemporaryFile() as file:
+            file.write(base64.b64decode(objects["Secret", "shop-quorate-directives"]["data"]["secret.conf"]))
+            file.flush()
+            options = [("region", "eu"), ("include", file.name)]
+            with server_module.Server(compat_case.binary(), options=options) as node, node.connect() as connection:
+                self.assertEqual(connection.call("CONFIG", "GET", "region-link")[1].decode(), "us " + links["us"])
+
     def test_secret_directives_reach_the_server_through_a_secret(self):
         secret = "s3cret \"é\" \\ '\nport 1"
         config = {"cluster-secret": "s3cret", "MasterAuth": secret, "masteruser": 7, "user": "bob on >s3cret +ping"}

@@ -101,6 +101,7 @@ std::shared_ptr<const ClusterView> ClusterView::make(const Source& source,
   view->promotion_ = promotion_of(source.members);
   view->left_out_ = LeftOut::of(source.members);
   view->load_ = LoadState::of(source.members);
+  view->regions_ = RegionState::of(source.members);
   view->make_rings(source, previous);
   for (Node& node : view->members_) node.tls_port = tls_port_of(source.members, node.id);
   const unsigned replicas = std::max(view->ring_->replicas(), 1U);

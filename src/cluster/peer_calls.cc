@@ -81,6 +81,18 @@ void PeerCalls::send_request(const NodeId& to, const NodeId& about, PeerService 
   arm_silence_timer();
 }
 
+void PeerCalls::call_locally(PeerService service, std::string_view body, uint64_t timeout_us,
+                             Done done) {
+  const Service& handler = services_[std::to_underlying(service)];
+  if (!handler) return done(std::unexpected(CallFailure::unknown_service));
+  const uint64_t id = next_id_++, deadline_us = loop_.clock().monotonic_us() + timeout_us;
+  ++peers_[kOtherRegion].open;
+  open_.emplace(id,
+                OpenCall{kOtherRegion, kOtherRegion, deadline_us, true, false, std::move(done)});
+  arm_deadline_timer(deadline_us);
+  handler(kOtherRegion, body, Reply(*this, kOtherRegion, id));
+}
+
 // Calls that still wait for a connection fail with no_response, too, because they may yet be sent.
 void PeerCalls::give_up_on(const NodeId& node) {
   std::vector<uint64_t> abandoned;
@@ -196,7 +208,7 @@ void PeerCalls::check_silence() {
   const uint64_t now = loop_.clock().monotonic_us();
   std::vector<NodeId> silent;
   for (auto& [node, state] : peers_) {
-    if (state.open == 0) continue;
+    if (state.open == 0 || node == kOtherRegion) continue;
     const uint64_t bytes = links_.large_frame_bytes(node);
     if (bytes > state.large_frame_bytes) {
       state.received_us = now;
@@ -378,6 +390,7 @@ void PeerCalls::serve_request(const NodeId& from, uint64_t id, std::string_view 
 }
 
 void PeerCalls::respond(const NodeId& to, uint64_t id, std::string_view body) {
+  if (to == kOtherRegion) return finish(id, body);
   send(to, response_message, id, {}, body);
 }
 

@@ -17,6 +17,7 @@ void register_latency_commands(CommandTable& table);
 void register_log_commands(CommandTable& table);
 void register_memory_commands(CommandTable& table);
 void register_pubsub_commands(CommandTable& table);
+void register_region_commands(CommandTable& table);
 void register_sentinel_commands(CommandTable& table);
 void register_replication_commands(CommandTable& table);
 void register_server_commands(CommandTable& table);
@@ -51,6 +52,7 @@ void register_all_commands(CommandTable& table) {
   register_log_commands(table);
   register_memory_commands(table);
   register_pubsub_commands(table);
+  register_region_commands(table);
   register_sentinel_commands(table);
   register_replication_commands(table);
   register_server_commands(table);

@@ -203,7 +203,10 @@ void ShardCluster::set_view(std::shared_ptr<const ClusterView> view) {
   } else {
     store.subscribe(storage::StoreEvent::local_change, replicator_);
   }
-  store.set_keeps_tombstones(!alone_);
+  linked_ = view_->regions().is_linked();
+  store.set_keeps_tombstones(!alone_ || linked_);
+  coordinator_.set_alone(alone_);
+  replicator_.set_regions(linked_ ? regions_ : nullptr);
   store.removals().restrict_to(
       alone_ ? std::function<bool(uint16_t, Removal)>()
              : [this](uint16_t slot, Removal why) { return may_remove(slot, why); });
@@ -216,8 +219,14 @@ void ShardCluster::set_view(std::shared_ptr<const ClusterView> view) {
   handoff_.offer_hints(*view_, before.get());
   transfer_.set_view(view_);
   removals_.set_view(view_);
+  if (regions_ != nullptr) regions_->view_changed();
   admission_.admit_send_window_waiters();
   report_liveness();
+}
+
+void ShardCluster::set_regions(LinkedRegions& regions) {
+  regions_ = &regions;
+  removals_.set_regions(regions_);
 }
 
 // A node that was down may not know a key's new expiry: it must not remove the key for all.
@@ -236,7 +245,8 @@ bool ShardCluster::may_remove(uint16_t slot, Removal why) {
 }
 
 bool ShardCluster::may_conflict(std::span<const object::Key> keys, QuorumChoice quorums) const {
-  if (view_->data_format() < cluster::kConflictMetadataFormat) return false;
+  if (linked_) return true;
+  if (alone_ || view_->data_format() < cluster::kConflictMetadataFormat) return false;
   const cluster::Quorum quorum = quorums.in(view_->quorum());
   if (2 * quorum.write <= quorum.replicas) return true;
   const cluster::ConflictPolicies& policies = view_->conflict_policies();

@@ -32,7 +32,8 @@ void PageFetcher::flush() {
       }
     }
     while (!peer.waiting.empty() &&
-           peer.in_flight < (peer.serves_batches ? kBatchesInFlight : kSinglesInFlight)) {
+           peer.in_flight < (peer.serves_batches ? kBatchesInFlight * parts_.window_factor()
+                                                 : kSinglesInFlight)) {
       for (Fetch& fetch : peer.waiting) fetch.rank = rank_(fetch.request.slot);
       // Requests are taken from the back, so the lowest rank is sent first.
       std::ranges::stable_sort(peer.waiting, std::greater(), &Fetch::rank);
@@ -53,7 +54,7 @@ void PageFetcher::send_batch(const object::NodeId& id, Peer& peer) {
     requests.push_back(encode_fetch(fetches.back().request, parts_.actors));
     bytes += requests.back().size();
   }
-  parts_.bulk.call(
+  parts_.sources().call(
       id, cluster::PeerService::pull_slot_batch, encode_batch(requests),
       cluster::CallTimeout::while_healthy(kPageTimeoutUs),
       [this, &peer, fetches = std::move(fetches)](PeerCalls::Response response) mutable {
@@ -84,12 +85,13 @@ void PageFetcher::send_single(const object::NodeId& id, Peer& peer) {
   Fetch fetch = std::move(peer.waiting.back());
   peer.waiting.pop_back();
   fetch.request.wanted = Wanted::states;
-  parts_.bulk.call(id, cluster::PeerService::pull_slot, encode_fetch(fetch.request, parts_.actors),
-                   cluster::CallTimeout::while_healthy(kPageTimeoutUs),
-                   [&peer, done = std::move(fetch.done)](PeerCalls::Response response) mutable {
-                     --peer.in_flight;
-                     done(response);
-                   });
+  parts_.sources().call(
+      id, cluster::PeerService::pull_slot, encode_fetch(fetch.request, parts_.actors),
+      cluster::CallTimeout::while_healthy(kPageTimeoutUs),
+      [&peer, done = std::move(fetch.done)](PeerCalls::Response response) mutable {
+        --peer.in_flight;
+        done(response);
+      });
 }
 
 }  // namespace quorate::repair

@@ -63,7 +63,7 @@ void RangePuller::begin_transfer(const KeyId& id) {
 }
 
 void RangePuller::take_steps() {
-  while (steps_ < kStepsAtOnce && !ready_.empty()) {
+  while (steps_ < kStepsAtOnce * parts_.window_factor() && !ready_.empty()) {
     const KeyId id = std::move(ready_.front());
     ready_.pop_front();
     ++steps_;
@@ -91,7 +91,7 @@ void RangePuller::end_transfer(const KeyId& id, const runtime::Status& status) {
 }
 
 void RangePuller::will_apply(const object::Change& change) {
-  if (object::is_flush(change.kind) || change.kind == object::ChangeKind::range) return;
+  if (object::is_flush(change.kind)) return;
   const auto at = pulls_.find({change.db, std::string(change.key)});
   if (at != pulls_.end()) at->second.transfer->will_apply(change);
 }

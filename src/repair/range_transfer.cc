@@ -30,7 +30,13 @@ RangeTransfer::RangeTransfer(const RepairParts& parts, KeyName name, const objec
       request_{std::move(name)},
       key_(object::Key::of(request_.key.name, request_.key.db, parts.store.shape().hash_seed)) {}
 
+// Ranges may also come from a transfer between regions. While this transfer's own ranges are being
+// applied, only their number tells the two apart.
 void RangeTransfer::will_apply(const object::Change& change) {
+  if (change.kind == object::ChangeKind::range && own_ranges_) {
+    disturbed_ = (*own_ranges_)-- <= 0 || disturbed_;
+    return;
+  }
   disturbed_ = disturbed_ || (source_ && brings_dots_of(source_->seen, change, parts_.store));
 }
 
@@ -97,7 +103,7 @@ void RangeTransfer::send_next() {
 }
 
 void RangeTransfer::send() {
-  parts_.bulk.call(
+  parts_.sources().call(
       from_, cluster::PeerService::ranges, encode_range_request(request_),
       cluster::CallTimeout::while_healthy(kRangeTimeoutUs),
       [self = shared_from_this()](auto peer_response) { self->received(peer_response); });
@@ -159,7 +165,9 @@ void RangeTransfer::merge_ranges() {
   const size_t outcomes = response_.outcomes.size();
   if (outcomes == 0 || outcomes > request_.ranges.size()) return end_step(unreadable_ranges());
   if (response_.changes.empty()) return with_key(&RangeTransfer::note_outcomes);
+  own_ranges_ = std::ranges::count(response_.outcomes, RangeResponse::Outcome::sent);
   parts_.access.apply(from_, response_.changes, [self = shared_from_this()](auto applied) {
+    self->own_ranges_.reset();
     if (applied == ReplicaAccess::Applied::yes)
       return self->with_key(&RangeTransfer::note_outcomes);
     self->end_step(runtime::fail("the other replica's ranges cannot be applied"));

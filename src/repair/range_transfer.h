@@ -77,6 +77,7 @@ class RangeTransfer : public std::enable_shared_from_this<RangeTransfer> {
   std::optional<Source> source_;
   std::deque<object::ElementRange> to_compare_;
   bool disturbed_ = false;
+  std::optional<int64_t> own_ranges_;  // those of response_ that have yet to be applied
   Stepped done_;
 };
 

@@ -131,6 +131,12 @@ void read_selection(ByteReader& in, FetchRequest& request) {
 
 }  // namespace
 
+uint64_t dots_in(const CausalContext& clock) {
+  uint64_t dots = 0;
+  for (const auto& run : clock.runs()) dots += run.last - run.first + 1;
+  return dots;
+}
+
 // ---- compare
 
 std::string encode_compare(const std::vector<SlotClock>& slots, const object::ActorTable& table,
@@ -187,6 +193,14 @@ std::optional<std::vector<Compared>> decode_compared(std::string_view body, size
     if (compared.back() > Compared::nothing) return std::nullopt;
   }
   return compared;
+}
+
+std::optional<CoverageResponse> decode_coverage(std::string_view body, size_t slots) {
+  auto compared = decode_compared(body.substr(0, slots), slots);
+  if (!compared) return std::nullopt;
+  auto ahead = decode_compare(body.substr(slots));
+  if (!ahead) return std::nullopt;
+  return CoverageResponse{*std::move(compared), *std::move(ahead)};
 }
 
 // ---- fetch

@@ -84,6 +84,12 @@ void SlotPuller::pull(uint16_t slot, std::vector<NodeId> from, Done done) {
       });
 }
 
+void SlotPuller::pull_missing(uint16_t slot, const NodeId& from, Done done) {
+  ++open_;
+  queue_fetch(std::make_shared<Pull>(slot, from, std::move(done)));
+  start_fetches();
+}
+
 void SlotPuller::pull_all(uint16_t slot, const NodeId& from, Done done) {
   ++open_;
   to_fetch_.push_back(std::make_shared<Pull>(slot, from, std::move(done)));
@@ -191,7 +197,8 @@ void SlotPuller::start_fetches() {
   if (std::exchange(starting_, true)) return;  // This is re-entered when a fetch fails immediately.
   while (!to_fetch_.empty() &&
          fetching_.size() <
-             (hurried_[to_fetch_.front()->slot] ? kHurriedFetchesMax : kFetchesMax)) {
+             parts_.window_factor() *
+                 (hurried_[to_fetch_.front()->slot] ? kHurriedFetchesMax : kFetchesMax)) {
     const PullRef pull = std::move(to_fetch_.front());
     to_fetch_.pop_front();
     const auto [at, is_free] = fetching_.try_emplace(pull->slot);
@@ -400,6 +407,7 @@ void SlotPuller::remove_stale_keys(const PullRef& pull) {
   for (const auto& [id, peer] : peers_) {
     if (id != pull->from && peer.reachable) witnesses.push_back(id);
   }
+  if (witnesses_) witnesses = witnesses_(pull->from);
   const auto stale =
       std::make_shared<StaleKeys>(parts_, *fetcher_, pull->slot, pull->from, pull->transfer->keys);
   stale->remove(std::move(witnesses), [this, pull](const runtime::Result<size_t>& removed) {

@@ -110,14 +110,22 @@ class SlotSource::Batch : public std::enable_shared_from_this<Batch> {
   }
 
  private:
+  // This node does not wait for other regions before it drops a slot. Their walks must then start
+  // again, or they would take the missing keys as removed.
+  uint64_t walk() const {
+    const bool for_region = from_ == cluster::PeerCalls::kOtherRegion;
+    return source_.walk_ + (for_region ? 2 * source_.parts_.store.flusher().dropped_slots() : 0);
+  }
+
   void start_page(size_t index) {
     ++running_;
-    const SourcePage::Parts parts{source_.parts_,    source_.recent_,
-                                  source_.settings_, source_.statistics_,
-                                  source_.walk_,     source_.ranges_.ranges_for(from_)};
+    const SourcePage::Parts parts{
+        source_.parts_,      source_.recent_, source_.settings_,
+        source_.statistics_, walk(),          source_.ranges_.ranges_for(from_)};
     std::make_shared<SourcePage>(
         parts, std::move(requests_[index]),
-        [self = shared_from_this(), index](std::string page, size_t weight) {
+        [self = shared_from_this(), index, walk = walk()](std::string page, size_t weight) {
+          if (walk != self->walk()) page = encode_page({}, self->source_.parts_.actors);
           self->add(index, std::move(page), weight);
         })
         ->start();

@@ -16,7 +16,8 @@ import cpp_source
 DIRECTLY_BELOW = {
     "server": ("http",),
     "http": ("commands",),
-    "commands": ("types",),
+    "commands": ("types", "regions"),
+    "regions": ("psync",),
     "types": ("psync",),
     "psync": ("dispatch",),
     "dispatch": ("rdb",),

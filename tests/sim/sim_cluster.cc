@@ -10,16 +10,23 @@
 namespace quorate::sim {
 namespace {
 
-constexpr NodeId kFirstNode = 1;
 constexpr NodeId kOracle = 1000;  // who tells the nodes of each other
 constexpr uint64_t kFollowUs = 50'000;
+
+SimCluster::Site only_site(uint64_t seed, SimLink::Options links) {
+  const auto world = std::make_shared<SimWorld>(seed);
+  return {world, std::make_shared<SimNetwork>(*world, links)};
+}
 
 }  // namespace
 
 SimCluster::SimCluster(uint64_t seed, unsigned nodes, cluster::Quorum quorum,
                        SimLink::Options links, unsigned spare)
-    : world_(seed),
-      network_(world_, links),
+    : SimCluster(only_site(seed, links), seed, nodes, quorum, spare) {}
+
+SimCluster::SimCluster(Site site, uint64_t seed, unsigned nodes, cluster::Quorum quorum,
+                       unsigned spare)
+    : site_(std::move(site)),
       quorum_(quorum),
       parted_(nodes + spare, std::vector<bool>(nodes + spare)),
       own_(nodes + spare),
@@ -27,7 +34,7 @@ SimCluster::SimCluster(uint64_t seed, unsigned nodes, cluster::Quorum quorum,
       wires_(nodes + spare),
       founders_(nodes) {
   for (unsigned i = 0; i < nodes + spare; ++i) {
-    nodes_.push_back(std::make_unique<SimNode>(world_, seed * 100 + i, kFirstNode + i));
+    nodes_.push_back(std::make_unique<SimNode>(world_, seed * 100 + i, site_.first_node + i));
     nodes_.back()->plug_into(network_);
     nodes_.back()->on_liveness([this, i](cluster::Liveness own) { announce(i, own); });
   }
@@ -185,6 +192,11 @@ void SimCluster::publish(unsigned i) {
   };
   views_[i] = cluster::ClusterView::make({members_, ids_[i], liveness}, views_[i].get());
   nodes_[i]->set_view(views_[i]);
+  nodes_[i]->set_members(members_, [this, i](const cluster::MemberList& changed) {
+    for (const auto& [name, setting] : changed.settings()) members_.merge(setting);
+    publish(i);
+    notice_liveness_after(kFollowUs);
+  });
 }
 
 void SimCluster::notice_liveness_after(uint64_t delay_us) {

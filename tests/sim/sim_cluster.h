@@ -29,6 +29,13 @@ class SimCluster {
 
   SimCluster(uint64_t seed, unsigned nodes, cluster::Quorum quorum = {},
              SimLink::Options links = {}, unsigned spare = 0);
+  // One of several clusters in a world. Its nodes are numbered from `first_node` on.
+  struct Site {
+    std::shared_ptr<SimWorld> world;
+    std::shared_ptr<SimNetwork> network;
+    NodeId first_node = 1;
+  };
+  SimCluster(Site site, uint64_t seed, unsigned nodes, cluster::Quorum quorum, unsigned spare);
   ~SimCluster();
   SimCluster(const SimCluster&) = delete;
   SimCluster& operator=(const SimCluster&) = delete;
@@ -65,6 +72,9 @@ class SimCluster {
   // Between the node and the others, from now on.
   void set_delay(unsigned i, Delay delay) { network_.set_delay(nodes_[i]->number(), delay); }
 
+  // All nodes share it. It stands for their files of members.
+  cluster::MemberList& members() { return members_; }
+
   // The reply that a client of the node gets on a connection of its own.
   std::string run(unsigned i, const redis::Words& words);
   std::shared_ptr<redis::Wire> connect(unsigned i) { return nodes_[i]->connect(0); }
@@ -82,8 +92,9 @@ class SimCluster {
   void publish(unsigned i);  // the node's view, as things are
   void publish_later();
 
-  SimWorld world_;
-  SimNetwork network_;
+  const Site site_;
+  SimWorld& world_ = *site_.world;
+  SimNetwork& network_ = *site_.network;
   SimNode::Options options_;
   cluster::Quorum quorum_;
   std::vector<cluster::ConflictRule> rules_;

@@ -73,7 +73,12 @@ void SimNetwork::listen_to_peers(SimLoop& loop, uint16_t port, AcceptPeer on_acc
   listeners_[loop.node()] = {&loop, port, {}, std::move(on_accept)};
 }
 
+void SimNetwork::listen_to_regions(SimLoop& loop, AcceptStream on_accept) {
+  region_listeners_[loop.node()] = {&loop, kRegionPort, std::move(on_accept), {}};
+}
+
 void SimNetwork::stop_listening(NodeId node) {
+  region_listeners_.erase(node);
   listeners_.erase(node);
   std::erase_if(strangers_, [&](const auto& of) { return of.second.to == node; });
 }
@@ -99,11 +104,14 @@ std::unique_ptr<runtime::Connector> SimNetwork::connector(SimLoop& loop) {
 }
 
 std::unique_ptr<runtime::Stream> SimNetwork::join(SimLoop& from, NodeId to, uint16_t port) {
-  const auto at = listeners_.find(to);
-  if (at == listeners_.end() || at->second.port != port) return nullptr;
+  const bool to_region = port == kRegionPort && region_listeners_.contains(to);
+  auto& listeners = to_region ? region_listeners_ : listeners_;
+  const auto at = listeners.find(to);
+  if (at == listeners.end() || at->second.port != port) return nullptr;
   SimLoop& other = *at->second.loop;
   Link& made = links_.emplace_back(
-      Link{from.node(), to, std::make_unique<SimLink>(world_, from, other, options_)});
+      Link{from.node(), to,
+           std::make_unique<SimLink>(world_, from, other, to_region ? region_options_ : options_)});
   if (blocked(made.first, made.second)) made.link->partition(Side::first);
   if (blocked(made.second, made.first)) made.link->partition(Side::second);
   for (const NodeId node : {made.first, made.second}) {
@@ -118,9 +126,9 @@ std::unique_ptr<runtime::Stream> SimNetwork::join(SimLoop& from, NodeId to, uint
     return made.link->take(Side::first);
   }
   auto stream = std::make_shared<std::unique_ptr<runtime::Stream>>(made.link->take(Side::second));
-  other.post([this, to, stream] {
-    const auto listener = listeners_.find(to);
-    if (listener != listeners_.end()) listener->second.on_accept(std::move(*stream));
+  other.post([&listeners, to, stream] {
+    const auto listener = listeners.find(to);
+    if (listener != listeners.end()) listener->second.on_accept(std::move(*stream));
   });
   return made.link->take(Side::first);
 }

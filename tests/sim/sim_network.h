@@ -39,6 +39,10 @@ class SimNetwork {
   using AcceptPeer =
       std::function<void(cluster::PeerLane lane, std::unique_ptr<runtime::Stream> stream)>;
   void listen_to_peers(SimLoop& loop, uint16_t port, AcceptPeer on_accept);
+  // A second port, to which other regions connect. Its connections have options of their own.
+  static constexpr uint16_t kRegionPort = 6379;
+  void listen_to_regions(SimLoop& loop, AcceptStream on_accept);
+  void set_region_options(SimLink::Options options) { region_options_ = options; }
   void stop_listening(NodeId node);
   // Of the loop's node. Must not outlive either.
   std::unique_ptr<runtime::Connector> connector(SimLoop& loop);
@@ -79,7 +83,8 @@ class SimNetwork {
 
   SimWorld& world_;
   const SimLink::Options options_;
-  std::map<NodeId, Listener> listeners_;
+  SimLink::Options region_options_;
+  std::map<NodeId, Listener> listeners_, region_listeners_;
   std::set<std::pair<NodeId, NodeId>> blocked_;
   std::map<NodeId, Delay> delays_;
   std::vector<Link> links_;

@@ -203,6 +203,7 @@ runtime::Status SimNode::open_shards(const Options& options) {
     shard.coordinator->set_syncs_always(options.policy == storage::SyncPolicy::always);
     redis::EngineSettings settings;
     settings.databases = kDatabases;
+    settings.region = options.region;
     shard.assembly = std::make_unique<server::ShardAssembly>(
         redis::ShardEngine::Parts{*shard.loop, *shard.random, *shard.coordinator, commands_,
                                   *control_},
@@ -243,7 +244,12 @@ void SimNode::join_network(Shard& shard, unsigned index, const Options& options)
                                        identity_.actors, *this},
       settings);
   shard.cluster->replica_reads().set_enabled(options.read_leases);
-  shard.assembly->serve_peers(*shard.cluster);
+  shard.assembly->serve_peers(*shard.cluster, [&plain = *shard.connector](const auto&) {
+    return redis::borrowed_connector(plain);
+  });
+  network_->listen_to_regions(*shard.loop, [this, engine = shard.engine](auto stream) {
+    engine->sessions().open(std::move(stream), ++clients_);
+  });
   const auto accept = [cluster = shard.cluster.get()](cluster::PeerLane lane, auto stream) {
     cluster->accept(lane, std::move(stream));
   };
@@ -262,6 +268,14 @@ void SimNode::intern(std::vector<object::Actor> actors, Done done) {
     if (!saved) return done(std::unexpected(saved.error()));
   }
   done(std::move(handles));
+}
+
+void SimNode::set_members(const cluster::MemberList& members,
+                          std::function<void(const cluster::MemberList&)> changed) {
+  auto& admin = control_->cluster_admin;
+  admin.settings = members;
+  if (admin.settings_changed) return;
+  admin.settings_changed = [&admin, changed = std::move(changed)] { changed(admin.settings); };
 }
 
 void SimNode::set_view(const std::shared_ptr<const cluster::ClusterView>& view) {
@@ -361,6 +375,16 @@ void SimNode::send(redis::Wire& wire, std::string_view bytes) {
   wire.to_server.append(bytes);
   if (wire.stream != nullptr) {
     wire.stream->in_turn([](redis::MemoryStream& stream) { stream.deliver(); });
+  }
+}
+
+void SimNode::apply(const cluster::RegionSettings& region) {
+  for (Shard& shard : shards_) {
+    shard.loop->post([&assembly = *shard.assembly, region] {
+      redis::EngineSettings settings = assembly.engine().settings();
+      settings.region = region;
+      assembly.apply(settings);
+    });
   }
 }
 

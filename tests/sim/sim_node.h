@@ -51,6 +51,7 @@ class SimNode : private coordinator::ActorDirectory {
     bool tls = false;  // between nodes
     repair::SlotSource::Settings source;
     repair::RangeSource::Settings ranges;
+    cluster::RegionSettings region;
 
     // In every fifth history: each value, after a millisecond or a few.
     void compress_in_some(uint64_t seed) {
@@ -79,6 +80,9 @@ class SimNode : private coordinator::ActorDirectory {
   void plug_into(SimNetwork& network) { network_ = &network; }
   // Is told what the node says of itself.
   void on_liveness(std::function<void(cluster::Liveness)> told) { on_liveness_ = std::move(told); }
+  // The node changes cluster settings in its copy of the member list, and then calls `changed`.
+  void set_members(const cluster::MemberList& members,
+                   std::function<void(const cluster::MemberList&)> changed);
   void set_view(const std::shared_ptr<const cluster::ClusterView>& view);
 
   // Begins a life. A failure leaves it down. No virtual time passes.
@@ -104,6 +108,7 @@ class SimNode : private coordinator::ActorDirectory {
   static void send(redis::Wire& wire, std::string_view bytes);
   // Changes every shard's settings while it runs.
   void apply(const storage::StoreSettings& settings);
+  void apply(const cluster::RegionSettings& region);
 
   NodeId number() const { return number_; }
   SimFileSystem& disk() { return disk_; }

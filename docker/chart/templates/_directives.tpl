@@ -8,7 +8,7 @@ Takes a directive and its value, and is not empty if they must not be a pod's ar
 such as $(REDIS_PASSWORD), reveals nothing, and Kubernetes expands it only in arguments.
 */}}
 {{- define "quorate.isSecret" -}}
-{{- $sensitive := list "cluster-secret" "masterauth" "masteruser" "requirepass" "tls-client-key-file-pass" "tls-key-file-pass" "user" }}
+{{- $sensitive := list "cluster-secret" "masterauth" "masteruser" "region-link" "requirepass" "tls-client-key-file-pass" "tls-key-file-pass" "user" }}
 {{- if and (has (lower (first .)) $sensitive) (not (regexMatch "^\\$\\([A-Z_]+\\)$" (toString (last .)))) }}yes{{ end }}
 {{- end -}}
 
@@ -17,6 +17,9 @@ The secret directives as a configuration file, or nothing. The values are in hex
 reads $$ as $ in arguments, so the same is done here, and all directives are written alike.
 */}}
 {{- define "quorate.secretDirectives" -}}
+{{- range $region, $url := (.Values.region).links }}
+{{- printf "region-link %s \"%s\"\n" $region (regexReplaceAll ".." (printf "%x" $url) "\\x${0}") }}
+{{- end }}
 {{- range $directive, $value := .Values.config }}
 {{- if include "quorate.isSecret" (list $directive $value) }}
 {{- $hex := include "quorate.directiveValue" $value | replace "$$" "$" | printf "%x" }}

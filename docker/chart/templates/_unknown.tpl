@@ -4,11 +4,13 @@ keys are repeated here. Maps that are not listed, such as `config` and `resource
 */}}
 {{- define "quorate.unknownValues" -}}
 {{- $known := dict
-  "" "affinity backup clusterDomain config global hookResources image leaveSeconds nodeSelector password podAnnotations priorityClassName replicas resources service serviceMonitor storage tls tolerations"
+  "" "affinity backup clusterDomain config global hookResources image leaveSeconds nodeSelector password podAnnotations priorityClassName region replicas resources service serviceMonitor storage tls tolerations"
   "backup." "baseEvery enabled keep resources storage"
   "backup.storage." "className size"
   "image." "pullPolicy pullSecrets repository tag"
   "password." "key none secret"
+  "region." "links name service"
+  "region.service." "annotations type"
   "service." "annotations type"
   "serviceMonitor." "enabled interval labels"
   "storage." "className size"

@@ -1,6 +1,9 @@
 {{- if not (or .Values.password.secret .Values.password.none) }}
 {{- fail "Name a Secret with the password in password.secret, or set password.none=true" }}
 {{- end }}
+{{- if and (.Values.region).links (not (.Values.region).name) }}
+{{- fail "region.links needs the name of this region in region.name" }}
+{{- end }}
 {{- $name := include "quorate.name" . }}
 {{- $secrets := include "quorate.secretDirectives" . }}
 {{- $annotations := deepCopy (.Values.podAnnotations | default dict) }}
@@ -55,7 +58,8 @@ spec:
             - --cluster-name
             - {{ $name }}.{{ .Release.Namespace }}
             - --cluster-seeds
-            {{- range until 3 }}
+            {{- /* An empty node with links waits until it has met another seed, if it has any. */}}
+            {{- range until (ternary 1 3 (and (eq (int .Values.replicas) 1) (not (empty .Values.region.links)))) }}
             - {{ $name }}-{{ . }}.{{ include "quorate.domain" $ }}:6379
             {{- end }}
             - --cluster-announce-ip
@@ -71,6 +75,10 @@ spec:
             {{- include "quorate.tlsFiles" . | nindent 12 }}
             - --tls-auth-clients
             - {{ ternary "yes" "no" .Values.tls.authClients | quote }}
+            {{- end }}
+            {{- with (.Values.region).name }}
+            - --region
+            - {{ quote . }}
             {{- end }}
             {{- if $secrets }}
             - --include

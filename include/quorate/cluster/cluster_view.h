@@ -29,6 +29,7 @@
 #include "quorate/cluster/left_out.h"
 #include "quorate/cluster/load_state.h"
 #include "quorate/cluster/member_list.h"
+#include "quorate/cluster/region_state.h"
 #include "quorate/cluster/ring.h"
 #include "quorate/cluster/shared_texts.h"
 #include "quorate/object/key.h"
@@ -140,6 +141,7 @@ class ClusterView {
   const std::shared_ptr<const SharedTexts>& users() const { return users_; }
 
   const DatabaseMap& databases() const { return databases_; }
+  const RegionState& regions() const { return regions_; }
   // The Redis master that the cluster replicates, if any.
   const std::optional<ReplicatedMaster>& followed() const { return followed_; }
   Promotion promotion() const { return promotion_; }
@@ -224,6 +226,7 @@ class ClusterView {
   std::shared_ptr<const ConflictPolicies> conflict_policies_;
   std::shared_ptr<const SharedTexts> libraries_, users_;
   DatabaseMap databases_;
+  RegionState regions_;
   std::optional<ReplicatedMaster> followed_;
   Promotion promotion_ = Promotion::none;
   LeftOut left_out_;

@@ -6,9 +6,9 @@
 //
 // A dot must never be issued twice. So a node takes a new epoch if its last incarnation did not
 // shut down cleanly, or if its row store is not the expected one (lost, foreign or restored). A
-// member of a cluster takes a random epoch at every start, because its directory may be an older
-// copy that does not know which of its dots the other members have. The actor table resolves the
-// actor handles in stored dots; a handle never changes.
+// member of a cluster or a region takes a random epoch at every start, because its directory may be
+// an older copy that does not know which of its dots the other members have. The actor table
+// resolves the actor handles in stored dots; a handle never changes.
 //
 // Errors: a damaged or foreign file is rejected with a reason. Thread: the control thread. See
 // docs/internals/merging.md.

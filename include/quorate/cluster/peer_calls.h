@@ -77,8 +77,22 @@ struct CallTimeout {
   bool ends_with_health = false;
 };
 
-class PeerCalls final : private PeerLinksOwner {
+// The sending side of PeerCalls, for code that also sends requests to the nodes of other regions.
+class PeerCaller {
  public:
+  using Response = std::expected<std::string_view, CallFailure>;
+  using Done = std::move_only_function<void(Response)>;
+
+  virtual ~PeerCaller() = default;
+  // `done` may be called before this returns, with not_sent.
+  virtual void call(const object::NodeId& to, PeerService service, std::string_view body,
+                    CallTimeout timeout, Done done) = 0;
+};
+
+class PeerCalls final : public PeerCaller, private PeerLinksOwner {
+ public:
+  // The sender that a service sees for a request of call_locally().
+  static constexpr object::NodeId kOtherRegion{};
   // A node with open requests that sends nothing for this long is reported as silent.
   static constexpr uint64_t kSilenceUs = 400'000;
   // Deadlines are no longer extended once no part of a large message has arrived for this long.
@@ -103,7 +117,7 @@ class PeerCalls final : private PeerLinksOwner {
     // Defers a large response: calls `run`, which responds, when that will delay little other
     // traffic (see PeerLinks).
     void when_free(std::move_only_function<void()> run) const {
-      calls_->links_.when_free(to_, std::move(run));
+      to_ == kOtherRegion ? run() : calls_->links_.when_free(to_, std::move(run));
     }
 
    private:
@@ -117,8 +131,6 @@ class PeerCalls final : private PeerLinksOwner {
   // The handler of a service. `body` is valid until the handler returns.
   using Service =
       std::function<void(const object::NodeId& from, std::string_view body, Reply reply)>;
-  using Response = std::expected<std::string_view, CallFailure>;
-  using Done = std::move_only_function<void(Response)>;
 
   // REQUIRES: the parts outlive it.
   PeerCalls(Parts parts, PeerLinksSettings settings);
@@ -129,9 +141,10 @@ class PeerCalls final : private PeerLinksOwner {
   // Registers a handler. Call it before the first request can arrive. REQUIRES: the service has no
   // handler yet.
   void serve(PeerService service, Service handler);
-  // `done` may be called before this returns, with not_sent.
   void call(const object::NodeId& to, PeerService service, std::string_view body,
-            CallTimeout timeout, Done done);
+            CallTimeout timeout, Done done) override;
+  // Calls a service of this node on behalf of another region. `done` may be called at once.
+  void call_locally(PeerService service, std::string_view body, uint64_t timeout_us, Done done);
   // Fails the calls to or through the node that were made with CallTimeout::while_healthy(), with
   // no_response. Call it when the node stops being healthy.
   void give_up_on(const object::NodeId& node);

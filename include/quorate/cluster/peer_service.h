@@ -94,6 +94,9 @@ enum class PeerService : uint8_t {
   replication_stream = 53,
   // A node sends the directives that CONFIG SET has changed. serve_shared_directives() handles it.
   shared_directives = 54,
+  // A node forwards the request of another region, or sends one of its own about the links (bulk
+  // lane). RegionRouter handles it. Releases up to 0.8.0 do not serve it.
+  region = 55,
 
   // PeerCalls itself sends and handles the remaining ones, to route around a broken link.
 

@@ -96,8 +96,9 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   // Returns null before the first call of set_view().
   const std::shared_ptr<const cluster::ClusterView>& view() const { return view_; }
   bool alone() const { return alone_; }
-  // Whether a write to these keys can be acknowledged without a majority of their replicas. This is
-  // false while a member could not read the metadata of such a write.
+  // Whether a write to these keys can be acknowledged without a majority of their replicas, as
+  // every write of a linked region is. This is false while a member could not read the metadata of
+  // such a write.
   bool may_conflict(std::span<const object::Key> keys, QuorumChoice quorums) const;
   // Whether the shard has fetched what the other members had when this node started or joined.
   bool caught_up() const { return caught_up_; }
@@ -122,6 +123,8 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   // Sets a hook that runs before a slot can get another coordinator. The hook returns the slots
   // that this node must not promise yet.
   void before_promises(SlotPromises::Withheld hook) { before_promises_ = std::move(hook); }
+  // REQUIRES: this is called before the first view, and `regions` outlives the loop's last turn.
+  void set_regions(LinkedRegions& regions);
   // Whether this node stores keys as a stand-in for other nodes (hinted_handoff.h).
   bool keeps_hints() const;
   // Sends the turn's peer requests. Call it after ShardCoordinator::end_turn().
@@ -134,6 +137,7 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
 
   Admission& admission() { return admission_; }
   cluster::PeerCalls& calls() { return calls_; }
+  const repair::RepairParts& repair_parts() const { return repair_; }
   const repair::SlotSource& source() const { return source_; }
   const repair::RangeSource& range_source() const { return range_source_; }
   repair::SlotPuller& puller() { return puller_; }
@@ -237,6 +241,8 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   bool caught_up_ = false;
   std::optional<uint64_t> pages_at_join_;
   bool alone_ = true;
+  bool linked_ = false;  // to another region
+  LinkedRegions* regions_ = nullptr;
   uint64_t reunion_ends_us_ = 0;  // Until then, a member that has returned may deliver its changes.
   // The last turn with changes under the previous ring, and the last one before this node lost the
   // coordination of some slot.

@@ -50,6 +50,12 @@ struct RepairParts {
   storage::ShardStore& store;
   const object::ActorTable& actors;
   ReplicaAccess& access;
+  // If this is set, pages and ranges are fetched through it from the nodes of other regions.
+  cluster::PeerCaller* regions = nullptr;
+
+  cluster::PeerCaller& sources() const { return regions != nullptr ? *regions : bulk; }
+  // A link to another region has long round trips, so this many times more requests are in flight.
+  unsigned window_factor() const { return regions != nullptr ? 4 : 1; }
 };
 
 }  // namespace quorate::repair

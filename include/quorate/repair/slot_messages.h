@@ -33,6 +33,9 @@ struct SlotClock {
   uint16_t slot = 0;
   object::CausalContext clock;
 };
+// Returns the number of dots in a clock, which grows with every change of its slot.
+uint64_t dots_in(const object::CausalContext& clock);
+
 // Selects whose missing changes a compare request is about. If the responder reports that it lacks
 // nothing, those changes are synced to its disk and survive a power failure.
 enum class Lacking : uint8_t { requester, responder };
@@ -53,6 +56,12 @@ enum class Compared : uint8_t { covered = 0, more = 1, nothing = 2 };
 // beyond the clocks that it covers.
 std::string encode_compared(const std::vector<Compared>& slots);
 std::optional<std::vector<Compared>> decode_compared(std::string_view body, size_t slots);
+// The whole response to a request about what the responder lacks.
+struct CoverageResponse {
+  std::vector<Compared> slots;
+  CompareRequest ahead;
+};
+std::optional<CoverageResponse> decode_coverage(std::string_view body, size_t slots);
 
 // A position in a slot, in storage order.
 struct Cursor {

@@ -17,6 +17,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <utility>
 #include <vector>
 
 #include "quorate/object/key.h"
@@ -44,6 +45,8 @@ class SlotPuller final : private storage::StoreSubscriber {
   // Pulls from each replica in sequence, so that each sends only what the earlier ones did not
   // have. Stops at the first error.
   void pull(uint16_t slot, std::vector<object::NodeId> from, Done done);
+  // Pulls without comparing the slot clocks first, because the source is known to have more.
+  void pull_missing(uint16_t slot, const object::NodeId& from, Done done);
   // Pulls all of the source's keys in the slot, even those that the local slot clock covers.
   void pull_all(uint16_t slot, const object::NodeId& from, Done done);
   // Gives the slot's pulls priority over all others, because commands are waiting for it.
@@ -51,6 +54,10 @@ class SlotPuller final : private storage::StoreSubscriber {
   // Sets which nodes are reachable. No requests are sent to the others, so they delay no other
   // pull.
   void set_reachable(const std::function<bool(const object::NodeId&)>& is_reachable);
+  // Sets which nodes are queried before keys are removed that a source lacks (stale_keys.h). The
+  // default is all other sources.
+  using Witnesses = std::function<std::vector<object::NodeId>(const object::NodeId& source)>;
+  void set_witnesses(Witnesses witnesses) { witnesses_ = std::move(witnesses); }
   // Sends the requests that were queued in this turn. Call it before PeerCalls::flush().
   void end_turn();
 
@@ -113,6 +120,7 @@ class SlotPuller final : private storage::StoreSubscriber {
   uint64_t started_ = 0;
   bool starting_ = false;
   bool found_stale_keys_ = false;
+  Witnesses witnesses_;
   std::vector<PullRef> interrupted_;  // interrupted fetches, which resume when retry_ fires
   std::unique_ptr<runtime::Timer> retry_;
   uint64_t pages_ = 0, open_ = 0;

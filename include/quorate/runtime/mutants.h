@@ -58,6 +58,11 @@ enum class Mutant : uint8_t {
   quorum_read_outruns_holders,  // a quorum read returns a change that a holder lacks
   transaction_unannounced,      // holders learn of a transaction only from its changes
   slow_holder_kept,             // a holder that delays every commit gets its lease renewed
+  // These affect linked regions.
+  lost_batch_counts_as_delivered,   // a slot stays in sync although its changes were refused
+  open_transaction_sent_to_region,  // a lone node sends changes that its recovery could undo
+  expiry_ignores_regions,           // a key is removed before it has expired in all regions
+  sweep_ignores_regions,            // tombstones are purged before other regions have them
   // This is not a bug. It forces hash collisions, which are otherwise too rare to test.
   hashes_collide,
 };

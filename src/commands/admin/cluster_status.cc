@@ -5,6 +5,8 @@
 
 #include "quorate/runtime/readable_numbers.h"
 
+#include "commands/admin/region_diagnosis.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -131,9 +133,14 @@ ClusterStatus::Backup ClusterStatus::backup() const {
 }
 
 std::vector<std::pair<std::string_view, std::string>> ClusterStatus::summary() const {
-  return {{"nodes", nodes_summary(*this)},      {"keys", keys_summary(own().report)},
-          {"slots", slots_summary(*this)},      {"disk", disk_summary(*this)},
-          {"source", source_summary(source())}, {"backup", backup_summary(backup())}};
+  std::vector<std::pair<std::string_view, std::string>> lines{
+      {"nodes", nodes_summary(*this)},      {"keys", keys_summary(own().report)},
+      {"slots", slots_summary(*this)},      {"disk", disk_summary(*this)},
+      {"source", source_summary(source())}, {"backup", backup_summary(backup())}};
+  if (std::string regions = regions_summary(*this); !regions.empty()) {
+    lines.emplace_back("regions", std::move(regions));
+  }
+  return lines;
 }
 
 }  // namespace quorate::redis

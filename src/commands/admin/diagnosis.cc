@@ -9,6 +9,8 @@
 #include "quorate/commands/admin/info_section.h"
 #include "quorate/runtime/readable_numbers.h"
 
+#include "commands/admin/region_diagnosis.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -87,6 +89,8 @@ class Diagnosis {
     for (const MemberReport& member : status_.members) check_membership(member);
     check_copies();
     check_source();
+    std::ranges::move(diagnose_regions(status_, redis_cli(status_.own(), "DYN.REGIONS")),
+                      std::back_inserter(problems_));
     check_backup();
     check_clients();
     check_reports();

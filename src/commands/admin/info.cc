@@ -19,6 +19,7 @@
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/psync/master/replication_stream.h"
 #include "quorate/psync/master/stream_requests.h"
+#include "quorate/regions/shard_regions.h"
 
 namespace quorate::redis {
 namespace {
@@ -130,6 +131,7 @@ ShardStats shard_stats(ShardEngine& engine) {
   count_all_keys(store, stats);
   count_client_buffers(engine, stats);
   if (engine.clustered()) stats.cluster = engine.shard_cluster()->stats();
+  if (engine.regions() != nullptr) stats.regions = engine.regions()->stats();
   stats.siblings_seen = engine.coordinator().keys().siblings_seen();
   stats.dirty_bytes = store.core().counters().dirty_bytes();
   stats.cold_keys = store.cold_rows();
@@ -174,6 +176,7 @@ void ShardStats::add(const ShardStats& other) {
   add_counters(cells, other.cells);
   add_statistics(compression, other.compression);
   cluster.add(other.cluster);
+  regions.add(other.regions);
   siblings_seen += other.siblings_seen;
   dirty_bytes += other.dirty_bytes;
   cold_keys += other.cold_keys;

@@ -87,4 +87,23 @@ void write_peers(const NodeStats& stats, InfoSection& out) {
   }
 }
 
+void write_regions(const NodeStats& stats, InfoSection& out) {
+  using Stage = cluster::RegionIdentity::Stage;
+  const RegionStats& regions = stats.shards.regions;
+  const Stage stage = stats.view.regions().identity.stage;
+  out.field("region", stats.settings.region.name);
+  out.field("region_stage", region_stage_text(stage));
+  if (stage == Stage::copying) out.field("region_copied_slots", regions.copied_slots);
+  out.field("region_links", regions.links.size());
+  for (const auto& [region, link] : regions.links) {
+    out.field("regionlink_" + region,
+              fmt::format("state={},up={:d},lag_ms={},queued_bytes={},slots_behind={},"
+                          "clock_skew_ms={},round_trip_ms={},sent_bytes={},received_bytes={}",
+                          link_state_text(link.state), link.state <= LinkState::catching_up,
+                          link.lag_ms, link.queued_bytes, link.slots_behind, link.clock_skew_ms,
+                          link.round_trip_ms, link.sent_bytes, link.received_bytes));
+    if (!link.error.empty()) out.field("regionerror_" + region, link.error);
+  }
+}
+
 }  // namespace quorate::redis

@@ -1,5 +1,5 @@
-// Writes the sections of INFO about the cluster: Cluster, Quorum, Hints and Peers. Thread: any
-// shard's.
+// Writes the sections of INFO about the cluster: Cluster, Quorum, Hints, Peers and Regions. Thread:
+// any shard's.
 #pragma once
 
 #include "quorate/commands/admin/info.h"
@@ -11,5 +11,6 @@ void write_cluster(const NodeStats& stats, InfoSection& out);
 void write_quorum(const NodeStats& stats, InfoSection& out);
 void write_hints(const NodeStats& stats, InfoSection& out);
 void write_peers(const NodeStats& stats, InfoSection& out);
+void write_regions(const NodeStats& stats, InfoSection& out);
 
 }  // namespace quorate::redis

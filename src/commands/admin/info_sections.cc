@@ -465,6 +465,7 @@ constexpr SectionSpec kSections[] = {
     {"Quorum", {}, true, &write_quorum},
     {"Hints", {}, true, &write_hints},
     {"Peers", {}, true, &write_peers},
+    {"Regions", {}, true, &write_regions},
     {"Siblings", {}, true, &write_siblings},
     {"Progress", {}, true, &write_progress},
     {"Keyspace", {}, true, &write_keyspace},

@@ -17,6 +17,7 @@
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/glob.h"
 #include "quorate/protocol/table/spec_parts.h"
+#include "quorate/regions/shard_regions.h"
 
 namespace quorate::redis {
 namespace {
@@ -73,6 +74,9 @@ void publish(CommandContext& context, Topic topic) {
   const size_t receivers = context.engine.subscriptions().publish(topic, args[1], args[2]);
   context.reply.integer(static_cast<int64_t>(receivers));
   if (context.slots == nullptr) broadcast_to_other_nodes(context.engine, args);
+  const bool from_other_node = context.slots != nullptr && context.client == nullptr;
+  if (from_other_node || context.engine.regions() == nullptr) return;
+  context.engine.regions()->publish(topic == Topic::shard_channel, args[1], args[2]);
 }
 
 // Adds the names in another node's response, which is an array of bulk strings.

@@ -23,7 +23,8 @@ std::string_view readiness_of(ShardEngine& engine) {
   const cluster::ClusterView& view = engine.cluster().view();
   if (view.yet_to_join()) return "joining";
   if (view.load_interrupted()) return "load_interrupted";
-  if (engine.availability().loading()) return "loading";
+  if (engine.availability().loading_locally()) return "loading";
+  if (engine.availability().awaits_copy()) return "copying";
   if (view.seed_conflict()) return "conflict";
   if (view.self() == cluster::ClusterView::kNobody) return "leaving";
   const cluster::ClusterView::Node& self = view.member(view.self());

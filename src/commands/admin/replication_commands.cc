@@ -13,6 +13,7 @@
 #include "quorate/dispatch/engine/ask_control.h"
 #include "quorate/dispatch/engine/promotion.h"
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/object/codec.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
@@ -76,6 +77,7 @@ void replicaof_command(CommandContext& context) {
   if (followed && followed->host == host && followed->port == *port) {
     return context.reply.simple("OK Already connected to specified master");
   }
+  if (context.engine.is_region()) return context.reply.error(kNotWhileLinked);
   set_master(context, std::string(host), static_cast<uint16_t>(*port));
 }
 

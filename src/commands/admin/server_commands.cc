@@ -129,6 +129,7 @@ void dyn_load_command(CommandContext& context) {
   if (file.empty() || file.find('/') != std::string_view::npos) {
     return context.reply.error("ERR a file of the data directory is named without a path");
   }
+  if (context.engine.is_region()) return context.reply.error(kNotWhileLinked);
   if (context.engine.role().is_replica()) return context.reply.error(kReadOnlyReplica);
   ServerControl& control = context.engine.control();
   control.executor().post([&control, name = std::string(file), done = reply_with_status(context)] {
@@ -144,6 +145,7 @@ void dyn_upload_command(CommandContext& context) {
   if (context.args[3].size() > kPartBytesMax) {
     return context.reply.error("ERR a part of an upload has at most 1 MiB");
   }
+  if (context.engine.is_region()) return context.reply.error(kNotWhileLinked);
   if (context.engine.role().is_replica()) return context.reply.error(kReadOnlyReplica);
   ServerControl& control = context.engine.control();
   control.executor().post([&control, id, offset, bytes = std::string(context.args[3]),

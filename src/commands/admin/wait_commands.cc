@@ -1,4 +1,5 @@
-// WAIT and WAITAOF. Source: Redis 7.2 replication.c (waitCommand, waitaofCommand) and timeout.c.
+// WAIT, WAITAOF and DYN.WAIT. Source: Redis 7.2 replication.c (waitCommand, waitaofCommand) and
+// timeout.c.
 #include <algorithm>
 #include <functional>
 #include <limits>
@@ -15,6 +16,7 @@
 #include "quorate/object/counter.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
+#include "quorate/regions/shard_regions.h"
 
 namespace quorate::redis {
 namespace {
@@ -81,6 +83,12 @@ void sync_all(ShardEngine& engine, const Request& request, unsigned copies, Fini
       kSyncUs);
 }
 
+WaitRequest::Ended reply_with_count(CommandContext& context) {
+  return [finish = context.defer()](std::optional<unsigned> count) mutable {
+    finish([&](ReplyWriter& reply) { count ? reply.integer(*count) : reply.error(kUnblocked); });
+  };
+}
+
 void wait_command(CommandContext& context) {
   const auto wanted = integer_argument(context, 1);
   if (!wanted) return;
@@ -91,11 +99,16 @@ void wait_command(CommandContext& context) {
   }
   if (!context.engine.clustered() && *wanted <= 0) return context.reply.integer(0);
   WaitRequest::start(context.engine, *context.client, *wanted, *timeout_ms,
-                     [finish = context.defer()](std::optional<unsigned> copies) mutable {
-                       finish([&](ReplyWriter& reply) {
-                         copies ? reply.integer(*copies) : reply.error(kUnblocked);
-                       });
-                     });
+                     reply_with_count(context));
+}
+
+void dyn_wait_command(CommandContext& context) {
+  const auto wanted = integer_argument(context, 1);
+  const auto timeout_ms = wanted ? milliseconds_argument(context, 2) : std::nullopt;
+  if (!timeout_ms) return;
+  ShardRegions* const regions = context.engine.regions();
+  if (!may_wait(context) || regions == nullptr) return context.reply.integer(0);
+  regions->wait(*context.client, *wanted, *timeout_ms, reply_with_count(context));
 }
 
 void waitaof_command(CommandContext& context) {
@@ -152,10 +165,17 @@ constexpr CommandSpec kWaitCommands[] = {
                  .everywhere = true}),
 };
 
+constexpr CommandSpec kRegionWaitCommands[] = {
+    CommandSpec("dyn.wait", 3, kBlocking | command_flag::kNoScript | command_flag::kNoMulti, {},
+                &dyn_wait_command, "numregions:integer timeout:integer", "0.9.0", "O(1)",
+                "Blocks until other regions have all preceding writes of the connection."),
+};
+
 }  // namespace
 
 void register_wait_commands(CommandTable& table) {
   table.add(command_group::kGeneric, acl_category::kKeyspace, kWaitCommands);
+  table.add(command_group::kDynamo, acl_category::kConnection, kRegionWaitCommands);
 }
 
 }  // namespace quorate::redis

@@ -34,9 +34,8 @@ SlotLock::SlotLock(ShardCoordinator& origin) : origin_(origin), all_slots_(true)
   assign_transaction_id();
 }
 
-// A replicated store uses no id, because recovery must not undo changes that other nodes have.
 void SlotLock::assign_transaction_id() {
-  if (!origin_.store().replicated()) transaction_id_ = origin_.next_transaction_id();
+  if (origin_.may_undo_transactions()) transaction_id_ = origin_.next_transaction_id();
 }
 
 void SlotLock::take(bool writes, Taken taken) {

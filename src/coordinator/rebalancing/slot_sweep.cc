@@ -22,25 +22,6 @@ constexpr uint64_t kCacheBytesPerChange = 1024;
 constexpr size_t kSweptSlotsPerTurn = 64;
 constexpr uint64_t kSweepTurnUs = 1000;
 
-struct SweepResponse {
-  std::vector<repair::Compared> slots;
-  repair::CompareRequest ahead;  // the member's dots beyond the clocks that it covers
-};
-
-std::optional<SweepResponse> decode_sweep_response(std::string_view body, size_t slots) {
-  auto compared = repair::decode_compared(body.substr(0, slots), slots);
-  if (!compared) return std::nullopt;
-  auto ahead = repair::decode_compare(body.substr(slots));
-  if (!ahead) return std::nullopt;
-  return SweepResponse{*std::move(compared), *std::move(ahead)};
-}
-
-uint64_t dots_in(const object::CausalContext& clock) {
-  uint64_t dots = 0;
-  for (const auto& run : clock.runs()) dots += run.last - run.first + 1;
-  return dots;
-}
-
 }  // namespace
 
 SlotSweep::SlotSweep(runtime::Loop& loop, PeerCalls& calls, storage::ShardStore& store,
@@ -68,7 +49,7 @@ void SlotSweep::set_view(std::shared_ptr<const ClusterView> view) {
 }
 
 bool SlotSweep::all_healthy() const {
-  if (view_ == nullptr || view_->alone() || view_->self() == ClusterView::kNobody) return false;
+  if (!has_other_copies() || view_->self() == ClusterView::kNobody) return false;
   return std::ranges::all_of(view_->members(), [](const ClusterView::Node& node) {
     return node.healthy() && node.status == cluster::MemberStatus::normal;
   });
@@ -111,7 +92,7 @@ void SlotSweep::note_slots() {
 }
 
 void SlotSweep::apply_settings() {
-  if (view_ == nullptr || view_->alone() || !storage::is_cache(store_.settings())) {
+  if (!has_other_copies() || !storage::is_cache(store_.settings())) {
     cache_.noted.clear();
     cache_timer_.reset();
   } else if (cache_timer_ == nullptr) {
@@ -164,7 +145,7 @@ bool SlotSweep::has_tombstones(uint16_t slot, Threshold threshold) const {
   if (entries < live + kept + enough) return false;
   // If the clock is unchanged since the last sweep, the next checkpoint erases all that can be
   // removed.
-  return dots_in(store_.clocks().clock(slot)) != last.dots;
+  return repair::dots_in(store_.clocks().clock(slot)) != last.dots;
 }
 
 void SlotSweep::send_round(Series& series) {
@@ -182,6 +163,7 @@ void SlotSweep::send_round(Series& series) {
   round->may_sweep.assign(slots.size(), true);
   round->slots = std::move(slots);
   round->missing = view_->members().size() - 1;
+  if (round->missing == 0) return query_regions(round);
   for (const ClusterView::Node& node : view_->members()) {
     const ClusterView::Place place = view_->find(node.id);
     if (place == view_->self()) continue;
@@ -198,7 +180,7 @@ void SlotSweep::on_response(const std::shared_ptr<Round>& of, ClusterView::Place
   Round& round = *of;
   if (round.ring_digest != view_->ring_digest()) return;
   const auto decoded =
-      response ? decode_sweep_response(*response, round.slots.size()) : std::nullopt;
+      response ? repair::decode_coverage(*response, round.slots.size()) : std::nullopt;
   bool lacks_hints = false;
   size_t lacking = 0;
   for (size_t i = 0; i < round.slots.size(); ++i) {
@@ -215,7 +197,25 @@ void SlotSweep::on_response(const std::shared_ptr<Round>& of, ClusterView::Place
   if (decoded && lacks_hints && view_->conflict_policies().any_sloppy()) {
     offer_(view_->member(member).id);
   }
-  if (--round.missing != 0) return;
+  if (--round.missing == 0) query_regions(of);
+}
+
+// Only tombstones wait for other regions. A slot may be dropped without them.
+void SlotSweep::query_regions(const std::shared_ptr<Round>& round) {
+  if (!view_->regions().is_linked()) return end_queries(round);
+  regions_->confirm(round->slots, [this, round](const object::SlotSet& confirmed) {
+    round->too_early = round->too_early || 2 * confirmed.size() < round->slots.size();
+    for (size_t i = 0; i < round->slots.size(); ++i) {
+      const uint16_t slot = round->slots[i].slot;
+      const bool is_dropped = !is_replica_of(slot) || store_.damage().is_damaged(slot);
+      if (!is_dropped && !confirmed.contains(slot)) round->may_sweep[i] = false;
+    }
+    end_queries(round);
+  });
+}
+
+void SlotSweep::end_queries(const std::shared_ptr<Round>& of) {
+  const Round& round = *of;
   if (round.of_cache) {
     const unsigned ticks = round.too_early ? 2 * cache_delay_ticks_ : cache_delay_ticks_ / 2;
     cache_delay_ticks_ = std::clamp(ticks, 1U, kCacheTicksPerPass);
@@ -260,10 +260,12 @@ void SlotSweep::sweep(const std::shared_ptr<Round>& round) {
     }
     return sweep_in_new_turn(round);
   }
-  store_.tombstones().reap(of.slot, of.clock, [this, &of, round](size_t kept) {
-    swept_[of.slot / store_.shape().shards] = {
-        dots_in(of.clock), static_cast<uint32_t>(kept),
-        static_cast<uint32_t>(store_.statistics().checkpoints_completed)};
+  store_.tombstones().reap(of.slot, of.clock, [this, &of, round](std::optional<size_t> kept) {
+    if (kept) {
+      swept_[of.slot / store_.shape().shards] = {
+          repair::dots_in(of.clock), static_cast<uint32_t>(*kept),
+          static_cast<uint32_t>(store_.statistics().checkpoints_completed)};
+    }
     const bool turn_is_over = --round->turn_slots == 0 || loop_.turn_us() > round->turn_until_us;
     turn_is_over ? sweep_in_new_turn(round) : sweep(round);
   });

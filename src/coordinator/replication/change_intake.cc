@@ -1,8 +1,10 @@
-#include "coordinator/replication/change_intake.h"
+#include "quorate/coordinator/replication/change_intake.h"
 
 #include <algorithm>
 #include <array>
 #include <boost/container/small_vector.hpp>
+#include <list>
+#include <map>
 #include <optional>
 #include <spdlog/spdlog.h>
 #include <utility>
@@ -10,6 +12,8 @@
 
 #include "quorate/runtime/assert.h"
 #include "quorate/storage/store/portion_load.h"
+
+#include "coordinator/locks/slot_queues.h"
 
 namespace quorate::coordinator {
 
@@ -85,6 +89,8 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
   }
 
  private:
+  using SlotParts = std::map<uint16_t, std::list<object::OwnedChange>>;
+
   // Copies the body in the rare case that it is decoded later, after new actors were persisted.
   void keep_body() {
     kept_body_ = body_;
@@ -92,17 +98,21 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
   }
 
   void apply_all(std::span<const object::ActorId> handles) {
-    const auto& shape = intake_.store().shape();
     missing_ = 1;
     ChangeChunk& chunk = *intake_.chunk_;
     chunk.clear();
+    SlotParts delayed = slots_to_delay(handles);
     object::Change change;
     for (;;) {
       const auto more = reader_->next(handles, change);
       if (!more) return refuse(more.error().message);
       if (!*more) break;
-      if (!shape.owns(change.slot) || change.db >= shape.databases) {
+      if (!is_for_this_shard(change)) {
         return refuse("a change names a slot or database that this shard does not have");
+      }
+      if (const auto part = delayed.find(change.slot); part != delayed.end()) {
+        part->second.emplace_back(change);
+        continue;
       }
       const bool chunked = ChangeChunk::accepts(change);
       if (chunked) chunk.add(change, key_of(change));
@@ -114,7 +124,50 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
       }
     }
     apply_chunk(chunk);
+    for (auto& [slot, changes] : delayed) apply_in_order(std::move(changes));
     one_done({});
+  }
+
+  // If the order is kept, returns an empty part for each slot in which some change has to wait.
+  SlotParts slots_to_delay(std::span<const object::ActorId> handles) {
+    SlotParts parts;
+    const SlotQueues* const queues = intake_.slot_queues_.get();
+    if (queues == nullptr) return parts;
+    const SlotLockTable& locks = intake_.coordinator_.lock_table();
+    if (queues->empty() && locks.idle() && intake_.store().cold_rows() == 0) return parts;
+    object::ChangeReader reader = *reader_;
+    for (object::Change change; reader.next_untranslated(handles, change).value_or(false);) {
+      if (!is_for_this_shard(change)) break;
+      const object::Key key = key_of(change);
+      const bool is_cold = !object::is_flush(change.kind) && intake_.store().needs_load(key);
+      if (is_cold || locks.closed(key) || queues->has_tasks(key.slot)) parts.try_emplace(key.slot);
+    }
+    return parts;
+  }
+
+  void apply_in_order(std::list<object::OwnedChange> changes) {
+    std::vector<object::Key> keys;
+    for (const object::OwnedChange& kept : changes) {
+      const object::Key key = key_of(kept.change);
+      if (keys.empty() || keys.back() != key) keys.push_back(key);
+    }
+    ++missing_;
+    intake_.slot_queues_->add(std::move(keys), [this, self = shared_from_this(),
+                                                changes = std::move(changes)](const auto& status) {
+      for (const object::OwnedChange& kept : changes) {
+        if (!status) break;
+        const object::Change& change = kept.change;
+        object::is_flush(change.kind)
+            ? apply_flush(change)
+            : keep_first_error(intake_.apply(from_, change, key_of(change).hash));
+      }
+      one_done(status);
+    });
+  }
+
+  bool is_for_this_shard(const object::Change& change) {
+    const auto& shape = intake_.store().shape();
+    return shape.owns(change.slot) && change.db < shape.databases;
   }
 
   void apply_chunk(ChangeChunk& chunk) {
@@ -209,12 +262,18 @@ ChangeIntake::ChangeIntake(ShardCoordinator& coordinator, ActorDirectory& direct
 
 ChangeIntake::~ChangeIntake() = default;
 
+void ChangeIntake::keep_slot_order(Admit admit) {
+  admit_ = std::move(admit);
+  slot_queues_ = std::make_unique<SlotQueues>(coordinator_);
+}
+
 void ChangeIntake::apply_batch(const ChangeSender& from, std::string_view batch, Done done) {
   std::make_shared<Batch>(*this, from, batch, std::move(done))->start();
 }
 
 runtime::Status ChangeIntake::apply(const ChangeSender& from, const object::Change& change,
                                     uint64_t hash, bool all_loaded) {
+  if (admit_ && !admit_(change, hash)) return runtime::fail("the slot cannot be changed here now");
   const uint64_t position = store().journal().end_position();
   auto status = store().merger().apply(change, all_loaded);
   if (status) on_applied_(change, hash, from, store().journal().end_position() != position);
@@ -252,7 +311,9 @@ void ChangeIntake::load_for_flush(uint64_t from) {
   storage::load_portion(store(), flush.slot, flush.db, from, [this](const auto& portion) {
     if (!portion) return flush_loaded(std::unexpected(portion.error()));
     if (portion->end) return load_for_flush(*portion->end);
-    flush_loaded({});
+    if (slot_queues_ == nullptr) return flush_loaded({});
+    const object::Change& loaded = flushes_.front()->kept->change;
+    slot_queues_->add({{{}, 0, loaded.slot, loaded.db}}, [this](const auto&) { flush_loaded({}); });
   });
 }
 

@@ -5,9 +5,9 @@
 #include <utility>
 
 #include "quorate/coordinator/replication/catch_up.h"
+#include "quorate/coordinator/replication/change_intake.h"
 #include "quorate/runtime/assert.h"
 
-#include "coordinator/replication/change_intake.h"
 #include "coordinator/replication/change_message.h"
 #include "coordinator/replication/message_memory.h"
 
@@ -41,6 +41,8 @@ Replicator::Replicator(Parts parts, ReplicatorSettings settings)
                                                  parts_.promises->applied(change, from);
                                                if (leases_ != nullptr)
                                                  leases_->applied(change, hash, from, is_new);
+                                               if (regions_ != nullptr && is_new)
+                                                 regions_->merged(change.slot);
                                              })),
       memory_(std::make_unique<MessageMemory>()) {
   parts_.calls.serve(cluster::PeerService::replicate,

@@ -192,6 +192,7 @@ void KeySpace::join_unless_seen(KeyRef& ref, const object::CausalContext& seen) 
 
 void KeySpace::put_beside(KeyRef& ref, std::string_view payload, uint64_t expiry_ms,
                           const object::CausalContext& seen) {
+  complete_expiry(ref);
   join_unless_seen(ref, seen);
   note_if_new(ref);
   ref.entry =

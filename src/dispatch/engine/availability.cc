@@ -5,7 +5,8 @@
 namespace quorate::redis {
 
 void Availability::update_refusals() {
-  refuses_some_ = loading() || !killer_.empty() || engine_.role().is_read_only();
+  refuses_some_ = loading() || !killer_.empty() || engine_.role().is_read_only() ||
+                  !engine_.settings().region.owners.empty();
 }
 
 void Availability::read_view() {
@@ -17,6 +18,11 @@ void Availability::read_view() {
 void Availability::set_loader(uint64_t client_id) {
   loader_ = client_id;
   update();
+}
+
+void Availability::set_awaits_copy(bool awaits) {
+  awaits_copy_ = awaits;
+  update_refusals();
 }
 
 void Availability::begin_recovery() {

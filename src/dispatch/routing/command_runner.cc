@@ -38,9 +38,10 @@ bool CommandRunner::refuses_write(const Request& request, ReplyWriter& reply) {
   } else if (spec.has(command_flag::kDenyOom) && !request.may_exceed_memory &&
              store_.out_of_memory()) {
     error = "OOM command not allowed when used memory > 'maxmemory'.";
-  } else {
-    return false;
+  } else if (!engine_.settings().region.owners.empty()) [[unlikely]] {
+    error = owner_refusal(request, engine_);
   }
+  if (error.empty()) return false;
   reply.error(error);
   ++engine_.statistics().rejected[spec.id];
   engine_.statistics().count_error(error);
@@ -54,7 +55,7 @@ void CommandRunner::run(const Request& request, OutputBuffer& out, ClientState* 
   ReplyWriter reply(out, request.protocol);
   if (spec.has(command_flag::kWrite)) {
     if (refuses_write(request, reply)) return;
-    keys_.set_may_conflict(engine_.clustered() &&
+    keys_.set_may_conflict(store_.replicated() && engine_.shard_cluster() != nullptr &&
                            engine_.shard_cluster()->may_conflict(request.keys, request.quorums));
   }
   if (!request.by_internal_client) [[likely]] {

@@ -59,6 +59,19 @@ bool is_local(const ClientState& client) {
 
 bool is_http(Args args) { return same_name(args[0], "POST") || same_name(args[0], "Host:"); }
 
+std::string owner_refusal(const Request& request, const ShardEngine& engine) {
+  const cluster::RegionSettings& region = engine.settings().region;
+  if (!request.spec->has(command_flag::kWrite) || request.by_internal_client) return {};
+  KeyReferences keys;
+  if (region.owners.empty() || !find_keys(*request.spec, request.args, keys)) return {};
+  for (const auto& [index, flags] : keys) {
+    const std::string_view owner = region.owner_of(request.args[index]);
+    if (owner.empty() || owner == region.name || (flags & key_flag::kRo) != 0) continue;
+    return "NOTOWNER only region " + std::string(owner) + " may write this key";
+  }
+  return {};
+}
+
 bool check_request(const Request& request, const ClientState& client, ShardEngine& engine,
                    ReplyWriter& reply) {
   const CommandSpec* spec = request.spec;
@@ -105,9 +118,12 @@ bool check_request(const Request& request, const ClientState& client, ShardEngin
           "LOADING a load was interrupted and keys are missing: repeat it with DYN.LOAD, or keep "
           "what is there with DYN.LOAD ACCEPT PARTIAL");
     }
-    return refuse("LOADING Redis is loading the dataset in memory");
+    return refuse(engine.availability().loading_locally()
+                      ? "LOADING Redis is loading the dataset in memory"
+                      : "LOADING this region is waiting for its first copy: see DYN.REGIONS");
   }
-  return true;
+  const std::string not_owner = owner_refusal(request, engine);
+  return not_owner.empty() || refuse(not_owner);
 }
 
 }  // namespace quorate::redis

@@ -15,7 +15,7 @@ const WORK = {
 };
 
 const COLOURS = { critical: 'bad', warning: 'warning', notice: 'notice' };
-const SUMMARY = { slots: 'Slots', disk: 'Disk', source: 'Replication source', backup: 'Backup' };
+const SUMMARY = { slots: 'Slots', disk: 'Disk', source: 'Replication source', backup: 'Backup', regions: 'Other regions' };
 
 const readings = [];
 let members = [];
@@ -94,7 +94,8 @@ async function showStatus(path) {
   reports = status.nodes;
   showFindings([...status.healthy ? [finding('good', 'The cluster is healthy.')] : [],
     ...status.problems.map((of) => finding(COLOURS[of.severity], of.problem, of.advice, of.command))]);
-  show('summary', ...definitions(Object.entries(SUMMARY).map(([field, title]) => [title, status.summary[field]])));
+  show('summary', ...definitions(Object.entries(SUMMARY).filter(([field]) => field in status.summary)
+    .map(([field, title]) => [title, status.summary[field]])));
   return true;
 }
 

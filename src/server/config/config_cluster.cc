@@ -14,6 +14,7 @@ namespace quorate::server {
 namespace {
 
 constexpr int64_t kSiblingsMax = 4096;
+constexpr std::string_view kOwnerPolicy = "owner=";
 constexpr std::array<std::string_view, 4> kConflictPolicies{"siblings", "lww", "sloppy",
                                                             "sloppy-lww"};
 
@@ -42,37 +43,56 @@ std::string get_seeds(const Config& config) {
       std::vector<std::string_view>(config.cluster_seeds.begin(), config.cluster_seeds.end()), " ");
 }
 
+runtime::Status add_conflict_rule(Config& config, std::string_view prefix, std::string_view word) {
+  if (word.starts_with(kOwnerPolicy)) {
+    word.remove_prefix(kOwnerPolicy.size());
+    config.region.owners[std::string(prefix)] = word;
+    return check_region_name(word);
+  }
+  const auto policy = parse_choice(word, kConflictPolicies);
+  if (!policy) {
+    return runtime::fail(
+        "argument(s) must be one of the following: siblings, lww, sloppy, sloppy-lww, "
+        "owner=REGION");
+  }
+  config.conflict_rules.push_back(
+      {std::string(prefix), static_cast<cluster::ConflictPolicy>(*policy)});
+  return {};
+}
+
 // A trailing * in a prefix is optional and is removed. So * alone matches all keys.
 runtime::Status set_conflict_rules(Config& config, Words words) {
-  if (words.empty()) config.conflict_rules.clear();
+  using cluster::ConflictRule;
+  if (words.empty()) {
+    config.conflict_rules.clear();
+    config.region.owners.clear();
+  }
   if (words.size() % 2 != 0) return runtime::fail("arguments must be pairs of prefix and policy");
   for (size_t i = 0; i < words.size(); i += 2) {
-    const auto policy = parse_choice(words[i + 1], kConflictPolicies);
-    if (!policy)
-      return runtime::fail(
-          "argument(s) must be one of the following: siblings, lww, sloppy, sloppy-lww");
     std::string_view prefix = words[i];
     if (prefix.ends_with('*')) prefix.remove_suffix(1);
-    if (prefix.size() > cluster::ConflictRule::kPrefixBytesMax) {
-      return runtime::fail(fmt::format("a prefix must be at most {} bytes long",
-                                       cluster::ConflictRule::kPrefixBytesMax));
+    if (prefix.size() > ConflictRule::kPrefixBytesMax) {
+      return runtime::fail(
+          fmt::format("a prefix must be at most {} bytes long", ConflictRule::kPrefixBytesMax));
     }
-    config.conflict_rules.push_back(
-        {std::string(prefix), static_cast<cluster::ConflictPolicy>(*policy)});
+    if (auto added = add_conflict_rule(config, prefix, words[i + 1]); !added) return added;
   }
-  if (config.conflict_rules.size() <= cluster::ConflictRule::kRulesMax) return {};
-  return runtime::fail(
-      fmt::format("there may be at most {} of them", cluster::ConflictRule::kRulesMax));
+  if (config.conflict_rules.size() + config.region.owners.size() <= ConflictRule::kRulesMax)
+    return {};
+  return runtime::fail(fmt::format("there may be at most {} of them", ConflictRule::kRulesMax));
 }
 
 std::string get_conflict_rules(const Config& config) {
   std::string result;
+  const auto append = [&result](std::string_view prefix, std::string_view policy) {
+    result += fmt::format("{}{}{} {}", result.empty() ? "" : " ", prefix,
+                          prefix.empty() || prefix.ends_with('*') ? "*" : "", policy);
+  };
   for (const cluster::ConflictRule& rule : config.conflict_rules) {
-    if (!result.empty()) result += ' ';
-    result += rule.prefix;
-    if (rule.prefix.empty() || rule.prefix.ends_with('*')) result += '*';
-    result += ' ';
-    result += kConflictPolicies[static_cast<size_t>(rule.policy)];
+    append(rule.prefix, kConflictPolicies[static_cast<size_t>(rule.policy)]);
+  }
+  for (const auto& [prefix, region] : config.region.owners) {
+    append(prefix, std::string(kOwnerPolicy) + region);
   }
   return result;
 }
@@ -148,9 +168,10 @@ void add_cluster_directives(std::vector<Directive>& table) {
                          "Replicas serve reads from their own memory, and writes wait for them"));
   table.push_back(integer("siblings-max", &C::siblings_max, 1, kSiblingsMax, kMutable | kShared,
                           "Siblings of a key beyond which DYN.PUT is refused"));
-  table.push_back({"conflict-policy", "", "prefix siblings|lww|sloppy|sloppy-lww …",
-                   kWords | kAccumulates, "Whether keys keep siblings, or the last write wins",
-                   set_conflict_rules, get_conflict_rules});
+  table.push_back({"conflict-policy", "", "prefix siblings|lww|sloppy|sloppy-lww|owner=REGION …",
+                   kWords | kAccumulates | kMutable | kShared,
+                   "Whether keys keep siblings, or the last write wins", set_conflict_rules,
+                   get_conflict_rules});
 }
 
 std::optional<Contradiction> contradiction_in(const Config& config) {
@@ -165,7 +186,10 @@ std::optional<Contradiction> contradiction_in(const Config& config) {
   }
   if (config.read_quorum > config.replicas) return beyond("read-quorum", config.read_quorum);
   if (config.write_quorum > config.replicas) return beyond("write-quorum", config.write_quorum);
-  return std::nullopt;
+  if (!config.replicaof.empty() && !config.region.links.empty()) {
+    return Contradiction{{"replicaof", "region-link"}, "a linked region cannot be a replica"};
+  }
+  return region_contradiction_in(config);
 }
 
 }  // namespace quorate::server

@@ -20,6 +20,7 @@ const std::vector<Directive>& directives() {
     add_tls_directives(all);
     add_replication_directives(all);
     add_cluster_directives(all);
+    add_region_directives(all);
     add_ignored_directives(all);
     return all;
   }();

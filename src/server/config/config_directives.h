@@ -68,6 +68,9 @@ struct Contradiction {
   std::string reason;
 };
 [[nodiscard]] std::optional<Contradiction> contradiction_in(const Config& config);
+// The part of that check which CONFIG SET can make fail.
+[[nodiscard]] std::optional<Contradiction> region_contradiction_in(const Config& config);
+[[nodiscard]] runtime::Status check_region_name(std::string_view name);
 
 // Returns a warning for each ignored directive that protects something in Redis and that has a
 // new value in `after` other than its default. The warning says what is not protected.
@@ -79,6 +82,7 @@ void add_typed_directives(std::vector<Directive>& table);
 void add_tls_directives(std::vector<Directive>& table);
 void add_replication_directives(std::vector<Directive>& table);
 void add_cluster_directives(std::vector<Directive>& table);
+void add_region_directives(std::vector<Directive>& table);
 void add_ignored_directives(std::vector<Directive>& table);
 
 }  // namespace quorate::server

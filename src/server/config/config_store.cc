@@ -106,6 +106,11 @@ void ConfigStore::get(std::span<const std::string_view> patterns, const Sink& si
 }
 
 runtime::Status ConfigStore::set(std::span<const Change> changes) {
+  return change(changes, Origin::client);
+}
+
+// The cluster's directives arrive one by one, so only a client's are checked against the others.
+runtime::Status ConfigStore::change(std::span<const Change> changes, Origin origin) {
   if (auto status = check_names(changes, *current_); !status) return status;
   auto next = std::make_shared<Config>(*current_);
   for (const auto& [name, value] : changes) {
@@ -115,6 +120,15 @@ runtime::Status ConfigStore::set(std::span<const Change> changes) {
     if (directive.has(kAccumulates)) status = apply_directive(directive, *next, {});
     if (status) status = apply_directive(directive, *next, Words(&value, 1));
     if (!status) return refused(name, status.error().message);
+  }
+  if (origin == Origin::client) {
+    if (next->conflict_rules != current_->conflict_rules) {
+      return refused("conflict-policy", "can't set immutable config, except for owner= rules");
+    }
+    const auto wrong = region_contradiction_in(*next);
+    if (wrong && !region_contradiction_in(*current_)) {
+      return refused(wrong->directives.front(), wrong->reason);
+    }
   }
   if (check_) {
     if (auto status = check_(*next, changes); !status) {
@@ -149,10 +163,10 @@ void ConfigStore::adopt_shared(const cluster::MemberList& members) {
     const Directive* const directive = find_directive(name);  // A newer release may share more.
     if (directive == nullptr || !directive->has(kShared)) continue;
     if (!record.value.starts_with(kSharedValuePrefix)) continue;
-    const Change change{name, std::string_view(record.value).substr(kSharedValuePrefix.size())};
+    const Change shared{name, std::string_view(record.value).substr(kSharedValuePrefix.size())};
     const std::string own = directive->get(*current_);
-    if (own == change.second) continue;
-    if (const auto status = set({&change, 1}); !status) {
+    if (own == shared.second) continue;
+    if (const auto status = change({&shared, 1}, Origin::cluster); !status) {
       spdlog::warn("The cluster's '{}' cannot be applied: {}", name, status.error().message);
     } else if (known == before.end() && own != directive->get(Config())) {
       spdlog::warn("The cluster's '{}', set with CONFIG SET, overrides the configuration", name);

@@ -578,6 +578,7 @@ bool ClusterControlImpl::may_serve() const {
   const bool agreed = !joined || members().setting(kClusterKeySetting) != nullptr;
   using Joined = Meetings::Joined;
   const Joined others = cluster_has_fixed_key() ? Joined::nodes_with_data : Joined::empty_nodes;
+  if (!joined && settings_.has_region_links && meetings_.has_unmet_seed()) return false;
   return agreed && (joined || !expelled_) &&
          !meetings_.may_lead_to_a_cluster(joined ? others : Joined::none);
 }

@@ -53,6 +53,12 @@ bool Meetings::may_lead_to_a_cluster(Joined joined) const {
   });
 }
 
+bool Meetings::has_unmet_seed() const {
+  return std::ranges::any_of(meetings_, [this](const auto& entry) {
+    return entry.second.kind == Kind::seed && !has_met(entry.second);
+  });
+}
+
 Meetings::SeedStates Meetings::seed_states() const {
   SeedStates states = seeds_;
   for (const auto& [id, meeting] : meetings_) {

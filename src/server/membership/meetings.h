@@ -54,6 +54,7 @@ class Meetings {
   // they have data.
   enum class Joined : uint8_t { none, empty_nodes, nodes_with_data };
   bool may_lead_to_a_cluster(Joined joined) const;
+  bool has_unmet_seed() const;
   SeedStates seed_states() const;
 
  private:

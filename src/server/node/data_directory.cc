@@ -6,6 +6,7 @@
 #include <string_view>
 
 #include "quorate/cluster/member_list.h"
+#include "quorate/cluster/region_state.h"
 #include "quorate/runtime/process.h"
 #include "quorate/storage/store/spread_databases.h"
 
@@ -94,7 +95,8 @@ runtime::Status DataDirectory::open_identity(const Config& config, runtime::Rand
   const auto members = cluster::load_members(files_, path("members"));
   if (!members) return std::unexpected(members.error());
   const bool member = (*members && (*members)->size() > 1) || !config.cluster_seeds.empty();
-  if (identity_found && member) {
+  const bool region = *members && cluster::RegionState::of(**members).identity.data_set != 0;
+  if (identity_found && (member || region)) {
     identity_.begin_member_incarnation(random);
     if (unclean) spdlog::info("The last shutdown was unclean");
   } else if (identity_.begin_incarnation(store_known && !*spread) && store_known && unclean) {

@@ -229,7 +229,8 @@ runtime::Status NodeImpl::recover() {
 
 // REQUIRES: the shards' threads do not run.
 bool NodeImpl::anything_written() const {
-  return std::ranges::any_of(shards_, [](const auto& shard) { return shard->was_written(); });
+  return std::ranges::any_of(shards_,
+                             [](const auto& shard) { return shard->store().was_written(); });
 }
 
 // The journals of earlier incarnations are needed until every shard has checkpointed their content.
@@ -392,7 +393,8 @@ void NodeImpl::check_for_data(runtime::Task done) {
   data_checks_[id] = {shards_.size(), std::move(done)};
   for (auto& shard : shards_) {
     shard->loop().post([this, id, &shard = *shard] {
-      loop_->post([this, id, written = shard.was_written()] { shard_checked(id, written); });
+      loop_->post(
+          [this, id, written = shard.store().was_written()] { shard_checked(id, written); });
     });
   }
 }

@@ -63,6 +63,7 @@ redis::EngineSettings engine_settings(const Config& config) {
   settings.acl_log_max = config.acllog_max_len;
   settings.users_by_certificate = config.tls_users_by_name;
   settings.databases = config.databases;
+  settings.region = config.region;
   settings.sentinel_port = config.sentinel_port;
   settings.sentinel_master = config.sentinel_master;
   settings.availability_zone =
@@ -170,6 +171,7 @@ ClusterControlSettings cluster_settings(const Config& config) {
   settings.secret = config.cluster_secret;
   settings.quorum = {config.replicas, config.read_quorum, config.write_quorum};
   settings.conflict_policies = cluster::ConflictPolicies(config.conflict_rules);
+  settings.has_region_links = !config.region.links.empty();
   for (const std::string& seed : config.cluster_seeds) {
     settings.seeds.push_back(*parse_seed(seed));
   }

@@ -28,6 +28,7 @@
 #include "quorate/psync/master/change_sources.h"
 #include "quorate/psync/master/replication_stream.h"
 #include "quorate/psync/master/stream_requests.h"
+#include "quorate/regions/shard_regions.h"
 
 namespace quorate::server {
 namespace {
@@ -81,7 +82,8 @@ ShardAssembly::ShardAssembly(redis::ShardEngine::Parts parts, unsigned shard,
 
 ShardAssembly::~ShardAssembly() { engine_.cancel_delayed_tasks(); }
 
-void ShardAssembly::serve_peers(coordinator::ShardCluster& cluster) {
+void ShardAssembly::serve_peers(coordinator::ShardCluster& cluster,
+                                redis::LinkConnector connector) {
   engine_.set_shard_cluster(&cluster);
   cluster::PeerCalls& calls = cluster.calls();
   redis::serve_peer_requests(engine_, sessions_->turn_batches(), calls);
@@ -96,6 +98,7 @@ void ShardAssembly::serve_peers(coordinator::ShardCluster& cluster) {
   make_service(participant_, engine_.services().participant, engine_);
   participant_->serve(calls);
   cluster.before_promises([this] { return participant_->before_promises(); });
+  make_service(regions_, engine_.services().regions, engine_, std::move(connector));
 }
 
 // ---- views and settings
@@ -125,6 +128,7 @@ void ShardAssembly::apply(const redis::EngineSettings& settings) {
   times_->apply(settings);
   apply_users(has_view_ ? &engine_.cluster().view() : nullptr, false);
   for (const auto& [id, session] : *sessions_) session->update_limits();
+  if (regions_ != nullptr) regions_->settings_changed();
 }
 
 void ShardAssembly::apply_key_event_classes() {
@@ -173,6 +177,7 @@ void ShardAssembly::end_turn() {
   if (!engine_.availability().recovering()) {
     engine_.commit_turn();
     sessions_->pause().check_backlog();
+    if (regions_ != nullptr) regions_->end_turn();
   }
   sessions_->flush();
   sessions_->pause().check_drains();

@@ -6,6 +6,7 @@
 
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/session/session_table.h"
+#include "quorate/regions/shard_regions.h"
 #include "quorate/runtime/process.h"
 
 #include "server/node/settings_of.h"
@@ -69,6 +70,22 @@ runtime::Result<runtime::Connector*> ShardThread::connector_to_master(bool tls) 
   return master_connector_.get();
 }
 
+// The certificate of the other region must be valid for the URL's host.
+runtime::Result<std::shared_ptr<runtime::Connector>> ShardThread::connector_to_region(
+    const redis::ServerUrl& url) {
+  if (!url.tls) return redis::borrowed_connector(*loop_);
+  if (region_tls_ == nullptr) {
+    runtime::TlsSettings settings = tls_;
+    settings.is_client = true;
+    settings.peers = runtime::TlsPeers::yes;
+    auto files = runtime::TlsFiles::open(std::move(settings));
+    if (!files) return std::unexpected(files.error());
+    region_tls_ = std::make_shared<NodeTls>(std::move(*files), false);
+  }
+  return std::make_shared<runtime::TlsConnector>(
+      *loop_, *loop_, [tls = region_tls_] { return tls->context(); }, false, url.host);
+}
+
 void ShardThread::join_peers(const Shared& shared, const storage::ShardStore::Shape& shape) {
   // Until the first view says that the node is alone, tombstones may matter to others.
   store_->set_keeps_tombstones(true);
@@ -87,7 +104,7 @@ void ShardThread::join_peers(const Shared& shared, const storage::ShardStore::Sh
       coordinator::ShardCluster::Parts{*loop_, connector, *random_, *coordinator_, actors_->table(),
                                        *actors_},
       std::move(settings));
-  assembly_->serve_peers(*cluster_);
+  assembly_->serve_peers(*cluster_, [this](const auto& url) { return connector_to_region(url); });
 }
 
 ShardThread::~ShardThread() {
@@ -168,7 +185,7 @@ void ShardThread::apply(const Config& config, unsigned shards) {
                tls = config.tls, read_leases = config.read_leases] {
     assembly_->apply(engine);
     if (cluster_ != nullptr) cluster_->replica_reads().set_enabled(read_leases);
-    tls_ = tls;
+    if (std::exchange(tls_, tls) != tls) region_tls_ = nullptr;
     if (master_link_ != nullptr) master_link_->apply(link_settings);
     store_->settings() = store;
     this->engine().availability().update();
@@ -187,6 +204,7 @@ void ShardThread::stop(std::function<void(bool clean)> ended) {
     };
     stop_deadline_ = loop_->start_timer(kStopDeadlineUs, 0, [end] { end(false); });
     if (cluster_ == nullptr) return end_when_durable(end);
+    engine().regions()->stop();
     cluster_->leave([this, end] {
       // The requests of other nodes get their responses in this turn and the next.
       coordinator_->after_turn(*loop_, [this, end] {
@@ -207,14 +225,6 @@ void ShardThread::end_when_durable(std::function<void(bool clean)> end) {
                                 if (durable() || refused) return end(!refused);
                                 end_when_durable(std::move(end));
                               });
-}
-
-bool ShardThread::was_written() const {
-  for (unsigned slot = 0; slot < object::kSlots; ++slot) {
-    const auto number = static_cast<uint16_t>(slot);
-    if (store_->shape().owns(number) && !store_->clocks().clock(number).empty()) return true;
-  }
-  return false;
 }
 
 bool ShardThread::durable() const {

@@ -64,9 +64,6 @@ class ShardThread {
   coordinator::ShardCoordinator& coordinator() { return *coordinator_; }
   redis::ShardEngine& engine() { return assembly_->engine(); }
   ShardAssembly& assembly() { return *assembly_; }
-  // Returns whether any key was ever written. Deleted keys count, because replicas may know of
-  // them.
-  bool was_written() const;
 
   void run();
   // The following functions are called from another thread, and post to the shard. This one takes
@@ -95,6 +92,8 @@ class ShardThread {
   void end_when_durable(std::function<void(bool clean)> end);
   void make_master_link(const Shared& shared, const std::string& directory);
   runtime::Result<runtime::Connector*> connector_to_master(bool tls);
+  runtime::Result<std::shared_ptr<runtime::Connector>> connector_to_region(
+      const redis::ServerUrl& url);
 
   unsigned shard_;
   std::unique_ptr<runtime::UvLoop> loop_;
@@ -106,6 +105,7 @@ class ShardThread {
   std::unique_ptr<coordinator::ShardCluster> cluster_;
   std::unique_ptr<ShardAssembly> assembly_;
   runtime::TlsSettings tls_;
+  std::shared_ptr<NodeTls> region_tls_;                   // null until TLS is needed
   std::unique_ptr<runtime::Connector> master_connector_;  // null until TLS is needed
   std::unique_ptr<redis::MasterLink> master_link_;        // only on shard 0
   std::unique_ptr<redis::HttpSite> site_;                 // only on shard 0, with an http-port

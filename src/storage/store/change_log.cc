@@ -1,5 +1,6 @@
 #include "quorate/storage/store/change_log.h"
 
+#include <algorithm>
 #include <string>
 #include <utility>
 
@@ -15,10 +16,8 @@ void ChangeLog::append(RecordType type, Before before, const object::Key& key,
                        std::string_view element) {
   if (suspended_) [[unlikely]]
     return;
-  if (part_.transaction_id != 0 && !part_.marked) [[unlikely]] {
-    part_.marked = part_.changed = true;
-    append_marker(RecordType::part, part_.transaction_id);
-  }
+  if (part_.transaction_id != 0 && !part_.marked) [[unlikely]]
+    mark_part();
   feed_.will_write(type, key, element);
   changes_.store(changes() + 1, std::memory_order_relaxed);
   const size_t bytes = payload_bytes(state) + context.size() + element.size();
@@ -45,6 +44,19 @@ bool ChangeLog::end_part() {
   const Part part = std::exchange(part_, {});
   if (part.marked) append_marker(RecordType::part, 0);
   return part.changed;
+}
+
+void ChangeLog::mark_part() {
+  part_.marked = part_.changed = true;
+  append_marker(RecordType::part, part_.transaction_id);
+  if (std::ranges::find(open_transactions_, part_.transaction_id) == open_transactions_.end()) {
+    open_transactions_.push_back(part_.transaction_id);
+  }
+}
+
+void ChangeLog::end_transaction(uint64_t transaction_id) {
+  append_marker(RecordType::done, transaction_id);
+  std::erase(open_transactions_, transaction_id);
 }
 
 void ChangeLog::append_marker(RecordType type, uint64_t transaction_id) {

@@ -175,8 +175,11 @@ void ExpiryCycle::scan(RowKey from, uint64_t next_ms) {
             const uint64_t expiry = entry.state.expiry_ms;
             const object::Key key{entry.key, row.key.hash, row.key.slot, row.key.db};
             if (expiry == 0 || store_.find(key) != nullptr || !core_.is_cold(key)) return;
-            if (expiry <= now) return remove_loaded(key, stretch);
-            stretch->next_ms = std::min(stretch->next_ms, expiry);
+            const bool due = expiry <= now;
+            if (due && store_.removals().is_within_horizon(key.slot, entry.state.form, expiry)) {
+              return remove_loaded(key, stretch);
+            }
+            stretch->next_ms = std::min(stretch->next_ms, due ? now + kUntilScannedMs : expiry);
           });
         }
         one_removed(*stretch);

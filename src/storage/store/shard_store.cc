@@ -248,6 +248,10 @@ Entry* ShardStore::write_simple(WriteTarget& at, const EntryState& state) {
 bool ShardStore::expire_if_due(const object::Key& key, Entry* entry, Removal why) {
   if (entry->form() == Form::tombstone || entry->live_at(due_ms())) return false;
   if (!removals_.may_expire(key.slot)) return false;
+  if (why != Removal::expired &&
+      !removals_.is_within_horizon(key.slot, entry->form(), entry->expiry_ms())) {
+    return false;
+  }
   // EXPIRE rewrites a string, but not the elements of a collection, so this removal would win.
   if (entry->form() == Form::collection && !removals_.may_expire(key.slot, why) &&
       core_.target(key, entry, Collection::kRepeatedExpiryId).before) {
@@ -322,6 +326,13 @@ const std::string& ShardStore::write_refusal() const {
 bool ShardStore::out_of_memory() const { return workers_.residency->out_of_memory(); }
 
 // ---- statistics
+
+bool ShardStore::was_written() const {
+  for (unsigned slot = shape().shard; slot < object::kSlots; slot += shape().shards) {
+    if (!clocks().clock(static_cast<uint16_t>(slot)).empty()) return true;
+  }
+  return false;
+}
 
 CompressionStatistics ShardStore::compression_statistics() const {
   return workers_.compression != nullptr ? workers_.compression->statistics()

@@ -70,11 +70,11 @@ void TombstoneReaper::resume_later(Walk walk) {
 
 void TombstoneReaper::load(Walk walk) {
   // Loading would delay writers further, so the rest is left to the next sweep.
-  if (store_.backlogged()) return walk.done(walk.kept);
+  if (store_.backlogged()) return walk.done(std::nullopt);
   const RowKey at = walk.at;
   load_portion(store_, at.slot, at.db, at.hash,
                [this, walk = std::move(walk)](const auto& portion) mutable {
-                 if (!portion) return walk.done(walk.kept);
+                 if (!portion) return walk.done(std::nullopt);
                  size_t budget = kEntriesForgottenPerTurn;
                  release(walk, portion->end, budget);
                  resume_later(std::move(walk));

@@ -18,12 +18,18 @@ std::string_view hash_object_encoding(KeySpace& space, const KeyRef& key) {
   return fits_listpack(HashRef(space, key)) ? "listpack" : "hashtable";
 }
 
+std::string_view hash_merge_event(KeySpace& /*space*/, const KeyRef& /*key*/,
+                                  std::string_view /*id*/, bool removed) {
+  return removed ? "hdel" : "hset";
+}
+
 }  // namespace
 
 constinit const TypeOps kHashType{
     .tag = HashRef::kType,
     .name = "hash",
     .event_class = 'h',
+    .merge_event = hash_merge_event,
     .commands = kHashFamilies,
     .blocking = BlockingKind::none,
     .ordered = false,

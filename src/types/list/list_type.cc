@@ -26,12 +26,23 @@ std::string_view list_object_encoding(KeySpace& space, const KeyRef& key) {
   return bytes <= kListpackBytesMax ? "listpack" : "quicklist";
 }
 
+std::string_view list_merge_event(KeySpace& space, const KeyRef& key, std::string_view id,
+                                  bool removed) {
+  if (id.empty()) return removed ? "lrem" : "rpush";
+  const storage::Collection& elements = space.elements(key);
+  const size_t rank = elements.tree().rank_of(elements.tree().place_of(id));
+  if (rank + (removed ? 0 : 1) >= elements.size()) return removed ? "rpop" : "rpush";
+  if (rank == 0) return removed ? "lpop" : "lpush";
+  return removed ? "lrem" : "linsert";
+}
+
 }  // namespace
 
 constinit const TypeOps kListType{
     .tag = ListRef::kType,
     .name = "list",
     .event_class = 'l',
+    .merge_event = list_merge_event,
     .commands = kListFamilies,
     .blocking = BlockingKind::pop,
     .ordered = true,

@@ -34,12 +34,18 @@ std::string_view set_object_encoding(KeySpace& space, const KeyRef& key) {
   return fits_listpack(set) ? "listpack" : "hashtable";
 }
 
+std::string_view set_merge_event(KeySpace& /*space*/, const KeyRef& /*key*/,
+                                 std::string_view /*id*/, bool removed) {
+  return removed ? "srem" : "sadd";
+}
+
 }  // namespace
 
 constinit const TypeOps kSetType{
     .tag = SetRef::kType,
     .name = "set",
     .event_class = 's',
+    .merge_event = set_merge_event,
     .commands = kSetFamilies,
     .blocking = BlockingKind::none,
     .ordered = false,

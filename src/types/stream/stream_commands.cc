@@ -25,13 +25,16 @@ namespace {
 constexpr std::string_view kExhausted =
     "ERR The stream has exhausted the last possible ID, unable to add more items";
 
-// Generates the id for "*". In a new millisecond the sequence starts at a number that other nodes
-// do not use, so that both sides of a network partition generate different ids.
+// Generates the id for "*". A pseudorandom number keeps the ids of concurrent writers apart. The
+// sequence starts at it in a new millisecond, and advances by it if others may continue from the
+// same last id.
 std::optional<StreamId> own_id(CommandContext& context, const StreamHead& head) {
-  const uint64_t now_ms = context.now_ms();
-  if (now_ms <= head.last_id.ms) return head.last_id.next();
-  const uint64_t mark = context.space.mark_of_next(context.space.open(context.keys[0]));
-  return StreamId{now_ms, mark & UINT32_MAX};
+  const StreamId last = head.last_id;
+  const bool is_later = context.now_ms() > last.ms;
+  if (!is_later && (!context.space.may_conflict() || last.sequence > INT64_MAX)) return last.next();
+  const uint64_t mark =
+      context.space.mark_of_next(context.space.open(context.keys[0])) & UINT32_MAX;
+  return is_later ? StreamId{context.now_ms(), mark} : StreamId{last.ms, last.sequence + 1 + mark};
 }
 
 // Resolves the id of a new entry: "*", "ms-*" or a complete id. Returns nothing after writing an

@@ -27,12 +27,20 @@ std::string_view stream_object_encoding(KeySpace& /*space*/, const KeyRef& /*key
   return "stream";
 }
 
+std::string_view stream_merge_event(KeySpace& /*space*/, const KeyRef& /*key*/, std::string_view id,
+                                    bool removed) {
+  const auto entries = storage::Collection::backlog_of(StreamRef::kType);
+  if (!id.empty() && !id.starts_with(entries->from)) return {};
+  return removed ? "xdel" : "xadd";
+}
+
 }  // namespace
 
 constinit const TypeOps kStreamType{
     .tag = StreamRef::kType,
     .name = "stream",
     .event_class = 't',
+    .merge_event = stream_merge_event,
     .commands = kStreamFamilies,
     .blocking = BlockingKind::read,
     .ordered = true,

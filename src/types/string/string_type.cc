@@ -28,12 +28,19 @@ std::string_view string_object_encoding(KeySpace& space, const KeyRef& key) {
   return text.size() <= kEmbeddedBytesMax ? "embstr" : "raw";
 }
 
+std::string_view string_merge_event(KeySpace& /*space*/, const KeyRef& key, std::string_view id,
+                                    bool /*removed*/) {
+  if (!id.empty()) return "setrange";
+  return key.entry->form() == storage::Form::counter ? "incrby" : "set";
+}
+
 }  // namespace
 
 constinit const TypeOps kStringType{
     .tag = StringRef::kType,
     .name = "string",
     .event_class = '$',
+    .merge_event = string_merge_event,
     .commands = kStringFamilies,
     .blocking = BlockingKind::none,
     .ordered = false,

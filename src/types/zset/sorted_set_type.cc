@@ -35,12 +35,18 @@ std::string_view sorted_set_object_encoding(KeySpace& space, const KeyRef& key) 
   return fits_listpack(SortedSetRef(space, key)) ? "listpack" : "skiplist";
 }
 
+std::string_view sorted_set_merge_event(KeySpace& /*space*/, const KeyRef& /*key*/,
+                                        std::string_view /*id*/, bool removed) {
+  return removed ? "zrem" : "zadd";
+}
+
 }  // namespace
 
 constinit const TypeOps kSortedSetType{
     .tag = SortedSetRef::kType,
     .name = "zset",
     .event_class = 'z',
+    .merge_event = sorted_set_merge_event,
     .commands = kSortedSetFamilies,
     .blocking = BlockingKind::pop,
     .ordered = false,

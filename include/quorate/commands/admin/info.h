@@ -28,6 +28,7 @@
 #include "quorate/dispatch/scripts/command_times.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/psync/master/stream_requests.h"
+#include "quorate/regions/region_stats.h"
 
 namespace quorate::redis {
 
@@ -40,6 +41,7 @@ struct ShardStats {
   storage::StoreStatistics store;  // A sum counts the checkpoints that every shard completed.
   storage::CompressionStatistics compression;
   coordinator::ClusterStats cluster;
+  RegionStats regions;
   cluster::DatabaseMap map;  // Maps shown numbers to the indexes of `databases` and `cells`.
   std::vector<KeyCounts> databases;
   std::vector<uint64_t> cells;  // By database: the keys in memory, including tombstones.

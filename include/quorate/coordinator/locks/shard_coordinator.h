@@ -61,6 +61,10 @@ class ShardCoordinator {
     return shards_.size() == 1 ? 0 : slot % static_cast<unsigned>(shards_.size());
   }
 
+  // Whether recovery may undo a transaction that has not ended. It must not if other nodes get the
+  // changes at once. Other regions get them only when the transaction has ended.
+  bool may_undo_transactions() const { return alone_ || !store_.replicated(); }
+  void set_alone(bool alone) { alone_ = alone; }
   // Returns an id for a transaction that begins on this shard. It is unique within the process.
   uint64_t next_transaction_id() { return ++transactions_ * shards_.size() + store_.shape().shard; }
 
@@ -126,6 +130,7 @@ class ShardCoordinator {
   Waiters journal_waiters_, sync_waiters_;
   WriteBarrier* barrier_ = nullptr;
   bool syncs_always_ = false;
+  bool alone_ = false;
   uint64_t transactions_ = 0;
 };
 

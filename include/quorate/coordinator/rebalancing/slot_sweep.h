@@ -4,7 +4,7 @@
 //
 // For each slot it first checks that the other members have on disk everything that the local slot
 // clock covers. All members must be healthy, because one that is down may still have a removed key,
-// or may need the local data.
+// or may need the local data. Tombstones also wait for all linked regions.
 //
 // A cache evicts a key for each one that it stores, and keeps the tombstones in memory. So it runs
 // a second series of rounds, for tombstones only, whose pace follows the rate of changes. Thread:
@@ -19,6 +19,7 @@
 
 #include "quorate/cluster/cluster_view.h"
 #include "quorate/cluster/peer_calls.h"
+#include "quorate/coordinator/rebalancing/linked_regions.h"
 #include "quorate/repair/slot_messages.h"
 #include "quorate/runtime/loop.h"
 #include "quorate/storage/store/shard_store.h"
@@ -36,6 +37,8 @@ class SlotSweep {
             std::function<void(uint16_t slot)> renew);
 
   void set_view(std::shared_ptr<const cluster::ClusterView> view);
+  // REQUIRES: this is called before a view with linked regions is set.
+  void set_regions(LinkedRegions* regions) { regions_ = regions; }
 
  private:
   // One request to all members about a list of slots, and the sweep of those slots that follows.
@@ -62,6 +65,9 @@ class SlotSweep {
     uint64_t tombstones = 0, entries_per_tombstone = 0;
   };
 
+  bool has_other_copies() const {
+    return view_ != nullptr && (!view_->alone() || view_->regions().is_linked());
+  }
   bool all_healthy() const;
   bool is_replica_of(uint16_t slot) const { return view_->holds(slot, view_->self()); }
   void tick();
@@ -75,6 +81,8 @@ class SlotSweep {
   void on_response(const std::shared_ptr<Round>& round, cluster::ClusterView::Place member,
                    const cluster::PeerCalls::Response& response);
   void keep_slots_with_late_changes(Round& round, const repair::CompareRequest& ahead);
+  void query_regions(const std::shared_ptr<Round>& round);
+  void end_queries(const std::shared_ptr<Round>& round);
   void sweep_in_new_turn(const std::shared_ptr<Round>& round);
   void sweep(const std::shared_ptr<Round>& round);
 
@@ -85,6 +93,7 @@ class SlotSweep {
   const std::function<void(const object::NodeId&)> offer_;
   const std::function<void(uint16_t slot)> renew_;
   std::shared_ptr<const cluster::ClusterView> view_;
+  LinkedRegions* regions_ = nullptr;
   Series regular_, cache_;
   uint64_t cache_changes_ = 0;    // the store's count at the last tick
   uint64_t cache_slots_due_ = 0;  // how many slots are due to be checked

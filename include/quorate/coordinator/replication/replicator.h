@@ -28,6 +28,7 @@
 #include "quorate/cluster/cluster_view.h"
 #include "quorate/cluster/peer_calls.h"
 #include "quorate/coordinator/locks/shard_coordinator.h"
+#include "quorate/coordinator/rebalancing/linked_regions.h"
 #include "quorate/coordinator/replication/cluster_stats.h"
 #include "quorate/coordinator/replication/latency_histogram.h"
 #include "quorate/coordinator/replication/read_lease_observer.h"
@@ -137,6 +138,8 @@ class Replicator final : public storage::StoreSubscriber,
 
   // REQUIRES: the observer outlives all messages.
   void set_lease_observer(ReadLeaseObserver& observer) { leases_ = &observer; }
+  // `regions` is null while no other region is linked.
+  void set_regions(LinkedRegions* regions) { regions_ = regions; }
   // While a node holds a read lease, no turn commits before that node has acknowledged it.
   // REQUIRES: a lease observer is set.
   void set_lease_holder(const object::NodeId& node, bool holds);
@@ -165,6 +168,7 @@ class Replicator final : public storage::StoreSubscriber,
     parts_.coordinator.after_journal(std::move(task));
   }
 
+  ActorDirectory& directory() const { return parts_.directory; }
   const WriteQuorumTracker& write_quorum() const { return tracker_; }
   // The dots of the shard's latest changes, both local and received.
   const repair::RecentDots& recent() const { return recent_; }
@@ -313,6 +317,7 @@ class Replicator final : public storage::StoreSubscriber,
   mutable bool earlier_incarnations_delivered_ = false;  // to all replicas, none being down
   unsigned needed_max_ = kWriteQuorumOfCluster - 1;
   ReadLeaseObserver* leases_ = nullptr;
+  LinkedRegions* regions_ = nullptr;
   AcknowledgementListener on_acknowledged_;
   std::function<void()> on_send_window_open_;
   mutable bool send_window_was_full_ = false;  // send_window_open() returned false

@@ -181,6 +181,12 @@ class KeySpace final : private storage::StoreSubscriber {
     has_notified_ = true;
     for (KeyListener* const listener : listeners_) listener->changed(key);
   }
+  // Must be called before every write to the key, so that WATCH notices a key that comes and goes.
+  void note_if_new(const KeyRef& ref) {
+    if (!ref.exists && !created_.empty()) [[unlikely]]
+      ++created_[place_of(ref.key)];
+  }
+  bool counts_new_keys() const { return !created_.empty(); }
   // Whether listeners were notified of a change since this flag was last cleared.
   bool has_notified() const { return has_notified_; }
   void clear_notified() { has_notified_ = false; }
@@ -197,11 +203,6 @@ class KeySpace final : private storage::StoreSubscriber {
   }
   uint64_t version_of_absent(const object::Key& key);
   size_t place_of(const object::Key& key) const { return (key.hash + key.db) % created_.size(); }
-  // Must be called before every write to the key.
-  void note_if_new(const KeyRef& ref) {
-    if (!ref.exists && !created_.empty()) [[unlikely]]
-      ++created_[place_of(ref.key)];
-  }
   void refresh(KeyRef& ref, storage::Entry* entry) const;
   void element_written(KeyRef& ref, storage::Entry* entry);
   void repeat_expiry(KeyRef& ref);

@@ -1,5 +1,6 @@
 // Availability has the states in which a shard refuses commands with -LOADING or -BUSY: recovery,
-// the load of a dump, a node that has yet to join its cluster, and a script that runs for long.
+// the load of a dump, a node that has yet to join its cluster, a region without its first copy, and
+// a script that runs for long.
 //
 // check_request() produces the errors. Thread: the shard's.
 #pragma once
@@ -17,8 +18,8 @@ class Availability {
  public:
   explicit Availability(ShardEngine& engine) : engine_(engine) {}
 
-  // Whether any command may be refused as loading, busy or read-only. While this is false, a
-  // request needs none of those checks.
+  // Whether any command may be refused as loading, busy, read-only or another region's. While this
+  // is false, a request needs none of those checks.
   bool refuses_some() const { return refuses_some_; }
   // Recomputes refuses_some() after a change of the settings.
   void update_refusals();
@@ -36,13 +37,18 @@ class Availability {
   void begin_recovery();
   void end_recovery() { recovering_ = false; }
   bool recovering() const { return recovering_; }
-  bool loading() const { return yet_to_join_ || fenced_ || loader_ != 0; }
+  // A new region serves no data before it has its first copy.
+  void set_awaits_copy(bool awaits);
+  bool awaits_copy() const { return awaits_copy_; }
+  // Whether keys are missing for any other reason.
+  bool loading_locally() const { return yet_to_join_ || fenced_ || loader_ != 0; }
+  bool loading() const { return awaits_copy_ || loading_locally(); }
   // Whether the command gets -LOADING. A node that has yet to join serves the commands that need no
   // data. So does every node while one of them loads, except that the internal client that
   // replicates a master (`follower`) may use data too.
   bool refuses_as_loading(const CommandSpec& spec, uint64_t client_id, bool follower) const {
     if (!loading() || loader_ == client_id) return false;
-    const bool no_data = yet_to_join_ || recovering_ || (fenced_ && !follower);
+    const bool no_data = yet_to_join_ || awaits_copy_ || recovering_ || (fenced_ && !follower);
     return (loader_ != 0 && !spec.has(command_flag::kLoading)) || (no_data && spec.uses_data());
   }
 
@@ -57,6 +63,7 @@ class Availability {
   bool yet_to_join_ = false;
   bool fenced_ = false;  // some node loads a dump (ClusterView::load())
   bool recovering_ = false;
+  bool awaits_copy_ = false;
   uint64_t loader_ = 0;
   std::string_view killer_;
 };

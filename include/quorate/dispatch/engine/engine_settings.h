@@ -6,6 +6,8 @@
 #include <string>
 #include <vector>
 
+#include "quorate/cluster/region_settings.h"
+
 namespace quorate::redis {
 
 // One class of client-output-buffer-limit.
@@ -21,6 +23,7 @@ struct EngineSettings {
   uint64_t acl_log_max = 128;
   bool users_by_certificate = false;  // log clients in by their TLS certificate
   unsigned databases = 16;
+  cluster::RegionSettings region;
   uint16_t sentinel_port = 0;  // 0: none
   std::string sentinel_master;
   std::string availability_zone;  // for INFO and HELLO; empty: none

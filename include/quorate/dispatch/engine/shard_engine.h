@@ -55,6 +55,7 @@ class ReplicationStream;
 class ScriptLibrary;
 class Session;
 class SessionTable;
+class ShardRegions;
 class SnapshotParticipant;
 class Subscriptions;
 class Tracking;
@@ -88,9 +89,10 @@ class ShardEngine {
     SessionTable* sessions = nullptr;
     ConnectedClients* clients = nullptr;
     SnapshotParticipant* snapshots = nullptr;
-    // These two are null without a shard_cluster().
+    // These three are null without a shard_cluster().
     PeerKeyWaits* peer_key_waits = nullptr;
     TransactionParticipant* participant = nullptr;
+    ShardRegions* regions = nullptr;
   };
 
   ShardEngine(Parts parts, unsigned shard, EngineSettings settings);
@@ -168,6 +170,10 @@ class ShardEngine {
   bool clustered() const { return shard_cluster_ != nullptr && !shard_cluster_->alone(); }
   // Whether the node presents itself to clients as a Redis Cluster.
   bool is_cluster() const { return control_.info().cluster_enabled || !cluster_->view().alone(); }
+  // Whether the store is linked to another region, or configured to be.
+  bool is_region() const {
+    return !settings_.region.links.empty() || cluster_->view().regions().is_linked();
+  }
   const ClusterReplies& cluster() const { return *cluster_; }
   const object::ContextSeal& context_seal() const { return context_seal_; }
   // Counts the bytes of replies to other nodes that have not been sent yet. The counter is shared
@@ -217,6 +223,8 @@ class ShardEngine {
   // REQUIRES, of both: shard_cluster() is not null.
   PeerKeyWaits& peer_key_waits() { return *services_.peer_key_waits; }
   TransactionParticipant& participant() { return *services_.participant; }
+  // Returns null without a shard_cluster().
+  ShardRegions* regions() { return services_.regions; }
   // The stream for Redis replicas of this node. REQUIRES: this is shard 0.
   ReplicationStream& outgoing() { return *services_.outgoing; }
 

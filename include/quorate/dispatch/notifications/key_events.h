@@ -41,6 +41,12 @@ class KeyEvents final : private coordinator::KeyListener {
   // Publishes the events of the command that has just ended.
   void notify(const CommandSpec& spec, Args args);
 
+  bool is_enabled() const { return !classes_.empty(); }
+  // Publishes an event that no local command has caused. The caller calls Subscriptions::deliver().
+  void notify_merged(const object::Key& key, std::string_view event, char event_class) {
+    notify({key, std::string(key.name)}, event, event_class);
+  }
+
  private:
   struct Changed {
     object::Key key;  // Its name is stored in `name`.

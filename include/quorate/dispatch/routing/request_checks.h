@@ -24,6 +24,15 @@ inline constexpr std::string_view kReadOnlyReplica =
 bool check_request(const Request& request, const ClientState& client, ShardEngine& engine,
                    ReplyWriter& reply);
 
+// Returns the error for a request that would write a key which another region owns, or else an
+// empty string.
+std::string owner_refusal(const Request& request, const ShardEngine& engine);
+
+// The error for a command that replaces or renumbers the keys of this region alone.
+inline constexpr std::string_view kNotWhileLinked =
+    "ERR this store is linked to other regions, whose data would then differ: remove region-link, "
+    "and run DYN.REGIONS FORGET for each of them first";
+
 // The error for a key that could not be loaded from disk.
 inline std::string load_error_text(const runtime::Error& error) {
   return "ERR the key could not be read from disk: " + error.message;

@@ -45,6 +45,11 @@ struct TypeOps {
   std::string_view name;
   // The letter that enables the type's events in notify-keyspace-events.
   char event_class;
+  // Returns the keyspace event, if any, for another region's change, of which the command is not
+  // known. The key has the change, which has written or removed the element `id`. An empty `id`
+  // stands for any number of elements.
+  std::string_view (&merge_event)(coordinator::KeySpace&, const coordinator::KeyRef&,
+                                  std::string_view id, bool removed);
   ConstList<CommandFamily> commands;
   BlockingKind blocking;
   // Whether commands address elements by position and not by name. Changes to such a type are not

@@ -24,6 +24,7 @@
 #include <vector>
 
 #include "quorate/cluster/conflict_policies.h"
+#include "quorate/cluster/region_settings.h"
 #include "quorate/cluster/shared_texts.h"
 #include "quorate/dispatch/engine/settings.h"
 #include "quorate/runtime/error.h"
@@ -191,6 +192,7 @@ struct Config {
   bool read_leases = true;
   uint32_t siblings_max = 64;
   std::vector<cluster::ConflictRule> conflict_rules;
+  cluster::RegionSettings region;
 
   // The values of known directives that have no effect here, by name. An absent one has Redis's
   // default.
@@ -273,6 +275,9 @@ class ConfigStore final : public redis::Settings {
   void adopt_shared(const cluster::MemberList& members);
 
  private:
+  enum class Origin : uint8_t { client, cluster };
+  runtime::Status change(std::span<const Change> changes, Origin origin);
+
   Snapshot current_;
   runtime::FileSystem& files_;
   const std::string path_;

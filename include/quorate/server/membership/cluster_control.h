@@ -91,6 +91,9 @@ struct ClusterControlSettings {
   cluster::ConflictPolicies conflict_policies;
   cluster::SharedTexts users;
   std::vector<ClusterSeed> seeds;
+  // An empty node with links to other regions waits for its seeds without a timeout. On its own, it
+  // would take the place of its whole region.
+  bool has_region_links = false;
   cluster::GossipSettings gossip;
 };
 

@@ -12,6 +12,7 @@
 
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/command_runner.h"
+#include "quorate/regions/link_connector.h"
 
 namespace quorate::server {
 
@@ -24,9 +25,9 @@ class ShardAssembly final : private redis::CommandRunner::Notifier {
 
   redis::ShardEngine& engine() { return engine_; }
 
-  // Starts to serve the requests of other nodes.
+  // Starts to serve the requests of other nodes and regions.
   // REQUIRES: there is no connection yet, and `cluster` outlives the assembly.
-  void serve_peers(coordinator::ShardCluster& cluster);
+  void serve_peers(coordinator::ShardCluster& cluster, redis::LinkConnector connector);
   // Applies a new view of the cluster. The first view must be set before the first connection.
   void set_cluster(std::shared_ptr<const redis::ClusterReplies> cluster);
   void apply(const redis::EngineSettings& settings);
@@ -63,6 +64,7 @@ class ShardAssembly final : private redis::CommandRunner::Notifier {
   std::unique_ptr<redis::CommandRunner> runner_;
   std::unique_ptr<redis::SessionTable> sessions_;
   std::unique_ptr<redis::SnapshotParticipant> snapshots_;
+  std::unique_ptr<redis::ShardRegions> regions_;  // null before serve_peers()
   bool has_view_ = false;
   unsigned seconds_ = 0;
   std::unique_ptr<runtime::Timer> second_timer_;

@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <memory>
 #include <string_view>
+#include <vector>
 
 #include "quorate/object/causal_context.h"
 #include "quorate/object/key.h"
@@ -45,7 +46,9 @@ class ChangeLog {
   // Returns whether the part has changed anything.
   bool end_part();
   bool in_part() const { return part_.transaction_id != 0; }
-  void end_transaction(uint64_t transaction_id) { append_marker(RecordType::done, transaction_id); }
+  void end_transaction(uint64_t transaction_id);
+  // The transactions whose changes here a crash could still undo.
+  const std::vector<uint64_t>& open_transactions() const { return open_transactions_; }
 
  private:
   struct Part {
@@ -54,12 +57,14 @@ class ChangeLog {
     bool changed = false;
   };
 
+  void mark_part();
   void append_marker(RecordType type, uint64_t transaction_id);
 
   const std::unique_ptr<Journal> journal_;
   const unsigned shard_;
   bool suspended_ = false;
   Part part_;
+  std::vector<uint64_t> open_transactions_;
   std::atomic<uint64_t> changes_{0};  // only the shard's thread writes it
   StoreFeed feed_;
 };

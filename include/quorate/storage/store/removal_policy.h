@@ -10,6 +10,8 @@
 #include <functional>
 #include <utility>
 
+#include "quorate/storage/value/entry.h"
+
 namespace quorate::storage {
 
 enum class Removal : uint8_t {
@@ -23,10 +25,24 @@ class RemovalPolicy {
  public:
   // Null, the default, allows removals in all slots.
   void restrict_to(std::function<bool(uint16_t slot, Removal why)> may) { may_ = std::move(may); }
-  bool may_evict(uint16_t slot) const { return !may_ || may_(slot, Removal::evicted); }
+  bool may_evict(uint16_t slot) const {
+    return !eviction_forbidden_ && (!may_ || may_(slot, Removal::evicted));
+  }
   bool may_expire(uint16_t slot, Removal why = Removal::expired) const {
     return !suspended_ && (!may_ || may_(slot, why));
   }
+
+  // A removal reaches other regions too, so it must wait until the key has expired there. The
+  // horizon is the time, in Unix ms, up to which that is known for keys of this slot and form.
+  // Null, the default, means that there is no other region.
+  void set_horizon(std::function<uint64_t(uint16_t slot, Form form)> horizon) {
+    horizon_ = std::move(horizon);
+  }
+  bool is_within_horizon(uint16_t slot, Form form, uint64_t expiry_ms) const {
+    return !horizon_ || expiry_ms <= horizon_(slot, form);
+  }
+  // An eviction would remove the key from a linked region that is no cache.
+  void forbid_eviction(bool on) { eviction_forbidden_ = on; }
 
   // Suspends all expiry and eviction while the replication stream of a Redis master is replayed.
   // The master's own removals are in that stream, and the commands before them still need the key.
@@ -42,7 +58,9 @@ class RemovalPolicy {
 
  private:
   bool suspended_ = false, hides_expired_ = false, active_expiry_paused_ = false;
+  bool eviction_forbidden_ = false;
   std::function<bool(uint16_t, Removal)> may_;
+  std::function<uint64_t(uint16_t, Form)> horizon_;
 };
 
 }  // namespace quorate::storage

@@ -234,6 +234,8 @@ class ShardStore {
 
   // ---- state and statistics; core().counters() has more
   uint64_t keys(uint16_t db) const { return core_.counters().keys(db); }
+  // Whether any key was ever written, even if it has been removed since.
+  bool was_written() const;
   uint64_t cold_rows() const { return core_.counters().cold_rows(); }
   const Table& table() const { return core_.table(); }
   const SlotClocks& clocks() const { return core_.clocks(); }

@@ -26,9 +26,10 @@ class TombstoneReaper {
   explicit TombstoneReaper(ShardStore& store);
 
   // Reaps the tombstones of the changes in `had_by_all`, a few thousand keys per turn. At the end,
-  // `done` receives the number of these tombstones that still exist. REQUIRES: every replica has
-  // those changes durably, and all that a replica changed before it had them has arrived here.
-  using Done = std::move_only_function<void(size_t kept)>;
+  // `done` receives the number of these tombstones that still exist, or nothing if the walk was
+  // interrupted. REQUIRES: every replica has those changes durably, and all that a replica changed
+  // before it had them has arrived here.
+  using Done = std::move_only_function<void(std::optional<size_t> kept)>;
   void reap(uint16_t slot, const object::CausalContext& had_by_all, Done done);
   // Whether a replica may still need the tombstone.
   bool keeps(uint16_t slot, const Entry& tombstone) const {

@@ -7,6 +7,9 @@
 //   are loaded. Such flushes run one at a time, so that at most one slot is pinned in memory for
 //   them.
 //
+// Changes from another region become visible as they are applied, so these keep their order within
+// each slot instead (keep_slot_order).
+//
 // Thread: the shard's.
 #pragma once
 
@@ -21,6 +24,7 @@
 namespace quorate::coordinator {
 
 class ChangeChunk;
+class SlotQueues;
 
 class ChangeIntake {
  public:
@@ -34,6 +38,13 @@ class ChangeIntake {
   ChangeIntake(ShardCoordinator& coordinator, ActorDirectory& directory, Promises* promises,
                OnApplied on_applied);
   ~ChangeIntake();
+
+  // From now on, a batch's changes of one slot are applied in one turn, after those of earlier
+  // batches. Only a flush that has to load keys may be overtaken. `admit` is called just before
+  // each change; if it returns false, the change is left out and the batch ends with
+  // Applied::later.
+  using Admit = std::function<bool(const object::Change&, uint64_t key_hash)>;
+  void keep_slot_order(Admit admit);
 
   // Applies the batch, and calls `done` when the journal has all of it, or when it has failed.
   void apply_batch(const ChangeSender& from, std::string_view batch, Done done);
@@ -66,6 +77,8 @@ class ChangeIntake {
   ActorDirectory& directory_;
   Promises* const promises_;
   const OnApplied on_applied_;
+  Admit admit_;
+  std::unique_ptr<SlotQueues> slot_queues_;   // null unless the order within slots is kept
   const std::unique_ptr<ChangeChunk> chunk_;  // scratch space for the batch that is being decoded
   std::deque<std::unique_ptr<Flush>> flushes_;
   bool flushing_ = false;         // the first of flushes_ is running

@@ -1,0 +1,30 @@
+// LinkedRegions is the interface through which a shard's cluster code uses the links to other
+// regions, which the module `regions` implements. Thread: the shard's.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <vector>
+
+#include "quorate/object/slot_set.h"
+#include "quorate/repair/slot_messages.h"
+
+namespace quorate::coordinator {
+
+class LinkedRegions {
+ public:
+  virtual ~LinkedRegions() = default;
+
+  // The shard has applied a new view of its cluster.
+  virtual void view_changed() = 0;
+  // The slot has merged a new change from another node of this region.
+  virtual void merged(uint16_t slot) = 0;
+
+  // confirm() finds the slots whose tombstones no other region needs any longer: each region has
+  // the clock on disk, and all that it changed before that has arrived here. REQUIRES: the slots
+  // ascend, and there are at most repair::kComparedSlotsMax.
+  using Confirmed = std::move_only_function<void(const object::SlotSet&)>;
+  virtual void confirm(const std::vector<repair::SlotClock>& slots, Confirmed done) = 0;
+};
+
+}  // namespace quorate::coordinator

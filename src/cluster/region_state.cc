@@ -1,0 +1,134 @@
+#include "quorate/cluster/region_state.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "quorate/object/key.h"
+
+namespace quorate::cluster {
+namespace {
+
+constexpr std::string_view kRegionSetting = "region", kRegionRecordPrefix = "region ";
+constexpr unsigned kForgottenShift = 39, kRegionIncarnationShift = 40;
+
+// A record is stored as its setting's version, so that merging member lists keeps the greater one.
+uint64_t packed_record(const RegionRecord& record) {
+  return record.incarnation << kRegionIncarnationShift |
+         static_cast<uint64_t>(record.forgotten) << kForgottenShift | record.round;
+}
+
+RegionRecord unpacked_record(uint64_t number) {
+  constexpr uint64_t kForgottenBit = uint64_t{1} << kForgottenShift;
+  return {number >> kRegionIncarnationShift, (number & kForgottenBit) != 0, number % kForgottenBit};
+}
+
+void write_region_identity(object::ByteWriter& out, const RegionIdentity& identity) {
+  out.byte(std::to_underlying(identity.stage));
+  out.sized(identity.name);
+  out.fixed64(identity.data_set);
+  out.varint(identity.incarnation);
+}
+
+RegionIdentity read_region_identity(object::ByteReader& in) {
+  RegionIdentity identity{RegionIdentity::Stage{in.byte()}, std::string(in.sized()), in.fixed64(),
+                          in.varint()};
+  if (identity.stage > RegionIdentity::Stage::complete || !is_region_name(identity.name)) {
+    in.reject();
+  }
+  return in.ok() ? identity : RegionIdentity();
+}
+
+}  // namespace
+
+bool is_region_name(std::string_view name) {
+  constexpr size_t kBytesMax = 32;
+  return !name.empty() && name.size() <= kBytesMax &&
+         name.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789-") == std::string_view::npos;
+}
+
+// A later stage wins when a lone node joins a cluster.
+Setting RegionIdentity::setting(const MemberList& members) const {
+  constexpr uint64_t kVersionsPerStage = 1 << 20;
+  const Setting* const before = members.setting(kRegionSetting);
+  const uint64_t version = std::max(before == nullptr ? 0 : before->version + 1,
+                                    std::to_underlying(stage) * kVersionsPerStage);
+  Setting setting{std::string(kRegionSetting), version, {}, {}};
+  object::ByteWriter out(setting.value);
+  write_region_identity(out, *this);
+  return setting;
+}
+
+Setting RegionRecord::setting(std::string_view region) const {
+  return {std::string(kRegionRecordPrefix).append(region), packed_record(*this), {}, {}};
+}
+
+RegionState RegionState::of(const MemberList& members) {
+  RegionState state;
+  for (const auto& [name, setting] : members.settings()) {
+    if (name == kRegionSetting) {
+      object::ByteReader in(setting.value);
+      state.identity = read_region_identity(in);
+    } else if (includes(setting)) {
+      state.others[name.substr(kRegionRecordPrefix.size())] = unpacked_record(setting.version);
+    }
+  }
+  return state;
+}
+
+bool RegionState::includes(const Setting& setting) {
+  return setting.name == kRegionSetting || setting.name.starts_with(kRegionRecordPrefix);
+}
+
+RegionRecord RegionState::record_of(std::string_view region) const {
+  const auto at = others.find(region);
+  return at == others.end() ? RegionRecord() : at->second;
+}
+
+bool RegionState::is_linked_to(std::string_view region) const {
+  const RegionRecord record = record_of(region);
+  return record.incarnation != 0 && !record.forgotten;
+}
+
+bool RegionState::is_linked() const {
+  return std::ranges::any_of(others, [](const auto& other) { return !other.second.forgotten; });
+}
+
+void RegionState::encode(object::ByteWriter& out) const {
+  write_region_identity(out, identity);
+  out.varint(others.size());
+  for (const auto& [name, record] : others) {
+    out.sized(name);
+    out.varint(packed_record(record));
+  }
+}
+
+RegionState RegionState::decode(object::ByteReader& in) {
+  RegionState state{read_region_identity(in), {}};
+  for (uint64_t left = in.count(1); left > 0 && in.ok(); --left) {
+    const std::string name(in.sized());
+    const RegionRecord record = unpacked_record(in.varint());
+    if (!is_region_name(name) || record.incarnation == 0) in.reject();
+    state.others[name] = record;
+  }
+  return state;
+}
+
+void copy_region_state(const MemberList& from, MemberList& to) {
+  for (const auto& [name, setting] : from.settings()) {
+    if (RegionState::includes(setting)) to.merge(setting);
+  }
+}
+
+// The ids of founded data sets are odd.
+void detach_from_region(const MemberList& cluster, MemberList& alone) {
+  RegionIdentity identity = RegionState::of(cluster).identity;
+  if (identity.data_set == 0) return;
+  identity.stage = RegionIdentity::Stage::complete;
+  identity.data_set = XXH3_64bits(alone.members().begin()->first.data(), sizeof(object::NodeId))
+                      << 1;
+  Setting setting = identity.setting(alone);
+  setting.version = 1;
+  alone.merge(setting);
+}
+
+}  // namespace quorate::cluster

@@ -1,0 +1,110 @@
+// DYN.REGIONS, and DYN.LINK, with which other regions send their requests. DYN.WAIT is beside WAIT.
+#include <algorithm>
+#include <array>
+#include <spdlog/spdlog.h>
+#include <utility>
+
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/ask_control.h"
+#include "quorate/protocol/table/spec_parts.h"
+#include "quorate/regions/shard_regions.h"
+
+namespace quorate::redis {
+namespace {
+
+// As with REPLCONF ACK, there is no reply here unless the command fails.
+void dyn_link_command(CommandContext& context) {
+  ShardRegions* const regions = context.engine.regions();
+  if (regions == nullptr || context.client == nullptr) {
+    return context.reply.error("ERR this node cannot be linked");
+  }
+  const runtime::Status received = regions->receive(context.client->id, context.args[1]);
+  if (!received) reply_status(context.reply, received);
+}
+
+void write_region_link(ReplyWriter& reply, std::string_view region, const RegionLinkStats& link) {
+  const std::pair<std::string_view, int64_t> numbers[] = {
+      {"lag-ms", link.lag_ms},
+      {"queued-bytes", link.queued_bytes},
+      {"slots-behind", link.slots_behind},
+      {"clock-skew-ms", link.clock_skew_ms},
+      {"round-trip-ms", link.round_trip_ms},
+      {"sent-bytes", link.sent_bytes},
+      {"received-bytes", link.received_bytes},
+  };
+  reply.map(3 + std::size(numbers));
+  for (const std::string_view text : std::initializer_list<std::string_view>{
+           "region", region, "state", link_state_text(link.state), "error", link.error}) {
+    reply.bulk(text);
+  }
+  for (const auto& [name, number] : numbers) {
+    reply.bulk(name);
+    reply.integer(number);
+  }
+}
+
+void reply_regions(ReplyWriter& reply, const ShardEngine& engine, const RegionStats& stats) {
+  reply.map(3);
+  reply.bulk("region");
+  reply.bulk(engine.settings().region.name);
+  reply.bulk("stage");
+  reply.bulk(region_stage_text(engine.cluster().view().regions().identity.stage));
+  reply.bulk("links");
+  reply.array(stats.links.size());
+  for (const auto& [region, link] : stats.links) write_region_link(reply, region, link);
+}
+
+void forget_region(CommandContext& context, const std::string& region) {
+  const cluster::RegionState& state = context.engine.cluster().view().regions();
+  if (region == state.identity.name)
+    return context.reply.error("ERR a region cannot forget itself");
+  if (!state.others.contains(region)) return context.reply.error("ERR no such region was linked");
+  const auto forget = [region](const cluster::MemberList& members) {
+    spdlog::warn("DYN.REGIONS FORGET: region {} can only return empty from now on", region);
+    cluster::RegionRecord record = cluster::RegionState::of(members).record_of(region);
+    record.forgotten = true;
+    return std::vector{record.setting(region)};
+  };
+  change_settings(context.engine, forget, [finish = context.defer()](const auto& status) mutable {
+    finish([&](ReplyWriter& reply) { reply_status(reply, status); });
+  });
+}
+
+void dyn_regions_command(CommandContext& context) {
+  if (context.args.size() == 3 && same_name(context.args[1], "FORGET")) {
+    return forget_region(context, std::string(context.args[2]));
+  }
+  if (context.args.size() != 1) return context.reply.error(kSyntaxError);
+  ShardEngine& engine = context.engine;
+  if (engine.regions() == nullptr) return reply_regions(context.reply, engine, {});
+  engine.regions()->gather_stats(
+      [&engine, finish = context.defer()](const RegionStats& stats) mutable {
+        finish([&](ReplyWriter& reply) { reply_regions(reply, engine, stats); });
+      });
+}
+
+// ---- the table's entries
+
+constexpr Bits kRegionCommandFlags = command_flag::kAdmin | command_flag::kNoScript |
+                                     command_flag::kNoMulti | command_flag::kLoading |
+                                     command_flag::kStale;
+
+constexpr CommandSpec kRegionCommands[] = {
+    CommandSpec("dyn.link", 2,
+                kRegionCommandFlags | command_flag::kAllowBusy | command_flag::kSkipMonitor |
+                    command_flag::kSkipSlowlog,
+                {}, &dyn_link_command, "frame", "0.9.0", "O(N) where N is the size of the frame",
+                "Carries a request of another region.", {.doc_flags = doc_flag::kSyscmd}),
+    CommandSpec("dyn.regions", -1, kRegionCommandFlags, {}, &dyn_regions_command, "FORGET=region?",
+                "0.9.0", "O(N) where N is the number of members",
+                "Returns the state of the links to other regions, or gives up a region.",
+                {.tips = kNondeterministicTips}),
+};
+
+}  // namespace
+
+void register_region_commands(CommandTable& table) {
+  table.add(command_group::kDynamo, 0, kRegionCommands);
+}
+
+}  // namespace quorate::redis

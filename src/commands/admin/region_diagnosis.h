@@ -1,0 +1,17 @@
+// These functions are the part of DYN.STATUS that is about the links to other regions. Thread: any;
+// they are pure.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "commands/admin/diagnosis.h"
+
+namespace quorate::redis {
+
+// `show_links` is the shell command that runs DYN.REGIONS.
+std::vector<Problem> diagnose_regions(const ClusterStatus& status, const std::string& show_links);
+// Describes each link in a sentence. The result is empty if there is none.
+std::string regions_summary(const ClusterStatus& status);
+
+}  // namespace quorate::redis

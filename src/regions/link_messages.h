@@ -1,0 +1,106 @@
+// These are the messages of the links between regions. A frame is the argument of DYN.LINK, and its
+// reply is a bulk string. Replies come in any order. Within a region, a request and its response
+// travel as PeerService::region.
+//
+//   frame    = version u8, id varint, target endpoint, request
+//   reply    = id varint, response
+//   request  = LinkService u8, sender's region sized, sender's actor, sender's shard varint, body
+//   response = 1 and the body, or 0 and the reason of the refusal
+//   endpoint = node id, shard varint
+//
+// Decoded views point into the input. Thread: values.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "quorate/object/codec.h"
+#include "quorate/object/dot.h"
+#include "quorate/runtime/error.h"
+
+namespace quorate::redis {
+
+// The numbers are sent between releases, so they never change.
+enum class LinkService : uint8_t {
+  // The body is the digest of the routes that the sender knows, and the response is a
+  // RegionDescription. The shard that has the connection responds, whatever the target is.
+  hello = 0,
+  // A batch of changes (object/change.h). The empty response says that they have committed.
+  changes = 1,
+  // Pub/Sub messages: whether the channel is a shard channel, then channel and text, both sized.
+  messages = 2,
+  // Slot clocks (repair::encode_compare). The response has one AuditResult for each.
+  audit = 3,
+  // The digests of the sender's and the receiver's routes, and the time in Unix ms before which the
+  // receiver has all changes of the sending shard, each as fixed64. A SlotSet of exceptions
+  // follows.
+  heartbeat = 4,
+  // These carry the messages of PeerService::pull_slot_batch, ranges and pull_slot.
+  pages = 5,
+  ranges = 6,
+  coverage = 7,
+
+  // The following are accepted only from the own region.
+
+  // The response is the shard's RegionStats.
+  stats = 128,
+  // A region's name sized, a timeout in microseconds as varint, and a SlotSet. The empty response
+  // says that this region has all changes of these slots so far.
+  wait = 129,
+  // A SlotSet, which the receiving replica pulls from the sender.
+  pull = 130,
+};
+
+enum class AuditResult : uint8_t {
+  covered,  // The region has committed all changes of the clock.
+  pulling,  // It is fetching those that it lacks.
+  lacking,  // It lacks some, and cannot fetch them now.
+};
+
+// One shard of one node.
+struct LinkEndpoint {
+  object::NodeId node{};
+  uint64_t shard = 0;
+  friend auto operator<=>(const LinkEndpoint&, const LinkEndpoint&) = default;
+};
+
+struct LinkRequest {
+  LinkService service = LinkService::hello;
+  std::string_view region;
+  object::Actor actor;
+  uint64_t shard = 0;
+  std::string_view body;
+
+  LinkEndpoint sender() const { return {actor.node, shard}; }
+  // Appends everything but the body.
+  void encode_head(std::string& bytes) const;
+  static std::optional<LinkRequest> decode(std::string_view bytes);
+};
+
+struct LinkFrame {
+  uint64_t id = 0;
+  LinkEndpoint target;
+  std::string_view request = {};
+
+  // Appends everything but the request.
+  void encode_head(std::string& bytes) const;
+  static std::optional<LinkFrame> decode(std::string_view bytes);
+};
+
+using LinkResponse = runtime::Result<std::string_view>;
+// The response is valid only during the call.
+using LinkDone = std::move_only_function<void(LinkResponse)>;
+
+void encode_link_response(const LinkResponse& response, std::string& bytes);
+LinkResponse decode_link_response(std::string_view bytes);
+inline std::unexpected<runtime::Error> malformed_link_message() {
+  return runtime::fail("a message of the link is malformed, or belongs to a later release");
+}
+
+// Shortens a text that another server has sent, and makes it safe for logs and INFO.
+std::string printable_error(std::string_view text);
+
+}  // namespace quorate::redis

@@ -1,0 +1,90 @@
+#include "regions/region_router.h"
+
+#include <memory>
+#include <utility>
+
+#include "quorate/regions/shard_regions.h"
+
+namespace quorate::redis {
+
+RegionRouter::RegionRouter(RegionContext& context, Serve serve)
+    : context_(context), serve_(std::move(serve)) {
+  context.shard_cluster().repair_parts().bulk.serve(
+      cluster::PeerService::region,
+      [this](const object::NodeId&, std::string_view request, cluster::PeerCalls::Reply reply) {
+        serve_(request, [reply](const LinkResponse& response) {
+          std::string bytes;
+          encode_link_response(response, bytes);
+          reply(bytes);
+        });
+      });
+}
+
+void RegionRouter::forward(const LinkEndpoint& target, std::string_view request, LinkDone done) {
+  constexpr uint64_t kForwardUs = 150'000'000;  // longer than any service takes
+  if (!context_.has_view() || target.shard >= context_.engine().shards()) {
+    return done(runtime::fail("the coordinator does not exist"));
+  }
+  if (target.shard != context_.engine().shard()) {
+    return forward_to_shard(target, std::string(request), std::move(done));
+  }
+  if (target.node == context_.view().self_id()) return serve_(request, std::move(done));
+  if (!context_.shard_cluster().seems_reachable(target.node)) {
+    return done(runtime::fail("a coordinator is down"));
+  }
+  context_.shard_cluster().repair_parts().bulk.call(
+      target.node, cluster::PeerService::region, request,
+      cluster::CallTimeout::while_healthy(kForwardUs),
+      [done = std::move(done)](const cluster::PeerCalls::Response& response) mutable {
+        done(response ? decode_link_response(*response)
+                      : runtime::fail("a coordinator does not respond"));
+      });
+}
+
+void RegionRouter::forward_to_shard(const LinkEndpoint& target, std::string request,
+                                    LinkDone done) {
+  ShardEngine& other = context_.engine().engine(static_cast<unsigned>(target.shard));
+  auto back = [&loop = context_.engine().loop(),
+               done = std::move(done)](const LinkResponse& response) mutable {
+    std::string bytes;
+    encode_link_response(response, bytes);
+    loop.post([bytes = std::move(bytes), done = std::move(done)]() mutable {
+      done(decode_link_response(bytes));
+    });
+  };
+  other.loop().post(
+      [&other, target, request = std::move(request), back = std::move(back)]() mutable {
+        other.regions()->router().forward(target, request, std::move(back));
+      });
+}
+
+void RegionRouter::call(const LinkEndpoint& target, LinkService service, std::string_view body,
+                        LinkDone done) {
+  std::string request;
+  context_.request(service, body).encode_head(request);
+  forward(target, request.append(body), std::move(done));
+}
+
+void RegionRouter::gather_stats(Gathered done) {
+  struct Gathering {
+    Gathered done;
+    size_t missing = 0;
+    RegionStats sum = {};
+    bool complete = true;
+  };
+  const size_t shards = context_.engine().shards();
+  const auto all = std::make_shared<Gathering>(
+      Gathering{std::move(done), context_.view().members().size() * shards});
+  for (const auto& member : context_.view().members()) {
+    for (uint64_t shard = 0; shard < shards; ++shard) {
+      call({member.id, shard}, LinkService::stats, {}, [all](const LinkResponse& response) {
+        const auto stats = response ? RegionStats::decode(*response) : std::nullopt;
+        if (stats) all->sum.add(*stats);
+        all->complete = all->complete && stats;
+        if (--all->missing == 0) all->done(all->sum, all->complete);
+      });
+    }
+  }
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,81 @@
+#include "quorate/regions/region_stats.h"
+
+#include <algorithm>
+#include <array>
+#include <utility>
+
+#include "regions/link_messages.h"
+
+namespace quorate::redis {
+
+std::string_view link_state_text(LinkState state) {
+  constexpr std::array<std::string_view, 6> kNames{"up",   "catching_up",  "linking",
+                                                   "down", "unconfigured", "refused"};
+  return kNames.at(std::to_underlying(state));
+}
+
+std::string_view region_stage_text(cluster::RegionIdentity::Stage stage) {
+  constexpr std::array<std::string_view, 4> kNames{"none", "empty", "copying", "complete"};
+  return kNames.at(std::to_underlying(stage));
+}
+
+void RegionLinkStats::add(const RegionLinkStats& other) {
+  if (!other.error.empty() && (error.empty() || other.state > state)) error = other.error;
+  state = std::max(state, other.state);
+  lag_ms = std::max(lag_ms, other.lag_ms);
+  queued_bytes += other.queued_bytes;
+  slots_behind += other.slots_behind;
+  const auto magnitude = [](int64_t ms) { return object::zigzag(static_cast<uint64_t>(ms)); };
+  clock_skew_ms = std::ranges::max(clock_skew_ms, other.clock_skew_ms, {}, magnitude);
+  round_trip_ms = std::max(round_trip_ms, other.round_trip_ms);
+  sent_bytes += other.sent_bytes;
+  received_bytes += other.received_bytes;
+}
+
+void RegionStats::add(const RegionStats& other) {
+  for (const auto& [region, link] : other.links) links[region].add(link);
+  copied_slots += other.copied_slots;
+  was_written = was_written || other.was_written;
+  keeps_hints = keeps_hints || other.keeps_hints;
+}
+
+std::string RegionStats::encode() const {
+  std::string bytes;
+  object::ByteWriter out(bytes);
+  out.varint(copied_slots);
+  out.byte(was_written ? 1 : 0);
+  out.byte(keeps_hints ? 1 : 0);
+  for (const auto& [region, link] : links) {
+    out.sized(region);
+    out.byte(std::to_underlying(link.state));
+    out.sized(link.error);
+    for (const uint64_t number : {link.lag_ms, link.queued_bytes, link.slots_behind,
+                                  static_cast<uint64_t>(link.clock_skew_ms), link.round_trip_ms,
+                                  link.sent_bytes, link.received_bytes}) {
+      out.varint(number);
+    }
+  }
+  return bytes;
+}
+
+std::optional<RegionStats> RegionStats::decode(std::string_view bytes) {
+  object::ByteReader in(bytes);
+  RegionStats stats{
+      .copied_slots = in.varint(), .was_written = in.byte() != 0, .keeps_hints = in.byte() != 0};
+  while (in.remaining() != 0) {
+    RegionLinkStats& link = stats.links[std::string(in.sized())];
+    link = {.state = LinkState{in.byte()},
+            .error = printable_error(in.sized()),
+            .lag_ms = in.varint(),
+            .queued_bytes = in.varint(),
+            .slots_behind = in.varint(),
+            .clock_skew_ms = static_cast<int64_t>(in.varint()),
+            .round_trip_ms = in.varint(),
+            .sent_bytes = in.varint(),
+            .received_bytes = in.varint()};
+    if (link.state > LinkState::refused) in.reject();
+  }
+  return in.ok() ? std::optional(std::move(stats)) : std::nullopt;
+}
+
+}  // namespace quorate::redis

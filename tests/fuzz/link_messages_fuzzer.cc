@@ -1,0 +1,59 @@
+// Decodes arbitrary bytes as the messages between regions. Nothing may crash, and what decodes must
+// survive another encoding. Their bodies are covered by the fuzzers of changes and slot messages.
+#include <cstddef>
+#include <cstdint>
+#include <cstdlib>
+#include <string>
+#include <string_view>
+
+#include "quorate/regions/region_stats.h"
+
+#include "regions/region_description.h"
+
+namespace {
+
+using namespace quorate;
+using namespace quorate::redis;
+
+void require(bool holds) {
+  if (!holds) std::abort();
+}
+
+void check_frame(std::string_view bytes) {
+  const auto frame = LinkFrame::decode(bytes);
+  const auto request = frame ? LinkRequest::decode(frame->request) : std::nullopt;
+  if (!request) return;
+  std::string encoded;
+  request->encode_head(encoded);
+  const auto again = LinkRequest::decode(encoded.append(request->body));
+  require(again && again->sender() == request->sender() && again->body == request->body);
+}
+
+void check_description(std::string_view bytes) {
+  const auto description = RegionDescription::decode(bytes, nullptr);
+  if (!description) return;
+  const RegionRoutes& routes = *description->routes;
+  for (uint16_t slot = 0; slot < object::kSlots; ++slot) {
+    require(routes.endpoint_of(slot) < routes.endpoints().size());
+  }
+  const auto again =
+      RegionDescription::decode(description->encode(routes.digest()), description->routes);
+  require(again && again->encode(0) == description->encode(0));
+  require(!check_link(*description, *again));  // It is its own clone.
+}
+
+}  // namespace
+
+extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
+  const std::string_view bytes(reinterpret_cast<const char*>(data), size);
+  check_frame(bytes);
+  check_description(bytes);
+  const LinkResponse response = decode_link_response(bytes);
+  require(response || !response.error().message.contains('\n'));
+  if (const auto stats = RegionStats::decode(bytes)) {
+    RegionStats sum = *stats;
+    sum.add(*stats);
+    require(RegionStats::decode(sum.encode()).has_value());
+  }
+  return 0;
+}

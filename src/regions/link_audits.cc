@@ -6,7 +6,7 @@
 namespace quorate::redis {
 namespace {
 
-constexpr size_t kAuditWindowSlots = 4096;
+constexpr size_t kAuditWindowSlots = 8192, kAuditedSlotsPerTurn = 256;
 constexpr uint64_t kAuditRetryUs = 300'000;
 constexpr uint64_t kRegularAuditUs = 1'000'000;
 constexpr unsigned kRegularAuditsPerPass = 10;
@@ -52,8 +52,7 @@ void LinkAudits::audit_behind() {
   outbox_.flush();
   const uint64_t number = ++last_number_;
   std::vector<repair::SlotClock> clocks;
-  for (size_t left = audited_.size();
-       left > 0 && slots_in_flight_ + clocks.size() < kAuditWindowSlots; --left) {
+  for (size_t left = audited_.size(); left > 0 && clocks.size() < kAuditedSlotsPerTurn; --left) {
     const uint16_t slot = next_slot(behind_cursor_);
     const State state = slots_.state(slot);
     if ((state != State::paused && state != State::unverified) || !context_.is_settled(slot)) {
@@ -63,6 +62,8 @@ void LinkAudits::audit_behind() {
     audited(slot).number = number;
     clocks.push_back({slot, context_.store().clocks().clock(slot)});
   }
+  if (clocks.size() == kAuditedSlotsPerTurn)
+    context_.engine().loop().post([this] { audit_behind(); });
   for (auto& audit : divide_by_endpoint(std::move(clocks), *outbox_.routes())) {
     send(std::move(audit), number);
   }

@@ -75,6 +75,14 @@ void RegionInbox::after_earlier(runtime::Task task, size_t bytes) {
        }});
 }
 
+// The puller then digests the slot's keys, so this waits for a slice of a turn like a batch.
+void RegionInbox::intern(std::vector<object::Actor> actors, Interned done) {
+  add({std::nullopt, 0,
+       [this, actors = std::move(actors), done = std::move(done)](Applied) mutable {
+         replicator_.intern(std::move(actors), std::move(done));
+       }});
+}
+
 // The puller changes the store in its callback, so that must not run at the end of a turn.
 void RegionInbox::apply(const object::NodeId& /*from*/, std::string_view batch,
                         std::move_only_function<void(Applied)> done) {

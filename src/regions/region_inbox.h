@@ -37,9 +37,7 @@ class RegionInbox final : public repair::ReplicaAccess {
   // repair::ReplicaAccess
   void apply(const object::NodeId& from, std::string_view batch,
              std::move_only_function<void(Applied)> done) override;
-  void intern(std::vector<object::Actor> actors, Interned done) override {
-    replicator_.intern(std::move(actors), std::move(done));
-  }
+  void intern(std::vector<object::Actor> actors, Interned done) override;
   void when_ready(const object::Key& key, Ready run) override {
     replicator_.when_ready(key, std::move(run));
   }

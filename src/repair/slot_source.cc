@@ -101,20 +101,39 @@ class SlotSource::Batch : public std::enable_shared_from_this<Batch> {
   void start_pages() {
     // This is re-entered when a page completes immediately.
     if (std::exchange(starting_, true)) return;
+    const uint64_t until_us = end_of_slice_us();
     while (started_ < requests_.size() && running_ < kPagesAtOnce &&
            weight_ + running_ * source_.page_weight_ < kResponseWeight) {
       start_page(started_++);
+      if (is_for_region() && source_.parts_.loop.turn_us() > until_us) return resume_later();
     }
     starting_ = false;
     if (running_ == 0) respond();
   }
 
  private:
+  bool is_for_region() const { return from_ == cluster::PeerCalls::kOtherRegion; }
+
+  // Clients never wait for another region, so its pages get only a short slice of each turn. The
+  // slice grows with the turn, so that a busy node still lets the region catch up.
+  uint64_t end_of_slice_us() const {
+    constexpr uint64_t kSliceUsMin = 40, kTurnDivisor = 8;
+    const uint64_t turn_us = is_for_region() ? source_.parts_.loop.turn_us() : 0;
+    return std::max(kSliceUsMin, turn_us + turn_us / kTurnDivisor);
+  }
+
+  void resume_later() {
+    source_.parts_.loop.post([self = shared_from_this()] {
+      self->starting_ = false;
+      self->start_pages();
+    });
+  }
+
   // This node does not wait for other regions before it drops a slot. Their walks must then start
   // again, or they would take the missing keys as removed.
   uint64_t walk() const {
-    const bool for_region = from_ == cluster::PeerCalls::kOtherRegion;
-    return source_.walk_ + (for_region ? 2 * source_.parts_.store.flusher().dropped_slots() : 0);
+    return source_.walk_ +
+           (is_for_region() ? 2 * source_.parts_.store.flusher().dropped_slots() : 0);
   }
 
   void start_page(size_t index) {

@@ -165,6 +165,10 @@ if(QUORATE_COMPAT_REDIS_SERVER)
     # Writes that may conflict take other paths, and must get the same replies.
     compat_test(cluster_replies_without_majority 600 replies/random_test.py --nodes 3 --reference ${QUORATE_COMPAT_REDIS_SERVER}
       --option write-quorum=1 --option read-quorum=3)
+    compat_test(redis8 900 replies/redis8_test.py)
+    compat_test(cluster_redis8 900 replies/redis8_test.py --nodes 3)
+    set_tests_properties(${QUORATE_TEST_PREFIX}compat.redis8 ${QUORATE_TEST_PREFIX}compat.cluster_redis8
+      PROPERTIES SKIP_RETURN_CODE 77)
     compat_test(status 180 status_test.py LoneNode)
     compat_test(suite 600 suite/suite_test.py)
     compat_test(cluster_suite 600 suite/suite_test.py --nodes 3 unit/type/hash)

@@ -135,7 +135,7 @@ std::optional<ScanOptions> scan_options(CommandContext& context, const NamedElem
       options.count = *wanted;
     } else if (has_value && same_name(args[at], "MATCH")) {
       options.pattern = args[++at];
-    } else if (kind.accepts_novalues && same_name(args[at], "NOVALUES")) {
+    } else if (!args[at].empty() && same_name(args[at], kind.without_values_option)) {
       options.with_values = false;
     } else {
       options.count = 0;

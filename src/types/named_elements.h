@@ -27,8 +27,8 @@ struct NamedElements {
   const TypeOps& type;
   // The option with which the random command also returns values. Empty if elements have none.
   std::string_view with_values_option;
-  // Whether the scan command accepts NOVALUES.
-  bool accepts_novalues;
+  // The option with which the scan command omits the values, if there are any.
+  std::string_view without_values_option;
   // Writes a value in the reply of the random command.
   void (&reply_value)(ReplyWriter&, std::string_view value);
   // Visits all elements in the order of the command that returns all of them, such as HGETALL.

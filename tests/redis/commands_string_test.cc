@@ -421,7 +421,7 @@ TEST_F(StringCommands, SetIfeqSetsOnlyWhatHoldsTheValue) {
   for (const Words& wrong : std::vector<Words>{{"SET", "k", "v", "IFEQ"},
                                                {"SET", "k", "v", "IFEQ", "IFEQ", "NX"},
                                                {"SET", "k", "v", "XX", "IFEQ", "IFEQ"},
-                                               {"SET", "k", "v", "IFEQ", "a", "IFEQ", "a"}}) {
+                                               {"SET", "k", "v", "IFEQ", "a", "IFNE", "a"}}) {
     EXPECT_EQ(run(wrong), kSyntaxError) << testing::PrintToString(wrong);
   }
   run({"HSET", "h", "f", "v"});
@@ -443,7 +443,9 @@ TEST_F(StringCommands, DelexAndDelifeqRemoveWhatHoldsTheValue) {
   EXPECT_EQ(run({"DELIFEQ", "h", "v"}), kWrongType);
   EXPECT_EQ(run({"DELEX", "h", "IFNE", "v"}),
             error("ERR Key should be of string type if conditions are specified"));
-  EXPECT_EQ(run({"DELEX", "h", "IF", "v"}), error("ERR Invalid condition. Use IFEQ or IFNE"));
+  run({"SET", "s", "v"});
+  EXPECT_EQ(run({"DELEX", "s", "IF", "v"}),
+            error("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE"));
   EXPECT_EQ(run({"DELEX", "h", "IFEQ"}), wrong_arity("delex"));
   EXPECT_EQ(run({"DELEX", "h", "IFEQ", "v", "w"}), wrong_arity("delex"));
   EXPECT_EQ(run({"DELEX", "h"}), integer(1));

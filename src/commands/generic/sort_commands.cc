@@ -124,6 +124,7 @@ std::vector<std::string> elements_to_sort(CommandContext& context, const coordin
   };
   if (key.type() == ElementType::list) {
     ListRef(context.space, key).visit_from(0, ListRef::Way::forward, add);
+    if (options.descending && !options.sorts()) std::ranges::reverse(elements);
   } else if (key.type() == ElementType::sorted_set) {
     const SortedSetRef set(context.space, key);
     const bool back = options.descending && !options.sorts();

@@ -38,15 +38,29 @@ bool parse_time_option(SetOptions& options, Args args, size_t& at) {
   return false;
 }
 
-// Unlike the other conditions, IFEQ may not be repeated.
-bool parse_ifeq(SetOptions& options, Args args, size_t& at) {
-  if (at + 1 == args.size() || options.condition != Condition::always) return false;
-  options.condition = Condition::if_equal;
+bool parse_comparison(SetOptions& options, ValueComparison comparison, Args args, size_t& at) {
+  if (options.match_argument != 0 && options.comparison != comparison) return false;
+  options.comparison = comparison;
   options.match_argument = ++at;
-  return true;
+  return at < args.size() && choose(options.condition, Condition::always, Condition::if_matching);
 }
 
 }  // namespace
+
+std::optional<ValueComparison> ValueComparison::named(std::string_view option) {
+  if (same_name(option, "IFEQ")) return ValueComparison{};
+  if (same_name(option, "IFNE")) return ValueComparison{.equal = false};
+  if (same_name(option, "IFDEQ")) return ValueComparison{.by_digest = true};
+  if (same_name(option, "IFDNE")) return ValueComparison{.equal = false, .by_digest = true};
+  return std::nullopt;
+}
+
+std::optional<TimeForm> time_form_named(std::string_view option) {
+  for (const auto& [name, expiry] : kTimeOptions) {
+    if (same_name(option, name)) return SetOptions{.expiry = expiry}.time_form();
+  }
+  return std::nullopt;
+}
 
 TimeForm SetOptions::time_form() const {
   const bool seconds = expiry == Expiry::ex || expiry == Expiry::exat;
@@ -63,8 +77,8 @@ std::optional<SetOptions> parse_set_options(Args args, size_t begin) {
       fits = choose(options.condition, Condition::always, Condition::if_absent);
     } else if (same_name(args[at], "XX")) {
       fits = choose(options.condition, Condition::always, Condition::if_present);
-    } else if (same_name(args[at], "IFEQ")) {
-      fits = parse_ifeq(options, args, at);
+    } else if (const auto comparison = ValueComparison::named(args[at])) {
+      fits = parse_comparison(options, *comparison, args, at);
     } else if (same_name(args[at], "GET")) {
       options.get = true;
     } else if (same_name(args[at], "KEEPTTL")) {

@@ -23,7 +23,7 @@ struct EventName {
 constexpr std::string_view kNewConsumer = "xgroup-createconsumer";
 
 // The commands whose event name differs from the command name.
-constexpr std::array<EventName, 54> kEventNames{{
+constexpr auto kEventNames = std::to_array<EventName>({
     {"bitfield", "setbit"},
     {"bitop", "set"},
     {"blmove", "lmove"},
@@ -37,6 +37,8 @@ constexpr std::array<EventName, 54> kEventNames{{
     {"copy", "copy_to", "copy_to"},
     {"decr", "incrby"},
     {"decrby", "incrby"},
+    {"delex", "del"},
+    {"delifeq", "del"},
     {"dyn.restore", "restore"},
     {"expireat", "expire"},
     {"geoadd", "zadd"},
@@ -69,8 +71,10 @@ constexpr std::array<EventName, 54> kEventNames{{
     {"smove", "srem", "sadd"},
     {"sort", "sortstore"},
     {"unlink", "del"},
+    {"xackdel", "xdel"},
     {"xautoclaim", kNewConsumer},
     {"xclaim", kNewConsumer},
+    {"xdelex", "xdel"},
     {"xgroup|create", "xgroup-create"},
     {"xgroup|createconsumer", kNewConsumer},
     {"xgroup|delconsumer", "xgroup-delconsumer"},
@@ -78,7 +82,7 @@ constexpr std::array<EventName, 54> kEventNames{{
     {"xgroup|setid", "xgroup-setid"},
     {"xreadgroup", kNewConsumer},
     {"zincrby", "zincr"},
-}};
+});
 
 // Returns the event for the LEFT or RIGHT argument of LMOVE or BLMOVE: a pop or a push.
 std::string_view end_of(std::string_view word, bool pops) {
@@ -101,6 +105,10 @@ bool has_option(Args args, std::string_view name) {
 std::string_view event_of(const CommandSpec& spec, Args args, bool second) {
   if (spec.full_name == "dyn.remove") return args[2];
   if (spec.full_name == "zadd" && has_option(args, "INCR")) return "zincr";
+  if (spec.full_name == "increx") {
+    const auto is_float = [](std::string_view word) { return same_name(word, "BYFLOAT"); };
+    return std::ranges::any_of(args.subspan(2), is_float) ? "incrbyfloat" : "incrby";
+  }
   const auto* const known = std::ranges::find(kEventNames, spec.full_name, &EventName::command);
   const std::string_view event = known == kEventNames.end() ? spec.name : known->event;
   if (event == "lmove" && args.size() > 4) return end_of(args[second ? 4 : 3], !second);
@@ -121,8 +129,8 @@ char class_of(const CommandSpec& spec) {
 }
 
 bool is_of_any_type(std::string_view event) {
-  return event == "del" || event == "expire" || event.starts_with("rename_") ||
-         event.starts_with("move_");
+  return event == "del" || event == "expire" || event == "persist" ||
+         event.starts_with("rename_") || event.starts_with("move_");
 }
 
 bool is_removal(std::string_view event) {
@@ -198,7 +206,7 @@ void KeyEvents::notify(const CommandSpec& spec, Args args) {
     if (!removed_by_expiry && !stored_nothing)
       notify(of, event, is_of_any_type(event) ? 'g' : class_of(spec));
     if (!now.exists && !is_removal(event)) notify(of, "del", 'g');
-    if (!of.also.empty()) notify(of, of.also, class_of(spec));
+    if (!of.also.empty()) notify(of, of.also, is_of_any_type(of.also) ? 'g' : class_of(spec));
     const bool sets_expiry = event == "set" && now.exists && now.expiry_ms() != 0;
     const auto keeps = [](std::string_view word) { return same_name(word, "KEEPTTL"); };
     if (sets_expiry && std::ranges::none_of(args.subspan(2), keeps)) notify(of, "expire", 'g');

@@ -65,6 +65,7 @@ local function describe(problem)
 end
 
 globals.redis = readonly(native.redis)
+globals.server = globals.redis -- Valkey's name
 
 local strict = {__index = function(_, name)
   error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2)

@@ -20,7 +20,9 @@ PropagatedOption stream_option_at(Args rest) {
     const bool signed_threshold = rest.size() > 1 && (rest[1] == "=" || rest[1] == "~");
     return {.words = signed_threshold ? 3U : 2U};
   }
-  if (same_name(name, "NOMKSTREAM")) return {.words = 1};
+  for (const std::string_view flag : {"NOMKSTREAM", "DELREF", "ACKED"}) {
+    if (same_name(name, flag)) return {.words = 1};
+  }
   // The master replaces "~ n" by "= the resulting length" but keeps LIMIT, which needs "~".
   if (same_name(name, "LIMIT")) return {.words = 2, .dropped = true};
   // This is the default: trimming leaves pending entries alone.

@@ -8,6 +8,7 @@
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/read_key.h"
 #include "quorate/dispatch/engine/reply_limit.h"
+#include "quorate/dispatch/engine/set_options.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
@@ -62,12 +63,20 @@ std::optional<int64_t> set_pairs(CommandContext& context) {
 
 // ---- FIELDS numfields field [field …]
 
+constexpr std::string_view kFieldsMissing =
+    "ERR Mandatory argument FIELDS is missing or not at the right position";
+constexpr std::string_view kWrongFieldCount =
+    "ERR The `numfields` parameter must match the number of arguments";
+
+enum class AfterFields : uint8_t { nothing, options };
+
 // Parses the FIELDS clause that begins at `at`, in which each field has `width` arguments. Returns
 // nothing after writing an error reply.
-std::optional<Args> fields_argument(CommandContext& context, size_t at, size_t width = 1) {
+std::optional<Args> fields_argument(CommandContext& context, size_t at, size_t width = 1,
+                                    AfterFields after = AfterFields::nothing) {
   const Args args = context.args;
   if (at >= args.size() || !same_name(args[at], "FIELDS")) {
-    context.reply.error("ERR Mandatory argument FIELDS is missing or not at the right position");
+    context.reply.error(kFieldsMissing);
     return std::nullopt;
   }
   const auto count = at + 1 < args.size() ? object::parse_integer(args[at + 1]) : std::nullopt;
@@ -75,12 +84,13 @@ std::optional<Args> fields_argument(CommandContext& context, size_t at, size_t w
     context.reply.error("ERR Parameter `numFields` should be greater than 0");
     return std::nullopt;
   }
-  const Args fields = args.subspan(at + 2);
-  if (fields.size() % width != 0 || static_cast<uint64_t>(*count) != fields.size() / width) {
-    context.reply.error("ERR The `numfields` parameter must match the number of arguments");
+  const Args rest = args.subspan(at + 2);
+  const size_t words = static_cast<size_t>(*count) * width;
+  if (words > rest.size() || (words < rest.size() && after == AfterFields::nothing)) {
+    context.reply.error(kWrongFieldCount);
     return std::nullopt;
   }
-  return fields;
+  return rest.first(words);
 }
 
 // Replies with an array, calling reply_one(hash, field) for each element. An empty `hash` means
@@ -113,7 +123,7 @@ std::optional<uint64_t> field_expiry_argument(CommandContext& context, size_t at
     reply_invalid_expire_time(context);
     return std::nullopt;
   }
-  return static_cast<uint64_t>(*number * unit + base);
+  return static_cast<uint64_t>(std::max<int64_t>(*number * unit + base, 1));  // 0 means never.
 }
 
 // Whether NX, XX, GT or LT allows a field that expires at `before` (0: never) to expire at `after`.
@@ -133,19 +143,33 @@ bool expire_at(CommandContext& context, HashRef& hash, std::string_view field, u
   return past;
 }
 
+bool is_one_of(std::string_view word, std::initializer_list<std::string_view> options) {
+  return std::ranges::any_of(options, [word](auto option) { return same_name(word, option); });
+}
+
 void expire_fields(CommandContext& context, TimeForm form) {
   const auto expiry_ms = field_expiry_argument(context, 2, form);
   if (!expiry_ms) return;
-  const std::string_view word = context.args[3];
-  const bool conditional = same_name(word, "NX") || same_name(word, "XX") ||
-                           same_name(word, "GT") || same_name(word, "LT");
-  const auto fields = fields_argument(context, conditional ? 4 : 3);
-  if (!fields) return;
+  std::string_view condition;
+  std::optional<Args> fields;
+  for (size_t at = 3; at < context.args.size(); ++at) {
+    const std::string_view word = context.args[at];
+    if (is_one_of(word, {"NX", "XX", "GT", "LT"}) &&
+        (condition.empty() || same_name(word, condition))) {
+      condition = word;
+      continue;
+    }
+    if (fields) return context.reply.error(kWrongFieldCount);
+    fields = fields_argument(context, at, 1, AfterFields::options);
+    if (!fields) return;
+    at += 1 + fields->size();
+  }
+  if (!fields) return context.reply.error(kFieldsMissing);
   reply_each(context, open_as<HashRef>(context), *fields,
              [&](HashRef& hash, std::string_view field) {
                const auto before = hash.expiry_ms(field);
                if (!before) return context.reply.integer(kNoField);
-               if (!condition_allows(conditional ? word : "", *before, *expiry_ms))
+               if (!condition_allows(condition, *before, *expiry_ms))
                  return context.reply.integer(0);
                context.reply.integer(expire_at(context, hash, field, *expiry_ms) ? 2 : 1);
              });
@@ -166,45 +190,48 @@ void reply_field_expiries(CommandContext& context, TimeForm form) {
              });
 }
 
-// The options of HGETEX and HSETEX, which precede FIELDS.
+// The arguments of HGETEX and HSETEX.
 struct FieldOptions {
   std::optional<uint64_t> expiry_ms;  // 0: PERSIST
   bool keep_expiry = false;
-  std::string_view condition;  // FNX or FXX
-  size_t fields_at = 2;
+  std::optional<bool> fields_must_exist, key_must_exist;  // FXX or FNX, and XX or NX
+  Args fields;
 };
 
-// `also` lists the command's options without a value. Returns nothing after writing an error reply.
-std::optional<FieldOptions> field_options(CommandContext& context,
-                                          std::initializer_list<std::string_view> also) {
+enum class FieldCommand : uint8_t { get, set };
+
+// Returns nothing after writing an error reply.
+std::optional<FieldOptions> field_options(CommandContext& context, FieldCommand command) {
   FieldOptions options;
   const Args args = context.args;
-  size_t& at = options.fields_at;
-  for (; at < args.size() && !same_name(args[at], "FIELDS"); ++at) {
+  const bool sets = command == FieldCommand::set;
+  for (size_t at = 2; at < args.size(); ++at) {
     const std::string_view word = args[at];
-    const bool known =
-        std::ranges::any_of(also, [&](std::string_view of) { return same_name(word, of); });
     const bool has_expiry = options.expiry_ms || options.keep_expiry;
-    const bool condition = same_name(word, "FNX") || same_name(word, "FXX");
-    std::optional<TimeForm> form;
-    if (same_name(word, "EX")) form = kSecondsFromNow;
-    if (same_name(word, "PX")) form = kMillisecondsFromNow;
-    if (same_name(word, "EXAT")) form = kUnixSeconds;
-    if (same_name(word, "PXAT")) form = kUnixMilliseconds;
-    if (known && condition && options.condition.empty()) {
-      options.condition = word;
-    } else if (known && !condition && !has_expiry) {
-      options.keep_expiry = same_name(word, "KEEPTTL");
-      if (!options.keep_expiry) options.expiry_ms = 0;
-    } else if (form && !has_expiry && at + 1 < args.size()) {
+    if (options.fields.empty() && same_name(word, "FIELDS")) {
+      const auto fields = fields_argument(context, at, sets ? 2 : 1, AfterFields::options);
+      if (!fields) return std::nullopt;
+      options.fields = *fields;
+      at += 1 + fields->size();
+    } else if (sets && !options.fields_must_exist && is_one_of(word, {"FNX", "FXX"})) {
+      options.fields_must_exist = same_name(word, "FXX");
+    } else if (sets && !options.key_must_exist && is_one_of(word, {"NX", "XX"})) {
+      options.key_must_exist = same_name(word, "XX");
+    } else if (!has_expiry && same_name(word, sets ? "KEEPTTL" : "PERSIST")) {
+      options.keep_expiry = sets;
+      if (!sets) options.expiry_ms = 0;
+    } else if (const auto form = time_form_named(word);
+               form && !has_expiry && at + 1 < args.size()) {
       options.expiry_ms = field_expiry_argument(context, ++at, *form);
       if (!options.expiry_ms) return std::nullopt;
     } else {
-      context.reply.error(kSyntaxError);
+      context.reply.error(options.fields.empty() ? kSyntaxError : kWrongFieldCount);
       return std::nullopt;
     }
   }
-  return options;
+  if (!options.fields.empty()) return options;
+  context.reply.error(kFieldsMissing);
+  return std::nullopt;
 }
 
 void hget_command(CommandContext& context) {
@@ -340,11 +367,9 @@ void hgetdel_command(CommandContext& context) {
 }
 
 void hgetex_command(CommandContext& context) {
-  const auto options = field_options(context, {"PERSIST"});
+  const auto options = field_options(context, FieldCommand::get);
   if (!options) return;
-  const auto fields = fields_argument(context, options->fields_at);
-  if (!fields) return;
-  reply_each(context, read_as<HashRef>(context), *fields,
+  reply_each(context, read_as<HashRef>(context), options->fields,
              [&](HashRef& hash, std::string_view field) {
                reply_field(context, hash, field);
                const auto before = hash.expiry_ms(field);
@@ -354,25 +379,23 @@ void hgetex_command(CommandContext& context) {
 }
 
 void hsetex_command(CommandContext& context) {
-  const auto options = field_options(context, {"FNX", "FXX", "KEEPTTL"});
+  const auto options = field_options(context, FieldCommand::set);
   if (!options) return;
-  const auto fields = fields_argument(context, options->fields_at, 2);
-  if (!fields) return;
+  const Args fields = options->fields;
   auto hash = open_as<HashRef>(context);
   if (!hash) return;
-  for (size_t i = 0; i < fields->size() && !options->condition.empty(); i += 2) {
-    if (hash->has((*fields)[i]) != same_name(options->condition, "FXX")) {
-      return context.reply.integer(0);
-    }
+  if (options->key_must_exist == !hash->exists()) return context.reply.integer(0);
+  for (size_t i = 0; i < fields.size() && options->fields_must_exist; i += 2) {
+    if (hash->has(fields[i]) != *options->fields_must_exist) return context.reply.integer(0);
   }
-  for (size_t i = 0; i < fields->size(); i += 2) {
-    const std::string_view field = (*fields)[i];
+  for (size_t i = 0; i < fields.size(); i += 2) {
+    const std::string_view field = fields[i];
     const uint64_t expiry_ms =
         options->keep_expiry ? hash->expiry_ms(field).value_or(0) : options->expiry_ms.value_or(0);
     if (expiry_ms != 0 && expiry_ms <= context.due_ms()) {
       hash->remove(field);
     } else {
-      hash->set(field, (*fields)[i + 1], expiry_ms);
+      hash->set(field, fields[i + 1], expiry_ms);
     }
   }
   context.reply.integer(1);
@@ -498,7 +521,7 @@ constexpr CommandSpec kHashCommands[] = {
                 "command is called with multiple field/value pairs.",
                 "Creates or modifies the value of a field in a hash.", {.history = kHsetHistory}),
     CommandSpec("hsetex", -6, kWrite | kDenyOom | kFast, kKeyUpdated, &hsetex_command,
-                "key condition<FNX|FXX>? "
+                "key key-condition<NX|XX>? condition<FNX|FXX>? "
                 "expiration<EX=seconds:integer|PX=milliseconds:integer|EXAT=unix-time-seconds:unix-"
                 "time|PXAT=unix-time-milliseconds:unix-time|KEEPTTL>? "
                 "fields(FIELDS=numfields:integer data(field value)*)",

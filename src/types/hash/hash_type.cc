@@ -43,7 +43,7 @@ constinit const TypeOps kHashType{
 constinit const NamedElements kHashElements{
     .type = kHashType,
     .with_values_option = "WITHVALUES",
-    .accepts_novalues = true,
+    .without_values_option = "NOVALUES",
     .reply_value = reply_bulk_value,
     .visit_in_order = visit_in_stored_order,
 };

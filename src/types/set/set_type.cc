@@ -59,7 +59,7 @@ constinit const TypeOps kSetType{
 constinit const NamedElements kSetElements{
     .type = kSetType,
     .with_values_option = "",
-    .accepts_novalues = false,
+    .without_values_option = {},
     .reply_value = reply_bulk_value,
     .visit_in_order = visit_in_stored_order,
 };

@@ -132,32 +132,6 @@ void xtrim_command(CommandContext& context) {
   context.reply.integer(static_cast<int64_t>(removed));
 }
 
-void xdel_command(CommandContext& context) {
-  std::vector<StreamId> ids;
-  for (size_t at = 2; at < context.args.size(); ++at) {
-    const auto id = stream_id_argument(context, at);
-    if (!id) return;
-    ids.push_back(*id);
-  }
-  auto stream = open_as<StreamRef>(context);
-  if (!stream) return;
-  int64_t removed = 0;
-  StreamId highest;
-  for (const StreamId id : ids) {
-    if (!stream->erase(id)) continue;
-    ++removed;
-    highest = std::max(highest, id);
-  }
-  if (removed > 0) {
-    StreamHead head = stream->head();
-    if (highest > head.max_deleted_id) {
-      head.max_deleted_id = highest;
-      stream->set_head(head);
-    }
-  }
-  context.reply.integer(removed);
-}
-
 void xrange_command(CommandContext& context) {
   reply_range(context, 2, 3, StreamRef::Way::forward);
 }
@@ -318,17 +292,14 @@ constexpr std::string_view kEntryRangeComplexity =
 constexpr CommandSpec kStreamCommands[] = {
     CommandSpec(
         "xadd", -5, kWrite | kDenyOom | kFast | kConstantTime, kAdded, &xadd_command,
-        "key NOMKSTREAM?@6.2.0 trim(strategy<MAXLEN|MINID@6.2.0> operator? threshold "
+        "key NOMKSTREAM?@6.2.0 condition<KEEPREF|DELREF|ACKED>?@8.2.0 "
+        "trim(strategy<MAXLEN|MINID@6.2.0> operator? threshold "
         "LIMIT=count:integer?@6.2.0)? id-selector data(field value)*",
         "5.0.0",
         "O(1) when adding a new entry, O(N) when trimming where N being the number of entries "
         "evicted.",
         "Appends a new message to a stream. Creates the key if it doesn't exist.",
         {.tips = kNondeterministicTips, .history = kAddHistory}),
-    CommandSpec("xdel", -3, kWrite | kFast | kConstantTime, kDeleted, &xdel_command, "key id*",
-                "5.0.0",
-                "O(1) for each single item to delete in the stream, regardless of the stream size.",
-                "Returns the number of messages after removing them from a stream."),
     CommandSpec("xlen", 2, kReadonly | kFast | kConstantTime, kKeyExamined, &xlen_command, "key",
                 "5.0.0", "O(1)", "Return the number of messages in a stream."),
     CommandSpec("xrange", -4, kReadonly, kKeyRead, &xrange_command,
@@ -360,7 +331,7 @@ constexpr CommandSpec kStreamCommands[] = {
     CommandSpec(
         "xtrim", -4, kWrite, kDeleted, &xtrim_command,
         "key trim(strategy<MAXLEN|MINID@6.2.0> operator? threshold "
-        "LIMIT=count:integer?@6.2.0)",
+        "LIMIT=count:integer?@6.2.0 condition<KEEPREF|DELREF|ACKED>?@8.2.0)",
         "5.0.0",
         "O(N), with N being the number of evicted entries. Constant times are very small "
         "however, since entries are organized in macro nodes containing multiple entries that "

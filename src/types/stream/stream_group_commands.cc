@@ -62,6 +62,11 @@ std::optional<StreamRef> group_argument(CommandContext& context, bool must_exist
 struct GroupOptions {
   bool makes_stream = false;
   uint64_t entries_read = StreamGroupState::kUnknown;
+
+  uint64_t entries_read_of(StreamRef& stream) const {
+    if (entries_read == StreamGroupState::kUnknown) return entries_read;
+    return std::min(entries_read, stream.head().entries_added);
+  }
 };
 
 std::optional<GroupOptions> group_options(CommandContext& context, bool creates) {
@@ -124,9 +129,12 @@ size_t deliver_new(const GroupRead& read, ReplyWriter& reply) {
   }
   if (ids.empty()) return 0;
   if (has_marks) stream.take_unread(group, ids.back());
+  const StreamId first = *stream.first_id();
   for (const StreamId id : ids) {
-    const bool counted = state.entries_read != StreamGroupState::kUnknown;
-    if (counted && !has_removed_since(stream, head, id)) {
+    // Entries that were trimmed or deleted before they were read are missing from the count.
+    const bool counted =
+        state.entries_read != StreamGroupState::kUnknown && state.last_delivered >= first;
+    if (counted && !has_removed_since(stream, head, std::min(id, state.last_delivered))) {
       ++state.entries_read;
     } else if (id < state.last_delivered) {
       state.entries_read = StreamGroupState::kUnknown;
@@ -221,7 +229,7 @@ void xgroup_create_command(CommandContext& context) {
     return context.reply.error("BUSYGROUP Consumer Group name already exists");
   }
   if (!stream->exists()) stream->set_head({});
-  stream->set_group(context.args[3], {*begin, options->entries_read});
+  stream->set_group(context.args[3], {*begin, options->entries_read_of(*stream)});
   stream->notify();
   context.reply.ok();
 }
@@ -233,7 +241,7 @@ void xgroup_setid_command(CommandContext& context) {
   if (!stream) return;
   const auto begin = group_begin(context, *stream);
   if (!begin) return;
-  stream->set_group(context.args[3], {*begin, options->entries_read});
+  stream->set_group(context.args[3], {*begin, options->entries_read_of(*stream)});
   stream->notify();
   context.reply.ok();
 }

@@ -58,7 +58,9 @@ uint64_t lag_of(const StreamRef& stream, const StreamHead& head, std::string_vie
   }
   const bool counted = group.entries_read != StreamGroupState::kUnknown &&
                        !has_removed_since(stream, head, group.last_delivered);
-  if (head.entries_added == 0) return 0;
+  const auto first = stream.first_id();
+  if (!first) return 0;
+  if (group.last_delivered < *first && head.max_deleted_id < *first) return stream.length();
   const uint64_t read =
       counted ? group.entries_read : entries_up_to(stream, head, group.last_delivered);
   return read == StreamGroupState::kUnknown ? read : head.entries_added - read;

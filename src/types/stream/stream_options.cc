@@ -127,6 +127,8 @@ std::optional<TrimOptions> trim_options(CommandContext& context, bool adds) {
       limited = true;
     } else if (adds && same_name(args[at], "NOMKSTREAM")) {
       options.makes_stream = false;
+    } else if (!options.references && StreamReferences::policy_named(args[at])) {
+      options.references = StreamReferences::policy_named(args[at]);
     } else if (adds) {
       break;
     } else {
@@ -191,6 +193,20 @@ uint64_t in_whole_nodes(StreamRef& stream, uint64_t excess, const EngineSettings
   return excess - std::min(excess, (gone + excess) % in_node);
 }
 
+// Entries that must stay are skipped, and later ones go in their place.
+uint64_t trim_each(StreamRef& stream, const TrimOptions& options, uint64_t excess) {
+  StreamReferences references(stream, *options.references);
+  uint64_t removed = 0;
+  for (std::optional from = StreamId{}; from && removed < excess;) {
+    const auto id = stream.first_id(*from);
+    if (!id || *id > references.last_deletable()) break;
+    if (options.by == TrimOptions::By::id && *id >= options.id) break;
+    if (references.release(*id) && stream.erase(*id)) ++removed;
+    from = id->next();
+  }
+  return removed;
+}
+
 }  // namespace
 
 uint64_t trim(StreamRef& stream, const TrimOptions& options, const EngineSettings& settings) {
@@ -199,10 +215,12 @@ uint64_t trim(StreamRef& stream, const TrimOptions& options, const EngineSetting
   const uint64_t length = stream.length();
   uint64_t excess =
       options.by == By::id ? stream.rank(options.id) : length - std::min(length, options.length);
-  if (options.roughly && excess > 0) {
-    if (options.limit != 0) excess = std::min(excess, options.limit);
-    excess = in_whole_nodes(stream, excess, settings);
+  if (options.limit != 0) excess = std::min(excess, options.limit);
+  if (excess == 0) return 0;
+  if (options.references && options.references != StreamReferences::Policy::keep) {
+    return trim_each(stream, options, excess);
   }
+  if (options.roughly) excess = in_whole_nodes(stream, excess, settings);
   if (excess > 0) stream.remove_first(excess);
   return excess;
 }

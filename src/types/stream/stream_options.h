@@ -14,6 +14,8 @@
 #include "quorate/rdb/stream_id.h"
 #include "quorate/types/stream/stream_ref.h"
 
+#include "types/stream/stream_references.h"
+
 namespace quorate::redis {
 
 inline constexpr std::string_view kBadStreamId =
@@ -40,13 +42,14 @@ struct TrimOptions {
   uint64_t length = 0;
   StreamId id;
   uint64_t limit = 0;  // The most entries that are removed, or 0 for no limit.
+  std::optional<StreamReferences::Policy> references;
   bool makes_stream = true;
   size_t end = 0;  // The index of the first argument after the options.
 };
 // Parses the options from the third argument on. With `adds` (XADD), they end at the entry's id.
 std::optional<TrimOptions> trim_options(CommandContext& context, bool adds);
 // Returns how many entries it removed. With "~" it removes those that Redis would hold in whole
-// nodes (listpacks) if all entries were as large as the first.
+// nodes (listpacks) if all entries were as large as the first. DELREF and ACKED ignore nodes.
 uint64_t trim(StreamRef& stream, const TrimOptions& options, const EngineSettings& settings);
 
 }  // namespace quorate::redis

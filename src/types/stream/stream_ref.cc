@@ -123,9 +123,9 @@ void StreamRef::append(StreamHead head, StreamId id, std::string_view fields) {
   add(id, fields);
 }
 
-std::optional<StreamId> StreamRef::first_id() const {
+std::optional<StreamId> StreamRef::first_id(StreamId from) const {
   std::optional<StreamId> first;
-  visit_entries({}, StreamId::last(), Way::forward, [&](StreamId id, std::string_view) {
+  visit_entries(from, StreamId::last(), Way::forward, [&](StreamId id, std::string_view) {
     first = id;
     return false;
   });

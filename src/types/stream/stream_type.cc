@@ -14,6 +14,7 @@ using coordinator::KeySpace;
 constexpr CommandFamily kStreamFamilies[] = {
     {{.name = "stream"}, acl_category::kStream, stream_commands},
     {{.name = "stream"}, acl_category::kStream, stream_claim_commands},
+    {{.name = "stream"}, acl_category::kStream, stream_delete_commands},
     {{.name = "stream"}, acl_category::kStream, stream_group_commands},
     {{.name = "stream"}, acl_category::kStream, stream_info_commands},
 };

@@ -13,6 +13,7 @@ extern const ImportOps kStreamImport;
 // Each of these is defined at the end of the file with its name.
 ConstList<CommandSpec> stream_commands();
 ConstList<CommandSpec> stream_claim_commands();
+ConstList<CommandSpec> stream_delete_commands();
 ConstList<CommandSpec> stream_group_commands();
 ConstList<CommandSpec> stream_info_commands();
 

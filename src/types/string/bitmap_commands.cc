@@ -1,5 +1,6 @@
 // The bitmap commands. Source: Redis 7.2 bitops.c.
 #include <algorithm>
+#include <functional>
 #include <limits>
 #include <string>
 #include <utility>
@@ -73,40 +74,64 @@ bool parse_unit(CommandContext& context, size_t index, BitRange& range) {
 
 // ---- BITOP
 
-enum class BitOperation : uint8_t { all, any, odd, invert };
-
-std::optional<BitOperation> bit_operation(std::string_view name) {
-  constexpr std::pair<std::string_view, BitOperation> kNames[] = {{"AND", BitOperation::all},
-                                                                  {"OR", BitOperation::any},
-                                                                  {"XOR", BitOperation::odd},
-                                                                  {"NOT", BitOperation::invert}};
-  for (const auto& [known, operation] : kNames) {
-    if (same_name(name, known)) return operation;
-  }
-  return std::nullopt;
+// Sets each byte to function(byte, byte of `other`). The shorter string is padded with zeros.
+template <auto kFunction>
+void combine_bytes(std::string& bytes, std::string_view other) {
+  if (bytes.size() < other.size()) bytes.resize(other.size());
+  const auto rest = std::transform(
+      other.begin(), other.end(), bytes.begin(), bytes.begin(),
+      [](char theirs, char own) { return static_cast<char>(kFunction(own, theirs)); });
+  if constexpr (kFunction(-1, 0) == 0) std::fill(rest, bytes.end(), '\0');
 }
 
-// The shorter string is padded with zeros.
-void combine(std::string& bytes, std::string_view more, BitOperation operation) {
-  if (bytes.size() < more.size()) bytes.resize(more.size());
-  const auto apply = [&](auto&& function) {
-    std::transform(more.begin(), more.end(), bytes.begin(), bytes.begin(),
-                   [&](char a, char b) { return static_cast<char>(function(a, b)); });
-  };
-  switch (operation) {
-    case BitOperation::all:
-      apply([](int a, int b) { return a & b; });
-      std::fill(bytes.begin() + static_cast<ptrdiff_t>(more.size()), bytes.end(), '\0');
-      break;
-    case BitOperation::any:
-      apply([](int a, int b) { return a | b; });
-      break;
-    case BitOperation::odd:
-      apply([](int a, int b) { return a ^ b; });
-      break;
-    case BitOperation::invert:
-      break;
+constexpr int and_not(int a, int b) { return a & ~b; }
+constexpr int not_and(int a, int b) { return ~a & b; }
+constexpr auto* kBytesAnd = &combine_bytes<std::bit_and<int>{}>;
+constexpr auto* kBytesOr = &combine_bytes<std::bit_or<int>{}>;
+constexpr auto* kBytesXor = &combine_bytes<std::bit_xor<int>{}>;
+
+// The sources are folded from the last one to the first one.
+struct BitOperation {
+  using Combine = void (*)(std::string&, std::string_view);
+  std::string_view name;
+  Combine fold;
+  Combine with_first = nullptr;  // if the first source has a role of its own
+};
+
+constexpr BitOperation kBitOperations[] = {
+    {"AND", kBytesAnd},
+    {"OR", kBytesOr},
+    {"XOR", kBytesXor},
+    {"NOT", kBytesOr},
+    {"ONE", kBytesOr},
+    {"ANDOR", kBytesOr, kBytesAnd},
+    {"DIFF", kBytesOr, &combine_bytes<not_and>},
+    {"DIFF1", kBytesOr, &combine_bytes<and_not>},
+};
+
+// Returns nothing after writing an error reply.
+std::optional<std::string> fold_sources(CommandContext& context, const BitOperation& operation) {
+  std::string result, scratch;
+  std::string repeated;  // for ONE: the bits that several sources have
+  const size_t last = context.keys.size() - 1;
+  for (size_t i = last; i > 0; --i) {
+    const auto key = read_string(context, i);
+    if (!key) return std::nullopt;
+    const std::string_view bytes = text_of(context, *key, scratch);
+    if (operation.name == "ONE") {
+      std::string both = result.substr(0, bytes.size());
+      kBytesAnd(both, bytes);
+      kBytesOr(repeated, both);
+    }
+    const auto combine =
+        i == 1 && operation.with_first != nullptr ? operation.with_first : operation.fold;
+    i == last ? void(result = bytes) : combine(result, bytes);
   }
+  combine_bytes<and_not>(result, repeated);
+  if (operation.name == "NOT") {
+    for (char& byte : result) byte = static_cast<char>(~byte);
+  }
+  return result;
 }
 
 // ---- BITFIELD
@@ -365,29 +390,25 @@ void bitpos_command(CommandContext& context) {
 }
 
 void bitop_command(CommandContext& context) {
-  const auto operation = bit_operation(context.args[1]);
-  if (!operation) return context.reply.error(kSyntaxError);
-  if (*operation == BitOperation::invert && context.keys.size() != 2) {
+  const auto* const operation = std::ranges::find_if(
+      kBitOperations, [&](const auto& known) { return same_name(context.args[1], known.name); });
+  if (operation == std::end(kBitOperations)) return context.reply.error(kSyntaxError);
+  if (operation->name == "NOT" && context.keys.size() != 2) {
     return context.reply.error("ERR BITOP NOT must be called with a single source key.");
   }
-  std::string result;
-  for (size_t i = 1; i < context.keys.size(); ++i) {
-    const auto key = read_string(context, i);
-    if (!key) return;
-    std::string scratch;
-    const std::string_view bytes = text_of(context, *key, scratch);
-    i == 1 ? void(result = bytes) : combine(result, bytes, *operation);
+  if (operation->with_first != nullptr && context.keys.size() == 2) {
+    return context.reply.error("ERR BITOP " + std::string(operation->name) +
+                               " must be called with at least two source keys.");
   }
-  if (*operation == BitOperation::invert) {
-    for (char& byte : result) byte = static_cast<char>(~byte);
-  }
+  const auto result = fold_sources(context, *operation);
+  if (!result) return;
   KeyRef to = context.open(0);
-  if (!result.empty()) {
-    context.space.put(to, result, 0);
+  if (!result->empty()) {
+    context.space.put(to, *result, 0);
   } else if (to.exists) {
     context.space.remove(to);
   }
-  context.reply.integer(static_cast<int64_t>(result.size()));
+  context.reply.integer(static_cast<int64_t>(result->size()));
 }
 
 void bitfield_command(CommandContext& context) {
@@ -450,7 +471,7 @@ constexpr CommandSpec kBitmapCommands[] = {
                 "O(1) for each subcommand specified",
                 "Performs arbitrary read-only bitfield integer operations on strings."),
     CommandSpec("bitop", -4, kWrite | kDenyOom, kBitopKeys, &bitop_command,
-                "operation<AND|OR|XOR|NOT> destkey:key key*", "2.6.0", "O(N)",
+                "operation<AND|OR|XOR|NOT|DIFF|DIFF1|ANDOR|ONE> destkey:key key*", "2.6.0", "O(N)",
                 "Performs bitwise operations on multiple strings, and stores the result."),
     CommandSpec("bitpos", -3, kReadonly, kKeyRead, &bitpos_command,
                 "key bit:integer "

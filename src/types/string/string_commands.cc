@@ -1,7 +1,7 @@
 // The string commands. Source: Redis 7.2 t_string.c.
 #include <algorithm>
-#include <cmath>
-#include <limits>
+#include <fmt/format.h>
+#include <optional>
 #include <string>
 
 #include "quorate/dispatch/engine/arguments.h"
@@ -30,19 +30,31 @@ void reply_value(CommandContext& context, const KeyRef& key) {
   context.reply.bulk(context.space.text(key, scratch));
 }
 
-bool holds(CommandContext& context, const KeyRef& key, std::string_view value) {
-  std::string scratch;
-  return key.exists && context.space.text(key, scratch) == value;
+std::string value_digest(std::string_view value) {
+  return fmt::format("{:016x}", XXH3_64bits(value.data(), value.size()));
 }
 
-bool allows(CommandContext& context, const SetOptions& options, const KeyRef& key) {
+// Returns whether the string passes the comparison, or nothing after writing an error reply.
+std::optional<bool> passes(CommandContext& context, const KeyRef& key, ValueComparison comparison,
+                           std::string_view expected) {
+  if (!key.exists) return !comparison.equal;
+  std::string scratch;
+  const std::string_view value = context.space.text(key, scratch);
+  if (!comparison.by_digest) return (value == expected) == comparison.equal;
+  const std::string digest = value_digest(value);
+  if (expected.size() == digest.size()) return same_name(expected, digest) == comparison.equal;
+  context.reply.error("ERR must be exactly 16 hexadecimal characters");
+  return std::nullopt;
+}
+
+std::optional<bool> allows(CommandContext& context, const SetOptions& options, const KeyRef& key) {
   switch (options.condition) {
     case SetOptions::Condition::if_absent:
       return !key.exists;
     case SetOptions::Condition::if_present:
       return key.exists;
-    case SetOptions::Condition::if_equal:
-      return holds(context, key, context.args[options.match_argument]);
+    case SetOptions::Condition::if_matching:
+      return passes(context, key, options.comparison, context.args[options.match_argument]);
     case SetOptions::Condition::always:
       break;
   }
@@ -60,16 +72,17 @@ void set_with_options(CommandContext& context) {
     expiry_ms = *moment;
   }
   KeyRef key = options->get ? read_key(context, 0) : context.open(0);
-  const bool reads = options->get || options->condition == SetOptions::Condition::if_equal;
+  const bool reads = options->get || options->condition == SetOptions::Condition::if_matching;
   if (reads && !is_of(context, key, storage::ElementType::string)) return;
+  const auto allowed = allows(context, *options, key);
+  if (!allowed) return;
   if (options->get) reply_value(context, key);
-  const bool refused = !allows(context, *options, key);
-  if (!refused) {
+  if (*allowed) {
     if (options->expiry == SetOptions::Expiry::keep && key.exists) expiry_ms = key.expiry_ms();
     context.space.put(key, context.args[2], expiry_ms);
   }
   if (options->get) return;
-  if (refused) return context.reply.null();
+  if (!*allowed) return context.reply.null();
   context.reply.ok();
 }
 
@@ -80,12 +93,11 @@ bool fits(CommandContext& context, uint64_t bytes) {
   return false;
 }
 
-void remove_if_equal(CommandContext& context, std::string_view value, bool equal) {
-  KeyRef key = context.open(0);
-  if (!is_of(context, key, storage::ElementType::string)) return;
-  const bool removes = key.exists && holds(context, key, value) == equal;
-  if (removes) context.space.remove(key);
-  context.reply.integer(removes ? 1 : 0);
+void remove_if_matching(CommandContext& context, KeyRef& key, ValueComparison comparison) {
+  const auto removes = key.exists ? passes(context, key, comparison, context.args.back()) : false;
+  if (!removes) return;
+  if (*removes) context.space.remove(key);
+  context.reply.integer(*removes ? 1 : 0);
 }
 
 void set_with_expiry(CommandContext& context, TimeForm form) {
@@ -94,15 +106,6 @@ void set_with_expiry(CommandContext& context, TimeForm form) {
   KeyRef key = context.open(0);
   context.space.put(key, context.args[3], *expiry_ms);
   context.reply.ok();
-}
-
-void add_to_integer(CommandContext& context, int64_t amount) {
-  auto key = open_string(context, 0);
-  if (!key) return;
-  const auto sum = context.space.increment(*key, amount);
-  if (sum) return context.reply.integer(*sum);
-  const bool overflow = sum.error() == object::CounterError::overflow;
-  context.reply.error(overflow ? kWouldOverflow : kNotAnInteger);
 }
 
 void get_command(CommandContext& context) {
@@ -216,7 +219,7 @@ void msetex_command(CommandContext& context) {
   if (args.size() < options_begin) return context.reply.error(kSyntaxError);
   const auto options = parse_set_options(args, options_begin);
   using Condition = SetOptions::Condition;
-  if (!options || options->get || options->condition == Condition::if_equal) {
+  if (!options || options->get || options->condition == Condition::if_matching) {
     return context.reply.error(kSyntaxError);
   }
   uint64_t expiry_ms = 0;
@@ -255,51 +258,26 @@ void delex_command(CommandContext& context) {
     return;
   }
   if (args.size() != 4) return reply_wrong_arity(context);
-  const bool equal = same_name(args[2], "IFEQ");
-  if (!equal && !same_name(args[2], "IFNE")) {
-    return context.reply.error("ERR Invalid condition. Use IFEQ or IFNE");
-  }
   KeyRef key = context.open(0);
-  if (key.exists && key.type() != storage::ElementType::string) {
+  if (!key.exists) return context.reply.integer(0);
+  if (key.type() != storage::ElementType::string) {
     return context.reply.error("ERR Key should be of string type if conditions are specified");
   }
-  remove_if_equal(context, args[3], equal);
+  const auto comparison = ValueComparison::named(args[2]);
+  if (comparison) return remove_if_matching(context, key, *comparison);
+  context.reply.error("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE");
 }
 
-void delifeq_command(CommandContext& context) { remove_if_equal(context, context.args[2], true); }
-
-void incr_command(CommandContext& context) { add_to_integer(context, 1); }
-void decr_command(CommandContext& context) { add_to_integer(context, -1); }
-
-void incrby_command(CommandContext& context) {
-  const auto amount = integer_argument(context, 2);
-  if (amount) add_to_integer(context, *amount);
+void delifeq_command(CommandContext& context) {
+  if (auto key = open_string(context, 0)) remove_if_matching(context, *key, {});
 }
 
-void decrby_command(CommandContext& context) {
-  const auto amount = integer_argument(context, 2);
-  if (!amount) return;
-  if (*amount == std::numeric_limits<int64_t>::min()) {
-    return context.reply.error("ERR decrement would overflow");
-  }
-  add_to_integer(context, -*amount);
-}
-
-void incrbyfloat_command(CommandContext& context) {
-  auto key = open_string(context, 0);
+void digest_command(CommandContext& context) {
+  const auto key = read_string(context, 0);
   if (!key) return;
+  if (!key->exists) return context.reply.null();
   std::string scratch;
-  const auto before =
-      key->exists ? parse_float(context.space.text(*key, scratch)) : std::optional(0.0L);
-  const auto amount = parse_float(context.args[2]);
-  if (!before || !amount) return context.reply.error(kNotAFloat);
-  const long double sum = *before + *amount;
-  if (!std::isfinite(sum)) {
-    return context.reply.error("ERR increment would produce NaN or Infinity");
-  }
-  const std::string after = float_text(sum);
-  context.space.put_sum(*key, after, key->exists ? key->expiry_ms() : 0);
-  context.reply.bulk(after);
+  context.reply.bulk(value_digest(context.space.text(*key, scratch)));
 }
 
 void getrange_command(CommandContext& context) {
@@ -354,10 +332,10 @@ using command_flag::kFast;
 using command_flag::kReadonly;
 using command_flag::kWrite;
 
-// With GET, SET also returns the old value; with IFEQ it compares it.
+// With GET, SET also returns the old value; a comparison reads it too.
 Bits set_key_flags(Args args) {
   for (size_t at = 3; at < args.size(); ++at) {
-    if (same_name(args[at], "GET") || same_name(args[at], "IFEQ"))
+    if (same_name(args[at], "GET") || ValueComparison::named(args[at]))
       return key_flag::kRw | key_flag::kAccess | key_flag::kUpdate;
   }
   return key_flag::kOw | key_flag::kUpdate;
@@ -413,7 +391,7 @@ constexpr HistoryEntry kSetHistory[] = {
     {"6.0.0", "Added the `KEEPTTL` option."},
     {"6.2.0", "Added the `GET`, `EXAT` and `PXAT` option."},
     {"7.0.0", "Allowed the `NX` and `GET` options to be used together."},
-    {"8.4.0", "Added the `IFEQ` option."},
+    {"8.4.0", "Added the `IFEQ`, `IFNE`, `IFDEQ` and `IFDNE` options."},
 };
 
 constexpr std::string_view kGetrangeComplexity =
@@ -429,20 +407,16 @@ constexpr CommandSpec kStringCommands[] = {
         "already present value is of any size, since the dynamic string library used by Redis "
         "will double the free space available on every reallocation.",
         "Appends a string to the value of a key. Creates the key if it doesn't exist."),
-    CommandSpec("decr", 2, kWrite | kDenyOom | kFast | kConstantTime, kKeyModified, &decr_command,
-                "key", "1.0.0", "O(1)",
-                "Decrements the integer value of a key by one. Uses 0 as initial value if the key "
-                "doesn't exist."),
-    CommandSpec("decrby", 3, kWrite | kDenyOom | kFast | kConstantTime, kKeyModified,
-                &decrby_command, "key decrement:integer", "1.0.0", "O(1)",
-                "Decrements a number from the integer value of a key. Uses 0 as initial value if "
-                "the key doesn't exist."),
-    CommandSpec("delex", -2, kWrite | kFast | kConstantTime, kDelexKeys, &delex_command,
-                "key condition<IFEQ=ifeq-value|IFNE=ifne-value>?", "8.4.0", "O(1)",
-                "Conditionally removes the specified key based on value comparison.",
-                {.key_flags = &delex_key_flags}),
+    CommandSpec(
+        "delex", -2, kWrite | kFast | kConstantTime, kDelexKeys, &delex_command,
+        "key condition<IFEQ=ifeq-value|IFNE=ifne-value|IFDEQ=ifdeq-digest|IFDNE=ifdne-digest>?",
+        "8.4.0", "O(1)", "Conditionally removes the specified key based on value comparison.",
+        {.key_flags = &delex_key_flags}),
     CommandSpec("delifeq", 3, kWrite | kConstantTime, kDelifeqKeys, &delifeq_command, "key value",
                 "9.0.0", "O(1)", "Delete key if value matches string."),
+    CommandSpec("digest", 2, kReadonly | kFast, kKeyRead, &digest_command, "key", "8.4.0",
+                "O(N) where N is the size of the value.",
+                "Returns the digest of a string, for IFDEQ and IFDNE."),
     CommandSpec("get", 2, kReadonly | kFast | kConstantTime, kKeyRead, &get_command, "key", "1.0.0",
                 "O(1)", "Returns the string value of a key."),
     CommandSpec("getdel", 2, kWrite | kFast | kConstantTime, kKeyTaken, &getdel_command, "key",
@@ -462,18 +436,6 @@ constexpr CommandSpec kStringCommands[] = {
                 {.doc_flags = doc_flag::kDeprecated,
                  .deprecated_since = "6.2.0",
                  .replaced_by = "`SET` with the `!GET` argument"}),
-    CommandSpec("incr", 2, kWrite | kDenyOom | kFast | kConstantTime, kKeyModified, &incr_command,
-                "key", "1.0.0", "O(1)",
-                "Increments the integer value of a key by one. Uses 0 as initial value if the key "
-                "doesn't exist."),
-    CommandSpec("incrby", 3, kWrite | kDenyOom | kFast | kConstantTime, kKeyModified,
-                &incrby_command, "key increment:integer", "1.0.0", "O(1)",
-                "Increments the integer value of a key by a number. Uses 0 as initial value if the "
-                "key doesn't exist."),
-    CommandSpec("incrbyfloat", 3, kWrite | kDenyOom | kFast | kConstantTime, kKeyModified,
-                &incrbyfloat_command, "key increment:double", "2.6.0", "O(1)",
-                "Increment the floating point value of a key by a number. Uses 0 as initial value "
-                "if the key doesn't exist."),
     CommandSpec("mget", -2, kReadonly | kFast, kKeysRead, &mget_command, "key*", "1.0.0",
                 "O(N) where N is the number of keys to retrieve.",
                 "Atomically returns the string values of one or more keys.",
@@ -503,7 +465,8 @@ constexpr CommandSpec kStringCommands[] = {
                  .replaced_by = "`SET` with the `PX` argument"}),
     CommandSpec(
         "set", -3, kWrite | kDenyOom | kConstantTime, kSetKeys, &set_command,
-        "key value condition<NX|XX|IFEQ=ifeq-value@8.4.0>?@2.6.12 GET?@6.2.0 "
+        "key value condition<NX|XX|IFEQ=ifeq-value@8.4.0|IFNE=ifne-value@8.4.0|"
+        "IFDEQ=ifdeq-digest@8.4.0|IFDNE=ifdne-digest@8.4.0>?@2.6.12 GET?@6.2.0 "
         "expiration<EX=seconds:integer@2.6.12|PX=milliseconds:integer@2.6.12|EXAT=unix-time-"
         "seconds:unix-time@6.2.0|PXAT=unix-time-milliseconds:unix-time@6.2.0|KEEPTTL@6.0.0>?",
         "1.0.0", "O(1)",

@@ -15,6 +15,7 @@ using coordinator::KeySpace;
 
 constexpr CommandFamily kStringFamilies[] = {
     {{.name = "string", .expects_strings = true}, acl_category::kString, string_commands},
+    {{.name = "string", .expects_strings = true}, acl_category::kString, counter_commands},
     {{.name = "string", .expects_strings = true}, acl_category::kString, lcs_commands},
     {{.name = "bitmap"}, acl_category::kBitmap, bitmap_commands},
     {{.name = "hyperloglog"}, acl_category::kHyperLogLog, hyperloglog_commands},

@@ -12,6 +12,7 @@ extern const ImportOps kStringImport;
 
 // Each of these is defined at the end of the file with its name.
 ConstList<CommandSpec> string_commands();
+ConstList<CommandSpec> counter_commands();
 ConstList<CommandSpec> lcs_commands();
 ConstList<CommandSpec> bitmap_commands();
 ConstList<CommandSpec> hyperloglog_commands();

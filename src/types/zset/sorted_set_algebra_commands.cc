@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <boost/unordered/unordered_flat_map.hpp>
 #include <cmath>
+#include <numeric>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -26,7 +28,7 @@ using storage::ElementType;
 using ScoredMembers = std::vector<std::pair<std::string_view, double>>;  // Views into the sets.
 
 enum class Combination : uint8_t { united, common, different };
-enum class Aggregate : uint8_t { sum, min, max };
+enum class Aggregate : uint8_t { sum, min, max, count };
 
 struct AlgebraOptions {
   size_t keys = 0;
@@ -39,10 +41,13 @@ struct AlgebraOptions {
 class ScoredSource {
  public:
   ScoredSource(CommandContext& context, const coordinator::KeyRef& key, ElementType type,
-               double weight)
-      : set_(context.space, key, type), scored_(type == ElementType::sorted_set), weight_(weight) {}
+               double weight, Aggregate aggregate)
+      : set_(context.space, key, type),
+        scored_(type == ElementType::sorted_set && aggregate != Aggregate::count),
+        weight_(weight) {}
 
   size_t size() const { return set_.size(); }
+  // The result is NaN for an infinite score with the weight 0.
   std::optional<double> score(std::string_view member) {
     std::string scratch;
     const auto value = set_.get(member, scratch);
@@ -53,14 +58,14 @@ class ScoredSource {
   template <class Visit>
   void visit(Visit&& visit) const {
     set_.visit([&](std::string_view member, std::string_view value, uint64_t) {
-      return visit(member, weighted(value));
+      const double score = weighted(value);
+      return visit(member, std::isnan(score) ? 0 : score);
     });
   }
 
  private:
   double weighted(std::string_view value) const {
-    const double score = (scored_ ? object::score_of(value) : 1) * weight_;
-    return std::isnan(score) ? 0 : score;
+    return (scored_ ? object::score_of(value) : 1) * weight_;
   }
 
   CollectionRef set_;
@@ -90,9 +95,16 @@ std::optional<bool> parse_score_option(CommandContext& context, AlgebraOptions& 
   }
   if (!same_name(args[at], "AGGREGATE") || at + 1 == args.size()) return false;
   const std::string_view how = args[++at];
-  options.aggregate = same_name(how, "MIN") ? Aggregate::min : Aggregate::max;
-  if (same_name(how, "SUM")) options.aggregate = Aggregate::sum;
-  return same_name(how, "SUM") || same_name(how, "MIN") || same_name(how, "MAX");
+  constexpr std::pair<std::string_view, Aggregate> kNames[] = {{"SUM", Aggregate::sum},
+                                                               {"MIN", Aggregate::min},
+                                                               {"MAX", Aggregate::max},
+                                                               {"COUNT", Aggregate::count}};
+  for (const auto& [name, aggregate] : kNames) {
+    if (!same_name(how, name)) continue;
+    options.aggregate = aggregate;
+    return true;
+  }
+  return false;
 }
 
 // Whether the keys from the i-th on are sets or sorted sets. If not, it writes an error reply.
@@ -157,7 +169,8 @@ std::vector<ScoredSource> read_sources(CommandContext& context, const AlgebraOpt
   for (const double weight : options.weights) {
     const coordinator::KeyRef key = read_key(context, i++);
     const bool plain = key.exists && key.type() == ElementType::set;
-    sources.emplace_back(context, key, plain ? ElementType::set : ElementType::sorted_set, weight);
+    sources.emplace_back(context, key, plain ? ElementType::set : ElementType::sorted_set, weight,
+                         options.aggregate);
   }
   return sources;
 }
@@ -176,15 +189,17 @@ ScoredMembers united(const std::vector<ScoredSource>& sources, Aggregate aggrega
 
 ScoredMembers common(std::vector<ScoredSource>& sources, Aggregate aggregate, size_t limit) {
   ScoredMembers members;
-  ScoredSource& smallest = *std::ranges::min_element(sources, {}, &ScoredSource::size);
-  smallest.visit([&](std::string_view member, double) {
-    std::optional<double> all;
-    for (ScoredSource& source : sources) {
-      const auto score = source.score(member);
+  // The order in which the scores are aggregated matters for infinite ones.
+  std::vector<ScoredSource*> by_size(sources.size());
+  std::iota(by_size.begin(), by_size.end(), sources.data());
+  std::ranges::stable_sort(by_size, {}, &ScoredSource::size);
+  by_size.front()->visit([&](std::string_view member, double all) {
+    for (ScoredSource* const source : std::span(by_size).subspan(1)) {
+      const auto score = source->score(member);
       if (!score) return true;
-      all = all ? aggregated(aggregate, *all, *score) : *score;
+      all = aggregated(aggregate, all, *score);
     }
-    members.emplace_back(member, *all);
+    members.emplace_back(member, all);
     return members.size() < limit;
   });
   return members;
@@ -268,7 +283,8 @@ constexpr CommandSpec kSortedSetAlgebraCommands[] = {
                 "destination:key numkeys:integer key*", "6.2.0", kDifferenceComplexity,
                 "Stores the difference of multiple sorted sets in a key."),
     CommandSpec("zinter", -3, kReadonly, kCountedKeysRead, &zinter_command,
-                "numkeys:integer key* WEIGHTS=weight:integer?* AGGREGATE=aggregate<SUM|MIN|MAX>? "
+                "numkeys:integer key* WEIGHTS=weight:integer?* "
+                "AGGREGATE=aggregate<SUM|MIN|MAX|COUNT@8.8.0>? "
                 "WITHSCORES?",
                 "6.2.0", kSortedIntersectionComplexity,
                 "Returns the intersect of multiple sorted sets."),
@@ -279,11 +295,12 @@ constexpr CommandSpec kSortedSetAlgebraCommands[] = {
                 "Returns the number of members of the intersect of multiple sorted sets."),
     CommandSpec("zinterstore", -4, kWrite | kDenyOom, kStoredFromCountedKeys, &zinterstore_command,
                 "destination:key numkeys:integer key* WEIGHTS=weight:integer?* "
-                "AGGREGATE=aggregate<SUM|MIN|MAX>?",
+                "AGGREGATE=aggregate<SUM|MIN|MAX|COUNT@8.8.0>?",
                 "2.0.0", kSortedIntersectionComplexity,
                 "Stores the intersect of multiple sorted sets in a key."),
     CommandSpec("zunion", -3, kReadonly, kCountedKeysRead, &zunion_command,
-                "numkeys:integer key* WEIGHTS=weight:integer?* AGGREGATE=aggregate<SUM|MIN|MAX>? "
+                "numkeys:integer key* WEIGHTS=weight:integer?* "
+                "AGGREGATE=aggregate<SUM|MIN|MAX|COUNT@8.8.0>? "
                 "WITHSCORES?",
                 "6.2.0",
                 "O(N)+O(M*log(M)) with N being the sum of the sizes of the input sorted sets, and "
@@ -291,7 +308,7 @@ constexpr CommandSpec kSortedSetAlgebraCommands[] = {
                 "Returns the union of multiple sorted sets."),
     CommandSpec("zunionstore", -4, kWrite | kDenyOom, kStoredFromCountedKeys, &zunionstore_command,
                 "destination:key numkeys:integer key* WEIGHTS=weight:integer?* "
-                "AGGREGATE=aggregate<SUM|MIN|MAX>?",
+                "AGGREGATE=aggregate<SUM|MIN|MAX|COUNT@8.8.0>?",
                 "2.0.0",
                 "O(N)+O(M log(M)) with N being the sum of the sizes of the input sorted sets, and "
                 "M being the number of elements in the resulting sorted set.",

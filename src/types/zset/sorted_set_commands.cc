@@ -343,7 +343,7 @@ constexpr CommandSpec kSortedSetCommands[] = {
                 {.history = kRankHistory}),
     CommandSpec(
         "zscan", -3, kReadonly | kConstantTime, kKeyRead, &zscan_command,
-        "key cursor:integer MATCH=pattern:pattern? COUNT=count:integer?", "2.8.0",
+        "key cursor:integer MATCH=pattern:pattern? COUNT=count:integer? NOSCORES?@8.0.0", "2.8.0",
         "O(1) for every call. O(N) for a complete iteration, including enough command calls for "
         "the cursor to return back to 0. N is the number of elements inside the collection.",
         "Iterates over members and scores of a sorted set.",

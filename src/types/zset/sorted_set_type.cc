@@ -60,7 +60,7 @@ constinit const TypeOps kSortedSetType{
 constinit const NamedElements kSortedSetElements{
     .type = kSortedSetType,
     .with_values_option = "WITHSCORES",
-    .accepts_novalues = false,
+    .without_values_option = "NOSCORES",
     .reply_value = reply_score_text,
     .visit_in_order = visit_by_score,
 };

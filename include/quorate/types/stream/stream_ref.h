@@ -80,7 +80,7 @@ class StreamRef : public coordinator::CollectionRef {
     walk(entry_name(from), entry_name(to), way,
          [&](std::string_view name, std::string_view value) { return visit(id_in(name), value); });
   }
-  std::optional<StreamId> first_id() const;
+  std::optional<StreamId> first_id(StreamId from = {}) const;
 
   // The parsed name of an element. It views that name.
   struct Part {
@@ -106,6 +106,7 @@ class StreamRef : public coordinator::CollectionRef {
   // This removes marks up to `last`, and returns at most `count` of their entries that still exist.
   std::vector<StreamId> take_unread(std::string_view group, StreamId last, size_t count = SIZE_MAX);
   size_t count_unread(std::string_view group, StreamId last) const;
+  bool is_unread(std::string_view group, StreamId id) { return has(unread_name(group, id)); }
   void remove_group(std::string_view name);
   // Calls visit(name, state) for each group until it returns false.
   template <class Visit>

@@ -1,0 +1,127 @@
+#!/usr/bin/env python3
+"""Sends random commands of Redis 8.8 to the server and to that Redis, and compares the replies. Then the server
+replicates the Redis under the same commands, and must end up with the same keys.
+
+Without --reference, the test installs Redis from conda-forge. It is skipped where micromamba is missing.
+"""
+
+import argparse
+import os
+import pathlib
+import shutil
+import subprocess
+import sys
+
+import random_test  # It puts the parent directory on the path.
+
+import cluster
+import regions
+import server as server_module
+from waiting import wait_until
+
+SKIPPED = 77
+# In addition to the letters of random_test.py: x is a stream, g a group, q a new id, e an entry, and h a digest.
+DRAWN = {
+    "x": ["k:stream", "k:stream too"],
+    "g": ["one", "two"],
+    "q": ["1-*"],
+    "e": [f"1-{number}" for number in range(8)],
+    "h": ["2d06800538d394c2", "2D06800538D394C2", "0123456789abcdef"],  # The first two are of the empty string.
+}
+STRINGS = """
+SET k v [IFEQ v|IFNE v|IFDEQ h|IFDNE h] [GET] [EX t]
+DELEX k [IFEQ v|IFNE v|IFDEQ h|IFDNE h]
+DIGEST k
+INCREX k [BYINT n|BYFLOAT n] [SATURATE] [LBOUND n] [UBOUND n] [EX t|EX t ENX|PERSIST|PXAT 1]
+INCREX k BYINT i [SATURATE] [LBOUND i] [UBOUND i] [EX t|EX t ENX|PERSIST]
+BITOP DIFF k k*
+BITOP DIFF1 k k*
+BITOP ANDOR k k*
+BITOP ONE k k* k*
+GET k
+TTL k
+DEL k
+"""
+COLLECTIONS = """
+ZADD z c f c f c f
+ZREM z f*
+SADD s f
+ZUNION 2 z s [WEIGHTS 2 3] AGGREGATE COUNT WITHSCORES
+ZINTER 2 z z [WEIGHTS 2 3] AGGREGATE COUNT WITHSCORES
+ZINTERSTORE z 2 z z AGGREGATE COUNT
+HSETEX k [FNX|FXX] FIELDS 2 f v f v [EX 5000|KEEPTTL]
+HGETEX k FIELDS 2 f f [EX 5000|PERSIST|PXAT 0]
+HEXPIREAT k a [NX] FIELDS 2 f f [NX|XX|GT|LT]
+HTTL k FIELDS 2 f f
+"""
+STREAMS = """
+XADD x q f v
+XADD x q f v
+XADD x q f v
+XADD x [KEEPREF|DELREF|ACKED] MAXLEN 4 q f v
+XTRIM x MAXLEN 3 [KEEPREF|DELREF|ACKED]
+XTRIM x MINID e [DELREF|ACKED]
+XGROUP CREATE x g 0 MKSTREAM
+XGROUP CREATE x g $ MKSTREAM
+XREADGROUP GROUP g reader COUNT 2 STREAMS x >
+XREADGROUP GROUP g reader STREAMS x >
+XDELEX x [KEEPREF|DELREF|ACKED] IDS 2 e e
+XACKDEL x g [DELREF|ACKED] IDS 2 e e
+XACKDEL x g IDS 3 e e e ACKED
+XRANGE x - +
+XPENDING x g
+XINFO GROUPS x
+DEL [x] k:none
+"""
+# Redis replies twice to SET … GET with a malformed digest. The others are only here to prepare and to show streams.
+WHOLE = {"SET", "XADD", "XGROUP", "XREADGROUP", "XRANGE", "XPENDING", "XINFO"}
+LINES = [line for line in (STRINGS + COLLECTIONS + STREAMS).splitlines() if line]
+
+
+def installed_redis():
+    prefix = pathlib.Path(os.environ.get("XDG_CACHE_HOME", pathlib.Path.home() / ".cache")) / "quorate-redis-8.8"
+    binary = prefix / "bin" / "redis-server"
+    if not binary.exists():
+        if shutil.which("micromamba") is None:
+            print("skipped: micromamba is missing, so there is no Redis 8.8")
+            sys.exit(SKIPPED)
+        create = ["micromamba", "create", "-q", "-y", "-p", str(prefix), "--override-channels", "-c", "conda-forge"]
+        subprocess.run([*create, "redis-server=8.8"], check=True)
+    return str(binary)
+
+
+def follow(node, reference, commands, count):
+    """Compares with a second replica, because Redis does not propagate an XDELEX DELREF that deletes no entry."""
+    with server_module.Server(reference.binary) as twin, reference.connect() as master:
+        for replica in (node, twin):
+            with replica.connect() as connection:
+                connection.call("REPLICAOF", "127.0.0.1", reference.port)
+        for replica in (node, twin):
+            wait_until("the link is up", lambda: replica.info("replication")["master_link_status"] == "up")
+        for _ in range(0, count, random_test.BATCH):
+            master.pipeline([commands.next() for _ in range(random_test.BATCH)])
+            master.call("WAIT", 2, 0)
+            if found := regions.differences(node, twin):
+                return found
+    return None if node.info("all")["left_out_commands"] == "0" else node.log_tail()
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    cluster.add_cluster_arguments(parser)
+    parser.add_argument("--reference")
+    parser.add_argument("--count", type=int, default=200_000, help="commands in all")
+    parser.add_argument("--seed", type=int, default=1)
+    arguments = parser.parse_args()
+    random_test.DRAWN.update(DRAWN)
+    commands = random_test.Commands(arguments.seed, LINES, WHOLE)
+    binary = arguments.reference or installed_redis()
+    with cluster.start_server(arguments) as subject, server_module.Server(binary) as reference:
+        found = [random_test.compare(subject, reference, commands, arguments.count // 4, resp) for resp in (2, 3, 2, 3)]
+        found.append(follow(subject.one_node(), reference, commands, arguments.count // 20))
+    print("\n".join(filter(None, found)) or f"{arguments.count} commands, no difference")
+    return 1 if any(found) else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -77,10 +77,11 @@ void RegionInbox::after_earlier(runtime::Task task, size_t bytes) {
 
 // The puller then digests the slot's keys, so this waits for a slice of a turn like a batch.
 void RegionInbox::intern(std::vector<object::Actor> actors, Interned done) {
-  add({std::nullopt, 0,
-       [this, actors = std::move(actors), done = std::move(done)](Applied) mutable {
-         replicator_.intern(std::move(actors), std::move(done));
-       }});
+  Item item{std::nullopt, 0, [](Applied) {}};
+  item.task = [this, actors = std::move(actors), done = std::move(done)]() mutable {
+    replicator_.intern(std::move(actors), std::move(done));
+  };
+  add(std::move(item));
 }
 
 // The puller changes the store in its callback, so that must not run at the end of a turn.
@@ -124,6 +125,7 @@ void RegionInbox::begin_items() {
   const uint64_t until_us = 2 * loop.turn_us() + kInboxTurnUs;
   while (begun_ < items_.size() && !must_wait()) {
     Item& item = items_[begun_++];
+    if (item.task) item.task();
     if (const auto batch = std::exchange(item.batch, std::nullopt)) {
       intake_.apply_batch({}, *batch, [this, &item](Applied result) { end_item(item, result); });
     } else {

@@ -49,6 +49,7 @@ class RegionInbox final : public repair::ReplicaAccess {
     size_t bytes = 0;
     coordinator::ChangeIntake::Done done;
     std::optional<Applied> result = {};
+    runtime::Task task = nullptr;  // It runs when the item begins, even if earlier ones wait.
   };
 
   void add(Item item);

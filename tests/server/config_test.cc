@@ -455,8 +455,9 @@ TEST(ConfigOfTheCluster, WhatIsNoValueIsRefused) {
         << seed;
   }
   EXPECT_EQ(reason_of("conflict-policy a"), "arguments must be pairs of prefix and policy");
-  EXPECT_EQ(reason_of("conflict-policy a newest"),
-            "argument(s) must be one of the following: siblings, lww, sloppy, sloppy-lww");
+  EXPECT_EQ(
+      reason_of("conflict-policy a newest"),
+      "argument(s) must be one of the following: siblings, lww, sloppy, sloppy-lww, owner=REGION");
   EXPECT_EQ(reason_of("conflict-policy " + std::string(1025, 'p') + " lww"),
             "a prefix must be at most 1024 bytes long");
   EXPECT_EQ(reason_of("weight 0"), "argument must be between 1 and 1000 inclusive");

@@ -193,11 +193,11 @@ uint64_t in_whole_nodes(StreamRef& stream, uint64_t excess, const EngineSettings
   return excess - std::min(excess, (gone + excess) % in_node);
 }
 
-// Entries that must stay are skipped, and later ones go in their place.
+// Entries that must stay are skipped, and later ones go in their place. They count against LIMIT.
 uint64_t trim_each(StreamRef& stream, const TrimOptions& options, uint64_t excess) {
   StreamReferences references(stream, *options.references);
-  uint64_t removed = 0;
-  for (std::optional from = StreamId{}; from && removed < excess;) {
+  uint64_t removed = 0, budget = options.limit == 0 ? UINT64_MAX : options.limit;
+  for (std::optional from = StreamId{}; from && removed < excess && budget > 0; --budget) {
     const auto id = stream.first_id(*from);
     if (!id || *id > references.last_deletable()) break;
     if (options.by == TrimOptions::By::id && *id >= options.id) break;

@@ -40,7 +40,11 @@ class StreamWriter {
       if (const auto part = part_of(id)) write_group_part(*part, had);
     }
     remove_entries();
-    if (!until_ && (skipped_ || (old_head != nullptr && head_differs()))) write_head();
+    if (!until_ && (skipped_ || (old_head != nullptr && head_differs()))) {
+      write_head();
+      // The copy has limited the groups' counts to the number of entries that it knew of.
+      if (stream_.head().entries_added > copy_head_.entries_added) write_all_entries_read();
+    }
     return true;
   }
 

@@ -92,6 +92,11 @@ DESCRIPTIONS = {
         "See [What is left out](../using/moving-in.md#what-is-left-out). `RESET` sets the counts to 0 on all nodes.",
         "a map with `commands` and `keys`, or `OK` for `RESET`.",
     ),
+    "dyn.link": Description(
+        "Carries a request of another region.",
+        """Only [linked regions](../operating/regions.md) send it. The permission for it gives access to all keys.""",
+        "a bulk string with the response. Replies may come in any order.",
+    ),
     "dyn.load": Description(
         "Replaces all keys and functions with those of an RDB file.",
         """The file must be in this node's data directory, and is named without a path. All nodes reply `-LOADING` to

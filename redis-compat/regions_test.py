@@ -155,7 +155,10 @@ class Applications(RegionCase):
         self.us.call("SET", "late", 1)
         self.assertRegex(self.us.node().info("regions")["regionlink_eu"], "^state=down,up=0,.*slots_behind=[1-9]")
         with urllib.request.urlopen(f"http://127.0.0.1:{self.http_port}/metrics") as response:
-            self.assertIn('quorate_region_link_up{link="eu"} 0', response.read().decode())
+            metrics = response.read().decode()
+        self.assertIn('quorate_region_link_up{link="eu"} 0', metrics)
+        for name in ("lag_seconds", "queued_bytes", "slots_behind", "clock_skew_seconds"):
+            self.assertIn(f'quorate_region_{name}{{link="eu"}} ', metrics)
         code, screen = status_test.tool("--port", str(self.eu.node().port))
         self.assertEqual(code, 1)
         self.assertIn("The link to region us is down.", screen)

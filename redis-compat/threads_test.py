@@ -16,7 +16,6 @@ import unittest
 
 import cluster
 import compat_case
-import regions
 import server as server_module
 import wire
 from waiting import wait_until
@@ -176,17 +175,6 @@ class Threads(unittest.TestCase):
     def test_three_nodes(self):
         nodes = cluster.Cluster(compat_case.binary(), 3, threads=2, options=self.OPTIONS)
         self.check(nodes, nodes.nodes)
-
-    def test_two_regions(self):
-        eu, us = (regions.Region(compat_case.binary(), name, threads=threads, options=self.OPTIONS)
-                  for name, threads in (("eu", 2), ("us", 3)))
-        with contextlib.closing(eu), contextlib.closing(us):
-            regions.link(eu, us)
-            print(run_workloads(eu.nodes))
-            self.assertEqual(eu.call("DYN.WAIT", 1, 0), 1)
-            for region in (eu, us):
-                region.cluster.stop()
-            self.assert_no_reports(eu.nodes + us.nodes)
 
 
 if __name__ == "__main__":

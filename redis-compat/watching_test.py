@@ -30,6 +30,7 @@ GUARDED = ("/", "/page.mjs", "/metrics", "/api/history", "/api/status", "/api/sl
 # These exist only during a long task, or while the cluster follows a master.
 SOMETIMES_SERVED = {"quorate_progress_left_seconds", "redis_master_link_up", "quorate_master_lag_bytes",
                     "quorate_master_shards", "quorate_master_shards_up"}
+SOMETIMES_SERVED |= {"quorate_region_link_up", "quorate_region_lag_seconds", "quorate_region_clock_skew_seconds"}
 
 
 def with_http(node):

@@ -10,10 +10,8 @@
 
 #include "regions/region_description.h"
 
+namespace quorate::redis {
 namespace {
-
-using namespace quorate;
-using namespace quorate::redis;
 
 void require(bool holds) {
   if (!holds) std::abort();
@@ -42,12 +40,7 @@ void check_description(std::string_view bytes) {
   require(!check_link(*description, *again));  // It is its own clone.
 }
 
-}  // namespace
-
-extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
-  const std::string_view bytes(reinterpret_cast<const char*>(data), size);
-  check_frame(bytes);
-  check_description(bytes);
+void check_responses(std::string_view bytes) {
   const LinkResponse response = decode_link_response(bytes);
   require(response || !response.error().message.contains('\n'));
   if (const auto stats = RegionStats::decode(bytes)) {
@@ -55,5 +48,16 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     sum.add(*stats);
     require(RegionStats::decode(sum.encode()).has_value());
   }
+}
+
+}  // namespace
+}  // namespace quorate::redis
+
+// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer names it
+extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
+  const std::string_view bytes(reinterpret_cast<const char*>(data), size);
+  quorate::redis::check_frame(bytes);
+  quorate::redis::check_description(bytes);
+  quorate::redis::check_responses(bytes);
   return 0;
 }

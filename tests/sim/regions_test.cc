@@ -280,9 +280,9 @@ TEST(Regions, ChangesOfASlotKeepTheirOrderWhileAKeyIsOnDisk) {
   regions[1].crash(0);
   regions[1].options().store.memory_bytes_max = 1;
   regions[1].start(0);
-  ASSERT_TRUE(regions.settle());
   SimNode& node = regions[1].node(0);
   node.apply(storage::StoreSettings{});
+  ASSERT_TRUE(regions.settle());
   regions.run(1, "GET {t}warm");
   ASSERT_EQ(node.find("{t}cold"), nullptr);
   node.cold_worker().set_duration({kSecond, kSecond});

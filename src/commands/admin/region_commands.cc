@@ -94,7 +94,7 @@ constexpr CommandSpec kRegionCommands[] = {
                 kRegionCommandFlags | command_flag::kAllowBusy | command_flag::kSkipMonitor |
                     command_flag::kSkipSlowlog,
                 {}, &dyn_link_command, "frame", "0.9.0", "O(N) where N is the size of the frame",
-                "Carries a request of another region.", {.doc_flags = doc_flag::kSyscmd}),
+                "Carries a request of another region."),
     CommandSpec("dyn.regions", -1, kRegionCommandFlags, {}, &dyn_regions_command, "FORGET=region?",
                 "0.9.0", "O(N) where N is the number of members",
                 "Returns the state of the links to other regions, or gives up a region.",

@@ -167,7 +167,8 @@ constexpr CommandSpec kWaitCommands[] = {
 
 constexpr CommandSpec kRegionWaitCommands[] = {
     CommandSpec("dyn.wait", 3, kBlocking | command_flag::kNoScript | command_flag::kNoMulti, {},
-                &dyn_wait_command, "numregions:integer timeout:integer", "0.9.0", "O(1)",
+                &dyn_wait_command, "numregions:integer timeout:integer", "0.9.0",
+                "O(N) where N is the number of members",
                 "Blocks until other regions have all preceding writes of the connection."),
 };
 

@@ -74,14 +74,14 @@ bool parse_unit(CommandContext& context, size_t index, BitRange& range) {
 
 // ---- BITOP
 
-// Sets each byte to function(byte, byte of `other`). The shorter string is padded with zeros.
-template <auto kFunction>
+// Sets each byte to Function(byte, byte of `other`). The shorter string is padded with zeros.
+template <auto Function>
 void combine_bytes(std::string& bytes, std::string_view other) {
   if (bytes.size() < other.size()) bytes.resize(other.size());
   const auto rest = std::transform(
       other.begin(), other.end(), bytes.begin(), bytes.begin(),
-      [](char theirs, char own) { return static_cast<char>(kFunction(own, theirs)); });
-  if constexpr (kFunction(-1, 0) == 0) std::fill(rest, bytes.end(), '\0');
+      [](char theirs, char own) { return static_cast<char>(Function(own, theirs)); });
+  if constexpr (Function(-1, 0) == 0) std::fill(rest, bytes.end(), '\0');
 }
 
 constexpr int and_not(int a, int b) { return a & ~b; }

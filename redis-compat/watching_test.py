@@ -27,7 +27,7 @@ MONITORING = HERE.parent / "conf" / "monitoring"
 WITHIN_S = 30
 MARKUP = '<img src=x onerror="document.title=1">'
 GUARDED = ("/", "/page.mjs", "/metrics", "/api/history", "/api/status", "/api/slowlog", "/api/why?key=k")
-# These exist only during a long task, or while the cluster follows a master.
+# These exist only during a long task, while the cluster follows a master, or with links to other regions.
 SOMETIMES_SERVED = {"quorate_progress_left_seconds", "redis_master_link_up", "quorate_master_lag_bytes",
                     "quorate_master_shards", "quorate_master_shards_up"}
 SOMETIMES_SERVED |= {"quorate_region_link_up", "quorate_region_lag_seconds", "quorate_region_clock_skew_seconds"}

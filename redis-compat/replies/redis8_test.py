@@ -73,8 +73,9 @@ XPENDING x g
 XINFO GROUPS x
 DEL [x] k:none
 """
-# Redis replies twice to SET … GET with a malformed digest. The others are only here to prepare and to show streams.
-WHOLE = {"SET", "XADD", "XGROUP", "XREADGROUP", "XRANGE", "XPENDING", "XINFO"}
+# These are never broken. SET … GET with a malformed digest returns only the error here, and HSETEX accepts the NX of
+# Valkey. The others only prepare and show streams.
+WHOLE = {"SET", "HSETEX", "XADD", "XGROUP", "XREADGROUP", "XRANGE", "XPENDING", "XINFO"}
 LINES = [line for line in (STRINGS + COLLECTIONS + STREAMS).splitlines() if line]
 
 

@@ -37,7 +37,7 @@ class LinkAudits {
  private:
   // What is known about the last audits of a slot.
   struct Audited {
-    uint64_t number = 0;        // of the one that began last while the slot was behind
+    uint64_t number = 0;        // identifies the last audit that began while the slot was behind
     uint64_t covered_dots = 0;  // the size of the last clock that was covered
   };
 

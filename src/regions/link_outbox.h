@@ -65,7 +65,7 @@ class LinkOutbox {
   struct Batch {
     explicit Batch(const object::ActorTable& actors) : changes(actors) {}
     object::ChangeWriter changes;
-    std::vector<uint16_t> slots;  // of each change
+    std::vector<uint16_t> slots;  // the slot of each change
   };
   struct Sent {
     uint64_t since_us = 0;

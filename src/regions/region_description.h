@@ -29,7 +29,7 @@ struct RegionDescription {
   std::string database_map = {};  // the value of the setting (cluster/database_map.h)
   bool evicts = false;
   bool replaces_keys = false;  // It replicates a Redis master, or is loading a dump.
-  uint64_t owners_digest = 0;  // of the owner= rules
+  uint64_t owners_digest = 0;  // a hash of the owner= rules
   uint64_t wall_ms = 0;
   ReverseLink reverse = ReverseLink::up;
   std::shared_ptr<const RegionRoutes> routes = {};

@@ -79,7 +79,7 @@ class RegionLink {
 
   std::vector<std::string> urls_;
   size_t attempts_ = 0;  // selects the URL
-  std::string address_;  // of the last attempt
+  std::string address_;  // the host and port of the last connection attempt
   std::string connection_error_ = "not connected yet";
   std::string refusal_;  // why the last request has failed, until no slot is behind
   std::string logged_;

@@ -13,7 +13,7 @@ namespace quorate::cluster {
 struct RegionSettings {
   static constexpr size_t kLinksMax = 4, kUrlsPerLinkMax = 16;
 
-  std::string name;  // of this node's region; empty if it has none
+  std::string name;  // It is empty if this node belongs to no region.
   // The URLs of each other region, which are tried in turn.
   std::map<std::string, std::vector<std::string>, std::less<>> links;
   // Maps a key prefix to the only region that may write such keys.

@@ -218,13 +218,19 @@ class Failures(RegionCase):
         tally.check(self)
 
     def test_full_caches_keep_their_limit(self):
-        eu, us = self.linked(maxmemory="64mb", options=[("maxmemory-policy", "allkeys-lru")])
+        self.check_full_caches(1)
+
+    def check_full_caches(self, nodes):
+        eu, us = self.linked(nodes, maxmemory="64mb", options=[("maxmemory-policy", "allkeys-lru")])
         for number in range(60):
             for region in (eu, us):
                 write_all(region, (("SET", f"{region.name}:{number}:{i}", os.urandom(400)) for i in range(5000)))
                 self.assertLess(int(region.node().info("memory")["used_memory"]), 90 << 20)
         self.assert_equal_regions(eu, us)
         self.assertGreater(us.call("DBSIZE"), 60_000)
+
+    def test_full_caches_of_three_nodes_keep_their_limit(self):
+        self.check_full_caches(3)
 
 
 if __name__ == "__main__":

@@ -16,6 +16,7 @@ import unittest
 
 import cluster
 import compat_case
+import regions
 import server as server_module
 import wire
 from waiting import wait_until
@@ -175,6 +176,18 @@ class Threads(unittest.TestCase):
     def test_three_nodes(self):
         nodes = cluster.Cluster(compat_case.binary(), 3, threads=2, options=self.OPTIONS)
         self.check(nodes, nodes.nodes)
+
+    def test_linked_regions(self):
+        eu, us = (self.enterContext(contextlib.closing(
+            regions.Region(compat_case.binary(), name, threads=threads, options=self.OPTIONS)))
+            for name, threads in (("eu", 2), ("us", 3)))
+        try:
+            regions.link(eu, us, within_s=120)
+            print(run_workloads(eu.nodes))
+            with us.node().connect(timeout_s=130) as connection:
+                self.assertEqual(connection.pipeline([("SET", "last", "v"), ("DYN.WAIT", 1, 120_000)]), [b"OK", 1])
+        finally:
+            self.assert_no_reports(eu.nodes + us.nodes)
 
 
 if __name__ == "__main__":

@@ -34,7 +34,7 @@ class LinkOutbox {
 
   void add(const object::Change& change) {
     if (routes_ == nullptr || !slots_.sends_changes(change.slot)) return slots_.pause(change.slot);
-    Batch& batch = *batches_[routes_->endpoint_of(change.slot)];
+    Batch& batch = *batches_[batches_.size() == 1 ? 0 : routes_->endpoint_of(change.slot)];
     batch.changes.add(change);
     batch.slots.push_back(change.slot);
     collected_bytes_ += kChangeHeadBytes + change.key.size() + change.payload.size();

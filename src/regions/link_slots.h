@@ -31,10 +31,11 @@ class LinkSlots {
   explicit LinkSlots(const runtime::Clock& clock) : clock_(clock) {}
 
   State state(uint16_t slot) const { return states_[slot]; }
-  bool sends_changes(uint16_t slot) const { return states_[slot] > State::paused; }
+  bool sends_changes(uint16_t slot) const { return sending_.contains(slot); }
   void set(uint16_t slot, State state) {
     const bool was_behind = behind_.contains(slot);
     states_[slot] = state;
+    state > State::paused ? sending_.add(slot) : sending_.remove(slot);
     if (was_behind == (state != State::elsewhere && state != State::in_sync)) return;
     was_behind ? behind_.remove(slot) : behind_.add(slot);
     if (behind_count_ == 0) behind_since_us_ = clock_.monotonic_us();
@@ -62,6 +63,8 @@ class LinkSlots {
  private:
   const runtime::Clock& clock_;
   std::array<State, object::kSlots> states_{};
+  // Every write reads this set, which is small enough to stay in the CPU cache.
+  object::SlotSet sending_;
   object::SlotSet behind_;
   size_t behind_count_ = 0;
   uint64_t behind_since_us_ = 0;

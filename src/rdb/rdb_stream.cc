@@ -134,16 +134,26 @@ void read_pending(RdbInput& input, StreamGroup& group) {
   }
 }
 
-// Reads the pending entries that consumers have released with XNACK. They are assigned to a
-// consumer with an empty name, from which others can claim them.
+// Reads the id of a pending entry, and assigns it to the consumer that is added next.
+StreamPending* assign_pending(RdbInput& input, StreamGroup& group) {
+  const StreamId id = id_of(input.raw(kIdBytes));
+  const auto pending =
+      std::ranges::lower_bound(group.pending, id, std::less<>(), &StreamPending::id);
+  if (pending == group.pending.end() || pending->id != id || pending->consumer != SIZE_MAX) {
+    input.reject("a consumer's entry that is not pending");
+    return nullptr;
+  }
+  pending->consumer = group.consumers.size();
+  return &*pending;
+}
+
+// Reads the pending entries that XNACK has released, in the form of StreamDelivery::is_released().
 void read_released(RdbInput& input, StreamGroup& group) {
   const uint64_t released = input.count(kIdBytes);
-  for (uint64_t left = released; left > 0; --left) input.raw(kIdBytes);
-  if (released == 0 || !input.ok()) return;
-  for (StreamPending& pending : group.pending) {
-    if (pending.consumer == SIZE_MAX) pending.consumer = group.consumers.size();
+  for (uint64_t number = 1; number <= released && input.ok(); ++number) {
+    if (StreamPending* const pending = assign_pending(input, group)) pending->delivered_ms = number;
   }
-  group.consumers.push_back({});
+  if (released != 0) group.consumers.push_back({});
 }
 
 void read_consumers(RdbInput& input, RdbEncoding encoding, StreamGroup& group) {
@@ -153,13 +163,7 @@ void read_consumers(RdbInput& input, RdbEncoding encoding, StreamGroup& group) {
     consumer.seen_ms = input.fixed64();
     consumer.active_ms = encoding >= RdbEncoding::stream_3 ? input.fixed64() : consumer.seen_ms;
     for (uint64_t owned = input.count(kIdBytes); owned > 0 && input.ok(); --owned) {
-      const StreamId id = id_of(input.raw(kIdBytes));
-      const auto pending =
-          std::ranges::lower_bound(group.pending, id, std::less<>(), &StreamPending::id);
-      if (pending == group.pending.end() || pending->id != id || pending->consumer != SIZE_MAX) {
-        return input.reject("a consumer's entry that is not pending");
-      }
-      pending->consumer = group.consumers.size();
+      assign_pending(input, group);
     }
     group.consumers.push_back(std::move(consumer));
   }
@@ -169,21 +173,22 @@ void read_consumers(RdbInput& input, RdbEncoding encoding, StreamGroup& group) {
   }
 }
 
-// Skips the state with which Redis recognizes entries that a producer adds twice.
-void skip_producers(RdbInput& input) {
-  constexpr uint64_t kEntryBytes = 3, kProducerBytes = 2;
+std::optional<StreamIdempotency> read_idempotency(RdbInput& input) {
+  constexpr uint64_t kRecordBytes = 3, kProducerBytes = 2;
   std::string scratch;
-  input.length();
-  input.length();
-  for (uint64_t producers = input.count(kProducerBytes); producers > 0; --producers) {
-    input.string(scratch);
-    for (uint64_t left = input.count(kEntryBytes); left > 0; --left) {
-      input.string(scratch);
-      two_lengths(input);
+  StreamIdempotency state;
+  state.limits = {input.length(), input.length()};
+  for (uint64_t producers = input.count(kProducerBytes); producers > 0 && input.ok(); --producers) {
+    auto& producer = state.producers.emplace_back(std::string(input.string(scratch)));
+    for (uint64_t left = input.count(kRecordBytes); left > 0 && input.ok(); --left) {
+      std::string iid(input.string(scratch));
+      producer.records.emplace_back(std::move(iid), two_lengths(input));
     }
   }
-  input.length();
-  input.length();
+  state.added = input.length();
+  state.duplicates = input.length();
+  if (state.added == 0 && state.limits == StreamIdempotency::Limits()) return std::nullopt;
+  return state;
 }
 
 }  // namespace
@@ -210,7 +215,7 @@ StreamValue read_stream(RdbInput& input, RdbEncoding encoding, RdbVisitor* visit
     read_consumers(input, encoding, group);
     stream.groups.push_back(std::move(group));
   }
-  if (encoding >= RdbEncoding::stream_4) skip_producers(input);
+  if (encoding >= RdbEncoding::stream_4) stream.idempotency = read_idempotency(input);
   return stream;
 }
 
@@ -302,10 +307,26 @@ void put_group(RdbOutput& output, const StreamGroup& group, RdbEncoding encoding
   for (size_t i = 0; i < group.consumers.size(); ++i) {
     output.text(group.consumers[i].name);
     output.fixed64(group.consumers[i].seen_ms);
-    if (encoding == RdbEncoding::stream_3) output.fixed64(group.consumers[i].active_ms);
+    if (encoding >= RdbEncoding::stream_3) output.fixed64(group.consumers[i].active_ms);
     output.length(ids[i].size());
     for (const StreamId id : ids[i]) output.raw(id_bytes(id));
   }
+}
+
+void put_idempotency(RdbOutput& output, const StreamIdempotency& state) {
+  output.length(state.limits.duration_s);
+  output.length(state.limits.records_max);
+  output.length(state.producers.size());
+  for (const auto& producer : state.producers) {
+    output.text(producer.name);
+    output.length(producer.records.size());
+    for (const auto& [iid, id] : producer.records) {
+      output.text(iid);
+      put_two_lengths(output, id);
+    }
+  }
+  output.length(state.added);
+  output.length(state.duplicates);
 }
 
 }  // namespace
@@ -335,6 +356,9 @@ void write_stream_end(RdbOutput& output, const StreamValue& stream, uint64_t len
   }
   output.length(stream.groups.size());
   for (const StreamGroup& group : stream.groups) put_group(output, group, encoding);
+  if (encoding == RdbEncoding::stream_4) {
+    put_idempotency(output, stream.idempotency.value_or(StreamIdempotency()));
+  }
 }
 
 }  // namespace quorate::redis

@@ -71,7 +71,8 @@ ValuePiece ValuePieces::take_piece() {
   output.encoding(encoding_);
   // With 1 as the earliest expiry, the relative expiry of each field equals its absolute one.
   if (encoding_ == RdbEncoding::hash_expiring) output.fixed64(1);
-  if (encoding_ != RdbEncoding::string && encoding_ != RdbEncoding::stream_3) {
+  const bool is_stream = encoding_ == RdbEncoding::stream_3 || encoding_ == RdbEncoding::stream_4;
+  if (encoding_ != RdbEncoding::string && !is_stream) {
     output.length(elements_);
   }
   const bool empty = body_.size() == 0;
@@ -150,7 +151,25 @@ void ValuePieces::stream(StreamValue&& value) {
     value.entries.clear();
     for (const StreamGroup& group : groups) yield_group(value, group);
   }
+  if (value.idempotency) yield_producers(value, *value.idempotency);
   write_stream(body_, value, encoding_);
+}
+
+// Leaves the producers of the last piece in `state`, which belongs to `value`.
+void ValuePieces::yield_producers(StreamValue& value, StreamIdempotency& state) {
+  encoding_ = RdbEncoding::stream_4;
+  for (auto& producer : std::exchange(state.producers, {})) {
+    if (weight_ >= piece_bytes_) {
+      yield_stream(value);
+      value.entries.clear();
+      value.groups.clear();
+      state.producers.clear();
+    }
+    for (const auto& [iid, id] : producer.records) {
+      weight_ += 2 * (kElementWeight + producer.name.size() + iid.size());
+    }
+    state.producers.push_back(std::move(producer));
+  }
 }
 
 // Each piece repeats the group, and the consumers of the pending entries that it has.

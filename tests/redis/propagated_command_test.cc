@@ -26,8 +26,8 @@ TEST(PropagatedCommand, DropsOptionsThatHaveTakenEffectAtTheMaster) {
   EXPECT_EQ(client_form_text("XADD s MAXLEN = 5 LIMIT 9 1-1 a b"), "XADD s MAXLEN = 5 1-1 a b");
   EXPECT_EQ(client_form_text("xadd s limit 9 NOMKSTREAM KEEPREF MINID 3 1-1 a b"),
             "xadd s NOMKSTREAM MINID 3 1-1 a b");
-  EXPECT_EQ(client_form_text("XADD s IDMP p LIMIT 1-1 a b"), "XADD s 1-1 a b");
-  EXPECT_EQ(client_form_text("XADD s IDMPAUTO p 1-1 a b"), "XADD s 1-1 a b");
+  EXPECT_EQ(client_form_text("XADD s IDMP p LIMIT 1-1 a b"), "XADD s DYN.IDMP p LIMIT 1-1 a b");
+  EXPECT_EQ(client_form_text("XADD s IDMPAUTO p 1-1 a b"), "XADD s DYN.IDMP p  1-1 a b");
   EXPECT_EQ(client_form_text("XTRIM s MINID = 1-1 LIMIT 0"), "XTRIM s MINID = 1-1");
   EXPECT_EQ(client_form_text("SET k v PXAT 5 IFNE w"), "SET k v PXAT 5");
   EXPECT_EQ(client_form_text("SET k v IFDEQ 0f KEEPTTL"), "SET k v KEEPTTL");

@@ -65,7 +65,9 @@ constexpr WriteConflict kWriteConflicts[] = {
     // Streams
     {"XADD K 1 v 0", "XADD K 8 v a; XADD K 9 v a; XDEL K 8", "XADD K 5 v b", "XINFO STREAM K",
      "length 3 radix-tree-keys 1 radix-tree-nodes 2 last-generated-id 9-0 max-deleted-entry-id 8-0 "
-     "entries-added 4 recorded-first-entry-id 1-0 groups 0 first-entry 1-0 v 0 last-entry 9-0 v a"},
+     "entries-added 4 recorded-first-entry-id 1-0 idmp-duration 100 idmp-maxsize 100 pids-tracked "
+     "0 iids-tracked 0 iids-added 0 iids-duplicates 0 groups 0 first-entry 1-0 v 0 last-entry 9-0 "
+     "v a"},
     {kNewGroup, "XADD K 1 v a; XADD K 2 v a; XADD K 4 v a",
      "XADD K 3 v b; XREADGROUP GROUP g c STREAMS K >",
      "XREADGROUP GROUP g c COUNT 1 STREAMS K >; XINFO GROUPS K; XREADGROUP GROUP g c STREAMS K >; "

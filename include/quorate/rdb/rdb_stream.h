@@ -15,7 +15,7 @@ namespace quorate::redis {
 // lacks the entries that `visitor` has removed meanwhile. REQUIRES: `encoding` is one for streams.
 StreamValue read_stream(RdbInput& input, RdbEncoding encoding, RdbVisitor* visitor = nullptr);
 
-// Writes what follows the encoding byte. REQUIRES: `encoding` is stream_1, stream_2 or stream_3.
+// Writes what follows the encoding byte. REQUIRES: `encoding` is one of stream_1 to stream_4.
 void write_stream(RdbOutput& output, const StreamValue& stream,
                   RdbEncoding encoding = RdbEncoding::stream_2);
 

@@ -102,12 +102,31 @@ struct StreamGroup {
   std::vector<StreamConsumer> consumers = {};
 };
 
+// The state with which XADD recognizes an entry that a producer adds twice.
+struct StreamIdempotency {
+  static constexpr int64_t kDurationMaxS = 86'400, kRecordsMax = 10'000;
+  struct Limits {
+    uint64_t duration_s = 100;
+    uint64_t records_max = 100;  // for each producer
+    bool operator==(const Limits&) const = default;
+  };
+  struct Producer {
+    std::string name;
+    std::vector<std::pair<std::string, StreamId>> records = {};  // idempotent IDs and their entries
+  };
+
+  Limits limits;
+  std::vector<Producer> producers;
+  uint64_t added = 0, duplicates = 0;
+};
+
 struct StreamValue {
   std::vector<StreamEntry> entries;  // in the order of their ids
   StreamId last_id;
   StreamId max_deleted_id;
   uint64_t entries_added = 0;
   std::vector<StreamGroup> groups;
+  std::optional<StreamIdempotency> idempotency = {};  // empty if it was never used
 };
 
 // Receives type() once, and then the parts of the value in order. A view is valid until the call

@@ -41,7 +41,8 @@ class ValuePieces final : private RdbVisitor {
   ValuePieces();
 
   // `read` gives the whole value to the visitor, and is suspended between pieces. A piece exceeds
-  // `piece_bytes` by one element, or one listpack of a stream, at most. REQUIRES: !has_next().
+  // `piece_bytes` by one element, or one listpack or producer of a stream, at most. REQUIRES:
+  // !has_next().
   void begin(Read read, size_t piece_bytes);
   bool has_next() const { return read_ != nullptr; }
   // REQUIRES: has_next().
@@ -60,6 +61,7 @@ class ValuePieces final : private RdbVisitor {
   void add_field_expiries();
   void yield_stream(const StreamValue& part);
   void yield_group(StreamValue& head, const StreamGroup& group);
+  void yield_producers(StreamValue& value, StreamIdempotency& state);
   ValuePiece take_piece();
 
   Read read_;

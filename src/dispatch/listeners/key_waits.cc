@@ -74,6 +74,20 @@ void KeyWaits::wake_all() {
   for (const auto& [name, waited] : waited_) changed_.push_back(name);
 }
 
+void KeyWaits::wake_after(const object::Key& key, uint64_t delay_ms) {
+  constexpr uint64_t kDelayMsMax = 60'000;  // This bounds how long a timer outlives its waiters.
+  const uint64_t delay_us = std::min(delay_ms, kDelayMsMax) * 1000;
+  const uint64_t due_us = loop_.clock().monotonic_us() + delay_us;
+  const auto at = wakeups_.try_emplace(Name(key.db, key.name)).first;
+  if (at->second.due_us <= due_us) return;
+  at->second.due_us = due_us;
+  at->second.timer = loop_.start_timer(delay_us, 0, [this, at] {
+    const auto wakeup = wakeups_.extract(at);
+    mark(wakeup.key());
+    serve();
+  });
+}
+
 void KeyWaits::serve() {
   if (std::exchange(serving_, true)) return;
   while (!changed_.empty()) {  // A woken waiter may push to other keys.

@@ -11,6 +11,7 @@ namespace {
 struct PropagatedOption {
   size_t words = 0;  // 0: there is no known option at this place
   bool dropped = false;
+  std::vector<std::string_view> replacement = {};  // for a dropped option
 };
 
 // An option of XADD or XTRIM.
@@ -27,9 +28,9 @@ PropagatedOption stream_option_at(Args rest) {
   if (same_name(name, "LIMIT")) return {.words = 2, .dropped = true};
   // This is the default: trimming leaves pending entries alone.
   if (same_name(name, "KEEPREF")) return {.words = 1, .dropped = true};
-  // The master has found that the entry is no duplicate.
-  if (same_name(name, "IDMPAUTO")) return {.words = 2, .dropped = true};
-  if (same_name(name, "IDMP")) return {.words = 3, .dropped = true};
+  if (rest.size() < 3) return {};
+  if (same_name(name, "IDMPAUTO")) return {2, true, {kPropagatedIdmp, rest[1], ""}};
+  if (same_name(name, "IDMP")) return {3, true, {kPropagatedIdmp, rest[1], rest[2]}};
   return {};
 }
 
@@ -51,6 +52,7 @@ std::optional<std::vector<std::string_view>> drop_options(Args command, size_t f
     if (option.dropped) {
       const Args kept = command.subspan(copied, at - copied);
       words.insert(words.end(), kept.begin(), kept.end());
+      words.insert(words.end(), option.replacement.begin(), option.replacement.end());
       copied = at + option.words;
     }
     at += option.words;

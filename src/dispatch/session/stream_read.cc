@@ -11,6 +11,10 @@ namespace quorate::redis {
 std::expected<StreamReadOptions, std::string> parse_stream_read(Args args, bool of_group) {
   const std::string name = of_group ? "xreadgroup" : "xread";
   const auto fail = [](std::string error) { return std::unexpected(std::move(error)); };
+  const auto needs_group = [&](const std::string& option) {
+    return fail("ERR The " + option +
+                " option is only supported by XREADGROUP. You called XREAD instead.");
+  };
   StreamReadOptions options;
   bool has_group = false;
   for (size_t at = 1; at < args.size() && options.keys == 0; ++at) {
@@ -31,19 +35,19 @@ std::expected<StreamReadOptions, std::string> parse_stream_read(Args args, bool 
       return fail("ERR Unbalanced '" + name + "' list of streams: for each stream key an ID or '" +
                   (of_group ? ">" : "$") + "' must be specified.");
     } else if (same_name(args[at], "GROUP") && at + 2 < args.size()) {
-      if (!of_group) {
-        return fail(
-            "ERR The GROUP option is only supported by XREADGROUP. You called XREAD instead.");
-      }
+      if (!of_group) return needs_group("GROUP");
       options.group = args[++at];
       options.consumer = args[++at];
       has_group = true;
     } else if (same_name(args[at], "NOACK")) {
-      if (!of_group) {
-        return fail(
-            "ERR The NOACK option is only supported by XREADGROUP. You called XREAD instead.");
-      }
+      if (!of_group) return needs_group("NOACK");
       options.acknowledged = true;
+    } else if (same_name(args[at], "CLAIM") && more) {
+      if (!of_group) return needs_group("CLAIM");
+      const auto ms = object::parse_integer(args[++at]);
+      if (!ms) return fail("ERR min-idle-time is not an integer or out of range");
+      if (*ms < 0) return fail("ERR min-idle-time must be a positive integer");
+      options.claim_idle_ms = static_cast<uint64_t>(*ms);
     } else {
       return fail(std::string(kSyntaxError));
     }

@@ -7,6 +7,7 @@
 #include <unordered_map>
 
 #include "quorate/dispatch/acl/acl_text.h"
+#include "quorate/rdb/rdb_value.h"
 
 #include "server/config/access.h"
 #include "server/config/config_types.h"
@@ -417,6 +418,12 @@ void add_clients(Table& table) {
                    [](const Config& config) { return config.notify_keyspace_events; }});
   table.push_back(integer("tracking-table-max-keys", &C::tracking_table_max_keys, 0, kLongMax,
                           kMutable, "Keys tracked for client-side caching, per thread"));
+  table.push_back(integer("stream-idmp-duration", &C::stream_idmp_duration_s, 1,
+                          redis::StreamIdempotency::kDurationMaxS, kMutable | kShared,
+                          "Seconds for which XADD remembers an idempotent ID"));
+  table.push_back(integer("stream-idmp-maxsize", &C::stream_idmp_maxsize, 1,
+                          redis::StreamIdempotency::kRecordsMax, kMutable | kShared,
+                          "Idempotent IDs that XADD remembers per producer"));
   table.push_back(integer("stream-node-max-entries", &C::stream_node_max_entries, 0, kLongMax,
                           kMutable | kShared,
                           "Entries of a stream that MAXLEN ~ removes together"));

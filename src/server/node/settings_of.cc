@@ -85,6 +85,8 @@ redis::EngineSettings engine_settings(const Config& config) {
   settings.siblings_max = config.siblings_max;
   settings.stream_node_entries_max = config.stream_node_max_entries;
   settings.stream_node_bytes_max = config.stream_node_max_bytes;
+  settings.stream_idmp_duration_s = config.stream_idmp_duration_s;
+  settings.stream_idmp_records_max = config.stream_idmp_maxsize;
   settings.slow_command_us = config.slowlog_log_slower_than_us;
   settings.slow_commands_max = config.slowlog_max_len;
   settings.large_request_bytes = config.commandlog_request_larger_than;

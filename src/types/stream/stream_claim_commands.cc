@@ -1,6 +1,7 @@
-// XPENDING, XCLAIM and XAUTOCLAIM, which work on the pending entries of consumer groups. Source:
-// Redis 7.2 t_stream.c.
+// XPENDING, XCLAIM, XAUTOCLAIM and XNACK, which work on the pending entries of consumer groups.
+// Source: Redis 7.2 t_stream.c.
 #include <algorithm>
+#include <expected>
 #include <map>
 #include <optional>
 #include <string>
@@ -9,6 +10,8 @@
 
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/read_key.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/listeners/key_waits.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/types/stream/stream_ref.h"
@@ -44,15 +47,13 @@ bool claim(StreamRef& stream, const Claim& claim, StreamId id, ReplyWriter& repl
   }
   if (!delivery && !claim.force) return false;
   if (!delivery) delivery.emplace().deliveries = 1;
-  // The clock of the node that delivered the entry may be ahead.
-  const bool is_fresh = delivery->delivered_ms + claim.idle_min_ms > claim.now_ms;
-  if (claim.idle_min_ms != 0 && delivery->delivered_ms != 0 && is_fresh) return false;
+  if (!delivery->is_idle_for(claim.idle_min_ms, claim.now_ms)) return false;
   delivery->consumer = claim.consumer;
   delivery->delivered_ms = claim.delivered_ms;
   if (claim.deliveries) {
     delivery->deliveries = *claim.deliveries;
   } else if (!claim.only_ids) {
-    ++delivery->deliveries;
+    delivery->count_delivery();
   }
   stream.set_delivery(claim.group, id, *delivery);
   if (claim.only_ids) {
@@ -107,7 +108,7 @@ bool claim_options(CommandContext& context, size_t at, Claim& claim, StreamId& l
   return true;
 }
 
-// Opens the stream for XPENDING, XCLAIM and XAUTOCLAIM. Returns nothing after writing an error
+// Opens the stream. Returns nothing after writing an error
 // reply if it lacks the group.
 std::optional<StreamRef> existing_group(CommandContext& context) {
   auto stream = open_as<StreamRef>(context);
@@ -123,7 +124,7 @@ void reply_pending_summary(CommandContext& context, const StreamRef& stream) {
                           [&](StreamId id, const StreamDelivery& delivery) {
                             if (!first) first = id;
                             last = id;
-                            ++consumers[delivery.consumer];
+                            if (!delivery.is_released()) ++consumers[delivery.consumer];
                             return true;
                           });
   context.reply.array(4);
@@ -172,8 +173,8 @@ void xpending_command(CommandContext& context) {
   std::vector<std::pair<StreamId, StreamDelivery>> found;
   const uint64_t now_ms = context.now_ms();
   const auto take = [&](StreamId id, const StreamDelivery& delivery) {
-    const bool waited = delivery.delivered_ms + idle_min_ms <= now_ms;
-    const bool wanted = !one_consumer || delivery.consumer == args[first + 3];
+    const bool waited = delivery.is_idle_for(idle_min_ms, now_ms);
+    const bool wanted = !one_consumer || delivery.is_owned_by(args[first + 3]);
     if (waited && wanted) found.emplace_back(id, delivery);
     return found.size() < static_cast<size_t>(count);
   };
@@ -183,9 +184,16 @@ void xpending_command(CommandContext& context) {
     context.reply.array(4);
     context.reply.bulk(stream_id_text(id));
     context.reply.bulk(delivery.consumer);
-    context.reply.integer(static_cast<int64_t>(now_ms - std::min(now_ms, delivery.delivered_ms)));
+    context.reply.integer(delivery.is_released() ? -1
+                                                 : static_cast<int64_t>(delivery.idle_ms(now_ms)));
     context.reply.integer(static_cast<int64_t>(delivery.deliveries));
   }
+}
+
+// Makes blocked XREADGROUPs with CLAIM look at the pending entries again.
+void wake_claimers(CommandContext& context) {
+  KeyWaits& waits = context.engine.key_waits();
+  if (waits.waiters() != 0) waits.wake_after(context.keys[0], 0);
 }
 
 void xclaim_command(CommandContext& context) {
@@ -212,7 +220,11 @@ void xclaim_command(CommandContext& context) {
   ReplyWriter reply(entries, context.reply.resp3() ? 3 : 2);
   size_t claimed = 0;
   for (const StreamId id : ids) claimed += claim(*stream, wanted, id, reply) ? 1 : 0;
-  note_consumer(*stream, wanted.group, wanted.consumer, wanted.now_ms, claimed > 0);
+  // Replicas and backups receive an XNACK in this form.
+  if (!StreamDelivery{wanted.delivered_ms, 0, std::string(wanted.consumer)}.is_released()) {
+    note_consumer(*stream, wanted.group, wanted.consumer, wanted.now_ms, claimed > 0);
+  }
+  if (wanted.force || wanted.delivered_ms != wanted.now_ms) wake_claimers(context);
   context.reply.array(claimed);
   context.reply.raw(entries.view());
 }
@@ -249,22 +261,83 @@ void xautoclaim_command(CommandContext& context) {
   });
   OutputBuffer entries;
   ReplyWriter reply(entries, context.reply.resp3() ? 3 : 2);
-  size_t claimed = 0, set_expiry_scan_times = 0;
+  size_t claimed = 0, visited = 0;
   std::vector<StreamId> gone;
-  while (set_expiry_scan_times < std::min(ids.size(), count * kLooksPerEntry) &&
-         claimed + gone.size() < count) {
-    const StreamId id = ids[set_expiry_scan_times++];
+  while (visited < std::min(ids.size(), count * kLooksPerEntry) && claimed + gone.size() < count) {
+    const StreamId id = ids[visited++];
     if (!stream->contains(id)) gone.push_back(id);
     claimed += claim(*stream, wanted, id, reply) ? 1 : 0;
   }
   note_consumer(*stream, wanted.group, wanted.consumer, wanted.now_ms, claimed > 0);
   context.reply.array(3);
-  context.reply.bulk(
-      stream_id_text(set_expiry_scan_times < ids.size() ? ids[set_expiry_scan_times] : StreamId{}));
+  context.reply.bulk(stream_id_text(visited < ids.size() ? ids[visited] : StreamId{}));
   context.reply.array(claimed);
   context.reply.raw(entries.view());
   context.reply.array(gone.size());
   for (const StreamId id : gone) context.reply.bulk(stream_id_text(id));
+}
+
+struct Nack {
+  size_t first_id = 0, end_id = 0;     // indexes of arguments
+  std::optional<uint64_t> deliveries;  // This replaces the count.
+  bool is_silent = false;              // The last delivery does not count.
+  bool force = false;
+};
+
+std::expected<Nack, std::string> parse_nack(Args args) {
+  Nack nack{.deliveries = {}, .is_silent = same_name(args[3], "SILENT")};
+  if (same_name(args[3], "FATAL")) {
+    nack.deliveries = StreamDelivery::kDeliveriesMax;
+  } else if (!nack.is_silent && !same_name(args[3], "FAIL")) {
+    return std::unexpected("ERR mode must be SILENT, FAIL, or FATAL");
+  }
+  for (size_t at = 4; at < args.size(); ++at) {
+    const bool more = at + 1 < args.size();
+    if (same_name(args[at], "FORCE")) {
+      nack.force = true;
+    } else if (same_name(args[at], "IDS") && more) {
+      const auto count = object::parse_integer(args[++at]);
+      if (!count || *count < 1) return std::unexpected("ERR numids must be a positive integer");
+      nack.first_id = at + 1;
+      at += static_cast<size_t>(*count);
+      if (at >= args.size()) return std::unexpected("ERR number of IDs doesn't match numids");
+      nack.end_id = at + 1;
+    } else if (same_name(args[at], "RETRYCOUNT") && more) {
+      const auto count = object::parse_integer(args[++at]);
+      if (!count) return std::unexpected(std::string(kNotAnInteger));
+      if (*count < 0) return std::unexpected("ERR Invalid RETRYCOUNT value, must be >= 0");
+      nack.deliveries = static_cast<uint64_t>(*count);
+    } else {
+      return std::unexpected("ERR Unrecognized XNACK option '" + std::string(args[at]) + "'");
+    }
+  }
+  if (nack.first_id == 0) return std::unexpected("ERR syntax error, expected IDS keyword");
+  return nack;
+}
+
+void xnack_command(CommandContext& context) {
+  auto stream = existing_group(context);
+  if (!stream) return;
+  const auto nack = parse_nack(context.args);
+  if (!nack) return context.reply.error(nack.error());
+  std::vector<StreamId> ids;
+  for (size_t at = nack->first_id; at < nack->end_id; ++at) {
+    const auto id = stream_id_argument(context, at);
+    if (!id) return;
+    ids.push_back(*id);
+  }
+  int64_t released = 0;
+  for (const StreamId id : ids) {
+    const auto delivery = stream->delivery(context.args[2], id);
+    if (!delivery && (!nack->force || !stream->contains(id))) continue;
+    uint64_t deliveries = delivery ? delivery->deliveries : 0;
+    if (nack->is_silent && deliveries > 0) --deliveries;
+    const uint64_t number = std::min(stream->last_release() + 1, StreamDelivery::kReleasesMax - 1);
+    stream->set_delivery(context.args[2], id, {number, nack->deliveries.value_or(deliveries), {}});
+    ++released;
+  }
+  if (released != 0) wake_claimers(context);
+  context.reply.integer(released);
 }
 
 // ---- the table's entries
@@ -300,6 +373,12 @@ constexpr CommandSpec kStreamClaimCommands[] = {
         "Changes, or acquires, ownership of a message in a consumer group, as if the message "
         "was delivered a consumer group member.",
         {.tips = kNondeterministicTips}),
+    CommandSpec(
+        "xnack", -7, kWrite | kFast | command_flag::kConstantTime, kKeyUpdated, &xnack_command,
+        "key group mode<SILENT|FAIL|FATAL> IDS=ids(numids:integer id*) RETRYCOUNT=count:integer? "
+        "FORCE?",
+        "8.8.0", "O(1) for each message ID processed.",
+        "Releases pending messages, so that any consumer of the group can claim them at once."),
     CommandSpec(
         "xpending", -3, kReadonly, kKeyRead, &xpending_command,
         "key group filters(IDLE=min-idle-time:integer?@6.2.0 start end count:integer "

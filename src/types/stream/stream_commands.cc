@@ -17,6 +17,7 @@
 #include "quorate/types/stream/stream_ref.h"
 
 #include "types/stream/stream_options.h"
+#include "types/stream/stream_producers.h"
 #include "types/stream/stream_type.h"
 
 namespace quorate::redis {
@@ -92,6 +93,36 @@ void reply_range(CommandContext& context, size_t from, size_t to, StreamRef::Way
   });
 }
 
+// Replies with the id of the new entry and returns it, or writes an error reply.
+std::optional<StreamId> add_entry(CommandContext& context, StreamRef& stream,
+                                  const TrimOptions& options) {
+  StreamHead head = stream.head();
+  const auto id = new_id(context, context.args[options.end], head);
+  if (!id) return id;
+  std::string bytes;
+  object::ByteWriter out(bytes);
+  for (const std::string_view word : context.args.subspan(options.end + 1)) out.sized(word);
+  stream.append(std::move(head), *id, bytes);
+  if (trim(stream, options, context.engine.settings()) > 0) {
+    context.engine.key_events().also("xtrim");
+  }
+  context.reply.bulk(stream_id_text(*id));
+  return id;
+}
+
+void add_entry_once(CommandContext& context, StreamRef& stream, const TrimOptions& options,
+                    const IdempotencyOption& option) {
+  const std::string iid = option.iid.empty() ? automatic_iid(context.args.subspan(options.end + 1))
+                                             : std::string(option.iid);
+  StreamProducers producers(stream, context.engine.settings());
+  const auto known = producers.find(option.producer, iid);
+  if (option.is_propagated ? context.args[options.end] == "*" : known.has_value()) {
+    if (stream.exists()) producers.count_duplicate();
+    return known ? context.reply.bulk(stream_id_text(*known)) : context.reply.null();
+  }
+  if (const auto id = add_entry(context, stream, options)) producers.add(option.producer, iid, *id);
+}
+
 void xadd_command(CommandContext& context) {
   const auto options = trim_options(context, true);
   if (!options) return;
@@ -102,20 +133,16 @@ void xadd_command(CommandContext& context) {
   const std::string_view text = args[options->end];
   const std::string_view whole = text.ends_with("-*") ? text.substr(0, text.size() - 2) : text;
   if (text != "*" && !parse_stream_id(whole)) return context.reply.error(kBadStreamId);
+  if (text != "*" && options->idempotency && !options->idempotency->is_propagated) {
+    return context.reply.error(
+        "ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs");
+  }
   auto stream = open_as<StreamRef>(context);
   if (!stream) return;
   if (!stream->exists() && !options->makes_stream) return context.reply.null();
-  StreamHead head = stream->head();
-  const auto id = new_id(context, text, head);
-  if (!id) return;
-  std::string bytes;
-  object::ByteWriter out(bytes);
-  for (const std::string_view word : args.subspan(options->end + 1)) out.sized(word);
-  stream->append(std::move(head), *id, bytes);
-  if (trim(*stream, *options, context.engine.settings()) > 0) {
-    context.engine.key_events().also("xtrim");
-  }
-  context.reply.bulk(stream_id_text(*id));
+  if (options->idempotency)
+    return add_entry_once(context, *stream, *options, *options->idempotency);
+  add_entry(context, *stream, *options);
 }
 
 void xlen_command(CommandContext& context) {
@@ -293,6 +320,7 @@ constexpr CommandSpec kStreamCommands[] = {
     CommandSpec(
         "xadd", -5, kWrite | kDenyOom | kFast | kConstantTime, kAdded, &xadd_command,
         "key NOMKSTREAM?@6.2.0 condition<KEEPREF|DELREF|ACKED>?@8.2.0 "
+        "idmp<IDMPAUTO=pid|IDMP=idmp(pid iid)>?@8.6.0 "
         "trim(strategy<MAXLEN|MINID@6.2.0> operator? threshold "
         "LIMIT=count:integer?@6.2.0)? id-selector data(field value)*",
         "5.0.0",

@@ -3,6 +3,7 @@
 #include <array>
 #include <fmt/format.h>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -10,6 +11,8 @@
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/help.h"
 #include "quorate/dispatch/engine/read_key.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/listeners/key_waits.h"
 #include "quorate/dispatch/session/stream_read.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
@@ -105,26 +108,68 @@ struct GroupRead {
   StreamRef& stream;
   const StreamReadOptions& options;
   uint64_t now_ms;
+
+  // With CLAIM an entry also has its idle time and the number of its earlier deliveries.
+  void write(ReplyWriter& reply, StreamId id, std::string_view fields,
+             const StreamDelivery* before = nullptr) const {
+    reply_entry(reply, id, fields, options.claim_idle_ms ? 2 : 0);
+    if (!options.claim_idle_ms) return;
+    reply.integer(static_cast<int64_t>(before == nullptr ? 0 : before->idle_ms(now_ms)));
+    reply.integer(static_cast<int64_t>(before == nullptr ? 0 : before->deliveries));
+  }
 };
 
-// Delivers entries that no consumer of the group has received. Writes them to `reply`, and returns
-// their number.
-size_t deliver_new(const GroupRead& read, ReplyWriter& reply) {
+struct ClaimedEntries {
+  size_t count = 0;
+  uint64_t next_in_ms = UINT64_MAX;  // when another pending entry will be idle for long enough
+};
+
+// Delivers the pending entries that have been idle for the longest time.
+ClaimedEntries deliver_idle(const GroupRead& read, uint64_t idle_min_ms, ReplyWriter& reply) {
+  StreamRef& stream = read.stream;
+  const std::string_view group = read.options.group;
+  ClaimedEntries claimed;
+  std::set<std::pair<uint64_t, StreamId>> oldest;
+  stream.visit_deliveries(group, {}, StreamId::last(), [&](StreamId id, const StreamDelivery& of) {
+    if (!of.is_idle_for(idle_min_ms, read.now_ms)) {
+      claimed.next_in_ms = std::min(claimed.next_in_ms, idle_min_ms - of.idle_ms(read.now_ms));
+    } else if (oldest.size() < read.options.count || of.delivered_ms < oldest.rbegin()->first) {
+      if (stream.contains(id)) oldest.emplace(of.delivered_ms, id);
+      if (oldest.size() > read.options.count) oldest.erase(std::prev(oldest.end()));
+    }
+    return true;
+  });
+  std::string scratch;
+  for (const auto& [delivered_ms, id] : oldest) {
+    StreamDelivery delivery = *stream.delivery(group, id);
+    read.write(reply, id, *stream.fields(id, scratch), &delivery);
+    delivery.delivered_ms = read.now_ms;
+    delivery.consumer = read.options.consumer;
+    delivery.count_delivery();
+    stream.set_delivery(group, id, delivery);
+  }
+  claimed.count = oldest.size();
+  return claimed;
+}
+
+// Delivers up to `count` entries that no consumer of the group has received. Writes them to
+// `reply`, and returns their number.
+size_t deliver_new(const GroupRead& read, size_t count, ReplyWriter& reply) {
   StreamRef& stream = read.stream;
   const std::string_view group = read.options.group;
   StreamGroupState state = *stream.group(group);
   const StreamHead head = stream.head();
   std::vector<StreamId> ids;
   const bool has_marks = !head.added_by_node.empty();
-  if (has_marks) ids = stream.take_unread(group, state.last_delivered, read.options.count);
+  if (has_marks) ids = stream.take_unread(group, state.last_delivered, count);
   std::string scratch;
-  for (const StreamId id : ids) reply_entry(reply, id, *stream.fields(id, scratch));
-  if (const auto next = state.last_delivered.next(); next && ids.size() < read.options.count) {
+  for (const StreamId id : ids) read.write(reply, id, *stream.fields(id, scratch));
+  if (const auto next = state.last_delivered.next(); next && ids.size() < count) {
     stream.visit_entries(*next, StreamId::last(), StreamRef::Way::forward,
                          [&](StreamId id, std::string_view fields) {
-                           reply_entry(reply, id, fields);
+                           read.write(reply, id, fields);
                            ids.push_back(id);
-                           return ids.size() < read.options.count;
+                           return ids.size() < count;
                          });
   }
   if (ids.empty()) return 0;
@@ -159,7 +204,7 @@ size_t deliver_again(const GroupRead& read, StreamId after, ReplyWriter& reply) 
   if (const auto next = after.next()) {
     stream.visit_deliveries(group, *next, StreamId::last(),
                             [&](StreamId id, const StreamDelivery& delivery) {
-                              if (delivery.consumer != read.options.consumer) return true;
+                              if (!delivery.is_owned_by(read.options.consumer)) return true;
                               own.emplace_back(id, delivery);
                               return own.size() < read.options.count;
                             });
@@ -175,7 +220,7 @@ size_t deliver_again(const GroupRead& read, StreamId after, ReplyWriter& reply) 
     }
     reply_entry(reply, id, *fields);
     delivery.delivered_ms = read.now_ms;
-    ++delivery.deliveries;
+    delivery.count_delivery();
     stream.set_delivery(group, id, delivery);
   }
   return own.size();
@@ -272,7 +317,7 @@ void xgroup_delconsumer_command(CommandContext& context) {
   std::vector<StreamId> ids;
   stream->visit_deliveries(group, {}, StreamId::last(),
                            [&](StreamId id, const StreamDelivery& delivery) {
-                             if (delivery.consumer == consumer) ids.push_back(id);
+                             if (delivery.is_owned_by(consumer)) ids.push_back(id);
                              return true;
                            });
   for (const StreamId id : ids) stream->remove_delivery(group, id);
@@ -297,8 +342,16 @@ void xreadgroup_command(CommandContext& context) {
     OutputBuffer entries;
     ReplyWriter reply(entries, context.reply.resp3() ? 3 : 2);
     const GroupRead read{stream, *options, context.now_ms()};
+    ClaimedEntries claimed;
+    if (options->claim_idle_ms && !ids->ids[i]) {
+      claimed = deliver_idle(read, *options->claim_idle_ms, reply);
+    }
     const size_t count =
-        ids->ids[i] ? deliver_again(read, *ids->ids[i], reply) : deliver_new(read, reply);
+        ids->ids[i] ? deliver_again(read, *ids->ids[i], reply)
+                    : claimed.count + deliver_new(read, options->count - claimed.count, reply);
+    if (options->block_ms && claimed.next_in_ms != UINT64_MAX) {
+      context.engine.key_waits().wake_after(context.keys[i], claimed.next_in_ms);
+    }
     note_consumer(stream, options->group, options->consumer, context.now_ms(), count > 0);
     if (count == 0 && !ids->ids[i]) continue;
     ++streams;
@@ -392,7 +445,7 @@ constexpr CommandSpec kStreamGroupCommands[] = {
     CommandSpec(
         "xreadgroup", -7, kWrite | kBlocking, kGroupStreams, &xreadgroup_command,
         "GROUP=group-block(group consumer) COUNT=count:integer? BLOCK=milliseconds:integer? "
-        "NOACK? STREAMS=streams(key* id*)",
+        "CLAIM=min-idle-time:integer? NOACK? STREAMS=streams(key* id*)",
         "5.0.0",
         "For each stream mentioned: O(M) with M being the number of elements returned. If M is "
         "constant (e.g. always asking for the first 10 elements with COUNT), you can consider "

@@ -11,12 +11,14 @@
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/help.h"
 #include "quorate/dispatch/engine/read_key.h"
+#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/types/stream/stream_ref.h"
 
 #include "types/stream/stream_lag.h"
 #include "types/stream/stream_options.h"
+#include "types/stream/stream_producers.h"
 #include "types/stream/stream_type.h"
 
 namespace quorate::redis {
@@ -91,6 +93,21 @@ void reply_head(ReplyWriter& reply, const StreamRef& stream, const StreamHead& h
   reply.bulk(stream_id_text(stream.first_id().value_or(StreamId{})));
 }
 
+void reply_producers(ReplyWriter& reply, StreamProducers producers) {
+  const StreamProducers::Stats stats = producers.stats();
+  const std::pair<std::string_view, uint64_t> fields[] = {
+      {"idmp-duration", producers.limits().duration_s},
+      {"idmp-maxsize", producers.limits().records_max},
+      {"pids-tracked", stats.producers},
+      {"iids-tracked", stats.records},
+      {"iids-added", stats.added},
+      {"iids-duplicates", stats.duplicates}};
+  for (const auto& [name, value] : fields) {
+    reply.bulk(name);
+    reply.integer(static_cast<int64_t>(value));
+  }
+}
+
 std::vector<std::pair<std::string, StreamGroupState>> groups_of(const StreamRef& stream) {
   std::vector<std::pair<std::string, StreamGroupState>> groups;
   stream.visit_groups([&](const std::string& name, const StreamGroupState& state) {
@@ -130,7 +147,7 @@ void reply_deliveries(ReplyWriter& reply, const Deliveries& deliveries, uint64_t
     reply.array(with_consumer ? 4 : 3);
     reply.bulk(stream_id_text(id));
     if (with_consumer) reply.bulk(delivery.consumer);
-    reply.integer(static_cast<int64_t>(delivery.delivered_ms));
+    reply.integer(static_cast<int64_t>(delivery.shown_ms()));
     reply.integer(static_cast<int64_t>(delivery.deliveries));
   }
 }
@@ -139,8 +156,15 @@ void reply_whole_group(ReplyWriter& reply, const StreamRef& stream, const Stream
                        const std::string& name, const StreamGroupState& state, uint64_t count) {
   const Deliveries all = deliveries_of(stream, name);
   std::unordered_map<std::string_view, Deliveries> by_consumer;
-  for (const auto& delivery : all) by_consumer[delivery.second.consumer].push_back(delivery);
-  reply.map(7);
+  int64_t released = 0;
+  for (const auto& [id, delivery] : all) {
+    if (delivery.is_released()) {
+      ++released;
+    } else {
+      by_consumer[delivery.consumer].emplace_back(id, delivery);
+    }
+  }
+  reply.map(8);
   reply.bulk("name");
   reply.bulk(name);
   reply.bulk("last-delivered-id");
@@ -151,6 +175,8 @@ void reply_whole_group(ReplyWriter& reply, const StreamRef& stream, const Stream
   reply_known(reply, lag_of(stream, head, name, state));
   reply.bulk("pel-count");
   reply.integer(static_cast<int64_t>(all.size()));
+  reply.bulk("nacked-count");
+  reply.integer(released);
   reply.bulk("pending");
   reply_deliveries(reply, all, count, true);
   reply.bulk("consumers");
@@ -172,10 +198,8 @@ void reply_whole_group(ReplyWriter& reply, const StreamRef& stream, const Stream
   }
 }
 
-void reply_whole_stream(ReplyWriter& reply, const StreamRef& stream, const StreamHead& head,
-                        uint64_t count) {
-  reply.map(9);
-  reply_head(reply, stream, head);
+void reply_entries_and_groups(ReplyWriter& reply, const StreamRef& stream, const StreamHead& head,
+                              uint64_t count) {
   reply.bulk("entries");
   uint64_t left = std::min<uint64_t>(stream.length(), count);
   reply.array(left);
@@ -211,9 +235,10 @@ void xinfo_stream_command(CommandContext& context) {
   auto stream = existing_stream(context);
   if (!stream) return;
   const StreamHead head = stream->head();
-  if (whole) return reply_whole_stream(context.reply, *stream, head, count);
-  context.reply.map(10);
+  context.reply.map(whole ? 15 : 16);
   reply_head(context.reply, *stream, head);
+  reply_producers(context.reply, {*stream, context.engine.settings()});
+  if (whole) return reply_entries_and_groups(context.reply, *stream, head, count);
   context.reply.bulk("groups");
   context.reply.integer(static_cast<int64_t>(groups_of(*stream).size()));
   context.reply.bulk("first-entry");
@@ -257,7 +282,7 @@ void xinfo_consumers_command(CommandContext& context) {
   std::unordered_map<std::string, int64_t> pending;
   stream->visit_deliveries(group, {}, StreamId::last(),
                            [&](StreamId, const StreamDelivery& delivery) {
-                             ++pending[delivery.consumer];
+                             if (!delivery.is_released()) ++pending[delivery.consumer];
                              return true;
                            });
   const uint64_t now_ms = context.now_ms();

@@ -2,10 +2,12 @@
 
 #include <algorithm>
 #include <charconv>
+#include <fmt/format.h>
 #include <vector>
 
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/session/propagated_command.h"
 #include "quorate/object/codec.h"
 #include "quorate/object/counter.h"
 #include "quorate/protocol/table/command_table.h"
@@ -53,6 +55,27 @@ std::optional<StreamId> range_end(CommandContext& context, size_t index, bool is
   return beside;
 }
 
+// Returns the number of arguments of the idempotency option at the start of `rest`, or 0.
+size_t idempotency_words(Args rest) {
+  if (rest.size() > 1 && same_name(rest[0], "IDMPAUTO")) return 2;
+  return rest.size() > 2 && (same_name(rest[0], "IDMP") || rest[0] == kPropagatedIdmp) ? 3 : 0;
+}
+
+// Returns an error reply, or an empty string.
+std::string take_idempotency(Args words, TrimOptions& options) {
+  if (options.idempotency) return "ERR syntax error, IDMP/IDMPAUTO specified multiple times";
+  const bool has_iid = words.size() == 3, is_propagated = words[0] == kPropagatedIdmp;
+  if (words[1].empty()) {
+    return fmt::format("ERR syntax error, {} requires a non-empty producer ID",
+                       has_iid ? "IDMP" : "IDMPAUTO");
+  }
+  if (has_iid && words[2].empty() && !is_propagated) {
+    return "ERR syntax error, IDMP requires a non-empty idempotent ID";
+  }
+  options.idempotency = {words[1], has_iid ? words[2] : "", is_propagated};
+  return {};
+}
+
 }  // namespace
 
 std::optional<StreamId> parse_stream_id(std::string_view text, uint64_t sequence_unless_given) {
@@ -77,10 +100,10 @@ std::optional<StreamRange> stream_range_arguments(CommandContext& context, size_
   return StreamRange{*first, *last};
 }
 
-void reply_entry(ReplyWriter& reply, StreamId id, std::string_view fields) {
+void reply_entry(ReplyWriter& reply, StreamId id, std::string_view fields, size_t more) {
   size_t count = 0;
   for (object::ByteReader in(fields); in.ok() && in.remaining() > 0; ++count) in.sized();
-  reply.array(2);
+  reply.array(2 + more);
   reply.bulk(stream_id_text(id));
   reply.array(count);
   for (object::ByteReader in(fields); count > 0; --count) reply.bulk(in.sized());
@@ -130,7 +153,11 @@ std::optional<TrimOptions> trim_options(CommandContext& context, bool adds) {
     } else if (!options.references && StreamReferences::policy_named(args[at])) {
       options.references = StreamReferences::policy_named(args[at]);
     } else if (adds) {
-      break;
+      const size_t words = idempotency_words(args.subspan(at));
+      if (words == 0) break;
+      const std::string error = take_idempotency(args.subspan(at, words), options);
+      if (!error.empty()) return refuse(error);
+      at += words - 1;
     } else {
       return refuse(kSyntaxError);
     }

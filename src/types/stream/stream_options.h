@@ -32,8 +32,15 @@ struct StreamRange {
 };
 std::optional<StreamRange> stream_range_arguments(CommandContext& context, size_t from, size_t to);
 
-// Writes [id, [field, value, …]].
-void reply_entry(ReplyWriter& reply, StreamId id, std::string_view fields);
+// Writes [id, [field, value, …]]. The caller adds `more` elements to the outer array.
+void reply_entry(ReplyWriter& reply, StreamId id, std::string_view fields, size_t more = 0);
+
+// The option IDMP or IDMPAUTO of XADD.
+struct IdempotencyOption {
+  std::string_view producer;
+  std::string_view iid = {};   // empty for IDMPAUTO
+  bool is_propagated = false;  // See kPropagatedIdmp.
+};
 
 struct TrimOptions {
   enum class By : uint8_t { nothing, length, id };
@@ -44,6 +51,7 @@ struct TrimOptions {
   uint64_t limit = 0;  // The most entries that are removed, or 0 for no limit.
   std::optional<StreamReferences::Policy> references;
   bool makes_stream = true;
+  std::optional<IdempotencyOption> idempotency;
   size_t end = 0;  // The index of the first argument after the options.
 };
 // Parses the options from the third argument on. With `adds` (XADD), they end at the entry's id.

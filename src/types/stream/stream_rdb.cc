@@ -14,6 +14,7 @@
 #include "quorate/rdb/rdb_stream.h"
 #include "quorate/types/stream/stream_ref.h"
 
+#include "types/stream/stream_producers.h"
 #include "types/stream/stream_type.h"
 
 namespace quorate::redis {
@@ -95,6 +96,7 @@ void read_stream_value(RdbInput& input, RdbEncoding encoding, KeySpace& space, c
   if (!input.ok()) return;
   StreamRef stream(space, key);
   stream.set_head({value.last_id, value.max_deleted_id, value.entries_added});
+  if (value.idempotency) StreamProducers::restore(stream, *value.idempotency);
   for (const StreamEntry& entry : value.entries) {
     std::string fields;
     object::ByteWriter out(fields);
@@ -107,6 +109,7 @@ void read_stream_value(RdbInput& input, RdbEncoding encoding, KeySpace& space, c
   for (const StreamGroup& group : value.groups) {
     stream.set_group(group.name, {group.last_delivered, group.entries_read});
     for (const StreamConsumer& consumer : group.consumers) {
+      if (consumer.name.empty() && consumer.seen_ms == 0) continue;  // It holds released entries.
       stream.set_consumer(group.name, consumer.name, {consumer.seen_ms, consumer.active_ms});
     }
     for (const StreamPending& pending : group.pending) {

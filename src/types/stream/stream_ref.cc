@@ -12,6 +12,7 @@ namespace {
 
 constexpr size_t kIdBytes = 16;
 constexpr size_t kGroupSizeBytes = 2;
+constexpr std::string_view kLastReleaseName("\0n", 2);
 
 }  // namespace
 
@@ -45,7 +46,7 @@ std::string_view StreamRef::group_in(std::string_view name) {
 
 StreamRef::Part StreamRef::part_of(std::string_view name) {
   using Kind = Part::Kind;
-  if (name.front() == kHead) return {Kind::head};
+  if (name.front() == kHead) return {name.size() == 1 ? Kind::head : Kind::other};
   if (name.front() == kEntry) return {Kind::entry, id_in(name)};
   const std::string_view group = group_in(name);
   const std::string_view rest = name.substr(1 + kGroupSizeBytes + group.size());
@@ -94,7 +95,7 @@ uint64_t StreamRef::version() {
 StreamHead StreamRef::head() { return joined<StreamHead>({&kHead, 1}).value_or(StreamHead()); }
 
 void StreamRef::set_head(const StreamHead& head) {
-  space_.note_element(key_, id_of(std::string_view(&kHead, 1)), head.encode(), 0);
+  put_metadata(std::string_view(&kHead, 1), head.encode());
 }
 
 size_t StreamRef::length() const {
@@ -149,7 +150,7 @@ void StreamRef::set_group(std::string_view name, StreamGroupState state) {
 
 void StreamRef::advance_group(std::string_view name, StreamGroupState state) {
   state.joins = space_.may_conflict();
-  space_.note_element(key_, id_of(group_name(name, kState)), state.encode(), 0);
+  put_metadata(group_name(name, kState), state.encode());
 }
 
 // This also removes the marks of trimmed entries, which would pile up in a group that has no
@@ -159,7 +160,7 @@ void StreamRef::mark_unread(StreamId id) {
   visit_groups([&](const std::string& group, const StreamGroupState& state) {
     if (trimmed) take_unread(group, *trimmed);
     if (id > state.last_delivered) {
-      space_.note_element(key_, id_of(unread_name(group, id)), "", 0);
+      put_metadata(unread_name(group, id), "");
     }
     return true;
   });
@@ -175,7 +176,7 @@ std::vector<StreamId> StreamRef::take_unread(std::string_view group, StreamId la
            return false;
          });
     if (!id) break;
-    space_.forget_element(key_, id_of(unread_name(group, *id)));
+    remove_metadata(unread_name(group, *id));
     if (contains(*id)) entries.push_back(*id);
   }
   return entries;
@@ -215,7 +216,7 @@ void StreamRef::set_consumer(std::string_view group, std::string_view name,
   object::ByteWriter out(value);
   out.varint(state.seen_ms);
   out.varint(state.active_ms);
-  space_.note_element(key_, id_of(group_name(group, kConsumer, name)), value, 0);
+  put_metadata(group_name(group, kConsumer, name), value);
 }
 
 StreamDelivery StreamRef::delivery_in(std::string_view value) {
@@ -239,13 +240,23 @@ void StreamRef::set_delivery(std::string_view group, StreamId id, const StreamDe
   out.varint(delivery.delivered_ms);
   out.varint(delivery.deliveries);
   out.raw(delivery.consumer);
-  space_.note_element(key_, id_of(group_name(group, kPending, id_bytes(id))), value, 0);
+  put_metadata(group_name(group, kPending, id_bytes(id)), value);
+  if (!delivery.is_released() || delivery.delivered_ms <= last_release()) return;
+  value.clear();
+  out.varint(delivery.delivered_ms);
+  put_metadata(kLastReleaseName, value);
+}
+
+uint64_t StreamRef::last_release() {
+  std::string scratch;
+  const auto value = get(kLastReleaseName, scratch);
+  return value ? object::ByteReader(*value).varint() : 0;
 }
 
 bool StreamRef::remove_delivery(std::string_view group, StreamId id) {
   const std::string name = group_name(group, kPending, id_bytes(id));
   if (!has(name)) return false;
-  space_.forget_element(key_, id_of(name));
+  remove_metadata(name);
   return true;
 }
 

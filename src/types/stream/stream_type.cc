@@ -17,6 +17,7 @@ constexpr CommandFamily kStreamFamilies[] = {
     {{.name = "stream"}, acl_category::kStream, stream_delete_commands},
     {{.name = "stream"}, acl_category::kStream, stream_group_commands},
     {{.name = "stream"}, acl_category::kStream, stream_info_commands},
+    {{.name = "stream"}, acl_category::kStream, stream_producer_commands},
 };
 
 // Changes to consumer groups do not make a WATCH fail.

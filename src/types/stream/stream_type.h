@@ -16,5 +16,6 @@ ConstList<CommandSpec> stream_claim_commands();
 ConstList<CommandSpec> stream_delete_commands();
 ConstList<CommandSpec> stream_group_commands();
 ConstList<CommandSpec> stream_info_commands();
+ConstList<CommandSpec> stream_producer_commands();
 
 }  // namespace quorate::redis

@@ -41,6 +41,7 @@ struct EngineSettings {
   // The size of a stream's nodes, as in Redis; 0 is unlimited. XADD and XTRIM with "~" remove only
   // whole nodes.
   uint64_t stream_node_entries_max = 100, stream_node_bytes_max = 4096;
+  uint64_t stream_idmp_duration_s = 100, stream_idmp_records_max = 100;
   int64_t slow_command_us = 10'000;  // the threshold of SLOWLOG; negative: off
   uint64_t slow_commands_max = 128;
   int64_t large_request_bytes = 1 << 20, large_reply_bytes = 1 << 20;  // likewise for COMMANDLOG

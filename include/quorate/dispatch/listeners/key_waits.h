@@ -54,11 +54,15 @@ class KeyWaits final : private coordinator::KeyListener {
   // Reports that a woken waiter will not pop, so the next serve() wakes another in its place.
   void wake(const object::Key& key);
   void wake_all();
+  // Treats the key as changed after this time at the latest. A key has one timer, so a waiter that
+  // is woken too early calls this again.
+  void wake_after(const object::Key& key, uint64_t delay_ms);
 
   // Whether serve() has something to do.
   bool ready() const { return !changed_.empty(); }
   void serve();
   size_t waiters() const { return waiters_; }
+  size_t keys() const { return waited_.size(); }
 
  private:
   using Name = std::pair<uint16_t, std::string>;
@@ -95,6 +99,10 @@ class KeyWaits final : private coordinator::KeyListener {
     size_t elements = 0;    // the key's size when it was last served
     bool modified = false;  // whether the key has changed since then
   };
+  struct Wakeup {
+    uint64_t due_us = UINT64_MAX;
+    std::unique_ptr<runtime::Timer> timer;
+  };
   using Keys = boost::unordered_flat_map<Name, Waited, NameHash, NameEqual>;
 
   // KeyListener
@@ -121,6 +129,7 @@ class KeyWaits final : private coordinator::KeyListener {
   Keys waited_;
   std::vector<Name> promising_;  // keys whose promises expire when the timer fires
   std::unique_ptr<runtime::Timer> promise_timer_;
+  std::map<Name, Wakeup> wakeups_;
   std::vector<Name> changed_;
   size_t waiters_ = 0;
   uint64_t next_number_ = 0;

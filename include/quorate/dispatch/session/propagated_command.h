@@ -13,6 +13,10 @@
 
 namespace quorate::redis {
 
+// This option replaces IDMP, and with an empty iid IDMPAUTO. The master has already decided whether
+// the XADD is a duplicate: it propagates a new entry with its id, and a duplicate with "*".
+inline constexpr std::string_view kPropagatedIdmp = "DYN.IDMP";
+
 // Returns nothing if the command needs no change. The result views the words of `command`.
 std::optional<std::vector<std::string_view>> client_form_of(Args command);
 

@@ -14,7 +14,8 @@ namespace quorate::redis {
 struct StreamReadOptions {
   uint64_t count = UINT64_MAX;
   std::optional<uint64_t> block_ms;  // 0: for ever
-  bool acknowledged = false;         // NOACK
+  std::optional<uint64_t> claim_idle_ms;
+  bool acknowledged = false;  // NOACK
   std::string_view group, consumer;
   size_t first_key = 0, keys = 0;  // their ids follow them
 };

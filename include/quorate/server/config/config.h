@@ -157,6 +157,7 @@ struct Config {
   std::string notify_keyspace_events;            // event classes, as in Redis; empty: none
   uint64_t tracking_table_max_keys = 1'000'000;  // 0: unlimited
   uint64_t stream_node_max_entries = 100, stream_node_max_bytes = 4096;
+  uint64_t stream_idmp_duration_s = 100, stream_idmp_maxsize = 100;
   std::array<OutputBufferLimit, 3> client_output_buffer_limits{{
       // indexed by ClientClass
       {},

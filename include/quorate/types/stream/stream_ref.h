@@ -4,6 +4,8 @@
 // its kind, so that they sort in this order:
 //
 //   head      the last id and the counts; it keeps a stream without entries in existence
+//             Longer names of this kind hold the state of StreamProducers and the number of the
+//             last XNACK. Versions up to 0.9.0 ignore them.
 //   entry     the id; the value holds field names and values, each prefixed with its size
 //   group     the size and name of a consumer group, followed by one of:
 //     state     nothing; the value holds the last delivered id and the count of entries read
@@ -14,6 +16,7 @@
 // Thread: the shard's. Times: Unix ms.
 #pragma once
 
+#include <algorithm>
 #include <compare>
 #include <cstdint>
 #include <optional>
@@ -31,10 +34,25 @@ struct StreamConsumerState {
   uint64_t active_ms = 0;  // when it last received an entry, or 0
 };
 
+// An entry that XNACK has released has no consumer, and the number of its release in place of a
+// time. Older formats and servers can carry that, and offer such entries first for claiming.
 struct StreamDelivery {
+  static constexpr uint64_t kReleasesMax = uint64_t{1} << 39;  // As a time, this is in 1987.
+  static constexpr uint64_t kDeliveriesMax = INT64_MAX;
+
   uint64_t delivered_ms = 0;
   uint64_t deliveries = 0;
   std::string consumer;
+
+  bool is_released() const { return consumer.empty() && delivered_ms < kReleasesMax; }
+  bool is_owned_by(std::string_view name) const { return consumer == name && !is_released(); }
+  uint64_t shown_ms() const { return is_released() ? 0 : delivered_ms; }
+  // The clock of the node that delivered the entry may be ahead.
+  uint64_t idle_ms(uint64_t now_ms) const { return now_ms - std::min(now_ms, shown_ms()); }
+  bool is_idle_for(uint64_t ms, uint64_t now_ms) const {
+    return shown_ms() == 0 || idle_ms(now_ms) >= ms;
+  }
+  void count_delivery() { deliveries += deliveries < kDeliveriesMax ? 1 : 0; }
 };
 
 class StreamRef : public coordinator::CollectionRef {
@@ -84,12 +102,15 @@ class StreamRef : public coordinator::CollectionRef {
 
   // The parsed name of an element. It views that name.
   struct Part {
-    enum class Kind : uint8_t { head, entry, group, consumer, delivery, unread };
+    enum class Kind : uint8_t { head, entry, group, consumer, delivery, unread, other };
     Kind kind{};
     StreamId id = {};  // of an entry or a delivery
     std::string_view group = {}, consumer = {};
   };
   static Part part_of(std::string_view name);
+  // An id as part of a name. id_in() reads it from the end.
+  static std::string id_bytes(StreamId id);
+  static StreamId id_in(std::string_view name);
 
   // ---- consumer groups
   //
@@ -141,6 +162,8 @@ class StreamRef : public coordinator::CollectionRef {
 
   std::optional<StreamDelivery> delivery(std::string_view group, StreamId id);
   void set_delivery(std::string_view group, StreamId id, const StreamDelivery& delivery);
+  // The number of the last release of a pending entry, in any group.
+  uint64_t last_release();
   // Returns whether it existed.
   bool remove_delivery(std::string_view group, StreamId id);
   size_t count_deliveries(std::string_view group) const;
@@ -155,11 +178,12 @@ class StreamRef : public coordinator::CollectionRef {
   }
 
  private:
+  friend class StreamProducers;
+
   static constexpr char kHead = 0, kEntry = 1, kGroup = 2, kEnd = 3;
   // Parts of a group.
   static constexpr char kState = 0, kConsumer = 1, kPending = 2, kBehind = 3;
 
-  static std::string id_bytes(StreamId id);
   static std::string entry_name(StreamId id) { return std::string(1, kEntry) + id_bytes(id); }
   static std::string group_name(std::string_view group, char part, std::string_view rest = {});
   // A mark extends the name of the state, where releases before 0.8.0 skip it.
@@ -167,7 +191,6 @@ class StreamRef : public coordinator::CollectionRef {
     return group_name(group, kState, id_bytes(id));
   }
   // These parse the names and values of elements.
-  static StreamId id_in(std::string_view name);
   static std::string_view group_in(std::string_view name);
   static StreamConsumerState consumer_in(std::string_view value);
   static StreamDelivery delivery_in(std::string_view value);
@@ -180,6 +203,14 @@ class StreamRef : public coordinator::CollectionRef {
   // Returns the lower bound of the name. The place may be one past the last element of a leaf.
   storage::ElementPlace place_from(std::string_view name) const;
   size_t rank_of(std::string_view name) const;
+  std::string name_at(size_t rank) const {
+    return std::string(name_of(elements().tree().at(rank)));
+  }
+  // These two notify no listeners. REQUIRES, for a removal: the element exists.
+  void put_metadata(std::string_view name, std::string_view value) {
+    space_.note_element(key_, id_of(name), value, 0);
+  }
+  void remove_metadata(std::string_view name) { space_.forget_element(key_, id_of(name)); }
 
   // Calls visit(name, value) for the elements between two names, both included.
   template <class Visit>

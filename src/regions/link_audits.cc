@@ -6,7 +6,7 @@
 namespace quorate::redis {
 namespace {
 
-constexpr size_t kAuditWindowSlots = 8192, kAuditedSlotsPerTurn = 256;
+constexpr size_t kAuditWindowSlots = object::kSlots, kAuditedSlotsPerTurn = 256;
 constexpr uint64_t kAuditRetryUs = 300'000;
 constexpr uint64_t kRegularAuditUs = 1'000'000;
 constexpr unsigned kRegularAuditsPerPass = 10;

@@ -55,7 +55,7 @@ struct RepairParts {
 
   cluster::PeerCaller& sources() const { return regions != nullptr ? *regions : bulk; }
   // A link to another region has long round trips, so this many times more requests are in flight.
-  unsigned window_factor() const { return regions != nullptr ? 4 : 1; }
+  unsigned window_factor() const { return regions != nullptr ? 8 : 1; }
 };
 
 }  // namespace quorate::repair

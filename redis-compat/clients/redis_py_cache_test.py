@@ -7,35 +7,24 @@ into the user's cache directory, and runs again with it. It is skipped where mic
 
 import os
 import pathlib
-import shutil
-import subprocess
 import sys
 from collections.abc import Callable
 from typing import Any
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
 import compat_case
+import conda_forge
 from waiting import wait_until
 
-SKIPPED = 77
 INVALIDATED_WITHIN_S = 30
 KEYS = [f"key:{number}" for number in range(12)]  # enough for every node to coordinate some
 
 
 def run_with_newer_redis_py() -> None:
     """Returns only in the Python that has it."""
-    cache = pathlib.Path(os.environ.get("XDG_CACHE_HOME", pathlib.Path.home() / ".cache"))
-    prefix = cache / "quorate-redis-py"
-    if pathlib.Path(sys.prefix).resolve() == prefix.resolve():
-        return
-    python = prefix / "bin" / "python"
-    if not python.exists():
-        if shutil.which("micromamba") is None:
-            print("skipped: micromamba is missing, so there is no redis-py with a client-side cache")
-            sys.exit(SKIPPED)
-        create = ["micromamba", "create", "-q", "-y", "-p", str(prefix), "--override-channels", "-c", "conda-forge"]
-        subprocess.run([*create, "redis-py>=5.1"], check=True)
-    os.execv(python, [str(python), *sys.argv])
+    python = conda_forge.program("redis-py", "python", "redis-py>=5.1")
+    if pathlib.Path(sys.prefix).resolve() != python.parents[1].resolve():
+        os.execv(python, [str(python), *sys.argv])
 
 
 class ClientSideCache(compat_case.ServerCase):

@@ -5,19 +5,17 @@ conda-forge, and are installed once into the user's cache directory. They listen
 """
 
 import json
-import os
 import pathlib
 import secrets
 import shutil
 import subprocess
-import sys
 import tempfile
 from typing import Any
 
+import conda_forge
 import server as server_module
 from waiting import wait_until
 
-SKIPPED = 77
 WITHIN_S = 180
 PACKAGES = ("kubernetes-server", "kubernetes-client", "kubernetes-helm", "etcd")
 CONTROLLERS = "statefulset,job,garbagecollector,serviceaccount,resourcequota"
@@ -25,14 +23,7 @@ CONTROLLERS = "statefulset,job,garbagecollector,serviceaccount,resourcequota"
 
 def programs() -> pathlib.Path:
     """Returns their directory, or ends this process as skipped."""
-    prefix = pathlib.Path(os.environ.get("XDG_CACHE_HOME", pathlib.Path.home() / ".cache")) / "quorate-kubernetes"
-    if not (prefix / "bin" / "kube-apiserver").exists():
-        if shutil.which("micromamba") is None:
-            print("skipped: micromamba is missing, so there is no Kubernetes API server")
-            sys.exit(SKIPPED)
-        create = ["micromamba", "create", "-q", "-y", "-p", str(prefix), "--override-channels", "-c", "conda-forge"]
-        subprocess.run([*create, *PACKAGES], check=True)
-    return prefix / "bin"
+    return conda_forge.program("kubernetes", "kube-apiserver", *PACKAGES).parent
 
 
 class ControlPlane:

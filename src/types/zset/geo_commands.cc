@@ -157,6 +157,21 @@ class GeoSearchParser {
     if (*width < 0 || *height < 0) return fail("ERR height or width cannot be negative");
     return parse_unit(at_ + 2, GeoArea::Shape::box, *width / 2, *height / 2);
   }
+  bool parse_polygon() {
+    const auto count = integer_argument(context_, at_++, "ERR invalid number of vertices");
+    if (!count) return false;
+    if (*count < 3 || std::cmp_greater(*count, (context_.args.size() - at_) / 2)) {
+      return fail("ERR GEOSEARCH BYPOLYGON must have at least 3 vertices");
+    }
+    std::vector<Place> vertices;
+    for (; std::ssize(vertices) < *count; at_ += 2) {
+      const auto place = place_argument(context_, at_);
+      if (!place) return false;
+      vertices.push_back(*place);
+    }
+    search_.area = GeoArea::polygon(std::move(vertices));
+    return true;
+  }
   bool parse_unit(size_t at, GeoArea::Shape shape, double half_width, double half_height) {
     const auto unit_m = unit_argument(context_, at);
     if (!unit_m) return false;
@@ -224,6 +239,12 @@ class GeoSearchParser {
       search.by_box = true;
       ++at_;
       good = parse_box();
+    } else if (is("BYPOLYGON", 2) && !search.from_member && !search.from_place &&
+               !search.by_radius && !search.by_box) {
+      // A polygon takes the place of all other options.
+      search.from_member = search.from_place = search.by_radius = search.by_box = true;
+      ++at_;
+      good = parse_polygon();
     } else {
       return fail(kSyntaxError);
     }
@@ -505,9 +526,11 @@ constexpr CommandSpec kGeoCommands[] = {
          .replaced_by = "`GEOSEARCH` with the `BYRADIUS` argument"}),
     CommandSpec(
         "geosearch", -7, kReadonly, kKeyRead, &geosearch_command,
-        "key from<FROMMEMBER=member|FROMLONLAT=fromlonlat(longitude:double latitude:double)> "
+        "key from<FROMMEMBER=member|FROMLONLAT=fromlonlat(longitude:double latitude:double)>? "
         "by<circle(BYRADIUS=radius:double unit<M|KM|FT|MI>)|box(BYBOX=width:double height:double "
-        "unit<M|KM|FT|MI>)> order<ASC|DESC>? count-block(COUNT=count:integer ANY?)? WITHCOORD? "
+        "unit<M|KM|FT|MI>)|"
+        "polygon(BYPOLYGON=num-vertices:integer vertices(longitude:double latitude:double)*)> "
+        "order<ASC|DESC>? count-block(COUNT=count:integer ANY?)? WITHCOORD? "
         "WITHDIST? WITHHASH?",
         "6.2.0", kSearchComplexity,
         "Queries a geospatial index for members inside an area of a box or a circle.",
@@ -515,8 +538,9 @@ constexpr CommandSpec kGeoCommands[] = {
     CommandSpec(
         "geosearchstore", -8, kWrite | kDenyOom, kStoredFromKey, &geosearchstore_command,
         "destination:key source:key from<FROMMEMBER=member|FROMLONLAT=fromlonlat(longitude:double "
-        "latitude:double)> by<circle(BYRADIUS=radius:double "
-        "unit<M|KM|FT|MI>)|box(BYBOX=width:double height:double unit<M|KM|FT|MI>)> "
+        "latitude:double)>? by<circle(BYRADIUS=radius:double "
+        "unit<M|KM|FT|MI>)|box(BYBOX=width:double height:double unit<M|KM|FT|MI>)|"
+        "polygon(BYPOLYGON=num-vertices:integer vertices(longitude:double latitude:double)*)> "
         "order<ASC|DESC>? count-block(COUNT=count:integer ANY?)? STOREDIST?",
         "6.2.0", kSearchComplexity,
         "Queries a geospatial index for members inside an area of a box or a circle, optionally "

@@ -116,6 +116,30 @@ double half_width_degrees(const GeoArea& area, double half_height) {
   return 2 * std::asin(std::min(reach, 1.0)) / kRadiansPerDegree;
 }
 
+// A place is inside if a ray from it to the east crosses an odd number of edges.
+bool is_in_polygon(const std::vector<Place>& vertices, const Place& place) {
+  bool inside = false;
+  Place from = vertices.back();
+  for (const Place& to : vertices) {
+    if ((from.latitude > place.latitude) != (to.latitude > place.latitude)) {
+      const double share = (place.latitude - from.latitude) / (to.latitude - from.latitude);
+      if (place.longitude < std::lerp(from.longitude, to.longitude, share)) inside = !inside;
+    }
+    from = to;
+  }
+  return inside;
+}
+
+std::vector<GeohashRange> ranges_around(const std::vector<Place>& vertices) {
+  const auto [west, east] = std::ranges::minmax(vertices, {}, &Place::longitude);
+  const auto [south, north] = std::ranges::minmax(vertices, {}, &Place::latitude);
+  std::vector<GeohashRange> ranges;
+  add_ranges({cell_at(west.longitude, kLongitudeMax), cell_at(east.longitude, kLongitudeMax),
+              cell_at(south.latitude, kLatitudeMax), cell_at(north.latitude, kLatitudeMax)},
+             ranges);
+  return joined(std::move(ranges));
+}
+
 }  // namespace
 
 bool is_on_map(const Place& place) {
@@ -165,7 +189,24 @@ double distance_m(const Place& a, const Place& b) {
   return 2 * kEarthRadiusM * std::asin(std::sqrt(std::min(sum, 1.0)));
 }
 
+GeoArea GeoArea::polygon(std::vector<Place> vertices) {
+  double x = 0, y = 0, z = 0;
+  for (const Place& vertex : vertices) {
+    const double radius = std::cos(vertex.latitude * kRadiansPerDegree);
+    x += radius * std::cos(vertex.longitude * kRadiansPerDegree);
+    y += radius * std::sin(vertex.longitude * kRadiansPerDegree);
+    z += std::sin(vertex.latitude * kRadiansPerDegree);
+  }
+  return {.shape = Shape::polygon,
+          .center = {std::atan2(y, x) / kRadiansPerDegree,
+                     std::atan2(z, std::hypot(x, y)) / kRadiansPerDegree},
+          .vertices = std::move(vertices)};
+}
+
 std::optional<double> GeoArea::distance_to(const Place& place) const {
+  if (shape == Shape::polygon) {
+    return is_in_polygon(vertices, place) ? std::optional(distance_m(center, place)) : std::nullopt;
+  }
   // This check is cheap and rejects many places near the area.
   if (latitude_distance_m(center, place) > half_height_m) return std::nullopt;
   if (shape == Shape::box) {
@@ -178,6 +219,7 @@ std::optional<double> GeoArea::distance_to(const Place& place) const {
 }
 
 std::vector<GeohashRange> GeoArea::ranges() const {
+  if (shape == Shape::polygon) return ranges_around(vertices);
   const double half_height =
       std::min(half_height_m / kEarthRadiusM / kRadiansPerDegree, kLongitudeMax);
   const double half_width = half_width_degrees(*this, half_height) + kMarginDegrees;

@@ -37,12 +37,17 @@ struct GeohashRange {
   uint64_t first = 0, end = 0;
 };
 
-// The area of a search: a circle or a box around a center.
+// The area of a search: a circle or a box around a center, or a polygon.
 struct GeoArea {
-  enum class Shape : uint8_t { circle, box };
+  enum class Shape : uint8_t { circle, box, polygon };
   Shape shape = Shape::circle;
   Place center;
   double half_width_m = 0, half_height_m = 0;  // both are the radius of a circle
+  std::vector<Place> vertices = {};
+
+  // As in Valkey, the edges are straight in longitude and latitude and never cross the date line,
+  // and the center is the mean of the vertices on the sphere. REQUIRES: there are vertices.
+  static GeoArea polygon(std::vector<Place> vertices);
 
   // Returns the distance from the center, or nothing if the place is outside the area.
   std::optional<double> distance_to(const Place& place) const;

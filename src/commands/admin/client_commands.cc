@@ -9,18 +9,17 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/acl/acl_users.h"
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/client_names.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/node_requests.h"
 #include "quorate/dispatch/session/client_line.h"
 #include "quorate/dispatch/session/session_table.h"
-#include "quorate/object/counter.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 
+#include "commands/admin/client_filter.h"
 #include "commands/admin/pause_commands.h"
 
 namespace quorate::redis {
@@ -30,34 +29,21 @@ namespace {
 using ClientLine = std::pair<uint64_t, std::string>;
 using ClientLines = std::vector<ClientLine>;
 
-constexpr std::string_view kIdWithAllNodes =
-    "ERR ID cannot be combined with NODES ALL, because each node numbers its own clients";
-
-enum class ClientType : uint8_t { normal, subscriber, replica, master };
-
-ClientType type_of(const ClientState& client) {
-  if (client.replicates) return ClientType::replica;
-  return client.topics != nullptr ? ClientType::subscriber : ClientType::normal;
-}
-
-// Returns the lines of the shard's clients of that type, or of all of them.
-ClientLines lines_of(ShardEngine& engine, std::optional<ClientType> type) {
+ClientLines lines_of(ShardEngine& engine, const ClientFilter& filter) {
   ClientLines lines;
   const uint64_t now_ms = engine.loop().clock().wall_ms();
   for (const auto& [id, session] : engine.sessions()) {
-    if (session->client().is_internal) continue;
-    const bool wanted = !type || *type == type_of(session->client());
-    if (wanted) lines.emplace_back(id, client_line(engine, *session, now_ms));
+    if (filter.matches(engine, *session))
+      lines.emplace_back(id, client_line(engine, *session, now_ms));
   }
   return lines;
 }
 
 // Collects the lines of the node's clients in the order of their IDs, and replies with text(lines).
 void reply_lines(ShardEngine& here, Finish finish,
-                 std::function<std::string(const ClientLines&)> text,
-                 std::optional<ClientType> type = {}) {
+                 std::function<std::string(const ClientLines&)> text, const ClientFilter& filter) {
   here.on_every_shard<ClientLines>(
-      [type](ShardEngine& engine) { return lines_of(engine, type); },
+      [filter](ShardEngine& engine) { return lines_of(engine, filter); },
       [text = std::move(text),
        finish = std::make_shared<Finish>(std::move(finish))](std::vector<ClientLines> shards) {
         ClientLines all;
@@ -73,28 +59,13 @@ std::string all_lines(const ClientLines& lines) {
   return text;
 }
 
-std::string lines_with_ids(const ClientLines& lines, const std::vector<int64_t>& ids) {
+std::string lines_with_ids(const std::vector<uint64_t>& ids, const ClientLines& lines) {
   std::string text;
-  for (const int64_t wanted : ids) {
-    const auto at =
-        std::ranges::lower_bound(lines, static_cast<uint64_t>(wanted), {}, &ClientLine::first);
-    if (at != lines.end() && at->first == static_cast<uint64_t>(wanted)) text += at->second;
+  for (const uint64_t wanted : ids) {
+    const auto at = std::ranges::lower_bound(lines, wanted, {}, &ClientLine::first);
+    if (at != lines.end() && at->first == wanted) text += at->second;
   }
   return text;
-}
-
-std::optional<ClientType> client_type(std::string_view name) {
-  if (same_name(name, "NORMAL")) return ClientType::normal;
-  if (same_name(name, "PUBSUB")) return ClientType::subscriber;
-  if (same_name(name, "REPLICA") || same_name(name, "SLAVE")) return ClientType::replica;
-  if (same_name(name, "MASTER")) return ClientType::master;
-  return std::nullopt;
-}
-
-// Parses the value of the option NODES, and returns whether it is ALL.
-std::optional<bool> means_all_nodes(std::string_view value) {
-  if (same_name(value, "ALL")) return true;
-  return same_name(value, "LOCAL") ? std::optional(false) : std::nullopt;
 }
 
 // Runs a command with NODES ALL on the other nodes first, unless it comes from one.
@@ -103,21 +74,9 @@ void run_on_others_if(bool all_nodes, CommandContext& context, NodesResponded do
   run_admin_command(context.engine, context.args, std::move(done));
 }
 
-void list_by_id(CommandContext& context, size_t end) {
-  std::vector<int64_t> ids;
-  for (size_t i = 3; i < end; ++i) {
-    const auto id = integer_argument(context, i, "ERR Invalid client ID");
-    if (!id) return;
-    ids.push_back(*id);
-  }
-  reply_lines(context.engine, context.defer(), [ids = std::move(ids)](const ClientLines& lines) {
-    return lines_with_ids(lines, ids);
-  });
-}
-
 // Each line ends with the field `node`. This node's clients come first.
-void list_on_all_nodes(CommandContext& context, std::optional<ClientType> type) {
-  auto list_here = [&engine = context.engine, type,
+void list_on_all_nodes(CommandContext& context, const ClientFilter& filter) {
+  auto list_here = [&engine = context.engine, filter,
                     finish = context.defer()](const NodeResponses& responses) mutable {
     if (const auto failure = first_failure(engine, responses)) {
       return finish([&](ReplyWriter& reply) { reply.error("TRYAGAIN " + *failure); });
@@ -132,70 +91,16 @@ void list_on_all_nodes(CommandContext& context, std::optional<ClientType> type) 
       }
       return own + others;
     };
-    reply_lines(engine, std::move(finish), std::move(text), type);
+    reply_lines(engine, std::move(finish), std::move(text), filter);
   };
   run_on_others_if(true, context, std::move(list_here));
 }
 
-// The filters of CLIENT KILL.
-struct KillFilter {
-  std::optional<uint64_t> id;
-  std::optional<ClientType> type;
-  std::string address, local_address, user;  // empty: any
-  bool spares_caller = true;
-  bool all_nodes = false;
-  uint64_t now_ms = 0;
-  uint64_t age_s = 0;  // MAXAGE: clients that are younger are spared
-
-  bool matches(const ClientState& client, uint64_t caller) const {
-    if (spares_caller && client.id == caller) return false;
-    if ((now_ms - std::min(now_ms, client.connected_ms)) / 1000 < age_s) return false;
-    const ClientType of = type_of(client);
-    return (!id || *id == client.id) && (!type || *type == of) &&
-           (address.empty() || address == client.peer_address) &&
-           (local_address.empty() || local_address == client.local_address) &&
-           (user.empty() || user == user_name_of(client));
-  }
-};
-
-// Adds one filter. Returns the error reply if it is invalid.
-std::optional<std::string> add_filter(const AclUsers& users, KillFilter& filter,
-                                      std::string_view name, std::string_view value) {
-  if (same_name(name, "ID")) {
-    const auto id = object::parse_integer(value);
-    if (!id || *id < 1) return "ERR client-id should be greater than 0";
-    filter.id = static_cast<uint64_t>(*id);
-  } else if (same_name(name, "MAXAGE")) {
-    const auto age_s = object::parse_integer(value);
-    if (!age_s) return "ERR maxage is not an integer or out of range";
-    if (*age_s < 1) return "ERR maxage should be greater than 0";
-    filter.age_s = static_cast<uint64_t>(*age_s);
-  } else if (same_name(name, "TYPE")) {
-    filter.type = client_type(value);
-    if (!filter.type) return "ERR Unknown client type '" + std::string(value) + "'";
-  } else if (same_name(name, "ADDR")) {
-    filter.address = value;
-  } else if (same_name(name, "LADDR")) {
-    filter.local_address = value;
-  } else if (same_name(name, "USER")) {
-    if (users.find(value) == nullptr) return "ERR No such user '" + std::string(value) + "'";
-    filter.user = value;
-  } else if (same_name(name, "SKIPME") && (same_name(value, "YES") || same_name(value, "NO"))) {
-    filter.spares_caller = same_name(value, "YES");
-  } else if (same_name(name, "NODES") && means_all_nodes(value).has_value()) {
-    filter.all_nodes = means_all_nodes(value) == true;
-  } else {
-    return std::string(kSyntaxError);
-  }
-  return std::nullopt;
-}
-
 // Returns the number of matching clients. The caller's own connection is closed after the reply.
-int64_t kill_clients(ShardEngine& engine, const KillFilter& filter, uint64_t caller) {
+int64_t kill_clients(ShardEngine& engine, const ClientFilter& filter, uint64_t caller) {
   std::vector<std::shared_ptr<Session>> found;
   for (const auto& [id, session] : engine.sessions()) {
-    if (session->client().is_internal) continue;
-    if (filter.matches(session->client(), caller)) found.push_back(session);
+    if (filter.matches(engine, *session)) found.push_back(session);
   }
   for (const auto& session : found) {
     if (session->client().id != caller) session->close();
@@ -211,7 +116,7 @@ void set_flag(CommandContext& context, bool& flag) {
   context.reply.ok();
 }
 
-constexpr std::array<std::string_view, 60> kClientHelp{
+constexpr std::array<std::string_view, 65> kClientHelp{
     "CLIENT <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
     "CACHING (YES|NO)",
     "    Enable/disable tracking of the keys for next command in OPTIN/OPTOUT modes.",
@@ -237,6 +142,10 @@ constexpr std::array<std::string_view, 60> kClientHelp{
     "      Kill by id; by user; spare the current connection (default: yes).",
     "    * MAXAGE <seconds>",
     "      Kill connections that are at least this old.",
+    "    * NAME, IP, DB, FLAGS, CAPA, LIB-NAME, LIB-VER, IDLE <value>",
+    "      Kill connections with this property, or idle for this many seconds.",
+    "    * NOT-<option> <value>",
+    "      Spare the connections that match the option.",
     "    * NODES (ALL|LOCAL)",
     "      Kill connections on all nodes of the cluster, or on this one (default).",
     "LIST [options ...]",
@@ -247,6 +156,7 @@ constexpr std::array<std::string_view, 60> kClientHelp{
     "      Return clients of specified IDs only.",
     "    * NODES (ALL|LOCAL)",
     "      Return clients of all nodes of the cluster, or of this one (default).",
+    "    * Any other option of KILL.",
     "PAUSE <timeout> [WRITE|ALL]",
     "    Suspend all, or just write, clients for <timeout> milliseconds.",
     "REPLY (ON|OFF|SKIP)",
@@ -274,9 +184,14 @@ constexpr std::array<std::string_view, 60> kClientHelp{
     "    Prints this help.",
 };
 
-// The only capability is "redirect". It has no effect, because no node redirects clients to a
-// master.
-void client_capa_command(CommandContext& context) { context.reply.ok(); }
+// The only capability is "redirect". Only the filter CAPA uses it, because no node redirects
+// clients to a master.
+void client_capa_command(CommandContext& context) {
+  for (const std::string_view name : context.args.subspan(2)) {
+    if (same_name(name, "REDIRECT")) context.client->accepts_redirect = true;
+  }
+  context.reply.ok();
+}
 
 void client_getname_command(CommandContext& context) {
   if (context.client->name.empty()) return context.reply.null();
@@ -302,24 +217,16 @@ void client_info_command(CommandContext& context) {
 void client_kill_command(CommandContext& context) {
   const Args args = context.args;
   const bool by_address = args.size() == 3;
-  KillFilter filter;
-  filter.now_ms = context.now_ms();
-  if (by_address) {
-    filter.address = args[2];
-    filter.spares_caller = false;
-  } else if (args.size() % 2 != 0) {
-    return context.reply.error(kSyntaxError);
-  }
-  for (size_t at = 2; !by_address && at < args.size(); at += 2) {
-    const auto error = add_filter(context.engine.users(), filter, args[at], args[at + 1]);
-    if (error) return context.reply.error(*error);
-  }
-  if (filter.id && filter.all_nodes) return context.reply.error(kIdWithAllNodes);
-  auto kill_here = [&here = context.engine, filter, by_address, caller = context.client,
+  const std::string_view address_options[] = {"ADDR", args[2], "SKIPME", "NO"};
+  const auto parsed = ClientFilter::parse(
+      context, by_address ? Args(address_options) : args.subspan(2), ClientFilter::Command::kill);
+  if (!parsed) return context.reply.error(parsed.error());
+  auto kill_here = [&here = context.engine, filter = *parsed, by_address, caller = context.client,
                     finish =
                         std::make_shared<Finish>(context.defer())](const NodeResponses& others) {
     const uint64_t id = caller == nullptr ? 0 : caller->id;  // There is none on other nodes.
-    const bool kills_caller = caller != nullptr && filter.matches(*caller, id);
+    const auto session = here.sessions().find(id);
+    const bool kills_caller = session != nullptr && filter.matches(here, *session);
     int64_t elsewhere = 0;
     for (const NodeResponse& other : others) {
       if (other.body) elsewhere += static_cast<int32_t>(ReplyReader(*other.body).number(':'));
@@ -337,30 +244,18 @@ void client_kill_command(CommandContext& context) {
           });
         });
   };
-  run_on_others_if(filter.all_nodes, context, std::move(kill_here));
+  run_on_others_if(parsed->all_nodes(), context, std::move(kill_here));
 }
 
 void client_list_command(CommandContext& context) {
-  Args args = context.args;
-  bool all_nodes = false;
-  if (args.size() >= 4 && same_name(args[args.size() - 2], "NODES")) {
-    const std::optional<bool> all = means_all_nodes(args.back());
-    if (!all) return context.reply.error(kSyntaxError);
-    all_nodes = *all;
-    args = args.first(args.size() - 2);
-  }
-  if (args.size() > 3 && same_name(args[2], "ID")) {
-    return all_nodes ? context.reply.error(kIdWithAllNodes) : list_by_id(context, args.size());
-  }
-  std::optional<ClientType> type;
-  if (args.size() == 4 && same_name(args[2], "TYPE")) {
-    type = client_type(args[3]);
-    if (!type) return context.reply.error("ERR Unknown client type '" + std::string(args[3]) + "'");
-  } else if (args.size() != 2) {
-    return context.reply.error(kSyntaxError);
-  }
-  if (all_nodes) return list_on_all_nodes(context, type);
-  reply_lines(context.engine, context.defer(), all_lines, type);
+  const auto filter =
+      ClientFilter::parse(context, context.args.subspan(2), ClientFilter::Command::list);
+  if (!filter) return context.reply.error(filter.error());
+  if (filter->all_nodes()) return list_on_all_nodes(context, *filter);
+  if (filter->ids().empty())
+    return reply_lines(context.engine, context.defer(), all_lines, *filter);
+  reply_lines(context.engine, context.defer(), std::bind_front(lines_with_ids, filter->ids()),
+              *filter);
 }
 
 // Source: what redis-py, node-redis, Lettuce and go-redis send when they connect.
@@ -484,16 +379,29 @@ constexpr CommandSpec kClientSubcommands[] = {
                 {.tips = kNondeterministicTips}),
     CommandSpec("kill", -3, kAdmin | kNoScript | kLoading | kStale, {}, &client_kill_command,
                 "filter<old-format/ip:port|new-format<ID=client-id:integer?|"
-                "TYPE=client-type<NORMAL|MASTER|SLAVE|REPLICA|PUBSUB>?|USER=username?|"
+                "TYPE=client-type<NORMAL|MASTER|PRIMARY|SLAVE|REPLICA|PUBSUB>?|USER=username?|"
                 "ADDR=addr/ip:port?|LADDR=laddr/ip:port?|SKIPME=skipme<YES|NO>?|"
-                "MAXAGE=maxage:integer?@7.4.0|NODES=nodes<ALL|LOCAL>?>+>",
+                "MAXAGE=maxage:integer?@7.4.0|"
+                "IDLE=idle:integer?|NAME=name?|FLAGS=flags?|"
+                "LIB-NAME=lib-name?|LIB-VER=lib-ver?|DB=db:integer?|"
+                "CAPA=capa?|IP=ip?|NOT-ID=not-client-id:integer?|"
+                "NOT-TYPE=not-client-type?|NOT-USER=not-username?|NOT-ADDR=not-addr?|"
+                "NOT-LADDR=not-laddr?|NOT-NAME=not-name?|NOT-FLAGS=not-flags?|"
+                "NOT-LIB-NAME=not-lib-name?|NOT-LIB-VER=not-lib-ver?|NOT-DB=not-db:integer?|"
+                "NOT-CAPA=not-capa?|NOT-IP=not-ip?|"
+                "NODES=nodes<ALL|LOCAL>?>+>",
                 "2.4.0", "O(N) where N is the number of client connections",
                 "Terminates open connections.",
                 {.history = kClientKillHistory, .everywhere = true}),
     CommandSpec(
         "list", -2, kAdmin | kNoScript | kLoading | kStale, {}, &client_list_command,
         "TYPE=client-type<NORMAL|MASTER|REPLICA|PUBSUB>?@5.0.0 ID=client-id:integer?*@6.2.0 "
-        "NODES=nodes<ALL|LOCAL>?",
+        "USER=username? ADDR=addr? LADDR=laddr? SKIPME=skipme<YES|NO>? MAXAGE=maxage:integer? "
+        "IDLE=idle:integer? NAME=name? FLAGS=flags? LIB-NAME=lib-name? LIB-VER=lib-ver? "
+        "DB=db:integer? CAPA=capa? IP=ip? NOT-ID=not-client-id:integer? NOT-TYPE=not-client-type? "
+        "NOT-USER=not-username? NOT-ADDR=not-addr? NOT-LADDR=not-laddr? NOT-NAME=not-name? "
+        "NOT-FLAGS=not-flags? NOT-LIB-NAME=not-lib-name? NOT-LIB-VER=not-lib-ver? "
+        "NOT-DB=not-db:integer? NOT-CAPA=not-capa? NOT-IP=not-ip? NODES=nodes<ALL|LOCAL>?",
         "2.4.0", "O(N) where N is the number of client connections", "Lists open connections.",
         {.tips = kNondeterministicTips, .history = kClientListHistory, .everywhere = true}),
     CommandSpec("maint_notifications", -3, kNoScript | kLoading | kStale | kConstantTime, {},

@@ -12,9 +12,8 @@
 #include "quorate/dispatch/session/session_table.h"
 
 namespace quorate::redis {
-namespace {
 
-std::string flags_of(const ShardEngine& engine, const Session& session) {
+std::string client_flags(const ShardEngine& engine, const Session& session) {
   const ClientState& client = session.client();
   std::string flags;
   if (client.replicates) flags += 'S';
@@ -33,8 +32,6 @@ std::string flags_of(const ShardEngine& engine, const Session& session) {
   return flags.empty() ? "N" : flags;
 }
 
-}  // namespace
-
 std::string_view user_name_of(const ClientState& client) {
   return client.user == nullptr ? "(superuser)" : std::string_view(client.user->name());
 }
@@ -48,7 +45,7 @@ std::string client_line(const ShardEngine& engine, const Session& session, uint6
   fmt::format_to(to, "id={} addr={} laddr={} fd=-1 name={} age={} idle={} flags={} db={}",
                  client.id, client.peer_address, client.local_address, client.name,
                  seconds_since(client.connected_ms), seconds_since(client.last_command_ms),
-                 flags_of(engine, session), engine.databases().shown(client.db));
+                 client_flags(engine, session), engine.databases().shown(client.db));
   for (const auto& [name, topic] : {std::pair("sub", Topic::channel),
                                     {"psub", Topic::pattern},
                                     {"ssub", Topic::shard_channel}}) {

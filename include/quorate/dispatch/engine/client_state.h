@@ -60,6 +60,7 @@ struct ClientState {
   Replies replies = Replies::all;
   bool encrypted = false;             // connected with TLS
   bool follows = false;               // obeys MOVING (CLIENT MAINT_NOTIFICATIONS)
+  bool accepts_redirect = false;      // CLIENT CAPA
   bool reads_replicas = false;        // READONLY
   bool asking = false;                // ASKING, until the next command with a key
   coordinator::QuorumChoice quorums;  // DYN.QUORUM

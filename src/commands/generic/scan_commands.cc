@@ -1,5 +1,5 @@
-// SCAN. Every shard walks its keys from the cursor on, and the reply has the first COUNT keys of
-// the merged result.
+// SCAN and CLUSTERSCAN. Every shard walks its keys from the cursor on, and the reply has the first
+// COUNT keys of the merged result.
 //
 // The cursor holds the position up to which every shard has been scanned. It is 0 at the start and
 // at the end. Source: Redis 7.2 db.c scanGenericCommand.
@@ -31,9 +31,12 @@ struct ScanRequest {
   uint64_t count = kScanCountUnlessGiven;
   const object::SlotSet* slots = nullptr;
   std::optional<std::string> pattern, type;
+  std::optional<uint16_t> slot;  // the option of CLUSTERSCAN
+  std::shared_ptr<object::SlotSet> own_slots;
 
   bool wants(std::string_view name, const TypeTable& types, storage::ElementType its_type) const {
     if (type && !same_name(*type, types.of(its_type).name)) return false;
+    if (slot && slot != object::key_slot(name)) return false;
     return !pattern || glob_match(*pattern, name);
   }
 };
@@ -61,6 +64,13 @@ bool parse_options(CommandContext& context, ScanRequest& request) {
       request.pattern = std::string(args[at + 1]);
     } else if (has_value && same_name(args[at], "TYPE")) {
       request.type = std::string(args[at + 1]);
+    } else if (has_value && same_name(args[at], "SLOT") && context.spec.name == "clusterscan") {
+      const int64_t slot = object::parse_integer(args[at + 1]).value_or(-1);
+      if (slot < 0 || slot >= object::kSlots) {
+        context.reply.error("ERR Invalid or out of range slot");
+        return false;
+      }
+      request.slot = static_cast<uint16_t>(slot);
     } else {
       context.reply.error(kSyntaxError);
       return false;
@@ -138,6 +148,12 @@ void scan_command(CommandContext& context) {
   const uint64_t hash_seed = context.engine.hash_seed();
   request.from = begin_of(*cursor, hash_seed);
   request.slots = context.slots;
+  if (request.slot && request.db == 0) {  // Only database 0 is stored by the slots of its keys.
+    request.own_slots = std::make_shared<object::SlotSet>();
+    request.own_slots->add(*request.slot);
+    if (context.slots != nullptr) request.own_slots->keep(*context.slots);
+    request.slots = request.own_slots.get();
+  }
   context.engine.on_every_shard_async<ShardScan>(
       [request](ShardEngine& engine, ShardEngine::Continuation<ShardScan> finish) {
         scan_shard(engine, request, std::move(finish));
@@ -165,6 +181,11 @@ constexpr HistoryEntry kScanHistory[] = {
 };
 
 constexpr CommandSpec kScanCommands[] = {
+    CommandSpec(
+        "clusterscan", -2, kReadonly | kTouchesArbitraryKeys, {}, &scan_command,
+        "cursor MATCH=match-pattern:pattern? COUNT=count:integer? TYPE=type? SLOT=slot:integer?",
+        "9.1.0", "O(N) where N is the number of elements returned.",
+        "Iterates over the key names of all nodes.", {.tips = kScanTips, .gather = Gather::pages}),
     CommandSpec(
         "scan", -2, kReadonly | kTouchesArbitraryKeys | command_flag::kConstantTime, {},
         &scan_command,

@@ -20,14 +20,13 @@ constexpr uint64_t kPageTimeoutUs = 5'000'000;
 constexpr uint64_t kScanTimeoutUs = 2 * kPageTimeoutUs;
 constexpr size_t kCursorArg = 1;
 
-// Returns the COUNT option. Invalid options are reported later, by the handler of SCAN.
-uint64_t count_of(Args args) {
-  uint64_t count = kScanCountUnlessGiven;
+// Invalid options are reported later, by the handler of SCAN.
+uint64_t scan_option(Args args, std::string_view name, uint64_t value) {
   for (size_t i = kScanOptionsBegin; i + 1 < args.size(); i += 2) {
-    if (!same_name(args[i], "COUNT")) continue;
-    std::from_chars(args[i + 1].data(), args[i + 1].data() + args[i + 1].size(), count);
+    if (!same_name(args[i], name)) continue;
+    std::from_chars(args[i + 1].data(), args[i + 1].data() + args[i + 1].size(), value);
   }
-  return count;
+  return value;
 }
 
 }  // namespace
@@ -50,7 +49,14 @@ void ClusterScan::begin() {
   const auto cursor = parse_cursor(args[kCursorArg]);
   if (!cursor || place_in(*cursor) >= kWalkEnd) return run_invalid_cursor();
   cursor_ = *cursor;
-  wanted_ = count_of(args);
+  wanted_ = scan_option(args, "COUNT", kScanCountUnlessGiven);
+  const uint64_t slot = scan_option(args, "SLOT", object::kSlots);
+  is_of_one_slot_ = slot < object::kSlots && request_.request(0).db == 0;
+  if (is_of_one_slot_) {
+    run_max_ = 1;
+    const Position first = slot_begin(static_cast<unsigned>(slot));
+    if (place_in(cursor_) < first) cursor_ = cursor_at_beginning(first);
+  }
   request_page();
 }
 
@@ -120,6 +126,7 @@ void ClusterScan::on_response(cluster::PeerCalls::Response response) {
 
 void ClusterScan::add_page(const ScanPage& page) {
   const bool run_ended = page.cursor == 0;
+  if (is_of_one_slot_) run_end_ = object::kSlots;
   cursor_ = run_ended ? cursor_at_beginning(slot_begin(run_end_)) : page.cursor;
   count_ += page.count;
   pages_.emplace_back(page.keys);

@@ -56,6 +56,7 @@ class ClusterScan : public std::enable_shared_from_this<ClusterScan> {
   uint64_t cursor_ = 0;                   // everything before it has been scanned
   unsigned run_begin_ = 0, run_end_ = 0;  // the slots of the current run
   unsigned run_max_ = object::kSlots;     // slots in a run; lowered after -SPLIT
+  bool is_of_one_slot_ = false;           // the option SLOT
   unsigned runs_ = 0;
   uint64_t count_ = 0;
   std::vector<std::string> pages_;  // encoded keys

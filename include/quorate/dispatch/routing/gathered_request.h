@@ -91,7 +91,7 @@ inline bool is_gathered(const CommandSpec& spec) {
 // `cluster-enabled yes`, because a client of Redis Cluster sends such a command to every node.
 inline bool is_about_own_keys(const ShardEngine& engine, const Request& request) {
   return engine.settings().redirects && request.db == 0 && !request.spec->may_write() &&
-         !request.by_internal_client;
+         !request.by_internal_client && request.spec->name != "clusterscan";
 }
 // Runs the request on all nodes and replies with the merged result. `client` is null in a
 // script. REQUIRES: is_gathered().

@@ -6,20 +6,16 @@ Without --reference, the test installs Redis from conda-forge. It is skipped whe
 """
 
 import argparse
-import os
-import pathlib
-import shutil
-import subprocess
 import sys
 
 import random_test  # It puts the parent directory on the path.
 
 import cluster
+import conda_forge
 import regions
 import server as server_module
 from waiting import wait_until
 
-SKIPPED = 77
 # In addition to the letters of random_test.py: x is a stream, g a group, q a new id, e an entry, and h a digest.
 DRAWN = {
     "x": ["k:stream", "k:stream too"],
@@ -68,6 +64,13 @@ XREADGROUP GROUP g reader STREAMS x >
 XDELEX x [KEEPREF|DELREF|ACKED] IDS 2 e e
 XACKDEL x g [DELREF|ACKED] IDS 2 e e
 XACKDEL x g IDS 3 e e e ACKED
+XNACK x g FAIL IDS 2 e e [FORCE] [RETRYCOUNT 3]
+XNACK x g SILENT [FORCE] IDS 1 e
+XNACK x g FATAL IDS 1 e
+XPENDING x g IDLE 9999999 - + 9
+XAUTOCLAIM x g other 9999999 0 [JUSTID]
+XCLAIM x g other 9999999 e [JUSTID]
+XCFGSET x [IDMP-DURATION i] [IDMP-MAXSIZE i]
 XRANGE x - +
 XPENDING x g
 XINFO GROUPS x
@@ -75,20 +78,25 @@ DEL [x] k:none
 """
 # These are never broken. SET … GET with a malformed digest returns only the error here, and HSETEX accepts the NX of
 # Valkey. The others only prepare and show streams.
-WHOLE = {"SET", "HSETEX", "XADD", "XGROUP", "XREADGROUP", "XRANGE", "XPENDING", "XINFO"}
+WHOLE = {"SET", "HSETEX", "XADD", "XGROUP", "XREADGROUP", "XRANGE", "XPENDING", "XINFO", "XCLAIM", "XAUTOCLAIM"}
 LINES = [line for line in (STRINGS + COLLECTIONS + STREAMS).splitlines() if line]
 
 
-def installed_redis():
-    prefix = pathlib.Path(os.environ.get("XDG_CACHE_HOME", pathlib.Path.home() / ".cache")) / "quorate-redis-8.8"
-    binary = prefix / "bin" / "redis-server"
-    if not binary.exists():
-        if shutil.which("micromamba") is None:
-            print("skipped: micromamba is missing, so there is no Redis 8.8")
-            sys.exit(SKIPPED)
-        create = ["micromamba", "create", "-q", "-y", "-p", str(prefix), "--override-channels", "-c", "conda-forge"]
-        subprocess.run([*create, "redis-server=8.8"], check=True)
-    return str(binary)
+def keeps_idempotent_ids(node, reference):
+    """The replica must know the IDs from the master's dump and from its stream, and must add no duplicate."""
+    adds = [("XADD", "once", *option, "*", "n", number, "f", "v")
+            for number in range(4000) for option in (("IDMP", number % 99, number), ("IDMPAUTO", number % 99))]
+    with reference.connect() as master, node.connect() as replica:
+        master.pipeline(adds[:7000])
+        replica.call("REPLICAOF", "127.0.0.1", reference.port)
+        wait_until("the link is up", lambda: node.info("replication")["master_link_status"] == "up")
+        ids = master.pipeline(adds)
+        master.call("WAIT", 1, 0)
+        replica.call("REPLICAOF", "NO", "ONE")
+        wait_until("the replica takes writes", lambda: replica.call("SET", "promoted", 1) == b"OK")
+        master.call("DEL", "once")
+        is_exact = replica.pipeline(adds) == ids and replica.call("XLEN", "once") == len(adds)
+        return None if is_exact else "the replica has added duplicates"
 
 
 def follow(node, reference, commands, count):
@@ -116,9 +124,10 @@ def main():
     arguments = parser.parse_args()
     random_test.DRAWN.update(DRAWN)
     commands = random_test.Commands(arguments.seed, LINES, WHOLE)
-    binary = arguments.reference or installed_redis()
+    binary = arguments.reference or str(conda_forge.program("redis-8.8", "redis-server", "redis-server=8.8"))
     with cluster.start_server(arguments) as subject, server_module.Server(binary) as reference:
         found = [random_test.compare(subject, reference, commands, arguments.count // 4, resp) for resp in (2, 3, 2, 3)]
+        found.append(keeps_idempotent_ids(subject.one_node(), reference))
         found.append(follow(subject.one_node(), reference, commands, arguments.count // 20))
     print("\n".join(filter(None, found)) or f"{arguments.count} commands, no difference")
     return 1 if any(found) else 0

@@ -79,6 +79,9 @@ void MergeNotifier::publish_events(const object::Change& change, const object::K
     if (!event.empty() && (change.element.empty() || std::exchange(turn_.event, event) != event)) {
       events.notify_merged(key, event, type.event_class);
     }
+    if (type.event_class == 'h' && !event.empty() && !change.element.empty()) {
+      events.notify_merged_field(key, event, change.element.substr(1));
+    }
   }
   if (has_new_expiry && (now.expiry_ms != 0 || is_only_expiry)) {
     events.notify_merged(key, now.expiry_ms != 0 ? "expire" : "persist", 'g');

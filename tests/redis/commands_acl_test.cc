@@ -13,13 +13,11 @@ using testing::MatchesRegex;
 using testing::Not;
 using testing::StartsWith;
 
-constexpr const char* kNoKey =
-    "NOPERM this user has no permissions to access one of the keys used as arguments";
-constexpr const char* kNoChannel =
-    "NOPERM this user has no permissions to access one of the channels used as arguments";
+constexpr const char* kNoKey = "NOPERM No permissions to access a key";
+constexpr const char* kNoChannel = "NOPERM No permissions to access a channel";
 
-std::string no_command(const std::string& name) {
-  return error("NOPERM this user has no permissions to run the '" + name + "' command");
+std::string no_command(const std::string& name, const std::string& user = "alice") {
+  return error("NOPERM User " + user + " has no permissions to run the '" + name + "' command");
 }
 
 class AclCommands : public testing::TestWithParam<unsigned> {
@@ -211,7 +209,7 @@ TEST_P(AclCommands, WithoutAnOpenDefaultUserClientsMustSayWhoTheyAre) {
   const auto client = connect();
   EXPECT_EQ(client->run({"PING"}), error("NOAUTH Authentication required."));
   run({"ACL", "SETUSER", "default", "on", "-ping"});
-  EXPECT_EQ(client->run({"PING"}), no_command("ping"));
+  EXPECT_EQ(client->run({"PING"}), no_command("ping", "default"));
   EXPECT_EQ(client->run({"ECHO", "a"}), bulk("a"));
 }
 
@@ -222,7 +220,7 @@ TEST_P(AclCommands, RequirepassChangesTheRulesOfTheDefaultUser) {
   const auto client = connect();
   EXPECT_EQ(client->run({"PING"}), error("NOAUTH Authentication required."));
   EXPECT_EQ(client->run({"AUTH", "secret"}), kOk);
-  EXPECT_EQ(client->run({"ECHO", "a"}), no_command("echo"));
+  EXPECT_EQ(client->run({"ECHO", "a"}), no_command("echo", "default"));
   // As requirepass alone would have it here; other nodes may have another one.
   run({"ACL", "SETUSER", "default", "nopass", "+@all"});
   const auto users =

@@ -196,7 +196,7 @@ TEST(ConfigFile, IgnoredDirectivesAreCheckedToo) {
       {"oom-score-adj-values 1", "wrong number of arguments"},
       {"oom-score-adj-values 0 0 9999",
        "Invalid oom-score-adj-values, elements must be between -2000 and 2000."},
-      {"notify-keyspace-events QQ", "Invalid event class character. Use 'Ag$lshzxeKEtmdn'."},
+      {"notify-keyspace-events QQ", "Invalid event class character. Use 'Ag$lshzxeKEtmdnocaSTIV'."},
       {"maxmemory-clients 500%", "percentage argument must be less or equal to 100"},
       {"maxmemory-clients x%", "argument must be a memory or percent value"},
       {"replicaof a b", "Invalid master port"},

@@ -9,6 +9,7 @@
 #include "quorate/commands/admin/readiness.h"
 #include "quorate/coordinator/shard_cluster.h"
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/listeners/key_waits.h"
 #include "quorate/dispatch/listeners/subscriptions.h"
 #include "quorate/dispatch/listeners/tracking.h"
 #include "quorate/dispatch/routing/gathered_request.h"
@@ -109,6 +110,7 @@ void count_client_buffers(const ShardEngine& engine, ShardStats& stats) {
   }
   stats.watched_keys = watched.size();
   stats.blocked_clients += engine.sessions().pause().waiting_sessions();
+  stats.blocking_keys = engine.key_waits().keys();
 }
 
 }  // namespace
@@ -190,6 +192,7 @@ void ShardStats::add(const ShardStats& other) {
   output_bytes_max = std::max(output_bytes_max, other.output_bytes_max);
   client_bytes += other.client_bytes;
   blocked_clients += other.blocked_clients;
+  blocking_keys += other.blocking_keys;
   pubsub_clients += other.pubsub_clients;
   watching_clients += other.watching_clients;
   watched_keys += other.watched_keys;

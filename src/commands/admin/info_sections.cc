@@ -70,7 +70,8 @@ void write_clients(const NodeStats& stats, InfoSection& out) {
   out.field("pubsub_clients", stats.shards.pubsub_clients);
   out.field("watching_clients", stats.shards.watching_clients);
   out.field("total_watched_keys", stats.shards.watched_keys);
-  constexpr std::array<std::string_view, 3> kNone{"clients_in_timeout_table", "total_blocking_keys",
+  out.field("total_blocking_keys", stats.shards.blocking_keys);
+  constexpr std::array<std::string_view, 2> kNone{"clients_in_timeout_table",
                                                   "total_blocking_keys_on_nokey"};
   out.none(kNone);
 }

@@ -104,14 +104,14 @@ std::string denial_of(ShardEngine& engine, const ClientState& client, const Requ
               .client = engine.clients().describe(client.id)});
   switch (denial->reason) {
     case AclDenial::Reason::key:
-      return "NOPERM this user has no permissions to access one of the keys used as arguments";
+      return "NOPERM No permissions to access a key";
     case AclDenial::Reason::channel:
-      return "NOPERM this user has no permissions to access one of the channels used as arguments";
+      return "NOPERM No permissions to access a channel";
     case AclDenial::Reason::command:
       break;
   }
-  return "NOPERM this user has no permissions to run the '" + std::string(spec.full_name) +
-         "' command";
+  return "NOPERM User " + client.user->name() + " has no permissions to run the '" +
+         std::string(spec.full_name) + "' command";
 }
 
 std::string_view denial_in_script(ShardEngine& engine, uint64_t restricted_as,

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <array>
+#include <fmt/format.h>
+#include <map>
 #include <utility>
 
 #include "quorate/dispatch/engine/arguments.h"
@@ -9,6 +11,8 @@
 #include "quorate/dispatch/listeners/subscriptions.h"
 #include "quorate/dispatch/routing/node_requests.h"
 #include "quorate/protocol/table/command_table.h"
+
+#include "dispatch/notifications/field_changes.h"
 
 namespace quorate::redis {
 namespace {
@@ -48,9 +52,11 @@ constexpr auto kEventNames = std::to_array<EventName>({
     {"getex", "expire"},
     {"getset", "set"},
     {"hexpireat", "hexpire"},
+    {"hgetdel", "hdel"},
     {"hmset", "hset"},
     {"hpexpire", "hexpire"},
     {"hpexpireat", "hexpire"},
+    {"hsetex", "hset"},
     {"hsetnx", "hset"},
     {"incr", "incrby"},
     {"lpushx", "lpush"},
@@ -137,14 +143,32 @@ bool is_removal(std::string_view event) {
   return event == "del" || event == "rename_from" || event == "move_from";
 }
 
+// REQUIRES: the store is about to remove them.
+std::vector<std::string> expired_fields(storage::ShardStore& store, const object::Key& key) {
+  std::vector<std::string> fields;
+  const storage::Entry* const entry = store.table().find(key);
+  if (entry == nullptr || entry->collection() == nullptr) return fields;
+  entry->collection()->visit([&](const storage::ElementView& element) {
+    const bool is_due = element.state.expiry_ms != 0 && element.state.expiry_ms <= store.now_ms();
+    if (is_due && !storage::Collection::is_expiry(element.id))
+      fields.emplace_back(element.id.substr(1));
+    return true;
+  });
+  return fields;
+}
+
 }  // namespace
 
 void KeyEvents::apply(const std::string& classes) {
   const bool before = !classes_.empty();
   classes_ = classes;
   if (is_enabled('A')) classes_ += kAllClasses;
-  if (!is_enabled('K') && !is_enabled('E')) classes_.clear();
-  follows_absence_ = is_enabled('n') || is_enabled('m');
+  const auto has_any = [this](const char* letters) {
+    return classes_.find_first_of(letters) != std::string::npos;
+  };
+  if (!has_any("KESTIV")) classes_.clear();
+  names_fields_ = is_enabled('h') && has_any("STIV");
+  observes_commands_ = names_fields_ || has_any("nmoc");
   if (before == !classes_.empty()) return;
   coordinator::KeySpace& keys = engine_.coordinator().keys();
   before ? keys.remove_listener(*this) : keys.add_listener(*this);
@@ -152,15 +176,28 @@ void KeyEvents::apply(const std::string& classes) {
 
 void KeyEvents::run(CommandContext& context) {
   const CommandSpec& spec = context.spec;
-  const auto exists = [&](const object::Key& key) {
-    return context.space.open(key, coordinator::KeySpace::Touch::no).exists;
+  const auto open = [&](const object::Key& key) {
+    return context.space.open(key, coordinator::KeySpace::Touch::no);
   };
   std::vector<Changed> absent;
+  std::map<std::pair<uint16_t, std::string_view>, storage::ElementType> types;
   for (size_t i = 0; i < context.keys.size(); ++i) {
     const object::Key& key = context.keys[i];
-    if (!context.is_away(i) && !exists(key)) absent.push_back({key, std::string(key.name)});
+    if (context.is_away(i)) continue;
+    if (const coordinator::KeyRef ref = open(key); !ref.exists) {
+      absent.push_back({key, std::string(key.name)});
+    } else if (spec.may_write()) {
+      types[{key.db, key.name}] = ref.type();
+    }
   }
+  std::optional<FieldChanges> fields;
+  if (names_fields_ && class_of(spec) == 'h' && spec.may_write()) fields.emplace(context);
   spec.handler(context);
+  for (Changed& of : changed_) {
+    if (const auto at = types.find({of.key.db, of.name}); at != types.end())
+      of.previous_type = at->second;
+    if (fields) of.fields = fields->changed_fields();
+  }
   // OBJECT and WATCH inspect a key without reading it, so they cause no key miss.
   const bool reads = spec.has(command_flag::kReadonly) && spec.container == nullptr &&
                      spec.full_name != "dyn.version";
@@ -168,7 +205,7 @@ void KeyEvents::run(CommandContext& context) {
     of.key.name = of.name;
     if (reads) {
       notify(of, "keymiss", 'm');
-    } else if (exists(of.key)) {
+    } else if (open(of.key).exists) {
       notify(of, "new", 'n');
     }
   }
@@ -192,7 +229,7 @@ void KeyEvents::notify(const CommandSpec& spec, Args args) {
     const bool second = spec.second_database != nullptr
                             ? spec.second_database(args, db) == db
                             : spec.first_key == 1 && args.size() > 2 && of.name != args[1];
-    const std::string_view event = event_of(spec, args, second);
+    const std::string_view event = of.event.empty() ? event_of(spec, args, second) : of.event;
     object::Key key = of.key;
     key.name = of.name;
     const auto now = engine_.coordinator().keys().open(key, coordinator::KeySpace::Touch::no);
@@ -203,10 +240,13 @@ void KeyEvents::notify(const CommandSpec& spec, Args args) {
       continue;
     }
     const bool stored_nothing = !now.exists && event.ends_with("store");
+    const bool is_copy = event.ends_with("_to") || event == "restore";
+    if (!is_copy && (event == "set" || event.ends_with("store"))) notify_overwritten(of, now);
     if (!removed_by_expiry && !stored_nothing)
       notify(of, event, is_of_any_type(event) ? 'g' : class_of(spec));
-    if (!now.exists && !is_removal(event)) notify(of, "del", 'g');
+    if (is_copy) notify_overwritten(of, now);
     if (!of.also.empty()) notify(of, of.also, is_of_any_type(of.also) ? 'g' : class_of(spec));
+    if (!now.exists && !is_removal(event)) notify(of, "del", 'g');
     const bool sets_expiry = event == "set" && now.exists && now.expiry_ms() != 0;
     const auto keeps = [](std::string_view word) { return same_name(word, "KEEPTTL"); };
     if (sets_expiry && std::ranges::none_of(args.subspan(2), keeps)) notify(of, "expire", 'g');
@@ -217,7 +257,9 @@ void KeyEvents::lost(const object::Key& key, storage::Loss loss) {
   using Loss = storage::Loss;
   const char event_class = loss == Loss::expired ? 'x' : loss == Loss::evicted ? 'e' : 'h';
   if (!is_enabled(event_class)) return;
-  notify({key, std::string(key.name)},
+  Changed of{key, std::string(key.name)};
+  if (names_fields_ && loss == Loss::fields) of.fields = expired_fields(engine_.store(), key);
+  notify(of,
          loss == Loss::expired   ? "expired"
          : loss == Loss::evicted ? "evicted"
                                  : "hexpired",
@@ -230,6 +272,34 @@ void KeyEvents::notify(const Changed& of, std::string_view event, char event_cla
   const std::string db = std::to_string(engine_.databases().shown(of.key.db));
   if (is_enabled('K')) publish("__keyspace@" + db + "__:" + of.name, event);
   if (is_enabled('E')) publish("__keyevent@" + db + "__:" + std::string(event), of.name);
+  if (event_class == 'h') notify_fields(of, event);
+}
+
+void KeyEvents::notify_overwritten(const Changed& of, const coordinator::KeyRef& now) {
+  if (!of.previous_type || !now.exists) return;
+  notify(of, "overwritten", 'o');
+  if (now.type() != of.previous_type) notify(of, "type_changed", 'c');
+}
+
+void KeyEvents::notify_fields(const Changed& of, std::string_view event) {
+  if (!names_fields_ || of.fields.empty()) return;
+  const uint16_t db = engine_.databases().shown(of.key.db);
+  std::string list;
+  for (const std::string& field : of.fields) list += fmt::format("{}:{},", field.size(), field);
+  list.pop_back();
+  if (is_enabled('S'))
+    publish(fmt::format("__subkeyspace@{}__:{}", db, of.name), fmt::format("{}|{}", event, list));
+  if (is_enabled('T')) {
+    publish(fmt::format("__subkeyevent@{}__:{}", db, event),
+            fmt::format("{}:{}|{}", of.name.size(), of.name, list));
+  }
+  if (is_enabled('I') && !of.name.contains('\n')) {
+    for (const std::string& field : of.fields) {
+      publish(fmt::format("__subkeyspaceitem@{}__:{}\n{}", db, of.name, field), event);
+    }
+  }
+  if (is_enabled('V'))
+    publish(fmt::format("__subkeyspaceevent@{}__:{}|{}", db, event, of.name), list);
 }
 
 void KeyEvents::publish(const std::string& channel, std::string_view message) {

@@ -11,7 +11,17 @@
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/dispatch/scripts/command_times.h"
 
+#include "dispatch/routing/single_key_pop.h"
+
 namespace quorate::redis {
+namespace {
+
+bool pop_will_wait(const CommandSpec& spec, std::string_view reply) {
+  return spec.has(command_flag::kBlocking) && !SingleKeyPop::reads_streams(spec) &&
+         is_null_reply(reply);
+}
+
+}  // namespace
 
 CommandRunner::CommandRunner(ShardEngine& engine, Notifier& notifier)
     : engine_(engine),
@@ -58,10 +68,8 @@ void CommandRunner::run(const Request& request, OutputBuffer& out, ClientState* 
     keys_.set_may_conflict(store_.replicated() && engine_.shard_cluster() != nullptr &&
                            engine_.shard_cluster()->may_conflict(request.keys, request.quorums));
   }
-  if (!request.by_internal_client) [[likely]] {
-    ++statistics.commands;
-    ++statistics.calls[spec.id];
-  }
+  if (!request.by_internal_client) [[likely]]
+    statistics.count_call(spec);
   const size_t reply_begin = out.size();
   CommandContext context{spec,
                          request.args,
@@ -86,8 +94,8 @@ void CommandRunner::run(const Request& request, OutputBuffer& out, ClientState* 
   if (engine_.role().observes_requests()) [[unlikely]]
     engine_.role().observe(request);
   try {
-    if (absence_events_) [[unlikely]] {
-      notifier_.run_with_absence_events(context);
+    if (observed_) [[unlikely]] {
+      notifier_.run_observed(context);
     } else {
       spec.handler(context);
     }
@@ -95,7 +103,9 @@ void CommandRunner::run(const Request& request, OutputBuffer& out, ClientState* 
     out.truncate(reply_begin);
     reply.error(std::string("ERR the key could not be read from disk: ") + error.what());
   }
-  if (weight != 0) times_.took(request, client, times_.now_us() - began_us, weight);
+  if (weight != 0 && !pop_will_wait(spec, out.view().substr(reply_begin))) {
+    times_.took(request, client, times_.now_us() - began_us, weight);
+  }
   const size_t reply_bytes = out.size() - reply_begin;
   if (reply_bytes >= static_cast<uint64_t>(engine_.settings().large_reply_bytes)) [[unlikely]]
     times_.keep(CommandLog::large_reply, request, client, reply_bytes);

@@ -82,7 +82,13 @@ bool check_request(const Request& request, const ClientState& client, ShardEngin
     return false;
   };
   if (spec == nullptr) return refuse(unknown(engine.commands(), request.args));
-  if (!spec->arity_fits(request.args.size())) return refuse(wrong_arity_text(*spec));
+  if (!spec->arity_fits(request.args.size())) {
+    // Within a transaction, MultiExec reports any refusal of EXEC in this way.
+    if (spec->full_name != "exec" || client.transaction != nullptr)
+      return refuse(wrong_arity_text(*spec));
+    return refuse(
+        "EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' command");
+  }
   if (!client.authenticated && !spec->has(command_flag::kNoAuth)) {
     return refuse("NOAUTH Authentication required.");
   }

@@ -99,6 +99,7 @@ BlockingPop::BlockingPop(Session& session, const Request& request)
 }
 
 void BlockingPop::start(bool tried) {
+  is_uncounted_ = tried;
   for (size_t i = 0; i < keys_.size(); ++i) {
     keys_[i].due = !tried || !keys_[i].from.empty();
     if (!keys_[i].due) wait_for(i);
@@ -132,6 +133,7 @@ void BlockingPop::time_out() {
   timeout_ms_.reset();
   if (trying_) return;
   if (may_wait_) session_.waited_in_vain();
+  if (is_uncounted_) engine_.statistics().count_call(spec());
   end(request().protocol == 3 ? reply::kNull3 : reply::kNullArray);
 }
 

@@ -99,8 +99,9 @@ class BlockingPop : public std::enable_shared_from_this<BlockingPop> {
   bool may_wait_ = false;               // timeout_ms_ had a value at the start
   std::vector<KeyState> keys_;
   bool has_waited_ = false;
-  bool trying_ = false;  // an attempt is in flight
-  std::string failure_;  // the reply of fail(), in case that attempt finds nothing
+  bool is_uncounted_ = false;  // Its first attempt was taken out of the statistics.
+  bool trying_ = false;        // an attempt is in flight
+  std::string failure_;        // the reply of fail(), in case that attempt finds nothing
   std::unique_ptr<runtime::Timer> timer_;
 };
 

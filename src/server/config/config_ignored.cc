@@ -59,6 +59,13 @@ constexpr YesNoRow kYesNo[] = {
     {"cluster-allow-reads-when-down", "", "no"},
     {"cluster-allow-pubsubshard-when-down", "", "yes"},
     {"cluster-allow-replica-migration", "", "yes"},
+    {"dual-channel-replication-enabled", "", "no"},
+    {"extended-redis-compatibility", "", "no"},
+    {"import-mode", "", "no"},
+    {"key-memory-histograms", "", "no"},
+    {"mptcp", "", "no"},
+    {"repl-mptcp", "", "no"},
+    {"vset-force-single-threaded-execution", "", "no"},
 };
 
 struct IntegerRow {
@@ -98,6 +105,23 @@ constexpr IntegerRow kIntegers[] = {
     {"rdb-key-save-delay", "", "0", -kInt - 1, kInt, kMutable | kHidden},
     {"key-load-delay", "", "0", -kInt - 1, kInt, kMutable | kHidden},
     {"watchdog-period", "", "0", 0, kInt, kMutable | kHidden},
+    {"active-defrag-cycle-us", "", "500", 0, kLong},
+    {"array-slice-size", "", "4096", 0, kLong},
+    {"array-sparse-kmax", "", "10", 0, kLong},
+    {"array-sparse-kmin", "", "5", 0, kLong},
+    {"cluster-announce-client-port", "", "0", 0, kLong},
+    {"cluster-announce-client-tls-port", "", "0", 0, kLong},
+    {"cluster-blacklist-ttl", "", "60", 0, kLong},
+    {"cluster-compatibility-sample-ratio", "", "0", 0, kLong},
+    {"cluster-databases", "", "1", 0, kLong},
+    {"cluster-manual-failover-timeout", "", "5000", 0, kLong},
+    {"cluster-slot-migration-log-max-len", "", "1000", 0, kLong},
+    {"cluster-slot-migration-write-pause-timeout", "", "10000", 0, kLong},
+    {"lookahead", "", "16", 0, kLong},
+    {"prefetch-batch-max-size", "", "16", 0, kLong},
+    {"slowlog-entry-max-argc", "", "32", 0, kLong},
+    {"slowlog-entry-max-string-len", "", "128", 0, kLong},
+    {"tls-auto-reload-interval", "", "0", 0, kLong},
 };
 
 struct MemoryRow {
@@ -112,6 +136,9 @@ constexpr MemoryRow kMemory[] = {
     {"hll-sparse-max-bytes", "", "3000"},
     {"active-defrag-ignore-bytes", "", "104857600", 1},
     {"cluster-link-sendbuf-limit", "", "0"},
+    {"aof-load-corrupt-tail-max-size", "", "0"},
+    {"cluster-slot-migration-handoff-max-lag-bytes", "", "1048576"},
+    {"replica-full-sync-buffer-limit", "", "0"},
 };
 
 struct ChoiceRow {
@@ -162,6 +189,16 @@ constexpr TextRow kTexts[] = {
     {"cluster-config-file", "", "nodes.conf", kFixed},
     {"cluster-announce-hostname", "", ""},
     {"cluster-announce-human-nodename", "", ""},
+    {"cluster-announce-client-ipv4", "", ""},
+    {"cluster-announce-client-ipv6", "", ""},
+    {"cluster-config-save-behavior", "", "sync"},
+    {"cluster-slot-stats-enabled", "", "no"},
+    {"hash-seed", "", ""},
+    {"log-format", "", "legacy"},
+    {"log-timestamp-format", "", "legacy"},
+    {"rdb-version-check", "", "strict"},
+    {"slot-migration-max-failover-repl-bytes", "", "0"},
+    {"unixsocketgroup", "", ""},
 };
 
 // Validates a value, and returns it in the form that CONFIG GET shows.

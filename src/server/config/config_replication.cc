@@ -29,10 +29,12 @@ void add_replication_directives(std::vector<Directive>& table) {
   constexpr uint64_t kMemoryMax = std::numeric_limits<int64_t>::max();
   table.push_back({"replicaof", "slaveof", "host port", kWords, "The Redis to follow",
                    set_replicaof, [](const Config& config) { return config.replicaof; }});
-  table.push_back(text("masteruser", &Config::masteruser, kMutable | kShared | kSensitive,
-                       "User for that Redis; empty for the default one"));
-  table.push_back(text("masterauth", &Config::masterauth, kMutable | kShared | kSensitive,
-                       "Password for that Redis; empty for none"));
+  table.push_back(with_alias(
+      "primaryuser", text("masteruser", &Config::masteruser, kMutable | kShared | kSensitive,
+                          "User for that Redis; empty for the default one")));
+  table.push_back(with_alias(
+      "primaryauth", text("masterauth", &Config::masterauth, kMutable | kShared | kSensitive,
+                          "Password for that Redis; empty for none")));
   table.push_back(yes_no("tls-replication", &Config::tls_replication, kMutable | kShared,
                          "Connect to that Redis over TLS"));
   table.push_back(with_alias(

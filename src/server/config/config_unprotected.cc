@@ -31,6 +31,9 @@ constexpr std::string_view kNoShutdownOptions =
     "is written";
 
 constexpr Unprotected kUnprotected[] = {
+    {"import-mode", "keys still expire and are evicted"},
+    {"tls-auto-reload-interval", "certificates are not reloaded at this interval"},
+    {"unixsocketgroup", "the socket keeps the group of the process"},
     {"min-replicas-to-write", kNoMinimumOfReplicas},
     {"min-replicas-max-lag", kNoMinimumOfReplicas},
     {"replica-serve-stale-data", "stale data is served while the link to the master is down"},

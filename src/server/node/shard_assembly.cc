@@ -133,7 +133,7 @@ void ShardAssembly::apply(const redis::EngineSettings& settings) {
 
 void ShardAssembly::apply_key_event_classes() {
   key_events_->apply(engine_.settings().key_event_classes);
-  runner_->set_absence_events(key_events_->follows_absence());
+  runner_->set_observed(key_events_->observes_commands());
 }
 
 void ShardAssembly::apply_users(const cluster::ClusterView* view, bool reauthenticate) {
@@ -194,9 +194,7 @@ void ShardAssembly::every_second() {
   key_waits_->serve();
 }
 
-void ShardAssembly::run_with_absence_events(redis::CommandContext& context) {
-  key_events_->run(context);
-}
+void ShardAssembly::run_observed(redis::CommandContext& context) { key_events_->run(context); }
 
 void ShardAssembly::publish_events(const redis::Request& request) {
   if (key_events_->pending()) key_events_->notify(*request.spec, request.args);

@@ -10,6 +10,7 @@
 #include "quorate/dispatch/engine/reply_limit.h"
 #include "quorate/dispatch/engine/set_options.h"
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/notifications/key_events.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/types/hash/hash_ref.h"
@@ -147,6 +148,11 @@ bool is_one_of(std::string_view word, std::initializer_list<std::string_view> op
   return std::ranges::any_of(options, [word](auto option) { return same_name(word, option); });
 }
 
+std::string_view field_expiry_event(const CommandContext& context, uint64_t expiry_ms) {
+  if (expiry_ms == 0) return "hpersist";
+  return expiry_ms <= context.due_ms() ? "hdel" : "hexpire";
+}
+
 void expire_fields(CommandContext& context, TimeForm form) {
   const auto expiry_ms = field_expiry_argument(context, 2, form);
   if (!expiry_ms) return;
@@ -173,6 +179,7 @@ void expire_fields(CommandContext& context, TimeForm form) {
                  return context.reply.integer(0);
                context.reply.integer(expire_at(context, hash, field, *expiry_ms) ? 2 : 1);
              });
+  context.engine.key_events().set_event(field_expiry_event(context, *expiry_ms));
 }
 
 void reply_field_expiries(CommandContext& context, TimeForm form) {
@@ -376,6 +383,8 @@ void hgetex_command(CommandContext& context) {
                const auto& after = options->expiry_ms;
                if (before && after && *before != *after) expire_at(context, hash, field, *after);
              });
+  context.engine.key_events().set_event(
+      field_expiry_event(context, options->expiry_ms.value_or(0)));
 }
 
 void hsetex_command(CommandContext& context) {
@@ -398,6 +407,8 @@ void hsetex_command(CommandContext& context) {
       hash->set(field, fields[i + 1], expiry_ms);
     }
   }
+  if (options->expiry_ms)
+    context.engine.key_events().also(field_expiry_event(context, *options->expiry_ms));
   context.reply.integer(1);
 }
 

@@ -57,7 +57,8 @@ Added add_member(CommandContext& context, SortedSetRef& set, const AddOptions& o
                  double score, std::string_view member) {
   const auto before = set.score(member);
   if (before ? options.absent : options.present) return {};
-  const double after = options.increment ? before.value_or(0) + score : score;
+  // The addition also turns -0 into 0, as Redis 8 does.
+  const double after = (options.increment ? before.value_or(0) : 0) + score;
   if (std::isnan(after)) return {Added::What::not_a_number};
   if (before && options.less && after >= *before) return {};
   if (before && options.greater && after <= *before) return {};

@@ -55,6 +55,7 @@ struct ShardStats {
   uint64_t scripts = 0, evicted_scripts = 0, functions = 0, libraries = 0;
   uint64_t channels = 0, patterns = 0, shard_channels = 0;
   uint64_t blocked_clients = 0;  // Clients in a blocking command or a CLIENT PAUSE.
+  uint64_t blocking_keys = 0;    // Keys of this node for which clients of any node wait.
   uint64_t pubsub_clients = 0, watching_clients = 0;
   uint64_t watched_keys = 0;  // a key counts once for each shard whose clients watch it
   uint64_t tracking_clients = 0, tracked_keys = 0, tracked_readers = 0, tracked_prefixes = 0;

@@ -38,6 +38,10 @@ struct EngineStatistics {
   void sample_rates();
   // `text` is an error reply without the leading '-'.
   void count_error(std::string_view text);
+  void count_call(const CommandSpec& spec) {
+    ++commands;
+    ++calls[spec.id];
+  }
   // Takes back the count of a blocking command that found nothing and will be run again.
   void uncount_call(const CommandSpec& spec) {
     --commands;

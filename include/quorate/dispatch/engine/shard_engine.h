@@ -208,7 +208,7 @@ class ShardEngine {
   const SessionTable& sessions() const { return *services_.sessions; }
   // The sessions again, for code in the folders below them.
   ConnectedClients& clients() { return *services_.clients; }
-  KeyWaits& key_waits() { return *services_.key_waits; }
+  KeyWaits& key_waits() const { return *services_.key_waits; }
   KeyEvents& key_events() { return *services_.key_events; }
   AclUsers& users() { return *services_.users; }
   AclLog& acl_log() { return *services_.acl_log; }  // only that of shard 0 has entries

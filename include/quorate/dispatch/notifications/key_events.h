@@ -8,6 +8,7 @@
 // Thread: the shard's. Source: Redis 7.2 notify.c.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -28,15 +29,19 @@ class KeyEvents final : private coordinator::KeyListener {
   // Sets the enabled event classes from the value of the directive.
   void apply(const std::string& classes);
 
-  // Whether the classes n (new key) or m (key miss) are enabled. If so, commands must go through
-  // run(), which first checks which of their keys exist.
-  bool follows_absence() const { return follows_absence_; }
+  // Whether some enabled events depend on the state before a command, such as `new` and
+  // `overwritten`. If so, commands must go through run().
+  bool observes_commands() const { return observes_commands_; }
   void run(CommandContext& context);
 
   bool pending() const { return !changed_.empty(); }
   // Adds a second event for the key that the running command has just changed.
   void also(std::string_view event) {
     if (pending()) changed_.back().also = event;
+  }
+  // Names the event for the key that the running command has just changed.
+  void set_event(std::string_view event) {
+    if (pending()) changed_.back().event = event;
   }
   // Publishes the events of the command that has just ended.
   void notify(const CommandSpec& spec, Args args);
@@ -46,12 +51,20 @@ class KeyEvents final : private coordinator::KeyListener {
   void notify_merged(const object::Key& key, std::string_view event, char event_class) {
     notify({key, std::string(key.name)}, event, event_class);
   }
+  // The same for the subkey notifications of one field of a hash.
+  void notify_merged_field(const object::Key& key, std::string_view event, std::string_view field) {
+    notify_fields({.key = key, .name = std::string(key.name), .fields = {std::string(field)}},
+                  event);
+  }
 
  private:
   struct Changed {
     object::Key key;  // Its name is stored in `name`.
     std::string name;
-    std::string_view also = {};
+    std::string_view event = {}, also = {};
+    // Only run() sets these.
+    std::optional<storage::ElementType> previous_type = {};
+    std::vector<std::string> fields = {};
   };
 
   // KeyListener
@@ -59,6 +72,8 @@ class KeyEvents final : private coordinator::KeyListener {
   void lost(const object::Key& key, storage::Loss loss) override;
 
   void notify(const Changed& of, std::string_view event, char event_class);
+  void notify_overwritten(const Changed& of, const coordinator::KeyRef& now);
+  void notify_fields(const Changed& of, std::string_view event);
   void publish(const std::string& channel, std::string_view message);
   bool is_enabled(char event_class) const {
     return classes_.find(event_class) != std::string::npos;
@@ -66,7 +81,7 @@ class KeyEvents final : private coordinator::KeyListener {
 
   ShardEngine& engine_;
   std::string classes_;  // one letter for each enabled class, with "A" expanded
-  bool follows_absence_ = false;
+  bool observes_commands_ = false, names_fields_ = false;
   std::vector<Changed> changed_;
 };
 

@@ -23,7 +23,7 @@ class CommandRunner {
    public:
     virtual ~Notifier() = default;
     // Calls the handler, and publishes the events `keymiss` and `new`.
-    virtual void run_with_absence_events(CommandContext& context) = 0;
+    virtual void run_observed(CommandContext& context) = 0;
     // Publishes the events for the keys that the command has changed, if there are any.
     virtual void publish_events(const Request& request) = 0;
   };
@@ -31,8 +31,8 @@ class CommandRunner {
   // REQUIRES: the engine's CommandTimes, KeyWaits, Subscriptions and tracking feed exist.
   CommandRunner(ShardEngine& engine, Notifier& notifier);
 
-  // Sets whether commands run through Notifier::run_with_absence_events().
-  void set_absence_events(bool on) { absence_events_ = on; }
+  // Sets whether commands run through Notifier::run_observed().
+  void set_observed(bool on) { observed_ = on; }
 
   // Runs the command at once and appends its reply to `out`, unless the command calls
   // `make_deferred` to reply later. `client` is null if it belongs to another shard or node.
@@ -59,7 +59,7 @@ class CommandRunner {
   KeyWaits& key_waits_;
   Subscriptions& subscriptions_;
   Notifier& notifier_;
-  bool absence_events_ = false;
+  bool observed_ = false;
   unsigned depth_ = 0;  // of commands that run within each other
 };
 

@@ -34,7 +34,7 @@ class ShardAssembly final : private redis::CommandRunner::Notifier {
 
  private:
   // redis::CommandRunner::Notifier
-  void run_with_absence_events(redis::CommandContext& context) override;
+  void run_observed(redis::CommandContext& context) override;
   void publish_events(const redis::Request& request) override;
 
   void end_turn();

@@ -30,6 +30,12 @@ UNITS = (
 )
 # Their first tests say that they need a server of their own, and do not.
 UNITS_KEPT_AWAY = ("unit/acl", "unit/acl-v2")
+# These expectations of Redis 7.0 are replaced by the replies of Redis 8.8.
+NEWER_REPLIES = {
+    "unit/acl": ("*NOPERM*channels*", "*NOPERM*channel"),
+    "unit/acl-v2": ("*NOPERM*keys*", "*NOPERM*key"),
+    "unit/type/stream-cgroups": ("[llength $reply] 18", "[llength $reply] 30"),
+}
 SKIPPED = 77
 COLOURS = re.compile(r"\x1b\[[0-9;]*m")
 
@@ -46,17 +52,18 @@ def names_skipped(clustered, threaded):
 
 
 def let_in(source, unit):
-    """A copy of the unit whose first tests use any server, without MIGRATE; returns its name."""
-    text = (source / "tests" / f"{unit}.tcl").read_text(encoding="utf-8")
+    """Returns the name of a copy of the unit that runs against this server."""
+    text = (source / "tests" / f"{unit}.tcl").read_text(encoding="utf-8").replace(*NEWER_REPLIES[unit])
     copy = f"{unit}-external"
-    text = re.sub(r".* MIGRATE .*\n", "", text.replace(" external:skip", "", 1))
+    if unit in UNITS_KEPT_AWAY:
+        text = re.sub(r".* MIGRATE .*\n", "", text.replace(" external:skip", "", 1))
     (source / "tests" / f"{copy}.tcl").write_text(text, encoding="utf-8")
     return copy
 
 
 def run(source, unit, port, clustered, threaded):
     """Whether the unit passes; prints what failed."""
-    if unit in UNITS_KEPT_AWAY:
+    if unit in NEWER_REPLIES:
         unit = let_in(source, unit)
     with tempfile.NamedTemporaryFile("w", suffix=".txt") as skip:
         skip.write("\n".join(names_skipped(clustered, threaded)) + "\n")

@@ -15,6 +15,7 @@ COMMANDS = [
     ("ACL", "SETUSER", "someone", "on", f">{SECRET}"),
     ("AUTH", "someone", SECRET),
     ("CONFIG", "SET", "masterauth", SECRET),
+    ("CONFIG", "SET", "primaryauth", SECRET),
     ("CONFIG", "SET", "appendonly", "yes", "masteruser", SECRET),
     ("CONFIG", "SET", "tls-key-file-pass", SECRET),
     ("CONFIG", "SET", "cluster-secret", SECRET),

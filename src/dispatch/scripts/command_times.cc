@@ -52,13 +52,10 @@ bool is_secret(const CommandSpec& spec, Args args, size_t i) {
     return (i > 1 && same_name(args[i - 1], "AUTH")) || (i > 2 && same_name(args[i - 2], "AUTH"));
   }
   if (spec.full_name != "config|set" || i < 3 || i % 2 == 0) return false;
-  constexpr std::array<std::string_view, 7> kSecrets{"region-link",
-                                                     "requirepass",
-                                                     "masterauth",
-                                                     "masteruser",
-                                                     "tls-key-file-pass",
-                                                     "cluster-secret",
-                                                     "tls-client-key-file-pass"};
+  constexpr std::array<std::string_view, 9> kSecrets{
+      "region-link",       "requirepass",    "masterauth",
+      "masteruser",        "primaryauth",    "primaryuser",
+      "tls-key-file-pass", "cluster-secret", "tls-client-key-file-pass"};
   return std::ranges::any_of(kSecrets, [&](auto name) { return same_name(args[i - 1], name); });
 }
 

@@ -40,7 +40,13 @@ endif()
 # Concurrent clients send requests across the shard threads of a real server, for ThreadSanitizer.
 if(QUORATE_TESTS MATCHES "all|threads")
   quorate_script_test(compat.threads LABEL compat PROCESSORS 2
-    COMMAND ${QUORATE_PYTHON} redis-compat/threads_test.py --server $<TARGET_FILE:quorate-server>)
+    COMMAND ${QUORATE_PYTHON} redis-compat/threads_test.py --server $<TARGET_FILE:quorate-server>
+    Threads.test_one_node Threads.test_three_nodes)
+endif()
+if(QUORATE_TESTS STREQUAL all)
+  quorate_script_test(compat.threads_of_regions LABEL compat PROCESSORS 2
+    COMMAND ${QUORATE_PYTHON} redis-compat/threads_test.py --server $<TARGET_FILE:quorate-server>
+    Threads.test_linked_regions)
 endif()
 
 add_custom_target(fuzzers)

@@ -94,6 +94,7 @@ def keeps_idempotent_ids(node, reference):
         master.call("WAIT", 1, 0)
         replica.call("REPLICAOF", "NO", "ONE")
         wait_until("the replica takes writes", lambda: replica.call("SET", "promoted", 1) == b"OK")
+        wait_until("the link is closed", lambda: reference.info("replication")["connected_slaves"] == "0")
         master.call("DEL", "once")
         is_exact = replica.pipeline(adds) == ids and replica.call("XLEN", "once") == len(adds)
         return None if is_exact else "the replica has added duplicates"

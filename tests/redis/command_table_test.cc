@@ -222,8 +222,8 @@ TEST_F(CommandTableTest, CommandsAboutAllKeysSayHowTheyAreGathered) {
     // What is run by other nodes is not run twice: what changes something may say only OK.
     EXPECT_EQ(of.has(command_flag::kWrite), of.gather == Gather::ok);
   });
-  EXPECT_EQ(gathered, (std::set<std::string_view>{"dbsize", "flushall", "flushdb", "info", "keys",
-                                                  "randomkey", "scan"}));
+  EXPECT_EQ(gathered, (std::set<std::string_view>{"clusterscan", "dbsize", "flushall", "flushdb",
+                                                  "info", "keys", "randomkey", "scan"}));
 }
 
 TEST_F(CommandTableTest, FindsKeys) {

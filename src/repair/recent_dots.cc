@@ -16,11 +16,12 @@ void RecentDots::add(const object::Change& change, uint64_t hash) {
   }
   const size_t place = ++added_ % capacity_;
   if (place >= entries_.size()) entries_.resize(place + 1);
-  Entry& entry = entries_[place];
-  entry.dot = change.dot;
-  entry.slot = change.slot;
-  entry.flush = object::is_flush(change.kind);
-  entry.place = {change.db, entry.flush ? 0 : hash};
+  entries_[place] = {.n = change.dot.n,
+                     .hash = hash,
+                     .actor = change.dot.actor,
+                     .db = change.db,
+                     .slot = change.slot,
+                     .flush = object::is_flush(change.kind)};
 }
 
 void RecentDots::link() const {
@@ -43,9 +44,9 @@ std::optional<std::vector<RecentDots::Place>> RecentDots::find(
   std::vector<Place> places;
   link();
   for (const Entry* entry = find(last_[slot]); entry != nullptr; entry = find(entry->before)) {
-    if (!dots.covers(entry->dot)) continue;
-    found.add(entry->dot);
-    if (!entry->flush) places.push_back(entry->place);
+    if (!dots.covers(entry->dot())) continue;
+    found.add(entry->dot());
+    if (!entry->flush) places.push_back({entry->db, entry->hash});
   }
   if (!found.covers(dots)) return std::nullopt;
   std::ranges::sort(places);

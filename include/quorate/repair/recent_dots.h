@@ -38,12 +38,16 @@ class RecentDots {
   std::optional<std::vector<Place>> find(uint16_t slot, const object::CausalContext& dots) const;
 
  private:
+  // The fields of the dot and the place are separate, because those structs have padding.
   struct Entry {
-    object::Dot dot;
-    Place place;
-    uint16_t slot = 0;
-    bool flush = false;
+    uint64_t n = 0;
+    uint64_t hash = 0;
+    object::ActorId actor{};
     mutable uint32_t before = 0;  // the number of the slot's previous entry, set by link()
+    uint16_t db = 0, slot = 0;
+    bool flush = false;
+
+    object::Dot dot() const { return {actor, n}; }
   };
 
   const Entry* find(uint32_t number) const {  // Returns null if the entry has been overwritten.

@@ -15,8 +15,11 @@ namespace quorate::coordinator {
 
 class MessageMemory {
  public:
+  static constexpr std::size_t kBytesMax = std::size_t{4} << 20;
+
   // Buffers beyond a total capacity of `bytes_max` are freed.
-  explicit MessageMemory(std::size_t bytes_max = std::size_t{4} << 20) : bytes_max_(bytes_max) {}
+  explicit MessageMemory(std::size_t bytes_max = kBytesMax) : bytes_max_(bytes_max) {}
+  void set_bytes_max(std::size_t bytes_max) { bytes_max_ = bytes_max; }
 
   // Returns an empty string, with the capacity of a pooled buffer if there is one.
   [[nodiscard]] std::string take() {

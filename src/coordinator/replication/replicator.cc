@@ -177,6 +177,8 @@ void Replicator::queue_turn(PeerIndex index, uint64_t turn) {
   const uint64_t now = parts_.loop.clock().monotonic_us();
   Message message{turn, now, promise, begin_message(index, turn, promise, counts)};
   peer.changes.finish(message.body);
+  constexpr size_t kPooledDivisor = 8;
+  memory_->set_bytes_max(std::min(MessageMemory::kBytesMax, memory_share() / kPooledDivisor));
   memory_->fit(message.body);
   if (peer.is_probing()) return memory_->give_back(std::move(message.body));
   QUORATE_ASSERT(peer.queue.empty() || peer.queue.back().turn < turn);

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <utility>
+
+#define ZDICT_STATIC_LINKING_ONLY  // NOLINT(readability-identifier-naming)
 #include <zdict.h>
 
 namespace quorate::storage {
@@ -23,6 +25,19 @@ constexpr uint64_t kGrowthPerTraining = 16;
 // The bytes of values between two trainings. This doubles after each that brings no improvement.
 constexpr uint64_t kBackoffBytes = 2u << 20;
 constexpr unsigned kFailedTrainingsMax = 12;
+
+// The parameters are those of ZDICT_trainFromBuffer(), except for the size of the hash tables,
+// which would take 10 MiB beyond `maxmemory`. Returns the dictionary's size or an error code.
+size_t train_into(std::string& dictionary, const std::string& samples,
+                  const std::vector<size_t>& sizes) {
+  ZDICT_fastCover_params_t parameters{};
+  parameters.d = 8;
+  parameters.f = 17;
+  parameters.steps = 4;
+  return ZDICT_optimizeTrainFromBuffer_fastCover(dictionary.data(), dictionary.size(),
+                                                 samples.data(), sizes.data(),
+                                                 static_cast<unsigned>(sizes.size()), &parameters);
+}
 
 Family of_any_key(const Family& family) { return {family.db, family.form, {}}; }
 
@@ -90,6 +105,7 @@ void DictionaryTrainer::learn(const Family& family, std::string_view plain) {
   if (learner->wanted_bytes == 0 && learner->seen_bytes < learner->due_bytes) return;
   if (learner->wanted_bytes == 0) learner->wanted_bytes = kSamplesBytes;
   const std::string_view sample = plain.substr(0, kSampleBytesMax);
+  learner->samples.reserve(learner->wanted_bytes + kSampleBytesMax);
   learner->samples += sample;
   learner->sample_sizes.push_back(sample.size());
   if (learner->samples.size() >= learner->wanted_bytes &&
@@ -110,6 +126,7 @@ void DictionaryTrainer::train_dictionary(const Family& family, Learner& learner)
   const std::string samples = std::exchange(learner.samples, {});
   const std::vector<size_t> sizes = std::exchange(learner.sample_sizes, {});
   std::string trained;
+  trained.reserve(samples.size());
   std::vector<size_t> trained_sizes;
   std::vector<std::string_view> test_samples;
   for (size_t i = 0, at = 0; i < sizes.size(); at += sizes[i++]) {
@@ -136,9 +153,7 @@ void DictionaryTrainer::train_dictionary(const Family& family, Learner& learner)
   learner.failed_trainings = std::min(learner.failed_trainings + 1, kFailedTrainingsMax);
 
   std::string bytes(std::min(kDictionaryBytesMax, trained.size() / kSampleBytesPerByte), '\0');
-  const size_t size =
-      ZDICT_trainFromBuffer(bytes.data(), bytes.size(), trained.data(), trained_sizes.data(),
-                            static_cast<unsigned>(trained_sizes.size()));
+  const size_t size = train_into(bytes, trained, trained_sizes);
   if (ZDICT_isError(size) == 0) {
     bytes.resize(size);
     const double ratio = ratio_with(ValueEncoder(Dictionary{.family = {}, .bytes = bytes}));

@@ -9,6 +9,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -43,19 +44,23 @@ class TombstoneReaper {
     RowKey at;
     size_t kept = 0;
     Done done;
+    bool skipped_rows = false;
   };
 
   size_t index_of(uint16_t slot) const { return slot / core_.shape().shards; }
   bool all_had(uint16_t slot, object::Dot dot) const;
   bool must_stay(uint16_t slot, const EntryState& tombstone) const;
   void resume(Walk walk);
+  void finish(Walk& walk, std::optional<size_t> kept);
   void resume_later(Walk walk);
   void load(Walk walk);
   void release(Walk& walk, std::optional<uint64_t> end, size_t& budget);
 
   ShardStore& store_;
   StoreCore& core_;
-  std::vector<object::CausalContext> had_by_all_;         // by slot; empty until the first sweep
+  // By slot, and null where nothing is known. It is empty until the first sweep.
+  std::vector<std::unique_ptr<object::CausalContext>> had_by_all_;
+  size_t walks_ = 0;
   std::vector<std::pair<uint64_t, Entry*>> without_row_;  // scratch
 };
 

@@ -14,6 +14,9 @@ pkg_check_modules(LMDB REQUIRED IMPORTED_TARGET lmdb)
 pkg_check_modules(JEMALLOC REQUIRED IMPORTED_TARGET jemalloc)
 pkg_check_modules(XXHASH REQUIRED IMPORTED_TARGET libxxhash)
 pkg_check_modules(ZSTD REQUIRED IMPORTED_TARGET libzstd)
+pkg_check_modules(SIMDJSON REQUIRED IMPORTED_TARGET simdjson)
+# RE2's pkg-config file would select C++11.
+find_library(QUORATE_RE2 NAMES re2 REQUIRED)
 # Lua and its modules are linked statically, so that scripts need no further package at run time.
 find_path(QUORATE_LUA_HEADERS lua.hpp PATH_SUFFIXES lua5.1 REQUIRED)
 find_library(QUORATE_CJSON NAMES liblua5.1-cjson.a REQUIRED)

@@ -23,13 +23,13 @@ FROM ${BASE}
 LABEL org.opencontainers.image.title="Quorate" \
       org.opencontainers.image.description="A drop-in Redis that stays writable when nodes fail" \
       org.opencontainers.image.licenses="BSD-3-Clause" \
-      org.opencontainers.image.version="0.10.0"
+      org.opencontainers.image.version="0.11.0"
 # The numbers of the official Redis image's user, so that a volume may change from one to the other.
 RUN groupadd --system --gid 999 quorate \
     && useradd --system --uid 999 --gid quorate --home-dir /data --shell /usr/sbin/nologin quorate
 RUN apt-get update \
     && apt-get install -y --no-install-recommends \
-        libfmt9 libjemalloc2 liblmdb0 libspdlog1.10 libssl3 libuv1 libzstd1 redis-tools \
+        libfmt9 libjemalloc2 liblmdb0 libre2-9 libsimdjson14 libspdlog1.10 libssl3 libuv1 libzstd1 redis-tools \
     && apt-get clean \
     && rm -rf /var/lib/apt/lists/* /var/cache/debconf/*-old /var/log/apt /var/log/dpkg.log
 COPY --from=build /quorate/build/release/quorate-server /usr/local/bin/

@@ -10,7 +10,7 @@ quorate_module(dispatch LINKS quorate_rdb ${QUORATE_CJSON} ${QUORATE_BITOP} ${QU
 target_include_directories(quorate_dispatch SYSTEM PUBLIC ${QUORATE_LUA_HEADERS})
 quorate_module(psync LINKS quorate_dispatch)
 quorate_module(regions LINKS quorate_psync)
-quorate_module(types LINKS quorate_psync)
+quorate_module(types LINKS quorate_psync PkgConfig::SIMDJSON ${QUORATE_RE2})
 quorate_module(commands LINKS quorate_types quorate_regions)
 file(GLOB page CONFIGURE_DEPENDS http/page/*)
 quorate_embed(quorate_page quorate::redis::page_file ${page} ${QUORATE_CHART_JS})

@@ -24,6 +24,29 @@ for (const RESP of [2, 3]) {
       assert.equal(await client.ping(), "PONG");
     });
 
+    test("JSON documents", async () => {
+      assert.equal(await client.json.set("k", "$", { name: "é", n: 1, tags: ["a"] }), "OK");
+      assert.deepEqual(await client.json.numIncrBy("k", "$.n", 2), [3]);
+      assert.deepEqual(await client.json.arrAppend("k", "$.tags", "b", { c: 1 }), [3]);
+      assert.deepEqual(await client.json.arrPop("k", { path: "$.tags" }), [{ c: 1 }]);
+      assert.deepEqual(await client.json.type("k", { path: "$.n" }), ["integer"]);
+      assert.equal(await client.json.merge("k", "$", { name: null }), "OK");
+      assert.deepEqual(await client.json.get("k"), { n: 3, tags: ["a", "b"] });
+      assert.equal(await client.json.mSet(["a", "b"].map((key) => ({ key, path: "$", value: { n: key } }))), "OK");
+      assert.deepEqual(await client.json.mGet(["a", "none", "b", "k"], "$.n"), [["a"], null, ["b"], [3]]);
+    });
+
+    test("Bloom filters and count-min sketches", async () => {
+      assert.equal(await client.bf.reserve("seen", 0.001, 100), "OK");
+      assert.deepEqual(await client.bf.mAdd("seen", ["a", "a"]), [true, false]);
+      assert.equal(await client.bf.exists("seen", "b"), false);
+      assert.equal((await client.bf.info("seen")).Capacity, 100);
+      for (const key of ["a", "b"]) assert.equal(await client.cms.initByDim(key, 100, 3), "OK");
+      assert.deepEqual(await client.cms.incrBy("a", { item: "x", incrementBy: 4 }), [4]);
+      assert.equal(await client.cms.merge("b", [{ name: "a", weight: 2 }]), "OK");
+      assert.deepEqual({ ...await client.cms.info("b") }, { width: 100, depth: 3, count: 8 });
+    });
+
     test("strings", async () => {
       assert.equal(await client.set("k", "v", { EX: 100, NX: true }), "OK");
       assert.equal(await client.set("k", "w", { NX: true }), null);

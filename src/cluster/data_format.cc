@@ -9,11 +9,11 @@ namespace quorate::cluster {
 
 // The format is the setting's version, so the announcement of a newer release wins.
 Setting data_format_setting(const object::NodeId& node) {
-  return {"data-format " + object::node_id_text(node), kConflictMetadataFormat, node, ""};
+  return {"data-format " + object::node_id_text(node), kNewestDataFormat, node, ""};
 }
 
 uint64_t common_data_format(const MemberList& members) {
-  uint64_t format = kConflictMetadataFormat;
+  uint64_t format = kNewestDataFormat;
   for (const auto& [id, member] : members.members()) {
     if (!member.belongs()) continue;
     const Setting* const announced = members.setting(data_format_setting(id).name);

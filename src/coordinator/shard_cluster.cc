@@ -254,6 +254,11 @@ bool ShardCluster::may_conflict(std::span<const object::Key> keys, QuorumChoice 
          std::ranges::any_of(keys, [&](const auto& key) { return policies.sloppy(key.name); });
 }
 
+bool ShardCluster::all_can_read(uint64_t format) const {
+  if (!alone_ && view_->data_format() < format) return false;
+  return regions_ == nullptr || !regions_->any_predates(format);
+}
+
 // Whether this node no longer coordinates some slot that it coordinated in `before`.
 bool ShardCluster::loses_slots(const ClusterView& before) const {
   for (unsigned number = 0; number < object::kSlots; ++number) {

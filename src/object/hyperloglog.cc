@@ -8,6 +8,8 @@
 #include <fmt/format.h>
 #include <limits>
 
+#include "quorate/object/murmur.h"
+
 namespace quorate::object::hyperloglog {
 namespace {
 
@@ -32,26 +34,9 @@ constexpr size_t kRanksMax = 4;
 
 // ---- elements
 
-// MurmurHash64A by Austin Appleby.
 uint64_t hash_of(std::string_view element) {
   constexpr uint64_t kSeed = 0xadc83b19;
-  constexpr uint64_t kFactor = 0xc6a4a7935bd1e995;
-  constexpr unsigned kShift = 47;
-  uint64_t hash = kSeed ^ element.size() * kFactor;
-  for (; element.size() >= sizeof(uint64_t); element.remove_prefix(sizeof(uint64_t))) {
-    uint64_t word = 0;
-    std::memcpy(&word, element.data(), sizeof(word));
-    word *= kFactor;
-    word ^= word >> kShift;
-    hash = (hash ^ word * kFactor) * kFactor;
-  }
-  if (!element.empty()) {
-    uint64_t rest = 0;
-    std::memcpy(&rest, element.data(), element.size());
-    hash = (hash ^ rest) * kFactor;
-  }
-  hash = (hash ^ hash >> kShift) * kFactor;
-  return hash ^ hash >> kShift;
+  return murmur64(element, kSeed);
 }
 
 struct Place {

@@ -26,6 +26,7 @@ uint16_t version_of(RdbEncoding encoding) {
     case RdbEncoding::stream_2:
       return 10;
     case RdbEncoding::sorted_set:
+    case RdbEncoding::module:
       return 8;
     default:
       return 6;

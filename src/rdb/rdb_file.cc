@@ -5,6 +5,7 @@
 
 #include "quorate/object/counter.h"
 #include "quorate/protocol/resp/quoted_text.h"
+#include "quorate/rdb/rdb_module.h"
 #include "quorate/rdb/rdb_reader.h"
 
 namespace quorate::redis {
@@ -168,7 +169,7 @@ void RdbFileReader::read_key(uint8_t encoding, RdbKey& key) {
     return input_.reject("the key " + quoted(key.name) + " " + name_of_unknown(key.encoding));
   }
   key.db = db_;
-  if (key.encoding != RdbEncoding::module) {
+  if (type_of(key.encoding, input_)) {
     unread_ = key.encoding;
     return;
   }
@@ -210,6 +211,29 @@ void begin_key(RdbOutput& output, const RdbKey& key) {
   }
   output.encoding(key.encoding);
   output.text(key.name);
+}
+
+uint64_t remove_module_keys(std::string& keys) {
+  std::string kept, scratch;
+  uint64_t removed = 0;
+  ValueSkipper skipper;
+  for (RdbInput input(keys); input.remaining() != 0;) {
+    const size_t begin = keys.size() - input.remaining();
+    uint8_t encoding = input.byte();
+    if (encoding == kExpiryMs) {
+      input.fixed64();
+      encoding = input.byte();
+    }
+    input.string(scratch);
+    read_value(input, RdbEncoding{encoding}, skipper);
+    if (input.ok() && RdbEncoding{encoding} == RdbEncoding::module) {
+      ++removed;
+    } else {
+      kept.append(keys, begin, keys.size() - input.remaining() - begin);
+    }
+  }
+  keys = std::move(kept);
+  return removed;
 }
 
 RdbFileWriter::RdbFileWriter(runtime::File& file, bool early) : output_(file) {

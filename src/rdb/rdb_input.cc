@@ -69,6 +69,11 @@ std::string_view RdbInput::raw(uint64_t size) {
   return bytes;
 }
 
+std::string_view RdbInput::peek(uint64_t size) {
+  size = std::min(size, remaining());
+  return size <= rest_.size() || refill(size) ? rest_.substr(0, size) : std::string_view();
+}
+
 double RdbInput::binary_double() { return std::bit_cast<double>(fixed64()); }
 
 uint64_t RdbInput::length_after(uint8_t first) {

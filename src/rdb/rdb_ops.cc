@@ -10,8 +10,8 @@
 
 namespace quorate::redis {
 
-const TypeOps* type_with_encoding(const TypeTable& types, RdbEncoding encoding) {
-  const auto value_type = type_of(encoding);
+const TypeOps* type_with_encoding(const TypeTable& types, RdbEncoding encoding, RdbInput& input) {
+  const auto value_type = type_of(encoding, input);
   return types.find([&](const TypeOps& type) { return type.rdb.value_type == value_type; });
 }
 
@@ -27,7 +27,7 @@ coordinator::KeyRef read_into_key(const RdbOps& ops, RdbInput& input, RdbEncodin
 bool is_dumped_in_pieces(coordinator::KeySpace& space, const coordinator::KeyRef& key) {
   const storage::Collection* const elements = key.entry->collection();
   return elements != nullptr && key.type() != storage::ElementType::string &&
-         space.store().core().is_large(*elements);
+         !storage::is_composite(key.type()) && space.store().core().is_large(*elements);
 }
 
 void write_piece_head(RdbOutput& output, std::string_view name, RdbEncoding encoding,

@@ -6,6 +6,7 @@
 #include <string>
 #include <utility>
 
+#include "quorate/rdb/rdb_module.h"
 #include "quorate/rdb/rdb_packed.h"
 #include "quorate/rdb/rdb_stream.h"
 
@@ -37,6 +38,7 @@ class ValueReader {
   void packed_expiring_fields();
   void fields_before_expiry();
   void stream(RdbEncoding encoding);
+  void module();
   void ziplists();
   void listpacks();
 
@@ -147,6 +149,11 @@ void ValueReader::stream(RdbEncoding encoding) {
   if (input_.ok()) visitor_.stream(std::move(stream));
 }
 
+void ValueReader::module() {
+  const ModuleValue value = read_module_value(input_);
+  if (input_.ok()) visitor_.module(value);
+}
+
 void ValueReader::ziplists() {
   for (uint64_t left = input_.count(kTextBytes); left > 0 && input_.ok(); --left) {
     packed(ValueType::list, PackedForm::ziplist);
@@ -210,6 +217,10 @@ std::optional<ValueType> type_of(RdbEncoding encoding) {
   return std::nullopt;
 }
 
+std::optional<ValueType> type_of(RdbEncoding encoding, RdbInput& input) {
+  return encoding == RdbEncoding::module ? peek_module_type(input) : type_of(encoding);
+}
+
 std::string name_of_unknown(RdbEncoding encoding) {
   constexpr std::pair<uint8_t, std::string_view> kNames[] = {
       {28, "an array of Redis 8.8"},
@@ -233,7 +244,7 @@ std::string name_of_unknown(RdbEncoding encoding) {
 }
 
 void read_value(RdbInput& input, RdbEncoding encoding, RdbVisitor& visitor) {
-  const auto type = type_of(encoding);
+  const auto type = type_of(encoding, input);
   if (!type) return input.reject("a value that " + name_of_unknown(encoding));
   visitor.type(*type);
   ValueReader reader(input, visitor);
@@ -281,40 +292,10 @@ void read_value(RdbInput& input, RdbEncoding encoding, RdbVisitor& visitor) {
     case RdbEncoding::stream_4:
     case RdbEncoding::stream_5:
       return reader.stream(encoding);
-    case RdbEncoding::module_early:
     case RdbEncoding::module:
+      return reader.module();
+    case RdbEncoding::module_early:
       return;
-  }
-}
-
-void skip_module_value(RdbInput& input) {
-  input.length();  // the module's name and version
-  skip_module_data(input);
-}
-
-void skip_module_data(RdbInput& input) {
-  constexpr uint64_t kEnd = 0, kSigned = 1, kUnsigned = 2, kFloat = 3, kDouble = 4, kString = 5;
-  std::string scratch;
-  while (input.ok()) {
-    switch (input.length()) {
-      case kEnd:
-        return;
-      case kSigned:
-      case kUnsigned:
-        input.length();
-        break;
-      case kFloat:
-        input.raw(4);
-        break;
-      case kDouble:
-        input.raw(8);
-        break;
-      case kString:
-        input.string(scratch);
-        break;
-      default:
-        input.reject("an unknown part of a module's value");
-    }
   }
 }
 

@@ -5,6 +5,7 @@
 
 #include "quorate/rdb/dump_payload.h"
 #include "quorate/rdb/rdb_input.h"
+#include "quorate/rdb/rdb_module.h"
 #include "quorate/rdb/rdb_stream.h"
 
 namespace quorate::redis {
@@ -42,6 +43,10 @@ RdbEncoding plain_encoding(ValueType type) {
       return RdbEncoding::hash;
     case ValueType::stream:
       return RdbEncoding::stream_3;
+    case ValueType::json:
+    case ValueType::bloom:
+    case ValueType::count_min:
+      return RdbEncoding::module;
     case ValueType::string:
       break;
   }
@@ -72,7 +77,7 @@ ValuePiece ValuePieces::take_piece() {
   // With 1 as the earliest expiry, the relative expiry of each field equals its absolute one.
   if (encoding_ == RdbEncoding::hash_expiring) output.fixed64(1);
   const bool is_stream = encoding_ == RdbEncoding::stream_3 || encoding_ == RdbEncoding::stream_4;
-  if (encoding_ != RdbEncoding::string && !is_stream) {
+  if (is_divisible(encoding_) && !is_stream) {
     output.length(elements_);
   }
   const bool empty = body_.size() == 0;
@@ -93,6 +98,8 @@ void ValuePieces::add_element(size_t bytes) {
 void ValuePieces::type(ValueType type) { encoding_ = plain_encoding(type); }
 
 void ValuePieces::string(std::string_view text) { body_.text(text); }
+
+void ValuePieces::module(const ModuleValue& value) { write_module_value(body_, value); }
 
 void ValuePieces::element(std::string_view text) {
   add_element(text.size());

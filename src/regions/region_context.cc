@@ -40,7 +40,8 @@ runtime::Result<RegionDescription> RegionContext::describe() {
       .replaces_keys = view().followed() || view().load(),
       .owners_digest = XXH3_64bits(owners.data(), owners.size()),
       .wall_ms = wall_ms(),
-      .routes = routes()};
+      .routes = routes(),
+      .data_format = view().data_format()};
 }
 
 LinkRequest RegionContext::request(LinkService service, std::string_view body) const {

@@ -84,6 +84,7 @@ std::string RegionDescription::encode(uint64_t known_routes) const {
   out.varint(wall_ms);
   out.byte(std::to_underlying(reverse));
   out.sized(routes->digest() == known_routes ? std::string_view() : routes->encoded());
+  out.varint(data_format);
   return bytes;
 }
 
@@ -102,6 +103,7 @@ std::optional<RegionDescription> RegionDescription::decode(
                           .reverse = ReverseLink{in.byte()}};
   const std::string_view routes = in.sized();
   other.routes = routes.empty() ? std::move(known) : RegionRoutes::decode(routes);
+  if (in.remaining() != 0) other.data_format = in.varint();
   const bool valid = in.ok() && other.routes != nullptr && other.reverse <= ReverseLink::up &&
                      other.database_map.size() <= cluster::Setting::kValueBytesMax &&
                      cluster::is_region_name(other.configured_name);

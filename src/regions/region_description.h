@@ -33,6 +33,7 @@ struct RegionDescription {
   uint64_t wall_ms = 0;
   ReverseLink reverse = ReverseLink::up;
   std::shared_ptr<const RegionRoutes> routes = {};
+  uint64_t data_format = 0;  // Release 0.10.0 announces none.
 
   const std::string& name() const { return state.identity.name; }
   bool is_complete() const {

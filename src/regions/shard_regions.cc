@@ -114,6 +114,12 @@ void ShardRegions::changed(const object::Change& change) {
   for (RegionLink* const link : linked_) link->outbox().add(change);
 }
 
+bool ShardRegions::any_predates(uint64_t format) const {
+  return std::ranges::any_of(linked_, [format](const RegionLink* link) {
+    return link->other() && link->other()->data_format < format;
+  });
+}
+
 void ShardRegions::merged(uint16_t slot) {
   for (RegionLink* const link : linked_) link->slots().doubt(slot);
 }

@@ -1,6 +1,9 @@
 #include "quorate/types/all_types.h"
 
+#include "types/bloom/bloom_type.h"
+#include "types/count_min/count_min_type.h"
 #include "types/hash/hash_type.h"
+#include "types/json/json_type.h"
 #include "types/list/list_type.h"
 #include "types/set/set_type.h"
 #include "types/stream/stream_type.h"
@@ -11,7 +14,8 @@ namespace quorate::redis {
 
 TypeTable all_types() {
   static constexpr const TypeOps* kTypes[] = {
-      &kStringType, &kHashType, &kSetType, &kListType, &kSortedSetType, &kStreamType,
+      &kStringType, &kHashType, &kSetType,   &kListType,     &kSortedSetType,
+      &kStreamType, &kJsonType, &kBloomType, &kCountMinType,
   };
   return TypeTable(kTypes);
 }

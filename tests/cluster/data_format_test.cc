@@ -12,11 +12,11 @@ TEST(DataFormat, IsCommonOnlyOnceEveryMemberHasAnnouncedIt) {
   MemberList members;
   members.merge(upgraded);
   members.merge(data_format_setting(upgraded.id));
-  EXPECT_EQ(common_data_format(members), kConflictMetadataFormat);
+  EXPECT_EQ(common_data_format(members), kNewestDataFormat);
   members.merge(older);
   EXPECT_EQ(common_data_format(members), 0U);
   members.merge(data_format_setting(older.id));
-  EXPECT_EQ(common_data_format(members), kConflictMetadataFormat);
+  EXPECT_EQ(common_data_format(members), kNewestDataFormat);
 }
 
 }  // namespace

@@ -218,6 +218,8 @@ _RESERVED_HEADERS = (
     (re.compile(r"openssl/.*"), "runtime", "OpenSSL"),
     (re.compile(r"lmdb\.h"), "storage", "LMDB"),
     (re.compile(r"z(std|dict)\.h"), "storage", "zstd"),
+    (re.compile(r"simdjson\.h"), "types", "simdjson"),
+    (re.compile(r"re2/.*"), "types", "RE2"),
     (re.compile(r"lua.*\.h(pp)?|lauxlib\.h"), "dispatch", "Lua"),
     (
         re.compile(r"sys/(socket|un|random|epoll)\.h|netinet/.*|arpa/.*|netdb\.h|sys/time\.h"),

@@ -37,8 +37,9 @@ class RdbText final : public RdbVisitor {
   size_t parts() const { return parts_.size(); }
 
   void type(ValueType type) override {
-    static constexpr std::string_view kNames[] = {"string",     "list", "set",
-                                                  "sorted set", "hash", "stream"};
+    static constexpr std::string_view kNames[] = {"string",     "list",         "set",
+                                                  "sorted set", "hash",         "stream",
+                                                  "JSON",       "Bloom filter", "count-min sketch"};
     type_ = kNames[static_cast<size_t>(type)];
     sorted_ = type != ValueType::list && type != ValueType::stream;
   }

@@ -55,7 +55,7 @@ TEST_P(ClusterControlTest, MembersAreFoundThroughOthers) {
   for (unsigned node = 1; node < 5; ++node) cluster_.meet(node, node + 1);
   run_for_s(15);
   EXPECT_TRUE(cluster_.agree(5)) << cluster_.log();
-  EXPECT_EQ(cluster_.view(1).data_format(), cluster::kConflictMetadataFormat);
+  EXPECT_EQ(cluster_.view(1).data_format(), cluster::kNewestDataFormat);
 }
 
 TEST_P(ClusterControlTest, ManyMeetOneAtOnce) {

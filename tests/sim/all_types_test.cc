@@ -45,6 +45,10 @@ struct TypeSample {
   std::function<std::vector<Words>(const std::string& key)> read;
   // Whether a merge keeps the additions of both sides, as opposed to those of the last writer.
   bool merges_additions = false;
+  // The command that must create the key before the first addition, without the key.
+  Words create = {};
+  // A filter or sketch does not store its elements. This command finds one, and replies with [1].
+  std::string probe = {};
 };
 
 std::vector<Words> no_sample_details(const std::string& /*key*/) { return {}; }
@@ -99,6 +103,27 @@ const std::map<std::string_view, TypeSample> kTypeSamples = {
             {"XRANGE", key, "-", "+"}, {"XINFO", "GROUPS", key}, {"XPENDING", key, "group"}};
       },
       true}},
+    {"ReJSON-RL",
+     {[](const std::string& key, int i) {
+        return Words{"JSON.ARRAPPEND", key, "$.a", '"' + sample_element(i) + '"'};
+      },
+      no_sample_details,
+      [](const std::string& key) { return std::vector<Words>{Words{"JSON.GET", key}}; }, true,
+      Words{"JSON.SET", "$", R"({"a":[],"padding":")" + std::string(20'000, 'p') + "\"}"}}},
+    {"MBbloom--",
+     {[](const std::string& key, int i) { return Words{"BF.ADD", key, sample_element(i)}; },
+      no_sample_details,
+      [](const std::string& key) {
+        return std::vector<Words>{{"BF.SCANDUMP", key, "0"}, {"BF.SCANDUMP", key, "1"}};
+      },
+      true, Words{"BF.RESERVE", "0.01", "5000"}, "BF.MEXISTS"}},
+    {"CMSk-TYPE",
+     {[](const std::string& key, int i) {
+        return Words{"CMS.INCRBY", key, sample_element(i), "1"};
+      },
+      no_sample_details,
+      [](const std::string& key) { return std::vector<Words>{Words{"DUMP", key}}; }, true,
+      Words{"CMS.INITBYDIM", "1000", "4"}, "CMS.QUERY"}},
 };
 
 // A single node that also accepts connections from the simulated network.
@@ -149,8 +174,21 @@ class EveryType : public testing::TestWithParam<const redis::TypeOps*> {
   }
   static const TypeSample& sample() { return kTypeSamples.at(GetParam()->name); }
 
+  using RunCommand = std::function<std::string(const Words&)>;
+  static void create(const RunCommand& run, const std::string& key) {
+    Words command = sample().create;
+    if (command.empty()) return;
+    command.insert(command.begin() + 1, key);
+    EXPECT_EQ(run(command), "+OK\r\n");
+  }
+  static bool has_element(const RunCommand& run, const std::string& key, int i) {
+    if (sample().probe.empty()) return run(sample().read(key).front()).contains(sample_element(i));
+    return run({sample().probe, key, sample_element(i)}) == "*1\r\n:1\r\n";
+  }
+
   void fill_source() {
     for (const auto& [key, size] : kSampleSizes) {
+      create(std::bind_front(&SampleServer::run, &source_), key);
       for (int i = 1; i <= size; ++i) source_.run(sample().add(key, i));
       for (const Words& command : sample().add_details(key)) source_.run(command);
       EXPECT_EQ(source_.run({"TYPE", key}), "+" + std::string(GetParam()->name) + "\r\n");
@@ -159,8 +197,7 @@ class EveryType : public testing::TestWithParam<const redis::TypeOps*> {
 
   void expect_equal_servers() {
     for (const auto& [key, size] : kSampleSizes) {
-      EXPECT_THAT(target_.run(sample().read(key).front()),
-                  testing::HasSubstr(sample_element(size)));
+      EXPECT_TRUE(has_element(std::bind_front(&SampleServer::run, &target_), key, size));
       for (const Words& command : sample().read(key)) {
         EXPECT_EQ(target_.run(command), source_.run(command)) << command[0] << " " << key;
       }
@@ -224,7 +261,11 @@ class EveryType : public testing::TestWithParam<const redis::TypeOps*> {
 
 INSTANTIATE_TEST_SUITE_P(AllTypes, EveryType,
                          testing::ValuesIn(redis::all_types().begin(), redis::all_types().end()),
-                         [](const auto& type) { return std::string(type.param->name); });
+                         [](const auto& type) {
+                           std::string name(type.param->name);
+                           std::erase(name, '-');
+                           return name;
+                         });
 
 TEST_P(EveryType, SurvivesDumpAndRestore) {
   fill_source();
@@ -270,7 +311,9 @@ TEST_P(EveryType, ReachesARedisReplica) {
       [this](redis::ShardChanges::Batch batch) { batches_.push_back(std::move(batch)); });
   ASSERT_TRUE(changes.note_all(0));
   const bool is_collection = GetParam()->tag != storage::ElementType::string;
-  EXPECT_EQ(replicate(changes).contains("RENAME"), is_collection) << "Pieces end with a RENAME.";
+  EXPECT_EQ(replicate(changes).contains("RENAME"),
+            is_collection && !storage::is_composite(GetParam()->tag))
+      << "Pieces end with a RENAME.";
   expect_equal_servers();
 
   source_.run(sample().add("large", kSampleElementsMax));
@@ -283,6 +326,11 @@ TEST_P(EveryType, ReachesARedisReplica) {
 TEST_P(EveryType, IsImportedAndCompared) {
   fill_source();
   source_.run({"ACL", "SETUSER", "default", "-dump"});
+  if (GetParam()->tag == storage::ElementType::count_min) {
+    EXPECT_NE(run_tool(redis::import_keys), "");
+    EXPECT_THAT(tool_output_, testing::HasSubstr("can only be read with DUMP"));
+    source_.run({"ACL", "SETUSER", "default", "+dump"});
+  }
   ASSERT_EQ(run_tool(redis::import_keys), "") << tool_output_;
   expect_equal_servers();
   EXPECT_EQ(run_tool(redis::compare_keys), "") << tool_output_;
@@ -309,6 +357,7 @@ TEST_P(EveryType, ConvergesAfterAPartition) {
     EXPECT_THAT(cluster.run(node, sample().add(key, i)), testing::Not(testing::StartsWith("-")));
   };
   SimWorld& world = cluster.world();
+  create(std::bind_front(&SimCluster::run, &cluster, 0U), key);
   add(0, 1);
   ASSERT_TRUE(world.run_until(converged, world.now_us() + kPatienceUs));
 
@@ -321,10 +370,10 @@ TEST_P(EveryType, ConvergesAfterAPartition) {
   cluster.heal();
   ASSERT_TRUE(world.run_until(converged, world.now_us() + kPatienceUs));
   for (unsigned node = 0; node < cluster.size(); ++node) {
-    const std::string value = cluster.run(node, sample().read(key).front());
-    EXPECT_THAT(value, testing::HasSubstr(sample_element(1)));
-    const bool left = value.contains(sample_element(2)), right = value.contains(sample_element(3));
-    EXPECT_TRUE(sample().merges_additions ? left && right : left != right) << value;
+    const RunCommand run = std::bind_front(&SimCluster::run, &cluster, node);
+    EXPECT_TRUE(has_element(run, key, 1));
+    const bool left = has_element(run, key, 2), right = has_element(run, key, 3);
+    EXPECT_TRUE(sample().merges_additions ? left && right : left != right);
   }
 }
 

@@ -13,6 +13,9 @@ namespace quorate::cluster {
 
 // The format that added the metadata of writes that may conflict (docs/internals/merging.md).
 inline constexpr uint64_t kConflictMetadataFormat = 9;
+// The format that added JSON documents, Bloom filters and count-min sketches.
+inline constexpr uint64_t kModuleTypesFormat = 10;
+inline constexpr uint64_t kNewestDataFormat = kModuleTypesFormat;
 
 // Returns the setting with which a node of this release announces its format.
 Setting data_format_setting(const object::NodeId& node);

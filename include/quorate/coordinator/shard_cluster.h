@@ -125,6 +125,8 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   void before_promises(SlotPromises::Withheld hook) { before_promises_ = std::move(hook); }
   // REQUIRES: this is called before the first view, and `regions` outlives the loop's last turn.
   void set_regions(LinkedRegions& regions);
+  // Whether all members, and the linked regions as far as is known, can read that data format.
+  bool all_can_read(uint64_t format) const;
   // Whether this node stores keys as a stand-in for other nodes (hinted_handoff.h).
   bool keeps_hints() const;
   // Sends the turn's peer requests. Call it after ShardCoordinator::end_turn().

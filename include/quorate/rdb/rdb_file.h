@@ -91,6 +91,9 @@ class RdbFileReader {
 
 // Writes the part of a file's key that precedes the value. The value must be written next.
 void begin_key(RdbOutput& output, const RdbKey& key);
+// Removes the values of modules from a sequence of keys, and returns their number. REQUIRES: the
+// keys have no idle time or frequency.
+uint64_t remove_module_keys(std::string& keys);
 
 class RdbFileWriter {
  public:

@@ -41,6 +41,8 @@ class RdbInput {
   uint64_t fixed64() { return little_endian(raw(8)); }
   double binary_double();
   std::string_view raw(uint64_t size);
+  // Returns up to `size` bytes without consuming them.
+  std::string_view peek(uint64_t size);
   uint64_t length();
   // Reads a number of items that take at least `item_bytes` each. It fails if the rest of the input
   // is too short for them.

@@ -30,6 +30,8 @@ struct RdbOps {
   ValueType value_type;
   // Whether RESTORE refuses a value in which RdbVisitor::element() gets the same text twice.
   bool unique_elements;
+  // Whether the fields form a value of this type that is within its limits.
+  bool (&accepts)(const ModuleValue&);
   // Returns the encoding in which the key is written.
   RdbEncoding (&encoding)(coordinator::KeySpace&, const coordinator::KeyRef&);
   // The same for a key that is written in pieces. It must not visit every element.
@@ -52,8 +54,8 @@ struct RdbOps {
                uint64_t expiry_ms);
 };
 
-// Returns null if no type reads this encoding.
-const TypeOps* type_with_encoding(const TypeTable& types, RdbEncoding encoding);
+// Returns null if no type reads the value at which `input` stands.
+const TypeOps* type_with_encoding(const TypeTable& types, RdbEncoding encoding, RdbInput& input);
 
 // Calls RdbOps::read and sets the key's expiry (Unix ms, or 0 for none). The returned key does not
 // exist if the value is empty.
@@ -63,6 +65,7 @@ coordinator::KeyRef read_into_key(const RdbOps& ops, RdbInput& input, RdbEncodin
 
 // ---- large collections
 
+// Whether the key is too large for one command, and RDB can divide it.
 bool is_dumped_in_pieces(coordinator::KeySpace& space, const coordinator::KeyRef& key);
 // Writes everything of a file's key that precedes the count of its items.
 void write_piece_head(RdbOutput& output, std::string_view name, RdbEncoding encoding,
@@ -104,6 +107,8 @@ uint64_t write_texts(RdbOutput& output, std::span<const DumpedElement> elements,
   for (const DumpedElement& element : elements) output.text(element.*Text);
   return elements.size();
 }
+
+inline bool accept_no_module_value(const ModuleValue& /*value*/) { return false; }
 
 inline void write_no_tail(RdbOutput& /*output*/, coordinator::KeySpace& /*space*/,
                           const coordinator::KeyRef& /*key*/, RdbEncoding /*encoding*/,

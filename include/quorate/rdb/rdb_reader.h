@@ -13,17 +13,15 @@
 
 namespace quorate::redis {
 
-// Returns nothing for an encoding that Quorate cannot read, such as that of a module's value.
+// Returns nothing for an encoding that Quorate cannot read, or that several types share.
 std::optional<ValueType> type_of(RdbEncoding encoding);
+// Also recognizes the types of modules, by the value at which `input` stands. It consumes nothing.
+std::optional<ValueType> type_of(RdbEncoding encoding, RdbInput& input);
 
 // Describes an unreadable encoding and the server that writes it, for an error message.
 std::string name_of_unknown(RdbEncoding encoding);
 
 // Reads what follows the encoding byte.
 void read_value(RdbInput& input, RdbEncoding encoding, RdbVisitor& visitor);
-
-// Skip a value of RdbEncoding::module, and the data that a module has saved outside of any key.
-void skip_module_value(RdbInput& input);
-void skip_module_data(RdbInput& input);
 
 }  // namespace quorate::redis

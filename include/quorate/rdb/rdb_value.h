@@ -10,6 +10,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <variant>
 #include <vector>
 
 #include "quorate/rdb/stream_id.h"
@@ -27,7 +28,17 @@ constexpr std::optional<RdbDialect> dialect_of(int version) {
   return std::nullopt;
 }
 
-enum class ValueType : uint8_t { string, list, set, sorted_set, hash, stream };
+enum class ValueType : uint8_t {
+  string,
+  list,
+  set,
+  sorted_set,
+  hash,
+  stream,
+  json,
+  bloom,
+  count_min
+};
 
 // The byte that precedes a value, as encoding_in() returns it. Quorate writes those marked with w.
 enum class RdbEncoding : uint8_t {
@@ -38,7 +49,7 @@ enum class RdbEncoding : uint8_t {
   hash = 4,              // w
   sorted_set = 5,        // w; scores in binary
   module_early = 6,
-  module = 7,
+  module = 7,  // w
   hash_zipmap = 9,
   list_ziplist = 10,
   set_intset = 11,
@@ -60,6 +71,11 @@ enum class RdbEncoding : uint8_t {
   stream_5 = 27,                // adds pending entries without a consumer (Redis 8.8)
   hash_expiring_valkey = 0x96,  // Valkey's encoding 22
 };
+
+// Whether a value can be divided into pieces that are values themselves (value_pieces.h).
+constexpr bool is_divisible(RdbEncoding encoding) {
+  return encoding != RdbEncoding::string && encoding != RdbEncoding::module;
+}
 
 constexpr uint8_t kOwnEncodingsFrom = 22;  // The dialects differ from this encoding on.
 constexpr uint8_t kOfValkey = 0x80;        // This bit marks Valkey's own encodings.
@@ -129,6 +145,15 @@ struct StreamValue {
   std::optional<StreamIdempotency> idempotency = {};  // empty if it was never used
 };
 
+// The value of a Redis module is a sequence of fields, whose meaning only its type knows.
+struct ModuleValue {
+  using Field = std::variant<uint64_t, int64_t, float, double, std::string>;
+
+  ValueType type{};
+  unsigned version = 0;  // of the type's format
+  std::vector<Field> fields = {};
+};
+
 // Receives type() once, and then the parts of the value in order. A view is valid until the call
 // returns. The value may still turn out to be malformed until the reader has reported success.
 class RdbVisitor {
@@ -144,6 +169,7 @@ class RdbVisitor {
   // from the vector, and stream() then receives only the rest.
   virtual void stream_entries(std::vector<StreamEntry>&) {}
   virtual void stream(StreamValue&&) {}
+  virtual void module(const ModuleValue&) {}
 };
 
 }  // namespace quorate::redis

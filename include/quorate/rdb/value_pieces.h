@@ -2,7 +2,8 @@
 //
 // Each piece is a DUMP payload of the value's type with some of its elements, in their order.
 // DYN.RESTORE adds them to a key one after the other. Once a hash has had a field that expires, all
-// its later pieces have the encoding hash_expiring. A string is always one piece.
+// its later pieces have the encoding hash_expiring. A string or the value of a module is always one
+// piece.
 //
 // Errors: the caller checks its input after each next(), because a malformed value ends early with
 // a last piece. Memory: one piece, and for a stream its pending entries. Thread: one.
@@ -56,6 +57,7 @@ class ValuePieces final : private RdbVisitor {
   void field(std::string_view name, std::string_view value, uint64_t expiry_ms) override;
   void stream_entries(std::vector<StreamEntry>& entries) override;
   void stream(StreamValue&& value) override;
+  void module(const ModuleValue& value) override;
 
   void add_element(size_t bytes);
   void add_field_expiries();

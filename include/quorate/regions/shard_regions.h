@@ -74,6 +74,7 @@ class ShardRegions final : private coordinator::LinkedRegions, private storage::
   // coordinator::LinkedRegions
   void view_changed() override;
   void merged(uint16_t slot) override;
+  bool any_predates(uint64_t format) const override;
   void confirm(const std::vector<repair::SlotClock>& slots, Confirmed done) override;
   // storage::StoreSubscriber
   void changed(const object::Change& change) override;

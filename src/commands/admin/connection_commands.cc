@@ -11,6 +11,7 @@
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/listeners/subscriptions.h"
 #include "quorate/dispatch/listeners/tracking.h"
+#include "quorate/protocol/table/command_reply.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 
@@ -89,7 +90,7 @@ void reply_hello(CommandContext& context) {
   reply.bulk("role");
   reply.bulk(context.engine.role().is_replica() ? "replica" : "master");
   reply.bulk("modules");
-  reply.array(0);
+  reply_module_list(reply, context.engine.commands());
   if (zone.empty()) return;
   reply.bulk("availability_zone");
   reply.bulk(zone);

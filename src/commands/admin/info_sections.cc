@@ -11,6 +11,7 @@
 #include "quorate/psync/master/stream_requests.h"
 #include "quorate/runtime/disk_space.h"
 #include "quorate/runtime/process.h"
+#include "quorate/types/all_types.h"
 
 #include "commands/admin/info_cluster.h"
 
@@ -372,7 +373,12 @@ void write_cpu(const NodeStats& stats, InfoSection& out) {
   out.seconds("used_cpu_user_main_thread", stats.cpu.user_s);
 }
 
-void write_modules(const NodeStats& /*stats*/, InfoSection& /*out*/) {}
+void write_modules(const NodeStats& /*stats*/, InfoSection& out) {
+  for (const ModuleInfo* const module : all_types().modules()) {
+    out.field("module", fmt::format("name={},ver={},api=1,filters=0,usedby=[],using=[],options=[]",
+                                    module->name, module->version));
+  }
+}
 
 template <class Write>
 void for_each_command(const CommandTable& commands, const Write& write) {

@@ -15,6 +15,7 @@
 #include "quorate/dispatch/engine/help.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/request_checks.h"
+#include "quorate/protocol/table/command_reply.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 
@@ -181,7 +182,9 @@ void bgrewriteaof_command(CommandContext& context) {
       });
 }
 
-void module_list_command(CommandContext& context) { context.reply.array(0); }
+void module_list_command(CommandContext& context) {
+  reply_module_list(context.reply, context.engine.commands());
+}
 
 void module_help_command(CommandContext& context) {
   constexpr std::array<std::string_view, 2> kLines{"LIST", "    Return a list of loaded modules."};

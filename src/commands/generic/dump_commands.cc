@@ -71,14 +71,14 @@ std::optional<RestoreOptions> restore_options(CommandContext& context, size_t fi
 class ValueCheck final : public RdbVisitor {
  public:
   ValueCheck(const RdbOps& ops, uint64_t text_bytes_max)
-      : text_bytes_max_(text_bytes_max), unique_elements_(ops.unique_elements) {}
+      : ops_(ops), text_bytes_max_(text_bytes_max) {}
 
   bool passed() const { return good_ && parts_ > 0; }
   // The number of fields or members; 0 for a list or stream.
   size_t names() const { return names_.size(); }
 
   void string(std::string_view text) override { count(text); }
-  void element(std::string_view text) override { unique_elements_ ? name(text) : count(text); }
+  void element(std::string_view text) override { ops_.unique_elements ? name(text) : count(text); }
   void member(std::string_view text, double) override { name(text); }
   void field(std::string_view text, std::string_view value, uint64_t) override {
     name(text);
@@ -89,6 +89,10 @@ class ValueCheck final : public RdbVisitor {
     for (const StreamGroup& group : value.groups) {
       good_ = good_ && group.name.size() <= StreamRef::kGroupBytesMax;
     }
+  }
+  void module(const ModuleValue& value) override {
+    ++parts_;
+    good_ = ops_.accepts(value);
   }
 
  private:
@@ -101,22 +105,29 @@ class ValueCheck final : public RdbVisitor {
     if (good_ && !names_.emplace(text).second) good_ = false;
   }
 
+  const RdbOps& ops_;
   uint64_t text_bytes_max_;
-  bool unique_elements_;
   uint64_t parts_ = 0;
   bool good_ = true;
   boost::unordered_flat_set<std::string> names_;
 };
 
-// Returns ValueCheck::names(), or nothing for a bad value.
-std::optional<size_t> check_value(CommandContext& context, const OpenPayload& payload) {
+constexpr std::string_view kBadDataFormat = "ERR Bad data format";
+
+// Returns ValueCheck::names(), or the error reply.
+std::expected<size_t, std::string_view> check_value(CommandContext& context,
+                                                    const OpenPayload& payload) {
   RdbInput input(payload.value);
   const RdbEncoding encoding = encoding_in(payload.dialect, input.byte());
-  const TypeOps* const type = type_with_encoding(context.engine.commands().types(), encoding);
-  if (type == nullptr) return std::nullopt;
+  const TypeOps* const type =
+      type_with_encoding(context.engine.commands().types(), encoding, input);
+  if (type == nullptr) return std::unexpected(kBadDataFormat);
+  if (const auto refusal = context.engine.upgrade_refusal(*type); !refusal.empty()) {
+    return std::unexpected(refusal);
+  }
   ValueCheck check(type->rdb, static_cast<uint64_t>(context.engine.settings().bulk_bytes_max));
   if (input.ok()) read_value(input, encoding, check);
-  if (!input.ok() || !check.passed()) return std::nullopt;
+  if (!input.ok() || !check.passed()) return std::unexpected(kBadDataFormat);
   return check.names();
 }
 
@@ -143,7 +154,8 @@ void fill_key(CommandContext& context, const OpenPayload& payload, uint64_t expi
               const RestoreOptions& options) {
   RdbInput input(payload.value);
   const RdbEncoding encoding = encoding_in(payload.dialect, input.byte());
-  const TypeOps* const type = type_with_encoding(context.engine.commands().types(), encoding);
+  const TypeOps* const type =
+      type_with_encoding(context.engine.commands().types(), encoding, input);
   if (type == nullptr) return;  // check_value() has refused it.
   const KeyRef key =
       read_into_key(type->rdb, input, encoding, context.space, context.keys[0], expiry_ms);
@@ -220,7 +232,7 @@ void dyn_dump_command(CommandContext& context) {
   const KeyRef key = context.open(0);  // This internal read is not counted as a keyspace hit.
   if (!key.exists) return context.reply.null();
   const TypeOps& type = type_ops_of(context, key);
-  if (options->cursor && type.tag == storage::ElementType::string) return context.reply.null();
+  if (options->cursor && !is_divisible(type.rdb.rdb9_encoding)) return context.reply.null();
   const bool in_pieces =
       options->cursor || (options->small && is_dumped_in_pieces(context.space, key));
   const RdbEncoding own = in_pieces ? type.rdb.encoding_of_pieces(context.space, key)
@@ -242,8 +254,6 @@ void dyn_dump_command(CommandContext& context) {
 
 // ---- RESTORE and DYN.RESTORE
 
-constexpr std::string_view kBadDataFormat = "ERR Bad data format";
-
 struct RestoreValue {
   OpenPayload payload{};
   uint64_t expiry_ms = 0;
@@ -256,10 +266,10 @@ std::optional<RestoreValue> value_to_restore(CommandContext& context,
   const auto ttl_ms = option_value(context, 2, INT64_MAX, "ERR Invalid TTL value, must be >= 0");
   if (!ttl_ms) return std::nullopt;
   const auto payload = open_payload(context.args[3]);
-  const auto names = payload ? check_value(context, *payload) : std::nullopt;
-  if (!payload || !names) {
-    context.reply.error(payload ? kBadDataFormat
-                                : "ERR DUMP payload version or checksum are wrong");
+  constexpr std::string_view kBadSeal = "ERR DUMP payload version or checksum are wrong";
+  const auto names = payload ? check_value(context, *payload) : std::unexpected(kBadSeal);
+  if (!names) {
+    context.reply.error(names.error());
     return std::nullopt;
   }
   const uint64_t from_ms = *ttl_ms == 0 || options.from_epoch ? 0 : context.now_ms();
@@ -295,9 +305,8 @@ void add_piece(CommandContext& context, const RestoreOptions& options) {
   if (!key.exists && !expiring) {
     return context.reply.error("ERR the key was removed before its last piece");
   }
-  const auto type = type_of(encoding);
-  if (type == ValueType::string ||
-      (key.exists && type != type_ops_of(context, key).rdb.value_type)) {
+  if (!is_divisible(encoding) ||
+      (key.exists && type_of(encoding) != type_ops_of(context, key).rdb.value_type)) {
     return context.reply.error(kBadDataFormat);
   }
   if (is_past_expiry(context, value->expiry_ms)) {

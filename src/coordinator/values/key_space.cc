@@ -79,6 +79,21 @@ std::string_view KeySpace::text(const storage::EntryState& state, std::string& s
   return {};
 }
 
+std::string_view KeySpace::text_of(const storage::ElementView& element,
+                                   std::string& scratch) const {
+  if (element.state.form != Form::encoded || !storage::is_bit_set(element.id)) {
+    return text(element.state, scratch);
+  }
+  scratch.clear();
+  const object::Object versions = storage::object_of(element.state);
+  for (const object::SiblingValue& sibling : object::read_siblings(versions, actors_)) {
+    const std::string_view bits = sibling.bytes.view();
+    scratch.resize(std::max(scratch.size(), bits.size()));
+    for (size_t i = 0; i < bits.size(); ++i) scratch[i] |= bits[i];
+  }
+  return scratch;
+}
+
 void KeySpace::add_listener(KeyListener& listener) {
   store_.subscribe(storage::StoreEvent::loss, *this);
   listeners_.push_back(&listener);
@@ -133,7 +148,7 @@ void KeySpace::copy(const KeyRef& from, KeyRef& to) {
   visit(from, [&](const storage::ElementView& element) {
     const uint64_t own_expiry_ms = element.state.expiry_ms;
     if (own_expiry_ms == 0 || own_expiry_ms > due_ms()) {
-      put_element(to, element.id, text(element.state, scratch), own_expiry_ms);
+      put_element(to, element.id, text_of(element, scratch), own_expiry_ms);
     }
     return true;
   });

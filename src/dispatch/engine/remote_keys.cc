@@ -117,7 +117,7 @@ std::string RemoteKeys::list_elements(coordinator::KeySpace& space,
       if (!elements.is_shown(element)) continue;
       out.sized(element.id);
       out.varint(element.state.expiry_ms);
-      out.sized(space.text(element.state, scratch));
+      out.sized(space.text_of(element, scratch));
     }
     return true;
   });

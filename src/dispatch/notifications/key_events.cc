@@ -17,7 +17,7 @@
 namespace quorate::redis {
 namespace {
 
-constexpr std::string_view kAllClasses = "g$lshzxet";
+constexpr std::string_view kAllClasses = "g$lshzxetd";
 
 struct EventName {
   std::string_view command, event;
@@ -59,6 +59,7 @@ constexpr auto kEventNames = std::to_array<EventName>({
     {"hsetex", "hset"},
     {"hsetnx", "hset"},
     {"incr", "incrby"},
+    {"json.forget", "json.del"},
     {"lpushx", "lpush"},
     {"move", "move_from", "move_to"},
     {"mset", "set"},

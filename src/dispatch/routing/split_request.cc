@@ -45,8 +45,9 @@ std::string CombinedReply::finish() && {
 bool SplitRequest::divides(const Request& request) {
   const CommandSpec& spec = *request.spec;
   const auto step = static_cast<size_t>(spec.key_step);
-  return !spec.per_key.empty() &&
-         static_cast<size_t>(spec.first_key) + request.keys.size() * step == request.args.size();
+  return !spec.per_key.empty() && static_cast<size_t>(spec.first_key) + request.keys.size() * step +
+                                          spec.shared_arguments(request.args).size() ==
+                                      request.args.size();
 }
 
 bool SplitRequest::must_run_per_key(ShardEngine& engine, const Request& request) {
@@ -87,6 +88,7 @@ Request SplitRequest::part(size_t i) {
   part_args_.assign({request_.spec->per_key});
   const Args of_key = request_.args.subspan(first, step);
   part_args_.insert(part_args_.end(), of_key.begin(), of_key.end());
+  for (const auto word : request_.spec->shared_arguments(request_.args)) part_args_.push_back(word);
   Request part = request_;
   part.spec = part_spec_;
   part.args = part_args_;

@@ -168,7 +168,7 @@ class LargeRestore : public std::enable_shared_from_this<LargeRestore> {
 
 bool is_large_payload(ShardEngine& engine, std::string_view payload) {
   return payload.size() > 2 * piece_bytes(engine) &&
-         static_cast<RdbEncoding>(payload.front()) != RdbEncoding::string;
+         is_divisible(static_cast<RdbEncoding>(payload.front()));
 }
 
 void restore_large_payload(ShardEngine& origin, const Request& request, KeyLock::Replied replied) {

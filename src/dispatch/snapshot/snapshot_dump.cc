@@ -125,10 +125,13 @@ void SnapshotDump::begin_file() {
   unwritten_bytes_ = 0;
   const bool rdb9 = purpose_ == DumpFor::replica;
   on_disk(
-      [rdb9, libraries = rdb9 ? std::string() : engine_.functions().encode()](Output& output) {
+      [rdb9, keeps_modules = rdb9 || engine_.settings().dumps_module_keys,
+       libraries = rdb9 ? std::string() : engine_.functions().encode()](Output& output) {
         if (auto emptied = output.file->truncate(0); !emptied) return emptied;
         output.writer = std::make_unique<RdbFileWriter>(*output.file, rdb9);
         output.writer->libraries(libraries);
+        output.keeps_module_keys = keeps_modules;
+        output.omitted_keys = 0;
         return runtime::Status();
       },
       [this] { read_next(); });
@@ -139,6 +142,10 @@ void SnapshotDump::read_next() {
   reading_ = true;
   if (unread_.empty()) {
     const auto finish = [](Output& output) {
+      if (output.omitted_keys != 0) {
+        spdlog::warn("The dump leaves out {} keys of module types, because rdb-module-keys is no",
+                     output.omitted_keys);
+      }
       const runtime::Status finished = output.writer->finish();
       return finished ? output.file->sync_data() : finished;
     };
@@ -164,7 +171,10 @@ void SnapshotDump::on_read(SnapshotResponse part) {
     const size_t bytes = part.bytes.size();
     unwritten_bytes_ += bytes;
     on_disk(
-        [part = std::move(part)](Output& output) {
+        [part = std::move(part)](Output& output) mutable {
+          if (part.kind == Kind::keys && !output.keeps_module_keys) {
+            output.omitted_keys += remove_module_keys(part.bytes);
+          }
           write_snapshot_part(*output.writer, part);
           output.unsynced_bytes += part.bytes.size();
           if (output.unsynced_bytes < kUnsyncedBytesMax) return runtime::Status();

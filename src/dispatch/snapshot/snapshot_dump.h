@@ -40,6 +40,8 @@ class SnapshotDump {
     std::shared_ptr<runtime::File> file;
     std::unique_ptr<RdbFileWriter> writer;
     size_t unsynced_bytes = 0;
+    bool keeps_module_keys = true;
+    uint64_t omitted_keys = 0;
   };
 
   void pass_barrier();

@@ -1,6 +1,7 @@
 #include "dispatch/transactions/versioned_reads.h"
 
 #include <algorithm>
+#include <boost/container/small_vector.hpp>
 #include <fmt/format.h>
 #include <memory>
 #include <optional>
@@ -16,6 +17,12 @@
 
 namespace quorate::redis {
 namespace {
+
+auto arguments_for_key(const Request& command, const object::Key& key) {
+  boost::container::small_vector<std::string_view, 3> args{command.spec->name, key.name};
+  for (const auto word : command.spec->shared_arguments(command.args)) args.push_back(word);
+  return args;
+}
 
 using ReadOutcome = ReadResult::Outcome;
 using ReadDone = std::move_only_function<void(ReadResult)>;
@@ -120,9 +127,9 @@ class LocalReads : public std::enable_shared_from_this<LocalReads> {
     if (result_.outcome > ReadOutcome::read) return;
     key.changed = !reads_.validates || key.version != current_version(engine_, key.key);
     if (!key.changed) return;
-    const std::string_view args[] = {reads_.command.spec->name, key.key.name};
+    const auto args = arguments_for_key(reads_.command, key.key);
     Request request = reads_.command;
-    request.args = args;
+    request.args = {args.data(), args.size()};
     request.keys = {&key.key, 1};
     buffer_.truncate(0);
     engine_.runner().run(request, buffer_, nullptr, nullptr);
@@ -161,9 +168,9 @@ class LocalReads : public std::enable_shared_from_this<LocalReads> {
 // ---- messages
 
 std::string encode_read_request(const VersionedReads& reads) {
-  const std::string_view args[] = {reads.command.spec->name, reads.keys[0]->key.name};
+  const auto args = arguments_for_key(reads.command, reads.keys[0]->key);
   Request command = reads.command;
-  command.args = args;
+  command.args = {args.data(), args.size()};
   std::string request;
   encode_request(command, request);
   object::ByteWriter out(request);
@@ -179,10 +186,10 @@ std::string encode_read_request(const VersionedReads& reads) {
 struct PeerReads {
   std::string request;
   std::vector<KeyRead> keys;
+  std::vector<std::string_view> args = {};
 
   std::optional<VersionedReads> decode(ShardEngine& engine) {
     object::ByteReader in(request);
-    std::vector<std::string_view> args;
     const auto command = decode_request(in, engine, args);
     if (!command) return std::nullopt;
     const CommandSpec& spec = *command->spec;

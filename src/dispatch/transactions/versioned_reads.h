@@ -34,7 +34,7 @@ struct KeyRead {
 };
 
 struct VersionedReads {
-  Request command;         // its arguments and keys are ignored
+  Request command;         // its keys are ignored
   bool validates = false;  // the command runs only for keys whose version has changed
   std::vector<KeyRead*> keys = {};
 };

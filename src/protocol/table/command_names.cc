@@ -50,6 +50,9 @@ constexpr NamedBit kAclCategoryNames[] = {
     {acl_category::kConnection, "connection"},
     {acl_category::kTransaction, "transaction"},
     {acl_category::kScripting, "scripting"},
+    {acl_category::kJson, "json"},
+    {acl_category::kBloom, "bloom"},
+    {acl_category::kCountMin, "cms"},
 };
 
 constexpr NamedBit kKeyFlagNames[] = {

@@ -262,7 +262,7 @@ struct Filter {
       case Kind::all:
         return true;
       case Kind::module:
-        return false;  // there are no modules here
+        return spec.has(command_flag::kModule) && spec.type->module->name == pattern;
       case Kind::category:
         return (spec.categories & category) != 0;
       case Kind::pattern:
@@ -280,6 +280,7 @@ bool parse_filter(Args args, Filter& filter) {
   const std::string_view value = args[kFirstName + 2];
   if (same_name(kind, "MODULE")) {
     filter.kind = Filter::Kind::module;
+    filter.pattern = value;
   } else if (same_name(kind, "ACLCAT")) {
     filter.kind = Filter::Kind::category;
     filter.category = acl_category_by_name(value).value_or(0);
@@ -356,6 +357,22 @@ void reply_command_getkeys(const CommandTable& table, Args args, ReplyWriter& re
 
 void reply_command_getkeysandflags(const CommandTable& table, Args args, ReplyWriter& reply) {
   reply_keys(table, args, true, reply);
+}
+
+void reply_module_list(ReplyWriter& reply, const CommandTable& table) {
+  const auto modules = table.types().modules();
+  reply.array(modules.size());
+  for (const ModuleInfo* const module : modules) {
+    reply.map(4);
+    reply.bulk("name");
+    reply.bulk(module->name);
+    reply.bulk("ver");
+    reply.integer(module->version);
+    reply.bulk("path");
+    reply.bulk("");
+    reply.bulk("args");
+    reply.array(0);
+  }
 }
 
 }  // namespace quorate::redis

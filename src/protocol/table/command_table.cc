@@ -179,6 +179,7 @@ void CommandTable::add_types(TypeTable types) {
     for (const CommandFamily& family : type->commands) {
       for (CommandSpec spec : family.specs()) {
         spec.type = type;
+        if (type->module != nullptr) spec.flags |= command_flag::kModule;
         add(family.group, family.acl_category, spec);
       }
     }

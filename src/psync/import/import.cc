@@ -138,7 +138,7 @@ class Import {
     if (!opened) return std::string();
     RdbInput input(opened->value);
     const RdbEncoding encoding = encoding_in(opened->dialect, input.byte());
-    if (encoding == RdbEncoding::string) return std::string();
+    if (!is_divisible(encoding)) return std::string();
     ValuePieces pieces;
     pieces.begin([&](RdbVisitor& visitor) { read_value(input, encoding, visitor); },
                  kImportPieceBytes);

@@ -23,7 +23,7 @@ bool is_readable(std::string_view payload) {
   const auto opened = open_payload(payload);
   if (!opened) return false;
   RdbInput input(opened->value);
-  return type_of(encoding_in(opened->dialect, input.byte())).has_value();
+  return type_of(encoding_in(opened->dialect, input.byte()), input).has_value();
 }
 
 // Reads a value with the commands of its type. The result lacks the key's expiry.
@@ -52,7 +52,7 @@ std::optional<uint64_t> digest_of_payload(const TypeTable& types, std::string_vi
   if (!opened) return std::nullopt;
   RdbInput input(opened->value);
   const RdbEncoding encoding = encoding_in(opened->dialect, input.byte());
-  const TypeOps* const type = type_with_encoding(types, encoding);
+  const TypeOps* const type = type_with_encoding(types, encoding, input);
   if (type == nullptr) return std::nullopt;
   const uint64_t digest = type->import.digest(input, encoding);
   if (!input.ok()) return std::nullopt;

@@ -20,10 +20,12 @@ void write_expiry(KeyCommands& to, const KeyRef& key) {
 
 // Whether sending the whole key is cheaper than sending its changes, or is the only way.
 bool is_sent_whole(KeySpace& space, const KeyRef& key, const KeyChanges& changes) {
-  constexpr size_t kSmall = 16;
+  constexpr size_t kSmall = 16, kSmallCompositeBytes = 2048;
   if (changes.whole || !changes.are_all_of(key.type())) return true;
-  const size_t size = space.size(key);
-  return size <= std::max(changes.elements.size(), kSmall) || space.elements(key).shadows() != 0;
+  const bool is_small = storage::is_composite(key.type())
+                            ? space.elements(key).full_bytes() <= kSmallCompositeBytes
+                            : space.size(key) <= std::max(changes.elements.size(), kSmall);
+  return is_small || space.elements(key).shadows() != 0;
 }
 
 // Returns false, and writes nothing, if the key must be sent whole.
@@ -46,9 +48,7 @@ bool KeyChanges::are_all_of(ElementType type) const {
 }
 
 bool is_sent_in_pieces(KeySpace& space, const KeyRef& key) {
-  if (!key.exists || key.type() == ElementType::string) return false;
-  const Collection* const elements = key.entry->collection();
-  return elements != nullptr && space.store().core().is_large(*elements);
+  return key.exists && is_dumped_in_pieces(space, key);
 }
 
 bool write_commands(KeyCommands& to, const TypeTable& types, KeySpace& space,
@@ -65,7 +65,11 @@ bool write_commands(KeyCommands& to, const TypeTable& types, KeySpace& space,
   const bool changed = changes.whole || !changes.elements.empty();
   const bool whole = changed && !write_changes(type.replica, copy, changes);
   if (whole && large) return false;
+  const size_t bytes_before = to.text.size();
   if (whole) type.replica.write_whole(copy, type.rdb);
+  // A replaced root means that a client has written the whole value.
+  const bool is_repeated = storage::is_composite(type.tag) && !changes.replaces_root(type.tag);
+  if (is_repeated) to.repeated_bytes += to.text.size() - bytes_before;
   if (whole || changes.details) type.replica.write_details(copy);
   return true;
 }

@@ -20,6 +20,10 @@ using storage::RecordType;
 
 // Changes within this time are sent in one batch.
 constexpr uint64_t kBatchDelayUs = 1000;
+// A large value that must be repeated for every change would flood replicas and backups. So the
+// batches are spaced to keep such values at this rate, up to a limit.
+constexpr uint64_t kRepeatedBytesPerUs = 4, kRepeatDelayUsMax = 1'000'000;
+constexpr size_t kPacedValueBytesMin = 4096;
 constexpr size_t kBatchBytesMax = size_t{1} << 20;
 // A list or stream above this size is not sent until the RDB file for a replica is complete.
 constexpr size_t kSmallBytesMax = size_t{64} << 10;
@@ -178,7 +182,9 @@ void ShardChanges::pause_pieces(bool paused) {
 
 void ShardChanges::schedule_send() {
   if (sending_ || std::exchange(send_scheduled_, true)) return;
-  engine_.run_after(kBatchDelayUs, [this, alive = std::weak_ptr(alive_)] {
+  const uint64_t delay_us =
+      std::clamp(repeated_bytes_ / kRepeatedBytesPerUs, kBatchDelayUs, kRepeatDelayUsMax);
+  engine_.run_after(delay_us, [this, alive = std::weak_ptr(alive_)] {
     if (!alive.expired()) send();
   });
 }
@@ -201,6 +207,7 @@ void ShardChanges::send() {
   // Keys that expired while the batch in flight was built go into the next one.
   if (sending_) return;
   Batch batch;
+  repeated_bytes_ = 0;
   batch.flushed = std::exchange(flushed_, {});
   batch.lost = std::exchange(lost_, false);
   try {
@@ -241,6 +248,8 @@ void ShardChanges::write(Batch& batch, const std::string& id) {
     if (must_postpone(key, changes) ||
         !write_commands(commands, engine_.commands().types(), space, key, changes))
       postponed_.insert(id);
+    const size_t repeated = std::exchange(commands.repeated_bytes, 0);
+    if (repeated >= kPacedValueBytesMin) repeated_bytes_ += repeated;
   });
 }
 

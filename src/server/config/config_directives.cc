@@ -346,6 +346,8 @@ void add_durability(Table& table) {
   table.push_back({"dbfilename", "", "file name", 0,
                    "The RDB file that an empty node loads and BGSAVE writes", set_dump_name,
                    [](const Config& config) { return config.dbfilename; }});
+  table.push_back(yes_no("rdb-module-keys", &C::rdb_module_keys, kMutable,
+                         "Whether dumps include JSON documents, filters and sketches"));
   table.push_back(choice("appendfsync", &C::appendfsync, {"everysec", "always", "no"}, kMutable,
                          "When the journal is synced to disk"));
   table.push_back({"save", "", "seconds changes …", kMutable | kWords | kAccumulates,

@@ -91,6 +91,7 @@ redis::EngineSettings engine_settings(const Config& config) {
   settings.slow_commands_max = config.slowlog_max_len;
   settings.large_request_bytes = config.commandlog_request_larger_than;
   settings.large_reply_bytes = config.commandlog_reply_larger_than;
+  settings.dumps_module_keys = config.rdb_module_keys;
   settings.large_requests_max = config.commandlog_large_request_max_len;
   settings.large_replies_max = config.commandlog_large_reply_max_len;
   settings.latency_threshold_ms = config.latency_monitor_threshold_ms;

@@ -22,10 +22,10 @@ namespace quorate::storage {
 
 inline constexpr size_t kSegmentHeaderBytes = 64;
 inline constexpr size_t kBatchHeaderBytes = 40;
-inline constexpr uint32_t kJournalVersion = 9;
-// Versions 5 to 8 were released and are read without conversion. Version 8 has no metadata of
-// writes that may conflict, 7 also has no ranges or segment rows, 6 also has no commit records, and
-// a store with version 5 also has no compressed rows.
+inline constexpr uint32_t kJournalVersion = 10;
+// Versions 5 to 9 were released and are read without conversion. Version 9 has no composite types,
+// 8 also has no metadata of writes that may conflict, 7 also has no ranges or segment rows, 6 also
+// has no commit records, and a store with version 5 also has no compressed rows.
 inline constexpr uint32_t kPlainRowsVersion = 5;
 // Version 2 was released too. It has only strings, and spreads every database over all slots
 // (spread_databases.h). Versions 1, 3 and 4 were never released.

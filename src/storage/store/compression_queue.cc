@@ -94,7 +94,8 @@ bool CompressionQueue::is_candidate(const Entry& entry) const {
     return elements->may_be_packed() && !core_.is_large(*elements);
   }
   const size_t bytes = entry.payload().size();
-  if (entry.packed()) return bytes <= PackedCollection::kBytesMax;
+  if (entry.packed())
+    return bytes <= PackedCollection::bytes_max(Collection::type_in(entry.payload()), 1);
   if (!compressing_ || entry.form() != Form::raw) return false;
   return (bytes >= CompressionSettings::kBytesMin || settings.everything) &&
          bytes <= CompressedValue::kPlainBytesMax;
@@ -238,7 +239,8 @@ Entry* CompressionQueue::pack(const RowKey& place, Entry* entry) {
     if (!PackedCollection::holds(packed_)) return nullptr;
     state.payload = packed_;
   }
-  state.compressed = make_terse(state, terse_);
+  state.compressed =
+      state.payload.size() <= PackedCollection::kBytesMax && make_terse(state, terse_);
   if (state.compressed) state.payload = terse_;
   if (state.compressed || elements != nullptr) {
     entry = core_.restate(key_at(place, entry->key()), entry, state);

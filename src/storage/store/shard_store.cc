@@ -253,9 +253,10 @@ bool ShardStore::expire_if_due(const object::Key& key, Entry* entry, Removal why
     return false;
   }
   // EXPIRE rewrites a string, but not the elements of a collection, so this removal would win.
-  if (entry->form() == Form::collection && !removals_.may_expire(key.slot, why) &&
-      core_.target(key, entry, Collection::kRepeatedExpiryId).before) {
-    return false;
+  // The missing root of a composite value may likewise be on its way from another replica.
+  if (entry->form() == Form::collection && !removals_.may_expire(key.slot, why)) {
+    const WriteTarget at = core_.target(key, entry, Collection::kRepeatedExpiryId);
+    if (at.before || at.elements()->lacks_root()) return false;
   }
   log_.feed().will_lose(key, Loss::expired);
   remove(key, entry);

@@ -137,7 +137,9 @@ Entry* StoreCore::store_element(WriteTarget& at, const EntryState& state) {
   if (in_place && undo_ != nullptr) {
     undo_->note_element(key, *entry, at.element, at.before ? &*at.before : nullptr);
   }
-  bool same_expiry = in_place && elements.shadows() == 0 && !Collection::is_expiry(at.element);
+  const bool may_add_root = !at.before && at.element.size() == 1;
+  bool same_expiry =
+      in_place && elements.shadows() == 0 && !may_add_root && !Collection::is_expiry(at.element);
   elements.set(at.place, at.element, state);
   if (elements.has_own_context() && undo_ == nullptr) [[unlikely]] {
     elements.forget_seen([&](const auto& run) { return clocks_.covers_run(key.slot, run); });

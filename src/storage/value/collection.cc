@@ -215,7 +215,17 @@ void Collection::rescan_type() {
   rare_->others = all - size_;
 }
 
+bool Collection::lacks_root() const {
+  const char root = std::to_underlying(type_);
+  return is_composite(type_) && size_ != 0 && !tree_.place_of({&root, 1}).found;
+}
+
 uint64_t Collection::expiry_ms() const {
+  if (lacks_root()) [[unlikely]] {
+    const char root = std::to_underlying(type_);
+    const ElementView first = tree_.at(tree_.rank_of(tree_.place_of({&root, 1})));
+    return std::max<uint64_t>(object::hlc_ms(first.state.hlc), 1);
+  }
   auto state = find(type_ == ElementType::string ? std::string_view() : kExpiryId);
   if (!state && type_ != ElementType::string) state = find(kRepeatedExpiryId);
   return state ? state->expiry_ms : 0;
@@ -280,7 +290,8 @@ std::optional<object::ElementRange> Collection::backlog_of(ElementType type) {
 }
 
 bool Collection::may_be_packed() const {
-  return memory_bytes() <= 2 * PackedCollection::kBytesMax && segments() == nullptr;
+  return memory_bytes() <= 2 * PackedCollection::bytes_max(type_, tree_.size()) &&
+         segments() == nullptr;
 }
 
 size_t Collection::encoded_bytes() const {
@@ -407,31 +418,37 @@ void PackedCollection::encode(ElementType type, std::span<const ElementView> ele
 }
 
 bool PackedCollection::holds(std::string_view encoded) {
-  if (encoded.size() > kBytesMax) return false;
+  if (encoded.size() > bytes_max(Collection::type_in(encoded), 1)) return false;
   object::ByteReader in(encoded);
   const bool known = in.byte() == kFormat;
   const auto type = static_cast<ElementType>(in.byte());
   const bool saw_more = in.byte() != 0;  // a causal context beyond the slot clock
   if (!known || saw_more || key_type(type) == ElementType::string) return false;
-  const ElementBlock::Packed block = ElementBlock::Packed::read(in);
-  bool plain = in.finished() && block.count > 0;
-  const bool whole = plain && ElementBlock::unpack(block, [&](const ElementView& element) {
-                       const EntryState& state = element.state;
-                       if (Collection::is_expiry(element.id)) {
-                         plain = plain && state.form == Form::raw;
-                         return;
-                       }
-                       const bool simple = state.form == Form::raw || state.form == Form::counter;
-                       const bool alike = Collection::type_of(element.id) == type;
-                       plain = plain && simple && alike && state.expiry_ms == 0;
-                     });
-  return whole && plain && PackedCollection(encoded).size() != 0;
+  bool plain = true;
+  const auto check = [&](const ElementView& element) {
+    const EntryState& state = element.state;
+    if (Collection::is_expiry(element.id)) {
+      plain = plain && state.form == Form::raw;
+      return;
+    }
+    const bool simple = state.form == Form::raw || state.form == Form::counter;
+    plain = plain && simple && Collection::type_of(element.id) == type && state.expiry_ms == 0;
+  };
+  size_t elements = 0;
+  do {
+    const ElementBlock::Packed block = ElementBlock::Packed::read(in);
+    if (!in.ok() || block.count == 0 || !ElementBlock::unpack(block, check)) return false;
+    elements += block.count;
+  } while (type == ElementType::json && !in.finished());
+  return plain && in.finished() && encoded.size() <= bytes_max(type, elements) &&
+         PackedCollection(encoded).size() != 0;
 }
 
-PackedCollection::PackedCollection(std::string_view encoded) {
-  object::ByteReader in(encoded.substr(kHeadBytes));
-  block_ = ElementBlock::Packed::read(in);
-}
+PackedCollection::PackedCollection(std::string_view encoded)
+    : PackedCollection(object::ByteReader(encoded.substr(kHeadBytes))) {}
+
+PackedCollection::PackedCollection(object::ByteReader blocks)
+    : block_(ElementBlock::Packed::read(blocks)), more_blocks_(blocks.raw(blocks.remaining())) {}
 
 size_t PackedCollection::size() const {
   size_t size = 0;

@@ -60,7 +60,9 @@ std::optional<CompressedValue> CompressedValue::parse(Form form, std::string_vie
   const std::string_view head = in.raw(head_bytes(form));
   const uint64_t dictionary = in.varint();
   const uint64_t rest_bytes = in.varint();
-  const size_t bytes_max = form == Form::raw ? kPlainBytesMax : PackedCollection::kBytesMax;
+  const size_t bytes_max = form == Form::raw
+                               ? kPlainBytesMax
+                               : PackedCollection::bytes_max(Collection::type_in(payload), 1);
   if (!in.ok() || in.remaining() < kFrameBytesMin || dictionary > UINT32_MAX ||
       rest_bytes > bytes_max - head.size()) {
     return std::nullopt;

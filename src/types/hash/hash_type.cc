@@ -28,6 +28,7 @@ std::string_view hash_merge_event(KeySpace& /*space*/, const KeyRef& /*key*/,
 constinit const TypeOps kHashType{
     .tag = HashRef::kType,
     .name = "hash",
+    .module = nullptr,
     .event_class = 'h',
     .merge_event = hash_merge_event,
     .commands = kHashFamilies,

@@ -41,6 +41,7 @@ std::string_view list_merge_event(KeySpace& space, const KeyRef& key, std::strin
 constinit const TypeOps kListType{
     .tag = ListRef::kType,
     .name = "list",
+    .module = nullptr,
     .event_class = 'l',
     .merge_event = list_merge_event,
     .commands = kListFamilies,

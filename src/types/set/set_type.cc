@@ -44,6 +44,7 @@ std::string_view set_merge_event(KeySpace& /*space*/, const KeyRef& /*key*/,
 constinit const TypeOps kSetType{
     .tag = SetRef::kType,
     .name = "set",
+    .module = nullptr,
     .event_class = 's',
     .merge_event = set_merge_event,
     .commands = kSetFamilies,

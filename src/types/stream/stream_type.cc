@@ -41,6 +41,7 @@ std::string_view stream_merge_event(KeySpace& /*space*/, const KeyRef& /*key*/, 
 constinit const TypeOps kStreamType{
     .tag = StreamRef::kType,
     .name = "stream",
+    .module = nullptr,
     .event_class = 't',
     .merge_event = stream_merge_event,
     .commands = kStreamFamilies,

@@ -40,6 +40,7 @@ std::string_view string_merge_event(KeySpace& /*space*/, const KeyRef& key, std:
 constinit const TypeOps kStringType{
     .tag = StringRef::kType,
     .name = "string",
+    .module = nullptr,
     .event_class = '$',
     .merge_event = string_merge_event,
     .commands = kStringFamilies,

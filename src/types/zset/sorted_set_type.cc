@@ -45,6 +45,7 @@ std::string_view sorted_set_merge_event(KeySpace& /*space*/, const KeyRef& /*key
 constinit const TypeOps kSortedSetType{
     .tag = SortedSetRef::kType,
     .name = "zset",
+    .module = nullptr,
     .event_class = 'z',
     .merge_event = sorted_set_merge_event,
     .commands = kSortedSetFamilies,

@@ -19,6 +19,8 @@ class LinkedRegions {
   virtual void view_changed() = 0;
   // The slot has merged a new change from another node of this region.
   virtual void merged(uint16_t slot) = 0;
+  // Whether a linked region has announced a data format before `format` (cluster/data_format.h).
+  virtual bool any_predates(uint64_t format) const = 0;
 
   // confirm() finds the slots whose tombstones no other region needs any longer: each region has
   // the clock on disk, and all that it changed before that has arrived here. REQUIRES: the slots

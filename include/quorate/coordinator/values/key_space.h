@@ -87,6 +87,8 @@ class KeySpace final : private storage::StoreSubscriber {
     return text(state(ref), scratch);
   }
   std::string_view text(const storage::EntryState& state, std::string& scratch) const;
+  // The same for an element of any type. It joins the siblings of a bit set.
+  std::string_view text_of(const storage::ElementView& element, std::string& scratch) const;
 
   // These two read a string that is stored in pieces (string_pieces.h).
   uint64_t size_of_pieces(const storage::Collection& pieces) const;

@@ -45,6 +45,7 @@ struct EngineSettings {
   int64_t slow_command_us = 10'000;  // the threshold of SLOWLOG; negative: off
   uint64_t slow_commands_max = 128;
   int64_t large_request_bytes = 1 << 20, large_reply_bytes = 1 << 20;  // likewise for COMMANDLOG
+  bool dumps_module_keys = true;
   uint64_t large_requests_max = 128, large_replies_max = 128;
   uint64_t latency_threshold_ms = 0;  // the threshold of LATENCY; 0: off
   bool latency_tracking = true;

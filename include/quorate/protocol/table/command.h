@@ -113,6 +113,9 @@ inline constexpr Bits kDangerous = 1u << 17;
 inline constexpr Bits kConnection = 1u << 18;
 inline constexpr Bits kTransaction = 1u << 19;
 inline constexpr Bits kScripting = 1u << 20;
+inline constexpr Bits kJson = 1u << 21;
+inline constexpr Bits kBloom = 1u << 22;
+inline constexpr Bits kCountMin = 1u << 23;
 }  // namespace acl_category
 
 namespace key_flag {
@@ -287,6 +290,10 @@ struct CommandSpec : CommandOptions {
 
   bool arity_fits(size_t args) const {
     return arity >= 0 ? args == static_cast<size_t>(arity) : args >= static_cast<size_t>(-arity);
+  }
+  // For a command with `per_key`, the arguments after the last key, which every part repeats.
+  Args shared_arguments(Args args) const {
+    return args.last(static_cast<size_t>(last_key < 0 ? -1 - last_key : 0));
   }
   bool has(Bits flag) const { return (flags & flag) != 0; }
   // Whether the command may change keys, which includes scripts.

@@ -26,4 +26,7 @@ void reply_command_getkeys(const CommandTable& table, Args args, ReplyWriter& re
 // COMMAND GETKEYSANDFLAGS command [arg ...]
 void reply_command_getkeysandflags(const CommandTable& table, Args args, ReplyWriter& reply);
 
+// Writes the reply to MODULE LIST, which HELLO includes too.
+void reply_module_list(ReplyWriter& reply, const CommandTable& table);
+
 }  // namespace quorate::redis

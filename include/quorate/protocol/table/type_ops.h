@@ -14,6 +14,7 @@
 
 #include <cstdint>
 #include <string_view>
+#include <vector>
 
 #include "quorate/coordinator/values/key_space.h"
 #include "quorate/protocol/table/command.h"
@@ -38,11 +39,21 @@ enum class BlockingKind : uint8_t {
   read,  // They leave it, so one element wakes all clients (XREAD).
 };
 
+// The Redis module that provides a type. Clients check its name and version before they use it.
+struct ModuleInfo {
+  std::string_view name;
+  int64_t version = 0;
+  uint64_t data_format =
+      0;  // The first format that has the module's types (cluster/data_format.h).
+};
+
 struct TypeOps {
   // The first byte of the ids of the type's elements. It is stored on disk and sent to peers.
   storage::ElementType tag;
   // The reply to TYPE.
   std::string_view name;
+  // Null for a type that is built into Redis.
+  const ModuleInfo* module;
   // The letter that enables the type's events in notify-keyspace-events.
   char event_class;
   // Returns the keyspace event, if any, for another region's change, of which the command is not
@@ -89,6 +100,16 @@ class TypeTable {
   }
   // REQUIRES: the key exists.
   const TypeOps& of(const coordinator::KeyRef& key) const { return of(key.type()); }
+
+  // REQUIRES: the types of one module are adjacent in the table.
+  std::vector<const ModuleInfo*> modules() const {
+    std::vector<const ModuleInfo*> all;
+    for (const TypeOps* const type : types_) {
+      const bool is_listed = !all.empty() && all.back() == type->module;
+      if (type->module != nullptr && !is_listed) all.push_back(type->module);
+    }
+    return all;
+  }
 
   // Returns the first type that satisfies the predicate, or null.
   template <class Predicate>

@@ -34,12 +34,18 @@ struct KeyChanges {
   std::any replica_state = {};
 
   bool are_all_of(storage::ElementType type) const;
+  // For a composite type, whether the value was written as a whole.
+  bool replaces_root(storage::ElementType type) const {
+    return whole || elements.contains(std::string(1, static_cast<char>(type)));
+  }
 };
 
 struct KeyCommands {
   std::string text = {};
   size_t count = 0;  // The number of commands in `text`.
   std::string newer = {};
+  // The size of the composite values that are sent whole although only a part has changed.
+  size_t repeated_bytes = 0;
 
   void add(std::span<const std::string_view> arguments) {
     append_command(text, arguments);

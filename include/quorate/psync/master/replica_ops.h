@@ -63,6 +63,13 @@ struct ReplicaOps {
 // ReplicaOps::write_whole as one RESTORE command.
 void write_restore(const ReplicaCopy& copy, const RdbOps& rdb);
 
+// ReplicaOps::write_piece for a type that cannot be divided, so that the first piece is the last.
+template <const RdbOps& Rdb>
+bool restore_as_one_piece(const ReplicaCopy& copy, TransferCursor& /*cursor*/, size_t /*bytes*/) {
+  write_restore(copy, Rdb);
+  return true;
+}
+
 inline void write_no_details(const ReplicaCopy& /*copy*/) {}
 inline void save_no_replica_state(KeyChanges& /*changes*/, coordinator::KeySpace& /*space*/,
                                   const coordinator::KeyRef& /*key*/,

@@ -114,6 +114,7 @@ class ShardChanges {
   std::optional<Transfer> transfer_;  // Its key is not in `postponed_`.
   std::string last_transferred_;  // Postponed keys are sent round-robin, in the order of their IDs.
   std::vector<uint16_t> flushed_;
+  uint64_t repeated_bytes_ = 0;  // KeyCommands::repeated_bytes of the last batch
   bool lost_ = false;
   bool copying_ = false;
   bool paused_ = false;

@@ -139,6 +139,7 @@ struct Config {
   // Durability
   std::string dir = "./";
   std::string dbfilename = "dump.rdb";
+  bool rdb_module_keys = true;
   AppendFsync appendfsync = AppendFsync::everysec;
   uint32_t auto_aof_rewrite_percentage = 100;  // 0: only SAVE and BGSAVE write a checkpoint
   uint64_t auto_aof_rewrite_min_size_bytes = uint64_t{64} << 20;

@@ -1,4 +1,4 @@
-// Collection is the in-memory value of a hash, set, sorted set, list or stream. It is a CRDT: a map
+// Collection is the in-memory value of every type but a plain string. It is a CRDT: a map
 // from element ids to versions, in which all elements share the key's causal context.
 //
 // Each element behaves like a key of its own: its state has the same forms, and is changed and
@@ -56,7 +56,19 @@ enum class ElementType : char {
   sorted_set = 'z',  // a member; its value is the score (object/score.h)
   list = 'L',        // a position (types/list/list_ref.h); ordered
   stream = 'S',      // an entry or metadata (types/stream/stream_ref.h); ordered
+  json = 'J',        // a document or a patch (types/json/json_ids.h); ordered
+  bloom = 'F',       // metadata or bits of a filter (types/bloom/bloom_ref.h); ordered
+  count_min = 'C',   // metadata or counters of a sketch (types/count_min/count_min_ref.h); ordered
 };
+
+// The elements of a *composite* type are the parts of one value. They mean nothing without the
+// *root* element, whose id is just the type's tag.
+constexpr bool is_composite(ElementType type) {
+  return type == ElementType::json || type == ElementType::bloom || type == ElementType::count_min;
+}
+
+// Whether concurrent versions of the element are read as their bitwise OR.
+constexpr bool is_bit_set(std::string_view id) { return id.starts_with("Fp"); }
 
 // Returns the type that clients see for a key with elements of this type.
 constexpr ElementType key_type(ElementType elements) {
@@ -87,8 +99,10 @@ class Collection {
   void set(const ElementPlace& place, std::string_view id, const EntryState& state);
   void set(std::string_view id, const EntryState& state) { set(tree_.place_of(id), id, state); }
 
-  // The expiry time of the key, or 0 if it has none.
+  // The expiry time of the key, or 0 if it has none. A composite value without its root has expired
+  // when its first remaining part was written (docs/internals/merging.md, "Composite values").
   uint64_t expiry_ms() const;
+  bool lacks_root() const;
   // A lower bound for the expiry times of all elements; UINT64_MAX if none expires.
   uint64_t next_expiry_ms() const { return rare().next_expiry_ms; }
   // The time of the next scan for expired elements. This is next_expiry_ms(), or later if the scans
@@ -277,6 +291,12 @@ class Collection::Builder {
 class PackedCollection {
  public:
   static constexpr size_t kBytesMax = 512;
+  // A JSON document may be larger if it has few elements, because a read then skips most bytes.
+  static constexpr size_t kDocumentBytesMax = 64u << 10, kDocumentElementsMax = 32;
+  static size_t bytes_max(ElementType type, size_t elements) {
+    const bool is_document = type == ElementType::json && elements <= kDocumentElementsMax;
+    return is_document ? kDocumentBytesMax : kBytesMax;
+  }
   static constexpr size_t kHeadBytes = 3;  // format, type, empty causal context
   // Whether these bytes encode a collection that meets the conditions above.
   static bool holds(std::string_view encoded);
@@ -288,7 +308,8 @@ class PackedCollection {
 
   size_t size() const;
   std::optional<EntryState> find(std::string_view id) const {
-    return ElementBlock::find_in(block_, id);
+    const auto state = ElementBlock::find_in(block_, id);
+    return state || more_blocks_.empty() ? state : rest().find(id);
   }
   // See Collection::visit().
   template <class Visit>
@@ -302,11 +323,18 @@ class PackedCollection {
   // Like visit(), but includes the element that holds the key's expiry.
   template <class Visit>
   void visit_all(Visit&& visit) const {
-    ElementBlock::unpack(block_, visit);
+    for (PackedCollection part = *this;; part = part.rest()) {
+      ElementBlock::unpack(part.block_, visit);
+      if (part.more_blocks_.empty()) return;
+    }
   }
 
  private:
+  explicit PackedCollection(object::ByteReader blocks);
+  PackedCollection rest() const { return PackedCollection(object::ByteReader(more_blocks_)); }
+
   ElementBlock::Packed block_;
+  std::string_view more_blocks_;
 };
 
 }  // namespace quorate::storage

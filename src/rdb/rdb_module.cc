@@ -1,0 +1,127 @@
+#include "quorate/rdb/rdb_module.h"
+
+#include <algorithm>
+#include <bit>
+#include <string>
+#include <string_view>
+#include <utility>
+
+namespace quorate::redis {
+namespace {
+
+enum class FieldKind : uint64_t { end, signed_number, unsigned_number, float32, float64, string };
+
+constexpr unsigned kModuleVersionBits = 10;
+// No value of a known type has more fields. Each takes twenty times its smallest encoding.
+constexpr size_t kModuleFieldsMax = 65'536;
+
+constexpr uint64_t module_type_id(std::string_view name) {
+  constexpr std::string_view kAlphabet =
+      "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+  uint64_t id = 0;
+  for (const char letter : name) id = id * kAlphabet.size() + kAlphabet.find(letter);
+  return id << kModuleVersionBits;
+}
+
+struct ModuleFormat {
+  ValueType type;
+  uint64_t id;
+  unsigned oldest_version, newest_version;
+};
+
+constexpr ModuleFormat kModuleFormats[] = {
+    {ValueType::json, module_type_id("ReJSON-RL"), 2, 4},
+    {ValueType::bloom, module_type_id("MBbloom--"), 4, 4},
+    {ValueType::count_min, module_type_id("CMSk-TYPE"), 0, 0},
+};
+
+std::optional<ModuleValue> empty_module_value(uint64_t id) {
+  for (const ModuleFormat& format : kModuleFormats) {
+    if (id >= format.id + format.oldest_version && id <= format.id + format.newest_version) {
+      return ModuleValue{format.type, static_cast<unsigned>(id - format.id)};
+    }
+  }
+  return std::nullopt;
+}
+
+// Returns nothing after the last field.
+std::optional<ModuleValue::Field> read_module_field(RdbInput& input) {
+  std::string scratch;
+  switch (FieldKind{input.length()}) {
+    case FieldKind::end:
+      return std::nullopt;
+    case FieldKind::signed_number:
+      return static_cast<int64_t>(input.length());
+    case FieldKind::unsigned_number:
+      return input.length();
+    case FieldKind::float32:
+      return std::bit_cast<float>(input.fixed32());
+    case FieldKind::float64:
+      return input.binary_double();
+    case FieldKind::string:
+      return std::string(input.string(scratch));
+  }
+  input.reject("an unknown part of a module's value");
+  return std::nullopt;
+}
+
+struct ModuleFieldWriter {
+  RdbOutput& begin(FieldKind kind) const {
+    output.length(std::to_underlying(kind));
+    return output;
+  }
+  void operator()(uint64_t number) const { begin(FieldKind::unsigned_number).length(number); }
+  void operator()(int64_t number) const {
+    begin(FieldKind::signed_number).length(static_cast<uint64_t>(number));
+  }
+  void operator()(float number) const {
+    std::string bytes;
+    append_little_endian(bytes, std::bit_cast<uint32_t>(number), sizeof number);
+    begin(FieldKind::float32).raw(bytes);
+  }
+  void operator()(double number) const { begin(FieldKind::float64).binary_double(number); }
+  void operator()(const std::string& text) const { begin(FieldKind::string).text(text); }
+
+  RdbOutput& output;
+};
+
+}  // namespace
+
+std::optional<ValueType> peek_module_type(RdbInput& input) {
+  const auto value = empty_module_value(RdbInput(input.peek(1 + sizeof(uint64_t))).length());
+  return value ? std::optional(value->type) : std::nullopt;
+}
+
+ModuleValue read_module_value(RdbInput& input) {
+  auto value = empty_module_value(input.length());
+  if (!value) {
+    input.reject("the value of an unknown module");
+    return {};
+  }
+  while (auto field = read_module_field(input)) {
+    value->fields.push_back(*std::move(field));
+    if (value->fields.size() > kModuleFieldsMax)
+      input.reject("a module's value has too many fields");
+  }
+  return *std::move(value);
+}
+
+void write_module_value(RdbOutput& output, const ModuleValue& value) {
+  output.length(std::ranges::find(kModuleFormats, value.type, &ModuleFormat::type)->id +
+                value.version);
+  const ModuleFieldWriter writer{output};
+  for (const ModuleValue::Field& field : value.fields) std::visit(writer, field);
+  writer.begin(FieldKind::end);
+}
+
+void skip_module_value(RdbInput& input) {
+  input.length();
+  skip_module_data(input);
+}
+
+void skip_module_data(RdbInput& input) {
+  while (read_module_field(input)) {
+  }
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,67 @@
+// BloomRef is the typed reference through which commands read and change a Bloom filter.
+//
+//   name                     payload
+//   (the root)               options varint, expansion varint
+//   'l' layer                BloomLayer::encode(), with the items that it was loaded with
+//   'l' layer writer u64     varint: the items that this node has added to the layer
+//   'p' layer number u32     a piece of the layer's bits (sparse_bytes.h)
+//
+//   layer = number u16, hash of its parameters u32
+//
+// Concurrent versions of a piece are read as their OR. Nodes that concurrently create a layer with
+// the same parameters share it, and otherwise the filter has both. So a merge loses no item.
+// Thread: the shard's.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "types/bloom/bloom_shape.h"
+#include "types/sparse_bytes.h"
+
+namespace quorate::redis {
+
+class BloomRef {
+ public:
+  static constexpr storage::ElementType kType = storage::ElementType::bloom;
+
+  // REQUIRES: the key does not exist, or is a filter.
+  BloomRef(coordinator::KeySpace& space, const coordinator::KeyRef& key);
+  BloomRef(const BloomRef&) = delete;
+  BloomRef& operator=(const BloomRef&) = delete;
+
+  bool exists() const { return !layers_.empty(); }
+  const BloomShape& shape() const { return shape_; }
+  // REQUIRES: the filter does not exist, and the shape is valid.
+  void create(const BloomShape& shape);
+
+  bool contains(std::string_view item) { return contains(BloomHash(shape_, item)); }
+  // An item is stored by the next flush(). REQUIRES: the filter exists.
+  enum class Added : uint8_t { yes, was_present, filter_is_full, filter_is_too_large };
+  Added add(std::string_view item);
+  void flush();
+  // Sets the bits in the buffer of the last layer, without counting an item.
+  void set_bits(const BloomHash& hash);
+
+  SparseBytes& bits_of(size_t layer) { return layers_[layer].bits; }
+
+ private:
+  struct Layer {
+    std::string id;
+    SparseBytes bits;
+    uint64_t added = 0;  // since the last flush()
+  };
+
+  bool contains(const BloomHash& hash);
+  void append_layer(const BloomLayer& layer);
+  void open_layer(const BloomLayer& layer, const std::string& id);
+
+  CompositeRef parts_;
+  BloomShape shape_;
+  std::vector<Layer> layers_;  // in the order of shape_.layers
+};
+
+}  // namespace quorate::redis

@@ -1,0 +1,81 @@
+// CompositeRef reads and changes the parts of a composite value (storage/value/collection.h). The
+// parts are ordered by their names, and the root has the empty name. A range of names includes
+// `from` and excludes `until`.
+//
+// Returned views are valid until the key changes. Thread: the shard's.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "quorate/coordinator/values/collection_ref.h"
+#include "quorate/object/codec.h"
+
+namespace quorate::redis {
+
+// Appends a number to a name, so that the names sort like the numbers.
+template <class Number>
+void append_sortable(std::string& name, Number number) {
+  name.resize(name.size() + sizeof number);
+  object::put_big_endian(name.data() + name.size() - sizeof number, number);
+}
+
+class CompositeRef : public coordinator::CollectionRef {
+ public:
+  using CollectionRef::CollectionRef;
+
+  coordinator::KeySpace& space() const { return space_; }
+  const coordinator::KeyRef& key() const { return key_; }
+
+  std::optional<std::string_view> part(std::string_view name, std::string& scratch) {
+    const std::string_view id = id_of(name);
+    const auto state = space_.element(key_, id);
+    if (!state) return std::nullopt;
+    return space_.text_of({id, *state}, scratch);
+  }
+  // REQUIRES: `value` does not view the key.
+  void put(std::string_view name, std::string_view value) {
+    space_.put_element(key_, id_of(name), value, 0);
+  }
+
+  // ---- REQUIRES: the key exists
+
+  // The rank of the first part that is not less than `name`.
+  size_t rank_of(std::string_view name) { return tree().rank_of(tree().place_of(id_of(name))); }
+  std::string_view name_at(size_t rank) const { return name_of(tree().at(rank)); }
+  // Returns the first name in the range, if there is one.
+  std::optional<std::string_view> first_in(std::string_view from, std::string_view until) {
+    const size_t rank = rank_of(from);
+    if (rank == tree().size()) return std::nullopt;
+    const storage::ElementView element = tree().at(rank);
+    if (!elements().is_shown(element) || name_of(element) >= until) return std::nullopt;
+    return name_of(element);
+  }
+  // Calls visit(the rest of the name, value) for the parts whose names have the prefix, in order.
+  template <class Visit>
+  void visit_prefixed(std::string_view prefix, Visit&& visit) {
+    const size_t rank = rank_of(prefix);
+    if (rank == tree().size()) return;
+    std::string scratch;
+    storage::ElementPlace place = tree().place_at(rank);
+    do {
+      const storage::ElementView element = place.element();
+      if (!elements().is_shown(element) || !name_of(element).starts_with(prefix)) return;
+      visit(name_of(element).substr(prefix.size()), space_.text_of(element, scratch));
+    } while (tree().move(place, storage::ElementTree::Way::forward));
+  }
+  // REQUIRES: the root exists and is not in the range.
+  void remove_range(std::string_view from, std::string_view until) {
+    if (size() == 1) return;
+    const size_t first = rank_of(from);
+    space_.remove_run(key_, first, rank_of(until) - first);
+  }
+
+ private:
+  const storage::ElementTree& tree() const { return elements().tree(); }
+};
+
+}  // namespace quorate::redis

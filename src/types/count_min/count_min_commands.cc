@@ -1,0 +1,182 @@
+// The CMS.* commands. Their errors begin with "CMS:", as in Redis.
+#include <algorithm>
+#include <cmath>
+#include <expected>
+#include <utility>
+#include <vector>
+
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/read_key.h"
+#include "quorate/protocol/table/spec_parts.h"
+
+#include "types/count_min/count_min_ref.h"
+#include "types/count_min/count_min_type.h"
+
+namespace quorate::redis {
+namespace {
+
+constexpr std::string_view kNoSketch = "CMS: key does not exist";
+
+// Makes a command handler of a function that works on the existing sketch of the first key.
+template <void (&Run)(CommandContext&, CountMinRef&)>
+void with_sketch(CommandContext& context) {
+  if (context.keys.empty()) return context.reply.error("CMS: invalid numkeys");
+  const coordinator::KeyRef key = context.spec.may_write() ? context.open(0) : read_key(context, 0);
+  if (!is_of(context, key, CountMinRef::kType)) return;
+  CountMinRef sketch(context.space, key);
+  sketch.exists() ? Run(context, sketch) : context.reply.error(kNoSketch);
+}
+
+void create_sketch(CommandContext& context, const CountMinImage& empty) {
+  const coordinator::KeyRef key = context.open(0);
+  if (key.exists) return context.reply.error("CMS: key already exists");
+  if (!empty.has_valid_size())
+    return context.reply.error("CMS: the sketch would exceed 128 MiB or 4096 rows");
+  CountMinRef(context.space, key).assign(empty);
+  context.reply.ok();
+}
+
+void cms_initbydim_command(CommandContext& context) {
+  const int64_t width = object::parse_integer(context.args[2]).value_or(0);
+  const int64_t depth = object::parse_integer(context.args[3]).value_or(0);
+  if (width <= 0) return context.reply.error("CMS: invalid width");
+  if (depth <= 0) return context.reply.error("CMS: invalid depth");
+  create_sketch(context, {static_cast<uint64_t>(width), static_cast<uint64_t>(depth)});
+}
+
+void cms_initbyprob_command(CommandContext& context) {
+  const auto fraction = [](std::string_view text) {
+    return static_cast<double>(std::clamp<long double>(parse_float(text).value_or(0), 0, 1));
+  };
+  const double error = fraction(context.args[2]), probability = fraction(context.args[3]);
+  if (error == 0 || error == 1) return context.reply.error("CMS: invalid overestimation value");
+  if (probability == 0 || probability == 1) return context.reply.error("CMS: invalid prob value");
+  create_sketch(context,
+                {static_cast<uint64_t>(std::min<double>(std::ceil(2 / error), kSketchBytesMax)),
+                 static_cast<uint64_t>(std::ceil(-std::log2(probability)))});
+}
+
+void cms_incrby_command(CommandContext& context, CountMinRef& sketch) {
+  const Args args = context.args;
+  if (args.size() % 2 != 0) return reply_wrong_arity(context);
+  std::vector<std::pair<std::string_view, uint64_t>> increments;
+  for (size_t at = 2; at < args.size(); at += 2) {
+    const auto amount = integer_argument(context, at + 1, "CMS: Cannot parse number");
+    if (!amount) return;
+    if (*amount < 0) return context.reply.error("CMS: Number cannot be negative");
+    increments.emplace_back(args[at], *amount);
+  }
+  context.reply.array(increments.size());
+  for (const auto& [item, amount] : increments) {
+    sketch.add(item, amount);
+    const uint32_t count = sketch.estimate(item);
+    count == UINT32_MAX ? context.reply.error("CMS: INCRBY overflow")
+                        : context.reply.integer(count);
+  }
+  sketch.flush();
+}
+
+void cms_query_command(CommandContext& context, CountMinRef& sketch) {
+  context.reply.array(context.args.size() - 2);
+  for (const std::string_view item : context.args.subspan(2))
+    context.reply.integer(sketch.estimate(item));
+}
+
+void cms_info_command(CommandContext& context, CountMinRef& sketch) {
+  const std::pair<std::string_view, uint64_t> fields[] = {
+      {"width", sketch.width()}, {"depth", sketch.depth()}, {"count", sketch.total()}};
+  context.reply.map(std::size(fields));
+  for (const auto& [name, value] : fields) {
+    context.reply.simple(name);
+    context.reply.integer(static_cast<int64_t>(value));
+  }
+}
+
+std::expected<std::vector<int64_t>, std::string_view> sketch_weights(Args args, size_t sources) {
+  if (sources == 0) return std::unexpected("CMS: invalid numkeys");
+  const Args rest = args.subspan(3 + sources);
+  if (rest.empty()) return std::vector<int64_t>(sources, 1);
+  if (!same_name(rest[0], "WEIGHTS")) return std::unexpected("CMS: wrong number of keys");
+  if (rest.size() != 1 + sources) return std::unexpected("CMS: wrong number of keys/weights");
+  std::vector<int64_t> weights;
+  for (const std::string_view text : rest.subspan(1)) {
+    const auto weight = object::parse_integer(text);
+    if (!weight) return std::unexpected("CMS: invalid weight value");
+    weights.push_back(*weight);
+  }
+  return weights;
+}
+
+// Returns false if the sum overflows.
+bool add_weighted(int64_t& sum, uint64_t count, int64_t weight) {
+  int64_t product = 0;
+  return !__builtin_mul_overflow(count, weight, &product) &&
+         !__builtin_add_overflow(sum, product, &sum);
+}
+
+void cms_merge_command(CommandContext& context, CountMinRef& target) {
+  const auto weights = sketch_weights(context.args, context.keys.size() - 1);
+  if (!weights) return context.reply.error(weights.error());
+  std::vector<int64_t> sums(target.width() * target.depth());
+  int64_t total = 0;
+  bool fits = true;
+  for (size_t i = 0; i < weights->size(); ++i) {
+    const coordinator::KeyRef key = read_key(context, 1 + i);
+    if (!is_of(context, key, CountMinRef::kType)) return;
+    CountMinRef source(context.space, key);
+    if (!source.exists()) return context.reply.error(kNoSketch);
+    if (source.width() != target.width() || source.depth() != target.depth()) {
+      return context.reply.error("CMS: width/depth is not equal");
+    }
+    const CountMinImage image = source.image();
+    fits &= add_weighted(total, image.total, (*weights)[i]);
+    for (size_t at = 0; at < sums.size(); ++at)
+      fits &= add_weighted(sums[at], image.counters[at], (*weights)[i]);
+  }
+  if (!fits || total < 0 || !std::ranges::all_of(sums, std::in_range<uint32_t, int64_t>)) {
+    return context.reply.error("CMS: MERGE overflow");
+  }
+  target.assign(
+      {target.width(), target.depth(), static_cast<uint64_t>(total), {sums.begin(), sums.end()}});
+  context.reply.ok();
+}
+
+// ---- the table's entries
+
+using command_flag::kConstantTime;
+using command_flag::kReadonly;
+
+constexpr Bits kChangesSketch = command_flag::kWrite | command_flag::kDenyOom;
+constexpr std::string_view kOverRows = "O(D) for each item, where D is the depth.";
+
+constexpr KeySpec kMergedSketchKeys[] = {
+    {.flags = key_flag::kRw | key_flag::kUpdate},
+    {.flags = key_flag::kRo | key_flag::kAccess, .index = 2, .find = KeySpec::Find::keynum},
+};
+
+constexpr CommandSpec kCountMinCommands[] = {
+    CommandSpec("cms.incrby", -4, kChangesSketch, kKeyModified, &with_sketch<cms_incrby_command>,
+                "key items(item increment:integer)*", "2.0.0", kOverRows,
+                "Counts items in a count-min sketch."),
+    CommandSpec("cms.info", 2, kReadonly | kConstantTime, kKeyRead, &with_sketch<cms_info_command>,
+                "key", "2.0.0", "O(1)",
+                "Returns the dimensions of a count-min sketch and the sum of its counts."),
+    CommandSpec("cms.initbydim", 4, kChangesSketch | kConstantTime, kKeyAppended,
+                &cms_initbydim_command, "key width:integer depth:integer", "2.0.0", "O(1)",
+                "Creates a count-min sketch of a given size."),
+    CommandSpec("cms.initbyprob", 4, kChangesSketch | kConstantTime, kKeyAppended,
+                &cms_initbyprob_command, "key error:double probability:double", "2.0.0", "O(1)",
+                "Creates a count-min sketch with a given error bound."),
+    CommandSpec("cms.merge", -4, kChangesSketch, kMergedSketchKeys, &with_sketch<cms_merge_command>,
+                "destination:key numkeys:integer source:key* WEIGHTS=weight:integer?*", "2.0.0",
+                "O(N) where N is the size of all sketches.",
+                "Sets a count-min sketch to the weighted sum of others."),
+    CommandSpec("cms.query", -3, kReadonly, kKeyRead, &with_sketch<cms_query_command>, "key item*",
+                "2.0.0", kOverRows, "Estimates how often a count-min sketch has counted items."),
+};
+
+}  // namespace
+
+ConstList<CommandSpec> count_min_commands() { return kCountMinCommands; }
+
+}  // namespace quorate::redis

@@ -1,0 +1,76 @@
+// Converts between count-min sketches and RDB values. No command of Redis reads or sets single
+// counters, so replicas, --import and --compare use these values too.
+#include <cstring>
+#include <string>
+
+#include "quorate/psync/master/replica_ops.h"
+
+#include "types/count_min/count_min_ref.h"
+#include "types/count_min/count_min_type.h"
+#include "types/module_type.h"
+
+namespace quorate::redis {
+namespace {
+
+// A sketch that a concurrent DEL has left without a root is saved as an empty one.
+ModuleValue save_sketch(coordinator::KeySpace& space, const coordinator::KeyRef& key) {
+  CountMinRef sketch(space, key);
+  const CountMinImage image = sketch.exists() ? sketch.image() : CountMinImage{1, 1, 0, {0}};
+  ModuleValue value{ValueType::count_min, 0, {image.width, image.depth, image.total}};
+  value.fields.emplace_back(std::string(image.bytes()));
+  return value;
+}
+
+std::optional<CountMinImage> decode_sketch(const ModuleValue& value) {
+  ModuleFields in(value);
+  CountMinImage image{in.next<uint64_t>(), in.next<uint64_t>(), in.next<uint64_t>()};
+  const auto& bytes = in.next<std::string>();
+  if (!in.finished() || !image.has_valid_size() ||
+      bytes.size() != image.width * image.depth * sizeof(uint32_t)) {
+    return std::nullopt;
+  }
+  image.counters.resize(image.width * image.depth);
+  std::memcpy(image.counters.data(), bytes.data(), bytes.size());
+  return image;
+}
+
+void store_sketch(coordinator::KeySpace& space, const coordinator::KeyRef& key,
+                  const CountMinImage& image) {
+  CountMinRef(space, key).assign(image);
+}
+
+bool write_sketch_changes(const ReplicaCopy& /*copy*/, const KeyChanges& changes,
+                          const TransferCursor* /*until*/) {
+  return changes.are_all_of(storage::ElementType::expiry);
+}
+
+std::vector<std::string_view> sketch_read_command(std::string_view key) {
+  return {"CMS.INFO", key};
+}
+
+runtime::Result<CopiedValue> sketch_from_reply(const PlainReply& /*reply*/) {
+  return CopiedValue{.error = "a count-min sketch can only be read with DUMP"};
+}
+
+}  // namespace
+
+constinit const RdbOps kCountMinRdb =
+    ModuleRdb<save_sketch, decode_sketch, store_sketch>::ops(ValueType::count_min);
+
+constinit const ReplicaOps kCountMinReplica{
+    .write_whole = write_restore,
+    .write_details = write_no_details,
+    .details_visit_all = false,
+    .before_change = save_no_replica_state,
+    .write_changes = write_sketch_changes,
+    .write_piece = restore_as_one_piece<kCountMinRdb>,
+};
+
+constinit const ImportOps kCountMinImport{
+    .digest = digest_of_module_fields,
+    .read_command = sketch_read_command,
+    .reply_type = '*',
+    .from_reply = sketch_from_reply,
+};
+
+}  // namespace quorate::redis

@@ -1,0 +1,164 @@
+#include "types/json/json_editor.h"
+
+#include <algorithm>
+#include <iterator>
+#include <map>
+#include <utility>
+
+#include "quorate/types/list/list_position.h"
+
+namespace quorate::redis::json {
+namespace {
+
+constexpr size_t kEditsMax = 1'000'000;
+
+// Nodes that concurrently create the same value choose the same stamp, so the patches of both
+// survive. That is what applications do with JSON.SET key $ {} NX.
+uint32_t stamp_for_creation(const Document& document, std::string_view text) {
+  if (!document.space().store().replicated()) return 0;
+  return static_cast<uint32_t>(object::key_hash(text, 0));
+}
+
+uint32_t stamp_for_overwrite(const Document& document) {
+  return static_cast<uint32_t>(document.space().mark_of_next(document.key()));
+}
+
+void check_depth(unsigned ancestors, const Value& value) {
+  if (ancestors + value.depth > kDepthMax) throw Refusal(kTooDeep);
+}
+
+}  // namespace
+
+void put_document(Document& document, std::string_view text) {
+  const uint32_t stamp =
+      document.exists() ? stamp_for_overwrite(document) : stamp_for_creation(document, text);
+  document.put({}, StoredValue{.stamp = stamp, .text = text}.encode());
+  if (document.size() <= 1) return;
+  const auto [from, until] = names_in_scope(kRootScope);
+  document.remove_range(from, until);
+}
+
+// A document at the limit can still shrink.
+void Editor::add(Edit edit) {
+  const size_t payload_bytes = edit.payload ? edit.payload->size() : 0;
+  added_bytes_ += edit.name.size() + payload_bytes;
+  const bool may_grow = payload_bytes != 0 && edit.depth != 0;
+  if ((may_grow ? document_.stored_bytes() : 0) + added_bytes_ > kDocumentBytesMax) {
+    throw Refusal("ERR the document would exceed 256 MiB");
+  }
+  if (edits_.size() == kEditsMax)
+    throw Refusal("ERR a command may change a million values at most");
+  edits_.push_back(std::move(edit));
+}
+
+void Editor::replace(const Node& node, const Value& value) {
+  check_depth(node.depth, value);
+  const Fragment& fragment = *node.fragment;
+  if (node.is_whole_fragment()) {
+    const StoredValue stored{stamp_for_overwrite(document_), fragment.value.order, value.text};
+    return add({node.depth, fragment.name, stored.encode(), names_in_scope(fragment.scope)});
+  }
+  const StoredValue stored{stamp_for_creation(document_, value.text), 0, value.text};
+  add({node.depth, node.place() + kReplaced, stored.encode(), fragment.patches_of(node.text),
+       node.text.size()});
+}
+
+void Editor::remove(const Node& node) {
+  if (node.is_added()) {
+    return add(
+        {node.depth, node.fragment->name, std::nullopt, names_in_scope(node.fragment->scope)});
+  }
+  const Node::Origin& origin = node.origin;
+  add({node.depth, deleted_name(origin.fragment->place_at(origin.parent_offset), origin.number), "",
+       origin.fragment->patches_of(origin.text), origin.text.size()});
+}
+
+void Editor::add_child(const Node& parent, std::string_view key, const Value& value,
+                       uint64_t order) {
+  check_depth(parent.depth + 1, value);
+  const std::string place = parent.place();
+  const StoredValue stored{stamp_for_creation(document_, value.text), order, value.text};
+  add({parent.depth + 1, added_name(place, key), stored.encode(),
+       names_in_scope(added_scope(place, key))});
+}
+
+// The key's timestamp advances with each element that is written.
+void Editor::add_member(const Node& object, std::string_view name, const Value& value) {
+  add_child(object, name, value, document_.key().entry->hlc() + edits_.size());
+}
+
+void Editor::insert(Container& array, size_t index, std::span<const Value> values) {
+  std::string low = index == 0 ? "" : Container::position_of(array.element(index - 1));
+  const std::string high =
+      index == array.size() ? "" : Container::position_of(array.element(index));
+  const uint64_t mark = document_.space().mark_of_next(document_.key());
+  for (const Value& value : values) {
+    low = position_between(low, high, mark);
+    add_child(array.node(), low, value, 0);
+  }
+}
+
+void Editor::trim(Container& array, size_t begin, size_t end) {
+  constexpr size_t kManyElements = 1024;
+  const size_t removed = array.size() - (end - begin);
+  if (removed < std::max(kManyElements, end - begin) || !may_fold()) {
+    for (size_t i = 0; i < begin; ++i) remove(array.element(i));
+    for (size_t i = end; i < array.size(); ++i) remove(array.element(i));
+    return;
+  }
+  Value rest{"["};
+  for (size_t i = begin; i < end; ++i) {
+    if (i != begin) rest.text += ',';
+    document_.append_text(array.element(i), rest.text);
+  }
+  rest.text += ']';
+  replace(array.node(), rest);
+}
+
+void Editor::increment(const Node& node, int64_t amount, int64_t sum) {
+  coordinator::KeySpace& space = document_.space();
+  if (!space.store().replicated()) return replace(node, {std::to_string(sum)});
+  std::string name = node.place() + kIncrement, scratch, payload;
+  append_sortable(name, space.actors().digest({space.store().shape().actor, 1}));
+  const std::string_view own = document_.part(name, scratch).value_or("");
+  auto total = static_cast<int64_t>(object::ByteReader(own).fixed64());
+  if (__builtin_add_overflow(total, amount, &total)) return replace(node, {std::to_string(sum)});
+  object::ByteWriter(payload).fixed64(static_cast<uint64_t>(total));
+  add({node.depth, name, std::move(payload), {name, name}});
+}
+
+size_t Editor::commit() {
+  if (edits_.size() > 1) std::ranges::stable_sort(edits_, {}, &Edit::depth);
+  std::map<std::string_view, std::string_view> done;  // the ranges of the applied edits
+  size_t hidden_bytes = 0;
+  for (const Edit& edit : edits_) {
+    const auto& [from, until] = edit.obsolete;
+    const auto next = done.upper_bound(from);
+    if (next != done.begin() && from < std::prev(next)->second) continue;
+    done.emplace_hint(next, from, until);
+    document_.remove_range(from, until);
+    edit.payload ? document_.put(edit.name, *edit.payload) : void(document_.remove(edit.name));
+    hidden_bytes += edit.hidden_bytes;
+  }
+  if (!done.empty()) fold_if_wasteful(hidden_bytes);
+  return done.size();
+}
+
+// Rewriting a value discards the patches that other nodes make concurrently. Majority quorums do
+// not prevent that: a coordinator may fail before it has sent the rewritten value, and bring it
+// back after its successor has acknowledged further patches.
+bool Editor::may_fold() const { return !document_.space().store().replicated(); }
+
+// Folding costs each patch kFoldedBytesPerPatch at most, and blocks the shard for milliseconds.
+void Editor::fold_if_wasteful(size_t hidden_bytes) {
+  constexpr size_t kPatchesMin = 32, kPatchesMax = 16'384, kFoldedBytesPerPatch = 128;
+  const size_t patches = document_.size() - 1, bytes = document_.stored_bytes();
+  const bool is_fragmented = patches >= kPatchesMin && patches * kFoldedBytesPerPatch >= bytes;
+  const bool is_mostly_hidden = hidden_bytes >= kIndexedBytesMin && 3 * hidden_bytes > 2 * bytes;
+  if (patches > kPatchesMax + edits_.size() || (!is_fragmented && !is_mostly_hidden) || !may_fold())
+    return;
+  std::string scratch;
+  put_document(document_, *document_.whole_text(scratch));
+}
+
+}  // namespace quorate::redis::json

@@ -1,0 +1,187 @@
+#include "types/json/json_query.h"
+
+#include <algorithm>
+#include <re2/re2.h>
+
+namespace quorate::redis::json {
+namespace {
+
+// A step is the visit of one value, or of kBytesPerStep of its text.
+constexpr size_t kStepsMin = 2'000'000, kStepsPerByte = 4, kBytesPerStep = 32;
+constexpr size_t kKeptRegexesMax = 64;
+constexpr int64_t kRegexBytesMax = 1 << 20;
+
+size_t code_points_in(std::string_view name) {
+  const auto begins_one = [](unsigned char c) { return (c & 0xc0) != 0x80; };
+  return static_cast<size_t>(std::ranges::count_if(unescape(name), begins_one));
+}
+
+}  // namespace
+
+Query::Query(Document& document, Node root)
+    : document_(document),
+      root_(std::move(root)),
+      steps_left_(kStepsMin + kStepsPerByte * document.stored_bytes()) {}
+
+void Query::spend(size_t steps) {
+  if (steps > steps_left_) throw Refusal("ERR the path is too expensive for this document");
+  steps_left_ -= steps;
+}
+
+void Query::spend_on_all_of(const Node& node) {
+  spend(1 + node.text.size() / kBytesPerStep);
+  if (!node.is_patched) return;
+  const auto [from, until] = node.fragment->patches_of(node.text);
+  spend(document_.rank_of(until) - document_.rank_of(from));
+}
+
+// ---- segments
+
+Query::Nodes Query::select(const Node& from, std::span<const Segment> path) {
+  Nodes nodes{from}, next;
+  for (const Segment& segment : path) {
+    for (const Node& node : nodes) apply(segment, node, next);
+    nodes.swap(next);
+    next.clear();
+    if (nodes.empty()) break;
+  }
+  return nodes;
+}
+
+void Query::add(Node node, Nodes& matches) {
+  spend(1);
+  if (matches.size() == kMatchesMax) throw Refusal("ERR the path has more than a million matches");
+  matches.push_back(std::move(node));
+}
+
+void Query::apply(const Segment& segment, const Node& node, Nodes& matches) {
+  if (!is_container(node.text)) return;
+  spend(segment.selectors.size() + std::min(node.text.size(), kIndexedBytesMin) / kBytesPerStep);
+  Container container(document_, node);
+  for (const Selector& selector : segment.selectors) apply(selector, container, matches);
+  if (!segment.descends) return;
+  spend(std::max(container.size(), container.stored().size()));
+  container.visit([&](const Node& child) { apply(segment, child, matches); });
+}
+
+void Query::apply(const Selector& selector, Container& container, Nodes& matches) {
+  const bool is_array = container.node().kind() == Kind::array;
+  switch (selector.type) {
+    case Selector::Type::name:
+      if (is_array) return;
+      if (auto member = container.member(selector.name)) add(*std::move(member), matches);
+      return;
+    case Selector::Type::index: {
+      const auto index =
+          static_cast<size_t>(*selector.start) + (*selector.start < 0 ? container.size() : 0);
+      if (is_array && index < container.size()) add(container.element(index), matches);
+      return;
+    }
+    case Selector::Type::slice:
+      if (is_array) apply_slice(selector, container, matches);
+      return;
+    case Selector::Type::wildcard:
+    case Selector::Type::filter:
+      spend(container.stored().size());
+      return container.visit([&](const Node& child) {
+        if (selector.filter == nullptr || test(*selector.filter, child)) add(child, matches);
+      });
+  }
+}
+
+void Query::apply_slice(const Selector& slice, Container& array, Nodes& matches) {
+  const auto size = static_cast<int64_t>(array.size());
+  const int64_t step = std::clamp(slice.step, -size, size);
+  if (step == 0) return;
+  const int64_t low = step > 0 ? 0 : -1, high = low + size;
+  const auto bound = [&](std::optional<int64_t> given, int64_t otherwise) {
+    return given ? std::clamp(*given < 0 ? *given + size : *given, low, high) : otherwise;
+  };
+  const int64_t end = bound(slice.end, step > 0 ? high : low);
+  for (int64_t i = bound(slice.start, step > 0 ? low : high); step > 0 ? i < end : i > end;
+       i += step) {
+    add(array.element(static_cast<size_t>(i)), matches);
+  }
+}
+
+// ---- filters
+
+Query::Nodes Query::matches_of(const Expression& query, const Node& current) {
+  return select(query.type == Expression::Type::absolute_query ? root_ : current, query.segments);
+}
+
+bool Query::test(const Expression& condition, const Node& current) {
+  using Type = Expression::Type;
+  spend(1);
+  const auto holds = [&](const Expression& operand) { return test(operand, current); };
+  if (condition.is_query()) return !matches_of(condition, current).empty();
+  if (condition.type == Type::any) return std::ranges::any_of(condition.operands, holds);
+  if (condition.type == Type::all) return std::ranges::all_of(condition.operands, holds);
+  if (condition.type == Type::negation) return !holds(condition.operands.front());
+  if (condition.operands.size() == 2) return test_comparison(condition, current);
+  std::string scratch;
+  const auto value = value_of(condition, current, scratch);
+  return value && value->text != "false";
+}
+
+bool Query::test_comparison(const Expression& comparison, const Node& current) {
+  using Type = Expression::Type;
+  std::string left_scratch, right_scratch;
+  const auto left = value_of(comparison.operands[0], current, left_scratch);
+  const auto right = value_of(comparison.operands[1], current, right_scratch);
+  const Type type = comparison.type;
+  const bool accepts_equal = type == Type::equal || type == Type::less_or_equal;
+  if (!left || !right) return accepts_equal && !left && !right;
+  if (left->kind() != right->kind()) return false;
+  spend_on_all_of(*left);
+  spend_on_all_of(*right);
+  if (accepts_equal && document_.equal(*left, *right)) return true;
+  const bool orders = type == Type::less || type == Type::less_or_equal;
+  if (orders && left->kind() == Kind::number) {
+    return std::is_lt(compare(document_.number(*left), document_.number(*right)));
+  }
+  if (type == Type::equal || left->kind() != Kind::string) return false;
+  const std::string one = unescape(inside(left->text)), other = unescape(inside(right->text));
+  if (orders) return one < other;
+  const RE2& pattern = regex(other);
+  if (!pattern.ok()) return false;
+  constexpr size_t kInstructionsPerStep = 256;
+  spend(one.size() * static_cast<size_t>(pattern.ProgramSize()) / kInstructionsPerStep);
+  return type == Type::match ? RE2::FullMatch(one, pattern) : RE2::PartialMatch(one, pattern);
+}
+
+std::optional<Node> Query::value_of(const Expression& term, const Node& current,
+                                    std::string& scratch) {
+  using Type = Expression::Type;
+  const auto number = [&scratch](size_t count) { return Node{scratch = std::to_string(count)}; };
+  if (term.type == Type::literal) return Node{term.literal};
+  if (term.is_query()) {
+    Nodes found = matches_of(term, current);
+    return found.size() == 1 ? std::optional(std::move(found.front())) : std::nullopt;
+  }
+  if (term.type > Type::value) return Node{test(term, current) ? "true" : "false"};
+  if (term.type == Type::count) return number(matches_of(term.operands.front(), current).size());
+  auto operand = value_of(term.operands.front(), current, scratch);
+  if (!operand || term.type == Type::value) return operand;
+  if (is_container(operand->text)) return number(Container(document_, *operand).size());
+  if (operand->kind() != Kind::string) return std::nullopt;
+  spend_on_all_of(*operand);
+  return number(code_points_in(inside(operand->text)));
+}
+
+const RE2& Query::regex(std::string_view pattern) {
+  if (const auto known = regexes_.find(pattern); known != regexes_.end()) return *known->second;
+  if (pattern.size() > kPathBytesMax) throw Refusal("ERR the regular expression exceeds 64 KiB");
+  if (regexes_.size() == kKeptRegexesMax) regexes_.clear();
+  RE2::Options options(RE2::Quiet);
+  options.set_max_mem(kRegexBytesMax);
+  std::string text(pattern);
+  auto compiled = std::make_shared<RE2>(text, options);
+  if (compiled->error_code() == RE2::ErrorPatternTooLarge) {
+    throw Refusal("ERR the regular expression is too large");
+  }
+  spend(text.size() + static_cast<size_t>(std::max(compiled->ProgramSize(), 0)));
+  return *regexes_.emplace(std::move(text), std::move(compiled)).first->second;
+}
+
+}  // namespace quorate::redis::json

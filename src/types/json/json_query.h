@@ -1,0 +1,61 @@
+// Query evaluates the paths of one command on one document.
+//
+// A path such as $..*..*..* takes polynomial time. So all paths of a command share a budget of
+// steps that is proportional to the document's size, and a Refusal is thrown when it is used up.
+// Thread: the shard's.
+#pragma once
+
+#include <cstddef>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "types/json/json_document.h"
+#include "types/json/json_path.h"
+
+namespace re2 {
+class RE2;
+}
+
+namespace quorate::redis::json {
+
+inline constexpr size_t kMatchesMax = 1'000'000;
+
+class Query {
+ public:
+  Query(Document& document, Node root);
+
+  // Returns the matches in the order that RFC 9535 defines.
+  std::vector<Node> select(std::span<const Segment> path) { return select(root_, path); }
+  // Counts work that the command does for a match.
+  void spend(size_t steps);
+  void spend_on_all_of(const Node& node);
+
+ private:
+  using Nodes = std::vector<Node>;
+
+  Nodes select(const Node& from, std::span<const Segment> path);
+  void apply(const Segment& segment, const Node& node, Nodes& matches);
+  void apply(const Selector& selector, Container& container, Nodes& matches);
+  void apply_slice(const Selector& slice, Container& array, Nodes& matches);
+  void add(Node node, Nodes& matches);
+
+  bool test(const Expression& condition, const Node& current);
+  bool test_comparison(const Expression& comparison, const Node& current);
+  Nodes matches_of(const Expression& query, const Node& current);
+  // A computed value views `scratch`.
+  std::optional<Node> value_of(const Expression& term, const Node& current, std::string& scratch);
+  const re2::RE2& regex(std::string_view pattern);
+
+  Document& document_;
+  const Node root_;
+  size_t steps_left_;
+  std::map<std::string, std::shared_ptr<re2::RE2>, std::less<>> regexes_;
+};
+
+}  // namespace quorate::redis::json

@@ -1,0 +1,73 @@
+// What the types that Redis has as modules share in their TypeOps.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string_view>
+
+#include "quorate/cluster/data_format.h"
+#include "quorate/psync/import/import_ops.h"
+#include "quorate/rdb/rdb_module.h"
+#include "quorate/rdb/rdb_ops.h"
+
+namespace quorate::redis {
+
+// Since Redis 8, its modules have the version of the server.
+inline constexpr ModuleInfo kJsonModule{"ReJSON", 8'08'00, cluster::kModuleTypesFormat};
+inline constexpr ModuleInfo kSketchModule{"bf", 8'08'00, cluster::kModuleTypesFormat};
+
+inline std::string_view module_object_encoding(coordinator::KeySpace& /*space*/,
+                                               const coordinator::KeyRef& /*key*/) {
+  return "raw";
+}
+
+// Builds the RdbOps of a type from three functions:
+//
+//   ModuleValue Save(KeySpace&, const KeyRef&)
+//   std::optional<Decoded> Decode(const ModuleValue&)     returns nothing for a malformed value
+//   void Store(KeySpace&, const KeyRef&, const Decoded&)  gets a key that does not exist
+template <auto Save, auto Decode, auto Store>
+class ModuleRdb {
+ public:
+  static constexpr RdbOps ops(ValueType type) {
+    return {
+        .value_type = type,
+        .unique_elements = false,
+        .accepts = accepts,
+        .encoding = fixed_encoding<RdbEncoding::module>,
+        .encoding_of_pieces = fixed_encoding<RdbEncoding::module>,
+        .rdb9_encoding = RdbEncoding::module,
+        .write = write,
+        .write_piece = write_texts<&DumpedElement::value>,  // unused: RDB cannot divide the value
+        .write_tail = write_no_tail,
+        .read = read,
+    };
+  }
+
+ private:
+  static bool accepts(const ModuleValue& value) { return Decode(value).has_value(); }
+  static void write(RdbOutput& output, coordinator::KeySpace& space, const coordinator::KeyRef& key,
+                    RdbEncoding /*encoding*/) {
+    write_module_value(output, Save(space, key));
+  }
+  static void read(RdbInput& input, RdbEncoding /*encoding*/, coordinator::KeySpace& space,
+                   const coordinator::KeyRef& key, uint64_t /*expiry_ms*/) {
+    const ModuleValue value = read_module_value(input);
+    if (const auto decoded = Decode(value)) Store(space, key, *decoded);
+  }
+};
+
+inline CopiedValue copied_module_value(const ModuleValue& value) {
+  RdbOutput output;
+  output.encoding(RdbEncoding::module);
+  write_module_value(output, value);
+  return value_in(output);
+}
+
+// ImportOps::digest for a type whose equal values have equal fields.
+inline uint64_t digest_of_module_fields(RdbInput& input, RdbEncoding /*encoding*/) {
+  const ModuleValue value = read_module_value(input);
+  return input.ok() ? hash_of(copied_module_value(value).payload) : 0;
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,59 @@
+// SparseBytes is an array of bytes within a composite value: the bits of a Bloom filter, or the
+// counters of a sketch.
+//
+// It is stored in small pieces, so that a change journals and replicates little. A piece's name is
+// a prefix and its number, and a piece that does not exist is all zeros. Changes are buffered until
+// flush(), so that a command writes each piece once. Thread: the shard's.
+#pragma once
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "types/composite_ref.h"
+
+namespace quorate::redis {
+
+// The largest filter or sketch.
+inline constexpr size_t kSketchBytesMax = size_t{128} << 20;
+
+// Identifies this node among those that count in one value. Each of them changes only its own
+// total, so concurrent counts add up. The writer 0 has what was counted without replicas.
+uint64_t counting_writer(coordinator::KeySpace& space);
+
+class SparseBytes {
+ public:
+  static constexpr size_t kPieceBytes = 128;
+  using Piece = std::array<char, kPieceBytes>;
+
+  // REQUIRES: `value` outlives this object.
+  SparseBytes(CompositeRef& value, std::string prefix)
+      : value_(&value), prefix_(std::move(prefix)) {}
+
+  const std::string& prefix() const { return prefix_; }
+
+  // Both return the bytes from `offset` to the end of its piece. They are valid until the next
+  // call.
+  std::string_view read(size_t offset);
+  char* change(size_t offset);
+  // The buffered pieces by number.
+  const std::map<size_t, Piece>& changed() const { return changed_; }
+  void flush();
+
+  std::string copy(size_t offset, size_t size);
+  // Writes the pieces that differ. It flushes.
+  void assign(size_t offset, std::string_view bytes);
+
+ private:
+  std::string name_of(size_t piece) const;
+
+  CompositeRef* value_;
+  std::string prefix_, scratch_;
+  std::map<size_t, Piece> changed_;
+};
+
+}  // namespace quorate::redis

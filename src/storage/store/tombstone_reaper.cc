@@ -22,31 +22,40 @@ bool is_worth_reading(const SlotCounts& counts) {
 
 TombstoneReaper::TombstoneReaper(ShardStore& store) : store_(store), core_(store.core()) {}
 
+// Walks and checkpoints finish one slot before the next, so each clock is decoded about once.
+const object::CausalContext& TombstoneReaper::known_in(uint16_t slot) const {
+  if (std::exchange(decoded_slot_, slot) != slot) {
+    object::ByteReader in(had_by_all_[index_of(slot)]);
+    decoded_ = in.remaining() == 0 ? object::CausalContext() : object::CausalContext::read_from(in);
+  }
+  return decoded_;
+}
+
 bool TombstoneReaper::all_had(uint16_t slot, object::Dot dot) const {
-  if (had_by_all_.empty()) return false;
-  const auto& known = had_by_all_[index_of(slot)];
-  return known != nullptr && known->covers(dot);
+  return !had_by_all_.empty() && known_in(slot).covers(dot);
 }
 
 bool TombstoneReaper::must_stay(uint16_t slot, const EntryState& tombstone) const {
   if (!all_had(slot, tombstone.dot)) return true;
   if (tombstone.payload.empty()) return false;
-  const object::CausalContext& known = *had_by_all_[index_of(slot)];
+  const object::CausalContext& known = known_in(slot);
   const object::Object object = object::at_rest(object_of(tombstone), object::SlotClock(known));
   return !object.seen.empty() || !object.is_tombstone() ||
          !object::uncovered_part(object, known).elements.empty();
 }
 
 void TombstoneReaper::forget(uint16_t slot) {
-  if (!had_by_all_.empty()) had_by_all_[index_of(slot)].reset();
+  if (!had_by_all_.empty()) had_by_all_[index_of(slot)].clear();
+  decoded_slot_.reset();
 }
 
 void TombstoneReaper::reap(uint16_t slot, const object::CausalContext& had_by_all, Done done) {
   had_by_all_.resize(store_.shape().slots());
-  auto& known = had_by_all_[index_of(slot)];
-  if (known == nullptr) known = std::make_unique<object::CausalContext>();
-  known->join(had_by_all);
-  ++walks_;
+  object::CausalContext known = known_in(slot);
+  known.join(had_by_all);
+  forget(slot);
+  object::ByteWriter out(had_by_all_[index_of(slot)]);
+  known.write_to(out);
   resume({{slot, 0, 0}, 0, std::move(done)});
 }
 
@@ -63,18 +72,10 @@ void TombstoneReaper::resume(Walk walk) {
     } else if (budget == 0) {
       return resume_later(std::move(walk));
     } else {
-      walk.skipped_rows |= counts.cold != 0;
       release(walk, std::nullopt, budget);
     }
   }
-  finish(walk, walk.kept);
-}
-
-// Only checkpoints and other walks need the clock afterwards. With many actors, the clocks of all
-// slots would take megabytes.
-void TombstoneReaper::finish(Walk& walk, std::optional<size_t> kept) {
-  if (--walks_ == 0 && kept == 0 && !walk.skipped_rows) forget(walk.at.slot);
-  walk.done(kept);
+  walk.done(walk.kept);
 }
 
 void TombstoneReaper::resume_later(Walk walk) {
@@ -83,11 +84,11 @@ void TombstoneReaper::resume_later(Walk walk) {
 
 void TombstoneReaper::load(Walk walk) {
   // Loading would delay writers further, so the rest is left to the next sweep.
-  if (store_.backlogged()) return finish(walk, std::nullopt);
+  if (store_.backlogged()) return walk.done(std::nullopt);
   const RowKey at = walk.at;
   load_portion(store_, at.slot, at.db, at.hash,
                [this, walk = std::move(walk)](const auto& portion) mutable {
-                 if (!portion) return finish(walk, std::nullopt);
+                 if (!portion) return walk.done(std::nullopt);
                  size_t budget = kEntriesForgottenPerTurn;
                  release(walk, portion->end, budget);
                  resume_later(std::move(walk));

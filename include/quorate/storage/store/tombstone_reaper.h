@@ -9,8 +9,8 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
-#include <memory>
 #include <optional>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -44,23 +44,23 @@ class TombstoneReaper {
     RowKey at;
     size_t kept = 0;
     Done done;
-    bool skipped_rows = false;
   };
 
   size_t index_of(uint16_t slot) const { return slot / core_.shape().shards; }
+  const object::CausalContext& known_in(uint16_t slot) const;
   bool all_had(uint16_t slot, object::Dot dot) const;
   bool must_stay(uint16_t slot, const EntryState& tombstone) const;
   void resume(Walk walk);
-  void finish(Walk& walk, std::optional<size_t> kept);
   void resume_later(Walk walk);
   void load(Walk walk);
   void release(Walk& walk, std::optional<uint64_t> end, size_t& budget);
 
   ShardStore& store_;
   StoreCore& core_;
-  // By slot, and null where nothing is known. It is empty until the first sweep.
-  std::vector<std::unique_ptr<object::CausalContext>> had_by_all_;
-  size_t walks_ = 0;
+  // The clocks by slot, or none before the first sweep. Encoded, they take a third of the memory.
+  std::vector<std::string> had_by_all_;
+  mutable object::CausalContext decoded_;
+  mutable std::optional<uint16_t> decoded_slot_;
   std::vector<std::pair<uint64_t, Entry*>> without_row_;  // scratch
 };
 

@@ -132,6 +132,10 @@ class LoneNode(ModuleCase):
         self.assertEqual(repr(json.loads(found)), repr(numbers))
         found = self.write(node, [f'JSON.SET k $ {{"a":1,"{10**20}":{10**20},"a":1.50E-7}}', "JSON.GET k"])[1]
         self.assertEqual(found.decode(), f'{{"a":1.5e-7,"{10**20}":1e20}}')
+        for given, canonical in (("1.50", "1.5"), ("0.000001", "1e-6"), ("1e2", "100.0"), ("-0.25", "-0.25"),
+                                 ("0.10000000000000001", "0.1"), (' "\\u0041\\/"', '"A/"'), ("10 ", "10")):
+            found = self.write(node, [("JSON.SET", "k", "$", f'["a",{given},"b"]'), "JSON.GET k"])[1]
+            self.assertEqual(found.decode(), f'["a",{canonical},"b"]')
 
     def test_a_document_in_cbor_loads(self):
         node = self.node()

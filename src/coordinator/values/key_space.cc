@@ -349,6 +349,19 @@ void KeySpace::put_element(KeyRef& ref, std::string_view id, std::string_view pa
   notify(ref.key);
 }
 
+void KeySpace::put_root(KeyRef& ref, std::string_view id, std::string_view payload) {
+  if (!store_.replicated() && (!ref.exists || ref.expiry_ms() == 0) &&
+      payload.size() < storage::PackedCollection::kDocumentBytesMax) {
+    remove_if_expired(ref);
+    refresh(ref, store_.collections().put_single(ref.key, ref.entry, id, payload));
+    return notify(ref.key);
+  }
+  put_element(ref, id, payload, 0);
+  if (!ref.exists || size(ref) == 1) return;
+  const storage::ElementTree& tree = elements(ref).tree();
+  remove_run(ref, tree.rank_of(tree.place_of(id)) + 1, size(ref) - 1);
+}
+
 void KeySpace::note_element(KeyRef& ref, std::string_view id, std::string_view payload,
                             uint64_t expiry_ms) {
   remove_if_expired(ref);

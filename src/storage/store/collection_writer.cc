@@ -45,6 +45,29 @@ Entry* CollectionWriter::put_copy(const object::Key& key, Entry* before, const C
   return copy;
 }
 
+Entry* CollectionWriter::put_single(const object::Key& key, Entry* before, std::string_view id,
+                                    std::string_view payload) {
+  QUORATE_ASSERT(!core_.replicated());
+  EntryState state = core_.next_state(key, before, {Form::raw, 0, payload});
+  const ElementView element{id, state};
+  PackedCollection::encode(Collection::type_of(id), {&element, 1}, encoded_);
+  state.form = Form::collection;
+  state.payload = encoded_;
+  store_.log().append(RecordType::put, core_.before_of(key, before), key, state);
+  if (encoded_.size() > PackedCollection::bytes_max(Collection::type_of(id), 1))
+    return core_.store(key, before, state);
+  core_.count_change(key, before, true, 0);
+  return install(key, before, Entry::make(key.name, state));
+}
+
+Entry* CollectionWriter::install(const object::Key& key, Entry* before, Entry* entry) {
+  core_.exchange(key, before, entry);
+  entry->set_referenced(true);
+  core_.counters().mark_dirty(core_.counts(key), entry);
+  core_.note_stored(key, entry);
+  return entry;
+}
+
 Entry* CollectionWriter::rename(const object::Key& from, Entry* entry, const object::Key& to,
                                 Entry* before) {
   QUORATE_ASSERT(!core_.replicated());
@@ -70,12 +93,7 @@ Entry* CollectionWriter::rename(const object::Key& from, Entry* entry, const obj
   store_.remove(from, entry);
   core_.count_change(to, before, true, state.expiry_ms);
   core_.counters().note_element_expiry(core_.counts(to), *elements);
-  Entry* const renamed =
-      core_.exchange(to, before, Entry::make(to.name, state, std::move(elements)));
-  renamed->set_referenced(true);
-  core_.counters().mark_dirty(core_.counts(to), renamed);
-  core_.note_stored(to, renamed);
-  return renamed;
+  return install(to, before, Entry::make(to.name, state, std::move(elements)));
 }
 
 Entry* CollectionWriter::expire_elements(const object::Key& key, Entry* entry) {

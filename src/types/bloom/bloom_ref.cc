@@ -46,11 +46,10 @@ void BloomRef::append_layer(const BloomLayer& layer) {
 }
 
 void BloomRef::create(const BloomShape& shape) {
-  if (parts_.exists()) parts_.clear();
   std::string settings;
   object::ByteWriter(settings).varint(shape.options);
   object::ByteWriter(settings).varint(shape.expansion);
-  parts_.put({}, settings);
+  parts_.reset(settings);
   shape_ = {shape.options, shape.expansion};
   for (const BloomLayer& layer : shape.layers) append_layer(layer);
 }

@@ -80,8 +80,7 @@ CountMinImage CountMinRef::image() {
 void CountMinRef::assign(const CountMinImage& image) {
   width_ = static_cast<uint32_t>(image.width);
   depth_ = static_cast<uint32_t>(image.depth);
-  parts_.put({}, dimensions());
-  parts_.remove_range("p", "x");
+  parts_.reset(dimensions());
   arrays_.clear();
   if (image.counters.empty()) return;
   Array& array = array_of(0);

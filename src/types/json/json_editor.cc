@@ -32,10 +32,7 @@ void check_depth(unsigned ancestors, const Value& value) {
 void put_document(Document& document, std::string_view text) {
   const uint32_t stamp =
       document.exists() ? stamp_for_overwrite(document) : stamp_for_creation(document, text);
-  document.put({}, StoredValue{.stamp = stamp, .text = text}.encode());
-  if (document.size() <= 1) return;
-  const auto [from, until] = names_in_scope(kRootScope);
-  document.remove_range(from, until);
+  document.reset(StoredValue{.stamp = stamp, .text = text}.encode());
 }
 
 // A document at the limit can still shrink.

@@ -35,67 +35,98 @@ bool has_duplicate_names(dom::object object) {
   return std::ranges::adjacent_find(names) != names.end();
 }
 
-// Each function appends a comma after its value, and a container overwrites the last one.
+// Returns the size of the valid number with which the text begins if it is certainly canonical, and
+// otherwise 0. Decimals of up to 15 digits have distinct doubles.
+size_t plain_number_bytes(std::string_view text) {
+  constexpr size_t kExactDigits = 15;
+  size_t size = 0;
+  bool has_point = false;
+  for (; size < text.size() && text[size] >= '-' && text[size] <= '9'; ++size)
+    has_point |= text[size] == '.';
+  const bool has_exponent = size < text.size() && (text[size] == 'e' || text[size] == 'E');
+  if (size == 0 || size > kExactDigits || has_exponent) return 0;
+  if (!has_point) return text.starts_with("-0") ? 0 : size;
+  const bool is_tiny = text.starts_with("0.00000") || text.starts_with("-0.00000");
+  return is_tiny || text[size - 1] == '0' ? 0 : size;
+}
+
+// Compares the canonical text with the source as it is produced, and writes it only from the first
+// difference on. Most clients send canonical text, which is then copied in one piece.
 class CanonicalWriter {
  public:
-  explicit CanonicalWriter(std::string_view source) : has_escapes_(source.contains('\\')) {
-    value_.text.reserve(source.size() + 1);
-  }
+  explicit CanonicalWriter(std::string_view source)
+      : source_(source), has_escapes_(source.contains('\\')) {}
 
   Value finish(dom::element root) && {
     write(root, 0);
-    value_.text.pop_back();
+    diverge();
     return std::move(value_);
   }
 
  private:
-  void write(dom::element element, unsigned depth) {
-    std::string& out = value_.text;
-    switch (element.type()) {
-      case dom::element_type::ARRAY: {
-        const dom::array array = element.get_array().value_unsafe();
-        out += '[';
-        for (const dom::element child : array) write(child, depth + 1);
-        close(']', depth + 1);
-        break;
-      }
-      case dom::element_type::OBJECT:
-        out += '{';
-        write_members(element.get_object().value_unsafe(), depth + 1);
-        close('}', depth + 1);
-        break;
-      case dom::element_type::STRING:
-        write_string(element.get_string().value_unsafe());
-        break;
-      case dom::element_type::INT64:
-        append_number(out, object::Int128{element.get_int64().value_unsafe()});
-        break;
-      case dom::element_type::UINT64:
-        append_number(out, object::Int128{element.get_uint64().value_unsafe()});
-        break;
-      case dom::element_type::DOUBLE:
-        append_number(out, element.get_double().value_unsafe());
-        break;
-      case dom::element_type::BOOL:
-        out += element.get_bool().value_unsafe() ? "true" : "false";
-        break;
-      case dom::element_type::NULL_VALUE:
-        out += "null";
-        break;
-    }
-    out += ',';
+  void diverge() {
+    if (std::exchange(has_diverged_, true)) return;
+    value_.text.reserve(source_.size());
+    value_.text = source_.substr(0, matched_);
+  }
+  [[gnu::always_inline]] bool matches(char next) const {
+    return !has_diverged_ && matched_ < source_.size() && source_[matched_] == next;
+  }
+  [[gnu::always_inline]] void put(char c) { matches(c) ? void(++matched_) : put({&c, 1}); }
+  void put(std::string_view text) {
+    if (!has_diverged_ && source_.substr(matched_).starts_with(text))
+      return void(matched_ += text.size());
+    diverge();
+    value_.text += text;
   }
 
-  void write_members(dom::object object, unsigned depth) {
+  void write(dom::element element, unsigned depth) {
+    switch (element.type()) {
+      case dom::element_type::ARRAY:
+        return write_array(element.get_array().value_unsafe(), depth + 1);
+      case dom::element_type::OBJECT:
+        return write_object(element.get_object().value_unsafe(), depth + 1);
+      case dom::element_type::STRING:
+        return write_string(element.get_string().value_unsafe());
+      case dom::element_type::INT64:
+        return write_number(object::Int128{element.get_int64().value_unsafe()});
+      case dom::element_type::UINT64:
+        return write_number(object::Int128{element.get_uint64().value_unsafe()});
+      case dom::element_type::DOUBLE:
+        return write_number(element.get_double().value_unsafe());
+      case dom::element_type::BOOL:
+        return put(element.get_bool().value_unsafe() ? "true" : "false");
+      case dom::element_type::NULL_VALUE:
+        return put("null");
+    }
+  }
+
+  void write_array(dom::array array, unsigned depth) {
+    value_.depth = std::max(value_.depth, depth);
+    put('[');
+    bool is_first = true;
+    for (const dom::element child : array) {
+      if (!std::exchange(is_first, false)) put(',');
+      write(child, depth);
+    }
+    put(']');
+  }
+
+  void write_object(dom::object object, unsigned depth) {
+    value_.depth = std::max(value_.depth, depth);
+    put('{');
+    bool is_first = true;
     const auto write_member = [&](std::string_view name, dom::element value) {
+      if (!std::exchange(is_first, false)) put(',');
       write_string(name);
-      value_.text += ':';
+      put(':');
       write(value, depth);
     };
     if (!has_duplicate_names(object)) {
       for (const auto member : object) write_member(member.key, member.value);
-      return;
+      return put('}');
     }
+    diverge();
     boost::unordered_flat_map<std::string_view, dom::element> last;
     for (const auto member : object) last[member.key] = member.value;
     for (const auto member : object) {
@@ -104,21 +135,30 @@ class CanonicalWriter {
         last.erase(at);
       }
     }
+    put('}');
   }
 
-  void write_string(std::string_view plain) {
-    value_.text += '"';
-    has_escapes_ ? append_name(value_.text, plain) : void(value_.text += plain);
-    value_.text += '"';
+  [[gnu::always_inline]] void write_string(std::string_view plain) {
+    !has_escapes_&& matches('"') ? void(matched_ += plain.size() + 2) : write_escaped(plain);
+  }
+  void write_escaped(std::string_view plain) {
+    append_name(token_ = '"', plain);
+    put(token_ += '"');
   }
 
-  void close(char bracket, unsigned depth) {
-    if (value_.text.back() == ',') value_.text.pop_back();
-    value_.text += bracket;
-    value_.depth = std::max(value_.depth, depth);
+  void write_number(const Number& number) {
+    const size_t bytes = has_diverged_ ? 0 : plain_number_bytes(source_.substr(matched_));
+    if (bytes != 0) return void(matched_ += bytes);
+    token_.clear();
+    append_number(token_, number);
+    put(token_);
   }
 
+  const std::string_view source_;
   const bool has_escapes_;
+  size_t matched_ = 0;
+  bool has_diverged_ = false;
+  std::string token_;
   Value value_;
 };
 

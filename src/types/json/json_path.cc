@@ -228,6 +228,7 @@ class PathParser {
 
 Path parse_path(std::string_view text) {
   if (text.size() > kPathBytesMax) throw Refusal("ERR the path exceeds 64 KiB");
+  if (text == "$") return {};
   return PathParser(text).path();
 }
 

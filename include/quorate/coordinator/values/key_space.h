@@ -133,6 +133,8 @@ class KeySpace final : private storage::StoreSubscriber {
   std::optional<storage::EntryState> element(const KeyRef& ref, std::string_view id) const;
   void put_element(KeyRef& ref, std::string_view id, std::string_view payload, uint64_t expiry_ms);
   void remove_element(KeyRef& ref, std::string_view id);
+  // Replaces all elements of a composite value with its root. The key keeps its expiry.
+  void put_root(KeyRef& ref, std::string_view id, std::string_view payload);
   // REQUIRES: the element exists.
   void set_element_expiry(KeyRef& ref, std::string_view id, uint64_t expiry_ms);
   // Removes `count` elements of an ordered collection, from the rank `first` on. REQUIRES: at least

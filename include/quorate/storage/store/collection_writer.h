@@ -22,6 +22,10 @@ class CollectionWriter {
   // replicated, and each element has one version.
   Entry* put_copy(const object::Key& key, Entry* before, const Collection& elements,
                   uint64_t expiry_ms);
+  // Sets the key to a packed collection of one element and no expiry, without reading the old
+  // value. REQUIRES: the store is not replicated.
+  Entry* put_single(const object::Key& key, Entry* before, std::string_view id,
+                    std::string_view payload);
   // Moves the collection of `from` to `to` without writing each element again, and removes `from`.
   // `before` is the entry of `to`. Returns null, and changes nothing, if that is not possible.
   // REQUIRES: the store is not replicated, and `to` is not visible.
@@ -34,9 +38,11 @@ class CollectionWriter {
 
  private:
   void log_dots(uint16_t slot, object::Dot first);
+  Entry* install(const object::Key& key, Entry* before, Entry* entry);
 
   ShardStore& store_;
   StoreCore& core_;
+  std::string encoded_;  // scratch
 };
 
 }  // namespace quorate::storage

@@ -389,7 +389,7 @@ constexpr CommandSpec kClientSubcommands[] = {
                 "NOT-LADDR=not-laddr?|NOT-NAME=not-name?|NOT-FLAGS=not-flags?|"
                 "NOT-LIB-NAME=not-lib-name?|NOT-LIB-VER=not-lib-ver?|NOT-DB=not-db:integer?|"
                 "NOT-CAPA=not-capa?|NOT-IP=not-ip?|"
-                "NODES=nodes<ALL|LOCAL>?>+>",
+                "NODES=nodes<ALL|LOCAL>?>*>",
                 "2.4.0", "O(N) where N is the number of client connections",
                 "Terminates open connections.",
                 {.history = kClientKillHistory, .everywhere = true}),
@@ -420,7 +420,7 @@ constexpr CommandSpec kClientSubcommands[] = {
                 "Suspends commands processing.",
                 {.history = kClientPauseHistory, .everywhere = true}),
     CommandSpec("reply", 3, kNoScript | kLoading | kStale | kConstantTime, {},
-                &client_reply_command, "on-off-skip<ON|OFF|SKIP>", "3.2.0", "O(1)",
+                &client_reply_command, "action<ON|OFF|SKIP>", "3.2.0", "O(1)",
                 "Instructs the server whether to reply to commands."),
     CommandSpec("setinfo", 4, kNoScript | kLoading | kStale | kConstantTime, {},
                 &client_setinfo_command, "attr<LIB-NAME=libname|LIB-VER=libver>", "7.2.0", "O(1)",

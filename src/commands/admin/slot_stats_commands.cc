@@ -141,7 +141,7 @@ using command_flag::kStale;
 
 constexpr CommandSpec kSlotStatsSubcommands[] = {
     CommandSpec("slot-stats", -4, kStale | kLoading, {}, &cluster_slot_stats_command,
-                "filter<slotsrange(SLOTSRANGE start-slot:integer end-slot:integer)|orderby(ORDERBY "
+                "filter<SLOTSRANGE=slotsrange(start-slot:integer end-slot:integer)|ORDERBY=orderby("
                 "metric:string LIMIT=limit:integer? order<ASC|DESC>?)>",
                 "8.2.0",
                 "O(N) where N is the total number of slots based on arguments. O(N*log(N)) with "

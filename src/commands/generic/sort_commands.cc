@@ -246,8 +246,9 @@ constexpr KeySpec kSortKeys[] = {
 };
 
 constexpr std::string_view kSortSyntax =
-    "key BY=pattern:pattern? LIMIT(offset:integer count:integer)? GET=get-pattern:pattern?* "
-    "order<ASC|DESC>? ALPHA? STORE=destination:key?";
+    "key BY=by-pattern:pattern/pattern? LIMIT(offset:integer count:integer)? "
+    "GET=get-pattern:pattern/pattern?*+ "
+    "order<ASC|DESC>? sorting'ALPHA'? STORE=destination:key?";
 
 constexpr std::string_view kSortComplexity =
     "O(N+M*log(M)) where N is the number of elements in the list or set to sort, and M the number "
@@ -263,8 +264,8 @@ constexpr CommandSpec kSortCommands[] = {
                 "result.",
                 {.categories = kSortCategories}),
     CommandSpec("sort_ro", -2, kReadonly | kMovableKeys, kKeyRead, &sort_command,
-                "key BY=pattern:pattern? LIMIT(offset:integer count:integer)? "
-                "GET=get-pattern:pattern?* order<ASC|DESC>? ALPHA?",
+                "key BY=by-pattern:pattern/pattern? LIMIT(offset:integer count:integer)? "
+                "GET=get-pattern:pattern/pattern?*+ order<ASC|DESC>? sorting'ALPHA'?",
                 "7.0.0", kSortComplexity,
                 "Returns the sorted elements of a list, a set, or a sorted set.",
                 {.categories = kSortCategories}),

@@ -188,12 +188,17 @@ void write_arguments(const std::vector<CommandArgument>& arguments, int64_t& key
         {argument.multiple_token, "multiple_token"}};
     const auto flags = static_cast<size_t>(
         std::ranges::count(all_flags, true, &std::pair<bool, std::string_view>::first));
-    reply.map(present(before) + present(after) + (key ? 1 : 0) + (flags != 0 ? 1 : 0) +
-              (nested ? 1 : 0));
+    const bool empty_token = argument.type == "pure-token" && argument.token.empty();
+    reply.map(present(before) + present(after) + (empty_token ? 1 : 0) + (key ? 1 : 0) +
+              (flags != 0 ? 1 : 0) + (nested ? 1 : 0));
     write_fields(before, reply);
     if (key) {
       reply.bulk("key_spec_index");
       reply.integer(key_spec++);
+    }
+    if (empty_token) {
+      reply.bulk("token");
+      reply.bulk("");
     }
     write_fields(after, reply);
     if (flags != 0) {

@@ -32,7 +32,7 @@ class SyntaxParser {
 
   CommandArgument argument() {
     CommandArgument argument;
-    std::string_view text = up_to(" |<>()?*+@");
+    std::string_view text = up_to(" |<>()?*+@'");
     const auto cut = [&text](char at) {
       const size_t end = text.find(at);
       if (end == std::string_view::npos) return std::string_view();
@@ -53,7 +53,11 @@ class SyntaxParser {
       argument.token = text;
       for (char& c : argument.name) c = c >= 'A' && c <= 'Z' ? static_cast<char>(c + 32) : c;
     }
-    if (skip('<')) {
+    if (skip('\'')) {
+      argument.type = "pure-token";
+      argument.token = up_to("'");
+      skip('\'');
+    } else if (skip('<')) {
       argument.type = "oneof";
       argument.arguments = list('|');
       skip('>');

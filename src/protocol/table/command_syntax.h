@@ -5,6 +5,7 @@
 //   count:integer     an argument of another type: integer, double, pattern, unix-time, string
 //   EX=seconds        an argument after a token
 //   NX                a token alone, in capitals
+//   auto-id'*'        a token alone that differs from its name
 //   condition<NX|XX>  one of several; block(a b): several together
 //   …? …* …+          optional; may be repeated; repeated with its token
 //   …@6.2.0           since that version

@@ -439,16 +439,16 @@ constexpr CommandSpec kHashCommands[] = {
                 "Determines whether a field exists in a hash."),
     CommandSpec(
         "hexpire", -6, kWrite | kDenyOom | kFast, kKeyRetimed, &hexpire_command,
-        "key seconds:integer condition<NX|XX|GT|LT>? fields(FIELDS=numfields:integer field*)",
+        "key seconds:integer condition<NX|XX|GT|LT>? FIELDS=fields(numfields:integer field*)",
         "7.4.0", "O(N) where N is the number of specified fields",
         "Set expiry for hash field using relative time to expire (seconds)"),
     CommandSpec("hexpireat", -6, kWrite | kDenyOom | kFast, kKeyRetimed, &hexpireat_command,
                 "key unix-time-seconds:unix-time condition<NX|XX|GT|LT>? "
-                "fields(FIELDS=numfields:integer field*)",
+                "FIELDS=fields(numfields:integer field*)",
                 "7.4.0", "O(N) where N is the number of specified fields",
                 "Set expiry for hash field using an absolute Unix timestamp (seconds)"),
     CommandSpec("hexpiretime", -5, kReadonly | kFast, kKeyRead, &hexpiretime_command,
-                "key fields(FIELDS=numfields:integer field*)", "7.4.0",
+                "key FIELDS=fields(numfields:integer field*)", "7.4.0",
                 "O(N) where N is the number of specified fields",
                 "Returns the expiration time of a hash field as a Unix timestamp, in seconds."),
     CommandSpec("hget", 3, kReadonly | kFast | kConstantTime | kNamesElement, kKeyRead,
@@ -458,14 +458,14 @@ constexpr CommandSpec kHashCommands[] = {
                 "O(N) where N is the size of the hash.", "Returns all fields and values in a hash.",
                 {.tips = kNondeterministicOrderTips}),
     CommandSpec("hgetdel", -5, kWrite | kFast, kKeyTaken, &hgetdel_command,
-                "key fields(FIELDS=numfields:integer field*)", "8.0.0",
+                "key FIELDS=fields(numfields:integer field*)", "8.0.0",
                 "O(N) where N is the number of specified fields",
                 "Returns the value of a field and deletes it from the hash."),
     CommandSpec(
         "hgetex", -5, kWrite | kFast, kKeyModified, &hgetex_command,
         "key "
         "expiration<EX=seconds:integer|PX=milliseconds:integer|EXAT=unix-time-seconds:unix-time|"
-        "PXAT=unix-time-milliseconds:unix-time|PERSIST>? fields(FIELDS=numfields:integer field*)",
+        "PXAT=unix-time-milliseconds:unix-time|PERSIST>? FIELDS=fields(numfields:integer field*)",
         "8.0.0", "O(N) where N is the number of specified fields",
         "Get the value of one or more fields of a given hash key, and optionally set their "
         "expiration."),
@@ -493,25 +493,25 @@ constexpr CommandSpec kHashCommands[] = {
                  .deprecated_since = "4.0.0",
                  .replaced_by = "`HSET` with multiple field-value pairs"}),
     CommandSpec("hpersist", -5, kWrite | kFast, kKeyRetimed, &hpersist_command,
-                "key fields(FIELDS=numfields:integer field*)", "7.4.0",
+                "key FIELDS=fields(numfields:integer field*)", "7.4.0",
                 "O(N) where N is the number of specified fields",
                 "Removes the expiration time for each specified field"),
     CommandSpec(
         "hpexpire", -6, kWrite | kDenyOom | kFast, kKeyRetimed, &hpexpire_command,
-        "key milliseconds:integer condition<NX|XX|GT|LT>? fields(FIELDS=numfields:integer field*)",
+        "key milliseconds:integer condition<NX|XX|GT|LT>? FIELDS=fields(numfields:integer field*)",
         "7.4.0", "O(N) where N is the number of specified fields",
         "Set expiry for hash field using relative time to expire (milliseconds)"),
     CommandSpec("hpexpireat", -6, kWrite | kDenyOom | kFast, kKeyRetimed, &hpexpireat_command,
                 "key unix-time-milliseconds:unix-time condition<NX|XX|GT|LT>? "
-                "fields(FIELDS=numfields:integer field*)",
+                "FIELDS=fields(numfields:integer field*)",
                 "7.4.0", "O(N) where N is the number of specified fields",
                 "Set expiry for hash field using an absolute Unix timestamp (milliseconds)"),
     CommandSpec("hpexpiretime", -5, kReadonly | kFast, kKeyRead, &hpexpiretime_command,
-                "key fields(FIELDS=numfields:integer field*)", "7.4.0",
+                "key FIELDS=fields(numfields:integer field*)", "7.4.0",
                 "O(N) where N is the number of specified fields",
                 "Returns the expiration time of a hash field as a Unix timestamp, in msec."),
     CommandSpec("hpttl", -5, kReadonly | kFast, kKeyRead, &hpttl_command,
-                "key fields(FIELDS=numfields:integer field*)", "7.4.0",
+                "key FIELDS=fields(numfields:integer field*)", "7.4.0",
                 "O(N) where N is the number of specified fields",
                 "Returns the TTL in milliseconds of a hash field.",
                 {.tips = kNondeterministicTips}),
@@ -521,7 +521,7 @@ constexpr CommandSpec kHashCommands[] = {
                 "Returns one or more random fields from a hash.", {.tips = kNondeterministicTips}),
     CommandSpec(
         "hscan", -3, kReadonly | kConstantTime, kKeyRead, &hscan_command,
-        "key cursor:integer MATCH=pattern:pattern? COUNT=count:integer? NOVALUES?@7.4.0", "2.8.0",
+        "key cursor:integer MATCH=pattern:pattern? COUNT=count:integer? NOVALUES?", "2.8.0",
         "O(1) for every call. O(N) for a complete iteration, including enough command calls for "
         "the cursor to return back to 0. N is the number of elements inside the collection.",
         "Iterates over fields and values of a hash.",
@@ -535,7 +535,7 @@ constexpr CommandSpec kHashCommands[] = {
                 "key key-condition<NX|XX>? condition<FNX|FXX>? "
                 "expiration<EX=seconds:integer|PX=milliseconds:integer|EXAT=unix-time-seconds:unix-"
                 "time|PXAT=unix-time-milliseconds:unix-time|KEEPTTL>? "
-                "fields(FIELDS=numfields:integer data(field value)*)",
+                "FIELDS=fields(numfields:integer data(field value)*)",
                 "8.0.0", "O(N) where N is the number of fields being set.",
                 "Set the value of one or more fields of a given hash key, and optionally set their "
                 "expiration."),
@@ -546,7 +546,7 @@ constexpr CommandSpec kHashCommands[] = {
                 &hstrlen_command, "key field", "3.2.0", "O(1)",
                 "Returns the length of the value of a field."),
     CommandSpec("httl", -5, kReadonly | kFast, kKeyRead, &httl_command,
-                "key fields(FIELDS=numfields:integer field*)", "7.4.0",
+                "key FIELDS=fields(numfields:integer field*)", "7.4.0",
                 "O(N) where N is the number of specified fields",
                 "Returns the TTL in seconds of a hash field.", {.tips = kNondeterministicTips}),
     CommandSpec("hvals", 2, kReadonly, kKeyRead, &hvals_command, "key", "2.0.0",

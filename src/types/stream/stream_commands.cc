@@ -319,10 +319,10 @@ constexpr std::string_view kEntryRangeComplexity =
 constexpr CommandSpec kStreamCommands[] = {
     CommandSpec(
         "xadd", -5, kWrite | kDenyOom | kFast | kConstantTime, kAdded, &xadd_command,
-        "key NOMKSTREAM?@6.2.0 condition<KEEPREF|DELREF|ACKED>?@8.2.0 "
+        "key NOMKSTREAM?@6.2.0 condition<KEEPREF|DELREF|ACKED>? "
         "idmp<IDMPAUTO=pid|IDMP=idmp(pid iid)>?@8.6.0 "
-        "trim(strategy<MAXLEN|MINID@6.2.0> operator? threshold "
-        "LIMIT=count:integer?@6.2.0)? id-selector data(field value)*",
+        "trim(strategy<MAXLEN|MINID@6.2.0> operator<equal'='|approximately'~'>? threshold "
+        "LIMIT=count:integer?@6.2.0)? id-selector<auto-id'*'|id> data(field value)*",
         "5.0.0",
         "O(1) when adding a new entry, O(N) when trimming where N being the number of entries "
         "evicted.",
@@ -358,8 +358,8 @@ constexpr CommandSpec kStreamCommands[] = {
                 {.history = kXsetidHistory}),
     CommandSpec(
         "xtrim", -4, kWrite, kDeleted, &xtrim_command,
-        "key trim(strategy<MAXLEN|MINID@6.2.0> operator? threshold "
-        "LIMIT=count:integer?@6.2.0 condition<KEEPREF|DELREF|ACKED>?@8.2.0)",
+        "key trim(strategy<MAXLEN|MINID@6.2.0> operator<equal'='|approximately'~'>? threshold "
+        "LIMIT=count:integer?@6.2.0 condition<KEEPREF|DELREF|ACKED>?)",
         "5.0.0",
         "O(N), with N being the number of evicted entries. Constant times are very small "
         "however, since entries are organized in macro nodes containing multiple entries that "

@@ -416,8 +416,9 @@ constexpr HistoryEntry kSetidHistory[] = {{"7.0.0", "Added the optional `entries
 constexpr CommandSpec kGroupSubcommands[] = {
     CommandSpec("create", -5, kWrite | kDenyOom | kConstantTime, kSecondInserted,
                 &xgroup_create_command,
-                "key group id-selector MKSTREAM? ENTRIESREAD=entries-read:integer?@7.0.0", "5.0.0",
-                "O(1)", "Creates a consumer group.", {.history = kCreateHistory}),
+                "key group id-selector<id|new-id'$'> MKSTREAM? "
+                "ENTRIESREAD=entriesread:integer/entries-read?",
+                "5.0.0", "O(1)", "Creates a consumer group.", {.history = kCreateHistory}),
     CommandSpec("createconsumer", 5, kWrite | kDenyOom | kConstantTime, kSecondInserted,
                 &xgroup_createconsumer_command, "key group consumer", "6.2.0", "O(1)",
                 "Creates a consumer in a consumer group."),
@@ -430,8 +431,9 @@ constexpr CommandSpec kGroupSubcommands[] = {
     CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &xgroup_help_command, "", "5.0.0",
                 "O(1)", "Returns helpful text about the different subcommands."),
     CommandSpec("setid", -5, kWrite | kConstantTime, kSecondUpdated, &xgroup_setid_command,
-                "key group id-selector ENTRIESREAD=entriesread:integer?@7.0.0", "5.0.0", "O(1)",
-                "Sets the last-delivered ID of a consumer group.", {.history = kSetidHistory}),
+                "key group id-selector<id|new-id'$'> ENTRIESREAD=entriesread:integer/entries-read?",
+                "5.0.0", "O(1)", "Sets the last-delivered ID of a consumer group.",
+                {.history = kSetidHistory}),
 };
 
 constexpr CommandSpec kStreamGroupCommands[] = {

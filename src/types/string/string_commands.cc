@@ -407,11 +407,13 @@ constexpr CommandSpec kStringCommands[] = {
         "already present value is of any size, since the dynamic string library used by Redis "
         "will double the free space available on every reallocation.",
         "Appends a string to the value of a key. Creates the key if it doesn't exist."),
-    CommandSpec(
-        "delex", -2, kWrite | kFast | kConstantTime, kDelexKeys, &delex_command,
-        "key condition<IFEQ=ifeq-value|IFNE=ifne-value|IFDEQ=ifdeq-digest|IFDNE=ifdne-digest>?",
-        "8.4.0", "O(1)", "Conditionally removes the specified key based on value comparison.",
-        {.key_flags = &delex_key_flags}),
+    CommandSpec("delex", -2, kWrite | kFast | kConstantTime, kDelexKeys, &delex_command,
+                "key "
+                "condition<IFEQ=ifeq-value|IFNE=ifne-value|IFDEQ=ifdeq-digest:integer|IFDNE=ifdne-"
+                "digest:integer>?",
+                "8.4.0", "O(1)",
+                "Conditionally removes the specified key based on value comparison.",
+                {.key_flags = &delex_key_flags}),
     CommandSpec("delifeq", 3, kWrite | kConstantTime, kDelifeqKeys, &delifeq_command, "key value",
                 "9.0.0", "O(1)", "Delete key if value matches string."),
     CommandSpec("digest", 2, kReadonly | kFast, kKeyRead, &digest_command, "key", "8.4.0",
@@ -466,7 +468,7 @@ constexpr CommandSpec kStringCommands[] = {
     CommandSpec(
         "set", -3, kWrite | kDenyOom | kConstantTime, kSetKeys, &set_command,
         "key value condition<NX|XX|IFEQ=ifeq-value@8.4.0|IFNE=ifne-value@8.4.0|"
-        "IFDEQ=ifdeq-digest@8.4.0|IFDNE=ifdne-digest@8.4.0>?@2.6.12 GET?@6.2.0 "
+        "IFDEQ=ifdeq-digest:integer@8.4.0|IFDNE=ifdne-digest:integer@8.4.0>?@2.6.12 GET?@6.2.0 "
         "expiration<EX=seconds:integer@2.6.12|PX=milliseconds:integer@2.6.12|EXAT=unix-time-"
         "seconds:unix-time@6.2.0|PXAT=unix-time-milliseconds:unix-time@6.2.0|KEEPTTL@6.0.0>?",
         "1.0.0", "O(1)",

@@ -135,6 +135,21 @@ class Features(compat_case.ServerCase):
         for rest in ("4 0 0 30 0 1 1", "3 0 0 30 0 10 95", "3 0 0 30 0 10 25 FROMMEMBER a"):
             self.assertRegex(str(self.call(f"GEOSEARCH g BYPOLYGON {rest}")), "^ERR")
 
+    def test_cjson_keeps_empty_arrays_on_request(self):
+        script = "local j = cjson.new() j.decode_array_with_array_mt(ARGV[2]) return j.encode(j.decode(ARGV[1]))"
+        for text in (b"[]", b"{}", b"7", b'{"[":[[],{},null,[[1]],"\\"]{}\\\\",{"a":[ ]}]}'):
+            self.assertEqual(self.first.call("EVAL", script, 0, text, "on"), text.replace(b" ", b""))
+        self.assertEqual(self.first.call("EVAL", script, 0, "[[]]", "off"), b"[{}]")
+        self.assertRegex(str(self.first.call("EVAL", script, 0, "[[],]", "on")), "at character 5")
+        self.assertRegex(str(self.first.call("EVAL", script, 0, "[]", "maybe")), "invalid option")
+        sparse = "return cjson.encode({[4] = {}, [2] = setmetatable({}, {__is_cjson_array = true}), [3] = {}})"
+        self.assertEqual(self.first.call("EVAL", sparse, 0), b"[null,[],{},{}]")
+
+    def test_the_docs_have_tokens_that_are_no_words(self):
+        docs = str(self.call("COMMAND DOCS xadd xgroup migrate"))
+        for token in ("*", "=", "~", "$", ""):
+            self.assertIn(f"b'token', b'{token}'", docs)
+
 
 if __name__ == "__main__":
     compat_case.main()

@@ -311,8 +311,10 @@ class Page(unittest.TestCase):
                 client.call("CLIENT", "SETNAME", "<b>worker</b>")
                 client.pipeline([("SET", f"k{i}", "v" * i) for i in range(100)])
                 client.call("SET", MARKUP, "v" * 1_000_000)
+                client.call("HOTKEYS", "START", "METRICS", 2, "CPU", "NET")
                 client.call("EVAL", "for i = 1, 3e7 do end", 0)
                 third.kill()
+                wait_until("a surviving node reads the key", lambda: client.call("STRLEN", MARKUP) == 1_000_000)
                 facts = {"url": f"http://{first.host}:{first.http_port}/", "password": "secret", "key": MARKUP}
                 facts["down"] = f"{third.host}:{third.port}"
                 browser = ["node", HERE / "clients" / "page_in_browser.mjs"]

@@ -23,6 +23,7 @@ try {
   await shows('#summary', 'free of');
   await shows('#nodes tr', `${down}dead`);
   await shows('#largest tbody tr:first-child', key);
+  await shows('#hotkeys tbody tr:first-child', key);
   await shows('#slowest tbody tr:first-child', 'EVAL for i = 1');
   await shows('#clients', '<b>worker</b>');
 

@@ -56,7 +56,8 @@ def let_in(source, unit):
     text = (source / "tests" / f"{unit}.tcl").read_text(encoding="utf-8").replace(*NEWER_REPLIES[unit])
     copy = f"{unit}-external"
     if unit in UNITS_KEPT_AWAY:
-        text = re.sub(r".* MIGRATE .*\n", "", text.replace(" external:skip", "", 1))
+        text = text.replace(" external:skip", "", 1)
+        text = re.sub(r"This user( has no .*ACL DRYRUN (\S+))", r"User \2\1", text)  # Redis 8.8 names the user.
     (source / "tests" / f"{copy}.tcl").write_text(text, encoding="utf-8")
     return copy
 

@@ -38,6 +38,7 @@ struct CommandPath {
 };
 constexpr CommandPath kCommandPaths[] = {
     {"/api/clients", "client list"},
+    {"/api/hotkeys", "hotkeys get"},
     {"/api/largest", "dyn.largest"},
     {"/api/members", "dyn.members"},
     {"/api/progress", "dyn.progress"},

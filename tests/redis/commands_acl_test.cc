@@ -128,9 +128,9 @@ TEST_P(AclCommands, ScriptsMayDoWhatTheirCallerMay) {
     run({"SET", key, "1"});
     EXPECT_EQ(alice->run({"EVAL", "return redis.call('get', KEYS[1])", "1", key}), bulk("1"));
     EXPECT_THAT(alice->run({"EVAL", "return redis.call('set', KEYS[1], 2)", "1", key}),
-                StartsWith("-ERR The user executing the script can't run this command"));
+                StartsWith("-ERR ACL failure in script: User alice has no permissions to run"));
     EXPECT_THAT(alice->run({"EVAL", "return redis.call('get', 'b')", "1", key}),
-                StartsWith("-ERR The user executing the script can't access at least one of the"));
+                StartsWith("-ERR ACL failure in script: No permissions to access a key"));
     EXPECT_EQ(alice->run({"EVAL", "return redis.acl_check_cmd('set', KEYS[1], 2)", "1", key}),
               kNull);
   }
@@ -269,9 +269,9 @@ TEST_P(AclCommands, ADryRunSaysWhatWouldBeDenied) {
     return run(words);
   };
   EXPECT_EQ(dry({"COPY", "r", "w"}), kOk);
-  EXPECT_EQ(dry({"COPY", "w", "r"}), bulk("This user has no permissions to access the 'w' key"));
+  EXPECT_EQ(dry({"COPY", "w", "r"}), bulk("User alice has no permissions to access the 'w' key"));
   EXPECT_EQ(dry({"SPUBLISH", "c", "x"}),
-            bulk("This user has no permissions to access the 'c' channel"));
+            bulk("User alice has no permissions to access the 'c' channel"));
   EXPECT_EQ(dry({"SET", "w"}), wrong_arity("set"));
   EXPECT_EQ(dry({"NOSUCH"}), error("ERR Command 'NOSUCH' not found"));
   EXPECT_EQ(run({"ACL", "DRYRUN", "nobody", "PING"}), error("ERR User 'nobody' not found"));

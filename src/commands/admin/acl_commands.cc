@@ -231,10 +231,10 @@ void acl_dryrun_command(CommandContext& context) {
   const auto denial = user->denial(*spec, args);
   if (!denial) return context.reply.ok();
   if (denial->reason == AclDenial::Reason::command) {
-    return context.reply.bulk(
-        fmt::format("This user has no permissions to run the '{}' command", spec->full_name));
+    return context.reply.bulk(fmt::format("User {} has no permissions to run the '{}' command",
+                                          user->name(), spec->full_name));
   }
-  context.reply.bulk(fmt::format("This user has no permissions to access the '{}' {}",
+  context.reply.bulk(fmt::format("User {} has no permissions to access the '{}' {}", user->name(),
                                  args[denial->argument],
                                  denial->reason == AclDenial::Reason::key ? "key" : "channel"));
 }

@@ -9,9 +9,9 @@ namespace quorate::redis {
 namespace {
 
 // Redis commands that ACL rules may name even if they are not in the command table.
-constexpr std::array<std::string_view, 10> kRedisOnlyCommands = {
-    "failover",   "migrate", "module|load", "module|loadex", "module|unload",
-    "pfselftest", "psync",   "replconf",    "script|debug",  "sync"};
+constexpr std::array<std::string_view, 9> kRedisOnlyCommands = {
+    "failover", "module|load", "module|loadex", "module|unload", "pfselftest",
+    "psync",    "replconf",    "script|debug",  "sync"};
 
 constexpr const char* kSyntax = "Syntax error";
 constexpr const char* kUnknownCommand = "Unknown command or category name in ACL";

@@ -30,6 +30,13 @@ void log_denial(ShardEngine& engine, const AclDenial& denial, const CommandSpec&
   log_acl_event(engine, std::move(event));
 }
 
+std::string denial_text(const AclDenial& denial, const std::string& user, const CommandSpec& spec) {
+  if (denial.reason == AclDenial::Reason::key) return "No permissions to access a key";
+  if (denial.reason == AclDenial::Reason::channel) return "No permissions to access a channel";
+  return "User " + user + " has no permissions to run the '" + std::string(spec.full_name) +
+         "' command";
+}
+
 }  // namespace
 
 bool AclUsers::take(std::shared_ptr<const cluster::SharedTexts> texts,
@@ -102,37 +109,18 @@ std::string denial_of(ShardEngine& engine, const ClientState& client, const Requ
              {.context = client.transaction == nullptr ? "toplevel" : "multi",
               .user = client.user->name(),
               .client = engine.clients().describe(client.id)});
-  switch (denial->reason) {
-    case AclDenial::Reason::key:
-      return "NOPERM No permissions to access a key";
-    case AclDenial::Reason::channel:
-      return "NOPERM No permissions to access a channel";
-    case AclDenial::Reason::command:
-      break;
-  }
-  return "NOPERM User " + client.user->name() + " has no permissions to run the '" +
-         std::string(spec.full_name) + "' command";
+  return "NOPERM " + denial_text(*denial, client.user->name(), spec);
 }
 
-std::string_view denial_in_script(ShardEngine& engine, uint64_t restricted_as,
-                                  const CommandSpec& spec, Args args) {
+std::string denial_in_script(ShardEngine& engine, uint64_t restricted_as, const CommandSpec& spec,
+                             Args args) {
   if (restricted_as == 0) return {};
   const auto user = engine.users().find(restricted_as);
   const auto denial = user == nullptr ? AclDenial{} : user->denial(spec, args);
-  if (!denial) return user->sort_denial(spec, args);
-  log_denial(engine, *denial, spec, args,
-             {.context = "lua", .user = user == nullptr ? "" : user->name(), .client = {}});
-  switch (denial->reason) {
-    case AclDenial::Reason::key:
-      return "ERR The user executing the script can't access at least one of the keys mentioned in "
-             "the command arguments";
-    case AclDenial::Reason::channel:
-      return "ERR The user executing the script can't publish to the channel mentioned in the "
-             "command";
-    case AclDenial::Reason::command:
-      break;
-  }
-  return "ERR The user executing the script can't run this command or subcommand";
+  if (!denial) return std::string(user->sort_denial(spec, args));
+  const std::string name = user == nullptr ? "" : user->name();
+  log_denial(engine, *denial, spec, args, {.context = "lua", .user = name, .client = {}});
+  return "ERR ACL failure in script: " + denial_text(*denial, name, spec);
 }
 
 }  // namespace quorate::redis

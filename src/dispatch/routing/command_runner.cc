@@ -104,7 +104,7 @@ void CommandRunner::run(const Request& request, OutputBuffer& out, ClientState* 
     reply.error(std::string("ERR the key could not be read from disk: ") + error.what());
   }
   if (weight != 0 && !pop_will_wait(spec, out.view().substr(reply_begin))) {
-    times_.took(request, client, times_.now_us() - began_us, weight);
+    times_.took(request, client, times_.now_us() - began_us, weight, out.size() - reply_begin);
   }
   const size_t reply_bytes = out.size() - reply_begin;
   if (reply_bytes >= static_cast<uint64_t>(engine_.settings().large_reply_bytes)) [[unlikely]]

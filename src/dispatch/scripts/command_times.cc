@@ -51,6 +51,11 @@ bool is_secret(const CommandSpec& spec, Args args, size_t i) {
   if (spec.full_name == "hello") {
     return (i > 1 && same_name(args[i - 1], "AUTH")) || (i > 2 && same_name(args[i - 2], "AUTH"));
   }
+  if (spec.full_name == "migrate") {
+    // The options are not parsed, so that the password of a malformed request is hidden, too.
+    return i > 1 && (same_name(args[i - 1], "AUTH") || same_name(args[i - 1], "AUTH2") ||
+                     same_name(args[i - 2], "AUTH2"));
+  }
   if (spec.full_name != "config|set" || i < 3 || i % 2 == 0) return false;
   constexpr std::array<std::string_view, 9> kSecrets{
       "region-link",       "requirepass",    "masterauth",
@@ -70,12 +75,14 @@ void LatencyEvent::add(const Spike& spike) {
 }
 
 void CommandTimes::took(const Request& request, const ClientState* client, uint64_t us,
-                        unsigned weight) {
+                        unsigned weight, size_t reply_bytes) {
   const CommandSpec& spec = *request.spec;
   const EngineSettings& settings = engine_.settings();
   engine_.statistics().took_us[spec.id] += us * weight;
   if (settings.latency_tracking) latencies_[spec.id].record(us, weight);
   const bool by_script = client == &engine_.scripts().client();
+  if (hot_keys_.active()) [[unlikely]]
+    hot_keys_.record(request, us, reply_bytes, by_script);
   if (by_script || spec.has(command_flag::kSkipSlowlog)) return;
   note(spec.has(command_flag::kFast) ? "fast-command" : "command", us);
   if (settings.slow_command_us >= 0 && us >= static_cast<uint64_t>(settings.slow_command_us)) {
@@ -105,8 +112,13 @@ void CommandTimes::note(std::string_view event, uint64_t us) {
   events_[std::string(event)].add({engine_.loop().clock().wall_ms() / 1000, us / 1000});
 }
 
+void CommandTimes::update_sampling() {
+  const int64_t slow_us = engine_.settings().slow_command_us;
+  times_all_ = hot_keys_.active() || (slow_us >= 0 && slow_us < kSampledUs);
+}
+
 void CommandTimes::apply(const EngineSettings& settings) {
-  times_all_ = settings.slow_command_us >= 0 && settings.slow_command_us < kSampledUs;
+  update_sampling();
   for (size_t i = 0; i < kCommandLogs; ++i) {
     const uint64_t most = logged_max(settings, static_cast<CommandLog>(i));
     if (logs_[i].size() > most) logs_[i].resize(most);

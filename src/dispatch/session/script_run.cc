@@ -145,7 +145,7 @@ bool ScriptRun::run() {
     return false;
   }
   write_reply();
-  engine_.times().took(request_, nullptr, engine_.times().now_us() - began_us_, 1);
+  engine_.times().took(request_, nullptr, engine_.times().now_us() - began_us_, 1, reply_.size());
   drop_thread();
   ended_ = true;
   return true;
@@ -347,7 +347,7 @@ void ScriptRun::call(lua_State* lua) {
   if (const char* const why = read_arguments(lua)) return push_error(lua, why);
   const CommandSpec* const spec = engine_.commands().find_for_client(args_, args_[0]);
   if (const char* const why = refusal(spec)) return push_error(lua, why);
-  const std::string_view denial = denial_in_script(engine_, request_.restricted_as, *spec, args_);
+  const std::string denial = denial_in_script(engine_, request_.restricted_as, *spec, args_);
   if (!denial.empty()) return push_error(lua, denial);
   if (const char* const why = load_keys(*spec)) return push_error(lua, why);
   const auto available = [this](const object::Key& key) { return is_available(key); };

@@ -408,8 +408,13 @@ Dispatch Session::run_admitted(const Request& request) {
   if (is_sort(*request.spec)) [[unlikely]] {
     if (const SortScript script(request, engine_); script) return run_admitted(script.request());
   }
-  if (request.spec->pops_first || request.spec->has(command_flag::kBlocking)) [[unlikely]]
-    return BlockingPop::run(*this, request);
+  if (request.spec->pops_first ||
+      request.spec->has(command_flag::kBlocking | command_flag::kMigrates)) [[unlikely]] {
+    if (!request.spec->has(command_flag::kMigrates)) return BlockingPop::run(*this, request);
+    Request without_keys = request;
+    without_keys.keys = {};
+    return run_admitted(without_keys);
+  }
   if (engine_.clustered()) [[unlikely]]
     return router_.run_in_cluster(request);
   if (request.spec->restores && restores_.applies_to(request)) [[unlikely]]

@@ -198,6 +198,22 @@ function largestTable(keys) {
     'There are no keys in memory.');
 }
 
+function hotKeysTables(reply) {
+  if (!reply) {
+    return element('p', 'faint', 'Keys are not being tracked. To track them for a minute, run ',
+      element('code', '', 'HOTKEYS START METRICS 2 CPU NET DURATION 60'));
+  }
+  const [report] = reply;
+  const ranking = (title, pairs, amount) => pairs ? table([title, 'Key'],
+    pairs.flatMap((key, i) => i % 2 ? [] : [[amount(pairs[i + 1] * report['sample-ratio']), name(key)]]), 'No key has been used.') : '';
+  return [
+    element('p', 'faint', `${report['tracking-active'] ? 'Tracking' : 'Tracked'} for ${duration(report['collection-duration-ms'] / 1000)}, ` +
+      `from ${moment(report['collection-start-time-unix-ms'])}.`),
+    ranking('CPU time', report['by-cpu-time-us'], (us) => duration(us / 1e6)),
+    ranking('Network', report['by-net-bytes'], bytes),
+  ];
+}
+
 function clientsTable(list) {
   const clients = list.split('\n').filter(Boolean)
     .map((line) => Object.fromEntries([...line.matchAll(/([^ =]+)=(\S*)/g)].map(([, field, value]) => [field, value])))
@@ -218,6 +234,7 @@ function whyTable(replicas) {
 function showDetails() {
   return Promise.allSettled([
     fill('slowest', 'api/slowlog', slowestTable),
+    fill('hotkeys', 'api/hotkeys', hotKeysTables),
     request('api/history').then(drawHistory),
   ]);
 }

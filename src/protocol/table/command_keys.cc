@@ -2,6 +2,7 @@
 #include <charconv>
 
 #include "quorate/protocol/table/command_table.h"
+#include "quorate/protocol/table/migrate_options.h"
 
 namespace quorate::redis {
 namespace {
@@ -58,9 +59,19 @@ bool find_span(const KeySpec& spec, Args args, Span& span) {
   return span.first == 0 || (span.last >= span.first && span.last < count);
 }
 
+bool find_migrated_keys(const CommandSpec& spec, Args args, KeyReferences& out) {
+  if (!spec.arity_fits(args.size())) return false;
+  const MigrateOptions options = MigrateOptions::parse(args);
+  for (size_t i = 0; i < options.keys; ++i)
+    out.push_back({options.first_key + i, spec.keys[0].flags});
+  return true;
+}
+
 }  // namespace
 
 bool find_keys(const CommandSpec& spec, Args args, KeyReferences& out) {
+  if (spec.has(command_flag::kMigrates)) [[unlikely]]
+    return find_migrated_keys(spec, args, out);
   const size_t before = out.size();
   for (const KeySpec& keys : spec.keys) {
     if ((keys.flags & key_flag::kNotKey) != 0) continue;

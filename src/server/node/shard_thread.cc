@@ -46,6 +46,9 @@ runtime::Result<std::unique_ptr<ShardThread>> ShardThread::make(
     shard->join_peers(shared, shape);
     shard->cluster_->replica_reads().set_enabled(config.read_leases);
   }
+  // As in Redis, MIGRATE uses TLS if the links between nodes do.
+  runtime::Connector* const over_tls = shard->tls_connector_.get();
+  shard->engine().services().connector = over_tls != nullptr ? over_tls : shard->loop_.get();
   if (shape.shard == 0) shard->make_master_link(shared, journal_options.directory);
   if (shape.shard == 0 && config.http_port != 0)
     shard->site_ = redis::HttpSite::make(shard->engine());

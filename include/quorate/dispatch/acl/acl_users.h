@@ -61,7 +61,7 @@ class AclUsers {
 std::string denial_of(ShardEngine& engine, const ClientState& client, const Request& request);
 // Like denial_of(), for a command that a script calls. `restricted_as` identifies the script's
 // user.
-std::string_view denial_in_script(ShardEngine& engine, uint64_t restricted_as,
-                                  const CommandSpec& spec, Args args);
+std::string denial_in_script(ShardEngine& engine, uint64_t restricted_as, const CommandSpec& spec,
+                             Args args);
 
 }  // namespace quorate::redis

@@ -34,6 +34,7 @@
 #include "quorate/object/context_token.h"
 #include "quorate/protocol/table/command.h"
 #include "quorate/protocol/table/command_table.h"
+#include "quorate/runtime/connector.h"
 #include "quorate/runtime/loop.h"
 #include "quorate/runtime/random.h"
 #include "quorate/runtime/stream.h"
@@ -89,6 +90,7 @@ class ShardEngine {
     SessionTable* sessions = nullptr;
     ConnectedClients* clients = nullptr;
     SnapshotParticipant* snapshots = nullptr;
+    runtime::Connector* connector = nullptr;  // for MIGRATE, which is refused without it
     // These three are null without a shard_cluster().
     PeerKeyWaits* peer_key_waits = nullptr;
     TransactionParticipant* participant = nullptr;

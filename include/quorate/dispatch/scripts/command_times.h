@@ -4,7 +4,7 @@
 // Reading the clock twice costs as much as a fast command. Constant-time commands with few
 // arguments are therefore sampled: after a command's first kTimedFirst calls, one call in kSampled
 // is timed and represents the others. Sampling is off if the SLOWLOG threshold is low enough to
-// catch such commands.
+// catch such commands, and while HOTKEYS tracks keys.
 //
 // Thread: the shard's. Times are in microseconds, except in LatencyEvent.
 // Source: Redis 7.2 slowlog.c, latency.c.
@@ -21,6 +21,7 @@
 
 #include "quorate/coordinator/replication/latency_histogram.h"
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/scripts/hot_key_tracker.h"
 #include "quorate/runtime/process.h"
 
 namespace quorate::redis {
@@ -71,14 +72,18 @@ class CommandTimes {
   // Reads the system clock, because the loop's clock does not advance while a command runs.
   uint64_t now_us() const { return clock_->monotonic_us(); }
   // Records the duration of a command. `client` is null if it belongs to another shard or node.
-  void took(const Request& request, const ClientState* client, uint64_t us, unsigned weight);
+  void took(const Request& request, const ClientState* client, uint64_t us, unsigned weight,
+            size_t reply_bytes);
   // Records a LATENCY event, if `us` reaches the threshold.
   void note(std::string_view event, uint64_t us);
   void apply(const EngineSettings& settings);
+  // Must be called when HotKeyTracker::active() has changed.
+  void update_sampling();
   void reset_statistics() { latencies_.clear(); }
 
   void keep(CommandLog log, const Request& request, const ClientState* client, uint64_t amount);
   std::deque<LoggedCommand>& log(CommandLog log) { return logs_[static_cast<size_t>(log)]; }
+  HotKeyTracker& hot_keys() { return hot_keys_; }
   LatencyEvents& events() { return events_; }
   const CommandLatencies& latencies() const { return latencies_; }
 
@@ -94,6 +99,7 @@ class CommandTimes {
   std::array<std::deque<LoggedCommand>, kCommandLogs> logs_;  // newest entry first
   LatencyEvents events_;
   CommandLatencies latencies_;
+  HotKeyTracker hot_keys_{engine_};
 };
 
 // Returns whether argument `i` is a credential. Logs show kRedacted in its place.

@@ -89,6 +89,9 @@ inline constexpr Bits kNamesElement = 1u << 24;
 inline constexpr Bits kTimeoutFirst = 1u << 25;
 // The server sends it to itself. Clients cannot call it once any command has been renamed.
 inline constexpr Bits kInternal = 1u << 26;
+// Its keys are found by MigrateOptions. The handler locks them itself, so it runs on the
+// connection's shard and without CommandContext::keys.
+inline constexpr Bits kMigrates = 1u << 27;
 }  // namespace command_flag
 
 namespace acl_category {

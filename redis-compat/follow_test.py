@@ -139,6 +139,19 @@ class Follow(ReplicationCase):
                 found.append(node)
         return found
 
+    def test_a_promotion_has_reached_every_node_when_it_returns(self):
+        master, nodes = self.master(), self.cluster()
+        old, *clients = (self.enterContext(server.connect()) for server in (master, *nodes.nodes))
+        for node, client in zip(nodes.nodes, clients):
+            old.call("SET", "kept", 1)
+            self.follow(node, master.port)
+            wait_until("the link is up", lambda: self.followers(nodes))
+            old.call("SET", "kept", 2)
+            wait_until("the stream is applied", lambda of=client: of.call("GET", "kept") == b"2")
+            self.assertEqual(client.call("REPLICAOF", "NO", "ONE"), b"OK")
+            old.call("DEL", "kept")
+            self.assertEqual([each.call("INCR", "kept") for each in clients], [3, 4, 5])
+
     def test_writes_are_refused_until_it_is_the_master(self):
         master, node = self.master(), self.node()
         with master.connect() as connection:

@@ -13,6 +13,7 @@
 #include "quorate/dispatch/engine/ask_control.h"
 #include "quorate/dispatch/engine/promotion.h"
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/routing/node_requests.h"
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/object/codec.h"
 #include "quorate/protocol/table/command_table.h"
@@ -60,14 +61,50 @@ void set_master(CommandContext& context, const std::string& host, uint16_t port)
       });
 }
 
+// The node that has the link learns of a promotion by gossip, and applies the master's commands
+// until then.
+void reply_when_unlinked(ShardEngine& engine, uint64_t deadline_us, Finish finish) {
+  constexpr uint64_t kPollUs = 10'000;
+  constexpr std::string_view kRole[] = {"role"};
+  run_admin_command(
+      engine, kRole,
+      [&engine, deadline_us, finish = std::move(finish)](const NodeResponses& others) mutable {
+        if (std::ranges::all_of(others,
+                                [](const NodeResponse& of) { return of.body == reply::kZero; })) {
+          return finish([](ReplyWriter& reply) { reply.ok(); });
+        }
+        if (engine.loop().clock().monotonic_us() >= deadline_us) {
+          return finish([](ReplyWriter& reply) {
+            reply.error("UNCERTAIN another node may still replicate the master");
+          });
+        }
+        engine.run_after(kPollUs, [&engine, deadline_us, finish = std::move(finish)]() mutable {
+          reply_when_unlinked(engine, deadline_us, std::move(finish));
+        });
+      });
+}
+
+void promote_cluster(CommandContext& context) {
+  constexpr uint64_t kTimeoutUs = 5'000'000;
+  ShardEngine& engine = context.engine;
+  auto wait = [&engine, finish = context.defer()](const runtime::Status& status) mutable {
+    if (!status) return finish([&](ReplyWriter& reply) { reply_status(reply, status); });
+    reply_when_unlinked(engine, engine.loop().clock().monotonic_us() + kTimeoutUs,
+                        std::move(finish));
+  };
+  change_settings(
+      engine,
+      [](const cluster::MemberList& members) {
+        return std::vector{ReplicatedMaster::none(members)};
+      },
+      std::move(wait));
+}
+
 void replicaof_command(CommandContext& context) {
   const std::string_view host = context.args[1];
   const auto& followed = context.engine.cluster().view().followed();
   if (same_name(host, "NO") && same_name(context.args[2], "ONE")) {
-    if (!followed) return context.reply.ok();
-    return change_and_reply(context, [](const cluster::MemberList& members) {
-      return std::vector{ReplicatedMaster::none(members)};
-    });
+    return followed ? promote_cluster(context) : context.reply.ok();
   }
   const auto port = object::parse_integer(context.args[2]);
   if (!port || *port < 1 || *port > UINT16_MAX) {
@@ -134,7 +171,17 @@ void reply_as_replica(ReplyWriter& reply, const ReplicatedMaster& master,
   reply.integer(static_cast<int64_t>(link.offset));
 }
 
+// Responds to reply_when_unlinked() with the number of shards that still act as a replica.
+void reply_replicating_shards(CommandContext& context) {
+  context.engine.on_every_shard<bool>(
+      [](ShardEngine& each) { return each.role().is_replica(); },
+      [finish = std::make_shared<Finish>(context.defer())](const std::vector<bool>& shards) {
+        (*finish)([&](ReplyWriter& reply) { reply.integer(std::ranges::count(shards, true)); });
+      });
+}
+
 void role_command(CommandContext& context) {
+  if (context.slots != nullptr) return reply_replicating_shards(context);
   using OwnStreams = std::pair<ReplicationStreamStats, MasterLinkStats>;
   auto add_own = [&here = context.engine, master = context.engine.cluster().view().followed(),
                   finish = std::make_shared<Finish>(context.defer())](const OtherStreams& others) {
@@ -169,9 +216,10 @@ constexpr CommandSpec kReplicationCommands[] = {
     CommandSpec("replicaof", 3, kAdmin | kNoScript | kStale | kNoAsyncLoading | kConstantTime, {},
                 &replicaof_command, kReplicaofSyntax, "5.0.0", "O(1)",
                 "Configures a server as replica of another, or promotes it to a master."),
-    CommandSpec("role", 1, kNoScript | kLoading | kStale | kFast | kConstantTime, {}, &role_command,
-                "", "2.8.12", "O(1)", "Returns the replication role.",
-                {.categories = acl_category::kAdmin | acl_category::kDangerous}),
+    CommandSpec(
+        "role", 1, kNoScript | kLoading | kStale | kFast | kConstantTime, {}, &role_command, "",
+        "2.8.12", "O(1)", "Returns the replication role.",
+        {.categories = acl_category::kAdmin | acl_category::kDangerous, .everywhere = true}),
     CommandSpec("slaveof", 3, kAdmin | kNoScript | kStale | kNoAsyncLoading | kConstantTime, {},
                 &replicaof_command, kReplicaofSyntax, "1.0.0", "O(1)",
                 "Sets a Redis server as a replica of another, or promotes it to being a master.",

@@ -77,7 +77,7 @@ def page(ours, theirs, version):
         "Do not edit it by hand.",
         "",
         f"Quorate supports {done} of the {total} commands of Redis {version}, with all their options.",
-        "A supported command replies as in Redis 7.4, which `redis-compat/replies` tests.",
+        "A supported command replies as in Redis 8.8, which `redis-compat/replies` tests.",
         "A missing command is reported as unknown.",
         "A refused command returns an error that says why it has no meaning in Quorate.",
         "See also the [differences from Redis](../docs/reference/differences.md)",

@@ -23,7 +23,7 @@ namespace {
 // `maxmemory`, and in ten seconds the buffers of a busy node leave 20 MiB behind.
 constexpr int64_t kFreedPagesMs = 10'000, kFreedPagesOfCacheMs = 1'000;
 constexpr unsigned kPeerKeepAliveS = 60;
-constexpr const char* kRedisVersion = "7.4.0";
+constexpr const char* kRedisVersion = "8.8.0";
 
 }  // namespace
 

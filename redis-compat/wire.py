@@ -7,6 +7,7 @@ dicts, sets SetReply, pushes Push. Source: the RESP2 and RESP3 specifications. O
 connection.
 """
 
+import re
 import socket
 
 
@@ -92,6 +93,15 @@ def parse(buffer, position=0):
     if kind == b"%":
         return {_key(k): v for k, v in zip(items[::2], items[1::2])}, position
     return {b"*": list, b"~": SetReply, b">": Push}[kind](items), position
+
+
+def with_17_decimals(reply):
+    """Rounds the long fractions in a parsed reply as Redis 7.0 does with coordinates."""
+    if isinstance(reply, list):
+        return [with_17_decimals(item) for item in reply]
+    if isinstance(reply, bytes) and re.fullmatch(rb"-?\d{1,3}\.\d{10,}(e-\d+)?", reply):
+        return b"%.17f" % float(reply)
+    return round(reply, 17) if isinstance(reply, float) else reply
 
 
 class Connection:

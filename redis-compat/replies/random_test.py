@@ -232,7 +232,8 @@ DRAWN = {
 class Commands:
     """The same commands again for the same seed."""
 
-    def __init__(self, seed, lines, whole):
+    def __init__(self, seed, lines, whole, for_redis_7=True):
+        self._for_redis_7 = for_redis_7
         self._random = random.Random(seed)
         self._lines = lines
         self._whole = whole
@@ -266,6 +267,8 @@ class Commands:
             at = self._random.randrange(1, len(arguments))
             how = self._random.randrange(3)
             arguments[at : at + 1] = [[], [arguments[at]] * 2, [self._random.choice(STRANGE)]][how]
+        if self._for_redis_7 and arguments[0].endswith("SCAN") and arguments[2:3] == [""]:
+            arguments[2] = "0"  # Redis 7.0 reads an empty cursor as 0, and Redis 8.8 refuses it.
         return [argument.encode("latin-1") for argument in arguments]
 
 
@@ -278,7 +281,7 @@ def plain(value, unordered, scored):
     if isinstance(value, (list, tuple)):
         items = [plain(item, unordered, scored) for item in value]
         return sorted(items, key=repr) if unordered else items
-    # Redis 7.0 writes large scores with an exponent.
+    # Redis 7.0 writes large scores with an exponent. So does the ZSCAN of Redis 8.8, for some encodings.
     return float(value) if scored and isinstance(value, bytes) and LARGE.fullmatch(value) else value
 
 
@@ -288,10 +291,12 @@ def near(ours, theirs):
     return both and abs(ours - theirs) <= 1 and min(ours, theirs) > 0
 
 
-def same(name, ours, theirs):
-    if name in NEWER and all(isinstance(reply, wire.ReplyError) for reply in (ours, theirs)):
+def same(name, ours, theirs, exact):
+    if not exact and name in NEWER and all(isinstance(reply, wire.ReplyError) for reply in (ours, theirs)):
         return True  # Redis 8 and Valkey 9 use words of their own
-    scored = name.startswith(("Z", "BZ", "EXEC"))
+    if not exact and name in ("GEOPOS", "GEOSEARCH", "EXEC"):
+        ours, theirs = (wire.with_17_decimals(reply) for reply in (ours, theirs))
+    scored = name.startswith(("ZSCAN", "EXEC") if exact else ("Z", "BZ", "EXEC"))
     ours, theirs = (plain(reply, name in UNORDERED, scored) for reply in (ours, theirs))
     if ours == theirs:
         return True
@@ -317,8 +322,8 @@ def known_lines(reference):
     return newer + [line for line in COMMANDS if line.split()[0] in BESIDE_NEWER]
 
 
-def compare(subject, reference, commands, count, protocol):
-    """The first difference as text, or nothing."""
+def compare(subject, reference, commands, count, protocol, exact=False):
+    """The first difference as text, or nothing. `exact` is for Redis 8.8, whose error texts and numbers must match."""
     peers = [server.connect(protocol=protocol) for server in (subject, reference)]
     for peer in peers:
         peer.call("FLUSHALL")
@@ -330,7 +335,7 @@ def compare(subject, reference, commands, count, protocol):
         for command in batch:
             ours, theirs = (peer.read() for peer in peers)
             history.append((command, theirs))
-            if same(command[0].decode(), ours, theirs):
+            if same(command[0].decode(), ours, theirs, exact):
                 continue
             key = next((part for part in command[1:] if part.startswith(b"k:")), None)
             led = [step for step in history[-3000:] if key is None or key in step[0]][-12:]

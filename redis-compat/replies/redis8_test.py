@@ -1,11 +1,13 @@
 #!/usr/bin/env python3
-"""Sends random commands of Redis 8.8 to the server and to that Redis, and compares the replies. Then the server
-replicates the Redis under the same commands, and must end up with the same keys.
+"""Sends the random commands of random_test.py, and those that are new in Redis 8.8, to the server and to that Redis,
+and compares the replies. Then the server replicates that Redis and a Valkey 9.1 under the same commands, and must end
+up with the same keys.
 
-Without --reference, the test installs Redis from conda-forge. It is skipped where micromamba is missing.
+Without --reference and --valkey, the test installs them from conda-forge. It is skipped where micromamba is missing.
 """
 
 import argparse
+import itertools
 import sys
 
 import random_test  # It puts the parent directory on the path.
@@ -80,6 +82,14 @@ DEL [x] k:none
 # Valkey. The others only prepare and show streams.
 WHOLE = {"SET", "HSETEX", "XADD", "XGROUP", "XREADGROUP", "XRANGE", "XPENDING", "XINFO", "XCLAIM", "XAUTOCLAIM"}
 LINES = [line for line in (STRINGS + COLLECTIONS + STREAMS).splitlines() if line]
+NO_SYNC_DELAY = [("repl-diskless-sync-delay", 0)]
+
+
+def generators(reference, seed):
+    """Each family of commands has its own generator, so that its keys mostly have the types that it needs."""
+    core = random_test.Commands(seed, random_test.COMMANDS, random_test.WHOLE, for_redis_7=False)
+    expiring = random_test.Commands(seed, random_test.known_lines(reference), WHOLE)
+    return [core, expiring, core, random_test.Commands(seed, LINES, WHOLE)]
 
 
 def keeps_idempotent_ids(node, reference):
@@ -93,43 +103,59 @@ def keeps_idempotent_ids(node, reference):
         ids = master.pipeline(adds)
         master.call("WAIT", 1, 0)
         replica.call("REPLICAOF", "NO", "ONE")
-        wait_until("the replica takes writes", lambda: replica.call("SET", "promoted", 1) == b"OK")
-        wait_until("the link is closed", lambda: reference.info("replication")["connected_slaves"] == "0")
         master.call("DEL", "once")
         is_exact = replica.pipeline(adds) == ids and replica.call("XLEN", "once") == len(adds)
         return None if is_exact else "the replica has added duplicates"
 
 
-def follow(node, reference, commands, count):
+def send_batch(master, commands):
+    """The commands are not pipelined, because Valkey 9.1.0 leaves the end of some such pipelines unanswered."""
+    for _ in range(random_test.BATCH):
+        master.call(*commands.next())
+    master.call("EXEC")
+
+
+def follow(node, reference, families, count):
     """Compares with a second replica, because Redis does not propagate an XDELEX DELREF that deletes no entry."""
     with server_module.Server(reference.binary) as twin, reference.connect() as master:
+        for commands in families:  # These keys arrive in the master's dump.
+            send_batch(master, commands)
         for replica in (node, twin):
             with replica.connect() as connection:
                 connection.call("REPLICAOF", "127.0.0.1", reference.port)
         for replica in (node, twin):
             wait_until("the link is up", lambda: replica.info("replication")["master_link_status"] == "up")
-        for _ in range(0, count, random_test.BATCH):
-            master.pipeline([commands.next() for _ in range(random_test.BATCH)])
+        for commands in itertools.islice(itertools.cycle(families), max(count // random_test.BATCH, len(families))):
+            send_batch(master, commands)
             master.call("WAIT", 2, 0)
             if found := regions.differences(node, twin):
-                return found
+                return f"as a replica of {reference.binary}:\n{found}"
     return None if node.info("all")["left_out_commands"] == "0" else node.log_tail()
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     cluster.add_cluster_arguments(parser)
-    parser.add_argument("--reference")
-    parser.add_argument("--count", type=int, default=200_000, help="commands in all")
+    parser.add_argument("--reference", help="Redis 8.8")
+    parser.add_argument("--valkey", help="Valkey 9.1")
+    parser.add_argument("--count", type=int, default=1_000_000, help="commands whose replies are compared")
     parser.add_argument("--seed", type=int, default=1)
     arguments = parser.parse_args()
     random_test.DRAWN.update(DRAWN)
-    commands = random_test.Commands(arguments.seed, LINES, WHOLE)
-    binary = arguments.reference or str(conda_forge.program("redis-8.8", "redis-server", "redis-server=8.8"))
-    with cluster.start_server(arguments) as subject, server_module.Server(binary) as reference:
-        found = [random_test.compare(subject, reference, commands, arguments.count // 4, resp) for resp in (2, 3, 2, 3)]
-        found.append(keeps_idempotent_ids(subject.one_node(), reference))
-        found.append(follow(subject.one_node(), reference, commands, arguments.count // 20))
+    redis = arguments.reference or str(conda_forge.program("redis-8.8", "redis-server", "redis-server=8.8"))
+    valkey = arguments.valkey or str(conda_forge.program("valkey-9.1", "valkey-server", "valkey-server=9.1"))
+    with cluster.start_server(arguments) as subject:
+        node = subject.one_node()
+        with server_module.Server(redis, options=NO_SYNC_DELAY) as reference:
+            families = generators(reference, arguments.seed)
+            runs = list(itertools.product(families, (2, 3)))
+            found = [random_test.compare(subject, reference, commands, arguments.count // len(runs), protocol, exact=True)
+                     for commands, protocol in runs]
+            found.append(keeps_idempotent_ids(node, reference))
+            found.append(follow(node, reference, families, arguments.count // 10))
+        with server_module.Server(valkey, options=NO_SYNC_DELAY) as master:
+            families = generators(master, arguments.seed)
+            found.append(follow(node, master, families, arguments.count // 10))
     print("\n".join(filter(None, found)) or f"{arguments.count} commands, no difference")
     return 1 if any(found) else 0
 

@@ -81,6 +81,8 @@ def same(step, subject, reference, protocol, subject_is_redis):
         return all(
             comparison["match"].fullmatch(raw.decode("latin-1")) for raw in (subject, reference)
         )
+    if "coordinates" in comparison:
+        return wire.with_17_decimals(wire.parse(subject)[0]) == wire.with_17_decimals(wire.parse(reference)[0])
     if "near" in comparison:
         numbers = [wire.parse(raw)[0] for raw in (subject, reference)]
         return (

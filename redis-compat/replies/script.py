@@ -8,6 +8,7 @@ say how the next command's replies are compared (otherwise: byte for byte with t
   @expect2, @expect3  the same for one protocol only
   @match REGEX        both replies must match (time and place dependent ones); bytes as Latin-1
   @unordered          the same elements in any order
+  @coordinates        the same to 17 decimals, which Redis 7.0 prints and Redis 8.8 does not
   @near N             integers that differ by at most N
 
 The others are steps themselves:
@@ -24,7 +25,7 @@ import dataclasses
 import re
 
 ESCAPES = {"n": b"\n", "r": b"\r", "t": b"\t", "a": b"\a", "b": b"\b"}
-COMPARISONS = ("expect", "expect2", "expect3", "match", "unordered", "near")
+COMPARISONS = ("expect", "expect2", "expect3", "match", "unordered", "coordinates", "near")
 STEPS = ("raw", "scan", "again", "sleep")
 
 

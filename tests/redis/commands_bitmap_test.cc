@@ -69,7 +69,7 @@ TEST_F(BitmapCommands, Bitcount) {
   EXPECT_EQ(run({"BITCOUNT", "k", "3", "2"}), integer(0));
   EXPECT_EQ(run({"BITCOUNT", "k", "-8", "-9"}), integer(0));
   EXPECT_EQ(run({"BITCOUNT", "none"}), integer(0));
-  EXPECT_EQ(run({"BITCOUNT", "none", "0"}), integer(0)) << "the key is looked up first";
+  EXPECT_EQ(run({"BITCOUNT", "none", "0"}), kSyntaxError);
   EXPECT_EQ(run({"BITCOUNT", "k", "0"}), kSyntaxError);
   EXPECT_EQ(run({"BITCOUNT", "none", "0", "x"}), kNotAnInteger);
   EXPECT_EQ(run({"BITCOUNT", "none", "0", "1", "BITS"}), kSyntaxError);

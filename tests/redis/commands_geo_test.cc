@@ -25,7 +25,7 @@ TEST_F(GeoCommands, AddAndAsk) {
   EXPECT_EQ(run({"GEODIST", "g", "Palermo", "Catania", "km"}), bulk("166.2742"));
   EXPECT_EQ(run({"GEOHASH", "g", "Palermo", "Rome"}), array({bulk("sqc8b49rny0"), kNull}));
   EXPECT_EQ(run({"GEOPOS", "g", "Catania"}),
-            array({array({bulk("15.08726745843887329"), bulk("37.50266842333162032")})}));
+            array({array({bulk("15.087267458438873"), bulk("37.50266842333162")})}));
   EXPECT_EQ(
       run({"GEOSEARCH", "g", "FROMLONLAT", "15", "37", "BYRADIUS", "200", "km", "ASC", "WITHDIST"}),
       array(

@@ -1,5 +1,5 @@
 // Hashes beyond what redis-compat/replies/hashes.txt compares with Redis: the expiry of fields,
-// large hashes, restarts. Replies are those of Redis 7.4 and 8.0.
+// large hashes, restarts. Replies are those of Redis 8.8.
 #include <algorithm>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -105,9 +105,11 @@ TEST_P(HashCommands, WrongArgumentsOfHexpire) {
   EXPECT_THAT(run({"HEXPIRE", "h", "-1", "FIELDS", "1", "a"}), testing::HasSubstr("must be >= 0"));
   EXPECT_THAT(run({"HEXPIRE", "h", "9223372036854775807", "FIELDS", "1", "a"}),
               testing::HasSubstr("invalid expire time in 'hexpire'"));
-  EXPECT_THAT(run({"HEXPIRE", "h", "1", "WORDS", "1", "a"}), testing::HasSubstr("FIELDS"));
+  EXPECT_THAT(run({"HEXPIRE", "h", "1", "WORDS", "1", "a"}),
+              testing::HasSubstr("unknown argument: WORDS"));
   EXPECT_THAT(run({"HEXPIRE", "h", "1", "FIELDS", "0", "a"}), testing::HasSubstr("greater than 0"));
-  EXPECT_THAT(run({"HEXPIRE", "h", "1", "FIELDS", "2", "a"}), testing::HasSubstr("must match"));
+  EXPECT_THAT(run({"HEXPIRE", "h", "1", "FIELDS", "2", "a"}),
+              testing::HasSubstr("wrong number of arguments"));
   EXPECT_THAT(run({"HEXPIRE", "s", "1", "FIELDS", "1", "a"}), testing::StartsWith("-WRONGTYPE"));
   EXPECT_EQ(run({"HGET", "h", "a"}), bulk("1"));
 }
@@ -126,7 +128,7 @@ TEST_P(HashCommands, SetAndGetWithExpiry) {
             "*3\r\n" + bulk("3") + bulk("4") + kNull);
   EXPECT_EQ(run({"EXISTS", "h"}), integer(0));
   EXPECT_EQ(run({"HGETEX", "h", "EX", "1", "PERSIST", "FIELDS", "1", "a"}),
-            "-ERR syntax error\r\n");
+            "-ERR Only one of EX, PX, EXAT, PXAT or PERSIST arguments can be specified\r\n");
 }
 
 TEST_P(HashCommands, AnIncrementKeepsTheExpiryAndBeginsAnewBehindIt) {

@@ -1,5 +1,5 @@
-// The hash commands. Source: Redis 7.2 t_hash.c; for the expiry of fields Redis 7.4, for HGETEX,
-// HSETEX and HGETDEL Redis 8.0.
+// The hash commands. Source: Redis 7.2 t_hash.c; for the expiry of fields and for HGETEX,
+// HSETEX and HGETDEL, the replies of Redis 8.8.
 #include <algorithm>
 #include <cmath>
 #include <optional>
@@ -64,44 +64,50 @@ std::optional<int64_t> set_pairs(CommandContext& context) {
 
 // ---- FIELDS numfields field [field …]
 
-constexpr std::string_view kFieldsMissing =
-    "ERR Mandatory argument FIELDS is missing or not at the right position";
-constexpr std::string_view kWrongFieldCount =
-    "ERR The `numfields` parameter must match the number of arguments";
+constexpr std::string_view kFieldsMissing = "ERR missing FIELDS argument";
+constexpr std::string_view kFieldsRepeated = "ERR FIELDS keyword specified multiple times";
 
-enum class AfterFields : uint8_t { nothing, options };
+std::nullopt_t refuse_fields(CommandContext& context, std::string_view error) {
+  context.reply.error(error);
+  return std::nullopt;
+}
 
-// Parses the FIELDS clause that begins at `at`, in which each field has `width` arguments. Returns
-// nothing after writing an error reply.
-std::optional<Args> fields_argument(CommandContext& context, size_t at, size_t width = 1,
-                                    AfterFields after = AfterFields::nothing) {
-  const Args args = context.args;
-  if (at >= args.size() || !same_name(args[at], "FIELDS")) {
-    context.reply.error(kFieldsMissing);
-    return std::nullopt;
+std::string unknown_field_option(std::string_view word) {
+  word = word.substr(0, word.find('\0'));
+  return "ERR unknown argument: " + std::string(word.substr(0, word.find_last_not_of("\r\n") + 1));
+}
+
+// Parses the FIELDS clause of a command without options. Returns nothing after writing an error
+// reply.
+std::optional<Args> fields_argument(CommandContext& context) {
+  if (!same_name(context.args[2], "FIELDS")) {
+    return refuse_fields(context,
+                         "ERR Mandatory argument FIELDS is missing or not at the right position");
   }
-  const auto count = at + 1 < args.size() ? object::parse_integer(args[at + 1]) : std::nullopt;
-  if (!count || *count < 1) {
-    context.reply.error("ERR Parameter `numFields` should be greater than 0");
-    return std::nullopt;
-  }
-  const Args rest = args.subspan(at + 2);
-  const size_t words = static_cast<size_t>(*count) * width;
-  if (words > rest.size() || (words < rest.size() && after == AfterFields::nothing)) {
-    context.reply.error(kWrongFieldCount);
-    return std::nullopt;
-  }
+  const int64_t count = object::parse_integer(context.args[3]).value_or(0);
+  if (count < 1) return refuse_fields(context, "ERR Number of fields must be a positive integer");
+  const Args fields = context.args.subspan(4);
+  if (fields.size() == static_cast<size_t>(count)) return fields;
+  return refuse_fields(context, "ERR The `numfields` parameter must match the number of arguments");
+}
+
+// The same for a clause at `at` that options may follow, in which each field has `width` arguments.
+std::optional<Args> fields_among_options(CommandContext& context, size_t at, size_t width,
+                                         std::string_view bad_count) {
+  if (at + 1 == context.args.size()) return refuse_fields(context, wrong_arity_text(context.spec));
+  const int64_t count = object::parse_integer(context.args[at + 1]).value_or(0);
+  if (count < 1 || count > INT32_MAX) return refuse_fields(context, bad_count);
+  const Args rest = context.args.subspan(at + 2);
+  const size_t words = static_cast<size_t>(count) * width;
+  if (words > rest.size()) return refuse_fields(context, "ERR wrong number of arguments");
   return rest.first(words);
 }
 
-// Replies with an array, calling reply_one(hash, field) for each element. An empty `hash` means
-// that an error reply has been written.
+// Replies with an array, calling reply_one(field) for each element.
 template <class ReplyOne>
-void reply_each(CommandContext& context, std::optional<HashRef> hash, Args fields,
-                ReplyOne&& reply_one) {
-  if (!hash) return;
+void reply_each(CommandContext& context, Args fields, ReplyOne&& reply_one) {
   context.reply.array(fields.size());
-  for (const std::string_view field : fields) reply_one(*hash, field);
+  for (const std::string_view field : fields) reply_one(field);
 }
 
 // ---- expiry of fields
@@ -154,47 +160,55 @@ std::string_view field_expiry_event(const CommandContext& context, uint64_t expi
 }
 
 void expire_fields(CommandContext& context, TimeForm form) {
+  auto hash = open_as<HashRef>(context);
+  if (!hash) return;
   const auto expiry_ms = field_expiry_argument(context, 2, form);
   if (!expiry_ms) return;
   std::string_view condition;
+  bool conflicting = false;
   std::optional<Args> fields;
   for (size_t at = 3; at < context.args.size(); ++at) {
     const std::string_view word = context.args[at];
-    if (is_one_of(word, {"NX", "XX", "GT", "LT"}) &&
-        (condition.empty() || same_name(word, condition))) {
+    if (is_one_of(word, {"NX", "XX", "GT", "LT"})) {
+      conflicting = conflicting || (!condition.empty() && !same_name(word, condition));
       condition = word;
       continue;
     }
-    if (fields) return context.reply.error(kWrongFieldCount);
-    fields = fields_argument(context, at, 1, AfterFields::options);
+    if (!same_name(word, "FIELDS")) return context.reply.error(unknown_field_option(word));
+    if (fields) return context.reply.error(kFieldsRepeated);
+    if (at + 2 >= context.args.size()) {
+      return context.reply.error("ERR FIELDS requires at least numfields and one field argument");
+    }
+    fields =
+        fields_among_options(context, at, 1, "ERR Parameter `numFields` should be greater than 0");
     if (!fields) return;
     at += 1 + fields->size();
   }
   if (!fields) return context.reply.error(kFieldsMissing);
-  reply_each(context, open_as<HashRef>(context), *fields,
-             [&](HashRef& hash, std::string_view field) {
-               const auto before = hash.expiry_ms(field);
-               if (!before) return context.reply.integer(kNoField);
-               if (!condition_allows(condition, *before, *expiry_ms))
-                 return context.reply.integer(0);
-               context.reply.integer(expire_at(context, hash, field, *expiry_ms) ? 2 : 1);
-             });
+  if (conflicting) return context.reply.error("ERR Multiple condition flags specified");
+  reply_each(context, *fields, [&](std::string_view field) {
+    const auto before = hash->expiry_ms(field);
+    if (!before) return context.reply.integer(kNoField);
+    if (!condition_allows(condition, *before, *expiry_ms)) return context.reply.integer(0);
+    context.reply.integer(expire_at(context, *hash, field, *expiry_ms) ? 2 : 1);
+  });
   context.engine.key_events().set_event(field_expiry_event(context, *expiry_ms));
 }
 
 void reply_field_expiries(CommandContext& context, TimeForm form) {
-  const auto fields = fields_argument(context, 2);
+  auto hash = read_as<HashRef>(context);
+  if (!hash) return;
+  const auto fields = fields_argument(context);
   if (!fields) return;
-  reply_each(context, read_as<HashRef>(context), *fields,
-             [&](HashRef& hash, std::string_view field) {
-               const auto expiry_ms = hash.expiry_ms(field);
-               if (!expiry_ms) return context.reply.integer(kNoField);
-               if (*expiry_ms == 0) return context.reply.integer(kNoFieldExpiry);
-               const uint64_t ms =
-                   *expiry_ms - (form.from == TimeForm::From::now ? context.now_ms() : uint64_t{0});
-               const bool seconds = form.unit == TimeForm::Unit::seconds;
-               context.reply.integer(static_cast<int64_t>(seconds ? (ms + 999) / 1000 : ms));
-             });
+  reply_each(context, *fields, [&](std::string_view field) {
+    const auto expiry_ms = hash->expiry_ms(field);
+    if (!expiry_ms) return context.reply.integer(kNoField);
+    if (*expiry_ms == 0) return context.reply.integer(kNoFieldExpiry);
+    const uint64_t ms =
+        *expiry_ms - (form.from == TimeForm::From::now ? context.now_ms() : uint64_t{0});
+    const bool seconds = form.unit == TimeForm::Unit::seconds;
+    context.reply.integer(static_cast<int64_t>(seconds ? (ms + 999) / 1000 : ms));
+  });
 }
 
 // The arguments of HGETEX and HSETEX.
@@ -212,33 +226,41 @@ std::optional<FieldOptions> field_options(CommandContext& context, FieldCommand 
   FieldOptions options;
   const Args args = context.args;
   const bool sets = command == FieldCommand::set;
+  const std::string_view timeless = sets ? "KEEPTTL" : "PERSIST";
   for (size_t at = 2; at < args.size(); ++at) {
     const std::string_view word = args[at];
-    const bool has_expiry = options.expiry_ms || options.keep_expiry;
-    if (options.fields.empty() && same_name(word, "FIELDS")) {
-      const auto fields = fields_argument(context, at, sets ? 2 : 1, AfterFields::options);
+    const auto form = time_form_named(word);
+    if ((form || same_name(word, timeless)) && (options.expiry_ms || options.keep_expiry)) {
+      return refuse_fields(context, "ERR Only one of EX, PX, EXAT, PXAT or " +
+                                        std::string(timeless) + " arguments can be specified");
+    }
+    if (same_name(word, "FIELDS")) {
+      if (!options.fields.empty()) return refuse_fields(context, kFieldsRepeated);
+      const auto fields =
+          fields_among_options(context, at, sets ? 2 : 1, "ERR invalid number of fields");
       if (!fields) return std::nullopt;
       options.fields = *fields;
       at += 1 + fields->size();
-    } else if (sets && !options.fields_must_exist && is_one_of(word, {"FNX", "FXX"})) {
+    } else if (sets && is_one_of(word, {"FNX", "FXX"})) {
+      if (options.fields_must_exist) {
+        return refuse_fields(context, "ERR Only one of FXX or FNX arguments can be specified");
+      }
       options.fields_must_exist = same_name(word, "FXX");
     } else if (sets && !options.key_must_exist && is_one_of(word, {"NX", "XX"})) {
       options.key_must_exist = same_name(word, "XX");
-    } else if (!has_expiry && same_name(word, sets ? "KEEPTTL" : "PERSIST")) {
+    } else if (same_name(word, timeless)) {
       options.keep_expiry = sets;
       if (!sets) options.expiry_ms = 0;
-    } else if (const auto form = time_form_named(word);
-               form && !has_expiry && at + 1 < args.size()) {
-      options.expiry_ms = field_expiry_argument(context, ++at, *form);
+    } else if (form) {
+      if (++at == args.size()) return refuse_fields(context, "ERR missing expire time");
+      options.expiry_ms = field_expiry_argument(context, at, *form);
       if (!options.expiry_ms) return std::nullopt;
     } else {
-      context.reply.error(options.fields.empty() ? kSyntaxError : kWrongFieldCount);
-      return std::nullopt;
+      return refuse_fields(context, unknown_field_option(word));
     }
   }
-  if (!options.fields.empty()) return options;
-  context.reply.error(kFieldsMissing);
-  return std::nullopt;
+  if (options.fields.empty()) return refuse_fields(context, kFieldsMissing);
+  return options;
 }
 
 void hget_command(CommandContext& context) {
@@ -352,37 +374,40 @@ void hpexpiretime_command(CommandContext& context) {
 }
 
 void hpersist_command(CommandContext& context) {
-  const auto fields = fields_argument(context, 2);
+  auto hash = open_as<HashRef>(context);
+  if (!hash) return;
+  const auto fields = fields_argument(context);
   if (!fields) return;
-  reply_each(context, open_as<HashRef>(context), *fields,
-             [&](HashRef& hash, std::string_view field) {
-               const auto expiry_ms = hash.expiry_ms(field);
-               const bool expires = expiry_ms && *expiry_ms != 0;
-               if (expires) hash.set_expiry(field, 0);
-               context.reply.integer(expires ? 1 : expiry_ms ? kNoFieldExpiry : kNoField);
-             });
+  reply_each(context, *fields, [&](std::string_view field) {
+    const auto expiry_ms = hash->expiry_ms(field);
+    const bool expires = expiry_ms && *expiry_ms != 0;
+    if (expires) hash->set_expiry(field, 0);
+    context.reply.integer(expires ? 1 : expiry_ms ? kNoFieldExpiry : kNoField);
+  });
 }
 
 void hgetdel_command(CommandContext& context) {
-  const auto fields = fields_argument(context, 2);
+  auto hash = read_as<HashRef>(context);
+  if (!hash) return;
+  const auto fields = fields_argument(context);
   if (!fields) return;
-  reply_each(context, read_as<HashRef>(context), *fields,
-             [&](HashRef& hash, std::string_view field) {
-               reply_field(context, hash, field);
-               hash.remove(field);
-             });
+  reply_each(context, *fields, [&](std::string_view field) {
+    reply_field(context, *hash, field);
+    hash->remove(field);
+  });
 }
 
 void hgetex_command(CommandContext& context) {
+  auto hash = read_as<HashRef>(context);
+  if (!hash) return;
   const auto options = field_options(context, FieldCommand::get);
   if (!options) return;
-  reply_each(context, read_as<HashRef>(context), options->fields,
-             [&](HashRef& hash, std::string_view field) {
-               reply_field(context, hash, field);
-               const auto before = hash.expiry_ms(field);
-               const auto& after = options->expiry_ms;
-               if (before && after && *before != *after) expire_at(context, hash, field, *after);
-             });
+  reply_each(context, options->fields, [&](std::string_view field) {
+    reply_field(context, *hash, field);
+    const auto before = hash->expiry_ms(field);
+    const auto& after = options->expiry_ms;
+    if (before && after && *before != *after) expire_at(context, *hash, field, *after);
+  });
   context.engine.key_events().set_event(
       field_expiry_event(context, options->expiry_ms.value_or(0)));
 }

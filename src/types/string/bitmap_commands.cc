@@ -328,11 +328,7 @@ void getbit_command(CommandContext& context) {
 
 void bitcount_command(CommandContext& context) {
   const size_t args = context.args.size();
-  if (args == 3 || args > 5) {
-    const auto key = read_string(context, 0);
-    if (!key) return;
-    return key->exists ? context.reply.error(kSyntaxError) : context.reply.integer(0);
-  }
+  if (args == 3 || args > 5) return context.reply.error(kSyntaxError);
   BitRange range;
   if (args > 3) {
     const auto first = integer_argument(context, 2);

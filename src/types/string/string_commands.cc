@@ -213,10 +213,12 @@ void msetex_command(CommandContext& context) {
   const Args args = context.args;
   const auto count = object::parse_integer(args[1]);
   if (!count || *count <= 0 || *count > INT32_MAX) {
-    return context.reply.error("ERR invalid numkeys value or out of range");
+    return context.reply.error("ERR invalid numkeys value");
   }
   const size_t options_begin = 2 + 2 * static_cast<size_t>(*count);
-  if (args.size() < options_begin) return context.reply.error(kSyntaxError);
+  if (args.size() < options_begin) {
+    return context.reply.error("ERR wrong number of key-value pairs");
+  }
   const auto options = parse_set_options(args, options_begin);
   using Condition = SetOptions::Condition;
   if (!options || options->get || options->condition == Condition::if_matching) {

@@ -52,10 +52,8 @@ void reply_distance(ReplyWriter& reply, double distance) {
 
 void reply_place(ReplyWriter& reply, const Place& place) {
   reply.array(2);
-  for (const double degrees : {place.longitude, place.latitude}) {
-    const std::string text = float_text(degrees);
-    reply.resp3() ? reply.raw(',' + text + "\r\n") : reply.bulk(text);
-  }
+  reply.double_(place.longitude);
+  reply.double_(place.latitude);
 }
 
 // Describes the argument layout of a search command.

@@ -89,6 +89,13 @@ std::optional<std::vector<std::string_view>> client_form_of(Args command) {
     return drop_options(command, 2, &stream_option_at);
   }
   if (same_name(command[0], "FUNCTION")) return replacing_libraries(command);
+  // Valkey accepts any word in the place of FIELDS, and propagates it.
+  if ((same_name(command[0], "HGETDEL") || same_name(command[0], "HPERSIST")) &&
+      command.size() > 2 && !same_name(command[2], "FIELDS")) {
+    std::vector<std::string_view> words(command.begin(), command.end());
+    words[2] = "FIELDS";
+    return words;
+  }
   // After a MIGRATE that has timed out, two masters have the key.
   if (same_name(command[0], "RESTORE-ASKING") && command.size() >= 4) {
     return with_replace(command, 4, 4);

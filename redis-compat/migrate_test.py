@@ -54,7 +54,8 @@ class Migrate(compat_case.ServerCase):
         self.assertEqual(self.migrate("a", "REPLACE"), b"OK")
 
     def test_passwords_are_sent_and_not_logged(self):
-        self.there.pipeline([("ACL", "SETUSER", "u", "on", ">secret2", "+@all", "~*"), ("CONFIG", "SET", "requirepass", "secret")])
+        self.there.call("ACL", "SETUSER", "u", "on", ">secret2", "+@all", "~*")
+        self.there.call("CONFIG", "SET", "requirepass", "secret")
         self.here.call("CONFIG", "SET", "slowlog-log-slower-than", 0)
         self.assertRegex(self.migrate("a"), "NOAUTH")
         self.assertRegex(self.migrate("a", "AUTH", "KEYS", "COPY"), "WRONGPASS")

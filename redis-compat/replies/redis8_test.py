@@ -149,8 +149,8 @@ def main():
         with server_module.Server(redis, options=NO_SYNC_DELAY) as reference:
             families = generators(reference, arguments.seed)
             runs = list(itertools.product(families, (2, 3)))
-            found = [random_test.compare(subject, reference, commands, arguments.count // len(runs), protocol, exact=True)
-                     for commands, protocol in runs]
+            found = [random_test.compare(subject, reference, commands, arguments.count // len(runs), resp, exact=True)
+                     for commands, resp in runs]
             found.append(keeps_idempotent_ids(node, reference))
             found.append(follow(node, reference, families, arguments.count // 10))
         with server_module.Server(valkey, options=NO_SYNC_DELAY) as master:

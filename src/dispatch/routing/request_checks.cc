@@ -132,4 +132,10 @@ bool check_request(const Request& request, const ClientState& client, ShardEngin
   return not_owner.empty() || refuse(not_owner);
 }
 
+bool replies_anyway(const CommandSpec* spec, Replies replies) {
+  return spec != nullptr &&
+         (spec->full_name == "client|reply" || spec->name.ends_with("subscribe") ||
+          (spec->full_name == "reset" && replies == Replies::none));
+}
+
 }  // namespace quorate::redis

@@ -47,13 +47,6 @@ size_t resident_bytes(const Buffer& buffer) {
   return buffer.empty() ? buffer.capacity() : buffer.size();
 }
 
-// Returns whether the command gets a reply despite CLIENT REPLY OFF or SKIP.
-bool replies_anyway(const CommandSpec* spec, Replies replies) {
-  return spec != nullptr &&
-         (spec->full_name == "client|reply" || spec->name.ends_with("subscribe") ||
-          (spec->full_name == "reset" && replies == Replies::none));
-}
-
 }  // namespace
 
 Session::Session(ShardEngine& engine, std::unique_ptr<runtime::Stream> stream, uint64_t client_id,

@@ -47,4 +47,7 @@ inline std::string misconf_text(const std::string& reason) {
   return "MISCONF Errors writing to the AOF file: " + reason;
 }
 
+// Returns whether the command gets a reply despite CLIENT REPLY OFF or SKIP.
+bool replies_anyway(const CommandSpec* spec, Replies replies);
+
 }  // namespace quorate::redis

@@ -47,13 +47,6 @@ size_t resident_bytes(const Buffer& buffer) {
   return buffer.empty() ? buffer.capacity() : buffer.size();
 }
 
-// Returns whether the command gets a reply despite CLIENT REPLY OFF or SKIP.
-bool replies_anyway(const CommandSpec* spec, Replies replies) {
-  return spec != nullptr &&
-         (spec->full_name == "client|reply" || spec->name.ends_with("subscribe") ||
-          (spec->full_name == "reset" && replies == Replies::none));
-}
-
 }  // namespace
 
 Session::Session(ShardEngine& engine, std::unique_ptr<runtime::Stream> stream, uint64_t client_id,
@@ -408,8 +401,13 @@ Dispatch Session::run_admitted(const Request& request) {
   if (is_sort(*request.spec)) [[unlikely]] {
     if (const SortScript script(request, engine_); script) return run_admitted(script.request());
   }
-  if (request.spec->pops_first || request.spec->has(command_flag::kBlocking)) [[unlikely]]
-    return BlockingPop::run(*this, request);
+  if (request.spec->pops_first ||
+      request.spec->has(command_flag::kBlocking | command_flag::kMigrates)) [[unlikely]] {
+    if (!request.spec->has(command_flag::kMigrates)) return BlockingPop::run(*this, request);
+    Request without_keys = request;
+    without_keys.keys = {};
+    return run_admitted(without_keys);
+  }
   if (engine_.clustered()) [[unlikely]]
     return router_.run_in_cluster(request);
   if (request.spec->restores && restores_.applies_to(request)) [[unlikely]]

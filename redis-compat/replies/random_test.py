@@ -267,7 +267,7 @@ class Commands:
             at = self._random.randrange(1, len(arguments))
             how = self._random.randrange(3)
             arguments[at : at + 1] = [[], [arguments[at]] * 2, [self._random.choice(STRANGE)]][how]
-        if self._for_redis_7 and arguments[0].endswith("SCAN") and arguments[2:3] == [""]:
+        if not self._for_redis_7 and arguments[0].endswith("SCAN") and arguments[2:3] == [""]:
             arguments[2] = "0"  # Redis 7.0 reads an empty cursor as 0, and Redis 8.8 refuses it.
         return [argument.encode("latin-1") for argument in arguments]
 

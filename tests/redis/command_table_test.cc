@@ -184,9 +184,9 @@ TEST_F(CommandTableTest, KeysAndFlagsAgree) {
 // most types cannot, nor can some others: they need all their keys together.
 TEST_F(CommandTableTest, CommandsOverSeveralKeysNameTheOneForEach) {
   const std::set<std::string_view> together = {
-      "list", "set",    "sorted-set", "geo",     "stream",  "scripting", "json",   "bf",
-      "cms",  "pubsub", "sort",       "bitop",   "lcs",     "msetnx",    "msetex", "copy",
-      "move", "rename", "renamenx",   "pfcount", "pfmerge", "migrate"};
+      "list", "set",    "sorted-set", "geo",      "stream",  "scripting", "json",
+      "cms",  "pubsub", "sort",       "bitop",    "lcs",     "msetnx",    "msetex",
+      "copy", "move",   "rename",     "renamenx", "pfcount", "pfmerge",   "migrate"};
   size_t several = 0;
   for_each_spec([&](const CommandSpec& of) {
     if (of.keys.empty() || of.single_key != 0 || of.name == "dyn.exec") return;

@@ -176,8 +176,10 @@ TEST_P(KeyspaceCommands, FlushIsRefusedWhereNoWritesAreTaken) {
 
 TEST_P(KeyspaceCommands, ScanTakesWhatRedisTakes) {
   EXPECT_EQ(run({"SCAN", "0"}), kEmptyScan);
+  EXPECT_EQ(run({"SCAN", ""}), kEmptyScan);
+  EXPECT_EQ(run({"SCAN", "-1"}), kEmptyScan);
   EXPECT_EQ(run({"SCAN", "18446744073709551615"}), kEmptyScan);
-  for (const char* cursor : {"", "-1", "abc", "1.5", " 1", "1 ", "18446744073709551616"}) {
+  for (const char* cursor : {"abc", "1.5", " 1", "1 ", "18446744073709551616"}) {
     EXPECT_EQ(run({"SCAN", cursor}), error("ERR invalid cursor")) << cursor;
   }
   EXPECT_EQ(run({"SCAN"}), wrong_arity("scan"));

@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "quorate/cluster/data_format.h"
 #include "quorate/cluster/left_out.h"
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/ask_control.h"
@@ -88,7 +89,10 @@ void promote_cluster(CommandContext& context) {
   constexpr uint64_t kTimeoutUs = 5'000'000;
   ShardEngine& engine = context.engine;
   auto wait = [&engine, finish = context.defer()](const runtime::Status& status) mutable {
-    if (!status) return finish([&](ReplyWriter& reply) { reply_status(reply, status); });
+    // A member of a release before that format cannot confirm its promotion.
+    if (!status || engine.cluster().view().data_format() < cluster::kModuleTypesFormat) {
+      return finish([&](ReplyWriter& reply) { reply_status(reply, status); });
+    }
     reply_when_unlinked(engine, engine.loop().clock().monotonic_us() + kTimeoutUs,
                         std::move(finish));
   };

@@ -124,7 +124,6 @@ std::string wrong_arity_text(const CommandSpec& spec) {
 }
 
 std::optional<uint64_t> parse_cursor(std::string_view word) {
-  if (word.empty() || object::parse_integer(word).value_or(0) < 0) return std::nullopt;
   const std::string text(word);
   char* end = nullptr;
   errno = 0;

@@ -49,8 +49,8 @@ std::optional<long double> parse_float(std::string_view text);
 // Formats a number as INCRBYFLOAT does: up to 17 digits after the point, without trailing zeros.
 std::string float_text(long double value);
 
-// Parses a SCAN cursor with strtoul(), as Redis does. An empty argument and a negative number are
-// invalid.
+// Parses a SCAN cursor with strtoul(), as Redis does: an empty argument is 0, and a negative number
+// wraps around.
 std::optional<uint64_t> parse_cursor(std::string_view word);
 
 // Returns "ERR wrong number of arguments …", for rules that the arity in the table cannot express.

@@ -50,14 +50,15 @@ class Sketches(compat_case.ServerCase):
         for line in ("SET s x", "BF.ADD f x", "CMS.INITBYDIM c 9 2", "CMS.INITBYDIM d 8 2"):
             self.call(line)
         before = [self.call("DUMP", key) for key in "sfcdn"]
-        for line in """BF.RESERVE f 0.1 9; BF.RESERVE n 0 9; BF.RESERVE n 1 9; BF.RESERVE n nan 9; BF.RESERVE n 0.1 0;
+        lines = """BF.RESERVE f 0.1 9; BF.RESERVE n 0 9; BF.RESERVE n 1 9; BF.RESERVE n nan 9; BF.RESERVE n 0.1 0;
             BF.RESERVE n 0.1 9 EXPANSION; BF.RESERVE n 0.1 9 EXPANSION -1; BF.RESERVE n 0.1 9 EXPANSION 2 NONSCALING;
             BF.INSERT n NOCREATE ITEMS a; BF.INSERT n CAPACITY 5 ITEMS; BF.INSERT n WHAT ITEMS a; BF.ADD s x; BF.INFO n;
             BF.INFO f WHAT; BF.LOADCHUNK n 1 short; BF.LOADCHUNK f 9999 x; BF.LOADCHUNK f 146 xx; BF.LOADCHUNK f 1 x;
             GET f; CMS.INITBYDIM c 1 1; CMS.INITBYDIM n 0 1; CMS.INITBYPROB n 1e-300 0.1; CMS.INITBYPROB n 0.1 1;
             CMS.INCRBY n x 1; CMS.INCRBY c x 1 y -1; CMS.INCRBY c x 1 y; CMS.QUERY f x; CMS.MERGE c 1 d;
             CMS.MERGE c 1 n; CMS.MERGE c 1 s; CMS.MERGE c 0 c; CMS.MERGE c 2 c; CMS.MERGE c x c;
-            CMS.MERGE c 1 c WEIGHTS""".split(";"):
+            CMS.MERGE c 1 c WEIGHTS"""
+        for line in lines.split(";"):
             self.assertIsInstance(self.call(line), wire.ReplyError, line)
         self.assertEqual([self.call("DUMP", key) for key in "sfcdn"], before)
         self.assertEqual([self.call(line) for line in ("BF.EXISTS s x", "BF.MEXISTS n x", "BF.CARD n")], [0, [0], 0])

@@ -56,10 +56,10 @@ class Users(unittest.TestCase):
                 self.assertEqual(connection.call("SET", key, 1), b"OK")
                 self.assertIn("NOPERM", connection.call("SET", f"b{number}", 1))
                 for script in ("redis.call('append', KEYS[1], 1)", "redis.call('get', 'b')"):
-                    self.assertIn("The user executing", connection.call("EVAL", script, 1, key))
+                    self.assertIn("ACL failure in script", connection.call("EVAL", script, 1, key))
                     connection.call("MULTI")
                     connection.call("EVAL", script, 1, key)
-                    self.assertIn("The user executing", connection.call("EXEC")[0])
+                    self.assertIn("ACL failure in script", connection.call("EXEC")[0])
         clients = [self.logged_in(node, "alice", "secret") for node in nodes]
         self.assertEqual(first.call("ACL", "DELUSER", "alice"), 1)
         for client in clients:

@@ -177,8 +177,8 @@ TEST_P(StreamApplierTest, DoesNotLeaveOutTheSameCommandAgainAfterARestart) {
   Heard heard, again;
   StreamApplier& feed = open(heard);
   begin(feed, heard);
-  repeat(feed, heard, {{"JSON.SET", "j", "$", "1"}});
-  EXPECT_THAT(heard.refused, HasSubstr("JSON.SET"));
+  repeat(feed, heard, {{"TS.ADD", "t", "1", "1"}});
+  EXPECT_THAT(heard.refused, HasSubstr("TS.ADD"));
   stop(heard);
   open(again).stop();
   ASSERT_TRUE(again.found);

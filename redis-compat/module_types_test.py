@@ -158,6 +158,24 @@ class LoneNode(ModuleCase):
             self.assertIn(error, call(node, *command.split()))
         self.assertEqual(self.write(node, ["JSON.GET k", "DBSIZE"]), [deep.encode(), 1])
 
+    def test_a_short_path_cannot_multiply_the_work_on_a_patch(self):
+        node, zeros = self.node(), text([0] * 20_000)
+        self.write(node, ["JSON.SET k $ [{}]", f"JSON.SET k $[0].{'n' * 60_000} [{zeros}]", "CMS.INITBYDIM c 999999 9"])
+        often = f"$[{','.join('0' * 1000)}]"
+        for command in (f"TYPE k {often}[{','.join('*' * 1000)}]", f"TYPE k $[?{'&&'.join(['@==@'] * 5000)}]",
+                        f"ARRINDEX k {often}.* {zeros}"):
+            self.assertIn("too expensive", call(node, *f"JSON.{command}".split()))
+        self.assertIn("512 MiB", call(node, "CMS.MERGE", "c", 99, *"c" * 99))
+
+    def test_nested_matches_and_repeated_keys(self):
+        node = self.node(threads=3)
+        self.write(node, [("JSON.SET", "k", "$", text({"a": [{"a": [1, 2]}] + [0] * 2000})), "JSON.ARRTRIM k $..a 0 0"])
+        self.assertEqual(call(node, "JSON.GET", "k"), b'{"a":[{"a":[1]}]}')
+        for key in "abcdef":
+            replies = self.write(node, [f'JSON.SET {key} $ {{"a":[1]}}',
+                                        f"JSON.MSET k $ 1 {key} a [] {key} a[0] 2 {key} z 3", f"JSON.GET {key}"])
+            self.assertEqual(replies, [b"OK", b"OK", b'{"a":[],"z":3}'])
+
     def test_modules_categories_and_events(self):
         node = self.node(options=[("notify-keyspace-events", "Kd")])
         self.assertEqual([module[1] for module in call(node, "MODULE", "LIST")], [b"ReJSON", b"bf"])
@@ -195,11 +213,11 @@ class Cluster(ModuleCase):
 class Regions(ModuleCase):
     def setUp(self):
         self.sites = self.region("eu"), self.region("us")
-        regions.link(*self.sites)
         self.eu, self.us = (site.node() for site in self.sites)
 
     def diverge(self, common, in_eu, in_us):
-        self.assertEqual(self.write(self.eu, [*common, "DYN.WAIT 1 20000"])[-1], 1)
+        self.write(self.eu, common)
+        regions.link(*self.sites)
         regions.cut(*self.sites)
         self.write(self.eu, in_eu)
         self.write(self.us, in_us)
@@ -221,6 +239,14 @@ class Regions(ModuleCase):
             self.assertEqual(json.loads(call(node, "JSON.GET", "new")), {"eu": [1] * 99, "us": 1})
             wait_until("the patch without a document is gone", lambda: call(node, "DBSIZE") == 3)
         self.assertEqual(self.write(self.us, ["JSON.SET deleted $ [] NX", "TTL deleted"]), [b"OK", -1])
+
+    def test_a_patch_does_not_affect_the_value_that_has_replaced_its_document(self):
+        keys = ("renamed", "string", "hash")
+        self.diverge([*(f"JSON.SET {key} $ [1,2,3]" for key in keys), "JSON.SET next $ []"],
+                     ["RENAME next renamed", "SET string v", "DEL hash", "HSET hash f v"],
+                     [f"JSON.ARRPOP {key}" for key in keys])
+        self.assertEqual(self.write(self.us, ["JSON.ARRLEN renamed", "GET string", "HGETALL hash"]),
+                         [0, b"v", [b"f", b"v"]])
 
     def test_random_changes_converge_also_on_a_follower(self):
         follower = self.node()

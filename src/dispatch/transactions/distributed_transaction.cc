@@ -420,7 +420,10 @@ void DistributedTransaction::run_follow_ups(size_t command, std::string_view rep
     Request request = commands_[command];
     request.spec = origin_.commands().find(args);
     request.args = args;
-    request.keys = {&key, 1};
+    KeyIndexes indexes;
+    (void)keys_of(*request.spec, args, indexes);
+    const std::vector<object::Key> keys(indexes.size(), key);  // JSON.MSET may repeat its key.
+    request.keys = keys;
     request.may_exceed_memory = true;  // the rest of the command has already run
     add_to(target_of(key), request, done->sink(i));
   }

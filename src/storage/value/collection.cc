@@ -33,6 +33,13 @@ std::string head_of(ElementType type, const object::CausalContext& seen) {
   return head;
 }
 
+// The timestamp with which an element competes for the key's type. Of a composite value only the
+// root does, because other parts may be left over from a value that was removed.
+object::Hlc precedence_of(const ElementView& element) {
+  return element.id.size() > 1 && is_composite(Collection::type_of(element.id)) ? 0
+                                                                                : element.state.hlc;
+}
+
 // Builds an object from the elements that visit_all() visits.
 template <class VisitAll>
 object::Object object_with(const VisitAll& visit_all) {
@@ -103,7 +110,7 @@ bool Collection::is_newest(const ElementView& element) const {
   const EntryState& state = element.state;
   if (type_of(element.id) == ElementType::expiry || state.form == Form::tombstone) return false;
   const Newest& newest = *rare().newest;
-  if (state.hlc != newest.hlc) return state.hlc > newest.hlc;
+  if (precedence_of(element) != newest.hlc) return precedence_of(element) > newest.hlc;
   return actors().compare(state.dot, newest.dot) > 0;
 }
 
@@ -181,7 +188,7 @@ void Collection::choose_type(const ElementView& set, bool was_newest) {
   const std::optional<Newest>& newest = rare().newest;
   const bool newer = newest && is_newest(set);
   if (newer && type_of(set.id) == type_) {
-    rare_->newest = {type_, set.state.hlc, set.state.dot};
+    rare_->newest = {type_, precedence_of(set), set.state.dot};
   } else if (!newest || newer || was_newest) {
     rescan_type();
   }
@@ -202,7 +209,7 @@ void Collection::rescan_type() {
         if (type == ElementType::expiry || element.state.form == Form::tombstone) continue;
         ++sizes[static_cast<uint8_t>(type)];
         if (!rare_->newest || is_newest(element)) {
-          rare_->newest = {type, element.state.hlc, element.state.dot};
+          rare_->newest = {type, precedence_of(element), element.state.dot};
         }
       }
     });

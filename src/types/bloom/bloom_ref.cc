@@ -1,5 +1,7 @@
 #include "types/bloom/bloom_ref.h"
 
+#include <algorithm>
+#include <bit>
 #include <utility>
 
 #include "quorate/protocol/resp/byte_order.h"
@@ -7,7 +9,7 @@
 namespace quorate::redis {
 namespace {
 
-constexpr size_t kLayerNumberBytes = 2, kLayerIdBytes = 6;
+constexpr size_t kLayerRankBytes = 3, kLayerIdBytes = 7;
 
 }  // namespace
 
@@ -36,11 +38,13 @@ void BloomRef::open_layer(const BloomLayer& layer, const std::string& id) {
 
 void BloomRef::append_layer(const BloomLayer& layer) {
   const std::string encoded = layer.encode();
+  const uint64_t after_last =
+      exists() ? big_endian(layers_.back().id.substr(0, kLayerRankBytes)) + 1 : 0;
   std::string id;
-  append_big_endian(id,
-                    exists() ? big_endian(layers_.back().id.substr(0, kLayerNumberBytes)) + 1 : 0,
-                    kLayerNumberBytes);
-  append_big_endian(id, object::key_hash(encoded, 0), kLayerIdBytes - kLayerNumberBytes);
+  append_big_endian(
+      id, std::max(after_last, static_cast<uint64_t>(std::bit_width(layer.capacity)) << 16),
+      kLayerRankBytes);
+  append_big_endian(id, object::key_hash(encoded, 0), kLayerIdBytes - kLayerRankBytes);
   parts_.put('l' + id, encoded);
   open_layer(layer, id);
 }

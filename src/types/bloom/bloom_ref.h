@@ -6,11 +6,11 @@
 //   'l' layer writer u64     varint: the items that this node has added to the layer
 //   'p' layer number u32     a piece of the layer's bits (sparse_bytes.h)
 //
-//   layer = number u16, hash of its parameters u32
+//   layer = bit width of its capacity u8, number u16, hash of its parameters u32
 //
 // Concurrent versions of a piece are read as their OR. Nodes that concurrently create a layer with
-// the same parameters share it, and otherwise the filter has both. So a merge loses no item.
-// Thread: the shard's.
+// the same parameters share it, and otherwise the filter has both. So a merge loses no item, and
+// new ones go to the larger layer. Thread: the shard's.
 #pragma once
 
 #include <cstddef>

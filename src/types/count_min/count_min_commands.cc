@@ -117,6 +117,10 @@ bool add_weighted(int64_t& sum, uint64_t count, int64_t weight) {
 void cms_merge_command(CommandContext& context, CountMinRef& target) {
   const auto weights = sketch_weights(context.args, context.keys.size() - 1);
   if (!weights) return context.reply.error(weights.error());
+  constexpr uint64_t kMergedCountersMax = (uint64_t{512} << 20) / sizeof(uint32_t);
+  if (weights->size() * target.width() * target.depth() > kMergedCountersMax) {
+    return context.reply.error("CMS: the sources exceed 512 MiB");
+  }
   std::vector<int64_t> sums(target.width() * target.depth());
   int64_t total = 0;
   bool fits = true;

@@ -73,7 +73,6 @@ void json_arrindex_command(CommandContext& context) {
   const int64_t stop = args.size() > 5 ? index_argument(args[5]) : 0;
   Call call(context);
   reply_each_array(call, [&](Container& array) {
-    call.query().spend(array.size());
     const size_t end = stop == 0 ? array.size() : clamped_index(stop, array);
     size_t index = std::min(clamped_index(start, array), array.size() - 1);
     while (index < end && !is_same_element(call.document(), value, array.element(index))) ++index;
@@ -88,7 +87,6 @@ void json_arrpop_command(CommandContext& context) {
     if (array.size() == 0) return context.reply.null();
     const Node element = array.element(std::min(clamped_index(index, array), array.size() - 1));
     std::string text;
-    call.query().spend_on_all_of(element);
     call.document().append_text(element, text);
     call.editor().remove(element);
     context.reply.bulk(text);
@@ -101,7 +99,7 @@ void json_arrtrim_command(CommandContext& context) {
   reply_each_array(call, [&](Container& array) {
     const size_t begin = clamped_index(start, array);
     const size_t end = std::clamp(clamped_index(stop, array) + 1, begin, array.size());
-    call.editor().trim(array, begin, end);
+    call.editor().trim(array, begin, end, call.matches().size() == 1);
     context.reply.integer(static_cast<int64_t>(end - begin));
   });
 }

@@ -28,13 +28,13 @@ Call::Call(CommandContext& context, size_t path_at)
       document_(open_document(context)),
       path_(parse_path(path_at < context.args.size() ? context.args[path_at] : ".")) {
   if (auto root = document_.root()) {
-    matches_ = query_.emplace(document_, *std::move(root)).select(path_.segments);
+    matches_ = Query(document_, *std::move(root)).select(path_.segments);
   }
 }
 
 const std::vector<Node>& Call::matches() const {
   if (!has_key()) throw Refusal(kNoSuchKey);
-  return matches_;
+  return *matches_;
 }
 
 void Call::reply_each(std::optional<Kind> kind, const std::function<void(const Node&)>& reply) {

@@ -44,14 +44,12 @@ class Call {
   Call(const Call&) = delete;
   Call& operator=(const Call&) = delete;
 
-  bool has_key() const { return query_.has_value(); }
+  bool has_key() const { return matches_.has_value(); }
   bool is_legacy() const { return path_.is_legacy; }
   Document& document() { return document_; }
   Editor& editor() { return editor_; }
   // Throws if the key does not exist.
   const std::vector<Node>& matches() const;
-  // REQUIRES: has_key().
-  Query& query() { return *query_; }
 
   // Calls `reply` for each match of that kind, or of any kind, and then commits the editor. `reply`
   // writes the result for its node to the context.
@@ -62,8 +60,7 @@ class Call {
   Document document_;
   Editor editor_{document_};
   const Path path_;
-  std::optional<Query> query_;
-  std::vector<Node> matches_;
+  std::optional<std::vector<Node>> matches_;
 };
 
 }  // namespace quorate::redis::json

@@ -17,10 +17,18 @@ std::string Fragment::place_at(size_t offset) const {
 
 // ---- Document
 
+void Document::spend(size_t steps) {
+  if (steps > steps_left_) throw Refusal("ERR the path is too expensive for this document");
+  steps_left_ -= steps;
+}
+
 // Makes the node the value that is stored under this name. Returns false if there is none.
 bool Document::enter(Node& node, std::string name, std::string scope) {
   auto fragment = std::make_shared<Fragment>();
   const auto payload = part(name, fragment->scratch);
+  // These copies may stay in memory with a match, so they cost more than visited bytes.
+  constexpr size_t kCopiedBytesPerStep = 4;
+  spend((name.size() + fragment->scratch.size()) / kCopiedBytesPerStep);
   if (!payload) return false;
   fragment->name = std::move(name);
   fragment->scope = std::move(scope);
@@ -36,6 +44,7 @@ bool Document::enter(Node& node, std::string name, std::string scope) {
 void Document::apply_patches(Node& node) {
   if (!node.is_patched) return;
   const auto [place, until] = node.fragment->patches_of(node.text);
+  spend_on(place);
   const auto first = first_in(place, until);
   node.is_patched = first.has_value();
   if (first && first->starts_with(place) && !node.is_whole_fragment()) {
@@ -74,6 +83,7 @@ Number Document::number(const Node& node) {
 
 void Document::append_text(const Node& node, std::string& out) {
   if (node.is_patched && node.kind() == Kind::number) return append_number(out, number(node));
+  spend_on(node.text);
   if (!node.is_patched || !is_container(node.text)) return void(out += node.text);
   const std::string place = node.place();
   if (!first_in(place + kAdded, place + kIncrement)) return append_around_patches(node, out);
@@ -109,7 +119,10 @@ void Document::append_around_patches(const Node& node, std::string& out) {
 bool Document::equal(const Node& left, const Node& right) {
   if (left.kind() != right.kind()) return false;
   if (left.kind() == Kind::number) return std::is_eq(compare(number(left), number(right)));
-  if (!is_container(left.text)) return left.text == right.text;
+  if (!is_container(left.text)) {
+    spend_on(left.text.substr(0, right.text.size()));
+    return left.text == right.text;
+  }
   Container one(*this, left), other(*this, right);
   if (one.size() != other.size()) return false;
   bool same = true;
@@ -129,16 +142,18 @@ Container::Container(Document& document, const Node& node)
     : document_(document),
       node_(node),
       stored_(node.fragment == nullptr ? nullptr : &node.fragment->value, node.text) {
+  document_.spend_on(node.text.substr(0, kIndexedBytesMin));
   if (!node.is_patched) return;
   place_ = node.place();
+  document_.spend_on(place_);
   if (!document_.first_in(place_ + kAdded, place_ + kIncrement)) return;
-  added_ = ranks_of(kAdded);
-  deleted_ = ranks_of(kDeleted);
+  added_ = ranks_of(kAdded, place_ + kDeleted);
+  deleted_ = ranks_of(kDeleted, deleted_name(place_, stored_.size()));
 }
 
-Container::Ranks Container::ranks_of(char kind) {
+Container::Ranks Container::ranks_of(char kind, const std::string& until) {
   const size_t first = document_.rank_of(place_ + kind);
-  return {first, document_.rank_of(place_ + static_cast<char>(kind + 1)) - first};
+  return {first, document_.rank_of(until) - first};
 }
 
 // Returns how many of the stored children before that number have not been deleted.
@@ -156,8 +171,9 @@ std::string_view Container::added_key(size_t i) const {
 }
 
 std::optional<Node> Container::stored_child(size_t number) {
-  if (deleted_.count != 0 && document_.has(deleted_name(place_, number))) return std::nullopt;
   const auto [name, text] = stored_[number];
+  document_.spend_on(name.size() > place_.size() ? name : std::string_view(place_));
+  if (deleted_.count != 0 && document_.has(deleted_name(place_, number))) return std::nullopt;
   const auto& fragment = node_.fragment;
   const uint32_t offset = fragment == nullptr ? 0 : fragment->value.offset_of(node_.text);
   Node child{.text = text,

@@ -69,6 +69,13 @@ class Document : public CompositeRef {
   // The size of the root and the patches. REQUIRES: the key exists.
   size_t stored_bytes() const;
 
+  // All reads count against a budget, and throw a Refusal when it is used up. A step is the visit
+  // of one value, or of 32 bytes.
+  static constexpr size_t kUnlimited = SIZE_MAX;
+  void set_budget(size_t steps) { steps_left_ = steps; }
+  void spend(size_t steps);
+  void spend_on(std::string_view bytes) { spend(1 + bytes.size() / 32); }
+
   void append_text(const Node& node, std::string& out);
   // REQUIRES: the node is a number.
   Number number(const Node& node);
@@ -81,6 +88,8 @@ class Document : public CompositeRef {
   bool enter(Node& node, std::string name, std::string scope);
   void apply_patches(Node& node);
   void append_around_patches(const Node& node, std::string& out);
+
+  size_t steps_left_ = kUnlimited;
 };
 
 // The current children of an array or object.
@@ -116,7 +125,7 @@ class Container {
     size_t first = 0, count = 0;
   };
 
-  Ranks ranks_of(char kind);
+  Ranks ranks_of(char kind, const std::string& until);
   size_t remaining_before(size_t number);
   size_t added_before(std::string_view key);
   std::string_view added_key(size_t i) const;

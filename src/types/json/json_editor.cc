@@ -12,15 +12,13 @@ namespace {
 
 constexpr size_t kEditsMax = 1'000'000;
 
+// Every stamp depends on the text, so a patch never meets another text, even after a RENAME.
 // Nodes that concurrently create the same value choose the same stamp, so the patches of both
 // survive. That is what applications do with JSON.SET key $ {} NX.
-uint32_t stamp_for_creation(const Document& document, std::string_view text) {
-  if (!document.space().store().replicated()) return 0;
-  return static_cast<uint32_t>(object::key_hash(text, 0));
-}
+uint64_t stamp_for_creation(std::string_view text) { return object::key_hash(text, 0); }
 
-uint32_t stamp_for_overwrite(const Document& document) {
-  return static_cast<uint32_t>(document.space().mark_of_next(document.key()));
+uint64_t stamp_for_overwrite(const Document& document, std::string_view text) {
+  return stamp_for_creation(text) + document.space().mark_of_next(document.key());
 }
 
 void check_depth(unsigned ancestors, const Value& value) {
@@ -30,8 +28,8 @@ void check_depth(unsigned ancestors, const Value& value) {
 }  // namespace
 
 void put_document(Document& document, std::string_view text) {
-  const uint32_t stamp =
-      document.exists() ? stamp_for_overwrite(document) : stamp_for_creation(document, text);
+  const uint64_t stamp =
+      document.exists() ? stamp_for_overwrite(document, text) : stamp_for_creation(text);
   document.reset(StoredValue{.stamp = stamp, .text = text}.encode());
 }
 
@@ -52,10 +50,11 @@ void Editor::replace(const Node& node, const Value& value) {
   check_depth(node.depth, value);
   const Fragment& fragment = *node.fragment;
   if (node.is_whole_fragment()) {
-    const StoredValue stored{stamp_for_overwrite(document_), fragment.value.order, value.text};
+    const StoredValue stored{stamp_for_overwrite(document_, value.text), fragment.value.order,
+                             value.text};
     return add({node.depth, fragment.name, stored.encode(), names_in_scope(fragment.scope)});
   }
-  const StoredValue stored{stamp_for_creation(document_, value.text), 0, value.text};
+  const StoredValue stored{stamp_for_creation(value.text), 0, value.text};
   add({node.depth, node.place() + kReplaced, stored.encode(), fragment.patches_of(node.text),
        node.text.size()});
 }
@@ -74,7 +73,7 @@ void Editor::add_child(const Node& parent, std::string_view key, const Value& va
                        uint64_t order) {
   check_depth(parent.depth + 1, value);
   const std::string place = parent.place();
-  const StoredValue stored{stamp_for_creation(document_, value.text), order, value.text};
+  const StoredValue stored{stamp_for_creation(value.text), order, value.text};
   add({parent.depth + 1, added_name(place, key), stored.encode(),
        names_in_scope(added_scope(place, key))});
 }
@@ -95,10 +94,10 @@ void Editor::insert(Container& array, size_t index, std::span<const Value> value
   }
 }
 
-void Editor::trim(Container& array, size_t begin, size_t end) {
+void Editor::trim(Container& array, size_t begin, size_t end, bool is_only_change) {
   constexpr size_t kManyElements = 1024;
   const size_t removed = array.size() - (end - begin);
-  if (removed < std::max(kManyElements, end - begin) || !may_fold()) {
+  if (removed < std::max(kManyElements, end - begin) || !is_only_change || !may_fold()) {
     for (size_t i = 0; i < begin; ++i) remove(array.element(i));
     for (size_t i = end; i < array.size(); ++i) remove(array.element(i));
     return;
@@ -125,6 +124,7 @@ void Editor::increment(const Node& node, int64_t amount, int64_t sum) {
 }
 
 size_t Editor::commit() {
+  document_.set_budget(Document::kUnlimited);
   if (edits_.size() > 1) std::ranges::stable_sort(edits_, {}, &Edit::depth);
   std::map<std::string_view, std::string_view> done;  // the ranges of the applied edits
   size_t hidden_bytes = 0;

@@ -33,7 +33,7 @@ class Editor {
   // REQUIRES: index <= array.size().
   void insert(Container& array, size_t index, std::span<const Value> values);
   // Removes the elements outside of [begin, end).
-  void trim(Container& array, size_t begin, size_t end);
+  void trim(Container& array, size_t begin, size_t end, bool is_only_change);
   // Concurrent increments add up. REQUIRES: the node is an integer, and becomes `sum`.
   void increment(const Node& node, int64_t amount, int64_t sum);
 

@@ -2,7 +2,7 @@
 //
 // The text of a StoredValue never changes. A patch refers to a value in that text by its *place*:
 //
-//   place = scope of the stored value, its stamp u32, offset in its text u32
+//   place = scope of the stored value, its stamp u64, offset in its text u32
 //
 //   name                    payload       meaning
 //   place 'a' key           StoredValue   a child was added, under a name or a list position
@@ -28,7 +28,7 @@ namespace quorate::redis::json {
 inline constexpr char kAdded = 'a', kDeleted = 'd', kIncrement = 'n', kReplaced = 'r';
 inline constexpr char kReplacementScope = 's', kAddedScope = 't';
 inline constexpr std::string_view kRootScope = "p";
-inline constexpr size_t kStampBytes = 4, kOffsetBytes = 4;
+inline constexpr size_t kStampBytes = 8, kOffsetBytes = 4;
 
 struct NameRange {
   std::string from, until;

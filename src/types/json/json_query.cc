@@ -6,8 +6,7 @@
 namespace quorate::redis::json {
 namespace {
 
-// A step is the visit of one value, or of kBytesPerStep of its text.
-constexpr size_t kStepsMin = 2'000'000, kStepsPerByte = 4, kBytesPerStep = 32;
+constexpr size_t kStepsMin = 2'000'000, kStepsPerByte = 6;
 constexpr size_t kKeptRegexesMax = 64;
 constexpr int64_t kRegexBytesMax = 1 << 20;
 
@@ -18,21 +17,8 @@ size_t code_points_in(std::string_view name) {
 
 }  // namespace
 
-Query::Query(Document& document, Node root)
-    : document_(document),
-      root_(std::move(root)),
-      steps_left_(kStepsMin + kStepsPerByte * document.stored_bytes()) {}
-
-void Query::spend(size_t steps) {
-  if (steps > steps_left_) throw Refusal("ERR the path is too expensive for this document");
-  steps_left_ -= steps;
-}
-
-void Query::spend_on_all_of(const Node& node) {
-  spend(1 + node.text.size() / kBytesPerStep);
-  if (!node.is_patched) return;
-  const auto [from, until] = node.fragment->patches_of(node.text);
-  spend(document_.rank_of(until) - document_.rank_of(from));
+Query::Query(Document& document, Node root) : document_(document), root_(std::move(root)) {
+  document.set_budget(kStepsMin + kStepsPerByte * document.stored_bytes());
 }
 
 // ---- segments
@@ -49,18 +35,17 @@ Query::Nodes Query::select(const Node& from, std::span<const Segment> path) {
 }
 
 void Query::add(Node node, Nodes& matches) {
-  spend(1);
+  document_.spend(1);
   if (matches.size() == kMatchesMax) throw Refusal("ERR the path has more than a million matches");
   matches.push_back(std::move(node));
 }
 
 void Query::apply(const Segment& segment, const Node& node, Nodes& matches) {
   if (!is_container(node.text)) return;
-  spend(segment.selectors.size() + std::min(node.text.size(), kIndexedBytesMin) / kBytesPerStep);
+  document_.spend(segment.selectors.size());
   Container container(document_, node);
   for (const Selector& selector : segment.selectors) apply(selector, container, matches);
   if (!segment.descends) return;
-  spend(std::max(container.size(), container.stored().size()));
   container.visit([&](const Node& child) { apply(segment, child, matches); });
 }
 
@@ -82,7 +67,6 @@ void Query::apply(const Selector& selector, Container& container, Nodes& matches
       return;
     case Selector::Type::wildcard:
     case Selector::Type::filter:
-      spend(container.stored().size());
       return container.visit([&](const Node& child) {
         if (selector.filter == nullptr || test(*selector.filter, child)) add(child, matches);
       });
@@ -112,7 +96,7 @@ Query::Nodes Query::matches_of(const Expression& query, const Node& current) {
 
 bool Query::test(const Expression& condition, const Node& current) {
   using Type = Expression::Type;
-  spend(1);
+  document_.spend(1);
   const auto holds = [&](const Expression& operand) { return test(operand, current); };
   if (condition.is_query()) return !matches_of(condition, current).empty();
   if (condition.type == Type::any) return std::ranges::any_of(condition.operands, holds);
@@ -133,20 +117,20 @@ bool Query::test_comparison(const Expression& comparison, const Node& current) {
   const bool accepts_equal = type == Type::equal || type == Type::less_or_equal;
   if (!left || !right) return accepts_equal && !left && !right;
   if (left->kind() != right->kind()) return false;
-  spend_on_all_of(*left);
-  spend_on_all_of(*right);
   if (accepts_equal && document_.equal(*left, *right)) return true;
   const bool orders = type == Type::less || type == Type::less_or_equal;
   if (orders && left->kind() == Kind::number) {
     return std::is_lt(compare(document_.number(*left), document_.number(*right)));
   }
   if (type == Type::equal || left->kind() != Kind::string) return false;
+  document_.spend_on(left->text);
+  document_.spend_on(right->text);
   const std::string one = unescape(inside(left->text)), other = unescape(inside(right->text));
   if (orders) return one < other;
   const RE2& pattern = regex(other);
   if (!pattern.ok()) return false;
   constexpr size_t kInstructionsPerStep = 256;
-  spend(one.size() * static_cast<size_t>(pattern.ProgramSize()) / kInstructionsPerStep);
+  document_.spend(one.size() * static_cast<size_t>(pattern.ProgramSize()) / kInstructionsPerStep);
   return type == Type::match ? RE2::FullMatch(one, pattern) : RE2::PartialMatch(one, pattern);
 }
 
@@ -165,7 +149,7 @@ std::optional<Node> Query::value_of(const Expression& term, const Node& current,
   if (!operand || term.type == Type::value) return operand;
   if (is_container(operand->text)) return number(Container(document_, *operand).size());
   if (operand->kind() != Kind::string) return std::nullopt;
-  spend_on_all_of(*operand);
+  document_.spend_on(operand->text);
   return number(code_points_in(inside(operand->text)));
 }
 
@@ -180,7 +164,7 @@ const RE2& Query::regex(std::string_view pattern) {
   if (compiled->error_code() == RE2::ErrorPatternTooLarge) {
     throw Refusal("ERR the regular expression is too large");
   }
-  spend(text.size() + static_cast<size_t>(std::max(compiled->ProgramSize(), 0)));
+  document_.spend(text.size() + static_cast<size_t>(std::max(compiled->ProgramSize(), 0)));
   return *regexes_.emplace(std::move(text), std::move(compiled)).first->second;
 }
 

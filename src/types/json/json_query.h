@@ -1,7 +1,7 @@
 // Query evaluates the paths of one command on one document.
 //
-// A path such as $..*..*..* takes polynomial time. So all paths of a command share a budget of
-// steps that is proportional to the document's size, and a Refusal is thrown when it is used up.
+// A path such as $..*..*..* takes polynomial time. So a Query gives the document a budget of
+// steps that is proportional to its size, and a Refusal is thrown when it is used up.
 // Thread: the shard's.
 #pragma once
 
@@ -32,9 +32,6 @@ class Query {
 
   // Returns the matches in the order that RFC 9535 defines.
   std::vector<Node> select(std::span<const Segment> path) { return select(root_, path); }
-  // Counts work that the command does for a match.
-  void spend(size_t steps);
-  void spend_on_all_of(const Node& node);
 
  private:
   using Nodes = std::vector<Node>;
@@ -54,7 +51,6 @@ class Query {
 
   Document& document_;
   const Node root_;
-  size_t steps_left_;
   std::map<std::string, std::shared_ptr<re2::RE2>, std::less<>> regexes_;
 };
 

@@ -24,7 +24,6 @@ bool append_matches(Document& document, Query& query, const Path& path, bool as_
   if (as_array) out += '[';
   for (const Node& node : matches) {
     if (&node != matches.data()) out += ',';
-    query.spend_on_all_of(node);
     document.append_text(node, out);
     check_reply_bytes(out.size());
     if (!as_array) return true;
@@ -132,7 +131,7 @@ void json_strlen_command(CommandContext& context) {
   Call call(context);
   if (call.is_legacy() && !call.has_key()) return context.reply.null();
   call.reply_each(Kind::string, [&](const Node& node) {
-    call.query().spend_on_all_of(node);
+    call.document().spend_on(node.text);
     context.reply.integer(std::ssize(unescape(inside(node.text))));
   });
 }
@@ -150,13 +149,13 @@ void json_objkeys_command(CommandContext& context) {
   if (call.is_legacy() && (!call.has_key() || call.matches().empty())) return context.reply.null();
   call.reply_each(Kind::object, [&](const Node& node) {
     Container object(call.document(), node);
-    call.query().spend(object.size());
     context.reply.array(object.size());
     object.visit([&](const Node& member) { context.reply.bulk(unescape(member.key)); });
   });
 }
 
 void reply_as_resp(ReplyWriter& reply, Document& document, const Node& node) {
+  if (!is_container(node.text)) document.spend_on(node.text);
   if (node.kind() == Kind::null) return reply.null();
   if (node.kind() == Kind::boolean) return reply.simple(node.text);
   if (node.kind() == Kind::string) return reply.bulk(unescape(inside(node.text)));
@@ -177,10 +176,8 @@ void reply_as_resp(ReplyWriter& reply, Document& document, const Node& node) {
 void json_resp_command(CommandContext& context) {
   Call call(context);
   if (!call.has_key()) return context.reply.null();
-  call.reply_each(std::nullopt, [&](const Node& node) {
-    call.query().spend_on_all_of(node);
-    reply_as_resp(context.reply, call.document(), node);
-  });
+  call.reply_each(std::nullopt,
+                  [&](const Node& node) { reply_as_resp(context.reply, call.document(), node); });
 }
 
 // The size of a value below the root is that of its text.
@@ -193,7 +190,6 @@ void json_debug_memory_command(CommandContext& context) {
           static_cast<int64_t>(call.document().key().entry->memory_bytes()));
     }
     std::string text;
-    call.query().spend_on_all_of(node);
     call.document().append_text(node, text);
     context.reply.integer(std::ssize(text));
   });

@@ -1,5 +1,6 @@
 // The JSON commands that set, merge and remove values of any type.
 #include <algorithm>
+#include <map>
 #include <string>
 #include <vector>
 
@@ -93,7 +94,7 @@ class Assignment {
         editor.replace(node, value_);
         continue;
       }
-      if (matches.size() > 1) query.spend_on_all_of({value_.text});
+      if (matches.size() > 1) document.spend(value_.text.size() / kPatchBytesPerStep);
       merge_into(document, editor, node, value_.text, value_.depth);
     }
     return true;
@@ -109,6 +110,8 @@ class Assignment {
     editor.add_member(parents.front(), last.name, value_);
     return true;
   }
+
+  static constexpr size_t kPatchBytesPerStep = 8;
 
   Value value_;
   Path path_;
@@ -145,25 +148,39 @@ void json_merge_command(CommandContext& context) {
   assign(context, Assignment::Mode::merge);
 }
 
-// All assignments are checked against the documents as they were before the command.
+// Returns false if an earlier assignment of the same command has made this one impossible.
+bool apply_if_possible(const Assignment& assignment, Document document) {
+  try {
+    return assignment.apply(document);
+  } catch (const Refusal&) {
+    return false;
+  }
+}
+
+// As in Redis, all assignments are checked against the documents as they were before the command.
+// The owner of a remote key gets all of its assignments at once, so its checks agree.
 void json_mset_command(CommandContext& context) {
-  const Args args = context.args;
-  if (args.size() % 3 != 1) return reply_wrong_arity(context);
-  std::vector<Assignment> assignments;
+  if (context.args.size() % 3 != 1) return reply_wrong_arity(context);
+  std::vector<std::pair<size_t, Assignment>> local;
+  std::map<std::string_view, std::vector<std::string>> remote;
   bool sets_all = true;
   for (size_t i = 0; i < context.keys.size(); ++i) {
+    const Args triple = context.args.subspan(3 * i + 1, 3);
     Document document = open_document(context, i);
-    sets_all &= assignments.emplace_back(args[3 * i + 2], args[3 * i + 3]).check(document);
-  }
-  for (size_t i = 0; i < assignments.size(); ++i) {
-    if (context.is_away(i)) {
-      const Args own = args.subspan(3 * i + 1, 3);
-      context.then({"json.mset", std::string(own[0]), std::string(own[1]), std::string(own[2])});
+    Assignment assignment(triple[1], triple[2]);
+    if (!assignment.check(document)) {
+      sets_all = false;
+    } else if (context.is_away(i)) {
+      std::vector<std::string>& request =
+          remote.try_emplace(triple[0], 1, "json.mset").first->second;
+      for (const std::string_view word : triple) request.emplace_back(word);
     } else {
-      Document document = open_document(context, i);
-      assignments[i].apply(document);
+      local.emplace_back(i, std::move(assignment));
     }
   }
+  for (const auto& [i, assignment] : local)
+    apply_if_possible(assignment, open_document(context, i));
+  for (auto& [key, request] : remote) context.then(std::move(request));
   sets_all ? context.reply.ok() : context.reply.null();
 }
 

@@ -75,7 +75,7 @@ class IndexBuilder {
 
 StoredValue StoredValue::decode(std::string_view payload) {
   object::ByteReader in(payload);
-  StoredValue value{static_cast<uint32_t>(little_endian(in.raw(kWordBytes))), in.varint()};
+  StoredValue value{in.fixed64(), in.varint()};
   const uint64_t index_bytes = in.varint();
   value.text = in.raw(in.remaining() - index_bytes);
   value.index = in.raw(index_bytes);
@@ -86,10 +86,10 @@ std::string StoredValue::encode() const {
   const bool is_indexed = text.size() >= kIndexedBytesMin && is_container(text);
   const std::string built = is_indexed ? IndexBuilder(text).build() : std::string();
   std::string payload;
-  payload.reserve(kWordBytes + 2 * object::PlaceWriter::kVarintBytesMax + text.size() +
+  payload.reserve(sizeof stamp + 2 * object::PlaceWriter::kVarintBytesMax + text.size() +
                   built.size());
-  append_little_endian(payload, stamp, kWordBytes);
   object::ByteWriter out(payload);
+  out.fixed64(stamp);
   out.varint(order);
   out.varint(built.size());
   out.raw(text);

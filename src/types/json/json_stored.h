@@ -1,6 +1,6 @@
 // A StoredValue is the payload of a document's root element, or of a patch that sets a value.
 //
-//   payload   = stamp u32, order varint, index size varint, canonical text, index
+//   payload   = stamp u64, order varint, index size varint, canonical text, index
 //   index     = table …, (offset of a container, word at which its table begins) …, their count
 //   table     = count, offset of each child, for an object the children's numbers sorted by name
 //
@@ -24,7 +24,7 @@ inline constexpr size_t kIndexedBytesMin = 1024;
 
 struct StoredValue {
   // Tells this value from others that were stored in the same element (json_ids.h).
-  uint32_t stamp = 0;
+  uint64_t stamp = 0;
   // The members that patches have added to an object are listed in this order.
   uint64_t order = 0;
   std::string_view text = {};

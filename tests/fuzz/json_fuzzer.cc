@@ -60,6 +60,7 @@ void run_input(std::string_view input) {
 }  // namespace
 }  // namespace quorate::redis
 
+// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer names it
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   quorate::redis::run_input({reinterpret_cast<const char*>(data), size});
   return 0;

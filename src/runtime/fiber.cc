@@ -23,9 +23,16 @@ Fiber::Fiber(size_t stack_bytes, std::function<void()> work) : work_(std::move(w
 #ifdef QUORATE_FIBER_THREADS
   inner_.thread = __tsan_create_fiber(0);
 #endif
+  // Boost enters the new stack here already. Outside of a switch, AddressSanitizer would put that
+  // frame on this thread's fake stack, which may be gone when the fiber is destroyed.
+  void* fake_stack = nullptr;
+  switch_to(inner_, &fake_stack);
   inside_ = context::fiber(std::allocator_arg, context::preallocated(stack.sp, stack.size, stack),
                            allocator,
                            [this](context::fiber&& outside) { return run(std::move(outside)); });
+  switched(fake_stack, &outer_);
+  switch_to(outer_, &fake_stack);
+  switched(fake_stack, nullptr);
 }
 
 Fiber::~Fiber() {

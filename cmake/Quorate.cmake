@@ -15,6 +15,8 @@ pkg_check_modules(JEMALLOC REQUIRED IMPORTED_TARGET jemalloc)
 pkg_check_modules(XXHASH REQUIRED IMPORTED_TARGET libxxhash)
 pkg_check_modules(ZSTD REQUIRED IMPORTED_TARGET libzstd)
 pkg_check_modules(SIMDJSON REQUIRED IMPORTED_TARGET simdjson)
+pkg_check_modules(UTF8PROC REQUIRED IMPORTED_TARGET libutf8proc)
+find_library(QUORATE_STEMMER NAMES stemmer REQUIRED)
 # RE2's pkg-config file would select C++11.
 find_library(QUORATE_RE2 NAMES re2 REQUIRED)
 # Lua and its modules are linked statically, so that scripts need no further package at run time.

@@ -29,7 +29,8 @@ RUN groupadd --system --gid 999 quorate \
     && useradd --system --uid 999 --gid quorate --home-dir /data --shell /usr/sbin/nologin quorate
 RUN apt-get update \
     && apt-get install -y --no-install-recommends \
-        libfmt9 libjemalloc2 liblmdb0 libre2-9 libsimdjson14 libspdlog1.10 libssl3 libuv1 libzstd1 redis-tools \
+        libfmt9 libjemalloc2 liblmdb0 libre2-9 libsimdjson14 libspdlog1.10 libssl3 libstemmer0d \
+        libutf8proc2 libuv1 libzstd1 redis-tools \
     && apt-get clean \
     && rm -rf /var/lib/apt/lists/* /var/cache/debconf/*-old /var/log/apt /var/log/dpkg.log
 COPY --from=build /quorate/build/release/quorate-server /usr/local/bin/

@@ -20,3 +20,10 @@ def program(environment: str, name: str, *packages: str) -> pathlib.Path:
         create = ["micromamba", "create", "-q", "-y", "-p", str(prefix), "--override-channels", "-c", "conda-forge"]
         subprocess.run([*create, *packages], check=True)
     return path
+
+
+def run_with_python(environment: str, *packages: str) -> None:
+    """Runs this program again with a Python that has the packages, and returns only there."""
+    python = program(environment, "python", *packages)
+    if pathlib.Path(sys.prefix).resolve() != python.parents[1].resolve():
+        os.execv(python, [str(python), *sys.argv])

@@ -29,11 +29,15 @@ READERS = {
     "list": ("LRANGE", 0, -1),
     "zset": ("ZRANGE", 0, -1, "WITHSCORES"),
     "stream": ("XRANGE", "-", "+"),
+    "ReJSON-RL": ("JSON.GET",),
+    "MBbloom--": ("BF.MEXISTS", "item1", "item99", "absent"),
+    "CMSk-TYPE": ("CMS.QUERY", "item1", "absent"),
 }
 OTHERS = {
     "siblings": lambda call: sorted(call("DYN.GET", "cart")[1]),
     "pending": lambda call: call("XPENDING", "x", "g"),
     "function": lambda call: call("FCALL", "one", 0),
+    "search": lambda call: call("FT.SEARCH", "alias", "@n:[2 4]", "NOCONTENT"),
     "field": lambda call: call("HTTL", "h", "FIELDS", 1, "f1")[0] > 0,
 }
 

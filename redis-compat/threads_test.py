@@ -103,6 +103,12 @@ class Client:
         while self._first.read() != b"RESET":
             pass
 
+    def search(self):
+        a, b = self._keys("document", 2)
+        self._run(("FT._CREATEIFNX", "i", "ON", "JSON", "PREFIX", 1, "document", "SCHEMA", "$.t", "AS", "t", "TEXT"),
+                  ("JSON.SET", a, "$", '{"t":"words"}'), ("DEL", b), ("FT.SEARCH", "i", "word"), ("FT.INFO", "i"),
+                  ("FT.AGGREGATE", "i", "*", "GROUPBY", 1, "@t"))
+
     def whole_node(self):
         self._run(("INFO", "everything"), ("DBSIZE",), ("SCAN", 0), ("CLIENT", "LIST"), ("SLOWLOG", "GET"))
         self._run(("CONFIG", "SET", "slowlog-max-len", self._random.randrange(1, 100)))
@@ -118,6 +124,7 @@ WORKLOADS = (
     Client.blocking_pops,
     Client.publish_and_subscribe,
     Client.client_tracking,
+    Client.search,
     Client.whole_node,
 )
 

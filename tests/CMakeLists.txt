@@ -29,6 +29,7 @@ endforeach()
 if(QUORATE_TESTS MATCHES "all|units")
   quorate_tests(types LINKS quorate_types quorate_sim)
   target_sources(types_tests PRIVATE coordinator/replica_rig.cc)
+  quorate_tests(search LINKS quorate_search)
   quorate_tests(redis LINKS quorate_server quorate_sim)  # the modules from protocol to http
   target_compile_definitions(server_tests PRIVATE QUORATE_SOURCE_DIRECTORY="${CMAKE_SOURCE_DIR}")
   quorate_tests(history LINKS quorate_flags)

@@ -5,7 +5,6 @@ Debian 12's redis-py has no such cache. So this program installs a newer one fro
 into the user's cache directory, and runs again with it. It is skipped where micromamba is missing.
 """
 
-import os
 import pathlib
 import sys
 from collections.abc import Callable
@@ -18,13 +17,6 @@ from waiting import wait_until
 
 INVALIDATED_WITHIN_S = 30
 KEYS = [f"key:{number}" for number in range(12)]  # enough for every node to coordinate some
-
-
-def run_with_newer_redis_py() -> None:
-    """Returns only in the Python that has it."""
-    python = conda_forge.program("redis-py", "python", "redis-py>=5.1")
-    if pathlib.Path(sys.prefix).resolve() != python.parents[1].resolve():
-        os.execv(python, [str(python), *sys.argv])
 
 
 class ClientSideCache(compat_case.ServerCase):
@@ -83,5 +75,5 @@ class ClientSideCache(compat_case.ServerCase):
 
 
 if __name__ == "__main__":
-    run_with_newer_redis_py()
+    conda_forge.run_with_python("redis-py", "redis-py>=5.1")
     compat_case.main()

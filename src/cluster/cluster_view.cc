@@ -90,7 +90,8 @@ std::shared_ptr<const ClusterView> ClusterView::make(const Source& source,
   view->conflict_policies_ =
       std::make_shared<const ConflictPolicies>(ConflictPolicies::of(source.members));
   for (const auto& [kind, texts] : {std::pair(TextKind::function_library, &ClusterView::libraries_),
-                                    {TextKind::user, &ClusterView::users_}}) {
+                                    {TextKind::user, &ClusterView::users_},
+                                    {TextKind::search_index, &ClusterView::indexes_}}) {
     auto now = shared_texts_of(source.members, kind);
     const bool same = previous != nullptr && *(previous->*texts) == now;
     (*view).*texts = same ? previous->*texts : std::make_shared<const SharedTexts>(std::move(now));

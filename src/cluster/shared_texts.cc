@@ -7,13 +7,15 @@ namespace quorate::cluster {
 namespace {
 
 constexpr std::string_view kLibraryPrefix = "function-library/", kUserPrefix = "user/",
-                           kDirectivePrefix = "directive/";
-static_assert(std::max({kLibraryPrefix.size(), kUserPrefix.size(), kDirectivePrefix.size()}) +
+                           kDirectivePrefix = "directive/", kSearchPrefix = "search/";
+static_assert(std::max({kLibraryPrefix.size(), kUserPrefix.size(), kDirectivePrefix.size(),
+                        kSearchPrefix.size()}) +
                   kTextNameBytesMax <=
               Setting::kNameBytesMax);
 
 std::string_view prefix_of(TextKind kind) {
   if (kind == TextKind::directive) return kDirectivePrefix;
+  if (kind == TextKind::search_index) return kSearchPrefix;
   return kind == TextKind::user ? kUserPrefix : kLibraryPrefix;
 }
 
@@ -50,8 +52,8 @@ bool is_text_of(TextKind kind, const Setting& setting) {
   return setting.name.starts_with(prefix_of(kind));
 }
 
-bool knows_functions(const MemberList& members) {
-  return !settings_of(members, TextKind::function_library).empty();
+bool knows_texts(const MemberList& members, TextKind kind) {
+  return !settings_of(members, kind).empty();
 }
 
 std::vector<Setting> text_settings(const MemberList& members, TextKind kind,

@@ -1,6 +1,7 @@
 // Registers all commands. Each file of generic or admin commands ends with their specs and one of
 // these functions. The commands of the data types come with the table of types.
 #include "quorate/protocol/table/command_table.h"
+#include "quorate/search/shard_search.h"
 #include "quorate/types/all_types.h"
 
 namespace quorate::redis {
@@ -70,6 +71,7 @@ void register_all_commands(CommandTable& table) {
   register_scan_commands(table);
   register_sort_commands(table);
   table.add_types(all_types());
+  register_search_commands(table);
   register_transaction_commands(table);
   register_monitor_commands(table);
   register_slot_stats_commands(table);

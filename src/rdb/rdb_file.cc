@@ -17,6 +17,7 @@ constexpr std::string_view kRedis = "REDIS", kValkey = "VALKEY";
 // expiring fields in such a file.
 constexpr std::string_view kHead = "REDIS0010", kEarlyHead = "REDIS0009";
 constexpr int kChecksumSince = 5;
+constexpr std::string_view kIndexField = "quorate-search-index";
 
 // Opcodes, which appear in the place of a key's encoding byte.
 constexpr uint8_t kNoEviction = 241, kHashTemplate = 242, kKeyMetadata = 243;  // of Redis
@@ -154,6 +155,7 @@ void RdbFileReader::skip_dialect_opcode(uint8_t part) {
 void RdbFileReader::read_aux_field() {
   const std::string name(input_.string(scratch_));
   const std::string_view value = input_.string(scratch_);
+  if (name == kIndexField) index_texts_.emplace_back(value);
   uint64_t number = 0;
   const char* const end = value.data() + value.size();
   if (value.empty() || std::from_chars(value.data(), end, number).ptr != end) return;
@@ -238,6 +240,12 @@ uint64_t remove_module_keys(std::string& keys) {
 
 RdbFileWriter::RdbFileWriter(runtime::File& file, bool early) : output_(file) {
   output_.raw(early ? kEarlyHead : kHead);
+}
+
+void RdbFileWriter::index_text(std::string_view text) {
+  output_.byte(kAux);
+  output_.text(kIndexField);
+  output_.text(text);
 }
 
 void RdbFileWriter::keys(uint64_t db, std::string_view keys) {

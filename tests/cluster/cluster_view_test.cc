@@ -220,7 +220,7 @@ TEST_F(ClusterViewTest, LibrariesOfFunctionsAreSettingsThatMerge) {
     }
   };
   join(1);
-  EXPECT_FALSE(knows_functions(list_));
+  EXPECT_FALSE(knows_texts(list_, TextKind::function_library));
   change(list_, {{"a", "1"}, {"b", "1"}});
   MemberList other = list_;
   change(list_, {{"a", ""}});

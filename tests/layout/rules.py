@@ -16,7 +16,8 @@ import cpp_source
 DIRECTLY_BELOW = {
     "server": ("http",),
     "http": ("commands",),
-    "commands": ("types", "regions"),
+    "commands": ("search", "regions"),
+    "search": ("types",),
     "regions": ("psync",),
     "types": ("psync",),
     "psync": ("dispatch",),
@@ -42,6 +43,7 @@ FOLDERS = {
         "session",
     ),
     "psync": ("replica", "master", "import", "backup", "status"),
+    "search": ("base", "text", "vector", "index", "query", "aggregate", "shard"),
     "commands": ("generic", "admin"),
     "server": ("config", "process", "membership", "node"),
 }
@@ -220,6 +222,7 @@ _RESERVED_HEADERS = (
     (re.compile(r"z(std|dict)\.h"), "storage", "zstd"),
     (re.compile(r"simdjson\.h"), "types", "simdjson"),
     (re.compile(r"re2/.*"), "types", "RE2"),
+    (re.compile(r"libstemmer\.h|utf8proc\.h"), "search", "libstemmer and utf8proc"),
     (re.compile(r"lua.*\.h(pp)?|lauxlib\.h"), "dispatch", "Lua"),
     (
         re.compile(r"sys/(socket|un|random|epoll)\.h|netinet/.*|arpa/.*|netdb\.h|sys/time\.h"),

@@ -208,7 +208,9 @@ TEST_F(CommandTableTest, CommandsAboutAllKeysSayHowTheyAreGathered) {
   std::set<std::string_view> gathered;
   for_each_spec([&](const CommandSpec& of) {
     SCOPED_TRACE(of.full_name);
-    if (of.gather != Gather::none) gathered.insert(of.full_name);
+    const bool by_handler = of.gather == Gather::by_handler;
+    EXPECT_TRUE(!by_handler || of.group.name == "search");
+    if (of.gather != Gather::none && !by_handler) gathered.insert(of.full_name);
     // Redis says of LOLWUT that it reads; it reads no key. SWAPDB is refused.
     const bool about_all_keys = of.keys.empty() && of.name != "help" && of.name != "lolwut" &&
                                 of.name != "swapdb" &&
@@ -220,7 +222,7 @@ TEST_F(CommandTableTest, CommandsAboutAllKeysSayHowTheyAreGathered) {
     EXPECT_NE(of.handler, nullptr);
     EXPECT_NE(of.group.name, "connection") << "it must wait for what the connection has under way";
     // What is run by other nodes is not run twice: what changes something may say only OK.
-    EXPECT_EQ(of.has(command_flag::kWrite), of.gather == Gather::ok);
+    if (!by_handler) EXPECT_EQ(of.has(command_flag::kWrite), of.gather == Gather::ok);
   });
   EXPECT_EQ(gathered, (std::set<std::string_view>{"clusterscan", "dbsize", "flushall", "flushdb",
                                                   "info", "keys", "randomkey", "scan"}));

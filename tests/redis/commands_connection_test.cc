@@ -32,7 +32,8 @@ std::string hello(int protocol, uint64_t id) {
   return (protocol == 3 ? "%7\r\n" : "*14\r\n") + bulk("server") + bulk("redis") + bulk("version") +
          bulk("7.2.0") + bulk("proto") + integer(protocol) + bulk("id") +
          integer(static_cast<int64_t>(id)) + bulk("mode") + bulk("standalone") + bulk("role") +
-         bulk("master") + bulk("modules") + "*2\r\n" + described("ReJSON") + described("bf");
+         bulk("master") + bulk("modules") + "*3\r\n" + described("ReJSON") + described("bf") +
+         described("search");
 }
 
 class ConnectionCommands : public testing::Test {

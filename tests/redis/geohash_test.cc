@@ -1,4 +1,4 @@
-#include "types/zset/geohash.h"
+#include "quorate/types/zset/geohash.h"
 
 #include <algorithm>
 #include <cmath>

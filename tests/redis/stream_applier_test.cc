@@ -166,8 +166,8 @@ TEST_P(StreamApplierTest, LeavesOutWhatItDoesNotKnow) {
   begin(feed, heard);
   run({"SET", "text", "x"});
   repeat(feed, heard,
-         {{"FT.CREATE", "i\r\n"}, {"INCR", "text"}, {"INCR", "n"}, {"REPLCONF", "GETACK", "*"}});
-  EXPECT_THAT(heard.refused, HasSubstr(R"("FT.CREATE")"));
+         {{"TS.CREATE", "i\r\n"}, {"INCR", "text"}, {"INCR", "n"}, {"REPLCONF", "GETACK", "*"}});
+  EXPECT_THAT(heard.refused, HasSubstr(R"("TS.CREATE")"));
   EXPECT_THAT(heard.refused, HasSubstr(R"("INCR" "text")"));
   EXPECT_TRUE(heard.asked);
   EXPECT_EQ(run({"GET", "n"}), "$1\r\n1\r\n");

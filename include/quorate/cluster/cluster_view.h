@@ -138,6 +138,7 @@ class ClusterView {
   uint64_t data_format() const { return data_format_; }
   // These return the same object as in the previous view unless the texts have changed.
   const std::shared_ptr<const SharedTexts>& function_libraries() const { return libraries_; }
+  const std::shared_ptr<const SharedTexts>& search_indexes() const { return indexes_; }
   const std::shared_ptr<const SharedTexts>& users() const { return users_; }
 
   const DatabaseMap& databases() const { return databases_; }
@@ -224,7 +225,7 @@ class ClusterView {
   Quorum configured_, quorum_;
   uint64_t data_format_ = 0;
   std::shared_ptr<const ConflictPolicies> conflict_policies_;
-  std::shared_ptr<const SharedTexts> libraries_, users_;
+  std::shared_ptr<const SharedTexts> libraries_, users_, indexes_;
   DatabaseMap databases_;
   RegionState regions_;
   std::optional<ReplicatedMaster> followed_;

@@ -13,7 +13,7 @@ namespace quorate::cluster {
 
 // The format that added the metadata of writes that may conflict (docs/internals/merging.md).
 inline constexpr uint64_t kConflictMetadataFormat = 9;
-// The format that added JSON documents, Bloom filters and count-min sketches.
+// The format that added JSON documents, Bloom filters, count-min sketches and search.
 inline constexpr uint64_t kModuleTypesFormat = 10;
 inline constexpr uint64_t kNewestDataFormat = kModuleTypesFormat;
 

@@ -1,7 +1,7 @@
 // Shared texts are named texts that are stored as one cluster setting each: function libraries
-// (FUNCTION LOAD), users (ACL SETUSER) and directives (CONFIG SET). Every member therefore has them
-// on disk, and a node that joins or was down receives them by gossip (docs/using/scripts.md,
-// docs/operating/users.md).
+// (FUNCTION LOAD), users (ACL SETUSER), directives (CONFIG SET) and search indexes (FT.CREATE).
+// Every member therefore has them on disk, and a node that joins or was down receives them by
+// gossip (docs/using/scripts.md, docs/operating/users.md).
 //
 // A deleted text remains as a tombstone, a setting with an empty value. Otherwise a member that
 // missed the deletion would bring the text back. Thread: pure functions.
@@ -15,7 +15,7 @@
 
 namespace quorate::cluster {
 
-enum class TextKind : uint8_t { function_library, user, directive };
+enum class TextKind : uint8_t { function_library, user, directive, search_index };
 // Maps names to texts.
 using SharedTexts = std::map<std::string, std::string, std::less<>>;
 
@@ -28,8 +28,8 @@ SharedTexts shared_texts_of(const MemberList& members, TextKind kind);
 std::map<std::string, Setting> text_records(const MemberList& members, TextKind kind);
 // Whether the setting stores a text of that kind.
 bool is_text_of(TextKind kind, const Setting& setting);
-// Whether a function library has ever been stored, even if it has since been deleted.
-bool knows_functions(const MemberList& members);
+// Whether a text of that kind has ever been stored, even if it has since been deleted.
+bool knows_texts(const MemberList& members, TextKind kind);
 // Returns the settings that apply `changes`, in which an empty text is a deletion. Nodes with equal
 // member lists produce equal settings.
 std::vector<Setting> text_settings(const MemberList& members, TextKind kind,

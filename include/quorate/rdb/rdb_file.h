@@ -67,6 +67,8 @@ class RdbFileReader {
   const Skipped& skipped() const { return skipped_; }
   // Returns the code of the function libraries that were read since the last call.
   std::vector<std::string> take_libraries() { return std::exchange(libraries_, {}); }
+  // The same for the definitions of search indexes (protocol/table/index_texts.h).
+  std::vector<std::string> take_index_texts() { return std::exchange(index_texts_, {}); }
 
  private:
   void read_header();
@@ -85,7 +87,7 @@ class RdbFileReader {
   std::optional<uint64_t> moment_s_;
   uint64_t stream_db_ = 0;
   Skipped skipped_;
-  std::vector<std::string> libraries_;
+  std::vector<std::string> libraries_, index_texts_;
   std::string scratch_;
 };
 
@@ -103,6 +105,8 @@ class RdbFileWriter {
 
   // Writes function libraries, each preceded by kFunctionsInFile. REQUIRES: no key was written yet.
   void libraries(std::string_view libraries) { output_.raw(libraries); }
+  // Writes the definition of a search index as an auxiliary field, which Redis ignores.
+  void index_text(std::string_view text);
   // Writes keys of one database, each consisting of the output of begin_key() and its value.
   void keys(uint64_t db, std::string_view keys);
   // Writes a key in pieces (rdb_ops.h): its head, its pieces, and then either end_pieces() with the

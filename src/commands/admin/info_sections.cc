@@ -11,7 +11,6 @@
 #include "quorate/psync/master/stream_requests.h"
 #include "quorate/runtime/disk_space.h"
 #include "quorate/runtime/process.h"
-#include "quorate/types/all_types.h"
 
 #include "commands/admin/info_cluster.h"
 
@@ -373,8 +372,8 @@ void write_cpu(const NodeStats& stats, InfoSection& out) {
   out.seconds("used_cpu_user_main_thread", stats.cpu.user_s);
 }
 
-void write_modules(const NodeStats& /*stats*/, InfoSection& out) {
-  for (const ModuleInfo* const module : all_types().modules()) {
+void write_modules(const NodeStats& stats, InfoSection& out) {
+  for (const ModuleInfo* const module : stats.commands.modules()) {
     out.field("module", fmt::format("name={},ver={},api=1,filters=0,usedby=[],using=[],options=[]",
                                     module->name, module->version));
   }

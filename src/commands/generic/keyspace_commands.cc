@@ -17,6 +17,7 @@
 #include "quorate/dispatch/engine/key_walk.h"
 #include "quorate/dispatch/engine/own_key.h"
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/engine/text_changes.h"
 #include "quorate/dispatch/listeners/key_waits.h"
 #include "quorate/dispatch/listeners/tracking_feed.h"
 #include "quorate/dispatch/routing/flush_log.h"
@@ -222,6 +223,20 @@ void flush_shard(ShardEngine& engine, const Databases& databases, const object::
       });
 }
 
+// As in Redis, a flush of database 0 also drops the search indexes.
+void drop_indexes(ShardEngine& engine, const Databases& databases, std::function<void()> done) {
+  if (engine.cluster().view().search_indexes()->empty() ||
+      std::ranges::find(databases, engine.databases().stored(0)) == databases.end()) {
+    return done();
+  }
+  const auto delete_all = [](cluster::SharedTexts texts) {
+    for (auto& [name, text] : texts) text.clear();
+    return texts;
+  };
+  change_texts_here(engine, cluster::TextKind::search_index, delete_all,
+                    [done = std::move(done)](const auto&) { done(); });
+}
+
 // The second phase of a flush, after every shard has confirmed that it accepts writes.
 void flush_every_shard(ShardEngine& engine, Databases databases, const object::SlotSet* slots,
                        std::shared_ptr<Finish> finish) {
@@ -253,7 +268,9 @@ void flush(CommandContext& context, Databases databases) {
           if (refusal.empty()) continue;
           return (*finish)([&](ReplyWriter& reply) { reply.error(refusal); });
         }
-        flush_every_shard(engine, databases, slots, finish);
+        drop_indexes(engine, databases, [&engine, databases, slots, finish] {
+          flush_every_shard(engine, databases, slots, finish);
+        });
       });
 }
 

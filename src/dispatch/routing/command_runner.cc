@@ -51,7 +51,7 @@ bool CommandRunner::refuses_write(const Request& request, ReplyWriter& reply) {
   } else if (!engine_.settings().region.owners.empty()) [[unlikely]] {
     error = owner_refusal(request, engine_);
   }
-  if (spec.has(command_flag::kModule) && error.empty()) [[unlikely]]
+  if (spec.has(command_flag::kModule) && spec.type != nullptr && error.empty()) [[unlikely]]
     error = engine_.upgrade_refusal(*spec.type);
   if (error.empty()) return false;
   reply.error(error);

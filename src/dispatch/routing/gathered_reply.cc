@@ -28,6 +28,7 @@ bool GatheredReply::add(std::string_view part) {
     case Gather::sums:
       return add_sums(part);
     case Gather::elements:
+    case Gather::by_handler:
       return add_elements(part);
     case Gather::pick:
       return add_pick(part);
@@ -96,6 +97,7 @@ void GatheredReply::write(ReplyWriter& reply) const {
     case Gather::none:
     case Gather::sums:
     case Gather::pages:
+    case Gather::by_handler:
       break;
   }
 }

@@ -8,6 +8,7 @@
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/listeners/tracking_feed.h"
 #include "quorate/dispatch/routing/cluster_scan.h"
+#include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/routing/flush_log.h"
 #include "quorate/dispatch/routing/peer_requests.h"
 #include "quorate/dispatch/routing/slot_requests.h"
@@ -26,6 +27,13 @@ constexpr uint64_t kOptionalPartTimeoutUs = 1'000'000;  // for Missing::leave_ou
 // The text of an error reply.
 std::string text_of(std::string_view reply) {
   return std::string(reply.substr(1, reply.find("\r\n") - 1));
+}
+
+void run_handler(ShardEngine& engine, const Request& request, Finish finish) {
+  OutputBuffer reply;
+  engine.runner().run(request, reply, nullptr,
+                      [&finish] { return std::exchange(finish, nullptr); });
+  if (finish) finish([&](ReplyWriter& to) { to.raw(reply.view()); });
 }
 
 }  // namespace
@@ -51,7 +59,8 @@ GatheredRequest::GatheredRequest(ShardEngine& engine, const Request& request, Mi
 
 uint64_t GatheredRequest::part_timeout_us() const {
   if (missing_ == Missing::leave_out) return kOptionalPartTimeoutUs;
-  if (request_.request(0).spec->gather == Gather::elements) return kKeysTimeoutUs;
+  const Gather gather = request_.request(0).spec->gather;
+  if (gather == Gather::elements || gather == Gather::by_handler) return kKeysTimeoutUs;
   return writes() ? kWriteTimeoutUs : kPartTimeoutUs;
 }
 
@@ -183,6 +192,8 @@ void GatheredRequest::finish(runtime::Status status) {
 
 void reply_from_cluster(ShardEngine& engine, const Request& request, const ClientState* client,
                         Finish finish) {
+  if (request.spec->gather == Gather::by_handler)
+    return run_handler(engine, request, std::move(finish));
   if (request.spec->has(command_flag::kWrite)) log_flush(engine, *request.spec, request.db, client);
   if (request.spec->gather == Gather::pages) {
     return ClusterScan::start(engine, request, std::move(finish));

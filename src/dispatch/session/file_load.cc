@@ -16,6 +16,7 @@
 #include "quorate/dispatch/transactions/key_lock.h"
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/protocol/table/command_table.h"
+#include "quorate/protocol/table/index_texts.h"
 #include "quorate/rdb/aof_file.h"
 #include "quorate/rdb/rdb_file.h"
 #include "quorate/rdb/rdb_value.h"
@@ -169,6 +170,11 @@ runtime::Status FileCommands::restore_next(CommandFeed& feed) {
   if (!next) return std::unexpected(next.error());
   for (const std::string& code : dump_->take_libraries()) {
     feed.apply({"FUNCTION", "LOAD", "REPLACE", code});
+  }
+  for (const std::string& text : dump_->take_index_texts()) {
+    const std::vector<std::string> words = words_of_index_text(text);
+    if (words.empty()) return runtime::fail("the definition of a search index is malformed");
+    feed.apply(std::vector<std::string_view>(words.begin(), words.end()));
   }
   if (*next) return restore(feed, **next);
   loaded_->module_keys += dump_->skipped().module_keys;

@@ -472,7 +472,9 @@ bool ScriptRun::must_lock_for(const CommandSpec& spec) const {
   if (engine_.clustered()) {
     return is_gathered(spec) && !locked_by_caller_ && cluster_lock_ == nullptr && !changed_;
   }
-  const bool uses_all_shards = engine_.shards() > 1 && is_about_all(spec);
+  // A search ends in a later task even on a single shard.
+  const bool uses_all_shards =
+      (engine_.shards() > 1 && is_about_all(spec)) || spec.gather == Gather::by_handler;
   return (spec.changes_unnamed_keys() || uses_all_shards) && slot_lock_ == nullptr;
 }
 

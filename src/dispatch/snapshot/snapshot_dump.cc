@@ -126,10 +126,12 @@ void SnapshotDump::begin_file() {
   const bool rdb9 = purpose_ == DumpFor::replica;
   on_disk(
       [rdb9, keeps_modules = rdb9 || engine_.settings().dumps_module_keys,
-       libraries = rdb9 ? std::string() : engine_.functions().encode()](Output& output) {
+       libraries = rdb9 ? std::string() : engine_.functions().encode(),
+       indexes = engine_.cluster().view().search_indexes()](Output& output) {
         if (auto emptied = output.file->truncate(0); !emptied) return emptied;
         output.writer = std::make_unique<RdbFileWriter>(*output.file, rdb9);
         output.writer->libraries(libraries);
+        for (const auto& [name, text] : *indexes) output.writer->index_text(text);
         output.keeps_module_keys = keeps_modules;
         output.omitted_keys = 0;
         return runtime::Status();

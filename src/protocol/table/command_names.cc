@@ -53,6 +53,7 @@ constexpr NamedBit kAclCategoryNames[] = {
     {acl_category::kJson, "json"},
     {acl_category::kBloom, "bloom"},
     {acl_category::kCountMin, "cms"},
+    {acl_category::kSearch, "search"},
 };
 
 constexpr NamedBit kKeyFlagNames[] = {

@@ -365,7 +365,7 @@ void reply_command_getkeysandflags(const CommandTable& table, Args args, ReplyWr
 }
 
 void reply_module_list(ReplyWriter& reply, const CommandTable& table) {
-  const auto modules = table.types().modules();
+  const auto& modules = table.modules();
   reply.array(modules.size());
   for (const ModuleInfo* const module : modules) {
     reply.map(4);

@@ -176,6 +176,7 @@ void CommandTable::add(const CommandGroup& group, Bits category, const CommandSp
 void CommandTable::add_types(TypeTable types) {
   types_ = types;
   for (const TypeOps* const type : types) {
+    if (type->module != nullptr) add_module(*type->module);
     for (const CommandFamily& family : type->commands) {
       for (CommandSpec spec : family.specs()) {
         spec.type = type;
@@ -184,6 +185,10 @@ void CommandTable::add_types(TypeTable types) {
       }
     }
   }
+}
+
+void CommandTable::add_module(const ModuleInfo& module) {
+  if (std::ranges::find(modules_, &module) == modules_.end()) modules_.push_back(&module);
 }
 
 void CommandTable::add_to(std::string_view container, Bits category, ConstList<CommandSpec> specs) {

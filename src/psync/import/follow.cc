@@ -12,6 +12,7 @@
 
 #include "quorate/object/counter.h"
 #include "quorate/protocol/resp/reply_reader.h"
+#include "quorate/protocol/table/index_texts.h"
 #include "quorate/psync/import/import_tool.h"
 #include "quorate/psync/import/reply_parts.h"
 #include "quorate/psync/master/restore_points.h"
@@ -253,6 +254,10 @@ runtime::Status Follow::apply(Args words) {
     db_ = static_cast<uint16_t>(object::parse_integer(words[1]).value_or(0));
   } else if (name == "FLUSHDB" || name == "SWAPDB" || name == "FUNCTION") {
     status = apply_to_databases(words);
+  } else if (name.starts_with("FT.")) {
+    if (name == kCreateIndex && words.size() > 1) {
+      copying_.say("Not copied: the search index " + redis::quoted(words[1]));
+    }
   } else if (const auto key = ChangeWriter::key_of(words);
              key && is_selected(copying_, db_, *key)) {
     changed_us_ = now_us();

@@ -24,6 +24,7 @@
 #include "psync/import/key_pages.h"
 #include "psync/import/libraries.h"
 #include "psync/import/remote_values.h"
+#include "psync/import/search_indexes.h"
 
 namespace quorate::redis {
 namespace {
@@ -48,8 +49,10 @@ class Import {
       if (auto status = run_pass(worker, *both); !status) return status;
     }
     if (auto status = copy_libraries(worker, *both); !status) return status;
+    if (auto status = copy_indexes(worker, *both); !status) return status;
     report();
-    return conclude(copying_, {&failed_, &not_removed_, &changed_, &failed_libraries_});
+    return conclude(copying_,
+                    {&failed_, &not_removed_, &changed_, &failed_libraries_, &failed_indexes_});
   }
 
  private:
@@ -260,6 +263,34 @@ class Import {
     return {};
   }
 
+  // Any node of a cluster has all definitions, and passes new ones on to the others.
+  runtime::Status copy_indexes(Worker& worker, const Topologies& both) {
+    if (!copying_.pattern.empty() || copying_.source.url.db.value_or(0) != 0 ||
+        copying_.target.url.db.value_or(0) != 0) {
+      return {};
+    }
+    RemoteServer source(*copying_.source.connector, both.source.nodes[0]);
+    const auto indexes = read_indexes(worker, source);
+    if (!indexes) failed_indexes_.add("Not copied: the search indexes: " + indexes.error().message);
+    if (!indexes || indexes->empty()) return {};
+    Pipeline creations;
+    for (const IndexCreation& words : *indexes) {
+      creations.add(std::vector<std::string_view>(words.begin(), words.end()));
+    }
+    RemoteServer target(*copying_.target.connector, both.target.nodes[0]);
+    const auto replies = target.execute(worker, 0, creations);
+    if (!replies) return std::unexpected(replies.error());
+    for (size_t i = 0; i < indexes->size(); ++i) {
+      if (!is_error((*replies)->each[i])) continue;
+      failed_indexes_.add(fmt::format("Not copied: the search index {}: {}",
+                                      redis::quoted((*indexes)[i][1]),
+                                      reason_of((*replies)->each[i])));
+    }
+    copying_.say(fmt::format("{} search indexes were copied, without their aliases",
+                             indexes->size() - failed_indexes_.count()));
+    return {};
+  }
+
   void note_failure(unsigned db, std::string_view key, std::string_view reason) {
     failed_.add(fmt::format("Not copied: {}: {}", name_of_key(db, key), reason));
   }
@@ -298,6 +329,7 @@ class Import {
   Findings not_removed_{"keys could not be removed"};
   Findings changed_{"keys changed during the last pass: stop the writes and import again"};
   Findings failed_libraries_{"errors in copying functions"};
+  Findings failed_indexes_{"errors in copying search indexes"};
   const uint64_t began_us_;
   std::unique_ptr<runtime::Timer> progress_;
 };

@@ -7,6 +7,7 @@
 #include "quorate/cluster/node_identity.h"
 #include "quorate/dispatch/scripts/function_libraries.h"
 #include "quorate/protocol/resp/command_text.h"
+#include "quorate/protocol/table/index_texts.h"
 #include "quorate/rdb/dump_payload.h"
 
 namespace quorate::redis {
@@ -183,6 +184,7 @@ void ReplicationStream::write_rdb() {
   append({"PING"});
   libraries_ = engine_.cluster().view().function_libraries().get();
   if (!engine_.functions().all().empty()) append_functions();
+  append_indexes({});
   for (const NewReplica& replica : std::exchange(waiting_, {})) {
     const std::string at = id_ + " " + std::to_string(offset);
     replica.send_reply(replica.legacy_sync ? "" : "+FULLRESYNC " + at + "\r\n");
@@ -288,6 +290,9 @@ void ReplicationStream::cluster_changed() {
   }
   const void* const libraries = engine_.cluster().view().function_libraries().get();
   if (std::exchange(libraries_, libraries) != libraries) append_functions();
+  if (const auto known = indexes_; known && known != engine_.cluster().view().search_indexes()) {
+    append_indexes(*known);
+  }
   send_and_trim();
 }
 
@@ -304,6 +309,14 @@ void ReplicationStream::append_swaps() {
 // Redis before 7.0 has no functions and refuses this command.
 void ReplicationStream::append_functions() {
   append({"FUNCTION", "RESTORE", seal_payload(engine_.functions().encode()), "FLUSH"});
+}
+
+void ReplicationStream::append_indexes(const cluster::SharedTexts& known) {
+  indexes_ = engine_.cluster().view().search_indexes();
+  const std::string commands = index_commands_between(known, *indexes_);
+  if (commands.empty()) return;
+  select(engine_.databases().stored(0));
+  backlog_.append(commands);
 }
 
 // ---- flushes
@@ -327,6 +340,7 @@ void ReplicationStream::append_flushes() {
     flushed_.erase(db);
     select(db);
     append({"FLUSHDB"});
+    if (db == engine_.databases().stored(0)) append_indexes({});  // FLUSHDB has dropped them.
     engine_.on_every_shard<bool>(
         [db](ShardEngine& each) {
           const auto& sources = each.change_feeds().sources;

@@ -74,6 +74,7 @@ MemberList list_alone(const ClusterControlSettings& settings, const MemberList* 
   list.merge(cluster::data_format_setting(settings.node));
   if (list_before != nullptr) {
     copy_texts(*list_before, list, cluster::TextKind::function_library);
+    copy_texts(*list_before, list, cluster::TextKind::search_index);
     copy_seed_marks(*list_before, list);
     for (const auto kind : {cluster::TextKind::user, cluster::TextKind::directive}) {
       copy_texts(*list_before, list, kind, cluster::kClusterTextVersion);
@@ -145,7 +146,8 @@ Member rejoining_record(const ClusterControlSettings& settings, const Member& ow
 }
 
 bool has_data_settings(const MemberList& members) {
-  return cluster::knows_functions(members) ||
+  return knows_texts(members, cluster::TextKind::function_library) ||
+         knows_texts(members, cluster::TextKind::search_index) ||
          members.setting(cluster::kDatabasesSetting) != nullptr ||
          members.setting(cluster::kReplicaOfSetting) != nullptr || cluster::LoadState::of(members);
 }

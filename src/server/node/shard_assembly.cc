@@ -29,6 +29,7 @@
 #include "quorate/psync/master/replication_stream.h"
 #include "quorate/psync/master/stream_requests.h"
 #include "quorate/regions/shard_regions.h"
+#include "quorate/search/shard_search.h"
 
 namespace quorate::server {
 namespace {
@@ -70,6 +71,7 @@ ShardAssembly::ShardAssembly(redis::ShardEngine::Parts parts, unsigned shard,
       [this](bool paused) { sessions_->pause().set_by_snapshot(paused); },
       [this](const object::Key& key) { change_feeds_->note_details(key); },
       [this](const auto& node) { return change_feeds_->flush(node); });
+  make_service(search_, services.search, engine_);
 
   apply_key_event_classes();
   times_->apply(engine_.settings());
@@ -114,6 +116,7 @@ void ShardAssembly::set_cluster(std::shared_ptr<const redis::ClusterReplies> clu
   if (engine_.role().apply_view()) engine_.loop().post([this] { sessions_->fail_blocking_pops(); });
   engine_.availability().update();
   functions_->take(view.function_libraries());
+  search_->take(view.search_indexes());
   const bool was_alone = before == nullptr || before->view().alone();
   apply_users(&view, was_alone && !view.alone());
   if (outgoing_ != nullptr) outgoing_->cluster_changed();
@@ -174,13 +177,16 @@ void ShardAssembly::follow_view() {
 void ShardAssembly::end_turn() {
   sessions_->run_turn();
   tracking_feed_->end_turn();
-  if (!engine_.availability().recovering()) {
+  const bool recovered = !engine_.availability().recovering();
+  if (recovered) {
+    if (search_->has_work()) search_->run_slice();
     engine_.commit_turn();
     sessions_->pause().check_backlog();
     if (regions_ != nullptr) regions_->end_turn();
   }
   sessions_->flush();
   sessions_->pause().check_drains();
+  if (recovered && search_->has_work()) engine_.loop().post([] {});  // continues in another turn
 }
 
 void ShardAssembly::every_second() {

@@ -237,7 +237,12 @@ void Residency::end_turn() {
   if (must_demote() && !release_segments()) demote_some();
   const uint64_t created = core_.counters().created_keys() -
                            std::exchange(created_keys_, core_.counters().created_keys());
-  if (!is_cache(core_.settings())) return;
+  if (!is_cache(core_.settings())) {
+    // Demoting keys does not shrink their indexes.
+    out_of_memory_ |= store_.index_bytes() != 0 && core_.settings().memory_bytes_max != 0 &&
+                      store_.index_bytes() > memory_limit();
+    return;
+  }
   evict_some(created);
   // Every miss in a slot with cold rows would wait for the disk, and cold keys are never evicted.
   if (core_.counters().cold_rows() != 0 && core_.loop().clock().monotonic_us() >= warm_again_us_) {

@@ -348,7 +348,7 @@ void ShardStore::reset_statistics() {
 }
 
 uint64_t ShardStore::memory_bytes() const {
-  return core_.table().memory_bytes() + journal().statistics().memory_bytes +
+  return core_.table().memory_bytes() + index_bytes_ + journal().statistics().memory_bytes +
          workers_.checkpointer->memory_bytes() +
          (workers_.compression != nullptr ? workers_.compression->memory_bytes() : 0);
 }

@@ -7,8 +7,7 @@
 #include <utility>
 
 #include "quorate/protocol/resp/byte_order.h"
-
-#include "types/json/json_text.h"
+#include "quorate/types/json/json_text.h"
 
 namespace quorate::redis::json {
 namespace {

@@ -16,7 +16,7 @@
 #include <string>
 #include <string_view>
 
-#include "types/json/json_text.h"
+#include "quorate/types/json/json_text.h"
 
 namespace quorate::redis::json {
 

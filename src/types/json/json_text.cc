@@ -1,4 +1,4 @@
-#include "types/json/json_text.h"
+#include "quorate/types/json/json_text.h"
 
 #include <algorithm>
 #include <array>

@@ -15,9 +15,9 @@
 #include "quorate/object/score.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
+#include "quorate/types/zset/geohash.h"
 #include "quorate/types/zset/sorted_set_ref.h"
 
-#include "types/zset/geohash.h"
 #include "types/zset/sorted_set_range.h"
 #include "types/zset/sorted_set_type.h"
 

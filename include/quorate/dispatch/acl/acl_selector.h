@@ -42,6 +42,10 @@ class AclSelector {
   // A subscription pattern must equal an allowed pattern literally.
   bool allows_channel(std::string_view name, Name kind) const;
   bool reads_every_key() const;
+  // Whether the command may return a key that its arguments do not name.
+  bool lets_read(const CommandSpec& spec, std::string_view key) const {
+    return allows_command(spec, {}) && (all_keys_ || allows_key(key, key_flag::kAccess));
+  }
 
   // These return the rules as ACL GETUSER shows them.
   std::string commands_text() const;

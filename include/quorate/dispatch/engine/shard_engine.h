@@ -57,6 +57,7 @@ class ScriptLibrary;
 class Session;
 class SessionTable;
 class ShardRegions;
+class ShardSearch;
 class SnapshotParticipant;
 class Subscriptions;
 class Tracking;
@@ -90,6 +91,7 @@ class ShardEngine {
     SessionTable* sessions = nullptr;
     ConnectedClients* clients = nullptr;
     SnapshotParticipant* snapshots = nullptr;
+    ShardSearch* search = nullptr;
     runtime::Connector* connector = nullptr;  // for MIGRATE, which is refused without it
     // These three are null without a shard_cluster().
     PeerKeyWaits* peer_key_waits = nullptr;
@@ -225,6 +227,7 @@ class ShardEngine {
   CommandTimes& times() { return *services_.times; }
   ChangeFeeds& change_feeds() { return *services_.change_feeds; }
   SnapshotParticipant& snapshots() { return *services_.snapshots; }
+  ShardSearch& search() { return *services_.search; }
   // REQUIRES, of both: shard_cluster() is not null.
   PeerKeyWaits& peer_key_waits() { return *services_.peer_key_waits; }
   TransactionParticipant& participant() { return *services_.participant; }

@@ -28,6 +28,8 @@ class GatheredReply {
   // Writes the merged reply.
   void write(ReplyWriter& reply) const;
   const std::vector<uint64_t>& sums() const { return sums_; }
+  // The encoded elements of each part.
+  const std::vector<std::string>& elements() const { return elements_; }
 
  private:
   bool add_sum(std::string_view part);
@@ -40,7 +42,7 @@ class GatheredReply {
   uint64_t sum_ = 0;    // for Gather::pick, the sum of the weights
   uint64_t count_ = 0;  // the number of elements
   std::vector<uint64_t> sums_;
-  std::vector<std::string> elements_;  // the encoded elements of each part
+  std::vector<std::string> elements_;
   std::optional<std::string> picked_;
 };
 

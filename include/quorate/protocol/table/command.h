@@ -119,6 +119,7 @@ inline constexpr Bits kScripting = 1u << 20;
 inline constexpr Bits kJson = 1u << 21;
 inline constexpr Bits kBloom = 1u << 22;
 inline constexpr Bits kCountMin = 1u << 23;
+inline constexpr Bits kSearch = 1u << 24;
 }  // namespace acl_category
 
 namespace key_flag {
@@ -212,6 +213,9 @@ enum class Gather : uint8_t {
   elements,  // an array of the elements of all arrays
   pick,      // a weighted random choice among replies of the form [weight, reply]
   pages,     // one node after the other, as the cursor says
+  // The handler runs on the connection's shard, and starts a GatheredRequest itself if it needs
+  // one. The parts have the form of `elements`.
+  by_handler,
 };
 
 // The fields of a CommandSpec that most commands leave at their defaults.

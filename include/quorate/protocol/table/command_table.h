@@ -37,6 +37,9 @@ class CommandTable {
   // Adds the commands of all data types, and keeps the table of types. REQUIRES: it is called once.
   void add_types(TypeTable types);
   const TypeTable& types() const { return types_; }
+  // Lists a module for MODULE LIST, INFO and HELLO, unless it is listed. It must outlive the table.
+  void add_module(const ModuleInfo& module);
+  const std::vector<const ModuleInfo*>& modules() const { return modules_; }
 
   // Adds more subcommands to a command that has some.
   void add_to(std::string_view container, Bits category, ConstList<CommandSpec> specs);
@@ -97,6 +100,7 @@ class CommandTable {
   void rebuild(unsigned bits);
 
   TypeTable types_;
+  std::vector<const ModuleInfo*> modules_;
   std::deque<CommandSpec> commands_;
   std::map<const CommandSpec*, std::vector<CommandSpec>> subcommands_;
   std::deque<std::string> names_;  // "config|get"

@@ -14,7 +14,6 @@
 
 #include <cstdint>
 #include <string_view>
-#include <vector>
 
 #include "quorate/coordinator/values/key_space.h"
 #include "quorate/protocol/table/command.h"
@@ -39,7 +38,8 @@ enum class BlockingKind : uint8_t {
   read,  // They leave it, so one element wakes all clients (XREAD).
 };
 
-// The Redis module that provides a type. Clients check its name and version before they use it.
+// The Redis module that provides a type or commands. Clients check its name and version before they
+// use it.
 struct ModuleInfo {
   std::string_view name;
   int64_t version = 0;
@@ -100,16 +100,6 @@ class TypeTable {
   }
   // REQUIRES: the key exists.
   const TypeOps& of(const coordinator::KeyRef& key) const { return of(key.type()); }
-
-  // REQUIRES: the types of one module are adjacent in the table.
-  std::vector<const ModuleInfo*> modules() const {
-    std::vector<const ModuleInfo*> all;
-    for (const TypeOps* const type : types_) {
-      const bool is_listed = !all.empty() && all.back() == type->module;
-      if (type->module != nullptr && !is_listed) all.push_back(type->module);
-    }
-    return all;
-  }
 
   // Returns the first type that satisfies the predicate, or null.
   template <class Predicate>

@@ -76,6 +76,7 @@ class ReplicationStream {
   void select(uint16_t db);
   void append_swaps();
   void append_functions();
+  void append_indexes(const cluster::SharedTexts& known);
   void note_flush(uint16_t db);
   void append_flushes();
   void send_and_trim();
@@ -94,8 +95,9 @@ class ReplicationStream {
   std::optional<uint16_t> selected_;       // The shown number of the last SELECT in the stream.
   cluster::DatabaseMap databases_;         // The database map as the replicas know it.
   const void* libraries_ = nullptr;        // Identifies the function libraries that were last sent.
-  std::vector<NewReplica> waiting_;        // The replicas that wait for the next RDB file.
-  std::vector<uint64_t> syncing_;  // The clients that get the RDB file that is being written.
+  std::shared_ptr<const cluster::SharedTexts> indexes_;  // The search indexes that were last sent.
+  std::vector<NewReplica> waiting_;  // The replicas that wait for the next RDB file.
+  std::vector<uint64_t> syncing_;    // The clients that get the RDB file that is being written.
   bool writing_rdb_ = false;
   bool pieces_paused_ = false;
   // The databases that await a FLUSHDB in the stream, each with the time of its latest slot flush.

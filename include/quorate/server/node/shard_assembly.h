@@ -64,6 +64,7 @@ class ShardAssembly final : private redis::CommandRunner::Notifier {
   std::unique_ptr<redis::CommandRunner> runner_;
   std::unique_ptr<redis::SessionTable> sessions_;
   std::unique_ptr<redis::SnapshotParticipant> snapshots_;
+  std::unique_ptr<redis::ShardSearch> search_;
   std::unique_ptr<redis::ShardRegions> regions_;  // null before serve_peers()
   bool has_view_ = false;
   unsigned seconds_ = 0;

@@ -1,10 +1,11 @@
 // CacheBudget is a snapshot of how a shard in cache mode uses its memory limit.
 //
-// The keys of a cache may take the whole limit, as in Redis. Only the table counts, because buffers
-// differ from node to node and replicas must agree on when the cache is full. Tombstones have an
-// allowance on top of the limit, since only a sweep or a checkpoint frees them. Nothing is demoted
-// to disk until the table overflows, so no command of a cache that keeps up waits for the disk.
-// Thread: the shard's. Units: bytes. See docs/internals/storage.md, "A full cache".
+// The keys of a cache may take the whole limit, as in Redis. Only the table and search indexes
+// count, because buffers differ from node to node and replicas must agree on when the cache is
+// full. Tombstones have an allowance on top of the limit, since only a sweep or a checkpoint frees
+// them. Nothing is demoted to disk until the table overflows, so no command of a cache that keeps
+// up waits for the disk. Thread: the shard's. Units: bytes. See docs/internals/storage.md, "A full
+// cache".
 #pragma once
 
 #include <cstdint>
@@ -53,7 +54,7 @@ class CacheBudget {
 
   uint64_t limit_;
   uint64_t tombstones_;
-  uint64_t keys_;     // the rest of the table
+  uint64_t keys_;     // the rest of the table, and the search indexes
   uint64_t charged_;  // against the limit
 };
 

@@ -246,6 +246,9 @@ class ShardStore {
   // Resets the counts of keys and segments that were removed, demoted or loaded.
   void reset_statistics();
   uint64_t memory_bytes() const;
+  // The memory of search indexes. It counts against the limit, and shrinks only with their keys.
+  uint64_t index_bytes() const { return index_bytes_; }
+  void set_index_bytes(uint64_t bytes) { index_bytes_ = bytes; }
   // The shard's share of the limit plus what other shards leave of theirs, or 0 for no limit. A
   // database other than 0 is a single slot, so one shard may need nearly all of the memory.
   uint64_t memory_bytes_max() const;
@@ -279,6 +282,7 @@ class ShardStore {
   TombstoneReaper tombstones_;
   std::unique_ptr<CommitRecords> commit_records_;
   Workers workers_;
+  uint64_t index_bytes_ = 0;
 };
 
 }  // namespace quorate::storage

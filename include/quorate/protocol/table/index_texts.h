@@ -1,0 +1,25 @@
+// The shared texts of the kind TextKind::search_index define search indexes and their aliases.
+//
+// Each text is the command that creates the index or alias, in RESP. So dump files and the stream
+// to replicas carry definitions without knowing what they mean. Thread: pure functions.
+#pragma once
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "quorate/cluster/shared_texts.h"
+
+namespace quorate::redis {
+
+// The names of the texts begin with these. Indexes sort before the aliases that refer to them.
+inline constexpr std::string_view kIndexTextPrefix = "index/", kAliasTextPrefix = "nickname/";
+inline constexpr std::string_view kCreateIndex = "FT._CREATEIFNX", kSetAlias = "FT.ALIASUPDATE";
+
+// Returns the words of the command, or none if the text is not one of the two commands above.
+std::vector<std::string> words_of_index_text(std::string_view text);
+// Returns the commands, in RESP, that give a server with the definitions `before` those of `after`.
+std::string index_commands_between(const cluster::SharedTexts& before,
+                                   const cluster::SharedTexts& after);
+
+}  // namespace quorate::redis

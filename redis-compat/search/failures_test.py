@@ -1,0 +1,182 @@
+#!/usr/bin/env python3
+"""Search indexes through restarts, failovers, full caches, dumps, replication and regions."""
+
+import os
+import pathlib
+import random
+import shutil
+import subprocess
+import tempfile
+
+from search_case import blob, keys_of, pairs, run, send
+import compat_case
+import regions
+from backup_test import Backup
+from region_case import RegionCase
+from replication_case import call, url
+from waiting import wait_until
+
+CREATE = "FT.CREATE i PREFIX 1 k SCHEMA n NUMERIC t TEXT"
+
+
+def documents(numbers, padding=0):
+    return [("HSET", f"k{n}", "n", n, "t", f"word{n % 10}", "padding", os.urandom(padding)) for n in numbers]
+
+
+def names(numbers):
+    return sorted(f"k{n}" for n in numbers)
+
+
+class IndexCase(RegionCase):
+    def check_follower_and_backup(self, master):
+        def has(server, index, query, keys):
+            return call(server, "FT.SEARCH", index, query, "LIMIT", 0, 0) == [keys]
+
+        follower, restored = self.node(), self.node()
+        run(master, CREATE, "FT.ALIASADD nick i", *documents(range(50)))
+        call(follower, "REPLICAOF", "127.0.0.1", master.port)
+        wait_until("the follower has the index", lambda: has(follower, "nick", "word1", 5))
+        backup = Backup(self, master)
+        run(master, "FT.CREATE gone SCHEMA n TAG", "FT.ALTER i SCHEMA ADD padding TAG INDEXEMPTY", "FT.DROPINDEX gone")
+        wait_until("the follower has the new field", lambda: has(follower, "nick", '@padding:{""}', 50))
+        run(master, "FLUSHALL", "FT.CREATE new SCHEMA n TAG", *documents(range(3)))
+        wait_until("the follower has the flush", lambda: call(follower, "DBSIZE") == 3 and has(follower, "new", "*", 3))
+        backup.next_second()
+        backup.next_second()
+        self.assertEqual(backup.restore(restored)[0], 0)
+        for server in (follower, restored):
+            self.assertEqual((run(server, "FT._LIST"), keys_of(server, "@n:{2}", "new")), (["new"], ["k2"]))
+        self.assertEqual(follower.info("all")["left_out_commands"], "0")
+
+
+class LoneNode(IndexCase):
+    def test_an_index_covers_cold_keys_and_is_built_again_after_a_kill(self):
+        node = self.node(threads=2, maxmemory="8mb")
+        run(node, *documents(range(2000), 4000), CREATE, *documents(range(2000, 4000), 4000))
+        for _ in range(2):
+            self.assertGreater(int(node.info("all")["cold_keys"]), 1000)
+            self.assertEqual(keys_of(node, "word3"), names(range(3, 4000, 10)))
+            self.assertEqual(run(node, "FT.AGGREGATE i * GROUPBY 0 REDUCE SUM 1 n AS sum")[1][1], str(sum(range(4000))))
+            node.kill()
+            node.start()
+
+    def test_a_search_fails_rather_than_answer_in_part(self):
+        node = self.node()
+        run(node, *documents(range(60_000)))
+        with node.connect() as connection:
+            send(connection, CREATE)
+            self.assertIn("LOADING", send(connection, "FT.SEARCH i * LIMIT 0 0 TIMEOUT 1"))
+            self.assertEqual(send(connection, "FT.SEARCH i * LIMIT 0 0"), [60_000])
+            self.assertIn("Timeout", send(connection, "FT.SEARCH i", "|".join(["word1"] * 2000), "TIMEOUT", 1))
+            connection.send("FT.SEARCH", "i", "|".join(["*"] * 60_000), "TIMEOUT", 2000)
+            self.assertEqual(call(node, "HSET", "k0", "n", -1), 0)
+            connection.socket.settimeout(0.01)
+            self.assertRaises(OSError, connection.read)  # The write did not wait for the query.
+        self.assertEqual(run(node, "FT.DROPINDEX i DD", "DBSIZE"), 0)
+
+    def test_an_index_counts_in_maxmemory_and_forgets_evicted_keys(self):
+        plain, indexed = (self.node(maxmemory="4mb", options=[("maxmemory-policy", "allkeys-lru")]) for _ in range(2))
+        run(plain, *documents(range(30_000), 100))
+        run(indexed, CREATE, *documents(range(30_000), 100))
+        wait_until("eviction has ended", lambda: keys_of(indexed, "*") == sorted(run(indexed, "KEYS *")))
+        self.assertIn(run(indexed, "DBSIZE"), range(3000, run(plain, "DBSIZE") * 2 // 3))
+
+    def test_writes_are_refused_when_an_index_alone_exceeds_maxmemory(self):
+        node = self.node(maxmemory="4mb")
+        run(node, *documents(range(20_000)), CREATE, "FT.SEARCH i *")
+        self.assertIn("OOM", call(node, "HSET", "k", "n", 1))
+        run(node, "FT.DROPINDEX i")
+        wait_until("the index is freed", lambda: call(node, "HSET", "k", "n", 1) == 1)
+
+    def test_a_graph_is_built_in_the_background(self):
+        node, choose = self.node(), random.Random(1)
+        vectors = [blob(*(choose.gauss(0, 1) for _ in range(8))) for _ in range(6000)]
+        run(node, "FT.CREATE i SCHEMA v VECTOR HNSW 8 TYPE FLOAT32 DIM 8 DISTANCE_METRIC L2 EF_CONSTRUCTION 40",
+            *(("HSET", n, "v", vector) for n, vector in enumerate(vectors)))
+        for _ in range(2):
+            for n in range(0, 6000, 300):
+                query = "FT.SEARCH", "i", "*=>[KNN 1 @v $q]", "NOCONTENT", "PARAMS", 2, "q", vectors[n]
+                self.assertEqual(run(node, query), [1, str(n)])
+            wait_until("the graph is built", lambda: pairs(run(node, "FT.INFO i"))["unlinked_vectors"] == 0)
+
+    def test_a_dump_has_the_definitions_and_still_loads_in_redis(self):
+        def load(binary):
+            directory = self.enterContext(tempfile.TemporaryDirectory())
+            shutil.copy(pathlib.Path(node.directory) / "dump.rdb", directory)
+            return self.start(binary, directory=directory, options=[("appendonly", "no")])
+
+        node = self.node(threads=2)
+        run(node, CREATE, "FT.ALIASADD nick i", *documents(range(20)), "SAVE")
+        self.assertEqual(keys_of(load(compat_case.binary()), "word1", "nick"), ["k1", "k11"])
+        self.assertEqual(call(load("redis-server"), "DBSIZE"), 20)
+
+    def test_an_import_copies_the_definitions_or_fails(self):
+        def copy(target):
+            return subprocess.run([compat_case.binary(), "--import", url(source), url(target)],
+                                  capture_output=True, text=True, check=False)
+
+        source, target = self.node(), self.node()
+        run(source, CREATE, *documents(range(20)),
+            "FT.CREATE j ON JSON PREFIX 2 a b LANGUAGE german STOPWORDS 0 SCHEMA $.t AS t TEXT WEIGHT 2 NOSTEM "
+            "$.g TAG SORTABLE $.v VECTOR HNSW 8 TYPE FLOAT16 DIM 3 DISTANCE_METRIC IP M 5 INDEXMISSING")
+        self.assertEqual(copy(target).returncode, 0)
+        self.assertEqual(run(target, "FT.INFO j")[:8], run(source, "FT.INFO j")[:8])
+        self.assertEqual(keys_of(target, "word1"), ["k1", "k11"])
+        refused = copy(self.start("redis-server"))
+        self.assertNotEqual(refused.returncode, 0)
+        self.assertIn("Not copied: the search index", refused.stdout + refused.stderr)
+
+    def test_an_index_follows_swapdb(self):
+        node = self.node(threads=2)
+        run(node, CREATE, *documents([1]), "SELECT 1", *documents([2]), "SWAPDB 0 1")
+        run(node, *documents([3]))
+        self.assertEqual(keys_of(node, "*"), ["k2", "k3"])
+
+    def test_a_follower_and_a_backup_get_the_definitions(self):
+        self.check_follower_and_backup(self.node())
+
+    def test_a_region_indexes_what_it_receives(self):
+        eu, us = self.region("eu"), self.region("us")
+        run(eu.node(), *documents(range(10)))
+        regions.link(eu, us)
+        run(us.node(), CREATE)
+        regions.cut(eu, us)
+        run(eu.node(), *documents(range(10, 20)), "DEL k1")
+        regions.heal(eu, us)
+        run(eu.node(), "HSET k2 t word1", "DYN.WAIT 1 20000")
+        self.assertEqual(keys_of(us.node(), "word1"), ["k11", "k2"])
+        run(eu.node(), "FLUSHALL", "DYN.WAIT 1 20000")
+        wait_until("the flush has arrived", lambda: keys_of(us.node(), "*") == [])
+
+
+class Cluster(IndexCase):
+    def test_a_search_sees_all_writes_through_a_failover_a_return_and_a_join(self):
+        cluster = self.cluster(threads=2)
+        first, second, third = cluster.nodes
+        run(first, CREATE, *documents(range(1000)))
+        third.kill()
+        self.assertEqual(keys_of(second, "*"), names(range(1000)))
+        run(first, "FT.CREATE late SCHEMA n NUMERIC", *documents(range(1000, 1500)), *(f"DEL k{n}" for n in range(500)))
+        third.start()
+        self.assertEqual(keys_of(first, "*", "late"), names(range(500, 1500)))
+        cluster.join()
+        for node in cluster.nodes:
+            self.assertEqual(keys_of(node, "word7"), names(range(507, 1500, 10)))
+            self.assertEqual(pairs(run(node, "FT.INFO late"))["num_docs"], 1000)
+
+    def test_a_result_larger_than_a_message_is_complete(self):
+        cluster = self.cluster(options=[("cluster-enabled", "yes")])
+        run(cluster, CREATE)
+        with cluster.connect() as connection:
+            for document in documents(range(400), 100_000):
+                if str(reply := connection.call(*document)).startswith("MOVED"):
+                    run(next(node for node in cluster.nodes if reply.endswith(f":{node.port}")), document)
+        total, *results = call(cluster, "FT.SEARCH", "i", "*", "LIMIT", 0, 999)
+        self.assertEqual((total, len(results)), (400, 800))
+
+    def test_a_follower_and_a_backup_get_the_definitions(self):
+        self.check_follower_and_backup(self.cluster().nodes[0])
+
+
+if __name__ == "__main__":
+    compat_case.main()

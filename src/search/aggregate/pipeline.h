@@ -1,0 +1,66 @@
+// A Pipeline has the steps of one FT.AGGREGATE: APPLY, FILTER, GROUPBY, SORTBY and LIMIT.
+//
+// Rows stream through it, and only GROUPBY, SORTBY and the end keep any. It runs on the node that
+// was asked, once. Errors: Refusal. Thread: one at a time.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "search/base/argument_reader.h"
+#include "search/base/pace.h"
+#include "search/text/words.h"
+
+namespace quorate::redis::search {
+
+// The limits of docs/reference/limits.md.
+inline constexpr size_t kStepsMax = 128;
+inline constexpr int64_t kPipelineBytesMax = int64_t{512} << 20;
+
+class Pipeline {
+ public:
+  class Step;
+  class SortStep;
+
+  Pipeline();
+  ~Pipeline();
+  Pipeline(const Pipeline&) = delete;
+  Pipeline& operator=(const Pipeline&) = delete;
+
+  // Consumes one step. Returns false if the next argument begins none.
+  bool parse_step(ArgumentReader& in);
+  // The properties that the steps read and that no earlier step has computed.
+  const std::vector<std::string>& inputs() const { return inputs_; }
+  bool has_groups() const { return has_groups_; }
+
+  void push(Row row, Pace& pace) { push(0, std::move(row), pace); }
+  // Returns the rows that leave the last step.
+  std::deque<Row> finish(Pace& pace);
+  // The number of rows before a final SORTBY or LIMIT. Valid after finish().
+  uint64_t total() const { return total_; }
+
+ private:
+  std::string use(std::string_view property);
+  void parse_group(ArgumentReader& in);
+  void parse_sort(ArgumentReader& in);
+  void push(size_t from_step, Row row, Pace& pace);
+
+  std::vector<std::unique_ptr<Step>> steps_;
+  size_t counted_step_ = SIZE_MAX;  // The rows that reach this step or the end are counted.
+  // The last SORTBY, unless it has MAX, or a LIMIT or GROUPBY follows it.
+  SortStep* unlimited_sort_ = nullptr;
+  std::vector<std::string> inputs_;
+  WordSet computed_;
+  bool has_groups_ = false;
+  int64_t held_bytes_ = 0;
+  uint64_t total_ = 0;
+  std::deque<Row> output_;
+};
+
+}  // namespace quorate::redis::search

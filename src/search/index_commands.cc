@@ -1,0 +1,235 @@
+// The commands that create, change and drop indexes and aliases. They change the cluster's shared
+// texts (protocol/table/index_texts.h), from which every shard's Catalog follows.
+//
+// The commands whose names end in IFX or IFNX are those that a master sends to its replicas. They
+// succeed if there is nothing to do. Source: RediSearch 2.10.
+#include <utility>
+
+#include "quorate/cluster/data_format.h"
+#include "quorate/dispatch/routing/node_requests.h"
+#include "quorate/protocol/resp/command_text.h"
+#include "quorate/protocol/table/index_texts.h"
+#include "quorate/search/shard_search.h"
+
+#include "search/base/argument_reader.h"
+#include "search/command_lists.h"
+#include "search/document_removal.h"
+#include "search/shard/catalog.h"
+
+namespace quorate::redis::search {
+namespace {
+
+// The limits of docs/reference/limits.md.
+constexpr size_t kIndexNameBytesMax = 190, kDefinitionsMax = 1024, kDefinitionBytesMax = 64 << 10;
+static_assert(kIndexNameBytesMax + kAliasTextPrefix.size() <= cluster::kTextNameBytesMax);
+
+using TextChanges = cluster::SharedTexts;  // An empty text is a deletion.
+
+bool is_idempotent_form(const CommandContext& context) {
+  return context.spec.name.ends_with('x') && context.spec.name.starts_with("ft._");
+}
+
+std::string text_name(std::string_view prefix, std::string_view name) {
+  return std::string(prefix) + std::string(name);
+}
+
+void change_here(ShardEngine& engine, TextChanges changes, Finish finish) {
+  change_texts_here(
+      engine, cluster::TextKind::search_index,
+      [changes = std::move(changes)](const auto&) { return changes; },
+      [finish = std::move(finish)](const runtime::Result<TextChanges>& made) mutable {
+        finish([&](ReplyWriter& reply) {
+          made ? reply.ok() : reply.error("ERR " + made.error().message);
+        });
+      });
+}
+
+// The nodes that are up have the changes before the reply. The others get them by gossip.
+void change_everywhere(ShardEngine& engine, TextChanges changes, Finish finish) {
+  std::vector<std::string_view> args{"ft._define"};
+  for (const auto& [name, text] : changes) args.insert(args.end(), {name, text});
+  Request request;
+  request.args = args;
+  run_on_other_nodes(engine, request,
+                     [&engine, changes, finish = std::move(finish)](const NodeReplies&) mutable {
+                       change_here(engine, std::move(changes), std::move(finish));
+                     });
+}
+
+void ft_define_command(CommandContext& context) {
+  if (context.slots == nullptr)
+    throw Refusal("ERR only the nodes of the cluster send this command");
+  TextChanges changes;
+  for (ArgumentReader in(context.args.subspan(1)); !in.at_end();) {
+    const std::string_view name = in.text("a name"), text = in.text("a text");
+    if (name.size() > cluster::kTextNameBytesMax || text.size() > kDefinitionBytesMax) {
+      throw Refusal("ERR the definition is too large");
+    }
+    changes.emplace(name, text);
+  }
+  change_here(context.engine, std::move(changes), context.defer());
+}
+
+// `command` is the text that defines an index or an alias, and its first argument is the name.
+void define(CommandContext& context, std::string_view prefix, Args command) {
+  ShardEngine& engine = context.engine;
+  if (engine.shard_cluster() != nullptr &&
+      !engine.shard_cluster()->all_can_read(cluster::kModuleTypesFormat)) {
+    throw Refusal("ERR an index cannot be created until all nodes and regions are upgraded");
+  }
+  if (command[1].size() > kIndexNameBytesMax) throw Refusal("ERR the name exceeds 190 bytes");
+  std::string name = text_name(prefix, command[1]), text;
+  append_command(text, command);
+  if (text.size() > kDefinitionBytesMax)
+    throw Refusal("ERR the definition of an index exceeds 64 KiB");
+  const cluster::SharedTexts& known = *engine.cluster().view().search_indexes();
+  if (known.size() >= kDefinitionsMax && !known.contains(name)) {
+    throw Refusal("ERR there are 1024 indexes and aliases already");
+  }
+  change_everywhere(engine, {{std::move(name), std::move(text)}}, context.defer());
+}
+
+const Definition& existing_index(CommandContext& context, std::string_view name,
+                                 const char* error) {
+  const auto live = context.engine.search().catalog().find(name);
+  if (live == nullptr) throw Refusal(error);
+  return *live->definition();
+}
+
+void ft_create_command(CommandContext& context) {
+  if (context.db != context.engine.databases().stored(0))
+    throw Refusal("Cannot create index on db != 0");
+  if (context.engine.search().catalog().indexes().contains(context.args[1])) {
+    if (!is_idempotent_form(context)) throw Refusal("Index already exists");
+    return context.reply.ok();
+  }
+  Definition::parse(context.args.subspan(1));
+  std::vector<std::string_view> command(context.args.begin(), context.args.end());
+  command[0] = kCreateIndex;
+  define(context, kIndexTextPrefix, command);
+}
+
+// The schema ends the definition, so new fields are appended to it.
+void ft_alter_command(CommandContext& context) {
+  const Definition& definition = existing_index(context, context.args[1], "Unknown index name");
+  ArgumentReader in(context.args.subspan(2));
+  in.skip("SKIPINITIALSCAN");
+  if (!in.skip("SCHEMA")) throw Refusal("ALTER must be followed by SCHEMA");
+  if (!in.skip("ADD")) throw Refusal("Unknown action passed to ALTER SCHEMA");
+  const Args fields = in.rest();
+  if (fields.size() < 2) throw Refusal("No fields provided");
+  const std::string_view first = fields[fields.size() > 2 && same_name(fields[1], "AS") ? 2 : 0];
+  if (is_idempotent_form(context) && definition.find(first)) return context.reply.ok();
+  const std::vector<std::string> words =
+      words_of_index_text(context.engine.cluster().view().search_indexes()->at(
+          text_name(kIndexTextPrefix, definition.name)));
+  std::vector<std::string_view> command(words.begin(), words.end());
+  command.insert(command.end(), fields.begin(), fields.end());
+  Definition::parse(Args(command).subspan(1));
+  define(context, kIndexTextPrefix, command);
+}
+
+void ft_dropindex_command(CommandContext& context) {
+  ShardEngine& engine = context.engine;
+  if (is_idempotent_form(context) && engine.search().catalog().find(context.args[1]) == nullptr) {
+    return context.reply.ok();
+  }
+  const std::string name = existing_index(context, context.args[1], "Unknown Index name").name;
+  ArgumentReader in(context.args.subspan(2));
+  const bool keeps = in.skip_any({"KEEPDOCS", "_FORCEKEEPDOCS"});
+  const bool removes = (in.skip("DD") || context.spec.name == "ft.drop") && !keeps;
+  in.skip("");  // Older clients send an empty argument for no option.
+  if (!in.at_end()) in.fail_unknown();
+  TextChanges changes{{text_name(kIndexTextPrefix, name), ""}};
+  for (const auto& [alias, index] : engine.search().catalog().aliases()) {
+    if (index == name) changes.emplace(text_name(kAliasTextPrefix, alias), "");
+  }
+  // A master sends the removals of the keys as commands of their own.
+  if (!removes || is_idempotent_form(context))
+    return change_everywhere(engine, std::move(changes), context.defer());
+  if (context.cluster_lock != nullptr)
+    throw Refusal("ERR documents cannot be deleted with their index in a transaction");
+  remove_documents(engine, name, context.restricted_as,
+                   [&engine, changes, finish = context.defer()](const std::string& error) mutable {
+                     if (error.empty())
+                       return change_everywhere(engine, std::move(changes), std::move(finish));
+                     finish([&](ReplyWriter& reply) { reply.error(error); });
+                   });
+}
+
+void ft_alias_command(CommandContext& context) {
+  const Catalog& catalog = context.engine.search().catalog();
+  const std::string_view alias = context.args[1];
+  if (!catalog.indexes().contains(context.args[2]))
+    throw Refusal("Unknown index name (or name is an alias itself)");
+  if (catalog.indexes().contains(alias))
+    throw Refusal("Alias conflicts with an existing index name");
+  if (context.spec.name != "ft.aliasupdate" && catalog.aliases().contains(alias)) {
+    if (!is_idempotent_form(context)) throw Refusal("Alias already exists");
+    return context.reply.ok();
+  }
+  define(context, kAliasTextPrefix, std::array{kSetAlias, alias, context.args[2]});
+}
+
+void ft_aliasdel_command(CommandContext& context) {
+  if (context.engine.search().catalog().aliases().contains(context.args[1])) {
+    return change_everywhere(context.engine, {{text_name(kAliasTextPrefix, context.args[1]), ""}},
+                             context.defer());
+  }
+  if (!is_idempotent_form(context)) throw Refusal("Alias does not exist");
+  context.reply.ok();
+}
+
+// ---- the table's entries
+
+constexpr std::string_view kCreateSyntax =
+    "index ON=type<HASH|JSON>? PREFIX=prefixes(count:integer prefix*)? LANGUAGE=language? "
+    "SCORE=score:double? STOPWORDS=stopwords(count:integer word?*)? SCHEMA field*";
+constexpr std::string_view kAlterSyntax = "index SKIPINITIALSCAN? SCHEMA ADD field*";
+constexpr std::string_view kOfAllKeys =
+    "O(1), and O(N) in the background where N is the number of keys";
+constexpr std::string_view kForReplicas =
+    "The idempotent form of a command, which a master sends to its replicas.";
+
+constexpr CommandSpec changing(std::string_view name, int32_t arity, CommandHandler run,
+                               std::string_view syntax, std::string_view summary, Bits flags = 0) {
+  return {name,   arity,   kWrites | flags, {},      run,
+          syntax, "2.0.0", kOfAllKeys,      summary, kOverAllSlots};
+}
+
+using command_flag::kNoScript;
+
+constexpr CommandSpec kIndexCommands[] = {
+    changing("ft.create", -5, handler<ft_create_command>, kCreateSyntax,
+             "Creates an index on hashes or JSON documents.", command_flag::kDenyOom),
+    changing("ft._createifnx", -5, handler<ft_create_command>, kCreateSyntax, kForReplicas,
+             command_flag::kDenyOom),
+    changing("ft.alter", -5, handler<ft_alter_command>, kAlterSyntax, "Adds fields to an index.",
+             command_flag::kDenyOom),
+    changing("ft._alterifnx", -5, handler<ft_alter_command>, kAlterSyntax, kForReplicas,
+             command_flag::kDenyOom),
+    changing("ft.dropindex", -2, handler<ft_dropindex_command>, "index DD?",
+             "Drops an index, and with DD its documents.", kNoScript),
+    changing("ft.drop", -2, handler<ft_dropindex_command>, "index KEEPDOCS?",
+             "Drops an index, and without KEEPDOCS its documents.", kNoScript),
+    changing("ft._dropindexifx", -2, handler<ft_dropindex_command>, "index DD?", kForReplicas),
+    changing("ft._dropifx", -2, handler<ft_dropindex_command>, "index KEEPDOCS?", kForReplicas),
+    changing("ft.aliasadd", 3, handler<ft_alias_command>, "alias index",
+             "Gives an index another name."),
+    changing("ft._aliasaddifnx", 3, handler<ft_alias_command>, "alias index", kForReplicas),
+    changing("ft.aliasupdate", 3, handler<ft_alias_command>, "alias index",
+             "Adds an alias, or points it at another index."),
+    changing("ft.aliasdel", 2, handler<ft_aliasdel_command>, "alias", "Removes an alias."),
+    changing("ft._aliasdelifx", 2, handler<ft_aliasdel_command>, "alias", kForReplicas),
+    CommandSpec("ft._define", -3,
+                command_flag::kModule | command_flag::kAdmin | command_flag::kInternal | kNoScript,
+                {}, handler<ft_define_command>, "definitions(name text)*", "2.0.0", "O(1)",
+                "Passes changed definitions of indexes to another node of the cluster.",
+                {.everywhere = true}),
+};
+
+}  // namespace
+
+ConstList<CommandSpec> index_commands() { return kIndexCommands; }
+
+}  // namespace quorate::redis::search

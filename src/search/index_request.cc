@@ -1,0 +1,258 @@
+#include "search/index_request.h"
+
+#include <algorithm>
+#include <expected>
+#include <fmt/format.h>
+#include <utility>
+#include <vector>
+
+#include "quorate/dispatch/acl/acl_users.h"
+#include "quorate/dispatch/routing/gathered_request.h"
+#include "quorate/protocol/resp/reply_reader.h"
+#include "quorate/search/shard_search.h"
+
+#include "search/shard/catalog.h"
+
+namespace quorate::redis::search {
+namespace {
+
+// A shard lacks the definition, because it has just been created, changed or dropped.
+constexpr std::string_view kOtherDefinition = "NOINDEX the definition of the index differs here";
+constexpr uint64_t kDefinitionTimeoutUs = 5'000'000, kDefinitionRetryUs = 20'000;
+
+using Part = std::expected<std::string, std::string>;
+using Parts = std::expected<std::vector<std::string>, std::string>;
+
+// What the shards of one node share of a request.
+struct NodeShare {
+  IndexPlan plan;
+  std::string index_id;
+  const CommandSpec* spec = nullptr;
+  uint64_t restricted_as = 0;
+  const object::SlotSet* slots = nullptr;  // null: all
+};
+
+// Returns nothing if the request has to wait for the build of the index.
+std::optional<Part> try_part(ShardEngine& engine, const NodeShare& share, uint64_t deadline_us) {
+  Worker& worker = engine.search().worker();
+  const auto live = engine.search().catalog().find_by_id(share.index_id);
+  if (live == nullptr) return std::unexpected(std::string(kOtherDefinition));
+  live->refresh();
+  if (share.plan.needs_built_index && !live->is_built()) {
+    if (worker.now_us() < deadline_us) return std::nullopt;
+    return std::unexpected(
+        fmt::format("LOADING the index is being built ({:.0f} %)", 100 * live->progress()));
+  }
+  const auto user = share.restricted_as == 0 ? nullptr : engine.users().find(share.restricted_as);
+  const auto sees = [&](uint16_t slot, std::string_view key) {
+    if (share.slots != nullptr && !share.slots->contains(slot)) return false;
+    const auto lets_read = [&](const AclSelector& each) {
+      return each.lets_read(*share.spec, key);
+    };
+    return share.restricted_as == 0 ||
+           (user != nullptr && std::ranges::any_of(user->selectors(), lets_read));
+  };
+  Pace pace = worker.pace(deadline_us);
+  std::string part = share.plan.compute_part({worker, *live, pace, sees});
+  // A dropped index has stopped following the keys.
+  if (live->is_dropped()) return std::unexpected(std::string(kOtherDefinition));
+  return part;
+}
+
+void submit_part(ShardEngine& engine, std::shared_ptr<const NodeShare> share,
+                 ShardEngine::Continuation<Part> done) {
+  Worker& worker = engine.search().worker();
+  const uint64_t deadline_us = worker.now_us() + share->plan.timeout_ms * 1000;
+  worker.submit([&worker, share = std::move(share), deadline_us, done = std::move(done)]() mutable {
+    std::optional<Part> part;
+    try {
+      part = try_part(worker.engine(), *share, deadline_us);
+    } catch (const Refusal& refusal) {
+      part = std::unexpected(refusal.what());
+    }
+    if (!part) return false;
+    worker.run_outside(
+        [done = std::move(done), part = *std::move(part)]() mutable { done(std::move(part)); });
+    return true;
+  });
+}
+
+void compute_on_shards(ShardEngine& engine, std::shared_ptr<const NodeShare> share,
+                       std::function<void(Parts)> done) {
+  engine.on_every_shard_async<Part>(
+      [share](ShardEngine& shard, ShardEngine::Continuation<Part> finish) {
+        submit_part(shard, share, std::move(finish));
+      },
+      [done = std::move(done)](std::vector<Part> all) {
+        std::vector<std::string> parts;
+        for (Part& part : all) {
+          if (!part) return done(std::unexpected(part.error()));
+          parts.push_back(*std::move(part));
+        }
+        done(std::move(parts));
+      });
+}
+
+// Responds with the parts of this node's shards for some slots.
+void serve_slots(CommandContext& context, Planner planner) {
+  const auto live = context.engine.search().catalog().find_by_id(context.args[1]);
+  if (live == nullptr) return context.reply.error(kOtherDefinition);
+  auto share = std::make_shared<const NodeShare>(
+      planner(context.engine, live->definition(), context.request()), live->definition()->id,
+      &context.spec, context.restricted_as, context.slots);
+  compute_on_shards(context.engine, std::move(share),
+                    [finish = std::make_shared<Finish>(context.defer())](const Parts& parts) {
+                      (*finish)([&](ReplyWriter& reply) {
+                        if (!parts) return reply.error(parts.error());
+                        reply.array(parts->size());
+                        for (const std::string& part : *parts) reply.bulk(part);
+                      });
+                    });
+}
+
+// A client's request, on the shard of its connection.
+class IndexRequest : public std::enable_shared_from_this<IndexRequest> {
+ public:
+  IndexRequest(CommandContext& context, Planner planner, MissingIndexError missing)
+      : engine_(context.engine),
+        planner_(planner),
+        missing_(missing),
+        retry_until_us_(engine_.search().worker().now_us() + kDefinitionTimeoutUs) {
+    copies_.add(context.request());
+    copies_.seal();
+  }
+
+  // Resolves the index and parses the request. Throws a Refusal.
+  void prepare() {
+    const Request& request = copies_.request(0);
+    const auto live = engine_.search().catalog().find(request.args[1]);
+    if (live == nullptr) throw Refusal(missing_(request.args[1]));
+    share_ = std::make_shared<const NodeShare>(planner_(engine_, live->definition(), request),
+                                               live->definition()->id, request.spec,
+                                               request.restricted_as);
+  }
+
+  void start(Finish finish) {
+    finish_ = std::move(finish);
+    scatter();
+  }
+
+ private:
+  void scatter() {
+    const auto self = shared_from_this();
+    if (!engine_.clustered()) {
+      return compute_on_shards(engine_, share_,
+                               [self](Parts parts) { self->gathered(std::move(parts)); });
+    }
+    Request request = copies_.request(0);
+    std::vector<std::string_view> args(request.args.begin(), request.args.end());
+    args[1] = share_->index_id;
+    request.args = args;
+    request.by_internal_client = true;  // The client's call has been counted.
+    GatheredRequest::start(engine_, request, GatheredRequest::Missing::fail,
+                           [self](const runtime::Status& status, const GatheredReply& reply) {
+                             if (!status)
+                               return self->gathered(std::unexpected(status.error().message));
+                             std::vector<std::string> parts;
+                             for (const std::string& elements : reply.elements()) {
+                               for (ReplyReader in(elements); !in.rest().empty();)
+                                 parts.emplace_back(in.bulk());
+                             }
+                             self->gathered(std::move(parts));
+                           });
+  }
+
+  void gathered(Parts parts) {
+    Worker& worker = engine_.search().worker();
+    const auto self = shared_from_this();
+    if (parts) {
+      return worker.submit([self, parts = *std::move(parts)] { return self->combine(parts); });
+    }
+    if (parts.error() != kOtherDefinition) return fail(parts.error());
+    if (worker.now_us() > retry_until_us_)
+      return fail("TRYAGAIN the index has not reached all nodes");
+    engine_.run_after(kDefinitionRetryUs, [self] { self->retry(); });
+  }
+
+  void retry() {
+    try {
+      prepare();
+    } catch (const Refusal& refusal) {
+      return fail(refusal.what());
+    }
+    scatter();
+  }
+
+  bool combine(std::span<const std::string> parts) {
+    Worker& worker = engine_.search().worker();
+    ReplyWriter reply(reply_, copies_.request(0).protocol);
+    Pace pace = worker.pace(worker.now_us() + share_->plan.timeout_ms * 1000);
+    try {
+      share_->plan.combine(parts, reply, pace);
+    } catch (const Refusal& refusal) {
+      reply_.clear();
+      reply.error(refusal.what());
+    }
+    worker.run_outside([self = shared_from_this()] {
+      self->finish_([&](ReplyWriter& to) { to.raw(self->reply_.view()); });
+    });
+    return true;
+  }
+
+  void fail(std::string_view error) {
+    finish_([&](ReplyWriter& reply) { reply.error(error); });
+  }
+
+  ShardEngine& engine_;
+  Planner planner_;
+  MissingIndexError missing_;
+  const uint64_t retry_until_us_;
+  RequestCopies copies_;
+  std::shared_ptr<const NodeShare> share_;
+  OutputBuffer reply_;
+  Finish finish_;
+};
+
+void write_result_value(ReplyWriter& reply, const Value& value) {
+  if (value.is_null()) return reply.null();
+  if (value.string() != nullptr) return reply.bulk(*value.string());
+  if (value.list() == nullptr) return reply.bulk(value.to_string());
+  reply.array(value.list()->size());
+  for (const Value& element : *value.list()) write_result_value(reply, element);
+}
+
+}  // namespace
+
+void run_on_index(CommandContext& context, Planner planner, MissingIndexError missing) {
+  if (context.slots != nullptr) return serve_slots(context, planner);
+  const auto request = std::make_shared<IndexRequest>(context, planner, missing);
+  request->prepare();
+  request->start(context.defer());
+}
+
+std::string no_such_index(std::string_view name) { return excerpt(name) + ": no such index"; }
+
+void write_row(ReplyWriter& reply, const Row& row) {
+  reply.map(row.size());
+  for (const auto& [name, value] : row) {
+    reply.bulk(name);
+    write_result_value(reply, value);
+  }
+}
+
+void write_resp3_results(ReplyWriter& reply, uint64_t total,
+                         const std::function<void()>& write_results) {
+  reply.map(5);
+  reply.simple("attributes");
+  reply.array(0);
+  reply.simple("format");
+  reply.simple("STRING");
+  reply.simple("results");
+  write_results();
+  reply.simple("total_results");
+  reply.integer(static_cast<int64_t>(total));
+  reply.simple("warning");
+  reply.array(0);
+}
+
+}  // namespace quorate::redis::search

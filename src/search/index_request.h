@@ -1,0 +1,43 @@
+// run_on_index() runs a command that reads an index, by scatter-gather: every shard of every
+// coordinator computes a part for its slots, and the shard that was asked combines the parts.
+//
+// Other nodes get the same command with Definition::id in the place of the index's name. So all
+// parts come from the same definition, even while FT.ALTER or an alias spreads. A request fails
+// rather than leave out a slot or use an index that is not built. Thread: the shard's.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <span>
+#include <string>
+
+#include "search/shard/shard_query.h"
+
+namespace quorate::redis::search {
+
+struct IndexPlan {
+  uint64_t timeout_ms = kTimeoutDefaultMs;
+  bool needs_built_index = true;
+  // Both run within a Worker's fiber and may throw a Refusal. The first runs on all shards at once.
+  std::function<std::string(const ShardScope&)> compute_part;
+  std::function<void(std::span<const std::string> parts, ReplyWriter&, Pace&)> combine;
+};
+
+// Parses the request, whose second argument names the index. Throws a Refusal.
+using Planner = IndexPlan (&)(ShardEngine&, const std::shared_ptr<const Definition>&,
+                              const Request&);
+// Returns the error for an index that does not exist.
+using MissingIndexError = std::string (&)(std::string_view name);
+
+void run_on_index(CommandContext& context, Planner planner, MissingIndexError missing);
+
+// The error of FT.SEARCH and FT.AGGREGATE.
+std::string no_such_index(std::string_view name);
+// Writes the values of a result as a map.
+void write_row(ReplyWriter& reply, const Row& row);
+// Writes the RESP3 map of FT.SEARCH and FT.AGGREGATE. `write_results` writes one array.
+void write_resp3_results(ReplyWriter& reply, uint64_t total,
+                         const std::function<void()>& write_results);
+
+}  // namespace quorate::redis::search

@@ -1,0 +1,352 @@
+#include "search/query/matcher.h"
+
+#include <algorithm>
+#include <cmath>
+#include <utility>
+
+#include "quorate/protocol/table/glob.h"
+
+#include "search/base/refusal.h"
+
+namespace quorate::redis::search {
+namespace {
+
+bool fits_pattern(const Clause& clause, std::string_view term) {
+  switch (clause.match) {
+    case TermMatch::suffix:
+      return term.ends_with(clause.text);
+    case TermMatch::infix:
+      return term.contains(clause.text);
+    case TermMatch::glob:
+      return glob_match(clause.text, term);
+    case TermMatch::fuzzy:
+      return is_within_edits(clause.text, term, clause.edits);
+    default:
+      return true;
+  }
+}
+
+// Returns the text with which all terms of the clause begin.
+std::string_view fixed_prefix(const Clause& clause) {
+  const std::string_view text = clause.text;
+  if (clause.match == TermMatch::glob) return text.substr(0, text.find_first_of("*?\\"));
+  return clause.match == TermMatch::prefix ? text : std::string_view();
+}
+
+using PositionLists = std::vector<std::vector<uint32_t>>;
+
+// Whether one position of each list can be chosen, in ascending order, within `span` positions.
+bool has_ordered_window(const PositionLists& lists, uint64_t span, Pace& pace) {
+  for (const uint32_t first : lists[0]) {
+    uint32_t last = first;
+    for (size_t i = 1; i < lists.size() && last - first < span; ++i) {
+      const auto next = std::ranges::upper_bound(lists[i], last);
+      if (next == lists[i].end()) return false;
+      last = *next;
+      pace.step();
+    }
+    if (last - first < span) return true;
+  }
+  return false;
+}
+
+// The same in any order.
+bool has_window(const PositionLists& lists, uint64_t span, Pace& pace) {
+  std::vector<std::span<const uint32_t>> rests(lists.begin(), lists.end());
+  for (;; pace.step(rests.size())) {
+    const auto [low, high] =
+        std::ranges::minmax_element(rests, {}, [](auto rest) { return rest[0]; });
+    if ((*high)[0] - (*low)[0] < span) return true;
+    *low = low->subspan(1);
+    if (low->empty()) return false;
+  }
+}
+
+}  // namespace
+
+Matcher::Matcher(Index& index, const Query& query, Pace& pace)
+    : index_(index), query_(query), pace_(pace) {
+  for (const VectorClause& vector : query.vectors) {
+    probes_.push_back(index.vectors(vector.field)->vectors().probe(vector.components));
+  }
+  root_ = compile(query.filter);
+}
+
+// ---- planning
+
+void Matcher::expand(const Clause& clause, FieldId field, std::vector<const Term*>& terms) {
+  const auto add = [&](const Term& term) {
+    if (++expansions_ > kExpansionsMax) {
+      throw Refusal("ERR the patterns of the query match more than a million terms");
+    }
+    terms.push_back(&term);
+  };
+  TermDictionary& dictionary = index_.terms(field);
+  const TermDictionary::Terms& all = dictionary.terms();
+  pace_.step(8);
+  if (clause.match == TermMatch::missing) return add(dictionary.missing());
+  if (clause.match == TermMatch::stem) return dictionary.visit_inflections(clause.text, add);
+  if (clause.match == TermMatch::exact) {
+    if (const auto found = all.find(clause.text); found != all.end()) add(found->second);
+    return;
+  }
+  const std::string_view prefix = fixed_prefix(clause);
+  for (auto at = all.lower_bound(prefix); at != all.end() && at->first.starts_with(prefix); ++at) {
+    pace_.step_bytes(at->first.size() * clause.text.size());
+    if (fits_pattern(clause, at->first)) add(at->second);
+  }
+}
+
+Matcher::Node Matcher::compile(const Clause& clause) {
+  // Comparing a vector during a scan is cheaper than testing a candidate.
+  constexpr size_t kScannedPerCandidate = 4;
+  Node node{.clause = &clause};
+  for (const Clause& child : clause.children) node.children.push_back(compile(child));
+  switch (clause.kind) {
+    case Clause::Kind::stop_word:
+      break;
+    case Clause::Kind::all_of:
+      node.cost = std::ranges::min_element(node.children, {}, &Node::cost)->cost;
+      break;
+    case Clause::Kind::any_of:
+      for (const Node& child : node.children) node.cost += child.cost;
+      break;
+    case Clause::Kind::terms:
+      for (const FieldId field :
+           clause.field ? std::span(&*clause.field, 1) : query_.text_fields[clause.field_set]) {
+        expand(clause, field, node.terms);
+      }
+      std::ranges::sort(node.terms);
+      node.terms.erase(std::unique(node.terms.begin(), node.terms.end()), node.terms.end());
+      for (const Term* const term : node.terms) node.cost += term->documents.size();
+      break;
+    case Clause::Kind::area:
+      for (const GeohashRange& cells : clause.area.ranges()) {
+        node.ranges.push_back({static_cast<double>(cells.first), static_cast<double>(cells.end)});
+      }
+      break;
+    case Clause::Kind::range:
+      node.ranges.push_back(clause.range);
+      break;
+    case Clause::Kind::vector_range: {
+      const VectorClause& vector = query_.vectors[clause.vector];
+      node.cost = index_.vectors(vector.field)->cost(vector.wanted) / kScannedPerCandidate;
+      break;
+    }
+    default:
+      node.cost = index_.end();
+  }
+  for (const NumberRange& range : node.ranges)
+    node.cost += index_.numbers(*clause.field).count(range);
+  return node;
+}
+
+// ---- candidates
+
+void Matcher::visit_candidates(const Node& node, const VisitDocument& visit) {
+  const Clause& clause = *node.clause;
+  if (node.cost >= index_.end()) {
+    for (DocumentId id = 0; id < index_.end(); ++id, pace_.step()) {
+      if (index_.document(id).is_live) visit(id);
+    }
+  } else if (clause.kind == Clause::Kind::all_of) {
+    visit_candidates(*std::ranges::min_element(node.children, {}, &Node::cost), visit);
+  } else if (clause.kind == Clause::Kind::vector_range) {
+    const VectorClause& vector = query_.vectors[clause.vector];
+    const DocumentFilter any = [](DocumentId) { return true; };
+    for (const Neighbor& found :
+         index_.vectors(vector.field)->find(probes_[clause.vector], vector.wanted, any, pace_)) {
+      visit(found.id);
+    }
+  } else {
+    for (const Node& child : node.children) visit_candidates(child, visit);
+    for (const Term* const term : node.terms)
+      std::ranges::for_each(term->documents, std::cref(visit));
+    for (const NumberRange& range : node.ranges) index_.numbers(*clause.field).visit(range, visit);
+  }
+}
+
+void Matcher::visit_distinct_candidates(const VisitDocument& visit) {
+  VisitedSet& visited = index_.visited();
+  visited.reset(index_.end());
+  visit_candidates(root_, [&](DocumentId id) {
+    pace_.step(2);
+    if (visited.insert(id)) visit(id);
+  });
+}
+
+// A selective filter provides the candidates. Otherwise the vector index does, and tests the filter
+// only for those that are near enough.
+std::vector<Neighbor> Matcher::nearest(const DocumentFilter& filter) {
+  const VectorClause& knn = query_.vectors.back();
+  VectorIndex& vectors = *index_.vectors(knn.field);
+  const DocumentFilter passes = [&](DocumentId id) { return filter(id) && test(root_, id); };
+  if (root_.cost >= vectors.cost(knn.wanted) * 2 || root_.cost >= index_.end() / 2) {
+    return vectors.find(probes_.back(), knn.wanted, passes, pace_);
+  }
+  std::vector<DocumentId> candidates;
+  visit_distinct_candidates([&](DocumentId id) { candidates.push_back(id); });
+  return vectors.find_among(candidates, probes_.back(), knn.wanted, passes, pace_);
+}
+
+void Matcher::visit(const DocumentFilter& filter,
+                    const std::function<void(DocumentId, double)>& visit) {
+  const auto report = [&](DocumentId id) {
+    const auto score = test(root_, id);
+    if (!score) return;
+    // Rounding makes the score independent of the order in which its terms were added.
+    const double rounded = static_cast<float>(*score * index_.definition().score);
+    visit(id, std::isnan(rounded) ? 0 : rounded);
+  };
+  if (query_.is_knn) {
+    for (const Neighbor& found : nearest(filter)) report(found.id);
+    return;
+  }
+  visit_distinct_candidates([&](DocumentId id) {
+    if (filter(id)) report(id);
+  });
+}
+
+// ---- testing a document
+
+std::optional<double> Matcher::distance(size_t vector, DocumentId id) {
+  const VectorClause& clause = query_.vectors[vector];
+  VectorStore& store = index_.vectors(clause.field)->vectors();
+  if (!store.has(id)) return std::nullopt;
+  pace_.step_bytes(store.blob(id).size());
+  const double exact = store.exact_distance(probes_[vector], id);
+  return exact <= clause.wanted.radius ? std::optional(exact) : std::nullopt;
+}
+
+std::optional<double> Matcher::test(const Node& node, DocumentId id) {
+  const auto verdict = [](bool matches) { return matches ? std::optional(0.0) : std::nullopt; };
+  const Clause& clause = *node.clause;
+  std::optional<double> score;
+  pace_.step();
+  switch (clause.kind) {
+    case Clause::Kind::everything:
+    case Clause::Kind::stop_word:
+      return verdict(clause.kind == Clause::Kind::everything);
+    case Clause::Kind::negation:
+      return verdict(!test(node.children[0], id));
+    case Clause::Kind::range:
+    case Clause::Kind::area:
+      return verdict(test_numbers(node, index_.document(id)));
+    case Clause::Kind::vector_range:
+      return verdict(distance(clause.vector, id).has_value());
+    case Clause::Kind::optional:
+      score = test(node.children[0], id).value_or(0);
+      break;
+    case Clause::Kind::all_of:
+      score = test_all(node, id);
+      break;
+    case Clause::Kind::any_of:
+      for (const Node& child : node.children) {
+        if (const auto own = test(child, id)) score = score.value_or(0) + *own;
+      }
+      break;
+    case Clause::Kind::terms:
+      score = test_terms(node, index_.document(id));
+      break;
+  }
+  if (score) *score *= clause.weight;
+  return score;
+}
+
+std::optional<double> Matcher::test_all(const Node& node, DocumentId id) {
+  double sum = 0;
+  for (const Node& child : node.children) {
+    const auto score = test(child, id);
+    if (!score) return std::nullopt;
+    sum += *score;
+  }
+  if (node.clause->proximity.applies() && !are_close(node, index_.document(id)))
+    return std::nullopt;
+  return sum;
+}
+
+bool Matcher::test_numbers(const Node& node, const Document& document) {
+  const Clause& clause = *node.clause;
+  if (index_.definition().fields[*clause.field].no_index) return false;
+  pace_.step(document.numbers.size());
+  return std::ranges::any_of(document.numbers, [&](const auto& entry) {
+    if (entry.first != *clause.field) return false;
+    if (clause.kind == Clause::Kind::range) return clause.range.contains(entry.second);
+    return clause.area.distance_to(place_of(entry.second)).has_value();
+  });
+}
+
+// Calls visit(i) for each Document::terms[i] that the node has.
+template <class Visit>
+void Matcher::visit_occurrences(const Node& node, const Document& document, Visit visit) {
+  pace_.step(std::min(node.terms.size(), document.terms.size()));
+  if (node.terms.size() <= document.terms.size()) {
+    for (const Term* const term : node.terms) {
+      if (const size_t i = document.find(term); i != document.terms.size()) visit(i);
+    }
+    return;
+  }
+  for (size_t i = 0; i < document.terms.size(); ++i) {
+    const Term* const term = document.terms[i].term;
+    if (std::ranges::binary_search(node.terms, term)) visit(i);
+  }
+}
+
+// The statistics are those of this shard's index. BM25 has the usual constants.
+double Matcher::score_of(const Term& term, double frequency, double document_words) const {
+  constexpr double kSaturation = 1.2, kLengthWeight = 0.75;
+  const auto all = static_cast<double>(index_.size());
+  const auto with_term = static_cast<double>(term.documents.size());
+  if (query_.scorer == Scorer::tf_idf)
+    return frequency / document_words * std::log2(1 + all / with_term);
+  const double rarity = std::log(1 + (all - with_term + 0.5) / (with_term + 0.5));
+  const double length = document_words * all / static_cast<double>(index_.words());
+  return rarity * frequency * (kSaturation + 1) /
+         (frequency + kSaturation * (1 - kLengthWeight + kLengthWeight * length));
+}
+
+std::optional<double> Matcher::test_terms(const Node& node, const Document& document) {
+  std::optional<double> score;
+  visit_occurrences(node, document, [&](size_t i) {
+    score = score.value_or(0);
+    const auto frequency = static_cast<double>(document.positions_of(i).size());
+    if (frequency == 0) return;  // It is a tag.
+    const Term& term = *document.terms[i].term;
+    *score += index_.definition().fields[term.field].weight *
+              score_of(term, frequency, static_cast<double>(document.positions.size()));
+  });
+  return score;
+}
+
+void Matcher::add_positions(const Node& node, const Document& document,
+                            std::vector<uint32_t>& positions) {
+  if (node.clause->kind == Clause::Kind::negation || node.clause->kind == Clause::Kind::optional)
+    return;
+  for (const Node& child : node.children) add_positions(child, document, positions);
+  visit_occurrences(node, document, [&](size_t i) {
+    const auto own = document.positions_of(i);
+    positions.insert(positions.end(), own.begin(), own.end());
+    pace_.step(own.size());
+  });
+}
+
+// Children without words, such as tags and ranges, have no position and are left out.
+bool Matcher::are_close(const Node& node, const Document& document) {
+  constexpr size_t kPositionsMax = 4'000'000;
+  PositionLists lists;
+  size_t count = 0;
+  for (const Node& child : node.children) {
+    add_positions(child, document, lists.emplace_back());
+    count += lists.back().size();
+    if (count > kPositionsMax) throw Refusal("ERR a phrase is too expensive for a document");
+    std::ranges::sort(lists.back());
+    if (lists.back().empty()) lists.pop_back();
+  }
+  if (lists.size() < 2) return true;
+  const Proximity& proximity = node.clause->proximity;
+  const uint64_t span = lists.size() + uint64_t{proximity.slop.value_or(UINT32_MAX)};
+  return proximity.in_order ? has_ordered_window(lists, span, pace_)
+                            : has_window(lists, span, pace_);
+}
+
+}  // namespace quorate::redis::search

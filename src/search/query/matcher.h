@@ -1,0 +1,65 @@
+// Matcher finds the documents of an Index that match a Query, and scores them.
+//
+// It takes candidates from the clause with the fewest documents, and tests each against the whole
+// query by its Document. So the time depends on the most selective clause, not on the size of the
+// index. The index must not change while the matcher exists. Errors: Refusal. Thread: the shard's.
+#pragma once
+
+#include <cstddef>
+#include <functional>
+#include <optional>
+#include <vector>
+
+#include "search/index/index.h"
+#include "search/query/query.h"
+
+namespace quorate::redis::search {
+
+// How many terms all clauses of a query may select from the dictionaries of one shard.
+inline constexpr size_t kExpansionsMax = 1'000'000;
+
+class Matcher {
+ public:
+  Matcher(Index& index, const Query& query, Pace& pace);
+
+  // Calls `visit` with each match that passes the filter, and with its score.
+  void visit(const DocumentFilter& filter, const std::function<void(DocumentId, double)>& visit);
+  // Returns the document's distance for Query::vectors[vector], if it is within the radius.
+  std::optional<double> distance(size_t vector, DocumentId id);
+
+ private:
+  struct Node {
+    const Clause* clause = nullptr;
+    std::vector<Node> children = {};
+    std::vector<const Term*> terms = {};  // sorted by address
+    std::vector<NumberRange> ranges = {};
+    size_t cost = 0;  // about the number of candidates
+  };
+  using VisitDocument = std::function<void(DocumentId)>;
+
+  Node compile(const Clause& clause);
+  void expand(const Clause& clause, FieldId field, std::vector<const Term*>& terms);
+  void visit_candidates(const Node& node, const VisitDocument& visit);
+  void visit_distinct_candidates(const VisitDocument& visit);
+  std::vector<Neighbor> nearest(const DocumentFilter& filter);
+
+  // Returns the score if the document matches.
+  std::optional<double> test(const Node& node, DocumentId id);
+  std::optional<double> test_all(const Node& node, DocumentId id);
+  std::optional<double> test_terms(const Node& node, const Document& document);
+  double score_of(const Term& term, double frequency, double document_words) const;
+  bool test_numbers(const Node& node, const Document& document);
+  template <class Visit>
+  void visit_occurrences(const Node& node, const Document& document, Visit visit);
+  void add_positions(const Node& node, const Document& document, std::vector<uint32_t>& positions);
+  bool are_close(const Node& node, const Document& document);
+
+  Index& index_;
+  const Query& query_;
+  Pace& pace_;
+  std::vector<Probe> probes_;  // for Query::vectors
+  size_t expansions_ = 0;
+  Node root_;
+};
+
+}  // namespace quorate::redis::search

@@ -1,0 +1,103 @@
+// A Query is the syntax tree of the query language of RediSearch, dialect 2, with its parameters
+// substituted and its fields resolved. Thread: it is constant once parsed, and any thread may read
+// it.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "quorate/types/zset/geohash.h"
+
+#include "search/index/definition.h"
+#include "search/index/number_index.h"
+#include "search/vector/vector_index.h"
+
+namespace quorate::redis::search {
+
+// The limits of docs/reference/limits.md.
+inline constexpr size_t kQueryBytesMax = 1 << 20;
+inline constexpr size_t kClausesMax = 65'536;
+inline constexpr unsigned kQueryDepthMax = 64;
+inline constexpr size_t kPatternBytesMax = 1024;
+inline constexpr size_t kVectorClausesMax = 16;
+
+// How a clause selects terms from a dictionary.
+enum class TermMatch : uint8_t { exact, stem, prefix, suffix, infix, glob, fuzzy, missing };
+
+// The limit on the distance between the words of an intersection.
+struct Proximity {
+  std::optional<uint32_t> slop = {};  // how many other words may stand between them in all
+  bool in_order = false;
+
+  bool applies() const { return slop || in_order; }
+};
+
+struct Clause {
+  enum class Kind : uint8_t {
+    everything,
+    stop_word,  // It matches nothing, and an intersection leaves it out.
+    all_of,
+    any_of,
+    negation,
+    optional,  // It matches everything, and adds the score of its child.
+    terms,
+    range,
+    area,
+    vector_range,
+  };
+
+  Kind kind = Kind::everything;
+  std::vector<Clause> children = {};
+  double weight = 1;
+  Proximity proximity = {};
+  // The field of a clause. A word without one is looked up in Query::text_fields[field_set].
+  std::optional<FieldId> field = {};
+  size_t field_set = 0;
+  TermMatch match = TermMatch::exact;
+  std::string text = {};
+  unsigned edits = 0;  // of TermMatch::fuzzy
+  NumberRange range = {};
+  GeoArea area = {};
+  size_t vector = 0;  // an index into Query::vectors
+};
+
+// A KNN or a VECTOR_RANGE.
+struct VectorClause {
+  FieldId field = 0;
+  std::vector<double> components = {};
+  VectorIndex::Wanted wanted = {};
+  std::string distance_name = {};  // Results have the distance under this name, unless it is empty.
+};
+
+enum class Scorer : uint8_t { bm25, tf_idf };
+
+struct Query {
+  Scorer scorer = Scorer::bm25;
+  Clause filter;
+  std::vector<std::vector<FieldId>> text_fields;
+  std::vector<VectorClause> vectors;
+  // Whether the last of `vectors` is a KNN, which selects among the matches of the filter.
+  bool is_knn = false;
+
+  std::optional<size_t> find_distance(std::string_view name) const;
+};
+
+struct QueryOptions {
+  std::map<std::string_view, std::string_view, std::less<>> parameters;
+  Scorer scorer = Scorer::bm25;
+  bool verbatim = false;  // no stemming
+  bool keeps_stop_words = false;
+  Proximity proximity;
+  std::optional<std::vector<FieldId>> text_fields;  // INFIELDS
+};
+
+// Throws a Refusal if the text is malformed or beyond a limit.
+Query parse_query(std::string_view text, const Definition& definition, const QueryOptions& options);
+
+}  // namespace quorate::redis::search

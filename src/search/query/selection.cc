@@ -1,0 +1,87 @@
+#include "search/query/selection.h"
+
+#include <algorithm>
+
+#include "search/text/stemmer.h"
+
+namespace quorate::redis::search {
+
+void Selection::add_column(const Definition& definition, std::string_view identifier,
+                           std::string_view name) {
+  if (std::ranges::find(columns, name, &Column::name) != columns.end()) return;
+  Column column{std::string(name)};
+  if (const auto vector = query.find_distance(identifier)) {
+    column.of = Column::Of::distance;
+    column.vector = *vector;
+  } else if (const auto field = definition.find(identifier)) {
+    column.source = definition.fields[*field].source;
+    // FT.AGGREGATE computes with numbers, whereas FT.SEARCH returns their text as it is stored.
+    if (!wanted && definition.fields[*field].type == FieldType::numeric)
+      column.of = Column::Of::number;
+  } else if (identifier == "__key" || identifier == "__score") {
+    column.of = identifier == "__key" ? Column::Of::key : Column::Of::score;
+  } else if (definition.on_json && !identifier.starts_with('$')) {
+    return;
+  } else {
+    column.source = definition.source_of(identifier);
+  }
+  columns.push_back(std::move(column));
+}
+
+void Selection::add_distances(const Definition& definition) {
+  for (const VectorClause& vector : query.vectors) {
+    const std::string& name = vector.distance_name;
+    if (!name.empty()) add_column(definition, name, name);
+  }
+}
+
+void SharedOptions::parse_parameters(ArgumentReader& in) {
+  const Args pairs = in.list("PARAMS", kClausesMax);
+  if (pairs.size() % 2 != 0) throw Refusal("Parameters must be specified in PARAM VALUE pairs");
+  for (size_t i = 0; i < pairs.size(); i += 2) {
+    if (!query.parameters.emplace(pairs[i], pairs[i + 1]).second) {
+      throw Refusal("Duplicate parameter `" + excerpt(pairs[i]) + "`");
+    }
+  }
+}
+
+bool SharedOptions::parse(ArgumentReader& in, Selection& selection) {
+  if (in.skip("PARAMS")) {
+    parse_parameters(in);
+  } else if (in.skip("DIALECT")) {
+    selection.json_arrays = in.count("DIALECT", 1, 4) >= 3;
+  } else if (in.skip("TIMEOUT")) {
+    const uint64_t asked_ms = in.count("TIMEOUT");
+    selection.timeout_ms = asked_ms == 0 ? kTimeoutMaxMs : std::min(asked_ms, kTimeoutMaxMs);
+  } else if (in.skip("VERBATIM")) {
+    query.verbatim = true;
+  } else if (in.skip("NOSTOPWORDS")) {
+    query.keeps_stop_words = true;
+  } else if (in.skip("SLOP")) {
+    if (!in.skip("-1"))
+      query.proximity.slop = static_cast<uint32_t>(in.count("SLOP", 0, INT32_MAX));
+  } else if (in.skip("INORDER")) {
+    query.proximity.in_order = true;
+  } else if (in.skip("LANGUAGE")) {
+    if (!Stemmer::knows(lower_case(in.text("LANGUAGE")))) throw Refusal("No such language");
+  } else if (in.skip("SCORER")) {
+    query.scorer = in.skip_any({"TFIDF", "TFIDF.DOCNORM"}) ? Scorer::tf_idf : Scorer::bm25;
+    if (query.scorer == Scorer::bm25 && !in.skip_any({"BM25", "BM25STD"})) {
+      refuse_unsupported("SCORER " + excerpt(in.text("SCORER")));
+    }
+  } else {
+    return false;
+  }
+  return true;
+}
+
+std::vector<std::pair<std::string_view, std::string_view>> parse_identifiers(Args args) {
+  std::vector<std::pair<std::string_view, std::string_view>> named;
+  for (ArgumentReader in(args); !in.at_end();) {
+    const std::string_view identifier = in.text("a field");
+    named.emplace_back(identifier, in.skip("AS") ? in.text("AS") : identifier);
+  }
+  return named;
+}
+
+}  // namespace quorate::redis::search

@@ -1,0 +1,246 @@
+// FT.SEARCH, and the refusals of the FT.* commands that Quorate lacks. Source: RediSearch 2.10.
+#include <cmath>
+#include <utility>
+
+#include "search/command_lists.h"
+#include "search/index_request.h"
+#include "search/query/hits.h"
+
+namespace quorate::redis::search {
+namespace {
+
+struct Search {
+  Selection selection;
+  size_t offset = 0;
+  bool has_content = true, with_scores = false, with_sort_keys = false;
+  bool has_numeric_sort_keys = false;
+};
+
+class SearchParser {
+ public:
+  SearchParser(const Definition& definition, Args args)
+      : definition_(definition), in_(args.subspan(3)) {
+    while (!in_.at_end()) {
+      if (!shared_.parse(in_, selection_)) parse_option();
+    }
+    selection_.query = parse_query(args[2], definition, shared_.query);
+    if (!filters_.empty()) {
+      filters_.push_back(std::move(selection_.query.filter));
+      selection_.query.filter = {.kind = Clause::Kind::all_of, .children = std::move(filters_)};
+    }
+    if (count_ > kResultsMax || search_.offset > kResultsMax - count_) {
+      throw Refusal("LIMIT exceeds maximum of 1000000");
+    }
+    selection_.wanted = count_ == 0 ? 0 : search_.offset + count_;
+    if (sort_by_) resolve_order();
+    if (search_.has_content) add_columns();
+  }
+
+  Search take() { return std::move(search_); }
+
+ private:
+  void parse_option() {
+    in_.refuse_any({"SUMMARIZE", "HIGHLIGHT", "EXPANDER", "EXPLAINSCORE", "PAYLOAD", "WITHPAYLOADS",
+                    "GEOFILTER"});
+    if (in_.skip("LIMIT")) {
+      search_.offset = in_.count("LIMIT");
+      count_ = in_.count("LIMIT");
+    } else if (in_.skip("RETURN")) {
+      returned_ = in_.list("RETURN");
+      search_.has_content = search_.has_content && !returned_->empty();
+    } else if (in_.skip("SORTBY")) {
+      sort_by_ = in_.text("SORTBY");
+      descending_ = !in_.skip("ASC") && in_.skip("DESC");
+    } else if (in_.skip("NOCONTENT")) {
+      search_.has_content = false;
+    } else if (in_.skip("WITHSCORES")) {
+      search_.with_scores = true;
+    } else if (in_.skip("WITHSORTKEYS")) {
+      search_.with_sort_keys = true;
+    } else if (in_.skip("INKEYS")) {
+      const Args keys = in_.list("INKEYS", kClausesMax);
+      selection_.keys.emplace(keys.begin(), keys.end());
+    } else if (in_.skip("INFIELDS")) {
+      std::vector<FieldId>& fields = shared_.query.text_fields.emplace();
+      for (const std::string_view name : in_.list("INFIELDS"))
+        fields.push_back(field_of(name, FieldType::text));
+    } else if (in_.skip("FILTER")) {
+      parse_filter();
+    } else if (!in_.skip_any({"WITHCOUNT", "WITHOUTCOUNT"})) {
+      in_.fail_unknown();
+    }
+  }
+
+  FieldId field_of(std::string_view name, FieldType type) const {
+    const auto field = definition_.find(name);
+    if (!field || definition_.fields[*field].type != type)
+      throw Refusal("Unknown field `" + excerpt(name) + "`");
+    return *field;
+  }
+
+  // FILTER field min max is the older form of @field:[min max].
+  void parse_filter() {
+    const FieldId field = field_of(in_.text("FILTER"), FieldType::numeric);
+    const auto bound = [this](double inwards) {
+      const std::string_view text = in_.text("FILTER");
+      const bool is_exclusive = text.starts_with('(');
+      const auto number = parse_number(text.substr(is_exclusive ? 1 : 0));
+      if (!number) ArgumentReader::fail("FILTER", "Bad range");
+      return is_exclusive ? std::nextafter(*number, inwards) : *number;
+    };
+    filters_.push_back({.kind = Clause::Kind::range,
+                        .field = field,
+                        .range = {bound(HUGE_VAL), bound(-HUGE_VAL)}});
+  }
+
+  void resolve_order() {
+    if (sort_by_->starts_with('@')) sort_by_->remove_prefix(1);
+    Order& order = selection_.order.emplace(Order{.descending = descending_});
+    if (const auto vector = selection_.query.find_distance(*sort_by_)) {
+      order.vector = *vector;
+      search_.has_numeric_sort_keys = true;
+      return;
+    }
+    order.field = definition_.find(*sort_by_);
+    if (!order.field)
+      throw Refusal("Property `" + excerpt(*sort_by_) + "` not loaded nor in schema");
+    // RediSearch has the field as a string if it has loaded the whole hash.
+    search_.has_numeric_sort_keys = definition_.fields[*order.field].sortable ||
+                                    definition_.on_json || returned_ || !search_.has_content;
+  }
+
+  void add_columns() {
+    if (returned_) {
+      for (const auto& [identifier, name] : parse_identifiers(*returned_)) {
+        selection_.add_column(definition_, identifier, name);
+      }
+      return;
+    }
+    selection_.add_distances(definition_);
+    if (sort_by_) selection_.add_column(definition_, *sort_by_, *sort_by_);
+    selection_.all_values = true;
+  }
+
+  const Definition& definition_;
+  ArgumentReader in_;
+  Search search_;
+  Selection& selection_ = search_.selection;
+  SharedOptions shared_;
+  size_t count_ = 10;
+  std::optional<Args> returned_;
+  std::optional<std::string_view> sort_by_;
+  bool descending_ = false;
+  std::vector<Clause> filters_;
+};
+
+void write_hit(ReplyWriter& reply, const Search& search, const Hit& hit) {
+  const auto label = [&](std::string_view name) {
+    if (reply.resp3()) reply.simple(name);
+  };
+  if (reply.resp3()) reply.map(2 + search.with_scores + search.with_sort_keys + search.has_content);
+  label("id");
+  reply.bulk(hit.key);
+  if (search.with_scores) {
+    label("score");
+    reply.double_(hit.score);
+  }
+  if (search.with_sort_keys) {
+    label("sortkey");
+    const bool is_number = search.has_numeric_sort_keys && hit.sort_key.number() != nullptr;
+    !search.selection.order || hit.sort_key.is_null()
+        ? reply.null()
+        : reply.bulk((is_number ? "#" : "$") + hit.sort_key.to_string());
+  }
+  if (search.has_content) {
+    label("extra_attributes");
+    write_row(reply, hit.row);
+  }
+  label("values");
+  if (reply.resp3()) reply.array(0);
+}
+
+void reply_search(const Search& search, std::span<const std::string> parts, ReplyWriter& reply,
+                  Pace& pace) {
+  std::vector<Hit> hits;
+  size_t rank = 0;
+  const uint64_t total = merge_parts(search.selection, parts, pace, [&](Hit hit) {
+    if (rank++ >= search.offset) hits.push_back(std::move(hit));
+  });
+  const auto write_hits = [&] {
+    for (Hit& hit : hits) {
+      write_hit(reply, search, hit);
+      pace.step_bytes(memory_bytes(std::exchange(hit.row, {})));
+    }
+  };
+  if (reply.resp3()) {
+    return write_resp3_results(reply, total, [&] {
+      reply.array(hits.size());
+      write_hits();
+    });
+  }
+  reply.array(1 +
+              hits.size() * (1 + search.with_scores + search.with_sort_keys + search.has_content));
+  reply.integer(static_cast<int64_t>(total));
+  write_hits();
+}
+
+IndexPlan plan_search(ShardEngine& /*engine*/, const std::shared_ptr<const Definition>& definition,
+                      const Request& request) {
+  const auto search =
+      std::make_shared<const Search>(SearchParser(*definition, request.args).take());
+  return {.timeout_ms = search->selection.timeout_ms,
+          .compute_part =
+              [search](const ShardScope& scope) { return run_selection(search->selection, scope); },
+          .combine = [search](std::span<const std::string> parts, ReplyWriter& reply,
+                              Pace& pace) { reply_search(*search, parts, reply, pace); }};
+}
+
+void ft_search_command(CommandContext& context) {
+  run_on_index(context, plan_search, no_such_index);
+}
+
+void refuse_command(CommandContext& context) { refuse_unsupported(upper_case(context.spec.name)); }
+
+constexpr CommandSpec unsupported(std::string_view name) {
+  return {name,
+          -1,
+          command_flag::kModule,
+          {},
+          handler<refuse_command>,
+          "argument?*",
+          "1.0.0",
+          "O(1)",
+          "Replies that this command is not supported."};
+}
+
+constexpr CommandSpec kSearchCommands[] = {
+    CommandSpec("ft.search", -3, kReads, {}, handler<ft_search_command>,
+                "index query NOCONTENT? VERBATIM? WITHSCORES? WITHSORTKEYS? "
+                "RETURN=return(count:integer identifier*)? SORTBY=sortby(field order<ASC|DESC>?)? "
+                "LIMIT=limit(offset:integer num:integer)? TIMEOUT=timeout:integer? "
+                "PARAMS=params(nargs:integer values(name value)*)? DIALECT=dialect:integer?",
+                "1.0.0", "O(N) where N is the number of documents of the most selective clause",
+                "Returns the documents of an index that match a query.", kOverAllSlots),
+    unsupported("ft.config"),
+    unsupported("ft.dictadd"),
+    unsupported("ft.dictdel"),
+    unsupported("ft.dictdump"),
+    unsupported("ft.explain"),
+    unsupported("ft.explaincli"),
+    unsupported("ft.hybrid"),
+    unsupported("ft.profile"),
+    unsupported("ft.spellcheck"),
+    unsupported("ft.sugadd"),
+    unsupported("ft.sugdel"),
+    unsupported("ft.sugget"),
+    unsupported("ft.suglen"),
+    unsupported("ft.syndump"),
+    unsupported("ft.synupdate"),
+    unsupported("ft.tagvals"),
+};
+
+}  // namespace
+
+ConstList<CommandSpec> search_commands() { return kSearchCommands; }
+
+}  // namespace quorate::redis::search

@@ -1,0 +1,56 @@
+// Catalog has the indexes and aliases of one shard, as the cluster's shared texts define them
+// (protocol/table/index_texts.h), and tells each index which of its keys are written.
+//
+// It subscribes to the store's change feed only while there is an index. Thread: the shard's.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "quorate/cluster/shared_texts.h"
+
+#include "search/shard/live_index.h"
+
+namespace quorate::redis::search {
+
+class Catalog final : private storage::StoreSubscriber {
+ public:
+  Catalog(ShardEngine& engine, Worker& worker) : engine_(engine), worker_(worker) {}
+  ~Catalog() override;
+  Catalog(const Catalog&) = delete;
+  Catalog& operator=(const Catalog&) = delete;
+
+  // Creates and drops indexes. One whose definition has changed is built again.
+  void take(std::shared_ptr<const cluster::SharedTexts> texts);
+
+  using Indexes = std::map<std::string, std::shared_ptr<LiveIndex>, std::less<>>;
+  using Aliases = std::map<std::string, std::string, std::less<>>;
+  const Indexes& indexes() const { return indexes_; }
+  const Aliases& aliases() const { return aliases_; }
+  // Both return null if there is no such index.
+  std::shared_ptr<LiveIndex> find(std::string_view name_or_alias) const;
+  std::shared_ptr<LiveIndex> find_by_id(std::string_view id) const;
+
+  // The Worker's background work.
+  bool work();
+
+ private:
+  void will_write(storage::RecordType type, const object::Key& key,
+                  std::string_view element) override;
+  std::shared_ptr<LiveIndex> index_for(const std::string& text_name, const std::string& text,
+                                       uint16_t db);
+
+  ShardEngine& engine_;
+  Worker& worker_;
+  std::shared_ptr<const cluster::SharedTexts> texts_;
+  uint16_t db_ = 0;
+  Indexes indexes_;
+  Aliases aliases_;
+  std::vector<std::shared_ptr<LiveIndex>> dropped_;  // They are freed in slices.
+};
+
+}  // namespace quorate::redis::search

@@ -1,0 +1,37 @@
+#include "search/shard/cursors.h"
+
+#include <utility>
+
+#include "search/base/refusal.h"
+
+namespace quorate::redis::search {
+
+uint64_t Cursors::open(Cursor cursor) {
+  constexpr uint64_t kIdEnd = uint64_t{1} << 53;  // JavaScript and Lua keep such numbers exactly.
+  if (open_.size() == kCursorsMax || bytes_ + cursor.bytes > kCursorBytesMax) {
+    throw Refusal("Too many cursors allocated for index");
+  }
+  uint64_t id = 0;
+  while (id == 0 || open_.contains(id)) id = engine_.random().below(kIdEnd);
+  bytes_ += cursor.bytes;
+  const uint64_t user = cursor.user;
+  open_.emplace(id, Open{std::move(cursor)});
+  use(id, user);
+  return id;
+}
+
+Cursor* Cursors::use(uint64_t id, uint64_t user) {
+  const auto found = open_.find(id);
+  if (found == open_.end() || found->second.cursor.user != user) return nullptr;
+  Open& own = found->second;
+  own.idle_timer =
+      engine_.loop().start_timer(own.cursor.idle_ms * 1000, 0, [this, id] { close(id); });
+  return &own.cursor;
+}
+
+void Cursors::close(uint64_t id) {
+  bytes_ -= open_.at(id).cursor.bytes;
+  open_.erase(id);
+}
+
+}  // namespace quorate::redis::search

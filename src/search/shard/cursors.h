@@ -1,0 +1,54 @@
+// Cursors keeps the rows of FT.AGGREGATE … WITHCURSOR that have not been read yet.
+//
+// A cursor lives on the shard that has run its aggregation. Its id is random, and FT.CURSOR looks
+// for it on all shards and nodes. Thread: the shard's.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <map>
+#include <memory>
+
+#include "quorate/dispatch/engine/shard_engine.h"
+
+#include "search/base/value.h"
+
+namespace quorate::redis::search {
+
+// The limits of docs/reference/limits.md, for each shard.
+inline constexpr size_t kCursorsMax = 128;
+inline constexpr size_t kCursorBytesMax = size_t{512} << 20;
+inline constexpr uint64_t kCursorIdleMaxMs = 300'000;
+
+struct Cursor {
+  std::deque<Row> rows;
+  uint64_t total = 0;
+  size_t rows_per_read = 1000;
+  uint64_t idle_ms = kCursorIdleMaxMs;
+  uint64_t user = 0;  // Request::restricted_as
+  size_t bytes = 0;   // of the rows when the cursor was opened
+};
+
+class Cursors {
+ public:
+  explicit Cursors(ShardEngine& engine) : engine_(engine) {}
+
+  // Returns the id of the new cursor. Throws a Refusal beyond a limit.
+  uint64_t open(Cursor cursor);
+  // Returns null if the user has no such cursor here. Otherwise its idle time starts again.
+  Cursor* use(uint64_t id, uint64_t user);
+  void close(uint64_t id);
+
+ private:
+  struct Open {
+    Cursor cursor;
+    std::unique_ptr<runtime::Timer> idle_timer = nullptr;
+  };
+
+  ShardEngine& engine_;
+  std::map<uint64_t, Open> open_;
+  size_t bytes_ = 0;
+};
+
+}  // namespace quorate::redis::search

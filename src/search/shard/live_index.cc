@@ -1,0 +1,158 @@
+#include "search/shard/live_index.h"
+
+#include <algorithm>
+#include <optional>
+#include <utility>
+
+#include "search/base/refusal.h"
+
+namespace quorate::redis::search {
+namespace {
+
+size_t bytes_in_set(std::string_view key) {
+  constexpr size_t kEntryBytes = 64;
+  return kEntryBytes + key.size();
+}
+
+// What was read of one key.
+struct KeyValues {
+  std::optional<std::vector<FieldValues>> values;
+  uint64_t expiry_ms = 0;
+  std::string failure;
+};
+
+}  // namespace
+
+LiveIndex::LiveIndex(Worker& worker, std::shared_ptr<const Definition> definition, uint16_t db)
+    : worker_(worker),
+      pace_(worker.pace()),
+      definition_(std::move(definition)),
+      db_(db),
+      index_(definition_) {}
+
+void LiveIndex::mark_dirty(std::string_view key) {
+  if (dirty_.contains(key)) return;
+  dirty_.emplace(key);
+  key_bytes_ += bytes_in_set(key);
+  worker_.wake();
+}
+
+void LiveIndex::mark_dirty(uint16_t slot) {
+  dirty_slots_.add(slot);
+  has_dirty_slots_ = true;
+  worker_.wake();
+}
+
+void LiveIndex::mark_keys_of_dirty_slots() {
+  const object::SlotSet slots = std::exchange(dirty_slots_, {});
+  has_dirty_slots_ = false;
+  for (DocumentId id = 0; id < index_.end(); ++id, pace_.step()) {
+    const Document& document = index_.document(id);
+    if (document.is_live && slots.contains(document.slot)) mark_dirty(document.key);
+  }
+  for (const std::string& key : failed_keys_) {
+    if (slots.contains(object::key_slot(key, db_))) mark_dirty(key);
+    pace_.step();
+  }
+}
+
+void LiveIndex::set_failure(std::string_view key, const std::string& failure) {
+  if (failure.empty()) {
+    const auto known = failed_keys_.find(key);
+    if (known == failed_keys_.end()) return;
+    failed_keys_.erase(known);
+    key_bytes_ -= bytes_in_set(key);
+    return;
+  }
+  if (failed_keys_.emplace(key).second) key_bytes_ += bytes_in_set(key);
+  last_failure_ = failure;
+  last_failed_key_ = key;
+}
+
+// After a failed read, the keys that were not read are removed, and a new build finds them again.
+void LiveIndex::index_keys(std::span<const std::string> names) {
+  std::vector<object::Key> keys;
+  for (const std::string& name : names) keys.push_back(key_of(name));
+  std::vector<KeyValues> read(keys.size());
+  try {
+    worker_.visit_keys(keys, pace_, [&](size_t i) {
+      KeyReader reader(worker_.engine().coordinator().keys(), keys[i], *definition_);
+      if (!reader.exists()) return;
+      try {
+        read[i].values = reader.indexed_values();
+        read[i].expiry_ms = reader.expiry_ms();
+      } catch (const Refusal& refusal) {
+        read[i].failure = refusal.what();
+      }
+    });
+  } catch (const Refusal& refusal) {
+    read_error_ = refusal.what();
+    position_ = 0;
+  }
+  for (size_t i = 0; i < keys.size(); ++i) {
+    read[i].values ? index_.put(keys[i], *read[i].values, read[i].expiry_ms, pace_)
+                   : index_.remove(keys[i].name, pace_);
+    set_failure(keys[i].name, read[i].failure);
+  }
+}
+
+// Keys that are written meanwhile stay dirty, so this ends however fast they are.
+void LiveIndex::index_dirty_keys() {
+  constexpr size_t kBatchKeys = 64;
+  if (has_dirty_slots_) mark_keys_of_dirty_slots();
+  std::vector<std::string> batch;
+  for (const std::string& key : std::exchange(dirty_, {})) {
+    key_bytes_ -= bytes_in_set(key);
+    batch.push_back(key);
+    if (batch.size() == kBatchKeys && !is_dropped_) index_keys(std::exchange(batch, {}));
+  }
+  if (!is_dropped_) index_keys(batch);
+}
+
+void LiveIndex::refresh() {
+  const uint64_t due_ms = worker_.engine().store().due_ms();
+  for (const auto& [expiry_ms, id] : index_.expiries()) {
+    if (expiry_ms > due_ms) break;
+    mark_dirty(index_.document(id).key);
+    pace_.step(4);
+  }
+  index_dirty_keys();
+  if (read_error_.empty()) return;
+  worker_.wake();
+  throw Refusal(std::exchange(read_error_, {}));
+}
+
+void LiveIndex::build_some() {
+  constexpr uint64_t kKeysPerWalk = 512;
+  const auto type = definition_->on_json ? storage::ElementType::json : storage::ElementType::hash;
+  runtime::Result<Position> reached;
+  worker_.wait([&](const std::function<void()>& done) {
+    KeyWalk::start(
+        worker_.engine(), {.db = db_, .from = position_, .places_max = kKeysPerWalk},
+        [&](Position, std::string_view name, storage::ElementType own) {
+          if (own == type && definition_->covers(name)) mark_dirty(name);
+        },
+        [&, done](runtime::Result<Position> result) {
+          reached = std::move(result);
+          done();
+        });
+  });
+  if (!reached)
+    read_error_ = "ERR the keys could not be read from disk: " + reached.error().message;
+  position_ = reached.value_or(position_);
+}
+
+bool LiveIndex::work() {
+  constexpr size_t kLinksPerRound = 4;
+  if (!is_built() && read_error_.empty()) build_some();
+  if (!dirty_.empty() || has_dirty_slots_) index_dirty_keys();
+  if (!is_built()) return read_error_.empty();
+  for (size_t i = 0; i < kLinksPerRound; ++i) {
+    VectorIndex* const vectors = index_.vectors_with_backlog();
+    if (vectors == nullptr) return false;
+    vectors->link_next(pace_);
+  }
+  return true;
+}
+
+}  // namespace quorate::redis::search

@@ -1,0 +1,205 @@
+#include "search/shard/shard_query.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "search/query/hits.h"
+#include "search/query/matcher.h"
+
+namespace quorate::redis::search {
+namespace {
+
+constexpr size_t kKeysPerRead = 64;
+
+class SelectionRun {
+ public:
+  SelectionRun(const Selection& selection, const ShardScope& scope)
+      : selection_(selection),
+        scope_(scope),
+        index_(scope.live.index()),
+        matcher_(index_, selection.query, scope.pace) {}
+
+  std::string run() {
+    const DocumentFilter is_visible = [this](DocumentId id) {
+      const Document& document = index_.document(id);
+      return scope_.sees(document.slot, document.key) &&
+             (!selection_.keys || selection_.keys->contains(document.key));
+    };
+    matcher_.visit(is_visible, [this](DocumentId id, double score) { add_match(id, score); });
+    rank_unsorted();
+    for (size_t i = 0; i < kept_.size(); i += kKeysPerRead) {
+      write_hits(std::span(kept_).subspan(i, std::min(kKeysPerRead, kept_.size() - i)));
+    }
+    end_part(part_, matches_);
+    return std::move(part_);
+  }
+
+  bool has_met_change() const { return has_met_change_; }
+
+ private:
+  struct Match {
+    DocumentId id = 0;
+    double score = 0;
+    Value sort_key = {};
+  };
+
+  double knn_distance(DocumentId id) {
+    return selection_.query.is_knn ? *matcher_.distance(selection_.query.vectors.size() - 1, id)
+                                   : 0;
+  }
+  Value distance_value(size_t vector, DocumentId id) {
+    const auto distance = matcher_.distance(vector, id);
+    return distance ? Value{*distance} : Value{};
+  }
+
+  void add_match(DocumentId id, double score) {
+    ++matches_;
+    if (selection_.wanted == 0) return;
+    Match match{id, score};
+    const std::optional<Order>& order = selection_.order;
+    if (!order) {
+      match.sort_key = {selection_.query.is_knn ? knn_distance(id) : -score};
+    } else if (!order->field) {
+      match.sort_key = distance_value(order->vector, id);
+    } else if (!take_sort_key(*order->field, match)) {
+      unsorted_.push_back(std::move(match));
+      if (unsorted_.size() == kKeysPerRead) rank_unsorted();
+      return;
+    }
+    keep(std::move(match));
+  }
+
+  // Returns false if the index does not have the values of the field.
+  bool take_sort_key(FieldId id, Match& match) const {
+    const Field& field = index_.definition().fields[id];
+    const Document& document = index_.document(match.id);
+    const auto take = [&](const auto& values) {
+      const auto found = std::ranges::find(values, id, [](const auto& each) { return each.first; });
+      if (found != values.end()) match.sort_key = {found->second};
+    };
+    take(document.numbers);
+    take(document.sort_texts);
+    return field.sortable || (field.type == FieldType::numeric && !field.no_index);
+  }
+
+  void rank_unsorted() {
+    read_keys(unsorted_, [&](size_t i, KeyReader& reader) {
+      const Field& field = index_.definition().fields[*selection_.order->field];
+      unsorted_[i].sort_key = reader.load(field.source, false);
+    });
+    for (Match& match : std::exchange(unsorted_, {})) keep(std::move(match));
+  }
+
+  // `kept_` is a heap with the last result on top.
+  void keep(Match match) {
+    // The nearest of all shards are chosen before they are sorted by something else.
+    const std::optional<Order>& order = selection_.order;
+    const bool by_distance = !order || (!order->field && !order->descending &&
+                                        order->vector + 1 == selection_.query.vectors.size());
+    if (!selection_.wanted || (selection_.query.is_knn && !by_distance)) {
+      return kept_.push_back(std::move(match));
+    }
+    const auto precedes = [this](const Match& one, const Match& other) {
+      return is_before(selection_, one.sort_key, index_.document(one.id).key, other.sort_key,
+                       index_.document(other.id).key);
+    };
+    if (kept_.size() == *selection_.wanted) {
+      if (!precedes(match, kept_.front())) return;
+      std::ranges::pop_heap(kept_, precedes);
+      kept_.pop_back();
+    }
+    kept_.push_back(std::move(match));
+    std::ranges::push_heap(kept_, precedes);
+  }
+
+  // Calls read(i, reader) for the matches whose keys still exist.
+  void read_keys(std::span<const Match> matches,
+                 const std::function<void(size_t, KeyReader&)>& read) {
+    std::vector<object::Key> keys;
+    for (const Match& match : matches)
+      keys.push_back(scope_.live.key_of(index_.document(match.id).key));
+    scope_.worker.visit_keys(keys, scope_.pace, [&](size_t i) {
+      KeyReader reader(scope_.worker.engine().coordinator().keys(), keys[i], index_.definition());
+      has_met_change_ = has_met_change_ || !reader.exists() || scope_.live.is_dirty(keys[i]);
+      if (reader.exists()) read(i, reader);
+    });
+  }
+
+  // Returns the hit with the values that the index knows, and null for the others.
+  Hit hit_of(Match& match) {
+    Hit hit{index_.document(match.id).key, match.score, knn_distance(match.id),
+            std::move(match.sort_key)};
+    for (const Column& column : selection_.columns) {
+      Value& value = hit.row.emplace_back(column.name, Value{}).second;
+      if (column.of == Column::Of::key) value = {hit.key};
+      if (column.of == Column::Of::score) value = {hit.score};
+      if (column.of == Column::Of::distance) value = distance_value(column.vector, match.id);
+    }
+    return hit;
+  }
+
+  void load_values(Row& row, KeyReader& reader) const {
+    reader.touch();
+    size_t bytes = 0;
+    for (size_t i = 0; i < selection_.columns.size(); ++i) {
+      const Column& column = selection_.columns[i];
+      if (column.of != Column::Of::value && column.of != Column::Of::number) continue;
+      Value& value = row[i].second;
+      value = reader.load(column.source, selection_.json_arrays && column.of == Column::Of::value);
+      if (const auto number = column.of == Column::Of::number ? value.to_number() : std::nullopt) {
+        value = {*number};
+      }
+      bytes += value.memory_bytes();
+      if (bytes > kPartResultBytesMax) throw Refusal(kResultTooLarge);
+    }
+    if (selection_.all_values) reader.load_all(row, selection_.json_arrays);
+  }
+
+  void write_hit(Hit hit) {
+    std::erase_if(hit.row, [](const auto& named) { return named.second.is_null(); });
+    append_hit(part_, hit);
+    if (part_.size() > kPartResultBytesMax) throw Refusal(kResultTooLarge);
+  }
+
+  void write_hits(std::span<Match> matches) {
+    std::vector<Hit> hits;
+    for (Match& match : matches) hits.push_back(hit_of(match));
+    const size_t before = part_.size();
+    const auto is_stored = [](const Column& column) { return column.of <= Column::Of::number; };
+    if (selection_.all_values || std::ranges::any_of(selection_.columns, is_stored)) {
+      matches_ -= matches.size();
+      read_keys(matches, [&](size_t i, KeyReader& reader) {
+        load_values(hits[i].row, reader);
+        write_hit(std::move(hits[i]));
+        ++matches_;
+      });
+    } else {
+      for (Hit& hit : hits) write_hit(std::move(hit));
+    }
+    scope_.pace.step_bytes(4 * (part_.size() - before));
+  }
+
+  const Selection& selection_;
+  const ShardScope& scope_;
+  Index& index_;
+  Matcher matcher_;
+  uint64_t matches_ = 0;
+  std::vector<Match> kept_;
+  std::vector<Match> unsorted_;  // Their sort keys have yet to be read from their keys.
+  std::string part_;
+  bool has_met_change_ = false;
+};
+
+}  // namespace
+
+std::string run_selection(const Selection& selection, const ShardScope& scope) {
+  constexpr unsigned kAttemptsMax = 3;
+  for (unsigned attempt = 1;; ++attempt) {
+    SelectionRun run(selection, scope);
+    std::string part = run.run();
+    if (!run.has_met_change() || !selection.wanted || attempt == kAttemptsMax) return part;
+    scope.live.refresh();
+  }
+}
+
+}  // namespace quorate::redis::search

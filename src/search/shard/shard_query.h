@@ -1,0 +1,26 @@
+// run_selection() computes the part (query/hits.h) of one shard for FT.SEARCH or FT.AGGREGATE.
+//
+// The matches are those of the index when it begins. It reads their values afterwards, and leaves
+// out a key that is gone by then. If a key has changed meanwhile, a selection of the first results
+// starts again, twice at most. Errors: Refusal. Thread: the shard's, within the Worker's fiber.
+#pragma once
+
+#include <string>
+
+#include "search/query/selection.h"
+#include "search/shard/live_index.h"
+
+namespace quorate::redis::search {
+
+// What one shard's share of a request works with.
+struct ShardScope {
+  Worker& worker;
+  LiveIndex& live;
+  Pace& pace;
+  // Whether the request covers the slot, and its user may read the key.
+  std::function<bool(uint16_t slot, std::string_view key)> sees;
+};
+
+std::string run_selection(const Selection& selection, const ShardScope& scope);
+
+}  // namespace quorate::redis::search

@@ -1,0 +1,259 @@
+#include "search/vector/neighbor_graph.h"
+
+#include <algorithm>
+#include <limits>
+#include <queue>
+
+#include "quorate/object/key.h"
+
+namespace quorate::redis::search {
+namespace {
+
+// Keeps the `capacity` nearest of the neighbors that it is offered.
+class Beam {
+ public:
+  explicit Beam(size_t capacity) : capacity_(capacity) {}
+
+  bool admits(double distance) const {
+    return heap_.size() < capacity_ || (capacity_ != 0 && distance <= heap_.top());
+  }
+  void offer(double distance) {
+    if (!admits(distance)) return;
+    heap_.push(distance);
+    if (heap_.size() > capacity_) heap_.pop();
+  }
+
+ private:
+  const size_t capacity_;
+  std::priority_queue<double> heap_;
+};
+
+}  // namespace
+
+NeighborGraph::NeighborGraph(const VectorStore& vectors, const VectorOptions& options)
+    : vectors_(vectors),
+      m_(options.m),
+      links_max_(2 * options.m),
+      ef_construction_(std::max(options.ef_construction, options.m)),
+      base_level_((1 + links_max_) * sizeof(DocumentId)) {}
+
+size_t NeighborGraph::memory_bytes() const {
+  return (size_ + 2 * upper_levels_.size()) * base_level_.record_bytes();
+}
+
+DocumentId* NeighborGraph::record(DocumentId id, unsigned level) {
+  if (level == 0) return reinterpret_cast<DocumentId*>(base_level_[id]);
+  return &upper_levels_.at(id)[(level - 1) * (1 + links_max_)];
+}
+
+std::span<const DocumentId> NeighborGraph::links(DocumentId id, unsigned level) {
+  const DocumentId* const found = record(id, level);
+  return {found + 1, found[0]};
+}
+
+unsigned NeighborGraph::top_level(DocumentId id) const {
+  const auto found = upper_levels_.find(id);
+  if (found == upper_levels_.end()) return 0;
+  return static_cast<unsigned>(found->second.size() / (1 + links_max_));
+}
+
+// ---- searching
+
+// Walks greedily through the levels above `to_level`.
+Neighbor NeighborGraph::descend(const Code& target, unsigned to_level) {
+  Neighbor nearest{vectors_.estimate_distance(target, vectors_.code(entry_)), entry_};
+  for (unsigned level = top_level(entry_); level > to_level;) {
+    const DocumentId from = nearest.id;
+    const auto next = links(from, level);
+    for (const DocumentId id : next) vectors_.prefetch(id);
+    for (const DocumentId id : next) {
+      nearest = std::min(nearest, {vectors_.estimate_distance(target, vectors_.code(id)), id});
+    }
+    if (nearest.id == from) --level;
+  }
+  return nearest;
+}
+
+std::optional<std::vector<Neighbor>> NeighborGraph::explore(const Code& target, Neighbor start,
+                                                            unsigned level, const Search& search,
+                                                            Pace& pace) {
+  constexpr size_t kPrefetched = 3;
+  Beam nearest(search.beam), nearest_passing(search.wanted);
+  const auto is_promising = [&](double distance) {
+    return nearest.admits(distance) || nearest_passing.admits(distance);
+  };
+  std::priority_queue<Neighbor, std::vector<Neighbor>, std::greater<>> frontier;
+  std::vector<Neighbor> found;
+  std::vector<DocumentId> unseen;
+  visited_.reset(linked_.size());
+  visited_.insert(start.id);
+  frontier.push(start);
+  for (size_t visits = 0; !frontier.empty() && is_promising(frontier.top().distance);) {
+    const Neighbor current = frontier.top();
+    frontier.pop();
+    if (search.filter == nullptr || (*search.filter)(current.id)) {
+      found.push_back(current);
+      nearest_passing.offer(current.distance);
+    }
+    unseen.clear();
+    for (const DocumentId id : links(current.id, level)) {
+      if (!visited_.insert(id)) continue;
+      if (unseen.size() < kPrefetched) vectors_.prefetch(id);
+      unseen.push_back(id);
+    }
+    for (size_t i = 0; i < unseen.size(); ++i) {
+      if (i + kPrefetched < unseen.size()) vectors_.prefetch(unseen[i + kPrefetched]);
+      const double estimate = vectors_.estimate_distance(target, vectors_.code(unseen[i]));
+      if (!is_promising(estimate)) continue;
+      nearest.offer(estimate);
+      frontier.push({estimate, unseen[i]});
+      base_level_.prefetch(unseen[i]);
+    }
+    visits += unseen.size();
+    if (visits > search.visits_max) return std::nullopt;
+    pace.step(1 + unseen.size() * vectors_.steps_per_estimate());
+  }
+  std::sort(found.begin(), found.end());
+  return found;
+}
+
+std::optional<std::vector<Neighbor>> NeighborGraph::search(const Code& target, const Search& search,
+                                                           Pace& pace) {
+  if (size_ == 0) return std::vector<Neighbor>();
+  return explore(target, descend(target, 0), 0, search, pace);
+}
+
+// ---- changing
+
+void NeighborGraph::link(DocumentId one, DocumentId other, unsigned level) {
+  for (const auto& [from, to] : {std::pair(one, other), {other, one}}) {
+    DocumentId* const own = record(from, level);
+    own[++own[0]] = to;
+  }
+}
+
+void NeighborGraph::unlink(DocumentId one, DocumentId other, unsigned level) {
+  for (const auto& [from, to] : {std::pair(one, other), {other, one}}) {
+    DocumentId* const own = record(from, level);
+    *std::find(own + 1, own + own[0], to) = own[own[0]];
+    --own[0];
+  }
+}
+
+// Whether a search reaches the candidate through one of the nearer neighbors anyway. This is the
+// paper's heuristic for selecting neighbors. A copy of a nearer neighbor counts as occluded.
+bool NeighborGraph::is_occluded(const Neighbor& candidate, std::span<const Neighbor> nearer) const {
+  return std::ranges::any_of(nearer, [&](const Neighbor& other) {
+    return distance(candidate.id, other.id) <= candidate.distance;
+  });
+}
+
+// Drops the least useful link of a full node. Returns false if that would be the newcomer's. A
+// node that has few links keeps them, so that it stays reachable.
+bool NeighborGraph::make_room(DocumentId full, const Neighbor& newcomer, unsigned level) {
+  std::vector<Neighbor> all{newcomer};
+  for (const DocumentId id : links(full, level)) vectors_.prefetch(id);
+  for (const DocumentId id : links(full, level)) all.push_back({distance(full, id), id});
+  std::sort(all.begin(), all.end());
+  std::optional<DocumentId> victim;
+  for (size_t i = all.size(); i-- > 0;) {
+    if (links(all[i].id, level).size() <= m_ / 2) continue;
+    const bool occluded = is_occluded(all[i], std::span(all).first(i));
+    if (occluded || !victim) victim = all[i].id;
+    if (occluded) break;
+  }
+  if (!victim && links(newcomer.id, level).empty()) victim = links(full, level).back();
+  if (!victim || *victim == newcomer.id) return false;
+  unlink(full, *victim, level);
+  return true;
+}
+
+void NeighborGraph::link_to_diverse(DocumentId id, std::span<const Neighbor> candidates,
+                                    unsigned level) {
+  std::vector<Neighbor> chosen, skipped;
+  const auto choose = [&](const Neighbor& candidate) {
+    if (links(candidate.id, level).size() < links_max_ ||
+        make_room(candidate.id, {candidate.distance, id}, level)) {
+      link(id, candidate.id, level);
+      chosen.push_back(candidate);
+    }
+  };
+  for (const Neighbor& candidate : candidates) {
+    if (chosen.size() == m_) return;
+    is_occluded(candidate, chosen) ? skipped.push_back(candidate) : choose(candidate);
+  }
+  for (const Neighbor& candidate : skipped) {
+    if (chosen.size() <= m_ / 2) choose(candidate);
+  }
+}
+
+void NeighborGraph::insert(DocumentId id, Pace& pace) {
+  constexpr unsigned kLevelsMax = 16;
+  unsigned levels = 0;
+  uint64_t random = object::key_hash({}, ++insertions_);
+  for (; random % m_ == 0 && levels < kLevelsMax; random /= m_) ++levels;
+  base_level_.make(id);
+  if (levels != 0) upper_levels_[id].resize(levels * (1 + links_max_));
+  if (id >= linked_.size()) linked_.resize(id + size_t{1});
+  if (size_ != 0) {
+    const Code& code = vectors_.code(id);
+    Neighbor start = descend(code, levels);
+    for (unsigned level = std::min(levels, top_level(entry_)) + 1; level-- > 0;) {
+      const auto candidates = *explore(code, start, level, {.beam = ef_construction_}, pace);
+      link_to_diverse(id, candidates, level);
+      start = candidates[0];
+    }
+  }
+  if (size_++ == 0 || levels > top_level(entry_)) entry_ = id;
+  linked_[id] = true;
+}
+
+// Gives each former neighbor of a removed node a link to the nearest of the others that has room
+// and that it has no link to.
+void NeighborGraph::reconnect(std::span<const DocumentId> orphans, unsigned level) {
+  for (const DocumentId id : orphans) vectors_.prefetch(id);
+  for (const DocumentId id : orphans) {
+    const auto own = links(id, level);
+    if (own.size() == links_max_) continue;
+    std::optional<Neighbor> nearest;
+    for (const DocumentId other : orphans) {
+      if (other == id || links(other, level).size() == links_max_ ||
+          std::ranges::find(own, other) != own.end()) {
+        continue;
+      }
+      const Neighbor candidate{distance(id, other), other};
+      if (!nearest || candidate < *nearest) nearest = candidate;
+    }
+    if (nearest) link(id, nearest->id, level);
+  }
+}
+
+std::vector<DocumentId> NeighborGraph::remove(DocumentId id) {
+  std::vector<DocumentId> orphans;
+  for (unsigned level = top_level(id) + 1; level-- > 0;) {
+    const auto own = links(id, level);
+    orphans.assign(own.begin(), own.end());
+    for (const DocumentId orphan : orphans) unlink(id, orphan, level);
+    reconnect(orphans, level);
+  }
+  upper_levels_.erase(id);
+  linked_[id] = false;
+  if (--size_ != 0 && id == entry_) choose_entry();
+  std::erase_if(orphans, [&](DocumentId orphan) { return links(orphan, 0).size() > m_ / 4; });
+  return orphans;
+}
+
+void NeighborGraph::choose_entry() {
+  const auto highest = std::ranges::max_element(upper_levels_, {}, [](const auto& node) {
+    return std::pair(node.second.size(), node.first);
+  });
+  entry_ = highest != upper_levels_.end()
+               ? highest->first
+               : static_cast<DocumentId>(std::ranges::find(linked_, true) - linked_.begin());
+}
+
+void NeighborGraph::dispose(Pace& pace) {
+  while (base_level_.free_page()) pace.step(100);
+}
+
+}  // namespace quorate::redis::search

@@ -24,6 +24,12 @@ REFUSED = {
         "addslots addslotsrange bumpepoch delslots delslotsrange failover flushslots replicate reset"
         " set-config-epoch setslot"
     ).split()
+} | {
+    "ft." + name
+    for name in (
+        "config dictadd dictdel dictdump explain explaincli hybrid profile spellcheck sugadd sugdel sugget"
+        " suglen syndump synupdate tagvals"
+    ).split()
 }
 
 
@@ -68,7 +74,7 @@ def page(ours, theirs, version):
         else:
             column = here if name in theirs else own
         column.append(shown(name))
-    total = sum(len(here) + len(missing) + len(refused) for here, missing, _, refused in groups.values())
+    total = sum(len(here) + len(missing) for here, missing, *_ in groups.values()) + len(REFUSED & set(theirs))
     done = sum(len(here) for here, *_ in groups.values())
     lines = [
         "# Compatibility",
@@ -79,7 +85,7 @@ def page(ours, theirs, version):
         f"Quorate supports {done} of the {total} commands of Redis {version}, with all their options.",
         "A supported command replies as in Redis 8.8, which `redis-compat/replies` tests.",
         "A missing command is reported as unknown.",
-        "A refused command returns an error that says why it has no meaning in Quorate.",
+        "A refused command returns an error that says that it has no meaning in Quorate, or is not supported.",
         "See also the [differences from Redis](../docs/reference/differences.md)",
         "and the [DYN.* commands](../docs/reference/commands.md).",
         "",

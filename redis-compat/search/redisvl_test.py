@@ -21,12 +21,12 @@ def embed(text):
 
 class RedisVl(compat_case.ServerCase):
     def setUp(self):
-        from redisvl.utils.vectorize import CustomTextVectorizer
+        from redisvl.utils.vectorize import CustomVectorizer
 
         super().setUp()
         node = self.server.one_node()
         self.url = f"redis://{node.host}:{node.port}"
-        self.options = {"redis_url": self.url, "vectorizer": CustomTextVectorizer(embed)}
+        self.options = {"redis_url": self.url, "vectorizer": CustomVectorizer(embed)}
 
     def test_semantic_cache(self):
         from redisvl.extensions.cache.llm import SemanticCache

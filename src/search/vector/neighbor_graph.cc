@@ -77,14 +77,14 @@ Neighbor NeighborGraph::descend(const Code& target, unsigned to_level) {
 std::optional<std::vector<Neighbor>> NeighborGraph::explore(const Code& target, Neighbor start,
                                                             unsigned level, const Search& search,
                                                             Pace& pace) {
-  constexpr size_t kPrefetched = 3;
+  constexpr size_t kPrefetched = 6;
   Beam nearest(search.beam), nearest_passing(search.wanted);
   const auto is_promising = [&](double distance) {
     return nearest.admits(distance) || nearest_passing.admits(distance);
   };
   std::priority_queue<Neighbor, std::vector<Neighbor>, std::greater<>> frontier;
   std::vector<Neighbor> found;
-  std::vector<DocumentId> unseen;
+  std::vector<std::pair<DocumentId, const Code*>> unseen;
   visited_.reset(linked_.size());
   visited_.insert(start.id);
   frontier.push(start);
@@ -98,16 +98,19 @@ std::optional<std::vector<Neighbor>> NeighborGraph::explore(const Code& target, 
     unseen.clear();
     for (const DocumentId id : links(current.id, level)) {
       if (!visited_.insert(id)) continue;
-      if (unseen.size() < kPrefetched) vectors_.prefetch(id);
-      unseen.push_back(id);
+      // Fetching the first cache line of all codes at once overlaps their TLB misses.
+      prefetch_bytes(unseen.emplace_back(id, &vectors_.code(id)).second, 1);
     }
-    for (size_t i = 0; i < unseen.size(); ++i) {
-      if (i + kPrefetched < unseen.size()) vectors_.prefetch(unseen[i + kPrefetched]);
-      const double estimate = vectors_.estimate_distance(target, vectors_.code(unseen[i]));
+    for (size_t i = 0, fetched = 0; i < unseen.size(); ++i) {
+      for (; fetched < std::min(unseen.size(), i + kPrefetched); ++fetched) {
+        vectors_.prefetch(*unseen[fetched].second);
+      }
+      const auto [id, code] = unseen[i];
+      const double estimate = vectors_.estimate_distance(target, *code);
       if (!is_promising(estimate)) continue;
       nearest.offer(estimate);
-      frontier.push({estimate, unseen[i]});
-      base_level_.prefetch(unseen[i]);
+      frontier.push({estimate, id});
+      prefetch_bytes(base_level_[id], base_level_.record_bytes());
     }
     visits += unseen.size();
     if (visits > search.visits_max) return std::nullopt;
@@ -253,7 +256,7 @@ void NeighborGraph::choose_entry() {
 }
 
 void NeighborGraph::dispose(Pace& pace) {
-  while (base_level_.free_page()) pace.step(100);
+  while (base_level_.free_page()) pace.step(1000);
 }
 
 }  // namespace quorate::redis::search

@@ -1,13 +1,14 @@
-// RecordArray is an array of zeroed records whose size is chosen at run time. It allocates pages on
-// demand, so it never moves a record and has no pause when it grows. Thread: a value.
+// RecordArray is an array of zeroed records whose size is chosen at run time.
+//
+// It grows by pages of 2 MiB, so it has no pause, and asks the kernel for huge pages, because a
+// graph reads its records in random order. The first page starts small. Thread: a value.
 #pragma once
 
 #include <algorithm>
-#include <array>
-#include <bit>
 #include <cstddef>
 #include <cstdint>
-#include <utility>
+#include <cstdlib>
+#include <memory>
 #include <vector>
 
 namespace quorate::redis::search {
@@ -17,48 +18,45 @@ using DocumentId = uint32_t;
 
 inline constexpr size_t kCacheLineBytes = 64;
 
+// Fetches into the second-level cache, which allows more misses in flight than the first.
+inline void prefetch_bytes(const void* begin, size_t bytes) {
+  constexpr size_t kBytesMax = 8 * kCacheLineBytes;  // The processor prefetches the rest.
+  for (size_t at = 0; at < std::min(bytes, kBytesMax); at += kCacheLineBytes) {
+    __builtin_prefetch(static_cast<const std::byte*>(begin) + at, 0, 2);
+  }
+}
+
 class RecordArray {
  public:
-  // REQUIRES: `record_bytes` is a multiple of the alignment that the records need.
+  // REQUIRES: `record_bytes` is at most a page, and a multiple of the alignment that the records
+  // need.
   explicit RecordArray(size_t record_bytes)
-      : record_bytes_(record_bytes),
-        page_bits_(static_cast<unsigned>(std::bit_width(kPageBytes / record_bytes))) {}
+      : record_bytes_(record_bytes), per_page_(static_cast<uint32_t>(kPageBytes / record_bytes)) {}
 
   size_t record_bytes() const { return record_bytes_; }
-  // Allocates the record unless it exists.
-  void make(DocumentId id) {
-    pages_.resize(std::max<size_t>(pages_.size(), (id >> page_bits_) + 1));
-    pages_[id >> page_bits_].resize((record_bytes_ << page_bits_) / kCacheLineBytes + 1);
-  }
-  // REQUIRES, of these: make(id) was called.
-  const std::byte* operator[](DocumentId id) const {
-    return reinterpret_cast<const std::byte*>(pages_[id >> page_bits_].data()) +
-           (id & ((1U << page_bits_) - 1)) * record_bytes_;
-  }
-  std::byte* operator[](DocumentId id) { return const_cast<std::byte*>(std::as_const(*this)[id]); }
-  void prefetch(DocumentId id) const {
-    constexpr size_t kBytesMax = 8 * kCacheLineBytes;  // The processor prefetches the rest.
-    const std::byte* const record = (*this)[id];
-    for (size_t at = 0; at < std::min(record_bytes_, kBytesMax); at += kCacheLineBytes) {
-      __builtin_prefetch(record + at);
-    }
-  }
+  // Allocates the record unless it exists. That may move the records of the first page.
+  void make(DocumentId id);
   // Frees the last page. Returns false if there is none.
-  bool free_page() {
-    if (pages_.empty()) return false;
-    pages_.pop_back();
-    return true;
+  bool free_page();
+
+  // REQUIRES: make(id) was called.
+  std::byte* operator[](DocumentId id) const {
+    return pages_[id / per_page_].get() + id % per_page_ * record_bytes_;
   }
 
  private:
-  static constexpr size_t kPageBytes = 64 << 10;
-  struct alignas(kCacheLineBytes) CacheLine {
-    std::array<std::byte, kCacheLineBytes> bytes;
+  static constexpr size_t kPageBytes = size_t{2} << 20;
+  struct FreePage {
+    void operator()(std::byte* page) const { std::free(page); }
   };
+  using Page = std::unique_ptr<std::byte, FreePage>;
+
+  static Page allocate(size_t bytes);
 
   const size_t record_bytes_;
-  const unsigned page_bits_;
-  std::vector<std::vector<CacheLine>> pages_;
+  const uint32_t per_page_;
+  std::vector<Page> pages_;
+  size_t first_page_bytes_ = 0;
 };
 
 }  // namespace quorate::redis::search

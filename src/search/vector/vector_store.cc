@@ -72,7 +72,7 @@ void VectorStore::remove(DocumentId id) {
 }
 
 void VectorStore::dispose(Pace& pace) {
-  while (codes_.free_page() || blobs_.free_page()) pace.step(100);
+  while (codes_.free_page() || blobs_.free_page()) pace.step(1000);
 }
 
 Probe VectorStore::probe(std::vector<double> components) const {

@@ -108,12 +108,13 @@ class Queries(SearchCase):
             self.assertEqual(keys_of(self.server, query), sorted(key for key in model if holds(model[key])), query)
 
     def test_sorting_and_pages(self):
-        self.run_all("FT.CREATE i SCHEMA n NUMERIC s TEXT SORTABLE t TAG", "HSET none other 1",
+        self.run_all("FT.CREATE i SCHEMA n NUMERIC s TEXT SORTABLE t TAG n AS raw NUMERIC NOINDEX", "HSET none other 1",
                      *(f"HSET k{n} n {n} s {'aB'[n % 2]}{n:02} t x{99 - n}" for n in range(30)))
         self.assertEqual(self.call("FT.SEARCH i * SORTBY n DESC LIMIT 1 2 RETURN 3 n AS m"),
                          [31, "k28", ["m", "28"], "k27", ["m", "27"]])
         self.assertEqual(self.call("FT.SEARCH i * SORTBY s LIMIT 14 2 NOCONTENT"), [31, "k28", "k1"])
         self.assertEqual(self.call("FT.SEARCH i * SORTBY t LIMIT 29 9 NOCONTENT"), [31, "k0", "none"])
+        self.assertEqual(self.call("FT.SEARCH i * SORTBY raw LIMIT 9 2 NOCONTENT"), [31, "k9", "k10"])
         pages = [self.call(f"FT.SEARCH i * NOCONTENT LIMIT {first} 7")[1:] for first in range(0, 35, 7)]
         self.assertEqual(sum(pages, []), keys_of(self.server, "*"))
         self.assertEqual(self.call("FT.SEARCH i * LIMIT 0 0"), [31])
@@ -155,6 +156,19 @@ class Queries(SearchCase):
                             ("FT.SEARCH i x HIGHLIGHT", "not supported"), ("FT.SUGADD s x 1", "not supported"),
                             ("FT._DEFINE index/x y", "only the nodes")):
             self.assert_refused(error, line)
+
+    def test_short_requests_cannot_cause_unbounded_work(self):
+        self.run_all("FT.CREATE i SCHEMA t TEXT n NUMERIC", ("HSET", "k", "t", "a" * 1_500_000),
+                     "FT.CREATE j ON JSON SCHEMA $.n NUMERIC", ("JSON.SET", "d", "$", json.dumps(["x" * 2_000_000])))
+        groups = "APPLY split('a,b') AS l APPLY split('') AS e GROUPBY 99".split() + ["@l"] * 98 + ["@e"]
+        filters = [word for n in range(9) for word in ("FILTER", "+".join(f"@p{n}_{m}" for m in range(500)))]
+        for error, *command in (("Timeout", "FT.AGGREGATE i * TIMEOUT 20", *groups),
+                                ("8 MiB", "FT.SEARCH i", "@n:[$p $p]" * 99, "PARAMS", 2, "p", "0" * 99_999),
+                                ("too expensive", "FT.SEARCH j * RETURN 99", *(f"$..z{n}" for n in range(99))),
+                                ("too expensive", "FT.SEARCH i", f"w'*{'a' * 999}b'"),
+                                ("4096 fields", "FT.AGGREGATE i * LOAD *", *filters),
+                                ("1 MiB", "FT.AGGREGATE i * APPLY upper(@t) AS u")):
+            self.assert_refused(error, *command)
 
 
 class Aggregations(SearchCase):
@@ -229,6 +243,9 @@ class Indexes(SearchCase):
                          [["i"], "OK", [], ["q:a"]])
         self.assert_refused("does not exist", "FT.ALIASDEL nick")
 
+    def test_the_commands_belong_to_the_module_search(self):
+        self.assertIn("ft.search", self.call("COMMAND LIST FILTERBY MODULE search"))
+
     def test_a_flush_of_database_0_drops_the_indexes(self):
         self.run_all("FT.CREATE i SCHEMA t TAG", "SELECT 1", "HSET other t x")
         self.assertEqual(keys_of(self.server, "*"), [])
@@ -256,6 +273,8 @@ class Indexes(SearchCase):
         self.assertIn("transaction", self.run_all("MULTI", "FT.DROPINDEX i DD", "EXEC")[0])
 
     def test_no_write_comes_between_the_searches_of_a_transaction_or_script(self):
+        if hasattr(self.server, "nodes"):
+            self.skipTest("A cluster locks only the keys that a transaction names.")
         self.run_all("FT.CREATE i SCHEMA n NUMERIC", *(f"HSET old{n} n 1" for n in range(2000)))
         count = "FT.SEARCH i '%s' LIMIT 0 0" % "|".join(["*"] * 300)
         script = "local function n() return redis.call('ft.search', 'i', ARGV[1], 'limit', 0, 0) end return {n(), n()}"

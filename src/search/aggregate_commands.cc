@@ -223,7 +223,8 @@ constexpr CommandSpec kCursorCommands[] = {
                 "O(N) where N is the number of rows", "Returns the next rows of an aggregation.",
                 {.everywhere = true}),
     CommandSpec("del", 4, kReads, {}, handler<ft_cursor_command>, "index cursor:integer", "1.1.0",
-                "O(1)", "Discards the remaining rows of an aggregation.", {.everywhere = true}),
+                "O(N) where N is the number of rows",
+                "Discards the remaining rows of an aggregation.", {.everywhere = true}),
 };
 
 constexpr CommandSpec kAggregateCommands[] = {

@@ -26,7 +26,7 @@ void handler(CommandContext& context) {
 
 inline constexpr Bits kReads = command_flag::kReadonly | command_flag::kModule;
 inline constexpr Bits kWrites = command_flag::kWrite | command_flag::kModule;
-// An index covers all slots, so a transaction or script that uses one locks them all.
+// Transactions and scripts treat these like other commands about all keys.
 inline constexpr CommandOptions kOverAllSlots{.gather = Gather::by_handler};
 
 }  // namespace quorate::redis::search

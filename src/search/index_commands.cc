@@ -186,8 +186,7 @@ constexpr std::string_view kCreateSyntax =
     "index ON=type<HASH|JSON>? PREFIX=prefixes(count:integer prefix*)? LANGUAGE=language? "
     "SCORE=score:double? STOPWORDS=stopwords(count:integer word?*)? SCHEMA field*";
 constexpr std::string_view kAlterSyntax = "index SKIPINITIALSCAN? SCHEMA ADD field*";
-constexpr std::string_view kOfAllKeys =
-    "O(1), and O(N) in the background where N is the number of keys";
+constexpr std::string_view kOfAllKeys = "O(N) in the background where N is the number of keys";
 constexpr std::string_view kForReplicas =
     "The idempotent form of a command, which a master sends to its replicas.";
 
@@ -221,9 +220,9 @@ constexpr CommandSpec kIndexCommands[] = {
              "Adds an alias, or points it at another index."),
     changing("ft.aliasdel", 2, handler<ft_aliasdel_command>, "alias", "Removes an alias."),
     changing("ft._aliasdelifx", 2, handler<ft_aliasdel_command>, "alias", kForReplicas),
-    CommandSpec("ft._define", -3,
-                command_flag::kModule | command_flag::kAdmin | command_flag::kInternal | kNoScript,
-                {}, handler<ft_define_command>, "definitions(name text)*", "2.0.0", "O(1)",
+    CommandSpec("ft._define", -3, command_flag::kModule | command_flag::kAdmin | kNoScript, {},
+                handler<ft_define_command>, "definitions(name text)*", "2.0.0",
+                "O(N) where N is the number of definitions",
                 "Passes changed definitions of indexes to another node of the cluster.",
                 {.everywhere = true}),
 };

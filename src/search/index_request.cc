@@ -30,6 +30,7 @@ struct NodeShare {
   const CommandSpec* spec = nullptr;
   uint64_t restricted_as = 0;
   const object::SlotSet* slots = nullptr;  // null: all
+  coordinator::QuorumChoice quorums = {};
 };
 
 // Returns nothing if the request has to wait for the build of the index.
@@ -56,7 +57,11 @@ std::optional<Part> try_part(ShardEngine& engine, const NodeShare& share, uint64
   std::string part = share.plan.compute_part({worker, *live, pace, sees});
   // A dropped index has stopped following the keys.
   if (live->is_dropped()) return std::unexpected(std::string(kOtherDefinition));
-  return part;
+  if (share.slots == nullptr) return part;
+  // Slots may have moved away while the request waited.
+  const auto complete =
+      engine.shard_cluster()->admission().has_all_keys(*share.slots, share.quorums);
+  return complete ? Part(std::move(part)) : std::unexpected(complete.error().message);
 }
 
 void submit_part(ShardEngine& engine, std::shared_ptr<const NodeShare> share,
@@ -99,7 +104,7 @@ void serve_slots(CommandContext& context, Planner planner) {
   if (live == nullptr) return context.reply.error(kOtherDefinition);
   auto share = std::make_shared<const NodeShare>(
       planner(context.engine, live->definition(), context.request()), live->definition()->id,
-      &context.spec, context.restricted_as, context.slots);
+      &context.spec, context.restricted_as, context.slots, context.quorums);
   compute_on_shards(context.engine, std::move(share),
                     [finish = std::make_shared<Finish>(context.defer())](const Parts& parts) {
                       (*finish)([&](ReplyWriter& reply) {

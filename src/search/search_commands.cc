@@ -204,7 +204,7 @@ void refuse_command(CommandContext& context) { refuse_unsupported(upper_case(con
 constexpr CommandSpec unsupported(std::string_view name) {
   return {name,
           -1,
-          command_flag::kModule,
+          command_flag::kModule | command_flag::kConstantTime,
           {},
           handler<refuse_command>,
           "argument?*",

@@ -267,7 +267,9 @@ struct Filter {
       case Kind::all:
         return true;
       case Kind::module:
-        return spec.has(command_flag::kModule) && spec.type->module->name == pattern;
+        // The commands of a module without a data type form a group of its name.
+        return spec.has(command_flag::kModule) &&
+               (spec.type != nullptr ? spec.type->module->name : spec.group.name) == pattern;
       case Kind::category:
         return (spec.categories & category) != 0;
       case Kind::pattern:

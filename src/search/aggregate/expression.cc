@@ -187,7 +187,7 @@ Value Expression::evaluate(const Row& row, Pace& pace) const {
   for (const Expression& operand : operands_) {
     arguments.push_back(operand.evaluate(row, pace));
     if (arguments.back().is_null() && !function_->accepts_null) return {};
-    pace.step_bytes(arguments.back().memory_bytes());
+    pace.step_bytes(check_operand(arguments.back()));
   }
   return function_->call(arguments);
 }

@@ -70,7 +70,6 @@ Value format_string(Arguments args) {
 
 Value split_string(Arguments args) {
   const std::string text = args[0].to_string();
-  if (text.size() > kComputedBytesMax) throw Refusal("ERR the string to split exceeds 1 MiB");
   const std::string separators = args.size() > 1 ? args[1].to_string() : ",";
   const std::string stripped = args.size() > 2 ? args[2].to_string() : " ";
   if (separators.size() + stripped.size() > 256) throw Refusal("ERR split has too many separators");
@@ -195,6 +194,12 @@ const Function* find_function(std::string_view name) {
   const auto* const found = std::ranges::find_if(
       kAggregateFunctions, [&](const Function& each) { return same_name(each.name, name); });
   return found == std::end(kAggregateFunctions) ? nullptr : found;
+}
+
+size_t check_operand(const Value& value) {
+  const size_t bytes = value.memory_bytes();
+  if (bytes > kComputedBytesMax) throw Refusal("ERR an operand of the aggregation exceeds 1 MiB");
+  return bytes;
 }
 
 double require_number(const Value& value) {

@@ -10,7 +10,7 @@
 
 namespace quorate::redis::search {
 
-// The size of a string that a function builds.
+// The size of an operand, and of a string that a function builds.
 inline constexpr size_t kComputedBytesMax = 1 << 20;
 
 struct Function {
@@ -24,6 +24,8 @@ struct Function {
 // Returns null if there is no such function.
 const Function* find_function(std::string_view name);
 
+// Returns the size of the value, and refuses one beyond kComputedBytesMax.
+size_t check_operand(const Value& value);
 // Refuses a value that is no number and no string of one.
 double require_number(const Value& value);
 bool is_true(const Value& value);

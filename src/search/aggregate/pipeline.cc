@@ -148,6 +148,7 @@ class GroupStep final : public Pipeline::Step {
     if (key.size() == properties_.size()) return add_to_group(row, {key}, held, pace);
     const Value& value = value_of(row, properties_[key.size()]);
     for (const Value& each : value.list() != nullptr ? *value.list() : std::span(&value, 1)) {
+      pace.step_bytes(check_operand(each));
       key.push_back(each);
       add_to_groups(row, key, held, pace);
       key.pop_back();
@@ -171,8 +172,10 @@ void GroupStep::add_to_group(const Row& row, Value key, int64_t& held, Pace& pac
     grown = static_cast<int64_t>(kNodeBytes + at->first.memory_bytes() +
                                  reducers_.size() * sizeof(Reducer::State));
   }
-  for (size_t i = 0; i < reducers_.size(); ++i)
+  for (size_t i = 0; i < reducers_.size(); ++i) {
     grown += reducers_[i].add(group.states[i], row, pace);
+    check_held(held + grown);
+  }
   group.bytes += grown;
   check_held(held += grown);
   pace.step(8 + reducers_.size());

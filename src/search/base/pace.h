@@ -18,6 +18,9 @@ class Pace {
     steps_ += steps;
     if (steps_ < kStepsPerCheck) [[likely]]
       return;
+    check();
+  }
+  void check() {
     steps_ = 0;
     check_();
   }

@@ -224,7 +224,9 @@ VectorIndex* Index::vectors_with_backlog() {
 size_t Index::vector_bytes() const {
   size_t bytes = 0;
   for (const FieldIndex& field : fields_) {
-    if (field.vectors != nullptr) bytes += field.vectors->memory_bytes();
+    // Vectors are stored by document id, so a document without one takes its place too.
+    const size_t vectors = field.vectors == nullptr ? 0 : field.vectors->vectors().size();
+    if (vectors != 0) bytes += field.vectors->memory_bytes() / vectors * size();
   }
   return bytes;
 }

@@ -93,7 +93,13 @@ KeyReader::KeyReader(coordinator::KeySpace& space, const object::Key& key,
 KeyReader::~KeyReader() { space_.store().core().values().forget_expanded(); }
 
 std::vector<std::string> KeyReader::select(const Source& source, size_t bytes_max) {
+  constexpr size_t kSearchedBytesMax = size_t{32} << 20;
   if (source.path) {
+    if (!source.path->is_singular()) {
+      if (searched_bytes_ > kSearchedBytesMax)
+        throw Refusal("ERR the paths are too expensive for a document");
+      searched_bytes_ += key_.entry->memory_bytes();
+    }
     auto matches = source.path->select(space_, key_, bytes_max);
     if (!matches) throw Refusal(matches.error());
     return *std::move(matches);

@@ -59,6 +59,7 @@ class KeyReader {
   coordinator::KeySpace& space_;
   coordinator::KeyRef key_;
   const Definition& definition_;
+  size_t searched_bytes_ = 0;  // The size of the document, for each path that may visit all of it.
 };
 
 }  // namespace quorate::redis::search

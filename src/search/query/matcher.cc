@@ -12,6 +12,11 @@ namespace quorate::redis::search {
 namespace {
 
 bool fits_pattern(const Clause& clause, std::string_view term) {
+  constexpr size_t kComparisonsMax = size_t{16} << 20;
+  const bool is_quadratic = clause.match == TermMatch::infix || clause.match == TermMatch::glob;
+  if (is_quadratic && term.size() * clause.text.size() > kComparisonsMax) {
+    throw Refusal("ERR a pattern is too expensive for a very long term of the index");
+  }
   switch (clause.match) {
     case TermMatch::suffix:
       return term.ends_with(clause.text);

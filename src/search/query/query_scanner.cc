@@ -70,6 +70,9 @@ std::string_view QueryScanner::parameter() {
   if (found == options_.parameters.end()) {
     throw Refusal("No such parameter `" + excerpt(name) + "`");
   }
+  constexpr size_t kParameterBytesMax = size_t{8} << 20;
+  parameter_bytes_ += found->second.size();
+  if (parameter_bytes_ > kParameterBytesMax) fail("The parameters of the query exceed 8 MiB");
   return found->second;
 }
 

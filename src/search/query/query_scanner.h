@@ -50,6 +50,7 @@ class QueryScanner {
   const size_t size_;
   std::string_view rest_;
   const QueryOptions& options_;
+  size_t parameter_bytes_ = 0;  // A parameter counts at each use.
 };
 
 }  // namespace quorate::redis::search

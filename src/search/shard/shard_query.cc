@@ -85,7 +85,11 @@ class SelectionRun {
   void rank_unsorted() {
     read_keys(unsorted_, [&](size_t i, KeyReader& reader) {
       const Field& field = index_.definition().fields[*selection_.order->field];
-      unsorted_[i].sort_key = reader.load(field.source, false);
+      Value& sort_key = unsorted_[i].sort_key;
+      sort_key = reader.load(field.source, false);
+      if (const auto number = sort_key.to_number(); number && field.type == FieldType::numeric) {
+        sort_key = {*number};
+      }
     });
     for (Match& match : std::exchange(unsorted_, {})) keep(std::move(match));
   }

@@ -68,11 +68,10 @@ void Worker::wait(const std::function<void(const std::function<void()>& done)>& 
 
 void Worker::visit_keys(std::span<const object::Key> keys, Pace& pace,
                         const std::function<void(size_t)>& visit) {
-  constexpr size_t kStepsPerKey = 32;
   storage::ShardStore& store = engine_.store();
   std::vector<size_t> cold;
   for (size_t i = 0; i < keys.size(); ++i) {
-    pace.step(kStepsPerKey);
+    pace.check();  // The visit of one key may take long.
     store.needs_load(keys[i]) ? cold.push_back(i) : visit(i);
   }
   if (cold.empty()) return;

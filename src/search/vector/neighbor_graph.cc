@@ -172,7 +172,7 @@ bool NeighborGraph::make_room(DocumentId full, const Neighbor& newcomer, unsigne
 }
 
 void NeighborGraph::link_to_diverse(DocumentId id, std::span<const Neighbor> candidates,
-                                    unsigned level) {
+                                    unsigned level, Pace& pace) {
   std::vector<Neighbor> chosen, skipped;
   const auto choose = [&](const Neighbor& candidate) {
     if (links(candidate.id, level).size() < links_max_ ||
@@ -183,6 +183,7 @@ void NeighborGraph::link_to_diverse(DocumentId id, std::span<const Neighbor> can
   };
   for (const Neighbor& candidate : candidates) {
     if (chosen.size() == m_) return;
+    pace.step(m_ * vectors_.steps_per_estimate());
     is_occluded(candidate, chosen) ? skipped.push_back(candidate) : choose(candidate);
   }
   for (const Neighbor& candidate : skipped) {
@@ -203,7 +204,7 @@ void NeighborGraph::insert(DocumentId id, Pace& pace) {
     Neighbor start = descend(code, levels);
     for (unsigned level = std::min(levels, top_level(entry_)) + 1; level-- > 0;) {
       const auto candidates = *explore(code, start, level, {.beam = ef_construction_}, pace);
-      link_to_diverse(id, candidates, level);
+      link_to_diverse(id, candidates, level, pace);
       start = candidates[0];
     }
   }
@@ -213,9 +214,10 @@ void NeighborGraph::insert(DocumentId id, Pace& pace) {
 
 // Gives each former neighbor of a removed node a link to the nearest of the others that has room
 // and that it has no link to.
-void NeighborGraph::reconnect(std::span<const DocumentId> orphans, unsigned level) {
+void NeighborGraph::reconnect(std::span<const DocumentId> orphans, unsigned level, Pace& pace) {
   for (const DocumentId id : orphans) vectors_.prefetch(id);
   for (const DocumentId id : orphans) {
+    pace.step(orphans.size() * vectors_.steps_per_estimate());
     const auto own = links(id, level);
     if (own.size() == links_max_) continue;
     std::optional<Neighbor> nearest;
@@ -231,13 +233,13 @@ void NeighborGraph::reconnect(std::span<const DocumentId> orphans, unsigned leve
   }
 }
 
-std::vector<DocumentId> NeighborGraph::remove(DocumentId id) {
+std::vector<DocumentId> NeighborGraph::remove(DocumentId id, Pace& pace) {
   std::vector<DocumentId> orphans;
   for (unsigned level = top_level(id) + 1; level-- > 0;) {
     const auto own = links(id, level);
     orphans.assign(own.begin(), own.end());
     for (const DocumentId orphan : orphans) unlink(id, orphan, level);
-    reconnect(orphans, level);
+    reconnect(orphans, level, pace);
   }
   upper_levels_.erase(id);
   linked_[id] = false;

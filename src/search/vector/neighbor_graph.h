@@ -44,7 +44,7 @@ class NeighborGraph {
   void insert(DocumentId id, Pace& pace);
   // Returns the nodes that are left with too few links, and should be removed and inserted again.
   // REQUIRES: has(id).
-  std::vector<DocumentId> remove(DocumentId id);
+  std::vector<DocumentId> remove(DocumentId id, Pace& pace);
   void dispose(Pace& pace);
 
   struct Search {
@@ -71,11 +71,12 @@ class NeighborGraph {
   std::optional<std::vector<Neighbor>> explore(const Code& target, Neighbor start, unsigned level,
                                                const Search& search, Pace& pace);
   bool is_occluded(const Neighbor& candidate, std::span<const Neighbor> nearer) const;
-  void link_to_diverse(DocumentId id, std::span<const Neighbor> candidates, unsigned level);
+  void link_to_diverse(DocumentId id, std::span<const Neighbor> candidates, unsigned level,
+                       Pace& pace);
   bool make_room(DocumentId full, const Neighbor& newcomer, unsigned level);
   void link(DocumentId one, DocumentId other, unsigned level);
   void unlink(DocumentId one, DocumentId other, unsigned level);
-  void reconnect(std::span<const DocumentId> orphans, unsigned level);
+  void reconnect(std::span<const DocumentId> orphans, unsigned level, Pace& pace);
   void choose_entry();
 
   const VectorStore& vectors_;

@@ -89,9 +89,8 @@ void VectorIndex::set(DocumentId id, std::string_view blob, Pace& pace) {
 void VectorIndex::remove(DocumentId id, Pace& pace) {
   if (!vectors_.has(id)) return;
   if (graph_.has(id)) {
-    pace.step(2 * options_.m * options_.m * vectors_.steps_per_estimate());
-    for (const DocumentId weak : graph_.remove(id)) {
-      graph_.remove(weak);
+    for (const DocumentId weak : graph_.remove(id, pace)) {
+      graph_.remove(weak, pace);
       add_unlinked(weak);
     }
   } else if (options_.has_graph) {

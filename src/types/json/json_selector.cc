@@ -1,5 +1,6 @@
 #include "quorate/types/json/json_selector.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "types/json/json_query.h"
@@ -14,6 +15,10 @@ std::expected<PathSelector, std::string> PathSelector::parse(std::string_view pa
   } catch (const Refusal& refusal) {
     return std::unexpected(refusal.what());
   }
+}
+
+bool PathSelector::is_singular() const {
+  return std::ranges::all_of(path_->segments, &Segment::is_singular);
 }
 
 std::expected<std::vector<std::string>, std::string> PathSelector::select(

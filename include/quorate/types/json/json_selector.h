@@ -20,6 +20,8 @@ class PathSelector {
  public:
   static std::expected<PathSelector, std::string> parse(std::string_view path);
 
+  // Whether the path names one value. Any other may visit the whole document.
+  bool is_singular() const;
   // Returns the canonical texts (json_text.h) of the matches. It fails if they exceed `bytes_max`.
   // REQUIRES: the key exists and is a document.
   std::expected<std::vector<std::string>, std::string> select(coordinator::KeySpace& space,

@@ -75,11 +75,12 @@ class LoneNode(IndexCase):
         self.assertEqual(run(node, "FT.DROPINDEX i DD", "DBSIZE"), 0)
 
     def test_an_index_counts_in_maxmemory_and_forgets_evicted_keys(self):
-        plain, indexed = (self.node(maxmemory="4mb", options=[("maxmemory-policy", "allkeys-lru")]) for _ in range(2))
-        run(plain, *documents(range(30_000), 100))
-        run(indexed, CREATE, *documents(range(30_000), 100))
-        wait_until("eviction has ended", lambda: keys_of(indexed, "*") == sorted(run(indexed, "KEYS *")))
-        self.assertIn(run(indexed, "DBSIZE"), range(3000, run(plain, "DBSIZE") * 2 // 3))
+        node = self.node(maxmemory="4mb", options=[("maxmemory-policy", "allkeys-lru")])
+        run(node, CREATE, *documents(range(30_000), 100))
+        wait_until("eviction has ended", lambda: keys_of(node, "*") == sorted(run(node, "KEYS *")))
+        index_mb = float(pairs(run(node, "FT.INFO i"))["total_index_memory_sz_mb"])
+        self.assertGreater(index_mb, 0.8)
+        self.assertLess(int(node.info("memory")["used_memory_dataset"]) / 2**20 + index_mb, 4.4)
 
     def test_writes_are_refused_when_an_index_alone_exceeds_maxmemory(self):
         node = self.node(maxmemory="4mb")

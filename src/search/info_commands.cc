@@ -21,7 +21,7 @@ struct IndexStats {
   uint64_t documents = 0, records = 0, failures = 0;
   // These are sums over all shards, and so count all replicas.
   uint64_t terms = 0, bytes = 0, vector_bytes = 0, unlinked_vectors = 0;
-  uint64_t progress = kComplete;  // of the slowest shard's build
+  uint64_t progress = kComplete;  // This is the slowest shard's build progress.
   std::string last_failure, last_failed_key;
 
   auto sums() {

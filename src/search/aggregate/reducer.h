@@ -53,7 +53,7 @@ class Reducer {
 
   Kind kind_ = Kind::count;
   std::string name_, property_;
-  std::string order_by_;  // of FIRST_VALUE
+  std::string order_by_;  // FIRST_VALUE orders by this property.
   bool descending_ = false;
   double quantile_ = 0;
   size_t sample_size_ = 0;

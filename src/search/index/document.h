@@ -24,12 +24,12 @@ struct Document {
   std::string key;
   uint16_t slot = 0;
   bool is_live = false;
-  uint64_t digest = 0;              // of the indexed values
+  uint64_t digest = 0;              // This is a hash of the indexed values.
   uint64_t expiry_ms = 0;           // KeyReader::expiry_ms()
   std::vector<Occurrence> terms;    // sorted by the address of the term
-  std::vector<uint32_t> positions;  // of the words of all TEXT fields
+  std::vector<uint32_t> positions;  // These are the word positions in all TEXT fields.
   std::vector<std::pair<FieldId, double>> numbers;
-  std::vector<std::pair<FieldId, std::string>> sort_texts;  // of SORTABLE fields
+  std::vector<std::pair<FieldId, std::string>> sort_texts;  // Only SORTABLE fields have one.
 
   // Returns the index of the term in `terms`, or the size of `terms`.
   size_t find(const Term* term) const {

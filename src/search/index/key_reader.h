@@ -24,8 +24,8 @@ inline constexpr const char* kResultTooLarge =
 
 // The values of a field in a key. There are several if a path selects an array.
 struct FieldValues {
-  std::vector<std::string> strings;  // of a TEXT or TAG field, or the blob of a VECTOR field
-  std::vector<double> numbers;       // of a NUMERIC field, or the geohashes of a GEO field
+  std::vector<std::string> strings;  // A TEXT, TAG or VECTOR field uses these.
+  std::vector<double> numbers;       // A NUMERIC field uses these, and GEO for geohashes.
 
   bool empty() const { return strings.empty() && numbers.empty(); }
 };

@@ -61,7 +61,7 @@ struct Clause {
   size_t field_set = 0;
   TermMatch match = TermMatch::exact;
   std::string text = {};
-  unsigned edits = 0;  // of TermMatch::fuzzy
+  unsigned edits = 0;  // Only TermMatch::fuzzy uses this.
   NumberRange range = {};
   GeoArea area = {};
   size_t vector = 0;  // an index into Query::vectors

@@ -26,8 +26,8 @@ struct Column {
 
   std::string name;
   Of of = Of::value;
-  Source source = {};  // of a value or a number
-  size_t vector = 0;   // of a distance: an index into Query::vectors
+  Source source = {};  // A value or a number is read from here.
+  size_t vector = 0;   // For a distance, this is an index into Query::vectors.
 };
 
 // SORTBY of FT.SEARCH. It has either a field or a vector.

@@ -27,7 +27,7 @@ struct Cursor {
   size_t rows_per_read = 1000;
   uint64_t idle_ms = kCursorIdleMaxMs;
   uint64_t user = 0;  // Request::restricted_as
-  size_t bytes = 0;   // of the rows when the cursor was opened
+  size_t bytes = 0;   // The rows had this size when the cursor was opened.
 };
 
 class Cursors {

@@ -74,7 +74,7 @@ class LiveIndex {
   const std::shared_ptr<const Definition> definition_;
   const uint16_t db_;
   Index index_;
-  Position position_ = 0;  // of the build
+  Position position_ = 0;  // The build has passed all keys before this position.
   boost::unordered_flat_set<std::string, KeyHash, std::equal_to<>> dirty_;
   object::SlotSet dirty_slots_;
   bool has_dirty_slots_ = false, is_dropped_ = false;

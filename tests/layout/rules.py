@@ -340,6 +340,17 @@ def system_calls(tree):
                 )
 
 
+def prefetches(tree):
+    for path, text in tree.cpp():
+        if path.endswith("/prefetch.h"):
+            continue
+        code = cpp_source.code_of(text)
+        for match in re.finditer(r"\b__builtin_prefetch\b", code):
+            yield Violation(
+                path, _line_of(code, match.start()), "GCC may drop this prefetch: use prefetch_lines()"
+            )
+
+
 # --- how long things are ------------------------------------------------------
 
 
@@ -448,6 +459,7 @@ ALL = (
     names,
     includes,
     system_calls,
+    prefetches,
     file_length,
     function_length,
     class_size,

@@ -274,6 +274,11 @@ class SystemCalls(RuleTest):
                 with self.subTest(call=call, path=path):
                     self.assert_keeps(rules.system_calls, path, f"{call};\n")
 
+    def test_a_bare_prefetch(self):
+        call = "__builtin_prefetch(at);\n"
+        self.assert_breaks(rules.prefetches, "src/search/a.cc", call)
+        self.assert_keeps(rules.prefetches, "include/quorate/storage/value/prefetch.h", call)
+
     def test_names_that_only_look_alike(self):
         for call in self.HARMLESS:
             with self.subTest(call):

@@ -166,5 +166,17 @@ TEST(VectorGraph, CopiesOfOneVectorDoNotTrapTheSearch) {
   EXPECT_GT(rig.recall({.count = 10}), 0.95);
 }
 
+TEST(VectorGraph, LinksACopyWithoutVisitingAllOtherCopies) {
+  const auto work_for = [](DocumentId copies) {
+    VectorRig rig(kSmallGraph);
+    for (DocumentId id = 0; id < copies; ++id) rig.set(id, Components(8, 9));
+    size_t checks = 0;
+    Pace pace([&] { ++checks; });
+    while (rig.index().backlog() != 0) rig.index().link_next(pace);
+    return checks;
+  };
+  EXPECT_LT(work_for(2000), 6 * work_for(500));
+}
+
 }  // namespace
 }  // namespace quorate::redis::search

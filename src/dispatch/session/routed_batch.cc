@@ -12,6 +12,7 @@
 #include "quorate/dispatch/scripts/command_times.h"
 #include "quorate/dispatch/session/session_table.h"
 #include "quorate/object/codec.h"
+#include "quorate/storage/value/prefetch.h"
 
 #include "dispatch/routing/turn_batches.h"
 
@@ -191,8 +192,8 @@ void RoutedBatch::log_large_reply(const Item& item, size_t bytes) {
 void RoutedBatch::prefetch_places() const {
   for (const Item& item : items_) {
     if (item.place == nullptr) continue;
-    __builtin_prefetch(item.place);
-    __builtin_prefetch(&item.place->done);
+    storage::prefetch_lines(item.place, 1);
+    storage::prefetch_lines(&item.place->done, 1);
   }
 }
 

@@ -1,7 +1,7 @@
 #include "search/vector/neighbor_graph.h"
 
 #include <algorithm>
-#include <limits>
+#include <cmath>
 #include <queue>
 
 #include "quorate/object/key.h"
@@ -9,23 +9,30 @@
 namespace quorate::redis::search {
 namespace {
 
-// Keeps the `capacity` nearest of the neighbors that it is offered.
+// Keeps the `capacity` smallest of the distances that it is offered.
 class Beam {
  public:
-  explicit Beam(size_t capacity) : capacity_(capacity) {}
+  explicit Beam(size_t capacity) : heap_(capacity, HUGE_VAL) { heap_.push_back(-HUGE_VAL); }
 
-  bool admits(double distance) const {
-    return heap_.size() < capacity_ || (capacity_ != 0 && distance <= heap_.top());
-  }
+  bool is_full() const { return heap_[0] != HUGE_VAL; }
+  // A tie is not admitted, because a search would otherwise explore all copies of one vector.
+  bool admits(double distance) const { return distance < heap_[0]; }
+  double largest() const { return heap_[0]; }
+  // Replaces the top of the heap in one pass, where std::priority_queue needs two.
   void offer(double distance) {
     if (!admits(distance)) return;
-    heap_.push(distance);
-    if (heap_.size() > capacity_) heap_.pop();
+    size_t hole = 0;
+    for (size_t child = 1; child + 1 < heap_.size(); child = 2 * hole + 1) {
+      child += heap_[child + 1] > heap_[child] ? 1 : 0;
+      if (heap_[child] <= distance) break;
+      heap_[hole] = heap_[child];
+      hole = child;
+    }
+    heap_[hole] = distance;
   }
 
  private:
-  const size_t capacity_;
-  std::priority_queue<double> heap_;
+  std::vector<double> heap_;  // This is a max-heap, followed by a sentinel.
 };
 
 }  // namespace
@@ -74,48 +81,46 @@ Neighbor NeighborGraph::descend(const Code& target, unsigned to_level) {
   return nearest;
 }
 
+// A best-first search mostly waits for memory. So `visited_` also serves as a queue of nodes to
+// compare, whose next codes are being prefetched, and the next node is expanded before that queue
+// is empty.
 std::optional<std::vector<Neighbor>> NeighborGraph::explore(const Code& target, Neighbor start,
                                                             unsigned level, const Search& search,
                                                             Pace& pace) {
-  constexpr size_t kPrefetched = 6;
+  constexpr size_t kPrefetched = 8;
   Beam nearest(search.beam), nearest_passing(search.wanted);
-  const auto is_promising = [&](double distance) {
-    return nearest.admits(distance) || nearest_passing.admits(distance);
-  };
+  const auto bound = [&] { return std::max(nearest.largest(), nearest_passing.largest()); };
   std::priority_queue<Neighbor, std::vector<Neighbor>, std::greater<>> frontier;
   std::vector<Neighbor> found;
-  std::vector<std::pair<DocumentId, const Code*>> unseen;
+  const auto expand = [&](Neighbor node) {
+    found.push_back(node);
+    if (nearest_passing.admits(node.distance) && (*search.filter)(node.id)) {
+      nearest_passing.offer(node.distance);
+    }
+    for (const DocumentId id : links(node.id, level)) visited_.insert(id);
+    pace.step(m_ * vectors_.steps_per_estimate());
+  };
   visited_.reset(linked_.size());
   visited_.insert(start.id);
-  frontier.push(start);
-  for (size_t visits = 0; !frontier.empty() && is_promising(frontier.top().distance);) {
-    const Neighbor current = frontier.top();
-    frontier.pop();
-    if (search.filter == nullptr || (*search.filter)(current.id)) {
-      found.push_back(current);
-      nearest_passing.offer(current.distance);
-    }
-    unseen.clear();
-    for (const DocumentId id : links(current.id, level)) {
-      if (!visited_.insert(id)) continue;
-      // Fetching the first cache line of all codes at once overlaps their TLB misses.
-      prefetch_bytes(unseen.emplace_back(id, &vectors_.code(id)).second, 1);
-    }
-    for (size_t i = 0, fetched = 0; i < unseen.size(); ++i) {
-      for (; fetched < std::min(unseen.size(), i + kPrefetched); ++fetched) {
-        vectors_.prefetch(*unseen[fetched].second);
-      }
-      const auto [id, code] = unseen[i];
-      const double estimate = vectors_.estimate_distance(target, *code);
-      if (!is_promising(estimate)) continue;
+  expand(start);
+  for (size_t compared = 1, fetched = 1; compared < visited_.size();) {
+    if (visited_.size() > search.visits_max) return std::nullopt;
+    while (fetched < std::min(visited_.size(), compared + kPrefetched))
+      vectors_.prefetch(visited_[fetched++]);
+    const DocumentId id = visited_[compared++];
+    const double estimate = vectors_.estimate_distance(target, vectors_.code(id));
+    if (estimate < bound()) {
       nearest.offer(estimate);
       frontier.push({estimate, id});
-      prefetch_bytes(base_level_[id], base_level_.record_bytes());
+      base_level_.prefetch(id);
     }
-    visits += unseen.size();
-    if (visits > search.visits_max) return std::nullopt;
-    pace.step(1 + unseen.size() * vectors_.steps_per_estimate());
+    while (visited_.size() - compared < kPrefetched && !frontier.empty() &&
+           frontier.top().distance <= bound()) {
+      expand(frontier.top());
+      frontier.pop();
+    }
   }
+  if (!nearest_passing.is_full()) return std::nullopt;
   std::sort(found.begin(), found.end());
   return found;
 }

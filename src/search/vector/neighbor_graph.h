@@ -51,11 +51,11 @@ class NeighborGraph {
     size_t beam = 1;  // how many of the nearest nodes are explored, whether or not they pass
     // The search goes on until it has also explored the `wanted` nearest nodes that pass.
     size_t wanted = 0;
-    const DocumentFilter* filter = nullptr;
+    const DocumentFilter* filter = nullptr;  // It may be null if `wanted` is 0.
     size_t visits_max = SIZE_MAX;
   };
-  // Returns nodes that pass the filter, by ascending estimated distance. Returns nothing if that
-  // takes more than `visits_max` estimates.
+  // Returns the explored nodes by ascending estimated distance. Returns nothing if fewer than
+  // `wanted` of them pass the filter, or if that takes more than `visits_max` estimates.
   std::optional<std::vector<Neighbor>> search(const Code& target, const Search& search, Pace& pace);
 
  private:

@@ -11,20 +11,14 @@
 #include <memory>
 #include <vector>
 
+#include "quorate/storage/value/prefetch.h"
+
 namespace quorate::redis::search {
 
 // The number of a document within an index. The numbers of removed documents are used again.
 using DocumentId = uint32_t;
 
 inline constexpr size_t kCacheLineBytes = 64;
-
-// Fetches into the second-level cache, which allows more misses in flight than the first.
-inline void prefetch_bytes(const void* begin, size_t bytes) {
-  constexpr size_t kBytesMax = 8 * kCacheLineBytes;  // The processor prefetches the rest.
-  for (size_t at = 0; at < std::min(bytes, kBytesMax); at += kCacheLineBytes) {
-    __builtin_prefetch(static_cast<const std::byte*>(begin) + at, 0, 2);
-  }
-}
 
 class RecordArray {
  public:
@@ -39,9 +33,14 @@ class RecordArray {
   // Frees the last page. Returns false if there is none.
   bool free_page();
 
-  // REQUIRES: make(id) was called.
+  // REQUIRES, of both: make(id) was called.
   std::byte* operator[](DocumentId id) const {
     return pages_[id / per_page_].get() + id % per_page_ * record_bytes_;
+  }
+  void prefetch(DocumentId id) const {
+    constexpr size_t kLinesMax = 8;  // The processor prefetches the rest.
+    const size_t lines = (record_bytes_ + kCacheLineBytes - 1) / kCacheLineBytes;
+    storage::prefetch_lines((*this)[id], static_cast<int>(std::min(lines, kLinesMax)));
   }
 
  private:

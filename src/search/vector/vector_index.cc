@@ -15,12 +15,11 @@ class VectorIndex::Selection {
         radius_(wanted.radius),
         pace_(pace) {}
 
-  // The filter is null if the document is known to pass it.
-  void offer(DocumentId id, const DocumentFilter* filter) {
+  void offer(DocumentId id, const DocumentFilter& filter) {
     constexpr size_t kEstimatesPerExactDistance = 16;
     pace_.step(vectors_.steps_per_estimate());
     if (vectors_.least_distance(probe_.code(), vectors_.code(id)) > radius_) return;
-    if (filter != nullptr && !(*filter)(id)) return;
+    if (!filter(id)) return;
     pace_.step(kEstimatesPerExactDistance * vectors_.steps_per_estimate());
     const double distance = vectors_.exact_distance(probe_, id);
     if (distance > radius_ || count_ == 0) return;
@@ -39,7 +38,7 @@ class VectorIndex::Selection {
       if (i + kAhead < ids.size() && vectors_.has(ids[i + kAhead])) {
         vectors_.prefetch(ids[i + kAhead]);
       }
-      if (vectors_.has(ids[i])) offer(ids[i], &filter);
+      if (vectors_.has(ids[i])) offer(ids[i], filter);
     }
   }
 
@@ -135,12 +134,16 @@ bool VectorIndex::search_graph(const Probe& probe, const Wanted& wanted,
         probe.code(),
         {.beam = beam,
          .wanted = is_range ? 0 : wanted.count + wanted.count / 2,
-         .filter = is_range ? nullptr : &filter,
+         .filter = &filter,
          .visits_max = std::max(graph_.size() / kScannedPerVisit, beam * 2 * options_.m)},
         pace);
-    if (!found || found->size() < (is_range ? beam : wanted.count)) return false;
+    if (!found || (is_range && found->size() < beam)) return false;
     if (is_range && (*found)[beam / 2].distance <= wanted.radius) continue;
-    for (const Neighbor& next : *found) selection.offer(next.id, is_range ? &filter : nullptr);
+    constexpr size_t kPrefetchedBlobs = 12;
+    for (size_t i = 0; i < std::min(found->size(), kPrefetchedBlobs); ++i) {
+      vectors_.prefetch_blob((*found)[i].id);
+    }
+    for (const Neighbor& next : *found) selection.offer(next.id, filter);
     return true;
   }
   return false;
@@ -156,7 +159,7 @@ std::vector<Neighbor> VectorIndex::find(const Probe& probe, const Wanted& wanted
   constexpr DocumentId kAhead = 4;
   for (DocumentId id = 0; id < vectors_.end(); ++id) {
     if (vectors_.has(id + kAhead)) vectors_.prefetch(id + kAhead);
-    if (vectors_.has(id)) selection.offer(id, &filter);
+    if (vectors_.has(id)) selection.offer(id, filter);
   }
   return selection.take_sorted();
 }

@@ -60,10 +60,10 @@ class VectorStore {
     return {reinterpret_cast<const char*>(blobs_[id]), blobs_.record_bytes()};
   }
   const Code& code(DocumentId id) const { return *reinterpret_cast<const Code*>(codes_[id]); }
-  void prefetch(DocumentId id) const { prefetch(code(id)); }
+  void prefetch(DocumentId id) const { codes_.prefetch(id); }
+  void prefetch_blob(DocumentId id) const { blobs_.prefetch(id); }
   double exact_distance(const Probe& probe, DocumentId id);
 
-  void prefetch(const Code& own) const { prefetch_bytes(&own, codes_.record_bytes()); }
   double estimate_distance(const Code& one, const Code& other) const {
     const double dot = one.scale * other.scale * dot_(one.bytes(), other.bytes(), code_bytes_);
     if (options_.metric != Metric::l2) return 1 - dot;

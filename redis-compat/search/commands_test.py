@@ -68,6 +68,11 @@ class Queries(SearchCase):
             "@p:[13.4 52.5 5 km]": "a", "@p:[13.4 52.5 30 mi]": "ab", "@p:[0 0 99999 km]": "abc"})
         self.assertEqual(self.call("FT.SEARCH i * NOCONTENT FILTER n (1 9"), [1, "b"])
 
+    def test_fields_may_have_the_names_of_options_and_types(self):
+        self.run_all("FT.CREATE i SCHEMA a TEXT weight NUMERIC SORTABLE text TAG separator AS s TEXT NOSTEM tag TEXT",
+                     "FT.ALTER i SCHEMA ADD sortable TAG", "HSET k weight 1 text x separator y tag z sortable no")
+        self.assert_matches({"@weight:[1 1] @text:{x} @s:y @tag:z @sortable:{no}": "k"})
+
     def test_json_documents(self):
         self.run_all("FT.CREATE i ON JSON SCHEMA $.tags AS tags TAG $.items[*].n AS n NUMERIC $.ok AS ok TAG "
                      "$.name AS name TEXT", "HSET h name fox",

@@ -85,6 +85,17 @@ bool parse_field_option(ArgumentReader& in, Field& field) {
          flag("UNF", field.sortable, field.unnormalized) || flag("NOINDEX", true, field.no_index);
 }
 
+// A field may have the name of an option, as in `title TEXT weight NUMERIC`. But in `SORTABLE text
+// TAG`, the name of a type is that of the next field.
+bool is_at_field(Args rest) {
+  const auto follows_name = [&](size_t i) {
+    ArgumentReader in(rest.subspan(std::min(i, rest.size())));
+    return in.skip("AS") || skip_name<FieldType>(in, kFieldTypeNames);
+  };
+  return follows_name(1) &&
+         (!follows_name(2) || ArgumentReader(rest).skip_any({"WEIGHT", "SEPARATOR"}));
+}
+
 Field parse_field(ArgumentReader& in, const Definition& definition) {
   Field field;
   field.source = definition.source_of(in.text("SCHEMA"));
@@ -98,7 +109,7 @@ Field parse_field(ArgumentReader& in, const Definition& definition) {
   field.type = *type;
   if (field.type == FieldType::tag && !definition.on_json) field.separator = ',';
   if (field.type == FieldType::vector) field.vector = parse_vector_options(in);
-  while (parse_field_option(in, field)) {
+  while (!is_at_field(in.rest()) && parse_field_option(in, field)) {
   }
   return field;
 }

@@ -208,6 +208,7 @@ void ClusterView::set_liveness(const std::function<Liveness(const NodeId&)>& liv
     return static_cast<size_t>(
         std::ranges::count_if(list, [this](Place of) { return !members_[of].healthy(); }));
   };
+  coordinated_.assign(on_ring().size(), {});
   for (unsigned slot = 0; slot < object::kSlots; ++slot) {
     const auto list = preference_list(static_cast<uint16_t>(slot));
     // With few members, the other list may be shorter or longer than this one.
@@ -217,14 +218,15 @@ void ClusterView::set_liveness(const std::function<Liveness(const NodeId&)>& liv
     const auto best =
         std::ranges::min_element(list, {}, [this](Place of) { return members_[of].liveness; });
     coordinators_[slot] = best == list.end() ? kNobody : *best;
+    if (best != list.end()) coordinated_[*best].add(static_cast<uint16_t>(slot));
   }
   choose_stand_ins();
 }
 
 bool ClusterView::self_coordinates(const object::SlotSet& slots) const {
-  bool all = true;
-  slots.for_each([&](uint16_t slot) { all = all && self_coordinates(slot); });
-  return all;
+  object::SlotSet others = slots;
+  if (self_ < coordinated_.size()) others.remove(coordinated_[self_]);
+  return others.empty();
 }
 
 void ClusterView::choose_stand_ins() {

@@ -436,6 +436,19 @@ runtime::Status Admission::has_all_keys(const object::SlotSet& slots, QuorumChoi
   return status && waits ? runtime::fail(std::string(kUnsettled)) : status;
 }
 
+bool Admission::leases_all_slots() {
+  const storage::ShardStore& store = parts_.coordinator.store();
+  if (closed_ || parts_.catch_up.behind() || view_->conflict_policies().any_sloppy() ||
+      !store.damage().all().empty()) {
+    return false;
+  }
+  const uint64_t now = parts_.coordinator.loop().clock().latest_us();
+  object::SlotSet leased = parts_.replica_reads.leases().readable_slots(now);
+  leased.add(parts_.leases.held(now));
+  const storage::ShardStore::Shape& shape = store.shape();
+  return leased.size() == (object::kSlots - shape.shard + shape.shards - 1) / shape.shards;
+}
+
 runtime::Status Admission::may_change(const object::SlotSet& slots) const {
   if (closed_ || !view_->self_coordinates(slots)) {
     return runtime::fail("TRYAGAIN this node does not coordinate all of the slots any more");

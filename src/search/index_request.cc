@@ -18,6 +18,8 @@ namespace {
 
 // A shard lacks the definition, because it has just been created, changed or dropped.
 constexpr std::string_view kOtherDefinition = "NOINDEX the definition of the index differs here";
+// A shard cannot compute its part from its own replicas, so the coordinators have to.
+constexpr std::string_view kNotLeased = "TRYAGAIN this node has no lease on some slots";
 constexpr uint64_t kDefinitionTimeoutUs = 5'000'000, kDefinitionRetryUs = 20'000;
 
 using Part = std::expected<std::string, std::string>;
@@ -31,15 +33,27 @@ struct NodeShare {
   uint64_t restricted_as = 0;
   const object::SlotSet* slots = nullptr;  // null: all
   coordinator::QuorumChoice quorums = {};
+  bool needs_leases = false;  // A member of a cluster computes the parts for all slots.
 };
+
+// Fails unless the shard has every acknowledged change of the slots that it is to search.
+runtime::Status check_slots(ShardEngine& engine, const NodeShare& share) {
+  if (share.slots != nullptr) {
+    return engine.shard_cluster()->admission().has_all_keys(*share.slots, share.quorums);
+  }
+  if (!share.needs_leases || engine.shard_cluster()->admission().leases_all_slots()) return {};
+  return runtime::fail(std::string(kNotLeased));
+}
 
 // Returns nothing if the request has to wait for the build of the index.
 std::optional<Part> try_part(ShardEngine& engine, const NodeShare& share, uint64_t deadline_us) {
   Worker& worker = engine.search().worker();
   const auto live = engine.search().catalog().find_by_id(share.index_id);
   if (live == nullptr) return std::unexpected(std::string(kOtherDefinition));
+  if (auto usable = check_slots(engine, share); !usable)
+    return std::unexpected(usable.error().message);
   live->refresh();
-  if (share.plan.needs_built_index && !live->is_built()) {
+  if (share.plan.is_query && !live->is_built()) {
     if (worker.now_us() < deadline_us) return std::nullopt;
     return std::unexpected(
         fmt::format("LOADING the index is being built ({:.0f} %)", 100 * live->progress()));
@@ -57,10 +71,8 @@ std::optional<Part> try_part(ShardEngine& engine, const NodeShare& share, uint64
   std::string part = share.plan.compute_part({worker, *live, pace, sees});
   // A dropped index has stopped following the keys.
   if (live->is_dropped()) return std::unexpected(std::string(kOtherDefinition));
-  if (share.slots == nullptr) return part;
-  // Slots may have moved away while the request waited.
-  const auto complete =
-      engine.shard_cluster()->admission().has_all_keys(*share.slots, share.quorums);
+  // Slots may have moved away while the fiber was suspended.
+  const runtime::Status complete = check_slots(engine, share);
   return complete ? Part(std::move(part)) : std::unexpected(complete.error().message);
 }
 
@@ -132,9 +144,10 @@ class IndexRequest : public std::enable_shared_from_this<IndexRequest> {
     const Request& request = copies_.request(0);
     const auto live = engine_.search().catalog().find(request.args[1]);
     if (live == nullptr) throw Refusal(missing_(request.args[1]));
-    share_ = std::make_shared<const NodeShare>(planner_(engine_, live->definition(), request),
-                                               live->definition()->id, request.spec,
-                                               request.restricted_as);
+    NodeShare share{planner_(engine_, live->definition(), request), live->definition()->id,
+                    request.spec, request.restricted_as};
+    share.needs_leases = share.plan.is_query && may_lease_all_slots();
+    share_ = std::make_shared<const NodeShare>(std::move(share));
   }
 
   void start(Finish finish) {
@@ -143,12 +156,22 @@ class IndexRequest : public std::enable_shared_from_this<IndexRequest> {
   }
 
  private:
+  // That is possible only if every member is a replica of every slot.
+  bool may_lease_all_slots() const {
+    if (!engine_.clustered() || !copies_.request(0).quorums.empty()) return false;
+    const cluster::ClusterView& view = *engine_.shard_cluster()->view();
+    return view.members().size() <= view.quorum().replicas && coordinator::allows_read_leases(view);
+  }
+
   void scatter() {
+    if (engine_.clustered() && !share_->needs_leases) return scatter_to_coordinators();
+    compute_on_shards(engine_, share_, [self = shared_from_this()](Parts parts) {
+      self->gathered(std::move(parts));
+    });
+  }
+
+  void scatter_to_coordinators() {
     const auto self = shared_from_this();
-    if (!engine_.clustered()) {
-      return compute_on_shards(engine_, share_,
-                               [self](Parts parts) { self->gathered(std::move(parts)); });
-    }
     Request request = copies_.request(0);
     std::vector<std::string_view> args(request.args.begin(), request.args.end());
     args[1] = share_->index_id;
@@ -173,6 +196,7 @@ class IndexRequest : public std::enable_shared_from_this<IndexRequest> {
     if (parts) {
       return worker.submit([self, parts = *std::move(parts)] { return self->combine(parts); });
     }
+    if (parts.error() == kNotLeased && engine_.clustered()) return scatter_to_coordinators();
     if (parts.error() != kOtherDefinition) return fail(parts.error());
     if (worker.now_us() > retry_until_us_)
       return fail("TRYAGAIN the index has not reached all nodes");

@@ -1,5 +1,6 @@
 // run_on_index() runs a command that reads an index, by scatter-gather: every shard of every
-// coordinator computes a part for its slots, and the shard that was asked combines the parts.
+// coordinator computes a part for its slots, and the shard that was asked combines the parts. A
+// node that has leases on all slots computes all parts itself.
 //
 // Other nodes get the same command with Definition::id in the place of the index's name. So all
 // parts come from the same definition, even while FT.ALTER or an alias spreads. A request fails
@@ -18,7 +19,8 @@ namespace quorate::redis::search {
 
 struct IndexPlan {
   uint64_t timeout_ms = kTimeoutDefaultMs;
-  bool needs_built_index = true;
+  // FT.INFO clears this. It then waits for no build, and always runs on all nodes.
+  bool is_query = true;
   // Both run within a Worker's fiber and may throw a Refusal. The first runs on all shards at once.
   std::function<std::string(const ShardScope&)> compute_part;
   std::function<void(std::span<const std::string> parts, ReplyWriter&, Pace&)> combine;

@@ -196,7 +196,7 @@ void reply_info(ReplyWriter& reply, const Definition& definition, const IndexSta
 
 IndexPlan plan_info(ShardEngine& /*engine*/, const std::shared_ptr<const Definition>& definition,
                     const Request& /*request*/) {
-  return {.needs_built_index = false,
+  return {.is_query = false,
           .compute_part = compute_stats,
           .combine = [definition](std::span<const std::string> parts, ReplyWriter& reply, Pace&) {
             reply_info(reply, *definition, sum_of_stats(parts));

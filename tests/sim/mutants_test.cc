@@ -19,6 +19,7 @@
 #include "sim/power_loss_history.h"
 #include "sim/restored_member.h"
 #include "sim/rival_coordinators.h"
+#include "sim/search_history.h"
 #include "sim/seeds.h"
 #include "sim/segment_history.h"
 #include "sim/snapshot_history.h"
@@ -237,6 +238,12 @@ TEST(Mutants, LostCommitRecordsAreCaught) {
 }
 TEST(Mutants, DumpOfUnsettledSlotsIsCaught) {
   expect_caught(Mutant::unsettled_slots_read, run_each<dump_after_join>, 1);
+}
+TEST(Mutants, SearchOfUnsettledSlotsIsCaught) {
+  expect_caught(Mutant::unsettled_slots_read, run_each<search_under_faults>, 1);
+}
+TEST(Mutants, SearchAtALaggingLeaseHolderIsCaught) {
+  expect_caught(Mutant::commit_without_holders, run_each<search_under_faults>, 1);
 }
 TEST(Mutants, SnapshotWithoutCopyOnWriteIsCaught) {
   expect_caught(Mutant::snapshot_without_copies, run_each<dump_under_load>, 1);

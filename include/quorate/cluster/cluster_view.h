@@ -174,6 +174,8 @@ class ClusterView {
   Place coordinator(uint16_t slot) const { return coordinators_[slot]; }
   bool self_coordinates(uint16_t slot) const { return coordinators_[slot] == self_; }
   bool self_coordinates(const object::SlotSet& slots) const;
+  // The slots that each member on the ring coordinates, by its place.
+  std::span<const object::SlotSet> coordinated_slots() const { return coordinated_; }
   // Sloppy quorum with hinted handoff: returns the members that serve reads and writes of a sloppy
   // key while its slot has fewer healthy replicas than R or W. These are up to N healthy members,
   // the slot's own replicas first and then the stand-ins. The first one coordinates. The result is
@@ -233,6 +235,7 @@ class ClusterView {
   LeftOut left_out_;
   std::optional<LoadState> load_;
   std::array<Place, object::kSlots> coordinators_{};
+  std::vector<object::SlotSet> coordinated_;
   std::array<uint8_t, object::kSlots> healthy_replicas_{};
   // N entries per slot, padded with kNobody. Empty if no slot has stand-ins.
   std::vector<Place> stand_ins_;

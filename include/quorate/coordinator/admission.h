@@ -111,6 +111,10 @@ class Admission {
   runtime::Status has_all_keys(const object::SlotSet& slots, QuorumChoice own);
   static constexpr std::string_view kUnsettled =
       "TRYAGAIN the coordinator of some slots is still catching up with their replicas";
+  // Whether this shard has a coordinator lease or a read lease on each of its slots, and so has
+  // every acknowledged change of them. It may also have changes that have not committed yet.
+  // Missing read leases are requested.
+  bool leases_all_slots();
 
   // Fails with the reason if this node cannot flush the slots now.
   runtime::Status may_change(const object::SlotSet& slots) const;

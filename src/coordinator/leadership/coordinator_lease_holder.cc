@@ -30,6 +30,14 @@ bool CoordinatorLeaseHolder::holds(uint16_t slot, uint64_t now_us) const {
   });
 }
 
+SlotSet CoordinatorLeaseHolder::held(uint64_t now_us) const {
+  SlotSet slots;
+  for (const Round& round : rounds_) {
+    if (!given_up_ && is_valid(round, now_us)) slots.add(round.held);
+  }
+  return slots;
+}
+
 void CoordinatorLeaseHolder::when_leased(uint16_t slot, Held done) {
   waiters_.push_back({slot, loop_.clock().monotonic_us(), false, std::move(done)});
 }

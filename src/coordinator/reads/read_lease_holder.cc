@@ -30,6 +30,9 @@ struct ReadLeaseHolder::Lease {
   bool is_pending(uint64_t key_hash) const {
     return last_pending > committed && pending[key_hash % kPendingCells] > committed;
   }
+  bool is_valid(uint64_t now_us) const {
+    return now_us < until_us || runtime::mutant(runtime::Mutant::read_lease_never_expires);
+  }
   // The response to a request that is in flight is ignored, too.
   void drop() {
     term = until_us = 0;
@@ -109,11 +112,20 @@ bool ReadLeaseHolder::may_read(const object::Key& key, uint64_t now_us) {
   Lease* const lease = lease_for(key.slot);
   if (lease == nullptr) return false;
   lease->was_read = true;
-  return (now_us < lease->until_us || runtime::mutant(runtime::Mutant::read_lease_never_expires)) &&
-         lease->held.contains(key.slot) &&
+  return lease->is_valid(now_us) && lease->held.contains(key.slot) &&
          (!lease->is_pending(key.hash) || runtime::mutant(runtime::Mutant::pending_key_read)) &&
          !parts_.store.damage().is_damaged(key.slot) && !expires_soon(key) &&
          !view_->conflict_policies().sloppy(key.name);
+}
+
+object::SlotSet ReadLeaseHolder::readable_slots(uint64_t now_us) {
+  object::SlotSet slots;
+  for (Lease* const lease : by_place_) {
+    if (lease == nullptr) continue;
+    lease->was_read = true;
+    if (lease->is_valid(now_us)) slots.add(lease->held);
+  }
+  return slots;
 }
 
 // Only the coordinator's clock decides whether a key or a field has expired.

@@ -71,30 +71,27 @@ runtime::Status GatheredRequest::assign_slots(std::vector<std::pair<MemberPlace,
     if (auto enough = engine_.shard_cluster()->admission().enough_replicas(remaining_); !enough)
       return enough;
   }
-  std::vector<size_t> part_of(view.members().size(), SIZE_MAX);
-  for (unsigned number = 0; number < object::kSlots; ++number) {
-    const auto slot = static_cast<uint16_t>(number);
-    if (!remaining_.contains(slot)) continue;
-    const MemberPlace place = view.coordinator(slot);
+  object::SlotSet unserved = remaining_;
+  for (size_t number = 0; number < view.coordinated_slots().size(); ++number) {
+    const auto place = static_cast<MemberPlace>(number);
     const bool own = place == view.self();
-    const bool down =
-        place == ClusterView::kNobody || (!own && is_down(view.member(place), is_retry_));
-    if (down && missing_ == Missing::fail) {
-      return runtime::fail("CLUSTERDOWN Hash slot not served");
+    if (!own && is_down(view.member(place), is_retry_)) continue;
+    object::SlotSet slots = view.coordinated_slots()[place];
+    slots.keep(remaining_);
+    unserved.remove(slots);
+    Part part{slots, slots.size()};
+    if (!own && part.size > slots_per_part_) {
+      part.size = 0;
+      slots.for_each([&](uint16_t slot) {
+        part.size < slots_per_part_ ? void(++part.size) : part.slots.remove(slot);
+      });
     }
-    if (down) {
-      remaining_.remove(slot);
-      continue;
-    }
-    if (part_of[place] == SIZE_MAX) {
-      part_of[place] = parts.size();
-      parts.push_back({place, {}});
-    }
-    Part& part = parts[part_of[place]].second;
-    if (!own && part.size == slots_per_part_) continue;
-    part.slots.add(slot);
-    ++part.size;
+    if (part.size != 0) parts.emplace_back(place, part);
   }
+  if (!unserved.empty() && missing_ == Missing::fail) {
+    return runtime::fail("CLUSTERDOWN Hash slot not served");
+  }
+  remaining_.remove(unserved);
   return {};
 }
 

@@ -56,6 +56,8 @@ class CoordinatorLeaseHolder {
   // Whether this node has a valid lease on the slot. REQUIRES: `now_us` is from Clock::latest_us(),
   // and not earlier than the arrival of the client's request.
   bool holds(uint16_t slot, uint64_t now_us) const;
+  // Returns all slots for which holds() is true.
+  object::SlotSet held(uint64_t now_us) const;
   // How many other replicas must grant the lease on a slot.
   unsigned needed() const;
   // Calls `done` with true once the slot is leased, or with false if that does not happen soon.

@@ -46,6 +46,9 @@ class ReadLeaseHolder {
   // requested. REQUIRES: the key belongs to this shard, and `now_us` is not earlier than the
   // arrival of the client's request.
   bool may_read(const object::Key& key, uint64_t now_us);
+  // Returns the slots of which the local copy has every committed change, and perhaps pending ones.
+  // Leases are requested from all coordinators. REQUIRES: `now_us` is as for may_read().
+  object::SlotSet readable_slots(uint64_t now_us);
   // Whether the slot's coordinator has granted a lease that is still valid, on any of its slots.
   bool has_lease_from_coordinator(uint16_t slot) const;
 

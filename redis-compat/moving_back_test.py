@@ -120,6 +120,18 @@ class OneServer(MovingBackCase):
             load.wait_for_writes(30)
         self.switch_over(follower, source, target)
 
+    def test_a_search_index_is_sent_and_its_refusal_is_reported(self):
+        source, target = self.node(), self.redis()
+        run_all(source, ("FT.CREATE", "books", "SCHEMA", "t", "TEXT"), ("HSET", "book", "t", "title"))
+        follower = self.follow(source, target)
+        follower.wait_for('Not copied: the search index "books": ERR unknown command')
+        self.assertEqual((follower.stop(), call(target, "DBSIZE")), (1, 1), follower.log())
+        self.assertEqual(self.follow(source, target, "--match", "*").stop(), 0)
+
+        follower = self.follow(source, target)
+        call(source, "FT.DROPINDEX", "books")
+        self.switch_over(follower, source, target)
+
     def test_a_key_that_the_target_has_lost_or_refused_is_sent_again(self):
         source, target = self.node(), self.redis()
         follower = self.follow(source, target)

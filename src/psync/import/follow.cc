@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <tuple>
@@ -52,6 +53,7 @@ class Follow final : private StreamReader::Listener {
     ChangeWriter writer;
     std::optional<StreamPosition> position = {};  // Set once the RDB file has been written.
     uint64_t complete_offset = 0;  // The last offset at which the target had every change.
+    std::set<std::string> refused_indexes = {};  // These are names of indexes and aliases.
   };
   // The steps with which a stop proves that nothing is missing. A change starts them again.
   enum class Proof : uint8_t { none, requested, echoed, marked };
@@ -62,6 +64,7 @@ class Follow final : private StreamReader::Listener {
   runtime::Status write_full_copy();
   runtime::Status apply(Args words);
   runtime::Status apply_to_databases(Args words);
+  runtime::Status apply_to_indexes(Args words);
   void on_ping(Args words);
   runtime::Status catch_up();
   runtime::Status prove_completeness();
@@ -105,6 +108,12 @@ runtime::Status Follow::run(Worker& worker) {
   for (uint64_t delay_us = kFollowRetryFirstUs;;) {
     const runtime::Status status = follow_once();
     if (std::exchange(is_streaming_, false) && has_caught_up_) delay_us = kFollowRetryFirstUs;
+    if (status && !copy_->refused_indexes.empty()) {
+      return runtime::fail(fmt::format(
+          "The target has all keys, but has refused {} search indexes and aliases. With --match "
+          "'*', they are left alone.",
+          copy_->refused_indexes.size()));
+    }
     if (status) {
       copying_.say("The target has everything");
       return {};
@@ -254,10 +263,8 @@ runtime::Status Follow::apply(Args words) {
     db_ = static_cast<uint16_t>(object::parse_integer(words[1]).value_or(0));
   } else if (name == "FLUSHDB" || name == "SWAPDB" || name == "FUNCTION") {
     status = apply_to_databases(words);
-  } else if (name.starts_with("FT.")) {
-    if (name == kCreateIndex && words.size() > 1) {
-      copying_.say("Not copied: the search index " + redis::quoted(words[1]));
-    }
+  } else if (name.starts_with("FT.") && words.size() > 1) {
+    status = apply_to_indexes(words);
   } else if (const auto key = ChangeWriter::key_of(words);
              key && is_selected(copying_, db_, *key)) {
     changed_us_ = now_us();
@@ -278,6 +285,26 @@ runtime::Status Follow::apply_to_databases(Args words) {
   }
   if (words[0] == "FLUSHDB" && copying_.source.url.db.value_or(db_) != db_) return {};
   return runtime::fail("The source has run " + std::string(words[0]));
+}
+
+// Any master of a cluster passes a definition on to the others. The keys are still of use on a
+// target without the search module, so a refusal fails only the end of the import.
+runtime::Status Follow::apply_to_indexes(Args words) {
+  if (!copying_.pattern.empty() || copying_.source.url.db.value_or(0) != 0) return {};
+  Pipeline command;
+  command.add(words);
+  const uint16_t slot = 0;
+  const auto outcomes = copy_->target.execute(*worker_, 0, command, {&slot, 1});
+  if (!outcomes) return std::unexpected(outcomes.error());
+  const std::string name(words[1]);
+  const std::string& reply = outcomes->front().reply;
+  if (!is_error(reply) || (words[0] != kCreateIndex && words[0] != kSetAlias)) {
+    copy_->refused_indexes.erase(name);
+  } else if (copy_->refused_indexes.insert(name).second) {
+    copying_.say(
+        fmt::format("Not copied: the search index {}: {}", redis::quoted(name), reason_of(reply)));
+  }
+  return {};
 }
 
 void Follow::on_ping(Args words) {

@@ -5,8 +5,11 @@
 
 #include "quorate/object/counter.h"
 #include "quorate/protocol/resp/quoted_text.h"
+#include "quorate/protocol/table/index_texts.h"
 #include "quorate/rdb/rdb_module.h"
 #include "quorate/rdb/rdb_reader.h"
+
+#include "rdb/saved_indexes.h"
 
 namespace quorate::redis {
 namespace {
@@ -115,8 +118,7 @@ bool RdbFileReader::read_opcode(uint8_t part, RdbKey& key) {
       libraries_.emplace_back(input_.string(scratch_));
       return false;
     case kModuleData:
-      for (int i = 0; i < 3; ++i) input_.length();  // The module's id, and when it loads the data.
-      skip_module_data(input_);
+      read_module_data();
       return false;
     default:
       if (part < kOfValkey) {
@@ -155,12 +157,29 @@ void RdbFileReader::skip_dialect_opcode(uint8_t part) {
 void RdbFileReader::read_aux_field() {
   const std::string name(input_.string(scratch_));
   const std::string_view value = input_.string(scratch_);
-  if (name == kIndexField) index_texts_.emplace_back(value);
+  if (name == kIndexField) {
+    CommandWords words = words_of_index_text(value);
+    if (words.empty()) return input_.reject("the definition of a search index is malformed");
+    indexes_.commands.push_back(std::move(words));
+  }
   uint64_t number = 0;
   const char* const end = value.data() + value.size();
   if (value.empty() || std::from_chars(value.data(), end, number).ptr != end) return;
   if (name == "ctime") moment_s_ = number;
   if (name == "repl-stream-db") stream_db_ = number;
+}
+
+void RdbFileReader::read_module_data() {
+  const uint64_t id = input_.length();
+  const auto version = static_cast<unsigned>(id % (1U << kModuleVersionBits));
+  indexes_.are_foreign = true;
+  ModuleData data(input_);
+  data.skip();  // whether the module saves this before or after the keys
+  if (id - version == module_type_id("ft_index0")) read_redisearch_indexes(data, version, indexes_);
+  if (id - version == module_type_id("Vk-Search")) {
+    read_valkey_search_indexes(data, version, indexes_);
+  }
+  while (!data.at_end()) data.skip();
 }
 
 void RdbFileReader::read_key(uint8_t encoding, RdbKey& key) {

@@ -11,17 +11,8 @@ namespace {
 
 enum class FieldKind : uint64_t { end, signed_number, unsigned_number, float32, float64, string };
 
-constexpr unsigned kModuleVersionBits = 10;
 // No value of a known type has more fields. Each takes twenty times its smallest encoding.
 constexpr size_t kModuleFieldsMax = 65'536;
-
-constexpr uint64_t module_type_id(std::string_view name) {
-  constexpr std::string_view kAlphabet =
-      "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-  uint64_t id = 0;
-  for (const char letter : name) id = id * kAlphabet.size() + kAlphabet.find(letter);
-  return id << kModuleVersionBits;
-}
 
 struct ModuleFormat {
   ValueType type;
@@ -41,27 +32,6 @@ std::optional<ModuleValue> empty_module_value(uint64_t id) {
       return ModuleValue{format.type, static_cast<unsigned>(id - format.id)};
     }
   }
-  return std::nullopt;
-}
-
-// Returns nothing after the last field.
-std::optional<ModuleValue::Field> read_module_field(RdbInput& input) {
-  std::string scratch;
-  switch (FieldKind{input.length()}) {
-    case FieldKind::end:
-      return std::nullopt;
-    case FieldKind::signed_number:
-      return static_cast<int64_t>(input.length());
-    case FieldKind::unsigned_number:
-      return input.length();
-    case FieldKind::float32:
-      return std::bit_cast<float>(input.fixed32());
-    case FieldKind::float64:
-      return input.binary_double();
-    case FieldKind::string:
-      return std::string(input.string(scratch));
-  }
-  input.reject("an unknown part of a module's value");
   return std::nullopt;
 }
 
@@ -86,6 +56,26 @@ struct ModuleFieldWriter {
 };
 
 }  // namespace
+
+std::optional<ModuleValue::Field> read_module_field(RdbInput& input) {
+  std::string scratch;
+  switch (FieldKind{input.length()}) {
+    case FieldKind::end:
+      return std::nullopt;
+    case FieldKind::signed_number:
+      return static_cast<int64_t>(input.length());
+    case FieldKind::unsigned_number:
+      return input.length();
+    case FieldKind::float32:
+      return std::bit_cast<float>(input.fixed32());
+    case FieldKind::float64:
+      return input.binary_double();
+    case FieldKind::string:
+      return std::string(input.string(scratch));
+  }
+  input.reject("an unknown part of a module's value");
+  return std::nullopt;
+}
 
 std::optional<ValueType> peek_module_type(RdbInput& input) {
   const auto value = empty_module_value(RdbInput(input.peek(1 + sizeof(uint64_t))).length());

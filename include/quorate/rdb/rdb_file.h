@@ -42,6 +42,15 @@ struct RdbKey {
   std::optional<uint8_t> frequency = {};
 };
 
+using CommandWords = std::vector<std::string>;
+
+// The search indexes that Quorate, RediSearch or valkey-search has saved in a file.
+struct SavedIndexes {
+  std::vector<CommandWords> commands;  // They create the indexes and their aliases in database 0.
+  uint64_t unreadable = 0;             // These have an unknown format or another database.
+  bool are_foreign = false;            // Another server than Quorate has written the file.
+};
+
 class RdbFileReader {
  public:
   // Counts the keys in the file that Quorate cannot read.
@@ -67,8 +76,8 @@ class RdbFileReader {
   const Skipped& skipped() const { return skipped_; }
   // Returns the code of the function libraries that were read since the last call.
   std::vector<std::string> take_libraries() { return std::exchange(libraries_, {}); }
-  // The same for the definitions of search indexes (protocol/table/index_texts.h).
-  std::vector<std::string> take_index_texts() { return std::exchange(index_texts_, {}); }
+  // The same for the definitions of search indexes.
+  SavedIndexes take_indexes() { return std::exchange(indexes_, {}); }
 
  private:
   void read_header();
@@ -76,6 +85,7 @@ class RdbFileReader {
   void skip_dialect_opcode(uint8_t part);
   void read_key(uint8_t encoding, RdbKey& key);
   void read_aux_field();
+  void read_module_data();
   void verify_checksum();
 
   RdbInput input_;
@@ -87,7 +97,8 @@ class RdbFileReader {
   std::optional<uint64_t> moment_s_;
   uint64_t stream_db_ = 0;
   Skipped skipped_;
-  std::vector<std::string> libraries_, index_texts_;
+  std::vector<std::string> libraries_;
+  SavedIndexes indexes_;
   std::string scratch_;
 };
 

@@ -8,6 +8,7 @@
 
 #include <optional>
 #include <span>
+#include <string_view>
 #include <variant>
 
 #include "quorate/rdb/rdb_input.h"
@@ -16,9 +17,22 @@
 
 namespace quorate::redis {
 
+inline constexpr unsigned kModuleVersionBits = 10;
+
+// Returns the id of the type with the version 0.
+constexpr uint64_t module_type_id(std::string_view name) {
+  constexpr std::string_view kAlphabet =
+      "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+  uint64_t id = 0;
+  for (const char letter : name) id = id * kAlphabet.size() + kAlphabet.find(letter);
+  return id << kModuleVersionBits;
+}
+
 // Returns nothing if Quorate does not know the type or the version. It consumes nothing.
 std::optional<ValueType> peek_module_type(RdbInput& input);
 ModuleValue read_module_value(RdbInput& input);
+// Returns nothing after the last field.
+std::optional<ModuleValue::Field> read_module_field(RdbInput& input);
 void write_module_value(RdbOutput& output, const ModuleValue& value);
 
 // These skip the value of any module, and the data that a module has saved outside of any key.

@@ -45,6 +45,8 @@ void CommandFeed::apply(Args command, std::string_view encoded) {
     in_transaction_ = false;
     return;
   }
+  const auto rewritten = client_form_of(command);
+  if (rewritten) command = *rewritten;
   if (in_transaction_) {
     const CommandSpec* const spec = commands_.find(command);
     if (spec != nullptr && is_about_all(*spec)) {
@@ -54,11 +56,7 @@ void CommandFeed::apply(Args command, std::string_view encoded) {
       ++requests_;
     }
   }
-  if (const auto rewritten = client_form_of(command)) {
-    request(*rewritten);
-  } else {
-    encoded.empty() ? request(command) : encoded_request(encoded);
-  }
+  rewritten || encoded.empty() ? request(command) : encoded_request(encoded);
   ++requests_;
 }
 
@@ -93,8 +91,11 @@ void CommandFeed::refused(std::string_view error) {
   if (spec != nullptr && keys_of(*spec, command, keys) && !keys.empty()) {
     text += " of the key " + quoted(command[keys[0]]);
   }
+  const bool of_index = same_name(command[0].substr(0, 3), "FT.");
+  if (of_index && command.size() > 1) text += " " + quoted(command[1]);
   text += " was refused: " + std::string(error);
-  const bool skipped = error.starts_with("WRONGTYPE") && source_->skips_wrong_type();
+  const bool skipped = of_index ? source_->skips_search_commands()
+                                : error.starts_with("WRONGTYPE") && source_->skips_wrong_type();
   if (!skipped && (spec == nullptr || !runs_script(*spec))) return end(runtime::fail(text));
   spdlog::warn("{}", text);
   source_->command_failed();

@@ -8,7 +8,7 @@
 // longer atomic.
 //
 // Errors: a refused command ends the feed, unless it is a script, which may have failed on the
-// other server too. Thread: the loop's.
+// other server too, or the source skips it. Thread: the loop's.
 #pragma once
 
 #include <deque>
@@ -34,6 +34,8 @@ class CommandSource {
   virtual runtime::Result<Next> next(CommandFeed& feed) = 0;
   // Whether a command that fails with WRONGTYPE is skipped. Otherwise it ends the feed.
   virtual bool skips_wrong_type() const { return false; }
+  // The same for a search command that is refused, without which the keys are still complete.
+  virtual bool skips_search_commands() const { return false; }
   // A script has failed, so that some of its writes may be missing, or a command was skipped.
   virtual void command_failed() {}
 };

@@ -16,7 +16,6 @@
 #include "quorate/dispatch/transactions/key_lock.h"
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/protocol/table/command_table.h"
-#include "quorate/protocol/table/index_texts.h"
 #include "quorate/rdb/aof_file.h"
 #include "quorate/rdb/rdb_file.h"
 #include "quorate/rdb/rdb_value.h"
@@ -53,6 +52,8 @@ class FileCommands final : public CommandSource {
   // The increments of a backup begin a little before its base, in which a key may already have
   // another type. Redis skips such commands too.
   bool skips_wrong_type() const override { return files_.append_only; }
+  // Other servers have options that Quorate lacks. Its own dumps are loaded completely or fail.
+  bool skips_search_commands() const override { return files_.append_only || has_foreign_indexes_; }
   void command_failed() override { ++loaded_->failed_commands; }
 
  private:
@@ -62,6 +63,7 @@ class FileCommands final : public CommandSource {
   void open(CommandFeed& feed);
   void close();
   runtime::Status restore_next(CommandFeed& feed);
+  void create_indexes(CommandFeed& feed, const SavedIndexes& indexes);
   runtime::Status restore(CommandFeed& feed, const RdbKey& key);
   runtime::Status restore_piece(CommandFeed& feed);
   void find_piece_bytes(CommandFeed& feed);
@@ -86,6 +88,7 @@ class FileCommands final : public CommandSource {
   uint64_t bytes_left_;  // in the files that are not finished
   size_t at_ = 0;        // the index of the current file
   uint64_t steps_ = 0;
+  bool has_foreign_indexes_ = false;
   // At most one of these has a value: the reader of the current part of the file.
   std::optional<RdbFileReader> dump_;
   std::optional<AofReader> commands_;
@@ -171,11 +174,7 @@ runtime::Status FileCommands::restore_next(CommandFeed& feed) {
   for (const std::string& code : dump_->take_libraries()) {
     feed.apply({"FUNCTION", "LOAD", "REPLACE", code});
   }
-  for (const std::string& text : dump_->take_index_texts()) {
-    const std::vector<std::string> words = words_of_index_text(text);
-    if (words.empty()) return runtime::fail("the definition of a search index is malformed");
-    feed.apply(std::vector<std::string_view>(words.begin(), words.end()));
-  }
+  create_indexes(feed, dump_->take_indexes());
   if (*next) return restore(feed, **next);
   loaded_->module_keys += dump_->skipped().module_keys;
   const uint64_t left = dump_->bytes_left();
@@ -186,6 +185,18 @@ runtime::Status FileCommands::restore_next(CommandFeed& feed) {
     commands_.emplace(*file().file, file().bytes - left, file().bytes);
   }
   return {};
+}
+
+void FileCommands::create_indexes(CommandFeed& feed, const SavedIndexes& indexes) {
+  has_foreign_indexes_ |= indexes.are_foreign;
+  for (const CommandWords& words : indexes.commands) {
+    feed.select("0");
+    feed.apply(std::vector<std::string_view>(words.begin(), words.end()));
+  }
+  if (indexes.unreadable == 0) return;
+  spdlog::warn("Left out: {} search indexes that have an unknown format or are not in database 0",
+               indexes.unreadable);
+  loaded_->failed_commands += indexes.unreadable;
 }
 
 runtime::Status FileCommands::restore(CommandFeed& feed, const RdbKey& key) {

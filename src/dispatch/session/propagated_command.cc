@@ -89,6 +89,12 @@ std::optional<std::vector<std::string_view>> client_form_of(Args command) {
     return drop_options(command, 2, &stream_option_at);
   }
   if (same_name(command[0], "FUNCTION")) return replacing_libraries(command);
+  // Redis 8 propagates search commands under their internal names.
+  if (same_name(command[0].substr(0, 4), "_FT.")) {
+    std::vector<std::string_view> words(command.begin(), command.end());
+    words[0].remove_prefix(1);
+    return words;
+  }
   // Valkey accepts any word in the place of FIELDS, and propagates it.
   if ((same_name(command[0], "HGETDEL") || same_name(command[0], "HPERSIST")) &&
       command.size() > 2 && !same_name(command[2], "FIELDS")) {

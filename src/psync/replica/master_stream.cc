@@ -81,6 +81,8 @@ runtime::Status MasterStream::receive(std::string_view bytes) {
 
 runtime::Result<MasterStream::Command> MasterStream::classify(Args arguments) const {
   if (arguments.empty()) return Command{.kind = Kind::silent};
+  const auto rewritten = client_form_of(arguments);
+  if (rewritten) arguments = *rewritten;
   const CommandSpec* const spec = engine_.commands().find(arguments);
   KeyIndexes keys;
   const bool known = spec != nullptr && spec->arity_fits(arguments.size()) &&
@@ -112,7 +114,7 @@ runtime::Result<MasterStream::Command> MasterStream::classify(Args arguments) co
   return Command{.kind = plain ? Kind::plain : Kind::alone,
                  .slot = has_slot ? object::key_slot(arguments[keys[0]]) : object::kSlots,
                  .unrepeatable = in_pieces || spec->name == "swapdb",
-                 .rewritten = client_form_of(arguments).has_value(),
+                 .rewritten = rewritten.has_value(),
                  .spans_databases = spec->second_database != nullptr || runs_script(*spec),
                  .imports_key = spec->name == "restore-asking"};
 }

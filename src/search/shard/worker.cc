@@ -12,6 +12,25 @@ namespace {
 // The parsers limit their depth so that this is enough. Only the pages in use take memory.
 constexpr size_t kFiberStackBytes = size_t{4} << 20;
 
+// The replica of a Redis shows expired keys to its master's commands, one of which may have been
+// the last to run. A search must not find such keys.
+class ExpiredKeysHidden {
+ public:
+  explicit ExpiredKeysHidden(storage::ShardStore& store)
+      : removals_(store.removals()), were_shown_(removals_.shows_expired()) {
+    if (were_shown_) removals_.hide_expired(true);
+  }
+  ~ExpiredKeysHidden() {
+    if (were_shown_) removals_.hide_expired(false);
+  }
+  ExpiredKeysHidden(const ExpiredKeysHidden&) = delete;
+  ExpiredKeysHidden& operator=(const ExpiredKeysHidden&) = delete;
+
+ private:
+  storage::RemovalPolicy& removals_;
+  const bool were_shown_;
+};
+
 }  // namespace
 
 Worker::Worker(ShardEngine& engine, bool& is_runnable, std::function<bool()> background)
@@ -28,9 +47,13 @@ void Worker::submit(Job job) {
 void Worker::run_slice() {
   constexpr uint64_t kSliceUs = 1000;
   slice_end_us_ = engine_.loop().turn_us() + kSliceUs;
+  const auto resume = [this] {
+    const ExpiredKeysHidden hidden(engine_.store());
+    return fiber_.resume();
+  };
   // A task may submit the next job of the same request.
   for (bool goes_on = true; goes_on;) {
-    const bool has_finished = fiber_.resume();
+    const bool has_finished = resume();
     is_runnable_ = !is_waiting_ && (!has_finished || is_woken_);
     for (runtime::Task& task : std::exchange(outside_, {})) task();
     goes_on = has_finished && !jobs_.empty() && !is_slice_over();
@@ -82,6 +105,7 @@ void Worker::visit_keys(std::span<const object::Key> keys, Pace& pace,
     try {
       if (!status)
         throw Refusal("ERR a key could not be read from disk: " + status.error().message);
+      const ExpiredKeysHidden hidden(store);
       visit(i);
     } catch (const Refusal& refusal) {
       error = refusal.what();

@@ -160,7 +160,8 @@ class Cluster(IndexCase):
         run(first, "FT.CREATE late SCHEMA n NUMERIC", *documents(range(1000, 1500)), *(f"DEL k{n}" for n in range(500)))
         third.start()
         self.assertEqual(keys_of(first, "*", "late"), names(range(500, 1500)))
-        cluster.join()
+        new = cluster.join()
+        wait_until("the node is a member", lambda: "cluster_known_nodes:4" in str(call(new, "CLUSTER", "INFO")))
         for node in cluster.nodes:
             self.assertEqual(keys_of(node, "word7"), names(range(507, 1500, 10)))
             self.assertEqual(pairs(run(node, "FT.INFO late"))["num_docs"], 1000)

@@ -243,7 +243,7 @@ TEST(Mutants, SearchOfUnsettledSlotsIsCaught) {
   expect_caught(Mutant::unsettled_slots_read, run_each<search_under_faults>, 1);
 }
 TEST(Mutants, SearchAtALaggingLeaseHolderIsCaught) {
-  expect_caught(Mutant::commit_without_holders, run_each<search_under_faults>, 1);
+  expect_caught(Mutant::commit_without_holders, run_each<search_under_faults>, 11);
 }
 TEST(Mutants, SnapshotWithoutCopyOnWriteIsCaught) {
   expect_caught(Mutant::snapshot_without_copies, run_each<dump_under_load>, 1);

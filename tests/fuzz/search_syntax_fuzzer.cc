@@ -1,0 +1,77 @@
+// Arbitrary bytes as a query and as an expression of FT.AGGREGATE. It needs no shard, so it runs
+// many more inputs than search_fuzzer.cc.
+//
+// Each input is refused or evaluated, and a query matches no document twice.
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <set>
+#include <string_view>
+
+#include "quorate/protocol/resp/request_parser.h"
+#include "quorate/runtime/assert.h"
+
+#include "search/aggregate/expression.h"
+#include "search/base/refusal.h"
+#include "search/query/matcher.h"
+
+namespace quorate::redis::search {
+namespace {
+
+std::unique_ptr<Index> make_index() {
+  RequestParser parser;
+  parser.parse(
+      "i SCHEMA t TEXT g TAG INDEXMISSING n NUMERIC p GEO "
+      "v VECTOR FLAT 6 TYPE FLOAT16 DIM 2 DISTANCE_METRIC L2\r\n");
+  auto index =
+      std::make_unique<Index>(std::make_shared<Definition>(Definition::parse(parser.args())));
+  Pace pace;
+  std::vector<FieldValues> values(index->definition().fields.size());
+  values[0].strings.emplace_back("the fox is red");
+  index->put(object::Key::of("a", 0, 0), values, 0, pace);
+  values[0].strings.emplace_back("red foxes run");
+  values[1].strings.emplace_back("x,y");
+  values[2].numbers = values[3].numbers = {1};
+  values[4].strings.emplace_back("abcd");
+  index->put(object::Key::of("b", 0, 0), values, 0, pace);
+  return index;
+}
+
+void run_query(std::string_view text, Pace& pace) {
+  static const std::unique_ptr<Index> kIndex = make_index();
+  QueryOptions options;
+  options.parameters = {{"q", "abcd"}, {"n", "2"}};
+  const Query query = parse_query(text, kIndex->definition(), options);
+  std::set<DocumentId> found;
+  Matcher(*kIndex, query, pace)
+      .visit([](DocumentId) { return true; },
+             [&](DocumentId id, double) {
+               QUORATE_ASSERT(!found.contains(id));
+               found.insert(id);
+             });
+}
+
+void run_expression(std::string_view text, Pace& pace) {
+  const Row row{{"t", {std::string("Größe, x")}}, {"p", {std::string("1,2")}}, {"n", {2.5}}};
+  Expression::parse(text, [](std::string_view) {}).evaluate(row, pace);
+}
+
+void run_input(std::string_view text) {
+  Pace pace;
+  for (const auto run : {run_query, run_expression}) {
+    try {
+      run(text, pace);
+    } catch (const Refusal& refusal) {
+      QUORATE_ASSERT(*refusal.what() != '\0');
+    }
+  }
+}
+
+}  // namespace
+}  // namespace quorate::redis::search
+
+// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer names it
+extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
+  quorate::redis::search::run_input({reinterpret_cast<const char*>(data), size});
+  return 0;
+}

@@ -91,7 +91,7 @@ class RediSearchIndex {
   }
 
   void read_parameters(uint64_t type) {
-    enum : uint8_t { kText = 1, kNumeric = 2, kGeo = 4, kTag = 8, kVector = 16, kShape = 32 };
+    constexpr uint64_t kText = 1, kNumeric = 2, kGeo = 4, kTag = 8, kVector = 16, kShape = 32;
     constexpr uint64_t kCaseSensitive = 0x1;
     switch (type) {
       case kText:

@@ -23,7 +23,7 @@ namespace {
 class ProtoMessage {
  public:
   ProtoMessage(std::string_view bytes, ModuleData& data) : data_(data) {
-    enum : uint8_t { kVarint = 0, kFixed64 = 1, kSized = 2, kFixed32 = 5 };
+    constexpr uint64_t kVarint = 0, kFixed64 = 1, kSized = 2, kFixed32 = 5;
     object::ByteReader in(bytes);
     while (in.remaining() != 0) {
       const uint64_t tag = in.varint(), field = tag >> 3, wire_type = tag & 7;
@@ -66,8 +66,8 @@ class ProtoMessage {
 };
 
 void append_valkey_vector(CommandWords& words, const ProtoMessage& vector) {
-  enum : uint8_t { kDimensions = 1, kMetric = 3, kType = 4, kHnsw = 6, kFlat = 7 };
-  enum : uint8_t { kM = 1, kEfConstruction, kEfRuntime };
+  constexpr uint64_t kDimensions = 1, kMetric = 3, kType = 4, kHnsw = 6, kFlat = 7;
+  constexpr uint64_t kM = 1, kEfConstruction = 2, kEfRuntime = 3;
   constexpr std::string_view kTypes[] = {"", "FLOAT32", "FLOAT16", "BFLOAT16"};
   constexpr std::string_view kMetrics[] = {"", "L2", "IP", "COSINE"};
   CommandWords parameters{"TYPE",
@@ -88,19 +88,19 @@ void append_valkey_vector(CommandWords& words, const ProtoMessage& vector) {
 }
 
 void append_valkey_attribute(CommandWords& words, const ProtoMessage& attribute) {
-  enum : uint8_t { kAlias = 1, kIdentifier, kIndex, kSortable, kUnnormalized };
-  enum : uint8_t { kVector = 1, kNumeric, kTag, kText };
+  constexpr uint64_t kAlias = 1, kIdentifier = 2, kIndex = 3, kSortable = 4, kUnnormalized = 5;
+  constexpr uint64_t kVector = 1, kNumeric = 2, kTag = 3, kText = 4;
   words.insert(words.end(), {attribute.text(kIdentifier), "AS", attribute.text(kAlias)});
   const ProtoMessage index = attribute.message(kIndex);
   if (index.has(kVector)) return append_valkey_vector(words, index.message(kVector));
   if (index.has(kTag)) {
-    enum : uint8_t { kSeparator = 1, kCaseSensitive };
+    constexpr uint64_t kSeparator = 1, kCaseSensitive = 2;
     const ProtoMessage tag = index.message(kTag);
     words.emplace_back("TAG");
     if (tag.has(kSeparator)) words.insert(words.end(), {"SEPARATOR", tag.text(kSeparator)});
     if (tag.number(kCaseSensitive) != 0) words.emplace_back("CASESENSITIVE");
   } else if (index.has(kText)) {
-    enum : uint8_t { kSuffixTrie = 1, kNoStem, kWeight };
+    constexpr uint64_t kSuffixTrie = 1, kNoStem = 2, kWeight = 3;
     const ProtoMessage text = index.message(kText);
     const double weight = text.has(kWeight) ? std::bit_cast<double>(text.number(kWeight)) : 1;
     words.insert(words.end(), {"TEXT", "WEIGHT", fmt::to_string(weight)});
@@ -115,8 +115,9 @@ void append_valkey_attribute(CommandWords& words, const ProtoMessage& attribute)
 }
 
 void add_valkey_index(const ProtoMessage& schema, ModuleData& data, SavedIndexes& indexes) {
-  enum : uint8_t { kName = 1, kPrefixes, kKeyType, kLanguage, kScore, kAttributes, kStats, kDb };
-  enum : uint8_t { kStopWords = 11, kScoreField = 14, kFilter = 15 };
+  constexpr uint64_t kName = 1, kPrefixes = 2, kKeyType = 3, kLanguage = 4, kScore = 5,
+                     kAttributes = 6, kDb = 8;
+  constexpr uint64_t kStopWords = 11, kScoreField = 14, kFilter = 15;
   constexpr std::string_view kKeyTypes[] = {"HASH", "HASH", "JSON"};
   constexpr std::string_view kLanguages[] = {
       "english", "english", "french",  "german", "spanish",    "italian", "portuguese",
@@ -144,7 +145,7 @@ void add_valkey_index(const ProtoMessage& schema, ModuleData& data, SavedIndexes
 }  // namespace
 
 void read_valkey_search_indexes(ModuleData& data, unsigned version, SavedIndexes& indexes) {
-  enum : uint8_t { kSupplements = 2, kSchema = 3 };
+  constexpr uint64_t kSupplements = 2, kSchema = 3;
   if (version != 1) data.reject();
   data.skip();
   uint64_t sections = data.number();

@@ -24,11 +24,8 @@ std::string index_commands_between(const cluster::SharedTexts& before,
   for (const auto& named : before) {
     if (is_in(after, named)) continue;
     const std::string_view name = std::string_view(named.first).substr(named.first.find('/') + 1);
-    if (named.first.starts_with(kIndexTextPrefix)) {
-      append_command(commands, {"FT._DROPINDEXIFX", name});
-    } else {
-      append_command(commands, {"FT._ALIASDELIFX", name});
-    }
+    const bool is_index = named.first.starts_with(kIndexTextPrefix);
+    append_command(commands, {is_index ? kDropIndex : kDropAlias, name});
   }
   // An index that has changed was dropped above together with its aliases.
   for (const auto& named : after) {

@@ -4,7 +4,6 @@
 #include <fmt/format.h>
 #include <memory>
 #include <optional>
-#include <set>
 #include <string>
 #include <string_view>
 #include <tuple>
@@ -13,13 +12,13 @@
 
 #include "quorate/object/counter.h"
 #include "quorate/protocol/resp/reply_reader.h"
-#include "quorate/protocol/table/index_texts.h"
 #include "quorate/psync/import/import_tool.h"
 #include "quorate/psync/import/reply_parts.h"
 #include "quorate/psync/master/restore_points.h"
 
 #include "psync/import/full_copy.h"
 #include "psync/import/stream_reader.h"
+#include "psync/import/target_indexes.h"
 
 namespace quorate::redis {
 namespace {
@@ -53,7 +52,6 @@ class Follow final : private StreamReader::Listener {
     ChangeWriter writer;
     std::optional<StreamPosition> position = {};  // Set once the RDB file has been written.
     uint64_t complete_offset = 0;  // The last offset at which the target had every change.
-    std::set<std::string> refused_indexes = {};  // These are names of indexes and aliases.
   };
   // The steps with which a stop proves that nothing is missing. A change starts them again.
   enum class Proof : uint8_t { none, requested, echoed, marked };
@@ -64,7 +62,7 @@ class Follow final : private StreamReader::Listener {
   runtime::Status write_full_copy();
   runtime::Status apply(Args words);
   runtime::Status apply_to_databases(Args words);
-  runtime::Status apply_to_indexes(Args words);
+  runtime::Result<std::string> execute_on_any_master(Args words);
   void on_ping(Args words);
   runtime::Status catch_up();
   runtime::Status prove_completeness();
@@ -90,6 +88,7 @@ class Follow final : private StreamReader::Listener {
   ServerAccess target_ = copying_.target;  // The node that has last described the target.
   std::vector<ServerUrl> known_masters_;
   StaleKeys stale_{copying_.say};
+  TargetIndexes indexes_{[this](Args words) { return execute_on_any_master(words); }, copying_.say};
   std::unique_ptr<Copy> copy_;
   std::unique_ptr<StreamReader> reader_;
   std::unique_ptr<runtime::File> rdb_;  // Set during a full resynchronisation.
@@ -108,11 +107,11 @@ runtime::Status Follow::run(Worker& worker) {
   for (uint64_t delay_us = kFollowRetryFirstUs;;) {
     const runtime::Status status = follow_once();
     if (std::exchange(is_streaming_, false) && has_caught_up_) delay_us = kFollowRetryFirstUs;
-    if (status && !copy_->refused_indexes.empty()) {
+    if (status && indexes_.refused_count() != 0) {
       return runtime::fail(fmt::format(
           "The target has all keys, but has refused {} search indexes and aliases. With --match "
           "'*', they are left alone.",
-          copy_->refused_indexes.size()));
+          indexes_.refused_count()));
     }
     if (status) {
       copying_.say("The target has everything");
@@ -236,6 +235,7 @@ runtime::Status Follow::write_full_copy() {
     flush.add({"FUNCTION", "FLUSH"});
     if (auto sent = copy_->target.change_functions(*worker_, flush, false); !sent) return sent;
   }
+  if (auto dropped = indexes_.drop_all(); !dropped) return dropped;
   const auto keys = write_rdb_keys(*worker_, copying_, *rdb_, copy_->writer, stale_);
   if (!keys) return std::unexpected(keys.error());
   ImportJob scanning = copying_;
@@ -264,7 +264,8 @@ runtime::Status Follow::apply(Args words) {
   } else if (name == "FLUSHDB" || name == "SWAPDB" || name == "FUNCTION") {
     status = apply_to_databases(words);
   } else if (name.starts_with("FT.") && words.size() > 1) {
-    status = apply_to_indexes(words);
+    const bool selected = copying_.pattern.empty() && copying_.source.url.db.value_or(0) == 0;
+    if (selected) status = indexes_.apply(words);
   } else if (const auto key = ChangeWriter::key_of(words);
              key && is_selected(copying_, db_, *key)) {
     changed_us_ = now_us();
@@ -287,24 +288,14 @@ runtime::Status Follow::apply_to_databases(Args words) {
   return runtime::fail("The source has run " + std::string(words[0]));
 }
 
-// Any master of a cluster passes a definition on to the others. The keys are still of use on a
-// target without the search module, so a refusal fails only the end of the import.
-runtime::Status Follow::apply_to_indexes(Args words) {
-  if (!copying_.pattern.empty() || copying_.source.url.db.value_or(0) != 0) return {};
+// Any master of a cluster passes the definition of an index on to the others.
+runtime::Result<std::string> Follow::execute_on_any_master(Args words) {
   Pipeline command;
   command.add(words);
   const uint16_t slot = 0;
   const auto outcomes = copy_->target.execute(*worker_, 0, command, {&slot, 1});
   if (!outcomes) return std::unexpected(outcomes.error());
-  const std::string name(words[1]);
-  const std::string& reply = outcomes->front().reply;
-  if (!is_error(reply) || (words[0] != kCreateIndex && words[0] != kSetAlias)) {
-    copy_->refused_indexes.erase(name);
-  } else if (copy_->refused_indexes.insert(name).second) {
-    copying_.say(
-        fmt::format("Not copied: the search index {}: {}", redis::quoted(name), reason_of(reply)));
-  }
-  return {};
+  return outcomes->front().reply;
 }
 
 void Follow::on_ping(Args words) {
@@ -324,9 +315,10 @@ runtime::Status Follow::catch_up() {
   }
   if (now_us() >= checked_us_ + kTargetCheckUs) {
     if (auto intact = copy_->target.check(*worker_); !intact) return intact;
+    if (auto asked = indexes_.check_builds(); !asked) return asked;
     checked_us_ = now_us();
   }
-  if (!copy_->writer.is_complete()) return {};
+  if (!copy_->writer.is_complete() || indexes_.is_building()) return {};
   const uint64_t offset = copy_->position->offset;
   if (std::exchange(copy_->complete_offset, offset) != offset) reader_->acknowledge();
   if (!std::exchange(has_caught_up_, true)) {
@@ -366,6 +358,8 @@ runtime::Error Follow::incomplete() const {
     reason = last_error_.empty() ? "the copy of all keys has not ended" : last_error_;
   } else if (!copied) {
     reason = copied.error().message;
+  } else if (indexes_.is_building()) {
+    reason = "it is still building a search index";
   } else if (now_us() < changed_us_ + kTargetCheckUs) {
     reason = "changes are still arriving from the source";
   }

@@ -280,14 +280,19 @@ class Import {
     RemoteServer target(*copying_.target.connector, both.target.nodes[0]);
     const auto replies = target.execute(worker, 0, creations);
     if (!replies) return std::unexpected(replies.error());
+    size_t copied = 0;
     for (size_t i = 0; i < indexes->size(); ++i) {
-      if (!is_error((*replies)->each[i])) continue;
-      failed_indexes_.add(fmt::format("Not copied: the search index {}: {}",
-                                      redis::quoted((*indexes)[i][1]),
-                                      reason_of((*replies)->each[i])));
+      const std::string_view reply = (*replies)->each[i];
+      const std::string index = "the search index " + redis::quoted((*indexes)[i][1]);
+      if (is_existing_index_error(reply)) {
+        copying_.say("The target keeps its own definition of " + index);
+      } else if (is_error(reply)) {
+        failed_indexes_.add(fmt::format("Not copied: {}: {}", index, reason_of(reply)));
+      } else {
+        ++copied;
+      }
     }
-    copying_.say(fmt::format("{} search indexes were copied, without their aliases",
-                             indexes->size() - failed_indexes_.count()));
+    copying_.say(fmt::format("{} search indexes were copied, without their aliases", copied));
     return {};
   }
 

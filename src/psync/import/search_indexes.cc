@@ -1,11 +1,11 @@
 #include "psync/import/search_indexes.h"
 
 #include <algorithm>
+#include <array>
 #include <string_view>
 #include <utility>
 
 #include "quorate/protocol/resp/reply_reader.h"
-#include "quorate/protocol/table/index_texts.h"
 #include "quorate/psync/import/reply_parts.h"
 
 namespace quorate::redis {
@@ -62,7 +62,7 @@ IndexCreation creation_from_info(std::string_view name, std::string_view info) {
       {"language_field", "LANGUAGE_FIELD"},
       {"score_field", "SCORE_FIELD"},
       {"payload_field", "PAYLOAD_FIELD"}};
-  IndexCreation words{std::string(kCreateIndex), std::string(name)};
+  IndexCreation words{"FT.CREATE", std::string(name)};
   const std::string_view rule = field_in_reply(info, "index_definition");
   for (const auto& [field, option] : kOptions) {
     const std::string value = word_in_reply(field_in_reply(rule, field));
@@ -102,6 +102,18 @@ runtime::Result<std::vector<IndexCreation>> read_indexes(Worker& worker, RemoteS
     indexes.push_back(creation_from_info(text_in_reply(element), *info));
   }
   return indexes;
+}
+
+bool is_existing_index_error(std::string_view reply) {
+  return is_error(reply) && reply.contains("already exists");
+}
+
+// The first field is that of RediSearch, and the second that of valkey-search.
+bool is_index_being_built(std::string_view info) {
+  return std::ranges::any_of(std::array{"indexing", "backfill_in_progress"}, [info](auto field) {
+    const std::string value = word_in_reply(field_in_reply(info, field));
+    return !value.empty() && value != "0";
+  });
 }
 
 }  // namespace quorate::redis

@@ -15,8 +15,9 @@ namespace quorate::redis {
 // The names of the texts begin with these. Indexes sort before the aliases that refer to them.
 inline constexpr std::string_view kIndexTextPrefix = "index/", kAliasTextPrefix = "nickname/";
 inline constexpr std::string_view kCreateIndex = "FT._CREATEIFNX", kSetAlias = "FT.ALIASUPDATE";
+inline constexpr std::string_view kDropIndex = "FT._DROPINDEXIFX", kDropAlias = "FT._ALIASDELIFX";
 
-// Returns the words of the command, or none if the text is not one of the two commands above.
+// Returns the words of the command, or none if the text is neither kCreateIndex nor kSetAlias.
 std::vector<std::string> words_of_index_text(std::string_view text);
 // Returns the commands, in RESP, that give a server with the definitions `before` those of `after`.
 std::string index_commands_between(const cluster::SharedTexts& before,

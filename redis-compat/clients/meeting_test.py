@@ -8,6 +8,7 @@ fails. A node that is told to end about then ends.
 
 import argparse
 import pathlib
+import shutil
 import sys
 import threading
 import time
@@ -16,6 +17,8 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 import cluster
 import server as server_module
 import wire
+from replication_case import call
+from waiting import wait_until
 
 MEET_WITHIN_S = 20
 
@@ -79,6 +82,20 @@ def end_when_told(arguments, delay_s):
             node.close()
 
 
+def forget_at_once(arguments):
+    """A MEET that has succeeded must not be retried, and pull in the next node at its address. Returns the problems."""
+    (first, second), peer_ports = make_nodes(arguments, 2)
+    with first, second:
+        cluster.meet(first, second, peer_ports[1])
+        wait_until("the FORGET", lambda: call(first, "CLUSTER", "FORGET", call(second, "CLUSTER", "MYID")) == b"OK")
+        second.kill()
+        shutil.rmtree(second.directory)
+        second.start()
+        wait_until("the end of the MEET", lambda: "met node" in first.log(), details=first.log)
+        alone = "cluster_known_nodes:2" not in str(call(first, "CLUSTER", "INFO"))
+        return [] if alone else ["a node joined after CLUSTER FORGET:\n" + first.log_tail()]
+
+
 def attempt(arguments):
     """Returns what went wrong."""
     nodes, peer_ports = make_nodes(arguments, arguments.nodes)
@@ -138,7 +155,7 @@ def main():
     parser.add_argument("--nodes", type=int, default=3)
     parser.add_argument("--rounds", type=int, default=4)
     arguments = parser.parse_args()
-    failures = []
+    failures = forget_at_once(arguments)
     for _ in range(arguments.rounds):
         failures += attempt(arguments)
     for milliseconds in range(0, 100, 10):

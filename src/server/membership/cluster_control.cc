@@ -551,6 +551,7 @@ void ClusterControlImpl::change_settings(const redis::SettingsChange& change,
 
 void ClusterControlImpl::members_changed() {
   list_changed_ = true;
+  meetings_.members_changed();
   wait_to_move();
   if (leave_requested_ && !belongs(settings_.node) && !std::exchange(leaving_, true)) {
     drain_ = parts_.loop.start_timer(kDrainUs, 0, [this] { parts_.host.left(); });

@@ -93,14 +93,23 @@ void Meetings::reached(uint64_t id, runtime::Result<NodeId> met) {
     return ended(id);
   }
   meeting.reached = *met;
+  members_changed();  // The node may be a member already.
   parts_.introduce(*met);
   meeting.timer =
       parts_.loop.start_timer(kResponseTimeoutUs, 0, [this, id, node = *met] { check(id, node); });
 }
 
+void Meetings::members_changed() {
+  for (auto& [id, meeting] : meetings_) {
+    if (meeting.kind == Kind::command && has_met(meeting)) meeting.succeeded = true;
+  }
+}
+
 void Meetings::check(uint64_t id, const NodeId& node) {
   const auto at = meetings_.find(id);
-  if (!parts_.is_member(node)) return failed(id, "it did not send its member list", false);
+  if (!at->second.succeeded && !parts_.is_member(node)) {
+    return failed(id, "it did not send its member list", false);
+  }
   spdlog::info("{}: met node {}", at->second.name(), object::node_id_text(node));
   ended(id);
 }

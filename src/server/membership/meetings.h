@@ -45,6 +45,8 @@ class Meetings {
   // Registers a meeting and returns its id. attempt() starts it.
   uint64_t add(Kind kind, const ClusterSeed& target);
   void attempt(uint64_t id);
+  // Reports a change of the member list.
+  void members_changed();
   // Reports that the node has refused to merge with this one.
   void refused(const object::NodeId& node, const std::string& reason);
   // Whether a seed may still lead this node to a cluster, in which case an empty node must not
@@ -64,6 +66,8 @@ class Meetings {
     std::optional<object::NodeId> reached;
     unsigned failures = 0, ends = 0;
     bool responded = false;  // in the last attempt
+    // The node of a CLUSTER MEET has been a member. A retry would undo a CLUSTER FORGET.
+    bool succeeded = false;
     uint64_t deadline_us = 0;
     std::unique_ptr<runtime::Timer> timer;
 

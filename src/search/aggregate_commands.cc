@@ -219,12 +219,11 @@ void ft_cursor_command(CommandContext& context) {
 
 constexpr CommandSpec kCursorCommands[] = {
     CommandSpec("read", -4, kReads, {}, handler<ft_cursor_command>,
-                "index cursor:integer COUNT=count:integer?", "1.1.0",
-                "O(N) where N is the number of rows", "Returns the next rows of an aggregation.",
-                {.everywhere = true}),
+                "index cursor:integer COUNT=count:integer?", "1.1.0", "O(R) for R rows.",
+                "Fetches the next batch of an aggregation's rows.", {.everywhere = true}),
     CommandSpec("del", 4, kReads, {}, handler<ft_cursor_command>, "index cursor:integer", "1.1.0",
-                "O(N) where N is the number of rows",
-                "Discards the remaining rows of an aggregation.", {.everywhere = true}),
+                "O(R) for R rows.", "Closes a cursor and discards its unread rows.",
+                {.everywhere = true}),
 };
 
 constexpr CommandSpec kAggregateCommands[] = {
@@ -233,11 +232,11 @@ constexpr CommandSpec kAggregateCommands[] = {
         "index query VERBATIM? ADDSCORES? LOAD=load(count:integer field*)? step?* "
         "WITHCURSOR=cursor(COUNT=size:integer? MAXIDLE=idle:integer?)? TIMEOUT=timeout:integer? "
         "PARAMS=params(nargs:integer values(name value)*)? DIALECT=dialect:integer?",
-        "1.1.0", "O(N) where N is the number of matches",
-        "Groups, sorts and transforms the documents that match a query.", kOverAllSlots),
+        "1.1.0", "O(M) for M matching documents.",
+        "Passes a query's matches through a pipeline that groups, sorts and transforms them.",
+        kOverAllSlots),
     CommandSpec("ft.cursor", -2, command_flag::kModule, {}, nullptr, "", "1.1.0",
-                "Depends on subcommand.",
-                "A container for the commands on cursors of aggregations.",
+                "Varies by subcommand.", "Reads or closes the cursor of an aggregation.",
                 {.subcommands = kCursorCommands}),
 };
 

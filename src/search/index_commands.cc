@@ -186,9 +186,9 @@ constexpr std::string_view kCreateSyntax =
     "index ON=type<HASH|JSON>? PREFIX=prefixes(count:integer prefix*)? LANGUAGE=language? "
     "SCORE=score:double? STOPWORDS=stopwords(count:integer word?*)? SCHEMA field*";
 constexpr std::string_view kAlterSyntax = "index SKIPINITIALSCAN? SCHEMA ADD field*";
-constexpr std::string_view kOfAllKeys = "O(N) in the background where N is the number of keys";
+constexpr std::string_view kOfAllKeys = "O(K) for K keys, in the background.";
 constexpr std::string_view kForReplicas =
-    "The idempotent form of a command, which a master sends to its replicas.";
+    "Acts as the idempotent form of a command, which a master sends to its replicas.";
 
 constexpr CommandSpec changing(std::string_view name, int32_t arity, CommandHandler run,
                                std::string_view syntax, std::string_view summary, Bits flags = 0) {
@@ -200,11 +200,11 @@ using command_flag::kNoScript;
 
 constexpr CommandSpec kIndexCommands[] = {
     changing("ft.create", -5, handler<ft_create_command>, kCreateSyntax,
-             "Creates an index on hashes or JSON documents.", command_flag::kDenyOom),
+             "Defines a search index over hashes or JSON documents.", command_flag::kDenyOom),
     changing("ft._createifnx", -5, handler<ft_create_command>, kCreateSyntax, kForReplicas,
              command_flag::kDenyOom),
-    changing("ft.alter", -5, handler<ft_alter_command>, kAlterSyntax, "Adds fields to an index.",
-             command_flag::kDenyOom),
+    changing("ft.alter", -5, handler<ft_alter_command>, kAlterSyntax,
+             "Extends an index's schema with more fields.", command_flag::kDenyOom),
     changing("ft._alterifnx", -5, handler<ft_alter_command>, kAlterSyntax, kForReplicas,
              command_flag::kDenyOom),
     changing("ft.dropindex", -2, handler<ft_dropindex_command>, "index DD?",
@@ -214,15 +214,16 @@ constexpr CommandSpec kIndexCommands[] = {
     changing("ft._dropindexifx", -2, handler<ft_dropindex_command>, "index DD?", kForReplicas),
     changing("ft._dropifx", -2, handler<ft_dropindex_command>, "index KEEPDOCS?", kForReplicas),
     changing("ft.aliasadd", 3, handler<ft_alias_command>, "alias index",
-             "Gives an index another name."),
+             "Makes an index reachable under a second name."),
     changing("ft._aliasaddifnx", 3, handler<ft_alias_command>, "alias index", kForReplicas),
     changing("ft.aliasupdate", 3, handler<ft_alias_command>, "alias index",
-             "Adds an alias, or points it at another index."),
-    changing("ft.aliasdel", 2, handler<ft_aliasdel_command>, "alias", "Removes an alias."),
+             "Points an alias at an index, whether or not the alias exists."),
+    changing("ft.aliasdel", 2, handler<ft_aliasdel_command>, "alias",
+             "Drops an alias and keeps its index."),
     changing("ft._aliasdelifx", 2, handler<ft_aliasdel_command>, "alias", kForReplicas),
     CommandSpec("ft._define", -3, command_flag::kModule | command_flag::kAdmin | kNoScript, {},
                 handler<ft_define_command>, "definitions(name text)*", "2.0.0",
-                "O(N) where N is the number of definitions",
+                "O(D) for D index definitions.",
                 "Passes changed definitions of indexes to another node of the cluster.",
                 {.everywhere = true}),
 };

@@ -217,11 +217,10 @@ void ft_list_command(CommandContext& context) {
 
 constexpr CommandSpec kIndexInfoCommands[] = {
     CommandSpec("ft.info", 2, kReads, {}, handler<ft_info_command>, "index", "1.0.0",
-                "O(N) where N is the number of documents",
-                "Returns the definition, the size and the progress of an index.", kOverAllSlots),
-    CommandSpec("ft._list", 1, kReads, {}, ft_list_command, "", "2.0.0",
-                "O(N) where N is the number of indexes", "Returns the names of all indexes.",
-                kOverAllSlots),
+                "O(D) for D indexed documents.",
+                "Reports an index's definition, size and indexing progress.", kOverAllSlots),
+    CommandSpec("ft._list", 1, kReads, {}, ft_list_command, "", "2.0.0", "O(I) for I indexes.",
+                "Names every search index.", kOverAllSlots),
 };
 
 }  // namespace

@@ -219,8 +219,8 @@ constexpr CommandSpec kSearchCommands[] = {
                 "RETURN=return(count:integer identifier*)? SORTBY=sortby(field order<ASC|DESC>?)? "
                 "LIMIT=limit(offset:integer num:integer)? TIMEOUT=timeout:integer? "
                 "PARAMS=params(nargs:integer values(name value)*)? DIALECT=dialect:integer?",
-                "1.0.0", "O(N) where N is the number of documents of the most selective clause",
-                "Returns the documents of an index that match a query.", kOverAllSlots),
+                "1.0.0", "O(D) for D documents that match the most selective clause.",
+                "Finds the indexed documents that match a query.", kOverAllSlots),
     unsupported("ft.config"),
     unsupported("ft.dictadd"),
     unsupported("ft.dictdel"),

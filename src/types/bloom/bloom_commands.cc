@@ -278,44 +278,46 @@ void bf_loadchunk_command(CommandContext& context, BloomRef& filter) {
 
 constexpr Bits kChangesFilter = command_flag::kWrite | command_flag::kDenyOom;
 constexpr Bits kReadsFilter = command_flag::kReadonly | command_flag::kFast;
-constexpr std::string_view kOverLayers = "O(L) where L is the number of layers.";
+constexpr std::string_view kOverLayers = "O(L) for a filter with L layers.";
 constexpr std::string_view kOverHashes =
-    "O(K) for each item, where K is the number of hashes in all layers.";
-constexpr std::string_view kOverChunk = "O(N) where N is the size of the chunk.";
+    "O(K) per item, for K hash functions in all layers together.";
+constexpr std::string_view kOverChunk = "O(B) for a chunk of B bytes.";
 
 constexpr CommandSpec kBloomCommands[] = {
     CommandSpec("bf.add", 3, kChangesFilter, kKeyModified, &with_filter<bf_add_command>, "key item",
                 "1.0.0", kOverHashes,
-                "Adds an item to a Bloom filter, which it creates if necessary."),
+                "Records one item in a Bloom filter and reports whether it was new."),
     CommandSpec("bf.card", 2, kReadsFilter, kKeyRead, &with_filter<bf_card_command>, "key", "2.4.4",
-                kOverLayers, "Returns how many items were added to a Bloom filter."),
+                kOverLayers, "Counts the items that a Bloom filter has accepted as new."),
     CommandSpec("bf.debug", 2, kReadsFilter, kKeyRead, &with_filter<bf_debug_command>, "key",
                 "1.0.0", kOverLayers, "Describes the layers of a Bloom filter."),
     CommandSpec("bf.exists", 3, kReadsFilter, kKeyRead, &bf_exists_command, "key item", "1.0.0",
-                kOverHashes, "Returns whether a Bloom filter may contain an item."),
+                kOverHashes, "Tests a Bloom filter for one item, with possible false positives."),
     CommandSpec("bf.info", -2, kReadsFilter, kKeyRead, &with_filter<bf_info_command>,
                 "key field<CAPACITY|SIZE|FILTERS|ITEMS|EXPANSION>?", "1.0.0", kOverLayers,
-                "Returns the parameters of a Bloom filter."),
+                "Reports a Bloom filter's capacity, size and growth parameters."),
     CommandSpec("bf.insert", -4, kChangesFilter, kKeyModified, &with_filter<bf_insert_command>,
                 "key CAPACITY=capacity:integer? ERROR=error:double? EXPANSION=expansion:integer? "
                 "NOCREATE? NONSCALING? ITEMS item*",
                 "1.0.0", kOverHashes,
-                "Adds items to a Bloom filter, which it may create with given parameters."),
+                "Acts as BF.MADD, with options that say how a missing filter is created."),
     CommandSpec("bf.loadchunk", 4, kChangesFilter, kKeyUpdated, &with_filter<bf_loadchunk_command>,
                 "key iterator:integer data", "1.0.0", kOverChunk,
-                "Loads a chunk that BF.SCANDUMP has returned."),
+                "Rebuilds part of a Bloom filter from a chunk of BF.SCANDUMP."),
     CommandSpec("bf.madd", -3, kChangesFilter, kKeyModified, &with_filter<bf_madd_command>,
                 "key item*", "1.0.0", kOverHashes,
-                "Adds items to a Bloom filter, which it creates if necessary."),
+                "Records several items in a Bloom filter and reports which were new."),
     CommandSpec("bf.mexists", -3, kReadsFilter, kKeyRead, &bf_mexists_command, "key item*", "1.0.0",
-                kOverHashes, "Returns for each item whether a Bloom filter may contain it."),
+                kOverHashes,
+                "Tests a Bloom filter for several items, with possible false positives."),
     CommandSpec("bf.reserve", -4, kChangesFilter | command_flag::kConstantTime, kKeyAppended,
                 &with_filter<bf_reserve_command>,
                 "key error-rate:double capacity:integer EXPANSION=expansion:integer? NONSCALING?",
-                "1.0.0", "O(1)", "Creates an empty Bloom filter."),
+                "1.0.0", "O(1)",
+                "Sets up an empty Bloom filter for a given error rate and capacity."),
     CommandSpec("bf.scandump", 3, command_flag::kReadonly, kKeyRead,
                 &with_filter<bf_scandump_command>, "key iterator:integer", "1.0.0", kOverChunk,
-                "Returns a Bloom filter in chunks."),
+                "Serializes a Bloom filter, one chunk per call."),
 };
 
 }  // namespace

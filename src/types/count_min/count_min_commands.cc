@@ -151,7 +151,7 @@ using command_flag::kConstantTime;
 using command_flag::kReadonly;
 
 constexpr Bits kChangesSketch = command_flag::kWrite | command_flag::kDenyOom;
-constexpr std::string_view kOverRows = "O(D) for each item, where D is the depth.";
+constexpr std::string_view kOverRows = "O(D) per item, for a sketch of depth D.";
 
 constexpr KeySpec kMergedSketchKeys[] = {
     {.flags = key_flag::kRw | key_flag::kUpdate},
@@ -161,19 +161,19 @@ constexpr KeySpec kMergedSketchKeys[] = {
 constexpr CommandSpec kCountMinCommands[] = {
     CommandSpec("cms.incrby", -4, kChangesSketch, kKeyModified, &with_sketch<cms_incrby_command>,
                 "key items(item increment:integer)*", "2.0.0", kOverRows,
-                "Counts items in a count-min sketch."),
+                "Records occurrences of items in a count-min sketch."),
     CommandSpec("cms.info", 2, kReadonly | kConstantTime, kKeyRead, &with_sketch<cms_info_command>,
                 "key", "2.0.0", "O(1)",
-                "Returns the dimensions of a count-min sketch and the sum of its counts."),
+                "Reports a count-min sketch's dimensions and the sum of its counts."),
     CommandSpec("cms.initbydim", 4, kChangesSketch | kConstantTime, kKeyAppended,
                 &cms_initbydim_command, "key width:integer depth:integer", "2.0.0", "O(1)",
-                "Creates a count-min sketch of a given size."),
+                "Sets up an empty count-min sketch with a given width and depth."),
     CommandSpec("cms.initbyprob", 4, kChangesSketch | kConstantTime, kKeyAppended,
                 &cms_initbyprob_command, "key error:double probability:double", "2.0.0", "O(1)",
-                "Creates a count-min sketch with a given error bound."),
+                "Sets up an empty count-min sketch sized for a given error bound."),
     CommandSpec("cms.merge", -4, kChangesSketch, kMergedSketchKeys, &with_sketch<cms_merge_command>,
                 "destination:key numkeys:integer source:key* WEIGHTS=weight:integer?*", "2.0.0",
-                "O(N) where N is the size of all sketches.",
+                "O(C) for C counters in all sketches together.",
                 "Sets a count-min sketch to the weighted sum of others."),
     CommandSpec("cms.query", -3, kReadonly, kKeyRead, &with_sketch<cms_query_command>, "key item*",
                 "2.0.0", kOverRows, "Estimates how often a count-min sketch has counted items."),

@@ -110,22 +110,24 @@ constexpr Bits kGrowsArray = command_flag::kWrite | command_flag::kDenyOom;
 
 constexpr CommandSpec kJsonArrayCommands[] = {
     CommandSpec("json.arrappend", -4, kGrowsArray, kKeyModified, &handler<json_arrappend_command>,
-                "key path value*", "1.0.0", kOverPath, "Appends values to JSON arrays."),
+                "key path value*", "1.0.0", kOverPath,
+                "Extends each JSON array that a path selects with new elements."),
     CommandSpec("json.arrindex", -4, command_flag::kReadonly, kKeyRead,
                 &handler<json_arrindex_command>,
                 "key path value range(start:integer stop:integer?)?", "1.0.0", kOverValues,
-                "Finds a value in JSON arrays."),
+                "Reports where a value first occurs in each selected JSON array."),
     CommandSpec("json.arrinsert", -5, kGrowsArray, kKeyModified, &handler<json_arrinsert_command>,
                 "key path index:integer value*", "1.0.0", kOverPath,
-                "Inserts values into JSON arrays before an index."),
+                "Places new elements before a position in each selected JSON array."),
     CommandSpec("json.arrlen", -2, command_flag::kReadonly, kKeyRead, &handler<json_arrlen_command>,
-                "key path?", "1.0.0", kOverPath, "Returns the lengths of JSON arrays."),
+                "key path?", "1.0.0", kOverPath,
+                "Counts the elements of each selected JSON array."),
     CommandSpec("json.arrpop", -2, command_flag::kWrite, kKeyTaken, &handler<json_arrpop_command>,
                 "key target(path index:integer?)?", "1.0.0", kOverPath,
-                "Removes an element from JSON arrays and returns it."),
+                "Pops one element from each selected JSON array."),
     CommandSpec("json.arrtrim", 5, command_flag::kWrite, kKeyTaken, &handler<json_arrtrim_command>,
                 "key path start:integer stop:integer", "1.0.0", kOverValues,
-                "Keeps only a range of the elements of JSON arrays."),
+                "Keeps only the elements between two positions in each selected JSON array."),
 };
 
 }  // namespace

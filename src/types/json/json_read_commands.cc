@@ -197,8 +197,8 @@ void json_debug_memory_command(CommandContext& context) {
 
 void json_debug_help_command(CommandContext& context) {
   context.reply.array(2);
-  context.reply.bulk("MEMORY <key> [path] - returns the size of a value in bytes");
-  context.reply.bulk("HELP                - prints this text");
+  context.reply.bulk("MEMORY <key> [path] - measures how many bytes a value takes");
+  context.reply.bulk("HELP                - lists these subcommands");
 }
 
 // ---- the table's entries
@@ -210,32 +210,33 @@ constexpr KeySpec kKeysBeforePath[] = {
 
 constexpr CommandSpec kJsonDebugSubcommands[] = {
     CommandSpec("help", 2, command_flag::kConstantTime, {}, &json_debug_help_command, "", "1.0.0",
-                "O(1)", "Lists the subcommands."),
+                "O(1)", "Lists the JSON.DEBUG subcommands and their arguments."),
     CommandSpec("memory", -3, kReadonly, kKeyOfSubcommand, &handler<json_debug_memory_command>,
-                "key path?", "1.0.0", kOverValues, "Returns the sizes of JSON values in bytes."),
+                "key path?", "1.0.0", kOverValues,
+                "Measures how many bytes each selected JSON value takes."),
 };
 
 constexpr CommandSpec kJsonReadCommands[] = {
-    CommandSpec("json.debug", -2, 0, {}, nullptr, "", "1.0.0", "Depends on subcommand.",
-                "A container for commands that inspect JSON documents.",
-                {.subcommands = kJsonDebugSubcommands}),
+    CommandSpec("json.debug", -2, 0, {}, nullptr, "", "1.0.0", "Varies by subcommand.",
+                "Inspects how JSON documents are stored.", {.subcommands = kJsonDebugSubcommands}),
     CommandSpec("json.get", -2, kReadonly, kKeyRead, &handler<json_get_command>,
                 "key INDENT=indent? NEWLINE=newline? SPACE=space? path?*", "1.0.0", kOverValues,
-                "Returns values of a document as JSON text."),
+                "Serializes the selected parts of a document as JSON text."),
     CommandSpec("json.mget", -3, kReadonly, kKeysBeforePath, &handler<json_mget_command>,
                 "key* path", "1.0.0", kOverValues,
-                "Returns the values at one path in several documents.",
+                "Evaluates one path in each of several JSON documents.",
                 {.per_key = "json.mget", .combine = Combine::array}),
     CommandSpec("json.objkeys", -2, kReadonly, kKeyRead, &handler<json_objkeys_command>,
-                "key path?", "1.0.0", kOverValues, "Returns the member names of JSON objects."),
+                "key path?", "1.0.0", kOverValues,
+                "Lists the member names of each selected JSON object."),
     CommandSpec("json.objlen", -2, kReadonly, kKeyRead, &handler<json_objlen_command>, "key path?",
-                "1.0.0", kOverPath, "Returns the numbers of members of JSON objects."),
+                "1.0.0", kOverPath, "Counts the members of each selected JSON object."),
     CommandSpec("json.resp", -2, kReadonly, kKeyRead, &handler<json_resp_command>, "key path?",
-                "1.0.0", kOverValues, "Returns values of a document as nested replies."),
+                "1.0.0", kOverValues, "Converts the selected JSON values to nested RESP replies."),
     CommandSpec("json.strlen", -2, kReadonly, kKeyRead, &handler<json_strlen_command>, "key path?",
-                "1.0.0", kOverValues, "Returns the lengths of JSON strings in bytes."),
+                "1.0.0", kOverValues, "Counts the bytes of each selected JSON string."),
     CommandSpec("json.type", -2, kReadonly, kKeyRead, &handler<json_type_command>, "key path?",
-                "1.0.0", kOverPath, "Returns the types of JSON values."),
+                "1.0.0", kOverPath, "Names the type of each selected JSON value."),
 };
 
 }  // namespace

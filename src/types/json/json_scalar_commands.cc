@@ -108,18 +108,18 @@ constexpr Bits kChangesScalar = command_flag::kWrite | command_flag::kDenyOom;
 constexpr CommandSpec kJsonScalarCommands[] = {
     CommandSpec("json.numincrby", 4, kChangesScalar, kKeyModified,
                 &handler<json_arithmetic_command<Arithmetic::add>>, "key path value:double",
-                "1.0.0", kOverPath, "Adds to JSON numbers."),
+                "1.0.0", kOverPath, "Adds an amount to each selected JSON number."),
     CommandSpec("json.nummultby", 4, kChangesScalar, kKeyModified,
                 &handler<json_arithmetic_command<Arithmetic::multiply>>, "key path value:double",
-                "1.0.0", kOverPath, "Multiplies JSON numbers."),
+                "1.0.0", kOverPath, "Scales each selected JSON number by a factor."),
     CommandSpec("json.numpowby", 4, kChangesScalar, kKeyModified,
                 &handler<json_arithmetic_command<Arithmetic::power>>, "key path value:double",
-                "2.0.0", kOverPath, "Raises JSON numbers to a power."),
+                "2.0.0", kOverPath, "Raises each selected JSON number to a power."),
     CommandSpec("json.strappend", -3, kChangesScalar, kKeyModified,
                 &handler<json_strappend_command>, "key path? value", "1.0.0", kOverValues,
-                "Appends to JSON strings."),
+                "Extends each selected JSON string with a suffix."),
     CommandSpec("json.toggle", 3, kChangesScalar, kKeyModified, &handler<json_toggle_command>,
-                "key path", "2.0.0", kOverPath, "Negates JSON booleans."),
+                "key path", "2.0.0", kOverPath, "Negates each selected JSON boolean."),
 };
 
 }  // namespace

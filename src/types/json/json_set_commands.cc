@@ -227,18 +227,19 @@ constexpr CommandSpec kJsonSetCommands[] = {
                 "key path?", "2.0.0", kOverPath,
                 "Empties JSON arrays and objects, and sets numbers to 0."),
     CommandSpec("json.del", -2, kWrite, kKeyDeletedFrom, &handler<json_del_command>, "key path?",
-                "1.0.0", kOverPath, "Removes values from a document, or the whole key."),
+                "1.0.0", kOverPath,
+                "Erases the selected JSON values, or the whole key if the path is the root."),
     CommandSpec("json.forget", -2, kWrite, kKeyDeletedFrom, &handler<json_del_command>, "key path?",
-                "1.0.0", kOverPath, "Another name for JSON.DEL."),
+                "1.0.0", kOverPath, "Acts as JSON.DEL under another name."),
     CommandSpec("json.merge", -4, kWrite | kDenyOom, kKeyModified, &handler<json_merge_command>,
                 "key path value", "2.6.0", kOverValues,
                 "Applies a merge patch (RFC 7396) to JSON values."),
     CommandSpec("json.mset", -4, kWrite | kDenyOom, kKeysOfTriples, &handler<json_mset_command>,
                 "triplet(key path value)*", "2.6.0", kOverValues,
-                "Sets values in several documents atomically."),
+                "Writes to paths in several JSON documents atomically."),
     CommandSpec("json.set", -4, kWrite | kDenyOom, kKeyModified, &handler<json_set_command>,
                 "key path value condition<NX|XX>? FPHA=precision<BF16|FP16|FP32|FP64>?", "1.0.0",
-                kOverValues, "Creates a document, or sets values in it."),
+                kOverValues, "Writes a whole JSON document, or the parts that a path selects."),
 };
 
 }  // namespace

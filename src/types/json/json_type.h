@@ -26,8 +26,8 @@ ConstList<CommandSpec> read_commands();
 ConstList<CommandSpec> scalar_commands();
 
 inline constexpr std::string_view kOverPath =
-    "O(log(N)) for each value that the path visits, where N is the size of the document.";
-inline constexpr std::string_view kOverValues = "O(N) where N is the size of the values.";
+    "O(V*log(N)) for a path that visits V of a document's N values.";
+inline constexpr std::string_view kOverValues = "O(B) for values of B bytes in total.";
 
 // These convert between a document and its RDB value. A malformed value gives nothing.
 ModuleValue to_module_value(std::string_view text);

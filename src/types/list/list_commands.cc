@@ -352,133 +352,104 @@ using command_flag::kFast;
 using command_flag::kReadonly;
 using command_flag::kWrite;
 
-constexpr HistoryEntry kPopHistory[] = {{"6.2.0", "Added the `count` argument."}};
+constexpr HistoryEntry kPopHistory[] = {{"6.2.0", "`count` says how many to pop."}};
 
-constexpr HistoryEntry kPushHistory[] = {{"2.4.0", "Accepts multiple `element` arguments."}};
+constexpr HistoryEntry kPushHistory[] = {{"2.4.0", "One call can push several elements."}};
 
-constexpr HistoryEntry kPushxHistory[] = {{"4.0.0", "Accepts multiple `element` arguments."}};
+constexpr HistoryEntry kPushxHistory[] = {{"4.0.0", "One call can push several elements."}};
 
-constexpr std::string_view kPushComplexity =
-    "O(1) for each element added, so O(N) to add N elements when the command is called with "
-    "multiple arguments.";
+constexpr std::string_view kPushComplexity = "O(1) B+ tree insertions per element.";
 
 constexpr CommandSpec kListCommands[] = {
     CommandSpec(
         "blmove", 6, kWrite | kDenyOom | kBlocking | kConstantTime, kKeysMoved, &blmove_command,
         "source:key destination:key wherefrom<LEFT|RIGHT> whereto<LEFT|RIGHT> timeout:double",
-        "6.2.0", "O(1)",
-        "Pops an element from a list, pushes it to another list and returns it. Blocks until an "
-        "element is available otherwise. Deletes the list if the last element was moved."),
-    CommandSpec(
-        "blmpop", -5, kWrite | kBlocking | command_flag::kTimeoutFirst, kCountedKeysWaitedFor,
-        &blmpop_command,
-        "timeout:double numkeys:integer key* where<LEFT|RIGHT> COUNT=count:integer?", "7.0.0",
-        "O(N+M) where N is the number of provided keys and M is the number of elements returned.",
-        "Pops the first element from one of multiple lists. Blocks until an element is available "
-        "otherwise. Deletes the list if the last element was popped.",
-        {.pops_first = true}),
+        "6.2.0", "O(1)", "Acts as LMOVE, but waits while the source list is empty."),
+    CommandSpec("blmpop", -5, kWrite | kBlocking | command_flag::kTimeoutFirst,
+                kCountedKeysWaitedFor, &blmpop_command,
+                "timeout:double numkeys:integer key* where<LEFT|RIGHT> COUNT=count:integer?",
+                "7.0.0", "O(K+M*log(N)) to check K keys and pop M of a list's N elements.",
+                "Acts as LMPOP, but waits while all the lists are empty.", {.pops_first = true}),
     CommandSpec("blpop", -3, kWrite | kBlocking, kKeysWaitedFor, &blpop_command,
-                "key* timeout:double", "2.0.0", "O(N) where N is the number of provided keys.",
-                "Removes and returns the first element in a list. Blocks until an element is "
-                "available otherwise. Deletes the list if the last element was popped.",
+                "key* timeout:double", "2.0.0",
+                "O(K+log(N)) to check K keys and pop from a list of length N.",
+                "Pops the head of the first non-empty list, waiting for one if necessary.",
                 {.history = kTimeoutHistory, .pops_first = true}),
     CommandSpec("brpop", -3, kWrite | kBlocking, kKeysWaitedFor, &brpop_command,
-                "key* timeout:double", "2.0.0", "O(N) where N is the number of provided keys.",
-                "Removes and returns the last element in a list. Blocks until an element is "
-                "available otherwise. Deletes the list if the last element was popped.",
+                "key* timeout:double", "2.0.0",
+                "O(K+log(N)) to check K keys and pop from a list of length N.",
+                "Pops the tail of the first non-empty list, waiting for one if necessary.",
                 {.history = kTimeoutHistory, .pops_first = true}),
-    CommandSpec(
-        "brpoplpush", 4, kWrite | kDenyOom | kBlocking | kConstantTime, kKeysMoved,
-        &brpoplpush_command, "source:key destination:key timeout:double", "2.2.0", "O(1)",
-        "Pops an element from a list, pushes it to another list and returns it. Block until an "
-        "element is available otherwise. Deletes the list if the last element was popped.",
-        {.history = kTimeoutHistory,
-         .doc_flags = doc_flag::kDeprecated,
-         .deprecated_since = "6.2.0",
-         .replaced_by = "`BLMOVE` with the `RIGHT` and `LEFT` arguments"}),
+    CommandSpec("brpoplpush", 4, kWrite | kDenyOom | kBlocking | kConstantTime, kKeysMoved,
+                &brpoplpush_command, "source:key destination:key timeout:double", "2.2.0", "O(1)",
+                "Acts as RPOPLPUSH, but waits while the source list is empty.",
+                {.history = kTimeoutHistory,
+                 .doc_flags = doc_flag::kDeprecated,
+                 .deprecated_since = "6.2.0",
+                 .replaced_by = "`BLMOVE source destination RIGHT LEFT timeout`"}),
     CommandSpec("lindex", 3, kReadonly, kKeyRead, &lindex_command, "key index:integer", "1.0.0",
-                "O(N) where N is the number of elements to traverse to get to the element at "
-                "index. This makes asking for the first or the last element of the list O(1).",
-                "Returns an element from a list by its index."),
+                "O(log(N)) at any position in a list of length N.",
+                "Reads the list element at a position."),
     CommandSpec("linsert", 5, kWrite | kDenyOom, kKeyAppended, &linsert_command,
                 "key where<BEFORE|AFTER> pivot element", "2.2.0",
-                "O(N) where N is the number of elements to traverse before seeing the value pivot. "
-                "This means that inserting somewhere on the left end on the list (head) can be "
-                "considered O(1) and inserting somewhere on the right end (tail) is O(N).",
-                "Inserts an element before or after another element in a list."),
+                "O(P+log(N)) for a pivot at position P in a list of length N.",
+                "Places a new element next to the first occurrence of a pivot in a list."),
     CommandSpec("llen", 2, kReadonly | kFast | kConstantTime, kKeyExamined, &llen_command, "key",
-                "1.0.0", "O(1)", "Returns the length of a list."),
+                "1.0.0", "O(1)", "Counts a list's elements."),
     CommandSpec("lmove", 5, kWrite | kDenyOom | kConstantTime, kKeysMoved, &lmove_command,
                 "source:key destination:key wherefrom<LEFT|RIGHT> whereto<LEFT|RIGHT>", "6.2.0",
                 "O(1)",
-                "Returns an element after popping it from one list and pushing it to another. "
-                "Deletes the list if the last element was moved."),
-    CommandSpec(
-        "lmpop", -4, kWrite, kCountedKeysTaken, &lmpop_command,
-        "numkeys:integer key* where<LEFT|RIGHT> COUNT=count:integer?", "7.0.0",
-        "O(N+M) where N is the number of provided keys and M is the number of elements returned.",
-        "Returns multiple elements from a list after removing them. Deletes the list if the last "
-        "element was popped.",
-        {.pops_first = true}),
+                "Transfers one element from either end of a list to either end of another."),
+    CommandSpec("lmpop", -4, kWrite, kCountedKeysTaken, &lmpop_command,
+                "numkeys:integer key* where<LEFT|RIGHT> COUNT=count:integer?", "7.0.0",
+                "O(K+M*log(N)) to check K keys and pop M of a list's N elements.",
+                "Pops elements from either end of the first non-empty list.", {.pops_first = true}),
     CommandSpec("lpop", -2, kWrite | kFast, kKeyTaken, &lpop_command, "key count:integer?@6.2.0",
-                "1.0.0", "O(N) where N is the number of elements returned",
-                "Returns the first elements in a list after removing it. Deletes the list if the "
-                "last element was popped.",
+                "1.0.0", "O(M*log(N)) to pop M of a list's N elements.",
+                "Takes elements off the head of a list and replies with them.",
                 {.history = kPopHistory}),
     CommandSpec("lpos", -3, kReadonly, kKeyRead, &lpos_command,
                 "key element RANK=rank:integer? COUNT=num-matches:integer? MAXLEN=len:integer?",
-                "6.0.6",
-                "O(N) where N is the number of elements in the list, for the average case. When "
-                "searching for elements near the head or the tail of the list, or when the MAXLEN "
-                "option is provided, the command may run in constant time.",
-                "Returns the index of matching elements in a list."),
+                "6.0.6", "O(C) for C elements compared, which MAXLEN can limit.",
+                "Searches a list for a value and reports where it occurs."),
     CommandSpec("lpush", -3, kWrite | kDenyOom | kFast | kConstantTime, kKeyAppended,
                 &lpush_command, "key element*", "1.0.0", kPushComplexity,
-                "Prepends one or more elements to a list. Creates the key if it doesn't exist.",
+                "Pushes elements onto the head of a list and returns the new length.",
                 {.history = kPushHistory}),
     CommandSpec("lpushx", -3, kWrite | kDenyOom | kFast | kConstantTime, kKeyAppended,
                 &lpushx_command, "key element*", "2.2.0", kPushComplexity,
-                "Prepends one or more elements to a list only when the list exists.",
-                {.history = kPushxHistory}),
+                "Acts as LPUSH, but does not create a missing list.", {.history = kPushxHistory}),
     CommandSpec("lrange", 4, kReadonly, kKeyRead, &lrange_command, "key start:integer stop:integer",
-                "1.0.0",
-                "O(S+N) where S is the distance of start offset from HEAD for small lists, from "
-                "nearest end (HEAD or TAIL) for large lists; and N is the number of elements in "
-                "the specified range.",
-                "Returns a range of elements from a list."),
+                "1.0.0", "O(log(N)+M) to read M of a list's N elements.",
+                "Reads the list elements between two positions."),
     CommandSpec("lrem", 4, kWrite, kKeyDeletedFrom, &lrem_command, "key count:integer element",
-                "1.0.0",
-                "O(N+M) where N is the length of the list and M is the number of elements removed.",
-                "Removes elements from a list. Deletes the list if the last element was removed."),
+                "1.0.0", "O(N+M*log(N)) to find and erase M of a list's N elements.",
+                "Erases occurrences of a value in a list, starting from either end."),
     CommandSpec("lset", 4, kWrite | kDenyOom, kKeyUpdated, &lset_command,
                 "key index:integer element", "1.0.0",
-                "O(N) where N is the length of the list. Setting either the first or the last "
-                "element of the list is O(1).",
-                "Sets the value of an element in a list by its index."),
-    CommandSpec(
-        "ltrim", 4, kWrite, kKeyDeletedFrom, &ltrim_command, "key start:integer stop:integer",
-        "1.0.0", "O(N) where N is the number of elements to be removed by the operation.",
-        "Removes elements from both ends a list. Deletes the list if all elements were trimmed."),
+                "O(log(N)) at any position in a list of length N.",
+                "Overwrites the list element at a position."),
+    CommandSpec("ltrim", 4, kWrite, kKeyDeletedFrom, &ltrim_command,
+                "key start:integer stop:integer", "1.0.0",
+                "O(M*log(N)) to drop M of a list's N elements.",
+                "Keeps only the list elements between two positions."),
     CommandSpec("rpop", -2, kWrite | kFast, kKeyTaken, &rpop_command, "key count:integer?@6.2.0",
-                "1.0.0", "O(N) where N is the number of elements returned",
-                "Returns and removes the last elements of a list. Deletes the list if the last "
-                "element was popped.",
+                "1.0.0", "O(M*log(N)) to pop M of a list's N elements.",
+                "Takes elements off the tail of a list and replies with them.",
                 {.history = kPopHistory}),
     CommandSpec("rpoplpush", 3, kWrite | kDenyOom | kConstantTime, kKeysMoved, &rpoplpush_command,
                 "source:key destination:key", "1.2.0", "O(1)",
-                "Returns the last element of a list after removing and pushing it to another list. "
-                "Deletes the list if the last element was popped.",
+                "Transfers the tail of one list to the head of another.",
                 {.doc_flags = doc_flag::kDeprecated,
                  .deprecated_since = "6.2.0",
-                 .replaced_by = "`LMOVE` with the `RIGHT` and `LEFT` arguments"}),
+                 .replaced_by = "`LMOVE source destination RIGHT LEFT`"}),
     CommandSpec("rpush", -3, kWrite | kDenyOom | kFast | kConstantTime, kKeyAppended,
                 &rpush_command, "key element*", "1.0.0", kPushComplexity,
-                "Appends one or more elements to a list. Creates the key if it doesn't exist.",
+                "Pushes elements onto the tail of a list and returns the new length.",
                 {.history = kPushHistory}),
     CommandSpec("rpushx", -3, kWrite | kDenyOom | kFast | kConstantTime, kKeyAppended,
                 &rpushx_command, "key element*", "2.2.0", kPushComplexity,
-                "Appends an element to a list only when the list exists.",
-                {.history = kPushxHistory}),
+                "Acts as RPUSH, but does not create a missing list.", {.history = kPushxHistory}),
 };
 
 }  // namespace

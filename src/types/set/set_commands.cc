@@ -237,83 +237,74 @@ constexpr KeySpec kSinterstoreKeys[] = {
     {.flags = key_flag::kRw | key_flag::kUpdate},
     {.flags = key_flag::kRo | key_flag::kAccess, .index = 2, .last_key = -1}};
 
-constexpr HistoryEntry kMembersHistory[] = {{"2.4.0", "Accepts multiple `member` arguments."}};
+constexpr HistoryEntry kMembersHistory[] = {{"2.4.0", "One call can name several members."}};
 
-constexpr HistoryEntry kSpopHistory[] = {{"3.2.0", "Added the `count` argument."}};
+constexpr HistoryEntry kSpopHistory[] = {{"3.2.0", "`count` says how many to pop."}};
 
-constexpr HistoryEntry kSrandmemberHistory[] = {{"2.6.0", "Added the optional `count` argument."}};
+constexpr HistoryEntry kSrandmemberHistory[] = {{"2.6.0", "`count` sets the size of the sample."}};
 
 constexpr std::string_view kIntersectionComplexity =
-    "O(N*M) worst case where N is the cardinality of the smallest set and M is the number of sets.";
+    "O(S*K) lookups for K sets, the smallest of which has S members.";
 
 constexpr CommandSpec kSetCommands[] = {
     CommandSpec("sadd", -3, kWrite | kDenyOom | kFast | kConstantTime | kNamesElement, kKeyAppended,
-                &sadd_command, "key member*", "1.0.0",
-                "O(1) for each element added, so O(N) to add N elements when the command is called "
-                "with multiple arguments.",
-                "Adds one or more members to a set. Creates the key if it doesn't exist.",
+                &sadd_command, "key member*", "1.0.0", "O(1) B+ tree insertions per member.",
+                "Inserts members into a set and returns how many were new.",
                 {.history = kMembersHistory}),
     CommandSpec("scard", 2, kReadonly | kFast | kConstantTime, kKeyExamined, &scard_command, "key",
-                "1.0.0", "O(1)", "Returns the number of members in a set."),
+                "1.0.0", "O(1)", "Reports a set's cardinality."),
     CommandSpec("sdiff", -2, kReadonly, kKeysRead, &sdiff_command, "key*", "1.0.0",
-                "O(N) where N is the total number of elements in all given sets.",
-                "Returns the difference of multiple sets.", {.tips = kNondeterministicOrderTips}),
+                "O(F*K) lookups for K sets, the first of which has F members.",
+                "Lists the members of the first set that are in none of the others.",
+                {.tips = kNondeterministicOrderTips}),
     CommandSpec("sdiffstore", -3, kWrite | kDenyOom, kStoredFromKeys, &sdiffstore_command,
                 "destination:key key*", "1.0.0",
-                "O(N) where N is the total number of elements in all given sets.",
-                "Stores the difference of multiple sets in a key."),
+                "O(F*K) lookups for K sets, the first of which has F members.",
+                "Overwrites a key with the members that only the first set has."),
     CommandSpec("sinter", -2, kReadonly, kKeysRead, &sinter_command, "key*", "1.0.0",
-                kIntersectionComplexity, "Returns the intersect of multiple sets.",
+                kIntersectionComplexity, "Lists the members that all given sets have in common.",
                 {.tips = kNondeterministicOrderTips}),
     CommandSpec("sintercard", -3, kReadonly, kCountedKeysRead, &sintercard_command,
                 "numkeys:integer key* LIMIT=limit:integer?", "7.0.0", kIntersectionComplexity,
-                "Returns the number of members of the intersect of multiple sets."),
+                "Counts the members common to all given sets, up to an optional limit."),
     CommandSpec("sinterstore", -3, kWrite | kDenyOom, kSinterstoreKeys, &sinterstore_command,
                 "destination:key key*", "1.0.0", kIntersectionComplexity,
-                "Stores the intersect of multiple sets in a key."),
+                "Overwrites a key with the members common to all given sets."),
     CommandSpec("sismember", 3, kReadonly | kFast | kConstantTime | kNamesElement, kKeyExamined,
-                &sismember_command, "key member", "1.0.0", "O(1)",
-                "Determines whether a member belongs to a set."),
+                &sismember_command, "key member", "1.0.0", "O(1)", "Tests a set for one member."),
     CommandSpec("smembers", 2, kReadonly, kKeyRead, &smembers_command, "key", "1.0.0",
-                "O(N) where N is the set cardinality.", "Returns all members of a set.",
+                "O(N) for a set of N members.", "Lists a whole set, in no particular order.",
                 {.tips = kNondeterministicOrderTips}),
     CommandSpec("smismember", -3, kReadonly | kFast | kNamesElement, kKeyRead, &smismember_command,
-                "key member*", "6.2.0",
-                "O(N) where N is the number of elements being checked for membership",
-                "Determines whether multiple members belong to a set."),
+                "key member*", "6.2.0", "O(M) lookups for M given members.",
+                "Tests a set for each of several members."),
     CommandSpec("smove", 4, kWrite | kFast | kConstantTime, kKeysMoved, &smove_command,
                 "source:key destination:key member", "1.0.0", "O(1)",
-                "Moves a member from one set to another."),
-    CommandSpec(
-        "spop", -2, kWrite | kFast, kKeyTaken, &spop_command, "key count:integer?@3.2.0", "1.0.0",
-        "Without the count argument O(1), otherwise O(N) where N is the value of the passed count.",
-        "Returns one or more random members from a set after removing them. Deletes the set if the "
-        "last member was popped.",
-        {.tips = kNondeterministicTips, .history = kSpopHistory}),
+                "Takes a member out of the source set and adds it to the destination."),
+    CommandSpec("spop", -2, kWrite | kFast, kKeyTaken, &spop_command, "key count:integer?@3.2.0",
+                "1.0.0", "O(M) B+ tree operations for M popped members.",
+                "Takes randomly chosen members out of a set and replies with them.",
+                {.tips = kNondeterministicTips, .history = kSpopHistory}),
     CommandSpec("srandmember", -2, kReadonly, kKeyRead, &srandmember_command,
-                "key count:integer?@2.6.0", "1.0.0",
-                "Without the count argument O(1), otherwise O(N) where N is the absolute value of "
-                "the passed count.",
-                "Get one or multiple random members from a set",
+                "key count:integer?@2.6.0", "1.0.0", "O(M) lookups for a sample of M members.",
+                "Samples a set at random, allowing repeats if the count is negative.",
                 {.tips = kNondeterministicTips, .history = kSrandmemberHistory}),
-    CommandSpec(
-        "srem", -3, kWrite | kFast | kNamesElement, kKeyDeletedFrom, &srem_command, "key member*",
-        "1.0.0", "O(N) where N is the number of members to be removed.",
-        "Removes one or more members from a set. Deletes the set if the last member was removed.",
-        {.history = kMembersHistory}),
-    CommandSpec(
-        "sscan", -3, kReadonly | kConstantTime, kKeyRead, &sscan_command,
-        "key cursor:integer MATCH=pattern:pattern? COUNT=count:integer?", "2.8.0",
-        "O(1) for every call. O(N) for a complete iteration, including enough command calls for "
-        "the cursor to return back to 0. N is the number of elements inside the collection.",
-        "Iterates over members of a set.", {.tips = kNondeterministicTips, .on_coordinator = true}),
+    CommandSpec("srem", -3, kWrite | kFast | kNamesElement, kKeyDeletedFrom, &srem_command,
+                "key member*", "1.0.0", "O(M) B+ tree deletions for M given members.",
+                "Takes the given members out of a set and returns how many it had.",
+                {.history = kMembersHistory}),
+    CommandSpec("sscan", -3, kReadonly | kConstantTime, kKeyRead, &sscan_command,
+                "key cursor:integer MATCH=pattern:pattern? COUNT=count:integer?", "2.8.0",
+                "O(1) per call at a fixed COUNT, so a full scan of N members takes O(N).",
+                "Returns the next page of a set's members and a cursor to continue from.",
+                {.tips = kNondeterministicTips, .on_coordinator = true}),
     CommandSpec("sunion", -2, kReadonly, kKeysRead, &sunion_command, "key*", "1.0.0",
-                "O(N) where N is the total number of elements in all given sets.",
-                "Returns the union of multiple sets.", {.tips = kNondeterministicOrderTips}),
+                "O(T) for T members in all sets together.",
+                "Lists every member that occurs in at least one of the given sets.",
+                {.tips = kNondeterministicOrderTips}),
     CommandSpec("sunionstore", -3, kWrite | kDenyOom, kStoredFromKeys, &sunionstore_command,
-                "destination:key key*", "1.0.0",
-                "O(N) where N is the total number of elements in all given sets.",
-                "Stores the union of multiple sets in a key."),
+                "destination:key key*", "1.0.0", "O(T) for T members in all sets together.",
+                "Overwrites a key with every member that occurs in any of the given sets."),
 };
 
 }  // namespace

@@ -348,50 +348,43 @@ using command_flag::kWrite;
 
 constexpr KeySpec kClaimed[] = {{.flags = key_flag::kRw | key_flag::kAccess | key_flag::kDelete}};
 
-constexpr HistoryEntry kAutoclaimHistory[] = {
-    {"7.0.0",
-     "Added an element to the reply array, containing deleted entries the command cleared "
-     "from the PEL"}};
+constexpr HistoryEntry kAutoclaimHistory[] = {{"7.0.0",
+                                               "The reply ends with the pending IDs that were "
+                                               "dropped because their entries no longer exist."}};
 
 constexpr HistoryEntry kPendingHistory[] = {
-    {"6.2.0", "Added the `IDLE` option and exclusive range intervals."}};
+    {"6.2.0", "`IDLE` filters by idle time, and a `(` before an ID excludes that bound."}};
 
 constexpr CommandSpec kStreamClaimCommands[] = {
     CommandSpec(
         "xautoclaim", -6, kWrite | kFast | command_flag::kConstantTime, kClaimed,
         &xautoclaim_command, "key group consumer min-idle-time start COUNT=count:integer? JUSTID?",
-        "6.2.0", "O(1) if COUNT is small.",
-        "Changes, or acquires, ownership of messages in a consumer group, as if the messages "
-        "were delivered to as consumer group member.",
+        "6.2.0",
+        "O(1) B+ tree operations per pending entry examined, and COUNT limits their number.",
+        "Scans a group's pending entries and reassigns the idle ones to a consumer.",
         {.tips = kNondeterministicTips, .history = kAutoclaimHistory}),
     CommandSpec(
         "xclaim", -6, kWrite | kFast, kKeyUpdated, &xclaim_command,
         "key group consumer min-idle-time id* IDLE=ms:integer? "
         "TIME=unix-time-milliseconds:unix-time? RETRYCOUNT=count:integer? FORCE? JUSTID? "
         "LASTID=lastid?",
-        "5.0.0", "O(log N) with N being the number of messages in the PEL of the consumer group.",
-        "Changes, or acquires, ownership of a message in a consumer group, as if the message "
-        "was delivered a consumer group member.",
+        "5.0.0", "O(M*log(N)) for M IDs in a stream of N entries.",
+        "Reassigns the given pending entries to a consumer if they have been idle long enough.",
         {.tips = kNondeterministicTips}),
     CommandSpec(
         "xnack", -7, kWrite | kFast | command_flag::kConstantTime, kKeyUpdated, &xnack_command,
         "key group mode<SILENT|FAIL|FATAL> IDS=ids(numids:integer id*) RETRYCOUNT=count:integer? "
         "FORCE?",
-        "8.8.0", "O(1) for each message ID processed.",
-        "Releases pending messages, so that any consumer of the group can claim them at once."),
-    CommandSpec(
-        "xpending", -3, kReadonly, kKeyRead, &xpending_command,
-        "key group filters(IDLE=min-idle-time:integer?@6.2.0 start end count:integer "
-        "consumer?)?",
-        "5.0.0",
-        "O(N) with N being the number of elements returned, so asking for a small fixed "
-        "number of entries per call is O(1). O(M), where M is the total number of entries "
-        "scanned when used with the IDLE filter. When the command returns just the summary "
-        "and the list of consumers is small, it runs in O(1) time; otherwise, an additional "
-        "O(N) time for iterating every consumer.",
-        "Returns the information and entries from a stream consumer group's pending entries "
-        "list.",
-        {.tips = kNondeterministicTips, .history = kPendingHistory}),
+        "8.8.0", "O(1) B+ tree operations per ID.",
+        "Gives up pending entries, so that any consumer of the group can claim them at once."),
+    CommandSpec("xpending", -3, kReadonly, kKeyRead, &xpending_command,
+                "key group filters(IDLE=min-idle-time:integer?@6.2.0 start end count:integer "
+                "consumer?)?",
+                "5.0.0",
+                "O(P) for P pending entries examined. The summary form examines all of the "
+                "group's, and filters may skip many.",
+                "Summarizes or lists the entries that a group has received but not acknowledged.",
+                {.tips = kNondeterministicTips, .history = kPendingHistory}),
 };
 
 }  // namespace

@@ -287,9 +287,8 @@ using command_flag::kFast;
 using command_flag::kReadonly;
 using command_flag::kWrite;
 
-constexpr KeySpec kAdded[] = {
-    {.flags = key_flag::kRw | key_flag::kUpdate,
-     .notes = "UPDATE instead of INSERT because of the optional trimming feature"}};
+constexpr KeySpec kAdded[] = {{.flags = key_flag::kRw | key_flag::kUpdate,
+                               .notes = "`MAXLEN` and `MINID` can remove existing entries."}};
 
 constexpr KeySpec kDeleted[] = {{.flags = key_flag::kRw | key_flag::kDelete}};
 
@@ -301,70 +300,59 @@ constexpr KeySpec kStreams[] = {{.flags = key_flag::kRo | key_flag::kAccess,
                                  .limit = 2}};
 
 constexpr HistoryEntry kAddHistory[] = {
-    {"6.2.0", "Added the `NOMKSTREAM` option, `MINID` trimming strategy and the `LIMIT` option."},
-    {"7.0.0", "Added support for the `<ms>-*` explicit ID form."}};
+    {"6.2.0",
+     "`NOMKSTREAM` leaves a missing key alone, `MINID` trims by ID, and `LIMIT` caps the "
+     "trimming."},
+    {"7.0.0", "With an ID of `<ms>-*`, the server picks the sequence number."}};
 
 constexpr HistoryEntry kXsetidHistory[] = {
-    {"7.0.0", "Added the `entries_added` and `max_deleted_entry_id` arguments."}};
+    {"7.0.0", "`ENTRIESADDED` and `MAXDELETEDID` set more of the metadata."}};
 
-constexpr HistoryEntry kRangeHistory[] = {{"6.2.0", "Added exclusive ranges."}};
+constexpr HistoryEntry kRangeHistory[] = {{"6.2.0", "A `(` before an ID excludes that bound."}};
 
 constexpr HistoryEntry kTrimHistory[] = {
-    {"6.2.0", "Added the `MINID` trimming strategy and the `LIMIT` option."}};
+    {"6.2.0", "`MINID` trims by ID, and `LIMIT` caps how many entries are dropped."}};
 
-constexpr std::string_view kEntryRangeComplexity =
-    "O(N) with N being the number of elements being returned. If N is constant (e.g. always asking "
-    "for the first 10 elements with COUNT), you can consider it O(1).";
+constexpr std::string_view kEntryRangeComplexity = "O(log(N)+M) to read M of a stream's N entries.";
 
 constexpr CommandSpec kStreamCommands[] = {
-    CommandSpec(
-        "xadd", -5, kWrite | kDenyOom | kFast | kConstantTime, kAdded, &xadd_command,
-        "key NOMKSTREAM?@6.2.0 condition<KEEPREF|DELREF|ACKED>? "
-        "idmp<IDMPAUTO=pid|IDMP=idmp(pid iid)>?@8.6.0 "
-        "trim(strategy<MAXLEN|MINID@6.2.0> operator<equal'='|approximately'~'>? threshold "
-        "LIMIT=count:integer?@6.2.0)? id-selector<auto-id'*'|id> data(field value)*",
-        "5.0.0",
-        "O(1) when adding a new entry, O(N) when trimming where N being the number of entries "
-        "evicted.",
-        "Appends a new message to a stream. Creates the key if it doesn't exist.",
-        {.tips = kNondeterministicTips, .history = kAddHistory}),
+    CommandSpec("xadd", -5, kWrite | kDenyOom | kFast | kConstantTime, kAdded, &xadd_command,
+                "key NOMKSTREAM?@6.2.0 condition<KEEPREF|DELREF|ACKED>? "
+                "idmp<IDMPAUTO=pid|IDMP=idmp(pid iid)>?@8.6.0 "
+                "trim(strategy<MAXLEN|MINID@6.2.0> operator<equal'='|approximately'~'>? threshold "
+                "LIMIT=count:integer?@6.2.0)? id-selector<auto-id'*'|id> data(field value)*",
+                "5.0.0", "O(1) B+ tree operations, plus one deletion per trimmed entry.",
+                "Writes an entry at the end of a stream and returns its ID.",
+                {.tips = kNondeterministicTips, .history = kAddHistory}),
     CommandSpec("xlen", 2, kReadonly | kFast | kConstantTime, kKeyExamined, &xlen_command, "key",
-                "5.0.0", "O(1)", "Return the number of messages in a stream."),
+                "5.0.0", "O(1)", "Counts a stream's entries."),
     CommandSpec("xrange", -4, kReadonly, kKeyRead, &xrange_command,
                 "key start end COUNT=count:integer?", "5.0.0", kEntryRangeComplexity,
-                "Returns the messages from a stream within a range of IDs.",
+                "Reads the stream entries between two IDs, oldest first.",
                 {.history = kRangeHistory}),
-    CommandSpec("xread", -4, kReadonly | kBlocking, kStreams, &xread_command,
-                "COUNT=count:integer? BLOCK=milliseconds:integer? STREAMS=streams(key* id*)",
-                "5.0.0",
-                "For each stream mentioned: O(N) with N being the number of elements being "
-                "returned, it means that XREAD-ing with a fixed COUNT is O(1). Note that when the "
-                "BLOCK option is used, XADD will pay O(M) time in order to serve the M clients "
-                "blocked on the stream getting new data.",
-                "Returns messages from multiple streams with IDs greater than the ones requested. "
-                "Blocks until a message is available otherwise.",
-                {.pops_first = true}),
+    CommandSpec(
+        "xread", -4, kReadonly | kBlocking, kStreams, &xread_command,
+        "COUNT=count:integer? BLOCK=milliseconds:integer? STREAMS=streams(key* id*)", "5.0.0",
+        "O(log(N)+M) per stream, to read M of its N entries.",
+        "Reads the entries that follow a given ID in each stream, and can wait for new ones.",
+        {.pops_first = true}),
     CommandSpec("xrevrange", -4, kReadonly, kKeyRead, &xrevrange_command,
                 "key end start COUNT=count:integer?", "5.0.0",
-                "O(N) with N being the number of elements returned. If N is constant (e.g. always "
-                "asking for the first 10 elements with COUNT), you can consider it O(1).",
-                "Returns the messages from a stream within a range of IDs in reverse order.",
+                "O(log(N)+M) to read M of a stream's N entries.",
+                "Reads the stream entries between two IDs, newest first.",
                 {.history = kRangeHistory}),
     CommandSpec("xsetid", -3, kWrite | kDenyOom | kFast | kConstantTime, kKeyUpdated,
                 &xsetid_command,
                 "key last-id ENTRIESADDED=entries-added:integer?@7.0.0 "
                 "MAXDELETEDID=max-deleted-id?@7.0.0",
-                "5.0.0", "O(1)", "An internal command for replicating stream values.",
+                "5.0.0", "O(1)", "Overwrites a stream's last ID and related metadata.",
                 {.history = kXsetidHistory}),
     CommandSpec(
         "xtrim", -4, kWrite, kDeleted, &xtrim_command,
         "key trim(strategy<MAXLEN|MINID@6.2.0> operator<equal'='|approximately'~'>? threshold "
         "LIMIT=count:integer?@6.2.0 condition<KEEPREF|DELREF|ACKED>?)",
-        "5.0.0",
-        "O(N), with N being the number of evicted entries. Constant times are very small "
-        "however, since entries are organized in macro nodes containing multiple entries that "
-        "can be released with a single deallocation.",
-        "Deletes messages from the beginning of a stream.",
+        "5.0.0", "O(M*log(N)) to drop M of a stream's N entries.",
+        "Drops a stream's oldest entries, down to a maximum length or a minimum ID.",
         {.tips = kNondeterministicTips, .history = kTrimHistory}),
 };
 

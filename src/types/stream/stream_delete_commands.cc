@@ -131,15 +131,16 @@ constexpr KeySpec kXackdelKeys[] = {
 constexpr CommandSpec kStreamDeleteCommands[] = {
     CommandSpec("xackdel", -6, kEntryDeletionFlags, kXackdelKeys, &xackdel_command,
                 "key group condition<KEEPREF|DELREF|ACKED>? IDS=ids(numids:integer id*)", "8.2.0",
-                "O(1) for each ID and consumer group.",
-                "Acknowledges pending entries of a group, and deletes them."),
+                "O(1) B+ tree operations per ID and consumer group.",
+                "Marks pending entries as processed by a group and erases them from the stream."),
     CommandSpec("xdel", -3, kEntryDeletionFlags, kKeyDeletedFrom, &xdel_command, "key id*", "5.0.0",
-                "O(1) for each single item to delete in the stream, regardless of the stream size.",
-                "Returns the number of messages after removing them from a stream."),
-    CommandSpec("xdelex", -5, kEntryDeletionFlags, kKeyDeletedFrom, &xdelex_command,
-                "key condition<KEEPREF|DELREF|ACKED>? IDS=ids(numids:integer id*)", "8.2.0",
-                "O(1) for each ID and consumer group.",
-                "Deletes entries, with a choice of what happens to those that groups still need."),
+                "O(1) B+ tree deletions per ID.",
+                "Erases stream entries by ID and reports how many existed."),
+    CommandSpec(
+        "xdelex", -5, kEntryDeletionFlags, kKeyDeletedFrom, &xdelex_command,
+        "key condition<KEEPREF|DELREF|ACKED>? IDS=ids(numids:integer id*)", "8.2.0",
+        "O(1) B+ tree operations per ID and consumer group.",
+        "Erases stream entries by ID, with a policy for those that groups still reference."),
 };
 
 }  // namespace

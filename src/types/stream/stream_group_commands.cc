@@ -28,19 +28,19 @@ namespace {
 
 constexpr std::array<std::string_view, 14> kGroupHelp{
     "CREATE <key> <groupname> <id|$> [option]",
-    "    Create a new consumer group. Options are:",
+    "    Adds a group that reads the entries after <id>, or with $ only future ones.",
     "    * MKSTREAM",
-    "      Create the empty stream if it does not exist.",
+    "      Accepts a missing key, which becomes a stream without entries.",
     "    * ENTRIESREAD entries_read",
-    "      Set the group's entries_read counter (internal use).",
+    "      Says how many entries count as already read when lag is computed.",
     "CREATECONSUMER <key> <groupname> <consumer>",
-    "    Create a new consumer in the specified group.",
+    "    Registers <consumer> with the group before its first read.",
     "DELCONSUMER <key> <groupname> <consumer>",
-    "    Remove the specified consumer.",
+    "    Drops <consumer> and its pending entries.",
     "DESTROY <key> <groupname>",
-    "    Remove the specified group.",
+    "    Drops the group together with its consumers and pending entries.",
     "SETID <key> <groupname> <id|$> [ENTRIESREAD entries_read]",
-    "    Set the current group ID and entries_read counter.",
+    "    Moves the position from which the group reads new entries.",
 };
 
 // Opens the stream of an XGROUP command. Returns nothing after writing an error reply if the stream
@@ -409,52 +409,49 @@ constexpr KeySpec kSecondDeleted[] = {{.flags = key_flag::kRw | key_flag::kDelet
 
 constexpr KeySpec kSecondUpdated[] = {{.flags = key_flag::kRw | key_flag::kUpdate, .index = 2}};
 
-constexpr HistoryEntry kCreateHistory[] = {{"7.0.0", "Added the `entries_read` named argument."}};
+constexpr HistoryEntry kCreateHistory[] = {
+    {"7.0.0", "`ENTRIESREAD` initializes the counter from which lag is computed."}};
 
-constexpr HistoryEntry kSetidHistory[] = {{"7.0.0", "Added the optional `entries_read` argument."}};
+constexpr HistoryEntry kSetidHistory[] = {
+    {"7.0.0", "`ENTRIESREAD` sets the counter from which lag is computed."}};
 
 constexpr CommandSpec kGroupSubcommands[] = {
     CommandSpec("create", -5, kWrite | kDenyOom | kConstantTime, kSecondInserted,
                 &xgroup_create_command,
                 "key group id-selector<id|new-id'$'> MKSTREAM? "
                 "ENTRIESREAD=entriesread:integer/entries-read?",
-                "5.0.0", "O(1)", "Creates a consumer group.", {.history = kCreateHistory}),
+                "5.0.0", "O(1)", "Adds a consumer group that reads a stream from after a given ID.",
+                {.history = kCreateHistory}),
     CommandSpec("createconsumer", 5, kWrite | kDenyOom | kConstantTime, kSecondInserted,
                 &xgroup_createconsumer_command, "key group consumer", "6.2.0", "O(1)",
-                "Creates a consumer in a consumer group."),
+                "Registers a consumer with a group before its first read."),
     CommandSpec("delconsumer", 5, kWrite | kConstantTime, kSecondDeleted,
                 &xgroup_delconsumer_command, "key group consumer", "5.0.0", "O(1)",
-                "Deletes a consumer from a consumer group."),
+                "Drops a consumer and its pending entries from a group."),
     CommandSpec("destroy", 4, kWrite, kSecondDeleted, &xgroup_destroy_command, "key group", "5.0.0",
-                "O(N) where N is the number of entries in the group's pending entries list (PEL).",
-                "Destroys a consumer group."),
+                "O(C+P) B+ tree deletions for a group with C consumers and P pending entries.",
+                "Drops a group together with its consumers and pending entries."),
     CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &xgroup_help_command, "", "5.0.0",
-                "O(1)", "Returns helpful text about the different subcommands."),
+                "O(1)", "Lists the XGROUP subcommands and their arguments."),
     CommandSpec("setid", -5, kWrite | kConstantTime, kSecondUpdated, &xgroup_setid_command,
                 "key group id-selector<id|new-id'$'> ENTRIESREAD=entriesread:integer/entries-read?",
-                "5.0.0", "O(1)", "Sets the last-delivered ID of a consumer group.",
+                "5.0.0", "O(1)", "Moves the position from which a group reads new entries.",
                 {.history = kSetidHistory}),
 };
 
 constexpr CommandSpec kStreamGroupCommands[] = {
-    CommandSpec(
-        "xack", -4, kWrite | kFast | kConstantTime, kKeyUpdated, &xack_command, "key group id*",
-        "5.0.0", "O(1) for each message ID processed.",
-        "Returns the number of messages that were successfully acknowledged by the consumer "
-        "group member of a stream."),
-    CommandSpec("xgroup", -2, 0, {}, nullptr, "", "5.0.0", "Depends on subcommand.",
-                "A container for consumer groups commands.", {.subcommands = kGroupSubcommands}),
+    CommandSpec("xack", -4, kWrite | kFast | kConstantTime, kKeyUpdated, &xack_command,
+                "key group id*", "5.0.0", "O(1) B+ tree operations per ID.",
+                "Marks entries as processed, so that they are no longer pending in a group."),
+    CommandSpec("xgroup", -2, 0, {}, nullptr, "", "5.0.0", "Varies by subcommand.",
+                "Creates, changes and drops groups and their consumers.",
+                {.subcommands = kGroupSubcommands}),
     CommandSpec(
         "xreadgroup", -7, kWrite | kBlocking, kGroupStreams, &xreadgroup_command,
         "GROUP=group-block(group consumer) COUNT=count:integer? BLOCK=milliseconds:integer? "
         "CLAIM=min-idle-time:integer? NOACK? STREAMS=streams(key* id*)",
-        "5.0.0",
-        "For each stream mentioned: O(M) with M being the number of elements returned. If M is "
-        "constant (e.g. always asking for the first 10 elements with COUNT), you can consider "
-        "it O(1). On the other side when XREADGROUP blocks, XADD will pay the O(N) time in "
-        "order to serve the N clients blocked on the stream getting new data.",
-        "Returns new or historical messages from a stream for a consumer in a group. Blocks "
-        "until a message is available otherwise.",
+        "5.0.0", "O(M*log(N)) per stream, to deliver M of its N entries.",
+        "Delivers new entries to a group's consumer, or repeats those pending for it.",
         {.pops_first = true}),
 };
 

@@ -30,11 +30,11 @@ constexpr uint64_t kEntriesShown = 10;
 
 constexpr std::array<std::string_view, 6> kInfoHelp{
     "CONSUMERS <key> <groupname>",
-    "    Show consumers of <groupname>.",
+    "    Reports each consumer's pending count and idle time.",
     "GROUPS <key>",
-    "    Show the stream consumer groups.",
+    "    Reports each group's position, lag and pending count.",
     "STREAM <key> [FULL [COUNT <count>]",
-    "    Show information about the stream.",
+    "    Reports the length and metadata, and with FULL the contents.",
 };
 
 std::optional<StreamRef> existing_stream(CommandContext& context) {
@@ -314,35 +314,40 @@ using command_flag::kStale;
 
 constexpr KeySpec kSecondRead[] = {{.flags = key_flag::kRo | key_flag::kAccess, .index = 2}};
 
-constexpr HistoryEntry kConsumersHistory[] = {{"7.2.0", "Added the `inactive` field."}};
+constexpr HistoryEntry kConsumersHistory[] = {
+    {"7.2.0", "`inactive` reports the time since a consumer last received an entry."}};
 
-constexpr HistoryEntry kGroupsHistory[] = {{"7.0.0", "Added the `entries-read` and `lag` fields"}};
+constexpr HistoryEntry kGroupsHistory[] = {
+    {"7.0.0", "Each group reports its progress as `entries-read` and `lag`."}};
 
 constexpr HistoryEntry kStreamInfoHistory[] = {
-    {"6.0.0", "Added the `FULL` modifier."},
+    {"6.0.0", "`FULL` includes entries, groups and consumers."},
     {"7.0.0",
-     "Added the `max-deleted-entry-id`, `entries-added`, `recorded-first-entry-id`, "
-     "`entries-read` and `lag` fields"},
-    {"7.2.0", "Added the `active-time` field, and changed the meaning of `seen-time`."}};
+     "Groups report `lag` and `entries-read`; the stream reports `entries-added`, "
+     "`recorded-first-entry-id` and `max-deleted-entry-id`."},
+    {"7.2.0",
+     "`seen-time` is a consumer's last attempt to read, and `active-time` its last success."}};
 
 constexpr CommandSpec kInfoSubcommands[] = {
     CommandSpec("consumers", 4, kReadonly | kConstantTime, kSecondRead, &xinfo_consumers_command,
                 "key group", "5.0.0", "O(1)",
-                "Returns a list of the consumers in a consumer group.",
+                "Reports the pending count and idle time of each consumer of a group.",
                 {.tips = kNondeterministicTips, .history = kConsumersHistory}),
     CommandSpec("groups", 3, kReadonly | kConstantTime, kSecondRead, &xinfo_groups_command, "key",
-                "5.0.0", "O(1)", "Returns a list of the consumer groups of a stream.",
+                "5.0.0", "O(1)",
+                "Reports the position, lag and pending count of each group of a stream.",
                 {.history = kGroupsHistory}),
     CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &xinfo_help_command, "", "5.0.0",
-                "O(1)", "Returns helpful text about the different subcommands."),
+                "O(1)", "Lists the XINFO subcommands and their arguments."),
     CommandSpec("stream", -3, kReadonly | kConstantTime, kSecondRead, &xinfo_stream_command,
                 "key full-block(FULL COUNT=count:integer?)?", "5.0.0", "O(1)",
-                "Returns information about a stream.", {.history = kStreamInfoHistory}),
+                "Reports a stream's length and metadata, and with FULL its contents.",
+                {.history = kStreamInfoHistory}),
 };
 
 constexpr CommandSpec kStreamInfoCommands[] = {
-    CommandSpec("xinfo", -2, 0, {}, nullptr, "", "5.0.0", "Depends on subcommand.",
-                "A container for stream introspection commands.",
+    CommandSpec("xinfo", -2, 0, {}, nullptr, "", "5.0.0", "Varies by subcommand.",
+                "Inspects streams, their groups and their consumers.",
                 {.subcommands = kInfoSubcommands}),
 };
 

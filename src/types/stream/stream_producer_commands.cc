@@ -85,11 +85,11 @@ using command_flag::kWrite;
 constexpr CommandSpec kStreamProducerCommands[] = {
     CommandSpec("xcfgset", -2, kWrite | kFast, kKeyUpdated, &xcfgset_command,
                 "key IDMP-DURATION=idmp-duration:integer? IDMP-MAXSIZE=idmp-maxsize:integer?",
-                "8.6.0", "O(N) where N is the number of idempotent IDs that are forgotten.",
-                "Sets how long and how many idempotent IDs a stream remembers."),
+                "8.6.0", "O(M) for M idempotent IDs discarded.",
+                "Limits the age and number of the idempotent IDs that a stream remembers."),
     CommandSpec("xidmprecord", 5, kWrite | kDenyOom | kFast | command_flag::kConstantTime,
                 kKeyUpdated, &xidmprecord_command, "key pid iid stream-id", "8.6.2", "O(1)",
-                "Records the idempotent ID of an existing stream entry."),
+                "Links a producer's idempotent ID to an entry that is already in the stream."),
 };
 
 }  // namespace

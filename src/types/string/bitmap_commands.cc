@@ -439,7 +439,7 @@ Bits bitfield_key_flags(Args args) {
 
 constexpr KeySpec kBitfieldKeys[] = {
     {.flags = key_flag::kRw | key_flag::kAccess | key_flag::kUpdate | key_flag::kVariableFlags,
-     .notes = "This command allows both access and modification of the key"},
+     .notes = "The key is written only if there is a `SET` or `INCRBY` operation."},
 };
 
 constexpr KeySpec kBitopKeys[] = {
@@ -447,39 +447,39 @@ constexpr KeySpec kBitopKeys[] = {
     {.flags = key_flag::kRo | key_flag::kAccess, .index = 3, .last_key = -1},
 };
 
-constexpr HistoryEntry kUnitHistory[] = {{"7.0.0", "Added the `BYTE|BIT` option."}};
+constexpr HistoryEntry kUnitHistory[] = {
+    {"7.0.0", "The range can be given in bits (`BIT`) or bytes (`BYTE`)."}};
 
 constexpr CommandSpec kBitmapCommands[] = {
     CommandSpec("bitcount", -2, kReadonly, kKeyRead, &bitcount_command,
                 "key range(start:integer end:integer unit<BYTE|BIT>?@7.0.0)?", "2.6.0", "O(N)",
-                "Counts the number of set bits (population counting) in a string.",
+                "Returns how many bits are 1 in a string or in a range of it.",
                 {.history = kUnitHistory}),
     CommandSpec("bitfield", -2, kWrite | kDenyOom | kConstantTime, kBitfieldKeys, &bitfield_command,
                 "key operation<GET=get-block(encoding offset:integer)|"
                 "write(OVERFLOW=overflow-block<WRAP|SAT|FAIL>? "
                 "write-operation<SET=set-block(encoding offset:integer value:integer)|"
                 "INCRBY=incrby-block(encoding offset:integer increment:integer)>)>?*",
-                "3.2.0", "O(1) for each subcommand specified",
-                "Performs arbitrary bitfield integer operations on strings.",
+                "3.2.0", "O(1) per GET, SET or INCRBY operation.",
+                "Reads, writes and increments integers of any bit width packed into a string.",
                 {.key_flags = &bitfield_key_flags}),
     CommandSpec("bitfield_ro", -2, kReadonly | kFast | kConstantTime, kKeyRead,
                 &bitfield_ro_command, "key GET=get-block(encoding offset:integer)?*+", "6.0.0",
-                "O(1) for each subcommand specified",
-                "Performs arbitrary read-only bitfield integer operations on strings."),
+                "O(1) per GET operation.", "Reads integers of any bit width packed into a string."),
     CommandSpec("bitop", -4, kWrite | kDenyOom, kBitopKeys, &bitop_command,
                 "operation<AND|OR|XOR|NOT|DIFF|DIFF1|ANDOR|ONE> destkey:key key*", "2.6.0", "O(N)",
-                "Performs bitwise operations on multiple strings, and stores the result."),
+                "Combines strings bit by bit into a destination key."),
     CommandSpec("bitpos", -3, kReadonly, kKeyRead, &bitpos_command,
                 "key bit:integer "
                 "range(start:integer end-unit-block(end:integer unit<BYTE|BIT>?@7.0.0)?)?",
-                "2.8.7", "O(N)", "Finds the first set (1) or clear (0) bit in a string.",
+                "2.8.7", "O(N)",
+                "Returns the offset at which a given bit value first occurs in a string.",
                 {.history = kUnitHistory}),
     CommandSpec("getbit", 3, kReadonly | kFast | kConstantTime, kKeyRead, &getbit_command,
-                "key offset:integer", "2.2.0", "O(1)", "Returns a bit value by offset."),
+                "key offset:integer", "2.2.0", "O(1)", "Reads one bit of a string."),
     CommandSpec("setbit", 4, kWrite | kDenyOom | kConstantTime, kKeyModified, &setbit_command,
                 "key offset:integer value:integer", "2.2.0", "O(1)",
-                "Sets or clears the bit at offset of the string value. Creates the key if it "
-                "doesn't exist."),
+                "Writes one bit of a string and returns the bit's old value."),
 };
 
 }  // namespace

@@ -222,30 +222,24 @@ constexpr Bits kCounterFlags = command_flag::kWrite | command_flag::kDenyOom | c
 
 constexpr CommandSpec kCounterCommands[] = {
     CommandSpec("decr", 2, kCounterFlags, kKeyModified, &decr_command, "key", "1.0.0", "O(1)",
-                "Decrements the integer value of a key by one. Uses 0 as initial value if the key "
-                "doesn't exist."),
+                "Subtracts 1 from a counter, treating a missing key as 0."),
     CommandSpec("decrby", 3, kCounterFlags, kKeyModified, &decrby_command, "key decrement:integer",
                 "1.0.0", "O(1)",
-                "Decrements a number from the integer value of a key. Uses 0 as initial value if "
-                "the key doesn't exist."),
+                "Subtracts an integer from a counter, treating a missing key as 0."),
     CommandSpec("incr", 2, kCounterFlags, kKeyModified, &incr_command, "key", "1.0.0", "O(1)",
-                "Increments the integer value of a key by one. Uses 0 as initial value if the key "
-                "doesn't exist."),
+                "Adds 1 to a counter, treating a missing key as 0."),
     CommandSpec("incrby", 3, kCounterFlags, kKeyModified, &incrby_command, "key increment:integer",
-                "1.0.0", "O(1)",
-                "Increments the integer value of a key by a number. Uses 0 as initial value if the "
-                "key doesn't exist."),
+                "1.0.0", "O(1)", "Adds an integer to a counter, treating a missing key as 0."),
     CommandSpec("incrbyfloat", 3, kCounterFlags, kKeyModified, &incrbyfloat_command,
                 "key increment:double", "2.6.0", "O(1)",
-                "Increment the floating point value of a key by a number. Uses 0 as initial value "
-                "if the key doesn't exist."),
+                "Adds a floating-point amount to a numeric string, treating a missing key as 0."),
     CommandSpec("increx", -2, kCounterFlags, kKeyModified, &increx_command,
                 "key increment<BYFLOAT=float:double|BYINT=integer:integer>? SATURATE? "
                 "LBOUND=lowerbound? UBOUND=upperbound? "
                 "expiration<EX=seconds:integer|PX=milliseconds:integer|EXAT=unix-time-seconds:unix-"
                 "time|PXAT=unix-time-milliseconds:unix-time|PERSIST>? ENX?",
                 "8.8.0", "O(1)",
-                "Adds to a number if the result is within bounds, and sets its expiry."),
+                "Adds to a counter within optional bounds, and can change its TTL."),
 };
 
 }  // namespace

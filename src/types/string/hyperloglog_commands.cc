@@ -143,8 +143,7 @@ using command_flag::kWrite;
 constexpr KeySpec kPfcountKeys[] = {
     {.flags = key_flag::kRw | key_flag::kAccess,
      .last_key = -1,
-     .notes = "RW because it may change the internal representation of the key, and propagate to "
-              "replicas"},
+     .notes = "Flagged RW for compatibility, although the key is only read."},
 };
 
 constexpr KeySpec kPfmergeKeys[] = {
@@ -158,23 +157,20 @@ constexpr KeySpec kPfdebugKeys[] = {
 
 constexpr CommandSpec kHyperloglogCommands[] = {
     CommandSpec("pfadd", -2, kWrite | kDenyOom | kFast | kConstantTime, kKeyAppended,
-                &pfadd_command, "key element?*", "2.8.9", "O(1) to add every element.",
-                "Adds elements to a HyperLogLog key. Creates the key if it doesn't exist."),
-    CommandSpec("pfcount", -2, kReadonly | kConstantTime, kPfcountKeys, &pfcount_command, "key*",
-                "2.8.9",
-                "O(1) with a very small average constant time when called with a single key. O(N) "
-                "with N being the number of keys, and much bigger constant times, when called with "
-                "multiple keys.",
-                "Returns the approximated cardinality of the set(s) observed by the HyperLogLog "
-                "key(s)."),
+                &pfadd_command, "key element?*", "2.8.9", "O(1) per element.",
+                "Records elements in a HyperLogLog and reports whether it changed."),
+    CommandSpec(
+        "pfcount", -2, kReadonly | kConstantTime, kPfcountKeys, &pfcount_command, "key*", "2.8.9",
+        "O(1) per key, since a HyperLogLog has a fixed number of registers.",
+        "Estimates how many distinct elements the given HyperLogLogs have recorded together."),
     CommandSpec("pfdebug", 3, kWrite | kDenyOom | kAdmin, kPfdebugKeys, &pfdebug_command,
                 "subcommand key", "2.8.9", "N/A",
-                "Internal commands for debugging HyperLogLog values.",
+                "Shows the registers or encoding of a HyperLogLog, or makes it dense.",
                 {.doc_flags = doc_flag::kSyscmd}),
     CommandSpec("pfmerge", -2, kWrite | kDenyOom, kPfmergeKeys, &pfmerge_command,
                 "destkey:key sourcekey:key?*", "2.8.9",
-                "O(N) to merge N HyperLogLogs, but with high constant times.",
-                "Merges one or more HyperLogLog values into a single key."),
+                "O(K) passes over the registers for K keys.",
+                "Makes the destination HyperLogLog the union of itself and the sources."),
 };
 
 }  // namespace

@@ -158,8 +158,8 @@ constexpr KeySpec kLcsKeys[] = {
 constexpr CommandSpec kLcsCommands[] = {
     CommandSpec("lcs", -3, kReadonly, kLcsKeys, &lcs_command,
                 "key1:key key2:key LEN? IDX? MINMATCHLEN=min-match-len:integer? WITHMATCHLEN?",
-                "7.0.0", "O(N*M) where N and M are the lengths of s1 and s2, respectively",
-                "Finds the longest common substring."),
+                "7.0.0", "O(A*B) for strings of A and B bytes.",
+                "Computes the longest common subsequence of two strings."),
 };
 
 }  // namespace

@@ -363,7 +363,7 @@ constexpr KeySpec kMsetnxKeys[] = {
 
 constexpr KeySpec kGetexKeys[] = {
     {.flags = key_flag::kRw | key_flag::kAccess | key_flag::kUpdate,
-     .notes = "RW and UPDATE because it changes the TTL"},
+     .notes = "Setting or removing the TTL counts as a write."},
 };
 
 constexpr std::string_view kMgetTips[] = {
@@ -385,123 +385,109 @@ constexpr std::string_view kMsetnxTips[] = {
 
 constexpr KeySpec kSetKeys[] = {
     {.flags = key_flag::kRw | key_flag::kAccess | key_flag::kUpdate | key_flag::kVariableFlags,
-     .notes = "RW and ACCESS due to the optional `GET` argument"},
+     .notes = "`GET` and the comparisons read the old value."},
 };
 
 constexpr HistoryEntry kSetHistory[] = {
-    {"2.6.12", "Added the `EX`, `PX`, `NX` and `XX` options."},
-    {"6.0.0", "Added the `KEEPTTL` option."},
-    {"6.2.0", "Added the `GET`, `EXAT` and `PXAT` option."},
-    {"7.0.0", "Allowed the `NX` and `GET` options to be used together."},
-    {"8.4.0", "Added the `IFEQ`, `IFNE`, `IFDEQ` and `IFDNE` options."},
+    {"2.6.12", "`EX` and `PX` set a TTL, and `NX` and `XX` make the write conditional."},
+    {"6.0.0", "`KEEPTTL` preserves the key's TTL."},
+    {"6.2.0", "`GET` returns the old value, and `EXAT` and `PXAT` take a Unix time."},
+    {"7.0.0", "`GET` no longer conflicts with `NX`."},
+    {"8.4.0",
+     "The write can depend on the old value (`IFEQ`, `IFNE`) or its digest (`IFDEQ`, `IFDNE`)."},
 };
 
-constexpr std::string_view kGetrangeComplexity =
-    "O(N) where N is the length of the returned string. The complexity is ultimately determined by "
-    "the returned length, but because creating a substring from an existing string is very cheap, "
-    "it can be considered O(1) for small strings.";
+constexpr std::string_view kGetrangeComplexity = "O(B) for B bytes in the reply.";
 
 constexpr CommandSpec kStringCommands[] = {
-    CommandSpec(
-        "append", 3, kWrite | kDenyOom | kFast | kConstantTime, kKeyAppended, &append_command,
-        "key value", "2.0.0",
-        "O(1). The amortized time complexity is O(1) assuming the appended value is small and the "
-        "already present value is of any size, since the dynamic string library used by Redis "
-        "will double the free space available on every reallocation.",
-        "Appends a string to the value of a key. Creates the key if it doesn't exist."),
+    CommandSpec("append", 3, kWrite | kDenyOom | kFast | kConstantTime, kKeyAppended,
+                &append_command, "key value", "2.0.0",
+                "O(1) for a short suffix, since a long string is stored in pieces. The first "
+                "partial write splits it, in linear time.",
+                "Extends a string at its end and returns the new length."),
     CommandSpec("delex", -2, kWrite | kFast | kConstantTime, kDelexKeys, &delex_command,
                 "key "
                 "condition<IFEQ=ifeq-value|IFNE=ifne-value|IFDEQ=ifdeq-digest:integer|IFDNE=ifdne-"
                 "digest:integer>?",
                 "8.4.0", "O(1)",
-                "Conditionally removes the specified key based on value comparison.",
+                "Deletes a key, optionally only if its value or digest passes a comparison.",
                 {.key_flags = &delex_key_flags}),
     CommandSpec("delifeq", 3, kWrite | kConstantTime, kDelifeqKeys, &delifeq_command, "key value",
-                "9.0.0", "O(1)", "Delete key if value matches string."),
+                "9.0.0", "O(1)", "Performs an atomic compare-and-delete on a string."),
     CommandSpec("digest", 2, kReadonly | kFast, kKeyRead, &digest_command, "key", "8.4.0",
-                "O(N) where N is the size of the value.",
-                "Returns the digest of a string, for IFDEQ and IFDNE."),
+                "O(B) for a string of B bytes.",
+                "Hashes a string into the digest that IFDEQ and IFDNE compare."),
     CommandSpec("get", 2, kReadonly | kFast | kConstantTime, kKeyRead, &get_command, "key", "1.0.0",
-                "O(1)", "Returns the string value of a key."),
+                "O(1)", "Reads a string, or replies with null for a missing key."),
     CommandSpec("getdel", 2, kWrite | kFast | kConstantTime, kKeyTaken, &getdel_command, "key",
-                "6.2.0", "O(1)", "Returns the string value of a key after deleting the key."),
+                "6.2.0", "O(1)", "Reads a string and deletes its key in one step."),
     CommandSpec("getex", -2, kWrite | kFast | kConstantTime, kGetexKeys, &getex_command,
                 "key "
                 "expiration<EX=seconds:integer|PX=milliseconds:integer|EXAT=unix-time-seconds:unix-"
                 "time|PXAT=unix-time-milliseconds:unix-time|PERSIST>?",
-                "6.2.0", "O(1)",
-                "Returns the string value of a key after setting its expiration time."),
+                "6.2.0", "O(1)", "Reads a string, and can set or remove its TTL."),
     CommandSpec("getrange", 4, kReadonly, kKeyRead, &getrange_command,
                 "key start:integer end:integer", "2.4.0", kGetrangeComplexity,
-                "Returns a substring of the string stored at a key."),
+                "Reads the bytes between two offsets of a string."),
     CommandSpec("getset", 3, kWrite | kDenyOom | kFast | kConstantTime, kKeyModified,
                 &getset_command, "key value", "1.0.0", "O(1)",
-                "Returns the previous string value of a key after setting it to a new value.",
+                "Replaces a string and replies with the old one.",
                 {.doc_flags = doc_flag::kDeprecated,
                  .deprecated_since = "6.2.0",
-                 .replaced_by = "`SET` with the `!GET` argument"}),
+                 .replaced_by = "`SET key value GET`"}),
     CommandSpec("mget", -2, kReadonly | kFast, kKeysRead, &mget_command, "key*", "1.0.0",
-                "O(N) where N is the number of keys to retrieve.",
-                "Atomically returns the string values of one or more keys.",
+                "O(K) for K keys.",
+                "Reads several strings, with null for each key that holds none.",
                 {.tips = kMgetTips, .per_key = "mget", .combine = Combine::array}),
     CommandSpec("mset", -3, kWrite | kDenyOom, kKeysOverwritten, &mset_command, "data(key value)*",
-                "1.0.1", "O(N) where N is the number of keys to set.",
-                "Atomically creates or modifies the string values of one or more keys.",
+                "1.0.1", "O(K) for K keys.",
+                "Writes several strings, replacing whatever their keys held.",
                 {.tips = kMsetTips, .per_key = "set", .combine = Combine::ok}),
     CommandSpec("msetex", -4, kWrite | kDenyOom, kMsetexKeys, &msetex_command,
                 "numkeys:integer data(key value)* condition<NX|XX>? "
                 "expiration<EX=seconds:integer|PX=milliseconds:integer|EXAT=unix-time-seconds:unix-"
                 "time|PXAT=unix-time-milliseconds:unix-time|KEEPTTL>?",
-                "8.4.0", "O(N) where N is the number of keys to set.",
-                "Atomically sets multiple string keys with an optional shared expiration.",
-                {.tips = kMsetTips}),
+                "8.4.0", "O(K) for K keys.",
+                "Writes several strings, and can give them all the same TTL.", {.tips = kMsetTips}),
     CommandSpec("msetnx", -3, kWrite | kDenyOom, kMsetnxKeys, &msetnx_command, "data(key value)*",
-                "1.0.1", "O(N) where N is the number of keys to set.",
-                "Atomically modifies the string values of one or more keys only when all keys "
-                "don't exist.",
+                "1.0.1", "O(K) for K keys.",
+                "Writes several strings, or none if any of the keys exists.",
                 {.tips = kMsetnxTips}),
     CommandSpec("psetex", 4, kWrite | kDenyOom | kConstantTime, kKeyOverwritten, &psetex_command,
                 "key milliseconds:integer value", "2.6.0", "O(1)",
-                "Sets both string value and expiration time in milliseconds of a key. The key is "
-                "created if it doesn't exist.",
+                "Writes a string with a TTL in milliseconds.",
                 {.doc_flags = doc_flag::kDeprecated,
                  .deprecated_since = "2.6.12",
-                 .replaced_by = "`SET` with the `PX` argument"}),
+                 .replaced_by = "`SET key value PX milliseconds`"}),
     CommandSpec(
         "set", -3, kWrite | kDenyOom | kConstantTime, kSetKeys, &set_command,
         "key value condition<NX|XX|IFEQ=ifeq-value@8.4.0|IFNE=ifne-value@8.4.0|"
         "IFDEQ=ifdeq-digest:integer@8.4.0|IFDNE=ifdne-digest:integer@8.4.0>?@2.6.12 GET?@6.2.0 "
         "expiration<EX=seconds:integer@2.6.12|PX=milliseconds:integer@2.6.12|EXAT=unix-time-"
         "seconds:unix-time@6.2.0|PXAT=unix-time-milliseconds:unix-time@6.2.0|KEEPTTL@6.0.0>?",
-        "1.0.0", "O(1)",
-        "Sets the string value of a key, ignoring its type. The key is created if it "
-        "doesn't exist.",
+        "1.0.0", "O(1)", "Writes a string to a key, with an optional condition and TTL.",
         {.key_flags = &set_key_flags, .history = kSetHistory}),
-    CommandSpec(
-        "setex", 4, kWrite | kDenyOom | kConstantTime, kKeyOverwritten, &setex_command,
-        "key seconds:integer value", "2.0.0", "O(1)",
-        "Sets the string value and expiration time of a key. Creates the key if it doesn't exist.",
-        {.doc_flags = doc_flag::kDeprecated,
-         .deprecated_since = "2.6.12",
-         .replaced_by = "`SET` with the `EX` argument"}),
-    CommandSpec("setnx", 3, kWrite | kDenyOom | kFast | kConstantTime, kKeyInserted, &setnx_command,
-                "key value", "1.0.0", "O(1)",
-                "Set the string value of a key only when the key doesn't exist.",
+    CommandSpec("setex", 4, kWrite | kDenyOom | kConstantTime, kKeyOverwritten, &setex_command,
+                "key seconds:integer value", "2.0.0", "O(1)",
+                "Writes a string with a TTL in seconds.",
                 {.doc_flags = doc_flag::kDeprecated,
                  .deprecated_since = "2.6.12",
-                 .replaced_by = "`SET` with the `NX` argument"}),
+                 .replaced_by = "`SET key value EX seconds`"}),
+    CommandSpec("setnx", 3, kWrite | kDenyOom | kFast | kConstantTime, kKeyInserted, &setnx_command,
+                "key value", "1.0.0", "O(1)", "Writes a string unless its key already exists.",
+                {.doc_flags = doc_flag::kDeprecated,
+                 .deprecated_since = "2.6.12",
+                 .replaced_by = "`SET key value NX`"}),
     CommandSpec("setrange", 4, kWrite | kDenyOom | kConstantTime, kKeyRetimed, &setrange_command,
                 "key offset:integer value", "2.2.0",
-                "O(1), not counting the time taken to copy the new string in place. Usually, this "
-                "string is very small so the amortized complexity is O(1). Otherwise, complexity "
-                "is O(M) with M being the length of the value argument.",
-                "Overwrites a part of a string value with another by an offset. Creates the key if "
-                "it doesn't exist."),
+                "O(1) for a short value, since a long string is stored in pieces. The first "
+                "partial write splits it, in linear time.",
+                "Writes bytes into a string at an offset, filling any gap with zeros."),
     CommandSpec("strlen", 2, kReadonly | kFast | kConstantTime, kKeyExamined, &strlen_command,
-                "key", "2.2.0", "O(1)", "Returns the length of a string value."),
+                "key", "2.2.0", "O(1)", "Reports how many bytes a string has."),
     CommandSpec("substr", 4, kReadonly, kKeyRead, &getrange_command,
                 "key start:integer end:integer", "1.0.0", kGetrangeComplexity,
-                "Returns a substring from a string value.",
+                "Acts as GETRANGE, under that command's older name.",
                 {.doc_flags = doc_flag::kDeprecated,
                  .deprecated_since = "2.0.0",
                  .replaced_by = "`GETRANGE`"}),

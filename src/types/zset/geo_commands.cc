@@ -443,85 +443,81 @@ constexpr KeySpec kGeoradiusbymemberKeys[] = {{.flags = key_flag::kRo | key_flag
                                               stored_key("STORE", 5),
                                               stored_key("STOREDIST", 5)};
 
-constexpr HistoryEntry kGeoaddHistory[] = {{"6.2.0", "Added the `CH`, `NX` and `XX` options."}};
+constexpr HistoryEntry kGeoaddHistory[] = {
+    {"6.2.0", "`NX` only inserts, `XX` only updates, and `CH` also counts moved members."}};
 
-constexpr HistoryEntry kGeoradiusHistory[] = {{"6.2.0", "Added the `ANY` option for `COUNT`."},
-                                              {"7.0.0", "Added support for uppercase unit names."}};
+constexpr HistoryEntry kGeoradiusHistory[] = {
+    {"6.2.0", "With `ANY`, the search stops once it has `COUNT` matches."},
+    {"7.0.0", "Units are case-insensitive."}};
 
-constexpr HistoryEntry kUnitsHistory[] = {{"7.0.0", "Added support for uppercase unit names."}};
+constexpr HistoryEntry kUnitsHistory[] = {{"7.0.0", "Units are case-insensitive."}};
 
-constexpr HistoryEntry kGeoradiusRoHistory[] = {{"6.2.0", "Added the `ANY` option for `COUNT`."}};
+constexpr HistoryEntry kGeoradiusRoHistory[] = {
+    {"6.2.0", "With `ANY`, the search stops once it has `COUNT` matches."}};
 
 constexpr std::string_view kRadiusComplexity =
-    "O(N+log(M)) where N is the number of elements inside the bounding box of the circular area "
-    "delimited by center and radius and M is the number of items inside the index.";
+    "O(log(N)+C) for a key with N members, C of them in the geohash cells that cover the circle.";
 
 constexpr std::string_view kSearchComplexity =
-    "O(N+log(M)) where N is the number of elements in the grid-aligned bounding box area around "
-    "the shape provided as the filter and M is the number of items inside the shape";
+    "O(log(N)+C) for a key with N members, C of them in the geohash cells that cover the area.";
 
 constexpr CommandSpec kGeoCommands[] = {
-    CommandSpec(
-        "geoadd", -5, kWrite | kDenyOom, kKeyUpdated, &geoadd_command,
-        "key condition<NX|XX>?@6.2.0 CH=change:pure-token?@6.2.0 data(longitude:double "
-        "latitude:double member)*",
-        "3.2.0",
-        "O(log(N)) for each item added, where N is the number of elements in the sorted set.",
-        "Adds one or more members to a geospatial index. The key is created if it doesn't exist.",
-        {.history = kGeoaddHistory}),
+    CommandSpec("geoadd", -5, kWrite | kDenyOom, kKeyUpdated, &geoadd_command,
+                "key condition<NX|XX>?@6.2.0 CH=change:pure-token?@6.2.0 data(longitude:double "
+                "latitude:double member)*",
+                "3.2.0", "O(M*log(N)) to write M positions to a key with N members.",
+                "Stores named positions in a sorted set, with their geohashes as scores.",
+                {.history = kGeoaddHistory}),
     CommandSpec("geodist", -4, kReadonly | kConstantTime | kNamesElement, kKeyRead,
                 &geodist_command, "key member1 member2 unit<M|KM|FT|MI>?", "3.2.0", "O(1)",
-                "Returns the distance between two members of a geospatial index."),
+                "Measures how far apart two stored positions are on the Earth's surface."),
     CommandSpec("geohash", -2, kReadonly | kConstantTime, kKeyRead, &geohash_command,
-                "key member?*", "3.2.0", "O(1) for each member requested.",
-                "Returns members from a geospatial index as geohash strings."),
+                "key member?*", "3.2.0", "O(1) lookups per member.",
+                "Encodes the stored position of each given member as a textual geohash."),
     CommandSpec("geopos", -2, kReadonly | kConstantTime, kKeyRead, &geopos_command, "key member?*",
-                "3.2.0", "O(1) for each member requested.",
-                "Returns the longitude and latitude of members from a geospatial index."),
+                "3.2.0", "O(1) lookups per member.",
+                "Decodes the stored position of each given member into coordinates."),
     CommandSpec("georadius", -6, kWrite | kDenyOom, kGeoradiusKeys, &georadius_command,
                 "key longitude:double latitude:double radius:double unit<M|KM|FT|MI> WITHCOORD? "
                 "WITHDIST? WITHHASH? count-block(COUNT=count:integer ANY?@6.2.0)? order<ASC|DESC>? "
                 "store<STORE=storekey:key/key|STOREDIST=storedistkey:key/key>?",
                 "3.2.0", kRadiusComplexity,
-                "Queries a geospatial index for members within a distance from a coordinate, "
-                "optionally stores the result.",
+                "Finds the positions in a circle around a point, and can save them to a key.",
                 {.history = kGeoradiusHistory,
                  .doc_flags = doc_flag::kDeprecated,
                  .deprecated_since = "6.2.0",
-                 .replaced_by = "`GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` argument"}),
-    CommandSpec(
-        "georadiusbymember", -5, kWrite | kDenyOom | kNamesElement, kGeoradiusbymemberKeys,
-        &georadiusbymember_command,
-        "key member radius:double unit<M|KM|FT|MI> WITHCOORD? WITHDIST? WITHHASH? "
-        "count-block(COUNT=count:integer ANY?)? order<ASC|DESC>? "
-        "store<STORE=storekey:key/key|STOREDIST=storedistkey:key/key>?",
-        "3.2.0", kRadiusComplexity,
-        "Queries a geospatial index for members within a distance from a member, optionally stores "
-        "the result.",
-        {.history = kUnitsHistory,
-         .doc_flags = doc_flag::kDeprecated,
-         .deprecated_since = "6.2.0",
-         .replaced_by =
-             "`GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` and `FROMMEMBER` arguments"}),
+                 .replaced_by = "`GEOSEARCH key FROMLONLAT ... BYRADIUS ...`, or `GEOSEARCHSTORE` "
+                                "to save the result"}),
+    CommandSpec("georadiusbymember", -5, kWrite | kDenyOom | kNamesElement, kGeoradiusbymemberKeys,
+                &georadiusbymember_command,
+                "key member radius:double unit<M|KM|FT|MI> WITHCOORD? WITHDIST? WITHHASH? "
+                "count-block(COUNT=count:integer ANY?)? order<ASC|DESC>? "
+                "store<STORE=storekey:key/key|STOREDIST=storedistkey:key/key>?",
+                "3.2.0", kRadiusComplexity,
+                "Finds the positions in a circle around a member, and can save them to a key.",
+                {.history = kUnitsHistory,
+                 .doc_flags = doc_flag::kDeprecated,
+                 .deprecated_since = "6.2.0",
+                 .replaced_by = "`GEOSEARCH key FROMMEMBER ... BYRADIUS ...`, or `GEOSEARCHSTORE` "
+                                "to save the result"}),
     CommandSpec("georadiusbymember_ro", -5, kReadonly | kNamesElement, kKeyRead,
                 &georadiusbymember_ro_command,
                 "key member radius:double unit<M|KM|FT|MI> WITHCOORD? WITHDIST? WITHHASH? "
                 "count-block(COUNT=count:integer ANY?)? order<ASC|DESC>?",
                 "3.2.10", kRadiusComplexity,
-                "Returns members from a geospatial index that are within a distance from a member.",
+                "Acts as GEORADIUSBYMEMBER without the options that write.",
                 {.doc_flags = doc_flag::kDeprecated,
                  .deprecated_since = "6.2.0",
-                 .replaced_by = "`GEOSEARCH` with the `BYRADIUS` and `FROMMEMBER` arguments"}),
+                 .replaced_by = "`GEOSEARCH key FROMMEMBER ... BYRADIUS ...`"}),
     CommandSpec(
         "georadius_ro", -6, kReadonly, kKeyRead, &georadius_ro_command,
         "key longitude:double latitude:double radius:double unit<M|KM|FT|MI> WITHCOORD? WITHDIST? "
         "WITHHASH? count-block(COUNT=count:integer ANY?@6.2.0)? order<ASC|DESC>?",
-        "3.2.10", kRadiusComplexity,
-        "Returns members from a geospatial index that are within a distance from a coordinate.",
+        "3.2.10", kRadiusComplexity, "Acts as GEORADIUS without the options that write.",
         {.history = kGeoradiusRoHistory,
          .doc_flags = doc_flag::kDeprecated,
          .deprecated_since = "6.2.0",
-         .replaced_by = "`GEOSEARCH` with the `BYRADIUS` argument"}),
+         .replaced_by = "`GEOSEARCH key FROMLONLAT ... BYRADIUS ...`"}),
     CommandSpec(
         "geosearch", -7, kReadonly, kKeyRead, &geosearch_command,
         "key from<FROMMEMBER=member|FROMLONLAT=fromlonlat(longitude:double latitude:double)>? "
@@ -531,7 +527,7 @@ constexpr CommandSpec kGeoCommands[] = {
         "order<ASC|DESC>? count-block(COUNT=count:integer ANY?)? WITHCOORD? "
         "WITHDIST? WITHHASH?",
         "6.2.0", kSearchComplexity,
-        "Queries a geospatial index for members inside an area of a box or a circle.",
+        "Finds the stored positions that lie in a circle, rectangle or polygon.",
         {.history = kUnitsHistory}),
     CommandSpec(
         "geosearchstore", -8, kWrite | kDenyOom, kStoredFromKey, &geosearchstore_command,
@@ -541,8 +537,7 @@ constexpr CommandSpec kGeoCommands[] = {
         "polygon(BYPOLYGON=num-vertices:integer vertices(longitude:double latitude:double)*)> "
         "order<ASC|DESC>? count-block(COUNT=count:integer ANY?)? STOREDIST?",
         "6.2.0", kSearchComplexity,
-        "Queries a geospatial index for members inside an area of a box or a circle, optionally "
-        "stores the result.",
+        "Overwrites a key with the positions that GEOSEARCH would find.",
         {.history = kUnitsHistory}),
 };
 

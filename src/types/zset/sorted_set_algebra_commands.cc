@@ -268,51 +268,45 @@ constexpr KeySpec kStoredFromCountedKeys[] = {
     {.flags = key_flag::kRo | key_flag::kAccess, .index = 2, .find = KeySpec::Find::keynum}};
 
 constexpr std::string_view kDifferenceComplexity =
-    "O(L + (N-K)log(N)) worst case where L is the total number of elements in all the sets, N is "
-    "the size of the first set, and K is the size of the result set.";
+    "O(F*K+R*log(R)) for K inputs, F members in the first and R in the result.";
 
 constexpr std::string_view kSortedIntersectionComplexity =
-    "O(N*K)+O(M*log(M)) worst case with N being the smallest input sorted set, K being the number "
-    "of input sorted sets and M being the number of elements in the resulting sorted set.";
+    "O(S*K+R*log(R)) for K inputs, S members in the smallest and R in the result.";
 
 constexpr CommandSpec kSortedSetAlgebraCommands[] = {
     CommandSpec("zdiff", -3, kReadonly, kCountedKeysRead, &zdiff_command,
                 "numkeys:integer key* WITHSCORES?", "6.2.0", kDifferenceComplexity,
-                "Returns the difference between multiple sorted sets."),
+                "Lists by score the members of the first sorted set that no other input has."),
     CommandSpec("zdiffstore", -4, kWrite | kDenyOom, kStoredFromCountedKeys, &zdiffstore_command,
                 "destination:key numkeys:integer key*", "6.2.0", kDifferenceComplexity,
-                "Stores the difference of multiple sorted sets in a key."),
+                "Overwrites a key with the members that only the first sorted set has."),
     CommandSpec("zinter", -3, kReadonly, kCountedKeysRead, &zinter_command,
                 "numkeys:integer key* WEIGHTS=weight:integer?* "
                 "AGGREGATE=aggregate<SUM|MIN|MAX|COUNT@8.8.0>? "
                 "WITHSCORES?",
                 "6.2.0", kSortedIntersectionComplexity,
-                "Returns the intersect of multiple sorted sets."),
+                "Lists the members common to all given sorted sets, aggregating their scores."),
     CommandSpec("zintercard", -3, kReadonly, kCountedKeysRead, &zintercard_command,
                 "numkeys:integer key* LIMIT=limit:integer?", "7.0.0",
-                "O(N*K) worst case with N being the smallest input sorted set, K being the number "
-                "of input sorted sets.",
-                "Returns the number of members of the intersect of multiple sorted sets."),
+                "O(S*K) lookups for K inputs, the smallest of which has S members.",
+                "Counts the members common to all given sorted sets, up to an optional limit."),
     CommandSpec("zinterstore", -4, kWrite | kDenyOom, kStoredFromCountedKeys, &zinterstore_command,
                 "destination:key numkeys:integer key* WEIGHTS=weight:integer?* "
                 "AGGREGATE=aggregate<SUM|MIN|MAX|COUNT@8.8.0>?",
                 "2.0.0", kSortedIntersectionComplexity,
-                "Stores the intersect of multiple sorted sets in a key."),
-    CommandSpec("zunion", -3, kReadonly, kCountedKeysRead, &zunion_command,
-                "numkeys:integer key* WEIGHTS=weight:integer?* "
-                "AGGREGATE=aggregate<SUM|MIN|MAX|COUNT@8.8.0>? "
-                "WITHSCORES?",
-                "6.2.0",
-                "O(N)+O(M*log(M)) with N being the sum of the sizes of the input sorted sets, and "
-                "M being the number of elements in the resulting sorted set.",
-                "Returns the union of multiple sorted sets."),
+                "Overwrites a key with the members and scores that ZINTER would return."),
+    CommandSpec(
+        "zunion", -3, kReadonly, kCountedKeysRead, &zunion_command,
+        "numkeys:integer key* WEIGHTS=weight:integer?* "
+        "AGGREGATE=aggregate<SUM|MIN|MAX|COUNT@8.8.0>? "
+        "WITHSCORES?",
+        "6.2.0", "O(T+R*log(R)) for T members in all inputs together and R in the result.",
+        "Lists the members found in any of the given sorted sets, aggregating their scores."),
     CommandSpec("zunionstore", -4, kWrite | kDenyOom, kStoredFromCountedKeys, &zunionstore_command,
                 "destination:key numkeys:integer key* WEIGHTS=weight:integer?* "
                 "AGGREGATE=aggregate<SUM|MIN|MAX|COUNT@8.8.0>?",
-                "2.0.0",
-                "O(N)+O(M log(M)) with N being the sum of the sizes of the input sorted sets, and "
-                "M being the number of elements in the resulting sorted set.",
-                "Stores the union of multiple sorted sets in a key."),
+                "2.0.0", "O(T+R*log(R)) for T members in all inputs together and R in the result.",
+                "Overwrites a key with the members and scores that ZUNION would return."),
 };
 
 }  // namespace

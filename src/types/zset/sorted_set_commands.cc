@@ -252,106 +252,84 @@ using command_flag::kReadonly;
 using command_flag::kWrite;
 
 constexpr HistoryEntry kZaddHistory[] = {
-    {"2.4.0", "Accepts multiple elements."},
-    {"3.0.2", "Added the `XX`, `NX`, `CH` and `INCR` options."},
-    {"6.2.0", "Added the `GT` and `LT` options."}};
+    {"2.4.0", "One call can name several members."},
+    {"3.0.2",
+     "`NX` only inserts, `XX` only updates, `CH` also counts updates, and `INCR` adds to the "
+     "score."},
+    {"6.2.0", "`GT` only raises an existing score, and `LT` only lowers it."}};
 
-constexpr HistoryEntry kRankHistory[] = {{"7.2.0", "Added the optional `WITHSCORE` argument."}};
+constexpr HistoryEntry kRankHistory[] = {{"7.2.0", "`WITHSCORE` returns the score with the rank."}};
 
-constexpr HistoryEntry kZremHistory[] = {{"2.4.0", "Accepts multiple elements."}};
+constexpr HistoryEntry kZremHistory[] = {{"2.4.0", "One call can name several members."}};
 
 constexpr std::string_view kMpopComplexity =
-    "O(K) + O(M*log(N)) where K is the number of provided keys, N being the number of elements in "
-    "the sorted set, and M being the number of elements popped.";
+    "O(K+M*log(N)) to check K keys and pop M of a sorted set's N members.";
 
-constexpr std::string_view kPopComplexity =
-    "O(log(N)*M) with N being the number of elements in the sorted set, and M being the number of "
-    "elements popped.";
+constexpr std::string_view kPopComplexity = "O(M*log(N)) to pop M of a sorted set's N members.";
 
 constexpr CommandSpec kSortedSetCommands[] = {
-    CommandSpec(
-        "bzmpop", -5, kWrite | kBlocking | command_flag::kTimeoutFirst, kCountedKeysWaitedFor,
-        &bzmpop_command, "timeout:double numkeys:integer key* where<MIN|MAX> COUNT=count:integer?",
-        "7.0.0", kMpopComplexity,
-        "Removes and returns a member by score from one or more sorted sets. Blocks until a member "
-        "is available otherwise. Deletes the sorted set if the last element was popped.",
-        {.pops_first = true}),
+    CommandSpec("bzmpop", -5, kWrite | kBlocking | command_flag::kTimeoutFirst,
+                kCountedKeysWaitedFor, &bzmpop_command,
+                "timeout:double numkeys:integer key* where<MIN|MAX> COUNT=count:integer?", "7.0.0",
+                kMpopComplexity, "Acts as ZMPOP, but waits while all the sorted sets are empty.",
+                {.pops_first = true}),
     CommandSpec("bzpopmax", -3, kWrite | kBlocking | kFast, kKeysWaitedFor, &bzpopmax_command,
                 "key* timeout:double", "5.0.0",
-                "O(log(N)) with N being the number of elements in the sorted set.",
-                "Removes and returns the member with the highest score from one or more sorted "
-                "sets. Blocks until a member available otherwise.  Deletes the sorted set if the "
-                "last element was popped.",
+                "O(K+log(N)) to check K keys and pop one of N members.",
+                "Pops the maximum of the first non-empty sorted set, waiting for one if necessary.",
                 {.history = kTimeoutHistory, .pops_first = true}),
     CommandSpec("bzpopmin", -3, kWrite | kBlocking | kFast, kKeysWaitedFor, &bzpopmin_command,
                 "key* timeout:double", "5.0.0",
-                "O(log(N)) with N being the number of elements in the sorted set.",
-                "Removes and returns the member with the lowest score from one or more sorted "
-                "sets. Blocks until a member is available otherwise. Deletes the sorted set if the "
-                "last element was popped.",
+                "O(K+log(N)) to check K keys and pop one of N members.",
+                "Pops the minimum of the first non-empty sorted set, waiting for one if necessary.",
                 {.history = kTimeoutHistory, .pops_first = true}),
-    CommandSpec(
-        "zadd", -4, kWrite | kDenyOom | kFast, kKeyUpdated, &zadd_command,
-        "key condition<NX|XX>?@3.0.2 comparison<GT|LT>?@6.2.0 CH=change:pure-token?@3.0.2 "
-        "INCR=increment:pure-token?@3.0.2 data(score:double member)*",
-        "1.2.0",
-        "O(log(N)) for each item added, where N is the number of elements in the sorted set.",
-        "Adds one or more members to a sorted set, or updates their scores. Creates the key if it "
-        "doesn't exist.",
-        {.history = kZaddHistory}),
+    CommandSpec("zadd", -4, kWrite | kDenyOom | kFast, kKeyUpdated, &zadd_command,
+                "key condition<NX|XX>?@3.0.2 comparison<GT|LT>?@6.2.0 CH=change:pure-token?@3.0.2 "
+                "INCR=increment:pure-token?@3.0.2 data(score:double member)*",
+                "1.2.0", "O(M*log(N)) to write M members to a sorted set of size N.",
+                "Writes members with their scores to a sorted set, under optional conditions.",
+                {.history = kZaddHistory}),
     CommandSpec("zcard", 2, kReadonly | kFast | kConstantTime, kKeyExamined, &zcard_command, "key",
-                "1.2.0", "O(1)", "Returns the number of members in a sorted set."),
+                "1.2.0", "O(1)", "Reports a sorted set's cardinality."),
     CommandSpec("zincrby", 4, kWrite | kDenyOom | kFast, kKeyModified, &zincrby_command,
-                "key increment:integer member", "1.2.0",
-                "O(log(N)) where N is the number of elements in the sorted set.",
-                "Increments the score of a member in a sorted set."),
+                "key increment:integer member", "1.2.0", "O(log(N)) for a sorted set of size N.",
+                "Adds an amount to a member's score, treating a missing member's as 0."),
     CommandSpec("zmpop", -4, kWrite, kCountedKeysTaken, &zmpop_command,
                 "numkeys:integer key* where<MIN|MAX> COUNT=count:integer?", "7.0.0",
-                kMpopComplexity,
-                "Returns the highest- or lowest-scoring members from one or more sorted sets after "
-                "removing them. Deletes the sorted set if the last member was popped.",
+                kMpopComplexity, "Pops members from either end of the first non-empty sorted set.",
                 {.pops_first = true}),
     CommandSpec("zmscore", -3, kReadonly | kFast | kNamesElement, kKeyRead, &zmscore_command,
-                "key member*", "6.2.0", "O(N) where N is the number of members being requested.",
-                "Returns the score of one or more members in a sorted set."),
+                "key member*", "6.2.0", "O(M) lookups for M given members.",
+                "Looks up several members' scores, with null for each missing member."),
     CommandSpec("zpopmax", -2, kWrite | kFast, kKeyTaken, &zpopmax_command, "key count:integer?",
-                "5.0.0", kPopComplexity,
-                "Returns the highest-scoring members from a sorted set after removing them. "
-                "Deletes the sorted set if the last member was popped."),
+                "5.0.0", kPopComplexity, "Pops members of a sorted set, highest score first."),
     CommandSpec("zpopmin", -2, kWrite | kFast, kKeyTaken, &zpopmin_command, "key count:integer?",
-                "5.0.0", kPopComplexity,
-                "Returns the lowest-scoring members from a sorted set after removing them. Deletes "
-                "the sorted set if the last member was popped."),
+                "5.0.0", kPopComplexity, "Pops members of a sorted set, lowest score first."),
     CommandSpec("zrandmember", -2, kReadonly, kKeyRead, &zrandmember_command,
                 "key options(count:integer WITHSCORES?)?", "6.2.0",
-                "O(N) where N is the number of members returned",
-                "Returns one or more random members from a sorted set.",
+                "O(M) lookups for a sample of M members.",
+                "Samples a sorted set at random, allowing repeats if the count is negative.",
                 {.tips = kNondeterministicTips}),
     CommandSpec("zrank", -3, kReadonly | kFast | kNamesElement, kKeyRead, &zrank_command,
                 "key member WITHSCORE?", "2.0.0", "O(log(N))",
-                "Returns the index of a member in a sorted set ordered by ascending scores.",
+                "Reports a member's rank, where the lowest score has rank 0.",
                 {.history = kRankHistory}),
     CommandSpec("zrem", -3, kWrite | kFast | kNamesElement, kKeyDeletedFrom, &zrem_command,
-                "key member*", "1.2.0",
-                "O(M*log(N)) with N being the number of elements in the sorted set and M the "
-                "number of elements to be removed.",
-                "Removes one or more members from a sorted set. Deletes the sorted set if all "
-                "members were removed.",
+                "key member*", "1.2.0", "O(M*log(N)) to erase M of a sorted set's N members.",
+                "Takes the given members out of a sorted set and returns how many it had.",
                 {.history = kZremHistory}),
     CommandSpec("zrevrank", -3, kReadonly | kFast | kNamesElement, kKeyRead, &zrevrank_command,
                 "key member WITHSCORE?", "2.0.0", "O(log(N))",
-                "Returns the index of a member in a sorted set ordered by descending scores.",
+                "Reports a member's rank, where the highest score has rank 0.",
                 {.history = kRankHistory}),
-    CommandSpec(
-        "zscan", -3, kReadonly | kConstantTime, kKeyRead, &zscan_command,
-        "key cursor:integer MATCH=pattern:pattern? COUNT=count:integer? NOSCORES?@8.0.0", "2.8.0",
-        "O(1) for every call. O(N) for a complete iteration, including enough command calls for "
-        "the cursor to return back to 0. N is the number of elements inside the collection.",
-        "Iterates over members and scores of a sorted set.",
-        {.tips = kNondeterministicTips, .on_coordinator = true}),
+    CommandSpec("zscan", -3, kReadonly | kConstantTime, kKeyRead, &zscan_command,
+                "key cursor:integer MATCH=pattern:pattern? COUNT=count:integer? NOSCORES?@8.0.0",
+                "2.8.0", "O(1) per call at a fixed COUNT, so a full scan of N members takes O(N).",
+                "Returns the next page of a sorted set's contents and a cursor to continue from.",
+                {.tips = kNondeterministicTips, .on_coordinator = true}),
     CommandSpec("zscore", 3, kReadonly | kFast | kConstantTime | kNamesElement, kKeyRead,
                 &zscore_command, "key member", "1.2.0", "O(1)",
-                "Returns the score of a member in a sorted set."),
+                "Looks up one member's score, or replies with null if it is missing."),
 };
 
 }  // namespace

@@ -173,94 +173,85 @@ using command_flag::kFast;
 using command_flag::kReadonly;
 using command_flag::kWrite;
 
-constexpr HistoryEntry kZrangeHistory[] = {
-    {"6.2.0", "Added the `REV`, `BYSCORE`, `BYLEX` and `LIMIT` options."}};
+constexpr HistoryEntry kZrangeHistory[] = {{"6.2.0",
+                                            "`BYSCORE` and `BYLEX` choose the kind of bounds, "
+                                            "`REV` reverses the order, and `LIMIT` paginates."}};
 
-constexpr HistoryEntry kZrangebyscoreHistory[] = {{"2.0.0", "Added the `WITHSCORES` modifier."}};
+constexpr HistoryEntry kZrangebyscoreHistory[] = {
+    {"2.0.0", "`WITHSCORES` returns each member's score with it."}};
 
 constexpr HistoryEntry kZrevrangebyscoreHistory[] = {
-    {"2.1.6", "`min` and `max` can be exclusive."}};
+    {"2.1.6", "A `(` before a score excludes that bound."}};
 
-constexpr std::string_view kRangeComplexity =
-    "O(log(N)+M) with N being the number of elements in the sorted set and M the number of "
-    "elements being returned. If M is constant (e.g. always asking for the first 10 elements with "
-    "LIMIT), you can consider it O(log(N)).";
+constexpr std::string_view kRangeComplexity = "O(log(N)+M) to read M of a sorted set's N members.";
 
 constexpr std::string_view kRemovalComplexity =
-    "O(log(N)+M) with N being the number of elements in the sorted set and M the number of "
-    "elements removed by the operation.";
+    "O(M*log(N)) to erase M of a sorted set's N members.";
 
 constexpr CommandSpec kSortedSetRangeCommands[] = {
     CommandSpec("zcount", 4, kReadonly | kFast, kKeyRead, &zcount_command,
                 "key min:double max:double", "2.0.0",
-                "O(log(N)) with N being the number of elements in the sorted set.",
-                "Returns the count of members in a sorted set that have scores within a range."),
+                "O(log(N)) for a sorted set of size N, however wide the range is.",
+                "Counts the members whose scores lie between two bounds."),
     CommandSpec("zlexcount", 4, kReadonly | kFast, kKeyRead, &zlexcount_command, "key min max",
-                "2.8.9", "O(log(N)) with N being the number of elements in the sorted set.",
-                "Returns the number of members in a sorted set within a lexicographical range."),
+                "2.8.9", "O(log(N)) lookups by rank for a sorted set of size N.",
+                "Counts the members that sort between two strings, assuming equal scores."),
     CommandSpec("zrange", -4, kReadonly, kKeyRead, &zrange_command,
                 "key start stop sortby<BYSCORE|BYLEX>?@6.2.0 REV?@6.2.0 LIMIT=limit(offset:integer "
                 "count:integer)?@6.2.0 WITHSCORES?",
-                "1.2.0",
-                "O(log(N)+M) with N being the number of elements in the sorted set and M the "
-                "number of elements returned.",
-                "Returns members in a sorted set within a range of indexes.",
+                "1.2.0", "O(log(N)+M) to read M of a sorted set's N members.",
+                "Reads a slice of a sorted set, selected by rank, score or lexicographic order.",
                 {.history = kZrangeHistory}),
     CommandSpec("zrangebylex", -4, kReadonly, kKeyRead, &zrangebylex_command,
                 "key min max LIMIT=limit(offset:integer count:integer)?", "2.8.9", kRangeComplexity,
-                "Returns members in a sorted set within a lexicographical range.",
+                "Reads the members that sort between two strings, assuming equal scores.",
                 {.doc_flags = doc_flag::kDeprecated,
                  .deprecated_since = "6.2.0",
-                 .replaced_by = "`ZRANGE` with the `BYLEX` argument"}),
+                 .replaced_by = "`ZRANGE key min max BYLEX`"}),
     CommandSpec(
         "zrangebyscore", -4, kReadonly, kKeyRead, &zrangebyscore_command,
         "key min:double max:double WITHSCORES?@2.0.0 LIMIT=limit(offset:integer count:integer)?",
-        "1.0.5", kRangeComplexity, "Returns members in a sorted set within a range of scores.",
+        "1.0.5", kRangeComplexity,
+        "Reads the members whose scores lie between two bounds, lowest first.",
         {.history = kZrangebyscoreHistory,
          .doc_flags = doc_flag::kDeprecated,
          .deprecated_since = "6.2.0",
-         .replaced_by = "`ZRANGE` with the `BYSCORE` argument"}),
+         .replaced_by = "`ZRANGE key min max BYSCORE`"}),
     CommandSpec("zrangestore", -5, kWrite | kDenyOom, kStoredFromKey, &zrangestore_command,
                 "dst:key src:key min max sortby<BYSCORE|BYLEX>? REV? LIMIT=limit(offset:integer "
                 "count:integer)?",
-                "6.2.0",
-                "O(log(N)+M) with N being the number of elements in the sorted set and M the "
-                "number of elements stored into the destination key.",
-                "Stores a range of members from sorted set in a key."),
+                "6.2.0", "O(log(N)+M*log(M)) to copy M of a sorted set's N members.",
+                "Overwrites a key with the slice that ZRANGE would select."),
     CommandSpec("zremrangebylex", 4, kWrite, kKeyDeletedFrom, &zremrangebylex_command,
                 "key min max", "2.8.9", kRemovalComplexity,
-                "Removes members in a sorted set within a lexicographical range. Deletes the "
-                "sorted set if all members were removed."),
+                "Erases the members that sort between two strings, assuming equal scores."),
     CommandSpec("zremrangebyrank", 4, kWrite, kKeyDeletedFrom, &zremrangebyrank_command,
                 "key start:integer stop:integer", "2.0.0", kRemovalComplexity,
-                "Removes members in a sorted set within a range of indexes. Deletes the sorted set "
-                "if all members were removed."),
+                "Erases the members between two ranks of a sorted set."),
     CommandSpec("zremrangebyscore", 4, kWrite, kKeyDeletedFrom, &zremrangebyscore_command,
                 "key min:double max:double", "1.2.0", kRemovalComplexity,
-                "Removes members in a sorted set within a range of scores. Deletes the sorted set "
-                "if all members were removed."),
+                "Erases the members whose scores lie between two bounds."),
     CommandSpec("zrevrange", -4, kReadonly, kKeyRead, &zrevrange_command,
                 "key start:integer stop:integer WITHSCORES?", "1.2.0",
-                "O(log(N)+M) with N being the number of elements in the sorted set and M the "
-                "number of elements returned.",
-                "Returns members in a sorted set within a range of indexes in reverse order.",
+                "O(log(N)+M) to read M of a sorted set's N members.",
+                "Reads the members between two ranks, counted from the highest score.",
                 {.doc_flags = doc_flag::kDeprecated,
                  .deprecated_since = "6.2.0",
-                 .replaced_by = "`ZRANGE` with the `REV` argument"}),
+                 .replaced_by = "`ZRANGE key start stop REV`"}),
     CommandSpec("zrevrangebylex", -4, kReadonly, kKeyRead, &zrevrangebylex_command,
                 "key max min LIMIT=limit(offset:integer count:integer)?", "2.8.9", kRangeComplexity,
-                "Returns members in a sorted set within a lexicographical range in reverse order.",
+                "Acts as ZRANGEBYLEX, but reads from the upper bound down.",
                 {.doc_flags = doc_flag::kDeprecated,
                  .deprecated_since = "6.2.0",
-                 .replaced_by = "`ZRANGE` with the `REV` and `BYLEX` arguments"}),
+                 .replaced_by = "`ZRANGE key max min BYLEX REV`"}),
     CommandSpec("zrevrangebyscore", -4, kReadonly, kKeyRead, &zrevrangebyscore_command,
                 "key max:double min:double WITHSCORES? LIMIT=limit(offset:integer count:integer)?",
                 "2.2.0", kRangeComplexity,
-                "Returns members in a sorted set within a range of scores in reverse order.",
+                "Reads the members whose scores lie between two bounds, highest first.",
                 {.history = kZrevrangebyscoreHistory,
                  .doc_flags = doc_flag::kDeprecated,
                  .deprecated_since = "6.2.0",
-                 .replaced_by = "`ZRANGE` with the `REV` and `BYSCORE` arguments"}),
+                 .replaced_by = "`ZRANGE key max min BYSCORE REV`"}),
 };
 
 }  // namespace

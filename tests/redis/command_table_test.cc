@@ -319,20 +319,26 @@ TEST_F(CommandTableTest, CommandInfo) {
 }
 
 TEST_F(CommandTableTest, CommandDocs) {
+  const auto bulk = [](std::string_view text) {
+    return "$" + std::to_string(text.size()) + "\r\n" + std::string(text) + "\r\n";
+  };
+  const CommandSpec& getset = spec("getset");
+  EXPECT_THAT(std::string(getset.replaced_by), HasSubstr("SET"));
   EXPECT_EQ(
       reply(reply_command_docs, {"COMMAND", "DOCS", "nosuch", "getset"}, 3),
       "%1\r\n$6\r\ngetset\r\n%8\r\n"
-      "$7\r\nsummary\r\n$75\r\nReturns the previous string value of a key after setting it to a "
-      "new value.\r\n"
-      "$5\r\nsince\r\n$5\r\n1.0.0\r\n$5\r\ngroup\r\n$6\r\nstring\r\n"
-      "$10\r\ncomplexity\r\n$4\r\nO(1)\r\n$9\r\ndoc_flags\r\n~1\r\n+deprecated\r\n"
-      "$16\r\ndeprecated_since\r\n$5\r\n6.2.0\r\n"
-      "$11\r\nreplaced_by\r\n$30\r\n`SET` with the `!GET` argument\r\n"
-      "$9\r\narguments\r\n*2\r\n"
-      "%4\r\n$4\r\nname\r\n$3\r\nkey\r\n$4\r\ntype\r\n$3\r\nkey\r\n$12\r\ndisplay_text\r\n"
-      "$3\r\nkey\r\n$14\r\nkey_spec_index\r\n:0\r\n"
-      "%3\r\n$4\r\nname\r\n$5\r\nvalue\r\n$4\r\ntype\r\n$6\r\nstring\r\n"
-      "$12\r\ndisplay_text\r\n$5\r\nvalue\r\n");
+      "$7\r\nsummary\r\n" +
+          bulk(getset.summary) +
+          "$5\r\nsince\r\n$5\r\n1.0.0\r\n$5\r\ngroup\r\n$6\r\nstring\r\n"
+          "$10\r\ncomplexity\r\n$4\r\nO(1)\r\n$9\r\ndoc_flags\r\n~1\r\n+deprecated\r\n"
+          "$16\r\ndeprecated_since\r\n$5\r\n6.2.0\r\n"
+          "$11\r\nreplaced_by\r\n" +
+          bulk(getset.replaced_by) +
+          "$9\r\narguments\r\n*2\r\n"
+          "%4\r\n$4\r\nname\r\n$3\r\nkey\r\n$4\r\ntype\r\n$3\r\nkey\r\n$12\r\ndisplay_text\r\n"
+          "$3\r\nkey\r\n$14\r\nkey_spec_index\r\n:0\r\n"
+          "%3\r\n$4\r\nname\r\n$5\r\nvalue\r\n$4\r\ntype\r\n$6\r\nstring\r\n"
+          "$12\r\ndisplay_text\r\n$5\r\nvalue\r\n");
   EXPECT_THAT(reply(reply_command_docs, {"COMMAND", "DOCS", "smove"}),
               HasSubstr("$11\r\ndestination\r\n$4\r\ntype\r\n$3\r\nkey\r\n$12\r\ndisplay_text"
                         "\r\n$11\r\ndestination\r\n$14\r\nkey_spec_index\r\n:1\r\n"));

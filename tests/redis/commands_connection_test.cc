@@ -316,8 +316,8 @@ TEST_F(ConnectionCommands, ClientHelp) {
   const std::string help = run({"CLIENT", "HELP"});
   EXPECT_THAT(help,
               HasSubstr("+CLIENT <subcommand> [<arg> [value] [opt] ...]. Subcommands are:\r\n"));
-  EXPECT_THAT(help, HasSubstr("+    Return the ID of the current connection.\r\n"));
-  EXPECT_THAT(help, testing::EndsWith("+HELP\r\n+    Prints this help.\r\n"));
+  EXPECT_THAT(help, HasSubstr("+    Show the number that identifies this connection.\r\n"));
+  EXPECT_THAT(help, testing::EndsWith("+HELP\r\n+    Show this text.\r\n"));
 }
 
 }  // namespace

@@ -79,8 +79,7 @@ TEST_P(MemoryCommands, DoctorNamesWhatIsWrong) {
 
 TEST_P(MemoryCommands, TheAllocatorIsAskedItself) {
   const std::string report = run({"MEMORY", "MALLOC-STATS"});
-  EXPECT_THAT(report,
-              testing::AnyOf(HasSubstr("jemalloc statistics"), HasSubstr("Stats not supported")));
+  EXPECT_THAT(report, testing::AnyOf(HasSubstr("jemalloc statistics"), HasSubstr("has no report")));
   EXPECT_EQ(run({"MEMORY", "PURGE"}), kOk);
   EXPECT_THAT(run({"MEMORY", "HELP"}), StartsWith("*14\r\n+MEMORY <subcommand>"));
 }

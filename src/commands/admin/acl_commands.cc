@@ -27,33 +27,31 @@ namespace {
 constexpr int64_t kPasswordBits = 256, kPasswordBitsMax = 4096;
 constexpr size_t kLogEntriesShown = 10;
 
-constexpr std::array<std::string_view, 26> kAclHelp{
+constexpr std::array<std::string_view, 24> kAclHelp{
     "CAT [<category>]",
-    "    List all commands that belong to <category>, or all command categories",
-    "    when no category is specified.",
+    "    Name the commands of <category>. Without it, name the categories.",
     "DELUSER <username> [<username> ...]",
-    "    Delete a list of users.",
+    "    Remove these users and disconnect their clients.",
     "DRYRUN <username> <command> [<arg> ...]",
-    "    Returns whether the user can execute the given command without executing the command.",
+    "    Check a command line against the user's permissions. Nothing is run.",
     "GETUSER <username>",
-    "    Get the user's details.",
+    "    Describe the user's flags, password hashes and permissions.",
     "GENPASS [<bits>]",
-    "    Generate a secure 256-bit user password. The optional `bits` argument can",
-    "    be used to specify a different size.",
+    "    Make a random hexadecimal password of <bits> bits (default: 256).",
     "LIST",
-    "    Show users details in config file format.",
+    "    Print each user as one line of an ACL file.",
     "LOAD",
-    "    Reload users from the ACL file.",
+    "    Replace all users with those that the ACL file defines.",
     "LOG [<count> | RESET]",
-    "    Show the ACL log entries.",
+    "    List the latest denied commands and failed logins, or clear that list.",
     "SAVE",
-    "    Save the current config to the ACL file.",
+    "    Write all users to the ACL file.",
     "SETUSER <username> <attribute> [<attribute> ...]",
-    "    Create or modify a user with the specified attributes.",
+    "    Apply rules to the user, who is created if necessary.",
     "USERS",
-    "    List all the registered usernames.",
+    "    Name every user.",
     "WHOAMI",
-    "    Return the current connection username.",
+    "    Tell which user this connection is logged in as.",
 };
 
 // ---- changes
@@ -317,67 +315,64 @@ using command_flag::kStale;
 
 constexpr Bits kOfAnyone = kNoScript | kLoading | kStale;
 
-constexpr std::string_view kPerUser = "O(N). Where N is the number of configured users.";
+constexpr std::string_view kPerUser = "O(N) for N users";
 
 constexpr HistoryEntry kGetUserHistory[] = {
-    {"6.2.0", "Added Pub/Sub channel patterns."},
-    {"7.0.0",
-     "Added selectors and changed the format of key and channel patterns from a list to their rule "
-     "representation."},
+    {"6.2.0", "Permissions also cover channels."},
+    {"7.0.0", "The reply includes selectors, and shows key and channel permissions as rules."},
 };
 
 constexpr HistoryEntry kLogHistory[] = {
-    {"7.2.0", "Added entry ID, timestamp created, and timestamp last updated."},
+    {"7.2.0", "Each entry has an ID and the times of its first and last occurrence."},
 };
 
 constexpr HistoryEntry kSetUserHistory[] = {
-    {"6.2.0", "Added Pub/Sub channel patterns."},
-    {"7.0.0", "Added selectors and key based permissions."},
+    {"6.2.0", "Permissions also cover channels."},
+    {"7.0.0", "Rules can define selectors, and grant reads and writes of keys separately."},
 };
 
 constexpr CommandSpec kAclSubcommands[] = {
     CommandSpec("cat", -2, kOfAnyone | kConstantTime, {}, &acl_cat_command, "category?", "6.0.0",
-                "O(1) since the categories and commands are a fixed set.",
-                "Lists the ACL categories, or the commands inside a category."),
+                "O(1)", "Names the commands of one ACL category, or else all categories."),
     CommandSpec("deluser", -3, kAdmin | kOfAnyone | kConstantTime, {}, &acl_deluser_command,
-                "username*", "6.0.0", "O(1) amortized time considering the typical user.",
-                "Deletes ACL users, and terminates their connections.", {.everywhere = true}),
+                "username*", "6.0.0", "O(N) for N usernames",
+                "Removes users and disconnects the clients that are logged in as them.",
+                {.everywhere = true}),
     CommandSpec("dryrun", -4, kAdmin | kOfAnyone | kConstantTime, {}, &acl_dryrun_command,
-                "username command arg?*", "7.0.0", "O(1).",
-                "Simulates the execution of a command by a user, without executing the command."),
+                "username command arg?*", "7.0.0", "O(1)",
+                "Checks a command line against a user's permissions, and runs nothing."),
     CommandSpec("genpass", -2, kOfAnyone | kConstantTime, {}, &acl_genpass_command, "bits:integer?",
-                "6.0.0", "O(1)",
-                "Generates a pseudorandom, secure password that can be used to identify ACL "
-                "users."),
+                "6.0.0", "O(1)", "Returns random hexadecimal digits for use as a password."),
     CommandSpec("getuser", 3, kAdmin | kOfAnyone, {}, &acl_getuser_command, "username", "6.0.0",
-                "O(N). Where N is the number of password, command and pattern rules that the user "
-                "has.",
-                "Lists the ACL rules of a user.", {.history = kGetUserHistory}),
+                "O(N) for a user with N passwords and rules",
+                "Describes one user's flags, password hashes and permissions.",
+                {.history = kGetUserHistory}),
     CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &acl_help_command, "", "6.0.0",
-                "O(1)", "Returns helpful text about the different subcommands."),
+                "O(1)", "Lists the subcommands with their syntax."),
     CommandSpec("list", 2, kAdmin | kOfAnyone, {}, &acl_list_command, "", "6.0.0", kPerUser,
-                "Dumps the effective rules in ACL file format."),
+                "Returns each user as one line of an ACL file."),
     CommandSpec("load", 2, kAdmin | kOfAnyone, {}, &acl_load_command, "", "6.0.0", kPerUser,
-                "Reloads the rules from the configured ACL file."),
-    CommandSpec(
-        "log", -2, kAdmin | kOfAnyone, {}, &acl_log_command, "operation<count:integer|RESET>?",
-        "6.0.0", "O(N) with N being the number of entries shown.",
-        "Lists recent security events generated due to ACL rules.", {.history = kLogHistory}),
+                "Replaces all users with those in the ACL file."),
+    CommandSpec("log", -2, kAdmin | kOfAnyone, {}, &acl_log_command,
+                "operation<count:integer|RESET>?", "6.0.0", "O(N) for N returned entries",
+                "Returns or clears the record of denied commands and failed logins.",
+                {.history = kLogHistory}),
     CommandSpec("save", 2, kAdmin | kOfAnyone, {}, &acl_save_command, "", "6.0.0", kPerUser,
-                "Saves the effective ACL rules in the configured ACL file."),
+                "Writes all users to the ACL file."),
     CommandSpec("setuser", -3, kAdmin | kOfAnyone, {}, &acl_setuser_command, "username rule?*",
-                "6.0.0", "O(N). Where N is the number of rules provided.",
-                "Creates and modifies an ACL user and its rules.",
+                "6.0.0", "O(N) for N rules",
+                "Applies rules to a user, who is created if necessary.",
                 {.history = kSetUserHistory, .everywhere = true}),
     CommandSpec("users", 2, kAdmin | kOfAnyone, {}, &acl_users_command, "", "6.0.0", kPerUser,
-                "Lists all ACL users."),
+                "Returns every username."),
     CommandSpec("whoami", 2, kOfAnyone | kConstantTime, {}, &acl_whoami_command, "", "6.0.0",
-                "O(1)", "Returns the authenticated username of the current connection."),
+                "O(1)", "Tells which user this connection is logged in as."),
 };
 
 constexpr CommandSpec kAclCommands[] = {
-    CommandSpec("acl", -2, 0, {}, nullptr, "", "6.0.0", "Depends on subcommand.",
-                "A container for Access List Control commands.", {.subcommands = kAclSubcommands}),
+    CommandSpec("acl", -2, 0, {}, nullptr, "", "6.0.0", "Varies with the subcommand.",
+                "Groups the commands that manage users and permissions.",
+                {.subcommands = kAclSubcommands}),
 };
 
 }  // namespace

@@ -11,25 +11,21 @@
 namespace quorate::redis {
 namespace {
 
-constexpr std::array<std::string_view, 18> kCommandHelp{
+constexpr std::array<std::string_view, 14> kCommandHelp{
     "(no subcommand)",
-    "    Return details about all Redis commands.",
+    "    The same as INFO without names.",
     "COUNT",
-    "    Return the total number of commands in this Redis server.",
+    "    Tell how many commands the server has.",
     "LIST",
-    "    Return a list of all commands in this Redis server.",
+    "    Name every command.",
     "INFO [<command-name> ...]",
-    "    Return details about multiple Redis commands.",
-    "    If no command names are given, documentation details for all",
-    "    commands are returned.",
+    "    Describe the arity, flags and key positions of these commands (default: all).",
     "DOCS [<command-name> ...]",
-    "    Return documentation details about multiple Redis commands.",
-    "    If no command names are given, documentation details for all",
-    "    commands are returned.",
+    "    Describe the purpose, history and arguments of these commands (default: all).",
     "GETKEYS <full-command>",
-    "    Return the keys from a full Redis command.",
+    "    Tell which arguments of the command line are keys.",
     "GETKEYSANDFLAGS <full-command>",
-    "    Return the keys and the access flags from a full Redis command.",
+    "    Tell which arguments of the command line are keys, and how each is used.",
 };
 
 void command_command(CommandContext& context) {
@@ -71,45 +67,45 @@ using command_flag::kLoading;
 using command_flag::kStale;
 
 constexpr HistoryEntry kCommandInfoHistory[] = {
-    {"7.0.0", "Allowed to be called with no argument to get info on all commands."},
+    {"7.0.0", "Without names, every command is described."},
 };
 
 constexpr CommandSpec kCommandSubcommands[] = {
     CommandSpec("count", 2, kLoading | kStale | kConstantTime, {}, &command_count_command, "",
-                "2.8.13", "O(1)", "Returns a count of commands.",
+                "2.8.13", "O(1)", "Tells how many commands the server has.",
                 {.categories = acl_category::kConnection}),
     CommandSpec("docs", -2, kLoading | kStale, {}, &command_docs_command, "command-name?*", "7.0.0",
-                "O(N) where N is the number of commands to look up",
-                "Returns documentary information about one, multiple or all commands.",
+                "O(N) for N described commands",
+                "Describes the purpose, history and arguments of commands.",
                 {.categories = acl_category::kConnection, .tips = kNondeterministicOrderTips}),
     CommandSpec("getkeys", -3, kLoading | kStale, {}, &command_getkeys_command, "command arg?*",
-                "2.8.13", "O(N) where N is the number of arguments to the command",
-                "Extracts the key names from an arbitrary command.",
+                "2.8.13", "O(N) for a command line of N arguments",
+                "Tells which arguments of a command line are keys.",
                 {.categories = acl_category::kConnection}),
     CommandSpec("getkeysandflags", -3, kLoading | kStale, {}, &command_getkeysandflags_command,
-                "command arg?*", "7.0.0", "O(N) where N is the number of arguments to the command",
-                "Extracts the key names and access flags for an arbitrary command.",
+                "command arg?*", "7.0.0", "O(N) for a command line of N arguments",
+                "Tells which arguments of a command line are keys, and how each is used.",
                 {.categories = acl_category::kConnection}),
     CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &command_help_command, "",
-                "5.0.0", "O(1)", "Returns helpful text about the different subcommands.",
+                "5.0.0", "O(1)", "Lists the subcommands with their syntax.",
                 {.categories = acl_category::kConnection}),
     CommandSpec("info", -2, kLoading | kStale, {}, &command_info_command, "command-name?*",
-                "2.8.13", "O(N) where N is the number of commands to look up",
-                "Returns information about one, multiple or all commands.",
+                "2.8.13", "O(N) for N described commands",
+                "Describes the arity, flags and key positions of commands.",
                 {.categories = acl_category::kConnection,
                  .tips = kNondeterministicOrderTips,
                  .history = kCommandInfoHistory}),
     CommandSpec("list", -2, kLoading | kStale, {}, &command_list_command,
                 "FILTERBY=filterby<MODULE=module-name|ACLCAT=category|PATTERN=pattern:pattern>?",
-                "7.0.0", "O(N) where N is the total number of Redis commands",
-                "Returns a list of command names.",
+                "7.0.0", "O(N) for N commands in the command table",
+                "Names all commands, or those that pass a filter.",
                 {.categories = acl_category::kConnection, .tips = kNondeterministicOrderTips}),
 };
 
 constexpr CommandSpec kCommandCommands[] = {
     CommandSpec("command", -1, kLoading | kStale, {}, &command_command, "", "2.8.13",
-                "O(N) where N is the total number of Redis commands",
-                "Returns detailed information about all commands.",
+                "O(N) for N commands in the command table",
+                "Describes every command as COMMAND INFO does.",
                 {.categories = acl_category::kConnection,
                  .tips = kNondeterministicOrderTips,
                  .subcommands = kCommandSubcommands}),

@@ -29,13 +29,13 @@ constexpr size_t kArgumentsBegin = 2;
 
 constexpr std::array<std::string_view, 8> kConfigHelp{
     "GET <pattern>",
-    "    Return parameters matching the glob-like <pattern> and their values.",
+    "    Read the directives whose names match the glob pattern.",
     "SET <directive> <value>",
-    "    Set the configuration <directive> to <value>.",
+    "    Change a directive without a restart.",
     "RESETSTAT",
-    "    Reset statistics reported by the INFO command.",
+    "    Set the counters of INFO back to zero.",
     "REWRITE",
-    "    Rewrite the configuration file.",
+    "    Update the configuration file with the current settings.",
 };
 
 using Words = std::vector<std::string>;
@@ -161,37 +161,36 @@ using command_flag::kNoScript;
 using command_flag::kStale;
 
 constexpr HistoryEntry kConfigGetHistory[] = {
-    {"7.0.0", "Added the ability to pass multiple pattern parameters in one call"},
+    {"7.0.0", "Several patterns are accepted."},
 };
 
 constexpr HistoryEntry kConfigSetHistory[] = {
-    {"7.0.0", "Added the ability to set multiple parameters in one call."},
+    {"7.0.0", "Several directives can change together."},
 };
 
 constexpr CommandSpec kConfigSubcommands[] = {
     CommandSpec("get", -3, kAdmin | kNoScript | kLoading | kStale, {}, &config_get_command,
-                "parameter*", "2.0.0",
-                "O(N) when N is the number of configuration parameters provided",
-                "Returns the effective values of configuration parameters.",
+                "parameter*", "2.0.0", "O(N) for N patterns",
+                "Reads the directives whose names match glob patterns.",
                 {.history = kConfigGetHistory}),
     CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &config_help_command, "", "5.0.0",
-                "O(1)", "Returns helpful text about the different subcommands."),
+                "O(1)", "Lists the subcommands with their syntax."),
     CommandSpec("resetstat", 2, kAdmin | kNoScript | kLoading | kStale | kConstantTime, {},
-                &config_resetstat_command, "", "2.0.0", "O(1)", "Resets the server's statistics.",
-                {.tips = kAllNodesSucceedTips}),
+                &config_resetstat_command, "", "2.0.0", "O(1)",
+                "Sets the counters of INFO back to zero.", {.tips = kAllNodesSucceedTips}),
     CommandSpec("rewrite", 2, kAdmin | kNoScript | kLoading | kStale | kConstantTime, {},
                 &config_rewrite_command, "", "2.8.0", "O(1)",
-                "Persists the effective configuration to file.", {.tips = kAllNodesSucceedTips}),
+                "Updates the configuration file with the current settings.",
+                {.tips = kAllNodesSucceedTips}),
     CommandSpec("set", -4, kAdmin | kNoScript | kLoading | kStale, {}, &config_set_command,
-                "data(parameter value)*", "2.0.0",
-                "O(N) when N is the number of configuration parameters provided",
-                "Sets configuration parameters in-flight.",
+                "data(parameter value)*", "2.0.0", "O(N) for N directives",
+                "Changes directives without a restart.",
                 {.tips = kAllNodesSucceedTips, .history = kConfigSetHistory}),
 };
 
 constexpr CommandSpec kConfigCommands[] = {
-    CommandSpec("config", -2, 0, {}, nullptr, "", "2.0.0", "Depends on subcommand.",
-                "A container for server configuration commands.",
+    CommandSpec("config", -2, 0, {}, nullptr, "", "2.0.0", "Varies with the subcommand.",
+                "Groups the commands that read and change the configuration.",
                 {.subcommands = kConfigSubcommands}),
 };
 

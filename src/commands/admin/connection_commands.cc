@@ -198,40 +198,40 @@ using command_flag::kNoScript;
 using command_flag::kStale;
 
 constexpr HistoryEntry kAuthHistory[] = {
-    {"6.0.0", "Added ACL style (username and password)."},
+    {"6.0.0", "A username can precede the password."},
 };
 
 constexpr HistoryEntry kHelloHistory[] = {
-    {"6.2.0",
-     "`protover` made optional; when called without arguments the command reports the current "
-     "connection's context."},
+    {"6.2.0", "Without `protover`, the connection keeps its protocol."},
 };
 
 constexpr CommandSpec kConnectionCommands[] = {
     CommandSpec("auth", -2, kNoScript | kLoading | kStale | kFast | kNoAuth | kAllowBusy, {},
                 &auth_command, "username?@6.0.0 password", "1.0.0",
-                "O(N) where N is the number of passwords defined for the user",
-                "Authenticates the connection.", {.history = kAuthHistory}),
+                "O(N) for a user with N passwords", "Logs this connection in as a user.",
+                {.history = kAuthHistory}),
     CommandSpec("echo", 2, kLoading | kStale | kFast | kConstantTime, {}, &echo_command, "message",
-                "1.0.0", "O(1)", "Returns the given string."),
-    CommandSpec("hello", -1,
-                kNoScript | kLoading | kStale | kFast | kNoAuth | kAllowBusy | kConstantTime, {},
-                &hello_command,
-                "arguments(protover:integer AUTH=auth(username password)? SETNAME=clientname?)?",
-                "6.0.0", "O(1)", "Handshakes with the Redis server.", {.history = kHelloHistory}),
+                "1.0.0", "O(1)", "Replies with its argument."),
+    CommandSpec(
+        "hello", -1, kNoScript | kLoading | kStale | kFast | kNoAuth | kAllowBusy | kConstantTime,
+        {}, &hello_command,
+        "arguments(protover:integer AUTH=auth(username password)? SETNAME=clientname?)?", "6.0.0",
+        "O(1)", "Selects the RESP version, optionally logs in, and describes the server.",
+        {.history = kHelloHistory}),
     CommandSpec("ping", -1, kFast | kConstantTime, {}, &ping_command, "message?", "1.0.0", "O(1)",
-                "Returns the server's liveliness response.", {.tips = kAllShardsSucceedTips}),
+                "Replies with PONG, or with its argument.", {.tips = kAllShardsSucceedTips}),
     CommandSpec("quit", -1,
                 kNoScript | kLoading | kStale | kFast | kNoAuth | kAllowBusy | kConstantTime, {},
-                &quit_command, "", "1.0.0", "O(1)", "Closes the connection.",
+                &quit_command, "", "1.0.0", "O(1)", "Replies with OK and disconnects.",
                 {.doc_flags = doc_flag::kDeprecated,
                  .deprecated_since = "7.2.0",
-                 .replaced_by = "just closing the connection"}),
+                 .replaced_by = "a disconnect by the client"}),
     CommandSpec("reset", 1,
                 kNoScript | kLoading | kStale | kFast | kNoAuth | kAllowBusy | kConstantTime, {},
-                &reset_command, "", "6.2.0", "O(1)", "Resets the connection."),
+                &reset_command, "", "6.2.0", "O(1)",
+                "Puts this connection back into its initial state."),
     CommandSpec("select", 2, kLoading | kStale | kFast | kConstantTime, {}, &select_command,
-                "index:integer", "1.0.0", "O(1)", "Changes the selected database."),
+                "index:integer", "1.0.0", "O(1)", "Switches this connection to another database."),
 };
 
 }  // namespace

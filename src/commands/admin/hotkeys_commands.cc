@@ -283,29 +283,29 @@ constexpr std::string_view kHotKeysGetTips[] = {"nondeterministic_output", "requ
 
 constexpr CommandSpec kHotKeysSubcommands[] = {
     CommandSpec("get", 2, kHotKeysFlags, {}, &hotkeys_get_command, "", "8.6.0",
-                "O(K) where K is the number of hotkeys returned.",
+                "O(K) for K returned keys",
                 "Returns the hottest keys for each metric of HOTKEYS START.",
                 {.tips = kHotKeysGetTips, .everywhere = true}),
-    CommandSpec("help", 2,
-                command_flag::kLoading | command_flag::kStale | command_flag::kConstantTime, {},
-                &hotkeys_help_command, "", "8.6.1", "O(1)",
-                "Returns helpful text about the different subcommands."),
+    CommandSpec(
+        "help", 2, command_flag::kLoading | command_flag::kStale | command_flag::kConstantTime, {},
+        &hotkeys_help_command, "", "8.6.1", "O(1)", "Lists the subcommands with their syntax."),
     CommandSpec("reset", 2, kHotKeysFlags | command_flag::kConstantTime, {}, &hotkeys_reset_command,
-                "", "8.6.0", "O(1)", "Discards the results of hotkeys tracking.",
+                "", "8.6.0", "O(1)", "Discards the hot keys that were found.",
                 {.tips = kHotKeysTips, .everywhere = true}),
     CommandSpec(
         "start", -2, kHotKeysFlags | command_flag::kConstantTime, {}, &hotkeys_start_command,
         "METRICS=metrics(count:integer CPU? NET?) COUNT=k:integer? DURATION=seconds:integer? "
         "SAMPLE=ratio:integer? SLOTS=slots(count:integer slot:integer*)?",
-        "8.6.0", "O(1)", "Starts hotkeys tracking.", {.tips = kHotKeysTips, .everywhere = true}),
+        "8.6.0", "O(1)", "Begins to measure which keys cost the most time or network bytes.",
+        {.tips = kHotKeysTips, .everywhere = true}),
     CommandSpec("stop", 2, kHotKeysFlags | command_flag::kConstantTime, {}, &hotkeys_stop_command,
-                "", "8.6.0", "O(1)", "Stops hotkeys tracking.",
+                "", "8.6.0", "O(1)", "Ends the measurement of hot keys and keeps its results.",
                 {.tips = kHotKeysTips, .everywhere = true}),
 };
 
 constexpr CommandSpec kHotKeysCommands[] = {
-    CommandSpec("hotkeys", -2, 0, {}, nullptr, "", "8.6.0", "Depends on subcommand.",
-                "A container for hotkeys tracking commands.", {.subcommands = kHotKeysSubcommands}),
+    CommandSpec("hotkeys", -2, 0, {}, nullptr, "", "8.6.0", "Varies with the subcommand.",
+                "Groups the commands that find hot keys.", {.subcommands = kHotKeysSubcommands}),
 };
 
 }  // namespace

@@ -289,13 +289,13 @@ using command_flag::kLoading;
 using command_flag::kStale;
 
 constexpr HistoryEntry kInfoHistory[] = {
-    {"7.0.0", "Added support for taking multiple section arguments."},
+    {"7.0.0", "Several sections can be named."},
 };
 
 constexpr CommandSpec kInfoCommands[] = {
     CommandSpec("info", -1, kLoading | kStale | command_flag::kConstantTime, {}, &info_command,
                 "section?*", "1.0.0", "O(1)",
-                "Returns information and statistics about the server.",
+                "Reports the server's state and counters, section by section.",
                 {.categories = acl_category::kDangerous,
                  .tips = kInfoTips,
                  .history = kInfoHistory,

@@ -130,8 +130,7 @@ void dyn_largest_command(CommandContext& context) {
 constexpr CommandSpec kLargestCommands[] = {
     CommandSpec(
         "dyn.largest", -1, command_flag::kAdmin | command_flag::kNoScript | command_flag::kNoMulti,
-        {}, &dyn_largest_command, "count:integer?", "0.2.0",
-        "O(N) where N is the number of keys in memory",
+        {}, &dyn_largest_command, "count:integer?", "0.2.0", "O(N) for N keys in memory",
         "Lists the keys that take most of this node's memory.", {.tips = kNondeterministicTips}),
 };
 

@@ -22,22 +22,19 @@
 namespace quorate::redis {
 namespace {
 
-constexpr std::array<std::string_view, 14> kLatencyHelp{
+constexpr std::array<std::string_view, 12> kLatencyHelp{
     "DOCTOR",
-    "    Return a human readable latency analysis report.",
+    "    Summarize the recorded latency spikes in prose.",
     "GRAPH <event>",
-    "    Return an ASCII latency graph for the <event> class.",
+    "    Draw the spikes of <event> as ASCII art.",
     "HISTORY <event>",
-    "    Return time-latency samples for the <event> class.",
+    "    List the time and duration of each spike of <event>.",
     "LATEST",
-    "    Return the latest latency samples for all events.",
+    "    Report each event's newest and longest spike.",
     "RESET [<event> ...]",
-    "    Reset latency data of one or more <event> classes.",
-    "    (default: reset all data for all event classes)",
+    "    Discard the spikes of these events (default: all).",
     "HISTOGRAM [COMMAND ...]",
-    "    Return a cumulative distribution of latencies in the format of a histogram for the "
-    "specified",
-    "    command names.",
+    "    Report a cumulative histogram of execution times per command (default: all).",
 };
 
 // Merges the events of all shards, and lets `write_reply` reply with them.
@@ -69,8 +66,8 @@ void with_events(CommandContext& context,
 
 std::string diagnosis(const LatencyEvents& events, uint64_t threshold_ms) {
   if (threshold_ms == 0) {
-    return "Latency monitoring is off. To use it, set a threshold in milliseconds: CONFIG SET "
-           "latency-monitor-threshold <milliseconds>.\n";
+    return "Latency monitoring is off. To use it, set latency-monitor-threshold to a number of "
+           "milliseconds with CONFIG SET.\n";
   }
   if (events.empty()) {
     return fmt::format("Nothing has taken longer than {} ms since the last reset.\n", threshold_ms);
@@ -261,32 +258,31 @@ constexpr std::string_view kTipsOfEachNode[] = {
 
 constexpr CommandSpec kLatencySubcommands[] = {
     CommandSpec("doctor", 2, kDiagnosis | kConstantTime, {}, &latency_doctor_command, "", "2.8.13",
-                "O(1)", "Returns a human-readable latency analysis report.",
+                "O(1)", "Summarizes the recorded latency spikes in prose.",
                 {.tips = kTipsOfEachNode}),
     CommandSpec("graph", 3, kDiagnosis | kConstantTime, {}, &latency_graph_command, "event",
-                "2.8.13", "O(1)", "Returns a latency graph for an event.",
+                "2.8.13", "O(1)", "Draws one event's latency spikes as ASCII art.",
                 {.tips = kTipsOfEachNode}),
     CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &latency_help_command, "",
-                "2.8.13", "O(1)", "Returns helpful text about the different subcommands."),
+                "2.8.13", "O(1)", "Lists the subcommands with their syntax."),
     CommandSpec("histogram", -2, kDiagnosis, {}, &latency_histogram_command, "command?*", "7.0.0",
-                "O(N) where N is the number of commands with latency information being retrieved.",
-                "Returns the cumulative distribution of latencies of a subset or all commands.",
+                "O(N) for N reported commands",
+                "Reports a cumulative histogram of execution times for each command.",
                 {.tips = kTipsOfEachNode}),
     CommandSpec("history", 3, kDiagnosis | kConstantTime, {}, &latency_history_command, "event",
-                "2.8.13", "O(1)", "Returns timestamp-latency samples for an event.",
+                "2.8.13", "O(1)", "Lists the time and duration of one event's latency spikes.",
                 {.tips = kTipsOfEachNode}),
     CommandSpec("latest", 2, kDiagnosis | kConstantTime, {}, &latency_latest_command, "", "2.8.13",
-                "O(1)", "Returns the latest latency samples for all events.",
+                "O(1)", "Reports each event's newest and longest latency spike.",
                 {.tips = kTipsOfEachNode}),
     CommandSpec("reset", -2, kDiagnosis | kConstantTime, {}, &latency_reset_command, "event?*",
-                "2.8.13", "O(1)", "Resets the latency data for one or more events.",
+                "2.8.13", "O(1)", "Discards the recorded spikes of the named events, or of all.",
                 {.tips = kAllNodesSucceedTips}),
 };
 
 constexpr CommandSpec kLatencyCommands[] = {
-    CommandSpec("latency", -2, 0, {}, nullptr, "", "2.8.13", "Depends on subcommand.",
-                "A container for latency diagnostics commands.",
-                {.subcommands = kLatencySubcommands}),
+    CommandSpec("latency", -2, 0, {}, nullptr, "", "2.8.13", "Varies with the subcommand.",
+                "Groups the commands that report latency.", {.subcommands = kLatencySubcommands}),
 };
 
 }  // namespace

@@ -22,33 +22,29 @@ namespace {
 
 constexpr int64_t kShown = 10;
 
-constexpr std::array<std::string_view, 11> kSlowlogHelp{
+constexpr std::array<std::string_view, 10> kSlowlogHelp{
     "GET [<count>]",
-    "    Return top <count> entries from the slowlog (default: 10, -1 mean all).",
-    "    Entries are made of:",
-    "    id, timestamp, time in microseconds, arguments array, client IP and port,",
-    "    client name",
+    "    List the newest <count> slow commands: 10 by default, and all for -1.",
+    "    Each has an ID, a Unix time, its duration in microseconds, its arguments,",
+    "    and the address and name of its client.",
     "    Commands that take the same time whatever the data are timed one in sixteen,",
     "    unless slowlog-log-slower-than is below a millisecond.",
     "LEN",
-    "    Return the length of the slowlog.",
+    "    Tell how many slow commands are logged.",
     "RESET",
-    "    Reset the slowlog.",
+    "    Discard all entries.",
 };
 
-constexpr std::array<std::string_view, 12> kCommandLogHelp{
+constexpr std::array<std::string_view, 9> kCommandLogHelp{
     "GET <count> <type>",
-    "    Return top <count> entries of the specified <type> from the commandlog (-1 mean all).",
-    "    Entries are made of:",
-    "    id, timestamp,",
-    "        time in microseconds for type of slow,",
-    "        or size in bytes for types of large-request and large-reply",
-    "    arguments array, client IP and port,",
-    "    client name",
+    "    List the newest <count> commands in the log <type>, or all of them for -1.",
+    "    Each has an ID, a Unix time, a measurement, its arguments, and the address",
+    "    and name of its client. The log slow measures microseconds, and the logs",
+    "    large-request and large-reply measure bytes.",
     "LEN <type>",
-    "    Return the length of the specified type of commandlog.",
+    "    Count the entries of the log <type>.",
     "RESET <type>",
-    "    Reset the specified type of commandlog.",
+    "    Empty the log <type>.",
 };
 
 // Parses the last argument as the type of log. Returns nothing after writing an error reply.
@@ -169,7 +165,7 @@ constexpr std::string_view kOfAllNodesTips[] = {
 };
 
 constexpr HistoryEntry kSlowlogGetHistory[] = {
-    {"4.0.0", "Added client IP address, port and name to the reply."},
+    {"4.0.0", "Each entry identifies its client by address and name."},
 };
 
 constexpr std::string_view kLogType = "type<SLOW|LARGE-REQUEST|LARGE-REPLY>";
@@ -177,40 +173,41 @@ constexpr std::string_view kLogType = "type<SLOW|LARGE-REQUEST|LARGE-REPLY>";
 constexpr CommandSpec kCommandLogSubcommands[] = {
     CommandSpec("get", 4, kAdmin | kLoading | kStale, {}, &commandlog_get_command,
                 "count:integer type<SLOW|LARGE-REQUEST|LARGE-REPLY>", "8.1.0",
-                "O(N) where N is the number of entries returned",
-                "Returns the specified command log's entries.", {.tips = kOfAllNodesTips}),
+                "O(N) for N returned entries",
+                "Lists the newest slow commands, large requests or large replies.",
+                {.tips = kOfAllNodesTips}),
     CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &commandlog_help_command, "",
-                "8.1.0", "O(1)", "Show helpful text about the different subcommands"),
+                "8.1.0", "O(1)", "Lists the subcommands with their syntax."),
     CommandSpec("len", 3, kAdmin | kLoading | kStale | kConstantTime, {}, &commandlog_len_command,
-                kLogType, "8.1.0", "O(1)",
-                "Returns the number of entries in the specified type of command log.",
+                kLogType, "8.1.0", "O(1)", "Counts the entries of one command log.",
                 {.tips = kSumOfAllNodesTips}),
     CommandSpec("reset", 3, kAdmin | kLoading | kStale, {}, &commandlog_reset_command, kLogType,
-                "8.1.0", "O(N) where N is the number of entries in the commandlog",
-                "Clears all entries from the specified type of command log.",
+                "8.1.0", "O(N) for N discarded entries", "Empties one command log.",
                 {.tips = kAllNodesSucceedTips}),
 };
 
 constexpr CommandSpec kSlowlogSubcommands[] = {
     CommandSpec("get", -2, kAdmin | kLoading | kStale, {}, &slowlog_get_command, "count:integer?",
-                "2.2.12", "O(N) where N is the number of entries returned",
-                "Returns the slow log's entries.",
+                "2.2.12", "O(N) for N returned entries", "Lists the most recent slow commands.",
                 {.tips = kOfAllNodesTips, .history = kSlowlogGetHistory}),
     CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &slowlog_help_command, "",
-                "6.2.0", "O(1)", "Show helpful text about the different subcommands"),
+                "6.2.0", "O(1)", "Lists the subcommands with their syntax."),
     CommandSpec("len", 2, kAdmin | kLoading | kStale | kConstantTime, {}, &slowlog_len_command, "",
-                "2.2.12", "O(1)", "Returns the number of entries in the slow log.",
+                "2.2.12", "O(1)", "Tells how many slow commands are logged.",
                 {.tips = kSumOfAllNodesTips}),
     CommandSpec("reset", 2, kAdmin | kLoading | kStale, {}, &slowlog_reset_command, "", "2.2.12",
-                "O(N) where N is the number of entries in the slowlog",
-                "Clears all entries from the slow log.", {.tips = kAllNodesSucceedTips}),
+                "O(N) for N discarded entries", "Empties the slow log.",
+                {.tips = kAllNodesSucceedTips}),
 };
 
 constexpr CommandSpec kLogCommands[] = {
-    CommandSpec("commandlog", -2, 0, {}, nullptr, "", "8.1.0", "Depends on subcommand.",
-                "A container for command log commands.", {.subcommands = kCommandLogSubcommands}),
-    CommandSpec("slowlog", -2, 0, {}, nullptr, "", "2.2.12", "Depends on subcommand.",
-                "A container for slow log commands.", {.subcommands = kSlowlogSubcommands}),
+    CommandSpec(
+        "commandlog", -2, 0, {}, nullptr, "", "8.1.0", "Varies with the subcommand.",
+        "Groups the commands for the logs of slow commands, large requests and large replies.",
+        {.subcommands = kCommandLogSubcommands}),
+    CommandSpec("slowlog", -2, 0, {}, nullptr, "", "2.2.12", "Varies with the subcommand.",
+                "Groups the commands that read and empty the slow log.",
+                {.subcommands = kSlowlogSubcommands}),
 };
 
 }  // namespace

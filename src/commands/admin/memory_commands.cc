@@ -26,15 +26,15 @@ namespace {
 
 constexpr std::array<std::string_view, 11> kMemoryHelp{
     "DOCTOR",
-    "    Return memory problems reports.",
+    "    Explain in prose where memory is being wasted.",
     "MALLOC-STATS",
-    "    Return internal statistics report from the memory allocator.",
+    "    Pass on the allocator's own report.",
     "PURGE",
-    "    Attempt to purge dirty pages for reclamation by the allocator.",
+    "    Give free pages back to the operating system.",
     "STATS",
-    "    Return information about the memory usage of the server.",
+    "    Break the memory in use down by purpose.",
     "USAGE <key> [SAMPLES <count>]",
-    "    Return memory in bytes used by <key> and its value. Nothing is sampled:",
+    "    Tell how many bytes of memory <key> takes with its value. Nothing is sampled:",
     "    every element counts.",
 };
 
@@ -185,8 +185,8 @@ void memory_malloc_stats_command(CommandContext& context) {
   ask_control(
       context, [](ServerControl&) { return runtime::allocator_report(); },
       [](ReplyWriter& reply, const std::string& report) {
-        reply.verbatim("txt", report.empty() ? "Stats not supported for the current allocator"
-                                             : std::string_view(report));
+        reply.verbatim("txt",
+                       report.empty() ? "This allocator has no report." : std::string_view(report));
       });
 }
 
@@ -212,22 +212,22 @@ using command_flag::kStale;
 
 constexpr CommandSpec kMemorySubcommands[] = {
     CommandSpec("doctor", 2, kConstantTime, {}, &memory_doctor_command, "", "4.0.0", "O(1)",
-                "Outputs a memory problems report.", {.tips = kInfoTips}),
+                "Explains in prose where memory is being wasted.", {.tips = kInfoTips}),
     CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &memory_help_command, "", "4.0.0",
-                "O(1)", "Returns helpful text about the different subcommands."),
+                "O(1)", "Lists the subcommands with their syntax."),
     CommandSpec("malloc-stats", 2, 0, {}, &memory_malloc_stats_command, "", "4.0.0",
-                "Depends on how much memory is allocated, could be slow",
-                "Returns the allocator statistics.", {.tips = kInfoTips}),
+                "Grows with the size of the heap.", "Passes on the allocator's own report.",
+                {.tips = kInfoTips}),
     CommandSpec("purge", 2, 0, {}, &memory_purge_command, "", "4.0.0",
-                "Depends on how much memory is allocated, could be slow",
-                "Asks the allocator to release memory.", {.tips = kAllShardsSucceedTips}),
+                "Grows with the size of the heap.",
+                "Gives free pages back to the operating system.", {.tips = kAllShardsSucceedTips}),
     CommandSpec("stats", 2, kConstantTime, {}, &memory_stats_command, "", "4.0.0", "O(1)",
-                "Returns details about memory usage.", {.tips = kInfoTips}),
+                "Breaks the memory in use down by purpose.", {.tips = kInfoTips}),
 };
 
 constexpr CommandSpec kMemoryCommands[] = {
-    CommandSpec("memory", -2, 0, {}, nullptr, "", "4.0.0", "Depends on subcommand.",
-                "A container for memory diagnostics commands.",
+    CommandSpec("memory", -2, 0, {}, nullptr, "", "4.0.0", "Varies with the subcommand.",
+                "Groups the commands that report and release memory.",
                 {.subcommands = kMemorySubcommands}),
 };
 

@@ -219,14 +219,14 @@ constexpr std::string_view kReplicaofSyntax = "args<host-port(host port:integer)
 constexpr CommandSpec kReplicationCommands[] = {
     CommandSpec("replicaof", 3, kAdmin | kNoScript | kStale | kNoAsyncLoading | kConstantTime, {},
                 &replicaof_command, kReplicaofSyntax, "5.0.0", "O(1)",
-                "Configures a server as replica of another, or promotes it to a master."),
+                "Starts or stops replicating a Redis or Valkey master."),
     CommandSpec(
         "role", 1, kNoScript | kLoading | kStale | kFast | kConstantTime, {}, &role_command, "",
-        "2.8.12", "O(1)", "Returns the replication role.",
+        "2.8.12", "O(1)", "Tells whether this server is a master or a replica.",
         {.categories = acl_category::kAdmin | acl_category::kDangerous, .everywhere = true}),
     CommandSpec("slaveof", 3, kAdmin | kNoScript | kStale | kNoAsyncLoading | kConstantTime, {},
                 &replicaof_command, kReplicaofSyntax, "1.0.0", "O(1)",
-                "Sets a Redis server as a replica of another, or promotes it to being a master.",
+                "Is the older name of REPLICAOF.",
                 {.doc_flags = doc_flag::kDeprecated,
                  .deprecated_since = "5.0.0",
                  .replaced_by = "`REPLICAOF`"}),

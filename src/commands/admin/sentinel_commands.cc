@@ -160,7 +160,8 @@ constexpr CommandSpec kSentinelSubcommands[] = {
                 &sentinel_address_command, "master-name:string", "2.8.4", "O(1)",
                 "Returns the address of a node that serves."),
     CommandSpec("master", 3, kOfSentinel | kConstantTime, {}, &sentinel_master_command,
-                "master-name:string", "2.8.4", "O(1)", "Returns the state of the master."),
+                "master-name:string", "2.8.4", "O(1)",
+                "Describes the cluster as one monitored master."),
     CommandSpec("masters", 2, kOfSentinel | kConstantTime, {}, &sentinel_masters_command, "",
                 "2.8.4", "O(1)", "Returns a list with the master."),
     CommandSpec("replicas", 3, kOfSentinel, {}, &sentinel_replicas_command, "master-name:string",
@@ -172,8 +173,9 @@ constexpr CommandSpec kSentinelSubcommands[] = {
 };
 
 constexpr CommandSpec kSentinelCommands[] = {
-    CommandSpec("sentinel", -2, 0, {}, nullptr, "", "2.8.4", "Depends on subcommand.",
-                "A container for Redis Sentinel commands.", {.subcommands = kSentinelSubcommands}),
+    CommandSpec("sentinel", -2, 0, {}, nullptr, "", "2.8.4", "Varies with the subcommand.",
+                "Groups the commands with which Sentinel clients discover a node.",
+                {.subcommands = kSentinelSubcommands}),
 };
 
 }  // namespace

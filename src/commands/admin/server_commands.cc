@@ -187,7 +187,7 @@ void module_list_command(CommandContext& context) {
 }
 
 void module_help_command(CommandContext& context) {
-  constexpr std::array<std::string_view, 2> kLines{"LIST", "    Return a list of loaded modules."};
+  constexpr std::array<std::string_view, 2> kLines{"LIST", "    Name the built-in modules."};
   reply_help(context.reply, "MODULE", kLines);
 }
 
@@ -272,62 +272,60 @@ using command_flag::kReadonly;
 using command_flag::kStale;
 
 constexpr HistoryEntry kBgsaveHistory[] = {
-    {"3.2.2", "Added the `SCHEDULE` option."},
+    {"3.2.2", "`SCHEDULE` is accepted."},
 };
 
 constexpr HistoryEntry kShutdownHistory[] = {
-    {"7.0.0", "Added the `NOW`, `FORCE` and `ABORT` modifiers."},
+    {"7.0.0", "`NOW`, `FORCE` and `ABORT` are accepted."},
 };
 
 constexpr CommandSpec kModuleSubcommands[] = {
     CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &module_help_command, "", "5.0.0",
-                "O(1)", "Returns helpful text about the different subcommands."),
-    CommandSpec("list", 2, kAdmin | kNoScript, {}, &module_list_command, "", "4.0.0",
-                "O(N) where N is the number of loaded modules.", "Returns all loaded modules.",
-                {.tips = kNondeterministicOrderTips}),
+                "O(1)", "Lists the subcommands with their syntax."),
+    CommandSpec("list", 2, kAdmin | kNoScript, {}, &module_list_command, "", "4.0.0", "O(1)",
+                "Names the built-in modules.", {.tips = kNondeterministicOrderTips}),
 };
 
 constexpr CommandSpec kServerServerCommands[] = {
     CommandSpec("bgrewriteaof", 1, kAdmin | kNoScript | kNoAsyncLoading | kConstantTime, {},
                 &bgrewriteaof_command, "", "1.0.0", "O(1)",
-                "Asynchronously rewrites the append-only file to disk."),
+                "Starts a checkpoint, which lets the journal be truncated."),
     CommandSpec("bgsave", -1, kAdmin | kNoScript | kNoAsyncLoading | kConstantTime, {},
                 &bgsave_command, "SCHEDULE?@3.2.2", "1.0.0", "O(1)",
-                "Asynchronously saves the database(s) to disk.", {.history = kBgsaveHistory}),
+                "Starts writing an RDB file and replies at once.", {.history = kBgsaveHistory}),
     CommandSpec("debug", -2, kAdmin | kNoScript | kLoading | kStale | kProtected, {},
-                &debug_command, "", "1.0.0", "Depends on subcommand.",
-                "A container for debugging commands.", {.doc_flags = doc_flag::kSyscmd}),
+                &debug_command, "", "1.0.0", "Varies with the subcommand.",
+                "Groups the commands that simulate delays for tests.",
+                {.doc_flags = doc_flag::kSyscmd}),
     CommandSpec("lastsave", 1, kLoading | kStale | kFast | kConstantTime, {}, &lastsave_command, "",
-                "1.0.0", "O(1)", "Returns the Unix timestamp of the last successful save to disk.",
+                "1.0.0", "O(1)", "Tells when the latest save finished, in Unix seconds.",
                 {.categories = acl_category::kAdmin | acl_category::kDangerous,
                  .tips = kNondeterministicTips}),
     CommandSpec("lolwut", -1, kReadonly | kFast | kConstantTime, {}, &lolwut_command,
                 "VERSION=version:integer?", "5.0.0", "O(1)",
-                "Displays computer art and the Redis version"),
-    CommandSpec("module", -2, 0, {}, nullptr, "", "4.0.0", "Depends on subcommand.",
-                "A container for module commands.", {.subcommands = kModuleSubcommands}),
+                "Draws a random maze above the server's version."),
+    CommandSpec("module", -2, 0, {}, nullptr, "", "4.0.0", "Varies with the subcommand.",
+                "Groups the commands that describe the built-in modules.",
+                {.subcommands = kModuleSubcommands}),
     CommandSpec("save", 1, kAdmin | kNoScript | kNoAsyncLoading | kNoMulti, {}, &save_command, "",
-                "1.0.0", "O(N) where N is the total number of keys in all databases",
-                "Synchronously saves the database(s) to disk."),
-    CommandSpec("shutdown", -1, kAdmin | kNoScript | kLoading | kStale | kNoMulti | kAllowBusy, {},
-                &shutdown_command,
-                "save-selector<NOSAVE|SAVE>? NOW?@7.0.0 FORCE?@7.0.0 ABORT?@7.0.0", "1.0.0",
-                "O(N) when saving, where N is the total number of keys in all databases when "
-                "saving data, otherwise O(1)",
-                "Synchronously saves the database(s) to disk and shuts down the Redis server.",
-                {.history = kShutdownHistory}),
+                "1.0.0", "O(N) for N stored keys",
+                "Writes an RDB file and replies when it is complete."),
+    CommandSpec(
+        "shutdown", -1, kAdmin | kNoScript | kLoading | kStale | kNoMulti | kAllowBusy, {},
+        &shutdown_command, "save-selector<NOSAVE|SAVE>? NOW?@7.0.0 FORCE?@7.0.0 ABORT?@7.0.0",
+        "1.0.0", "O(N) for N stored keys if an RDB file is written, and O(1) if not",
+        "Stops this node, optionally after writing an RDB file.", {.history = kShutdownHistory}),
     CommandSpec("time", 1, kLoading | kStale | kFast | kConstantTime, {}, &time_command, "",
-                "2.6.0", "O(1)", "Returns the server time.", {.tips = kNondeterministicTips}),
+                "2.6.0", "O(1)", "Reads the node's clock, in Unix seconds and microseconds.",
+                {.tips = kNondeterministicTips}),
 };
 
 constexpr CommandSpec kServerDynamoCommands[] = {
     CommandSpec("dyn.load", -2, kAdmin | kNoScript | kNoMulti, {}, &dyn_load_command,
-                "what<file:string|accept-partial(ACCEPT PARTIAL)>", "0.1.0",
-                "O(N) where N is the number of keys",
+                "what<file:string|accept-partial(ACCEPT PARTIAL)>", "0.1.0", "O(N) for N keys",
                 "Replaces all keys and functions by those of an RDB file in the data directory."),
     CommandSpec("dyn.upload", 4, kAdmin | kNoScript | kNoMulti, {}, &dyn_upload_command,
-                "id:integer offset:integer bytes:string", "0.7.0",
-                "O(N) where N is the number of bytes",
+                "id:integer offset:integer bytes:string", "0.7.0", "O(N) for N bytes",
                 "Stores a part of an RDB file in the data directory, for DYN.LOAD."),
 };
 

@@ -234,23 +234,21 @@ coordinator::QuorumChoice quorums_of_put(Args args) {
 
 constexpr CommandSpec kSiblingsCommands[] = {
     CommandSpec("dyn.del", -3, kWrite, kKeyRemoved, &dyn_del_command,
-                "key context W=write-quorum:integer?", "0.1.0",
-                "O(N) where N is the number of siblings",
+                "key context W=write-quorum:integer?", "0.1.0", "O(N) for N siblings",
                 "Removes the siblings that a causal context covers, and returns their number.",
                 {.categories = acl_category::kString, .quorums = &quorums_of_del}),
     CommandSpec("dyn.get", -2, kReadonly, kKeyRead, &dyn_get_command, "key R=read-quorum:integer?",
-                "0.1.0", "O(N) where N is the number of siblings",
+                "0.1.0", "O(N) for N siblings",
                 "Returns all siblings of a key and their causal context.",
                 {.categories = acl_category::kString, .quorums = &quorums_of_get}),
     CommandSpec("dyn.put", -4, kWrite | kDenyOom, kKeyInserted, &dyn_put_command,
                 "key context value W=write-quorum:integer? "
                 "expiration<EX=seconds:integer|PX=milliseconds:integer>?",
-                "0.1.0", "O(N) where N is the number of siblings",
+                "0.1.0", "O(N) for N siblings",
                 "Replaces the values that a causal context covers; others remain as siblings.",
                 {.categories = acl_category::kString, .quorums = &quorums_of_put}),
     CommandSpec("dyn.siblings", 2, kReadonly, kKeyRead, &dyn_siblings_command, "key", "0.1.0",
-                "O(N) where N is the number of siblings",
-                "Describes every version of a key: who wrote it and when.",
+                "O(N) for N siblings", "Describes every version of a key: who wrote it and when.",
                 {.categories = acl_category::kString}),
 };
 

@@ -143,10 +143,8 @@ constexpr CommandSpec kSlotStatsSubcommands[] = {
     CommandSpec("slot-stats", -4, kStale | kLoading, {}, &cluster_slot_stats_command,
                 "filter<SLOTSRANGE=slotsrange(start-slot:integer end-slot:integer)|ORDERBY=orderby("
                 "metric:string LIMIT=limit:integer? order<ASC|DESC>?)>",
-                "8.2.0",
-                "O(N) where N is the total number of slots based on arguments. O(N*log(N)) with "
-                "ORDERBY subcommand.",
-                "Return an array of slot usage statistics for slots assigned to the current node.",
+                "8.2.0", "O(N) for N slots, or O(N*log(N)) if they are sorted",
+                "Reports per-slot metrics, for a range of slots or ranked by one metric.",
                 {.tips = kNondeterministicTips}),
 };
 

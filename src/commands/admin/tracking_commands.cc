@@ -212,21 +212,19 @@ using command_flag::kStale;
 constexpr CommandSpec kTrackingSubcommands[] = {
     CommandSpec("caching", 3, kNoScript | kLoading | kStale | kConstantTime, {},
                 &client_caching_command, "mode<YES|NO>", "6.0.0", "O(1)",
-                "Instructs the server whether to track the keys in the next request."),
+                "Opts the next command in to or out of key tracking."),
     CommandSpec("getredir", 2, kNoScript | kLoading | kStale | kConstantTime, {},
                 &client_getredir_command, "", "6.0.0", "O(1)",
-                "Returns the client ID to which the connection's tracking notifications are "
-                "redirected."),
+                "Tells which client receives this connection's invalidation messages."),
     CommandSpec("tracking", -3, kNoScript | kLoading | kStale | kConstantTime, {},
                 &client_tracking_command,
                 "status<ON|OFF> REDIRECT=client-id:integer? PREFIX=prefix?*+ BCAST? OPTIN? OPTOUT? "
                 "NOLOOP?",
-                "6.0.0", "O(1). Some options may introduce additional complexity.",
-                "Controls server-assisted client-side caching for the connection."),
+                "6.0.0", "O(1), plus the comparison of any prefixes",
+                "Turns invalidation messages for a client-side cache on or off."),
     CommandSpec("trackinginfo", 2, kNoScript | kLoading | kStale | kConstantTime, {},
                 &client_trackinginfo_command, "", "6.2.0", "O(1)",
-                "Returns information about server-assisted client-side caching for the "
-                "connection."),
+                "Reports this connection's tracking mode, redirection and prefixes."),
 };
 
 }  // namespace

@@ -153,13 +153,11 @@ using command_flag::kConstantTime;
 constexpr CommandSpec kWaitCommands[] = {
     CommandSpec("wait", 3, kBlocking | kConstantTime, {}, &wait_command,
                 "numreplicas:integer timeout:integer", "3.0.0", "O(1)",
-                "Blocks until the asynchronous replication of all preceding write commands sent by "
-                "the connection is completed.",
+                "Waits for a number of replicas to have this connection's writes.",
                 {.categories = acl_category::kConnection, .tips = kLeastOfAllShardsTips}),
     CommandSpec("waitaof", 4, kBlocking | kConstantTime, {}, &waitaof_command,
                 "numlocal:integer numreplicas:integer timeout:integer", "7.2.0", "O(1)",
-                "Blocks until all of the preceding write commands sent by the connection are "
-                "written to the append-only file of the master and/or replicas.",
+                "Waits for this connection's writes to be synced to disk, here and on replicas.",
                 {.categories = acl_category::kConnection,
                  .tips = kLeastOfAllShardsTips,
                  .everywhere = true}),
@@ -168,7 +166,7 @@ constexpr CommandSpec kWaitCommands[] = {
 constexpr CommandSpec kRegionWaitCommands[] = {
     CommandSpec("dyn.wait", 3, kBlocking | command_flag::kNoScript | command_flag::kNoMulti, {},
                 &dyn_wait_command, "numregions:integer timeout:integer", "0.9.0",
-                "O(N) where N is the number of members",
+                "O(N) for N members",
                 "Blocks until other regions have all preceding writes of the connection."),
 };
 

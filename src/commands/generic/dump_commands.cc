@@ -343,15 +343,11 @@ using command_flag::kWrite;
 
 constexpr CommandSpec kDumpGenericCommands[] = {
     CommandSpec("dump", 2, kReadonly | kConstantTime, kKeyRead, &dump_command, "key", "2.6.0",
-                "O(1) to access the key and additional O(N*M) to serialize it, where N is the "
-                "number of Redis objects composing the value and M their average size. For small "
-                "string values the time complexity is thus O(1)+O(1*M) where M is small, so simply "
-                "O(1).",
-                "Returns a serialized representation of the value stored at a key.",
+                "O(N) for a value of N bytes", "Encodes a key's value as a payload for RESTORE.",
                 {.tips = kNondeterministicTips}),
     CommandSpec("restore", -4, kWrite | kDenyOom | kConstantTime, kKeyOverwritten, &restore_command,
                 kRestoreSyntax, "2.6.0", kRestoreComplexity,
-                "Creates a key from the serialized representation of a value.",
+                "Decodes a DUMP payload and stores it under a key.",
                 {.categories = acl_category::kKeyspace | acl_category::kDangerous,
                  .history = kRestoreHistory,
                  .restores = true}),
@@ -360,7 +356,7 @@ constexpr CommandSpec kDumpGenericCommands[] = {
 constexpr CommandSpec kDumpServerCommands[] = {
     CommandSpec("restore-asking", -4, kWrite | kDenyOom | kAsking | kConstantTime, kKeyOverwritten,
                 &restore_command, kRestoreSyntax, "3.0.0", kRestoreComplexity,
-                "An internal command for migrating keys in a cluster.",
+                "Acts as ASKING followed by RESTORE.",
                 {.categories = acl_category::kKeyspace | acl_category::kDangerous,
                  .history = kRestoreHistory,
                  .doc_flags = doc_flag::kSyscmd,
@@ -369,15 +365,14 @@ constexpr CommandSpec kDumpServerCommands[] = {
 
 constexpr CommandSpec kDumpDynamoCommands[] = {
     CommandSpec("dyn.dump", -2, kReadonly, kKeyRead, &dyn_dump_command,
-                "key EARLY? part<SMALL|FROM=cursor>?", "0.1.0",
-                "O(N) where N is the number of elements",
+                "key EARLY? part<SMALL|FROM=cursor>?", "0.1.0", "O(N) for N elements",
                 "Returns a key with its expiry and value as it stands in an RDB file."),
     CommandSpec(
         "dyn.restore", -5, kWrite | kDenyOom | kNoMulti | kNoScript, kKeyOverwritten,
         &dyn_restore_command,
         "key ttl:integer serialized-value position<FIRST|NEXT|LAST> REPLACE? ABSTTL? "
         "IDLETIME=seconds:integer? FREQ=frequency:integer?",
-        "0.5.0", "O(N) where N is the number of elements in the piece",
+        "0.5.0", "O(N) for N elements in the piece",
         "Restores a collection in pieces. The key is locked from the first to the last.",
         {.categories = acl_category::kKeyspace | acl_category::kDangerous, .restores = true}),
 };

@@ -232,15 +232,15 @@ using command_flag::kSkipSlowlog;
 using command_flag::kWrite;
 
 constexpr HistoryEntry kExistsHistory[] = {
-    {"3.0.3", "Accepts multiple `key` arguments."},
+    {"3.0.3", "Several keys can be named."},
 };
 
 constexpr HistoryEntry kExpireHistory[] = {
-    {"7.0.0", "Added options: `NX`, `XX`, `GT` and `LT`."},
+    {"7.0.0", "`NX`, `XX`, `GT` or `LT` makes the change conditional."},
 };
 
 constexpr HistoryEntry kPttlHistory[] = {
-    {"2.8.0", "Added the -2 reply."},
+    {"2.8.0", "A missing key gives -2."},
 };
 
 constexpr KeySpec kCopyKeys[] = {
@@ -265,9 +265,7 @@ constexpr KeySpec kRenamenxKeys[] = {
 };
 
 constexpr HistoryEntry kRenameHistory[] = {
-    {"3.2.0",
-     "The command no longer returns an error when source and destination names are the "
-     "same."},
+    {"3.2.0", "A key may be renamed to its own name."},
 };
 
 int64_t database_in_move(Args args, uint16_t) {
@@ -285,75 +283,63 @@ int64_t database_in_copy(Args args, uint16_t of_client) {
 constexpr CommandSpec kGenericGenericCommands[] = {
     CommandSpec("copy", -3, kWrite | kDenyOom, kCopyKeys, &copy_command,
                 "source:key destination:key DB=destination-db:integer? REPLACE?", "6.2.0",
-                "O(N) worst case for collections, where N is the number of nested items. O(1) for "
-                "string values.",
-                "Copies the value of a key to a new key.",
+                "O(N) for a value of N bytes",
+                "Duplicates a key under another name, optionally in another database.",
                 {.second_database = &database_in_copy, .transfers_value = true}),
     CommandSpec("move", 3, kWrite | kFast | kConstantTime, kMoveKeys, &move_command,
-                "key db:integer", "1.0.0", "O(1)", "Moves a key to another database.",
+                "key db:integer", "1.0.0", "O(1)",
+                "Transfers a key to a database that does not have it yet.",
                 {.second_database = &database_in_move, .transfers_value = true}),
     CommandSpec("del", -2, kWrite, kKeysRemoved, &del_command, "key*", "1.0.0",
-                "O(N) where N is the number of keys that will be removed. When a key to remove "
-                "holds a value other than a string, the individual complexity for this key is "
-                "O(M) where M is the number of elements in the list, set, sorted set or hash. "
-                "Removing a single key that holds a string value is O(1).",
-                "Deletes one or more keys.",
+                "O(N+M) for N keys that hold M elements in total",
+                "Removes keys and counts those that existed.",
                 {.tips = kSumOverShardsTips, .per_key = "del", .combine = Combine::sum}),
     CommandSpec("exists", -2, kReadonly | kFast, kKeysExamined, &exists_command, "key*", "1.0.0",
-                "O(N) where N is the number of keys to check.",
-                "Determines whether one or more keys exist.",
+                "O(N) for N keys", "Counts how many of the named keys exist.",
                 {.tips = kSumOverShardsTips,
                  .history = kExistsHistory,
                  .per_key = "exists",
                  .combine = Combine::sum}),
     CommandSpec("expire", -3, kWrite | kFast | kConstantTime, kKeyRetimed, &expire_command,
                 "key seconds:integer condition<NX|XX|GT|LT>?@7.0.0", "1.0.0", "O(1)",
-                "Sets the expiration time of a key in seconds.", {.history = kExpireHistory}),
+                "Makes a key expire after a number of seconds.", {.history = kExpireHistory}),
     CommandSpec("expireat", -3, kWrite | kFast | kConstantTime, kKeyRetimed, &expireat_command,
                 "key unix-time-seconds:unix-time condition<NX|XX|GT|LT>?@7.0.0", "1.2.0", "O(1)",
-                "Sets the expiration time of a key to a Unix timestamp.",
-                {.history = kExpireHistory}),
+                "Makes a key expire at a time given in Unix seconds.", {.history = kExpireHistory}),
     CommandSpec("expiretime", 2, kReadonly | kFast | kConstantTime, kKeyRead, &expiretime_command,
-                "key", "7.0.0", "O(1)",
-                "Returns the expiration time of a key as a Unix timestamp."),
+                "key", "7.0.0", "O(1)", "Tells when a key expires, in Unix seconds."),
     CommandSpec("persist", 2, kWrite | kFast | kConstantTime, kKeyRetimed, &persist_command, "key",
-                "2.2.0", "O(1)", "Removes the expiration time of a key."),
+                "2.2.0", "O(1)", "Keeps a key from expiring."),
     CommandSpec("pexpire", -3, kWrite | kFast | kConstantTime, kKeyRetimed, &pexpire_command,
                 "key milliseconds:integer condition<NX|XX|GT|LT>?@7.0.0", "2.6.0", "O(1)",
-                "Sets the expiration time of a key in milliseconds.", {.history = kExpireHistory}),
+                "Makes a key expire after a number of milliseconds.", {.history = kExpireHistory}),
     CommandSpec("pexpireat", -3, kWrite | kFast | kConstantTime, kKeyRetimed, &pexpireat_command,
                 "key unix-time-milliseconds:unix-time condition<NX|XX|GT|LT>?@7.0.0", "2.6.0",
-                "O(1)", "Sets the expiration time of a key to a Unix milliseconds timestamp.",
+                "O(1)", "Makes a key expire at a time given in Unix milliseconds.",
                 {.history = kExpireHistory}),
     CommandSpec("pexpiretime", 2, kReadonly | kFast | kConstantTime, kKeyRead, &pexpiretime_command,
-                "key", "7.0.0", "O(1)",
-                "Returns the expiration time of a key as a Unix milliseconds timestamp."),
+                "key", "7.0.0", "O(1)", "Tells when a key expires, in Unix milliseconds."),
     CommandSpec("pttl", 2, kReadonly | kFast | kConstantTime, kKeyRead, &pttl_command, "key",
-                "2.6.0", "O(1)", "Returns the expiration time in milliseconds of a key.",
+                "2.6.0", "O(1)", "Tells how many milliseconds a key has left to live.",
                 {.tips = kNondeterministicTips, .history = kPttlHistory}),
     CommandSpec("rename", 3, kWrite | kConstantTime, kRenameKeys, &rename_command, "key newkey:key",
-                "1.0.0", "O(1)", "Renames a key and overwrites the destination.",
+                "1.0.0", "O(1)", "Gives a key a new name, replacing any key of that name.",
                 {.history = kRenameHistory, .transfers_value = true}),
     CommandSpec("renamenx", 3, kWrite | kFast | kConstantTime, kRenamenxKeys, &renamenx_command,
                 "key newkey:key", "1.0.0", "O(1)",
-                "Renames a key only when the target key name doesn't exist.",
+                "Gives a key a new name, unless that name is taken.",
                 {.history = kRenameHistory, .transfers_value = true}),
     CommandSpec("touch", -2, kReadonly | kFast, kKeysExamined, &touch_command, "key*", "3.2.1",
-                "O(N) where N is the number of keys that will be touched.",
-                "Returns the number of existing keys out of those specified after updating the "
-                "time they were last accessed.",
+                "O(N) for N keys", "Marks keys as recently used and counts those that exist.",
                 {.tips = kSumOverShardsTips, .per_key = "touch", .combine = Combine::sum}),
     CommandSpec("ttl", 2, kReadonly | kFast | kConstantTime, kKeyRead, &ttl_command, "key", "1.0.0",
-                "O(1)", "Returns the expiration time in seconds of a key.",
+                "O(1)", "Tells how many seconds a key has left to live.",
                 {.tips = kNondeterministicTips, .history = kPttlHistory}),
     CommandSpec("type", 2, kReadonly | kFast | kConstantTime, kKeyExamined, &type_command, "key",
-                "1.0.0", "O(1)", "Determines the type of value stored at a key."),
+                "1.0.0", "O(1)", "Names a key's data type."),
     CommandSpec("unlink", -2, kWrite | kFast | kConstantTime, kKeysRemoved, &del_command, "key*",
-                "4.0.0",
-                "O(1) for each key removed regardless of its size. Then the command does O(N) "
-                "work in a different thread in order to reclaim memory, where N is the number "
-                "of allocations the deleted objects where composed of.",
-                "Asynchronously deletes one or more keys.",
+                "4.0.0", "O(N+M) for N keys that hold M elements in total",
+                "Removes keys, as DEL does.",
                 {.tips = kSumOverShardsTips, .per_key = "unlink", .combine = Combine::sum}),
 };
 

@@ -371,50 +371,44 @@ constexpr std::string_view kRandomkeyTips[] = {
 };
 
 constexpr HistoryEntry kFlushallHistory[] = {
-    {"4.0.0", "Added the `ASYNC` flushing mode modifier."},
-    {"6.2.0", "Added the `SYNC` flushing mode modifier."},
+    {"4.0.0", "`ASYNC` is accepted."},
+    {"6.2.0", "`SYNC` is accepted."},
 };
 
 constexpr CommandSpec kKeyspaceGenericCommands[] = {
     CommandSpec("keys", 2, kReadonly, {}, &keys_command, "pattern:pattern", "1.0.0",
-                "O(N) with N being the number of keys in the database, under the assumption "
-                "that the key names in the database and the given pattern have limited length.",
-                "Returns all key names that match a pattern.",
+                "O(N) for a database of N keys",
+                "Searches the whole database for keys by glob pattern.",
                 {.categories = acl_category::kKeyspace | acl_category::kDangerous,
                  .tips = kKeysTips,
                  .gather = Gather::elements}),
     CommandSpec("randomkey", 1, kReadonly | kTouchesArbitraryKeys | kConstantTime, {},
-                &randomkey_command, "", "1.0.0", "O(1)",
-                "Returns a random key name from the database.",
+                &randomkey_command, "", "1.0.0", "O(1)", "Picks one existing key at random.",
                 {.tips = kRandomkeyTips, .gather = Gather::pick}),
 };
 
 constexpr CommandSpec kKeyspaceServerCommands[] = {
     CommandSpec("dbsize", 1, kReadonly | kFast | kConstantTime, {}, &dbsize_command, "", "1.0.0",
-                "O(1)", "Returns the number of keys in the database.",
+                "O(1)", "Counts the keys of the selected database.",
                 {.categories = acl_category::kKeyspace,
                  .tips = kSumOfAllShardsTips,
                  .gather = Gather::sum}),
     CommandSpec("flushall", -1, kWrite, {}, &flushall_command,
-                "flush-type<ASYNC@4.0.0|SYNC@6.2.0>?", "1.0.0",
-                "O(N) where N is the total number of keys in all databases",
-                "Removes all keys from all databases.",
+                "flush-type<ASYNC@4.0.0|SYNC@6.2.0>?", "1.0.0", "O(N) for N stored keys",
+                "Empties every database.",
                 {.categories = acl_category::kKeyspace | acl_category::kDangerous,
                  .tips = kAllShardsSucceedTips,
                  .history = kFlushallHistory,
                  .gather = Gather::ok}),
     CommandSpec("flushdb", -1, kWrite, {}, &flushdb_command, "flush-type<ASYNC@4.0.0|SYNC@6.2.0>?",
-                "1.0.0", "O(N) where N is the number of keys in the selected database",
-                "Remove all keys from the current database.",
+                "1.0.0", "O(N) for a database of N keys", "Empties the selected database.",
                 {.categories = acl_category::kKeyspace | acl_category::kDangerous,
                  .tips = kAllShardsSucceedTips,
                  .history = kFlushallHistory,
                  .gather = Gather::ok}),
     CommandSpec("swapdb", 3, kWrite | kFast, {}, &swapdb_command, "index1:integer index2:integer",
-                "4.0.0",
-                "O(N) where N is the count of clients watching or blocking on keys from both "
-                "databases.",
-                "Swaps two Redis databases.",
+                "4.0.0", "O(N) for N clients that watch or wait for keys of either database",
+                "Exchanges the contents of two databases on a lone node.",
                 {.categories = acl_category::kKeyspace | acl_category::kDangerous}),
 };
 

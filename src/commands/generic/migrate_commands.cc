@@ -210,10 +210,11 @@ constexpr KeySpec kMigrateKeys[] = {{.flags = kMigratedKey, .index = MigrateOpti
                                      .keyword = "KEYS",
                                      .start_from = -2,
                                      .last_key = -1}};
-constexpr HistoryEntry kMigrateHistory[] = {{"3.0.0", "Added the `COPY` and `REPLACE` options."},
-                                            {"3.0.6", "Added the `KEYS` option."},
-                                            {"4.0.7", "Added the `AUTH` option."},
-                                            {"6.0.0", "Added the `AUTH2` option."}};
+constexpr HistoryEntry kMigrateHistory[] = {
+    {"3.0.0", "`COPY` keeps the local key, and `REPLACE` overwrites the target's."},
+    {"3.0.6", "`KEYS` names several keys."},
+    {"4.0.7", "`AUTH` gives the target's password."},
+    {"6.0.0", "`AUTH2` gives a username and password for the target."}};
 
 constexpr CommandSpec kMigrateCommands[] = {
     CommandSpec(
@@ -225,7 +226,7 @@ constexpr CommandSpec kMigrateCommands[] = {
         "timeout:integer COPY?@3.0.0 REPLACE?@3.0.0 authentication<AUTH=auth/password@4.0.7|"
         "AUTH2=auth2(username password)@6.0.0>? KEYS=keys:key/key?*@3.0.6",
         "2.6.0", "That of DUMP and DEL here, and of RESTORE on the target, for each key.",
-        "Atomically transfers a key from one Redis instance to another.",
+        "Moves or copies keys to another server, one key at a time.",
         {.tips = kNondeterministicTips, .history = kMigrateHistory}),
 };
 

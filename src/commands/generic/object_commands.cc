@@ -16,19 +16,15 @@
 namespace quorate::redis {
 namespace {
 
-constexpr std::array<std::string_view, 12> kObjectHelp{
+constexpr std::array<std::string_view, 8> kObjectHelp{
     "ENCODING <key>",
-    "    Return the kind of internal representation used in order to store the value",
-    "    associated with a <key>.",
+    "    Name the encoding that Redis would choose for the value of <key>.",
     "FREQ <key>",
-    "    Return the access frequency index of the <key>. The returned integer is",
-    "    proportional to the logarithm of the recent access frequency of the key.",
+    "    Read the LFU counter of <key>, which grows logarithmically with its use.",
     "IDLETIME <key>",
-    "    Return the idle time of the <key>, that is the approximated number of",
-    "    seconds elapsed since the last access to the key.",
+    "    Tell for about how many seconds <key> has not been used.",
     "REFCOUNT <key>",
-    "    Return the number of references of the value associated with the specified",
-    "    <key>.",
+    "    Return 1 if <key> exists, because values are not shared.",
 };
 
 // Opens the key without updating its access time. If it is absent, replies null and returns
@@ -103,33 +99,32 @@ using command_flag::kStale;
 constexpr CommandSpec kObjectSubcommands[] = {
     CommandSpec("encoding", 3, kReadonly | kConstantTime, kKeyOfSubcommand,
                 &object_encoding_command, "key", "2.2.3", "O(1)",
-                "Returns the internal encoding of a Redis object.",
+                "Names the encoding that Redis would choose for a key's value.",
                 {.tips = kNondeterministicTips}),
     CommandSpec("freq", 3, kReadonly | kConstantTime, kKeyOfSubcommand, &object_freq_command, "key",
-                "4.0.0", "O(1)",
-                "Returns the logarithmic access frequency counter of a Redis object.",
+                "4.0.0", "O(1)", "Reads a key's LFU counter.",
                 {.tips = kNondeterministicTips, .on_coordinator = true}),
     CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &object_help_command, "", "6.2.0",
-                "O(1)", "Returns helpful text about the different subcommands."),
+                "O(1)", "Lists the subcommands with their syntax."),
     CommandSpec("idletime", 3, kReadonly | kConstantTime, kKeyOfSubcommand,
                 &object_idletime_command, "key", "2.2.3", "O(1)",
-                "Returns the time since the last access to a Redis object.",
+                "Tells for how many seconds a key has not been used.",
                 {.tips = kNondeterministicTips, .on_coordinator = true}),
     CommandSpec("refcount", 3, kReadonly | kConstantTime, kKeyOfSubcommand,
                 &object_refcount_command, "key", "2.2.3", "O(1)",
-                "Returns the reference count of a value of a key.",
+                "Returns 1 for any existing key, because values are not shared.",
                 {.tips = kNondeterministicTips}),
 };
 
 constexpr CommandSpec kMemoryUsage[] = {
     CommandSpec("usage", -3, kReadonly, kKeyOfSubcommand, &memory_usage_command,
-                "key SAMPLES=count:integer?", "4.0.0", "O(N) where N is the number of samples.",
-                "Estimates the memory usage of a key."),
+                "key SAMPLES=count:integer?", "4.0.0", "O(1)",
+                "Tells how many bytes of memory a key and its value take."),
 };
 
 constexpr CommandSpec kObjectCommands[] = {
-    CommandSpec("object", -2, 0, {}, nullptr, "", "2.2.3", "Depends on subcommand.",
-                "A container for object introspection commands.",
+    CommandSpec("object", -2, 0, {}, nullptr, "", "2.2.3", "Varies with the subcommand.",
+                "Groups the commands that inspect a key's metadata.",
                 {.subcommands = kObjectSubcommands}),
 };
 

@@ -177,23 +177,22 @@ constexpr std::string_view kScanTips[] = {
 };
 
 constexpr HistoryEntry kScanHistory[] = {
-    {"6.0.0", "Added the `TYPE` subcommand."},
+    {"6.0.0", "`TYPE` selects keys by data type."},
 };
 
 constexpr CommandSpec kScanCommands[] = {
     CommandSpec(
         "clusterscan", -2, kReadonly | kTouchesArbitraryKeys, {}, &scan_command,
         "cursor MATCH=match-pattern:pattern? COUNT=count:integer? TYPE=type? SLOT=slot:integer?",
-        "9.1.0", "O(N) where N is the number of elements returned.",
-        "Iterates over the key names of all nodes.", {.tips = kScanTips, .gather = Gather::pages}),
-    CommandSpec(
-        "scan", -2, kReadonly | kTouchesArbitraryKeys | command_flag::kConstantTime, {},
-        &scan_command,
-        "cursor:integer MATCH=pattern:pattern? COUNT=count:integer? TYPE=type?@6.0.0", "2.8.0",
-        "O(1) for every call. O(N) for a complete iteration, including enough command calls for "
-        "the cursor to return back to 0. N is the number of elements inside the collection.",
-        "Iterates over the key names in the database.",
-        {.tips = kScanTips, .history = kScanHistory, .gather = Gather::pages}),
+        "9.1.0", "O(N) for N visited keys",
+        "Returns the next page of keys of all nodes, and a cursor.",
+        {.tips = kScanTips, .gather = Gather::pages}),
+    CommandSpec("scan", -2, kReadonly | kTouchesArbitraryKeys | command_flag::kConstantTime, {},
+                &scan_command,
+                "cursor:integer MATCH=pattern:pattern? COUNT=count:integer? TYPE=type?@6.0.0",
+                "2.8.0", "O(COUNT) per page, and O(N) for all pages of a database of N keys",
+                "Returns the next page of the database's keys, and a cursor.",
+                {.tips = kScanTips, .history = kScanHistory, .gather = Gather::pages}),
 };
 
 }  // namespace

@@ -25,21 +25,19 @@ namespace {
 constexpr std::string_view kNoSuchScript = "NOSCRIPT No matching script. Please use EVAL.";
 constexpr std::string_view kNoFunction = "ERR Function not found";
 
-constexpr std::array<std::string_view, 14> kScriptHelp{
+constexpr std::array<std::string_view, 12> kScriptHelp{
     "DEBUG (YES|SYNC|NO)",
-    "    Set the debug mode for subsequent scripts executed.",
+    "    Only NO is accepted, because Quorate has no Lua debugger.",
     "EXISTS <sha1> [<sha1> ...]",
-    "    Return information about the existence of the scripts in the script cache.",
+    "    Tell for each digest whether its script is cached.",
     "FLUSH [ASYNC|SYNC]",
-    "    Flush the Lua scripts cache. Very dangerous on replicas.",
-    "    When called without the optional mode argument, the behavior is determined",
-    "    by the lazyfree-lazy-user-flush configuration directive.",
+    "    Empty the script cache on all nodes. ASYNC and SYNC make no difference.",
     "KILL",
-    "    Kill the currently executing Lua script.",
+    "    Abort a running script that has not written yet.",
     "LOAD <script>",
-    "    Load a script into the scripts cache without executing it.",
+    "    Compile and cache <script>, and return its SHA1 digest.",
     "SHOW <sha1>",
-    "    Return the text of a script in the script cache.",
+    "    Look up the source of a cached script.",
 };
 
 using Keep = ScriptLibrary::Keep;
@@ -339,26 +337,27 @@ constexpr KeySpec kKeysWritten[] = {
     {.flags = key_flag::kRw | key_flag::kAccess | key_flag::kUpdate,
      .index = 2,
      .find = KeySpec::Find::keynum,
-     .notes = "We cannot tell how the keys will be used so we assume the worst, RW and UPDATE"}};
+     .notes = "A script may read and write any key that it declares."}};
 
 constexpr KeySpec kKeysOnlyRead[] = {
     {.flags = key_flag::kRo | key_flag::kAccess,
      .index = 2,
      .find = KeySpec::Find::keynum,
-     .notes = "We cannot tell how the keys will be used so we assume the worst, RO and ACCESS"}};
+     .notes = "A read-only script may read any key that it declares."}};
 
-constexpr std::string_view kDependsOnScript = "Depends on the script that is executed.";
+constexpr std::string_view kDependsOnScript =
+    "The sum of the Lua code and the commands that it calls.";
 
 constexpr std::string_view kScriptSyntax = "script numkeys:integer key?* arg?*";
 
-constexpr std::string_view kDependsOnFunction = "Depends on the function that is executed.";
+constexpr std::string_view kDependsOnFunction =
+    "The sum of the function's code and the commands that it calls.";
 
 constexpr std::string_view kFunctionSyntax = "function numkeys:integer key?* arg?*";
 
 constexpr std::string_view kDigestSyntax = "sha1 numkeys:integer key?* arg?*";
 
-constexpr HistoryEntry kFlushHistory[] = {
-    {"6.2.0", "Added the `ASYNC` and `SYNC` flushing mode modifiers."}};
+constexpr HistoryEntry kFlushHistory[] = {{"6.2.0", "`ASYNC` and `SYNC` are accepted."}};
 
 constexpr std::string_view kExistsTips[] = {"request_policy:all_shards",
                                             "response_policy:agg_logical_and"};
@@ -369,55 +368,54 @@ constexpr std::string_view kKillTips[] = {"request_policy:all_shards",
 constexpr CommandSpec kScriptSubcommands[] = {
     CommandSpec("debug", 3, command_flag::kNoScript | kConstantTime, {}, &script_debug_command,
                 "mode<YES|SYNC|NO>", "3.2.0", "O(1)",
-                "Sets the debug mode of server-side Lua scripts."),
+                "Accepts only NO, because Quorate has no Lua debugger."),
     CommandSpec("exists", -3, command_flag::kNoScript, {}, &script_exists_command, "sha1*", "2.6.0",
-                "O(N) with N being the number of scripts to check (so checking a single script is "
-                "an O(1) operation).",
-                "Determines whether server-side Lua scripts exist in the script cache.",
+                "O(N) for N digests", "Tells for each SHA1 digest whether its script is cached.",
                 {.tips = kExistsTips}),
     CommandSpec("flush", -2, command_flag::kNoScript, {}, &script_flush_command,
-                "flush-type<ASYNC|SYNC>?@6.2.0", "2.6.0",
-                "O(N) with N being the number of scripts in cache",
-                "Removes all server-side Lua scripts from the script cache.",
+                "flush-type<ASYNC|SYNC>?@6.2.0", "2.6.0", "O(N) for N cached scripts",
+                "Empties the script cache on all nodes.",
                 {.tips = kAllNodesSucceedTips, .history = kFlushHistory, .everywhere = true}),
     CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &script_help_command, "", "5.0.0",
-                "O(1)", "Returns helpful text about the different subcommands."),
+                "O(1)", "Lists the subcommands with their syntax."),
     CommandSpec("kill", 2, command_flag::kNoScript | kAllowBusy | kConstantTime, {},
                 &script_kill_command, "", "2.6.0", "O(1)",
-                "Terminates a server-side Lua script during execution.",
+                "Aborts a running script that has not written yet.",
                 {.tips = kKillTips, .everywhere = true}),
     CommandSpec("load", 3, command_flag::kNoScript | kStale, {}, &script_load_command, "script",
-                "2.6.0", "O(N) with N being the length in bytes of the script body.",
-                "Loads a server-side Lua script to the script cache.",
+                "2.6.0", "O(N) for a script of N bytes",
+                "Compiles and caches a script, and returns its SHA1 digest.",
                 {.tips = kAllNodesSucceedTips, .everywhere = true}),
     CommandSpec("show", 3, command_flag::kNoScript | kConstantTime, {}, &script_show_command,
-                "sha1", "0.1.0", "O(1)", "Returns the text of a script in the script cache.",
+                "sha1", "0.1.0", "O(1)", "Looks up a cached script's source by its SHA1 digest.",
                 {.everywhere = true}),
 };
 
 constexpr CommandSpec kFunctionKill[] = {
     CommandSpec("kill", 2, command_flag::kNoScript | kAllowBusy | kConstantTime, {},
                 &script_kill_command, "", "7.0.0", "O(1)",
-                "Terminates a function during execution.", {.tips = kKillTips, .everywhere = true}),
+                "Aborts a running function that has not written yet.",
+                {.tips = kKillTips, .everywhere = true}),
 };
 
 constexpr CommandSpec kScriptCommands[] = {
     CommandSpec("eval", -3, kCalled | kMayReplicate, kKeysWritten, &eval_command, kScriptSyntax,
-                "2.6.0", kDependsOnScript, "Executes a server-side Lua script."),
+                "2.6.0", kDependsOnScript, "Runs Lua source code atomically on the given keys."),
     CommandSpec("eval_ro", -3, kCalled | kReadonly, kKeysOnlyRead, &eval_command, kScriptSyntax,
-                "7.0.0", kDependsOnScript, "Executes a read-only server-side Lua script."),
+                "7.0.0", kDependsOnScript, "Runs Lua source code that may not write."),
     CommandSpec("evalsha", -3, kCalled | kMayReplicate, kKeysWritten, &evalsha_command,
                 kDigestSyntax, "2.6.0", kDependsOnScript,
-                "Executes a server-side Lua script by SHA1 digest."),
+                "Runs the cached script that has a given SHA1 digest."),
     CommandSpec("evalsha_ro", -3, kCalled | kReadonly, kKeysOnlyRead, &evalsha_command,
                 kDigestSyntax, "7.0.0", kDependsOnScript,
-                "Executes a read-only server-side Lua script by SHA1 digest."),
+                "Runs a cached script as EVALSHA does, but forbids writes."),
     CommandSpec("fcall", -3, kCalled | kMayReplicate, kKeysWritten, &fcall_command, kFunctionSyntax,
-                "7.0.0", kDependsOnFunction, "Invokes a function."),
+                "7.0.0", kDependsOnFunction, "Runs a function of a loaded library."),
     CommandSpec("fcall_ro", -3, kCalled | kReadonly, kKeysOnlyRead, &fcall_command, kFunctionSyntax,
-                "7.0.0", kDependsOnFunction, "Invokes a read-only function."),
-    CommandSpec("script", -2, 0, {}, nullptr, "", "2.6.0", "Depends on subcommand.",
-                "A container for Lua scripts management commands.",
+                "7.0.0", kDependsOnFunction,
+                "Runs a library function that has the flag no-writes."),
+    CommandSpec("script", -2, 0, {}, nullptr, "", "2.6.0", "Varies with the subcommand.",
+                "Groups the commands that manage cached and running scripts.",
                 {.subcommands = kScriptSubcommands}),
 };
 

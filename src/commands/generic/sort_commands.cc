@@ -251,23 +251,21 @@ constexpr std::string_view kSortSyntax =
     "order<ASC|DESC>? sorting'ALPHA'? STORE=destination:key?";
 
 constexpr std::string_view kSortComplexity =
-    "O(N+M*log(M)) where N is the number of elements in the list or set to sort, and M the number "
-    "of returned elements. When the elements are not sorted, complexity is O(N).";
+    "O(N*log(N)) for N elements, or O(N) if BY turns sorting off";
 
 constexpr Bits kSortCategories =
     acl_category::kSet | acl_category::kSortedSet | acl_category::kList | acl_category::kDangerous;
 
 constexpr CommandSpec kSortCommands[] = {
-    CommandSpec("sort", -2, kWrite | kDenyOom, kSortKeys, &sort_command, kSortSyntax, "1.0.0",
-                kSortComplexity,
-                "Sorts the elements in a list, a set, or a sorted set, optionally storing the "
-                "result.",
-                {.categories = kSortCategories}),
+    CommandSpec(
+        "sort", -2, kWrite | kDenyOom, kSortKeys, &sort_command, kSortSyntax, "1.0.0",
+        kSortComplexity,
+        "Orders a collection's elements by value or by other keys, and returns or stores them.",
+        {.categories = kSortCategories}),
     CommandSpec("sort_ro", -2, kReadonly | kMovableKeys, kKeyRead, &sort_command,
                 "key BY=by-pattern:pattern/pattern? LIMIT(offset:integer count:integer)? "
                 "GET=get-pattern:pattern/pattern?*+ order<ASC|DESC>? sorting'ALPHA'?",
-                "7.0.0", kSortComplexity,
-                "Returns the sorted elements of a list, a set, or a sorted set.",
+                "7.0.0", kSortComplexity, "Acts as SORT without the option STORE.",
                 {.categories = kSortCategories}),
 };
 

@@ -102,19 +102,19 @@ constexpr KeySpec kExecKeys[] = {{.flags = key_flag::kRw | key_flag::kAccess | k
 
 constexpr CommandSpec kTransactionCommands[] = {
     CommandSpec("discard", 1, kNoScript | kLoading | kStale | kFast | kAllowBusy, {},
-                &discard_command, "", "2.0.0", "O(N), when N is the number of queued commands",
-                "Discards a transaction."),
+                &discard_command, "", "2.0.0", "O(N) for N queued commands",
+                "Drops the commands queued since MULTI."),
     CommandSpec(
         "dyn.exec", -4, command_flag::kWrite | kNoScript | kSkipSlowlog | kInternal, kExecKeys,
         &dyn_exec_command,
         "numkeys:integer key* numwatched:integer version:integer?* numcommands:integer command?*",
-        "0.1.0", "Depends on commands in the transaction",
+        "0.1.0", "The sum over the queued commands",
         "Executes a whole transaction, given with all its keys. Sent by EXEC.",
         {.doc_flags = doc_flag::kSyscmd}),
     CommandSpec(
         "dyn.guest", -3, command_flag::kReadonly | kNoScript | kSkipSlowlog | kInternal,
         kKeyExamined, &dyn_remote_key_command, "key content<value|type|part> from?", "0.1.0",
-        "O(N) where N is the size of what is returned",
+        "O(N) for N returned bytes",
         "Returns a copy of the key for a command that runs elsewhere. Sent by commands over "
         "several keys.",
         {.doc_flags = doc_flag::kSyscmd}),
@@ -123,16 +123,16 @@ constexpr CommandSpec kTransactionCommands[] = {
                 "Returns a number that changes with the key. Sent by WATCH.",
                 {.doc_flags = doc_flag::kSyscmd, .on_coordinator = true}),
     CommandSpec("exec", 1, kNoScript | kLoading | kStale | kSkipSlowlog, {}, &exec_command, "",
-                "1.2.0", "Depends on commands in the transaction",
-                "Executes all commands in a transaction."),
+                "1.2.0", "The sum over the queued commands",
+                "Runs the commands queued since MULTI atomically."),
     CommandSpec("multi", 1, kNoScript | kLoading | kStale | kFast | kAllowBusy | kConstantTime, {},
-                &multi_command, "", "1.2.0", "O(1)", "Starts a transaction."),
+                &multi_command, "", "1.2.0", "O(1)", "Begins to queue commands for EXEC."),
     CommandSpec("unwatch", 1, kNoScript | kLoading | kStale | kFast | kAllowBusy | kConstantTime,
                 {}, &unwatch_command, "", "2.2.0", "O(1)",
-                "Forgets about watched keys of a transaction."),
+                "Cancels every WATCH of this connection."),
     CommandSpec("watch", -2, kNoScript | kLoading | kStale | kFast | kAllowBusy | kConstantTime,
-                kKeysExamined, &watch_command, "key*", "2.2.0", "O(1) for every key.",
-                "Monitors changes to keys to determine the execution of a transaction.",
+                kKeysExamined, &watch_command, "key*", "2.2.0", "O(N) for N keys",
+                "Makes the next EXEC fail if one of the keys changes first.",
                 {.per_key = "dyn.version", .combine = Combine::array, .on_connection_shard = true}),
 };
 

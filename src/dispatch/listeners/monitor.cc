@@ -24,7 +24,7 @@ void monitor_command(CommandContext& context) {
 constexpr CommandSpec kMonitorCommands[] = {
     CommandSpec("monitor", 1, kDiagnosis | command_flag::kConstantTime, {}, &monitor_command, "",
                 "1.0.0", "O(1) for each request of any client",
-                "Listens for all requests received by the server in real-time."),
+                "Streams a line for each command that clients send."),
 };
 
 }  // namespace

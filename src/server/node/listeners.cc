@@ -24,7 +24,7 @@ runtime::Status Listeners::open_for_clients(const Config& config, const Accept& 
     listeners_.push_back(std::move(*listener));
   }
   if (listeners_.empty() && with_tls_.empty())
-    return runtime::fail("Configured to not listen anywhere, exiting.");
+    return runtime::fail("the configuration has no port, tls-port or unixsocket to listen on");
   for_clients_ = std::ssize(listeners_);
   return {};
 }

@@ -16,7 +16,7 @@ inline void reply_help(ReplyWriter reply, std::string_view command,
   reply.simple(std::string(command) + " <subcommand> [<arg> [value] [opt] ...]. Subcommands are:");
   for (const std::string_view line : lines) reply.simple(line);
   reply.simple("HELP");
-  reply.simple("    Prints this help.");
+  reply.simple("    Show this text.");
 }
 
 }  // namespace quorate::redis

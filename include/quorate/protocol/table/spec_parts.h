@@ -57,7 +57,7 @@ inline constexpr KeySpec kCountedKeysWaitedFor[] = {
      .find = KeySpec::Find::keynum}};
 
 inline constexpr HistoryEntry kTimeoutHistory[] = {
-    {"6.0.0", "`timeout` is interpreted as a double instead of an integer."}};
+    {"6.0.0", "`timeout` may have a fractional part."}};
 
 inline constexpr std::string_view kSumOverShardsTips[] = {"request_policy:multi_shard",
                                                           "response_policy:agg_sum"};
@@ -74,21 +74,17 @@ inline constexpr std::string_view kNondeterministicOrderTips[] = {"nondeterminis
 
 // RESTORE, and RESTORE-ASKING, which nodes of Redis Cluster send for MIGRATE.
 inline constexpr HistoryEntry kRestoreHistory[] = {
-    {"3.0.0", "Added the `REPLACE` modifier."},
-    {"5.0.0", "Added the `ABSTTL` modifier."},
-    {"5.0.0", "Added the `IDLETIME` and `FREQ` options."},
+    {"3.0.0", "`REPLACE` can overwrite an existing key."},
+    {"5.0.0", "`ABSTTL` makes `ttl` a Unix time."},
+    {"5.0.0", "`IDLETIME` and `FREQ` set the key's eviction data."},
 };
 inline constexpr std::string_view kRestoreSyntax =
     "key ttl:integer serialized-value REPLACE?@3.0.0 ABSTTL?@5.0.0 "
     "IDLETIME=seconds:integer?@5.0.0 FREQ=frequency:integer?@5.0.0";
 inline constexpr std::string_view kRestoreComplexity =
-    "O(1) to create the new key and additional O(N*M) to reconstruct the serialized "
-    "value, where N is the number of Redis objects composing the value and M their "
-    "average size. For small string values the time complexity is thus O(1)+O(1*M) "
-    "where M is small, so simply O(1). However for sorted set values the complexity is "
-    "O(N*M*log(N)) because inserting values into sorted sets is O(log(N)).";
+    "O(N) for a payload of N bytes, or O(N*log(N)) if it holds a sorted set";
 
-inline constexpr std::string_view kOverNodes = "O(N) where N is the total number of Cluster nodes";
+inline constexpr std::string_view kOverNodes = "O(N) for N members";
 
 inline constexpr std::string_view kInfoTips[] = {
     "nondeterministic_output",

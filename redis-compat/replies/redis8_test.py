@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Sends the random commands of random_test.py, and those that are new in Redis 8.8, to the server and to that Redis,
 and compares the replies. Then the server replicates that Redis and a Valkey 9.1 under the same commands, and must end
-up with the same keys.
+up with the same keys. Its COMMAND DOCS must have none of the sentences of either.
 
 Without --reference and --valkey, the test installs them from conda-forge. It is skipped where micromamba is missing.
 """
@@ -14,6 +14,7 @@ import random_test  # It puts the parent directory on the path.
 
 import cluster
 import conda_forge
+import prose
 import regions
 import server as server_module
 from waiting import wait_until
@@ -151,9 +152,11 @@ def main():
             runs = list(itertools.product(families, (2, 3)))
             found = [random_test.compare(subject, reference, commands, arguments.count // len(runs), resp, exact=True)
                      for commands, resp in runs]
+            found += prose.copied(node, reference)
             found.append(keeps_idempotent_ids(node, reference))
             found.append(follow(node, reference, families, arguments.count // 10))
         with server_module.Server(valkey, options=NO_SYNC_DELAY) as master:
+            found += prose.copied(node, master)
             families = generators(master, arguments.seed)
             found.append(follow(node, master, families, arguments.count // 10))
     print("\n".join(filter(None, found)) or f"{arguments.count} commands, no difference")

@@ -3,8 +3,8 @@
 RESP2 and in RESP3.
 
 Compares the bytes of the replies; script.py explains the scripts and how they declare what may
-differ. Each script starts on empty databases. Prints every difference and `N passed, N failed`,
-counted in replies.
+differ. Each script starts on empty databases. A run of all scripts also checks that COMMAND DOCS has
+none of Redis's sentences. Prints every difference and `N passed, N failed`, counted in replies.
 """
 
 import argparse
@@ -14,6 +14,7 @@ import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 import cluster
+import prose
 import script
 import server as server_module
 import wire
@@ -89,6 +90,8 @@ def same(step, subject, reference, protocol, subject_is_redis):
             all(isinstance(n, int) for n in numbers)
             and abs(numbers[0] - numbers[1]) <= comparison["near"]
         )
+    if "prose" in comparison:
+        return prose.masked(subject) == prose.masked(reference)
     if "unordered" in comparison:
         return elements(subject) == elements(reference)
     return subject == reference
@@ -147,6 +150,10 @@ def main():
     with cluster.start_server(arguments) as subject, server_module.Server(
         arguments.reference
     ) as reference:
+        if not arguments.scripts and not subject.redis:
+            copied = prose.copied(subject.one_node(), reference)
+            compared += 1
+            differences += ["\n".join(copied)] if copied else []
         for path in paths:
             for protocol in (2, 3):
                 count, found = run_script(path, subject, reference, protocol)

@@ -10,6 +10,7 @@ say how the next command's replies are compared (otherwise: byte for byte with t
   @unordered          the same elements in any order
   @coordinates        the same to 17 decimals, which Redis 7.0 prints and Redis 8.8 does not
   @near N             integers that differ by at most N
+  @prose              the same bytes, except for the descriptions in a HELP and the notes of key specs
 
 The others are steps themselves:
 
@@ -25,7 +26,7 @@ import dataclasses
 import re
 
 ESCAPES = {"n": b"\n", "r": b"\r", "t": b"\t", "a": b"\a", "b": b"\b"}
-COMPARISONS = ("expect", "expect2", "expect3", "match", "unordered", "coordinates", "near")
+COMPARISONS = ("expect", "expect2", "expect3", "match", "unordered", "coordinates", "near", "prose")
 STEPS = ("raw", "scan", "again", "sleep")
 
 

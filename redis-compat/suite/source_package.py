@@ -5,7 +5,15 @@ import pathlib
 import subprocess
 from typing import Optional
 
-SOURCES = "deb-src http://deb.debian.org/debian bookworm main\n"
+RELEASE = "bookworm"
+
+
+def source_lines() -> str:
+    """Returns a deb-src line for each archive from which apt installs this release of Debian."""
+    command = ["apt-get", "indextargets", "--format", f"deb-src $(REPO_URI) {RELEASE} main"]
+    command += ["Created-By: Packages", "Origin: Debian", f"Codename: {RELEASE}"]
+    listed = subprocess.run(command, check=False, capture_output=True, text=True).stdout
+    return "".join(sorted(set(listed.splitlines(keepends=True))))
 
 
 def unpacked(package: str) -> Optional[pathlib.Path]:
@@ -15,8 +23,11 @@ def unpacked(package: str) -> Optional[pathlib.Path]:
     found = sorted(place.glob(f"{package}-*/"))
     if found:
         return found[0]
+    sources = source_lines()
+    if not sources:
+        return None
     (place / "lists" / "partial").mkdir(parents=True, exist_ok=True)
-    (place / "sources.list").write_text(SOURCES, encoding="ascii")
+    (place / "sources.list").write_text(sources, encoding="ascii")
     apt = ["apt-get", "-o", f"Dir::Etc::sourcelist={place}/sources.list"]
     apt += ["-o", "Dir::Etc::sourceparts=/dev/null", "-o", f"Dir::State::lists={place}/lists"]
     for command in ([*apt, "update"], [*apt, "source", "--download-only", package]):

@@ -8,6 +8,7 @@ import json
 import pathlib
 import re
 import signal
+import struct
 import subprocess
 import tempfile
 import unittest
@@ -40,6 +41,19 @@ OTHERS = {
     "search": lambda call: call("FT.SEARCH", "alias", "@n:[2 4]", "NOCONTENT"),
     "field": lambda call: call("HTTL", "h", "FIELDS", 1, "f1")[0] > 0,
 }
+# The data of a release may have other items and indexes. These entries replace those of READERS and OTHERS.
+READERS_BY_COMMIT = {
+    "836cd7a": {"MBbloom--": ("BF.MEXISTS", *range(500)), "CMSk-TYPE": ("CMS.QUERY", "a", "b")},
+}
+OTHERS_BY_COMMIT = {
+    # The query uses the text, numeric and vector fields of the index.
+    "836cd7a": {
+        "search": lambda call: call(
+            *("FT.SEARCH", "docs", "(@name:Ann @n:[5 5])=>[KNN 2 @v $vector]", "NOCONTENT"),
+            *("PARAMS", 2, "vector", struct.pack("<3f", 1, 0, 0), "DIALECT", 2),
+        ),
+    },
+}
 
 
 def pairs(items):
@@ -53,22 +67,24 @@ def as_text(reply):
     return reply.decode("latin-1") if isinstance(reply, bytes) else reply
 
 
-def read_all(connection, names):
+def read_all(connection, commit, names):
     """Every key of every database, and what `names` ask for besides."""
+    readers = READERS | READERS_BY_COMMIT.get(commit, {})
+    others = OTHERS | OTHERS_BY_COMMIT.get(commit, {})
     found = {}
     for database in range(16):
         connection.call("SELECT", database)
         keys = connection.call("KEYS", "*")
         assert isinstance(keys, list), keys
         kinds = as_text(connection.pipeline([("TYPE", key) for key in keys]))
-        reads = [(READERS[kind][0], key, *READERS[kind][1:]) for key, kind in zip(keys, kinds)]
+        reads = [(readers[kind][0], key, *readers[kind][1:]) for key, kind in zip(keys, kinds)]
         values = connection.pipeline(reads)
         ttls = connection.pipeline([("PTTL", key) for key in keys])
         for key, kind, value, ttl in zip(keys, kinds, values, ttls):
             in_order = {"hash": pairs, "set": sorted}.get(kind, lambda same: same)
             found[f"{database}:{as_text(key)}"] = [kind, as_text(in_order(value)), ttl >= 0]
     connection.call("SELECT", 0)
-    return found | {name: as_text(OTHERS[name](connection.call)) for name in names}
+    return found | {name: as_text(others[name](connection.call)) for name in names}
 
 
 def wait_until_reconnected(cluster):
@@ -85,13 +101,13 @@ def wait_until_reconnected(cluster):
 class Released(unittest.TestCase):
     maxDiff = 2000
 
-    def check(self, server, expected):
+    def check(self, server, commit, expected):
         if isinstance(server, cluster_module.Cluster):
             wait_until_reconnected(server)
         names = [name for name in expected if ":" not in name]
         for connection in [node.connect() for node in getattr(server, "nodes", [server])]:
             with connection:
-                found = read_all(connection, names)
+                found = read_all(connection, commit, names)
             self.assertEqual(sorted(found), sorted(expected))
             for name, value in expected.items():
                 self.assertEqual(found[name], value, name)
@@ -110,10 +126,10 @@ class Released(unittest.TestCase):
         cluster = cluster_module.Cluster(compat_case.binary(), NODES, directories=nodes)
         for server, name in ((lone, "one"), (cluster, "nodes")):
             with self.subTest(commit=commit, data=name), server:
-                self.check(server, expected[name])
+                self.check(server, commit, expected[name])
                 server.stop()
                 server.start()
-                self.check(server, expected[name])
+                self.check(server, commit, expected[name])
                 server.stop()
 
     def test_data_opens(self):
@@ -135,7 +151,7 @@ class Released(unittest.TestCase):
             self.assertEqual(killed.process.wait(), 128 + signal.SIGKILL)
             killed.close()
         with server_module.Server(compat_case.binary(), directory=one) as server:
-            self.check(server, expected["one"])
+            self.check(server, "5138c61", expected["one"])
             server.stop()
 
     def test_options_are_accepted(self):

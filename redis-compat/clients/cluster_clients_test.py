@@ -13,6 +13,8 @@ import redis.cluster
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 import compat_case
+import starvation
+from waiting import wait_until
 
 KEYS = 2000
 ROUTED_WITHIN_S = 10
@@ -28,34 +30,39 @@ class ClusterCase(compat_case.ServerCase):
             total += int(stats["forwarded_commands"]) + int(stats["peer_commands"])
         return total
 
-    def changes_of_health(self):
-        """How often a node did not seem well to another one, or well again."""
-        signs = ("is suspected", "is alive")
-        return sum(node.log().count(sign) for node in self.server.nodes for sign in signs)
+    def all_are_alive(self):
+        """A restarted node is `returning` at first, and takes its slots back once it is `alive`."""
+        for node in self.server.nodes:
+            with node.connect() as connection:
+                if not all(b"alive" in member for member in connection.call("DYN.MEMBERS")):
+                    return False
+        return True
 
     def find_nodes(self):
         """Has the client ask anew which node has which slots."""
 
     def assert_direct(self, run):
-        """Nothing is forwarded while all nodes seem well, as on a machine that is busy with other
-        things they may not for once. That counts from before the client asks where to go."""
+        """Asserts that `run` gets no error and that none of its commands is forwarded. A failed
+        attempt is repeated only if the machine was starved, because a failover is then correct."""
         for _ in range(ATTEMPTS):
-            health = self.changes_of_health()
-            self.server.wait_until_agreed()
-            try:
-                self.find_nodes()
-                before = self.forwarded()  # to find them takes an INFO, which asks all nodes
-                run()
-            except (redis.RedisError, redis.exceptions.RedisClusterException):
-                if self.changes_of_health() == health:
-                    raise
-                continue
-            forwarded = self.forwarded() - before
-            if self.changes_of_health() == health:
-                break
-        else:
-            self.fail("no time without a suspicion")
-        self.assertEqual(forwarded, 0)
+            with starvation.Probe() as probe:
+                self.server.wait_until_agreed()
+                wait_until("all members are alive", self.all_are_alive, details=self.server.log_tail)
+                try:
+                    self.find_nodes()
+                    before = self.forwarded()  # to find them takes an INFO, which asks all nodes
+                    run()
+                    forwarded = self.forwarded() - before
+                    failure = f"{forwarded} commands were forwarded" if forwarded else None
+                except (redis.RedisError, redis.exceptions.RedisClusterException) as error:
+                    failure = repr(error)
+            if failure is None:
+                return
+            stall = probe.longest_stall()
+            if not stall.is_starvation():
+                self.fail(f"{failure}; {stall}\n{self.server.log_tail()}")
+            print(f"INCONCLUSIVE: {failure}; {stall}", flush=True)
+        self.fail(f"the machine was starved in each of {ATTEMPTS} attempts")
 
 
 class RedisPyCluster(ClusterCase):

@@ -7,6 +7,9 @@ command through a node that stayed and that fails later than ROUTING_S after tha
 failure of the cluster, and so is a read that misses what was acknowledged. At the end every key is
 read through every node, the one that came back included. Prints how many commands failed and for
 how long.
+
+Exits with 77 (skipped) if only checks on errors or time fail, and the machine was starved meanwhile
+(starvation.py).
 """
 
 import argparse
@@ -23,6 +26,7 @@ import redis.cluster
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 import cluster
+import starvation
 import wire
 
 CLIENTS = 12
@@ -129,40 +133,32 @@ def make_clients(count, nodes, stop, plain=Client, aware=AwareClient):
     return [(aware if i % 3 == 2 else plain)(i, nodes, stop) for i in range(count)]
 
 
-def run(arguments, how):
-    """Returns descriptions of what went wrong."""
+def run(arguments, how, verdict):
+    """Sends the signal `how` to one node under load, and records the failed checks in `verdict`."""
     stop = threading.Event()
     with cluster.start_server(arguments) as servers:
         clients = make_clients(CLIENTS, servers.nodes, stop)
-        for client in clients:
-            client.start()
-        time.sleep(arguments.seconds)
-        victim = servers.nodes[-1]
-        starved = bool(servers.suspected_ports())
-        gone = time.monotonic()
-        victim.process.send_signal(how)
-        time.sleep(arguments.seconds + ROUTING_S)
-        stop.set()
-        for client in clients:
-            client.join()
-        starved = starved or bool(servers.suspected_ports() - {victim.port})
-        failures = [text for client in clients for text in client.wrong][:20]
+        with starvation.Probe() as probe:
+            for client in clients:
+                client.start()
+            time.sleep(arguments.seconds)
+            victim = servers.nodes[-1]
+            gone = time.monotonic()
+            victim.process.send_signal(how)
+            time.sleep(arguments.seconds + ROUTING_S)
+            stop.set()
+            for client in clients:
+                client.join()
+        wrong = [text for client in clients for text in client.wrong][:20]
         late = judge(clients, gone, how, victim.port)
-        # Who gets no processor is rightly suspected: how soon others go on says nothing then.
-        if starved:
-            print("a node that ran was suspected:", "; ".join(late) or "to no effect", flush=True)
-        else:
-            failures += late
         if how == signal.SIGKILL:
             victim.process.wait()
             victim.start()
         else:
             victim.process.send_signal(signal.SIGCONT)
         servers.wait_until_agreed()
-        failures += read_back(clients, servers)
-        if failures:
-            failures.append(servers.log_tail())
-        return failures
+        wrong += read_back(clients, servers)
+        verdict.record(wrong_data=wrong, errors_and_delays=late, stall=probe.longest_stall(), details=servers.log_tail)
 
 
 def judge(clients, gone, how, victim):
@@ -207,13 +203,11 @@ def main():
     parser.set_defaults(nodes=3)
     parser.add_argument("--seconds", type=float, default=3, help="before and after, each")
     arguments = parser.parse_args()
-    failures = []
+    verdict = starvation.Verdict()
     logging.disable(logging.CRITICAL)  # each retry of redis-py
     for how in (signal.SIGKILL, signal.SIGSTOP):
-        failures += run(arguments, how)
-    for failure in failures:
-        print("FAILED:", failure)
-    return 1 if failures else 0
+        run(arguments, how, verdict)
+    return verdict.report()
 
 
 if __name__ == "__main__":

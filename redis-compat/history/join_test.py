@@ -8,6 +8,9 @@ killed node had under way may fail. Prints how long it took and the slowest comm
 
 With --grow clusters grow from one node to five instead, one after the other: all have met while
 they were empty, or some, or none. No key may be missing at any moment.
+
+Exits with 77 (skipped) if only checks on errors or time fail, and the machine was starved meanwhile
+(starvation.py).
 """
 
 import argparse
@@ -24,6 +27,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 import cluster
 import failover_test
 import server as server_module
+import starvation
 import wire
 
 CLIENTS = 9
@@ -143,31 +147,24 @@ def joined(servers):
         return False
 
 
-def run(arguments, killed):
-    """`killed`: the number of the node that is killed in the middle, or None. Returns descriptions
-    of what went wrong."""
+def run(arguments, killed, verdict):
+    """`killed`: the number of the node that is killed in the middle, or None. Records the failed
+    checks in `verdict`."""
     stop = threading.Event()
     with cluster.start_server(arguments) as servers:
         preload(servers, arguments.keys)
         nodes = list(servers.nodes)
         clients = failover_test.make_clients(CLIENTS, nodes, stop, Client, AwareClient)
-        for client in clients:
-            client.start()
-        try:
+        with starvation.Probe() as probe, running(clients, stop):
             time.sleep(1)
             took = let_join(servers, killed)
             time.sleep(AFTERWARDS_S)
-        finally:
-            stop.set()
-            for client in clients:
-                client.join()
         servers.wait_until_agreed()
-        wrong = judge(servers, clients, killed, took, arguments.slowest)
+        late = judge(servers, clients, killed, took, arguments.slowest)
+        wrong = [text for client in clients for text in client.wrong][:20]
         wrong += failover_test.read_back(clients, servers)
         wrong += read_preloaded(servers, arguments.keys, CLIENTS * failover_test.KEYS)
-        if wrong:
-            wrong.append(servers.log_tail())
-        return wrong
+        verdict.record(wrong_data=wrong, errors_and_delays=late, stall=probe.longest_stall(), details=servers.log_tail)
 
 
 def let_join(servers, killed):
@@ -185,7 +182,8 @@ def let_join(servers, killed):
 
 
 def judge(servers, clients, killed, took, slowest_s):
-    wrong = [text for client in clients for text in client.wrong]
+    """Returns the failed checks on errors and time."""
+    wrong = []
     failures = [failure for client in clients for failure in client.failures]
     slowest = max(client.slowest for client in clients)
     print(
@@ -193,12 +191,11 @@ def judge(servers, clients, killed, took, slowest_s):
         f"{len(failures)} failed, the slowest {slowest * 1000:.0f} ms",
         flush=True,
     )
-    starved = servers.suspected_ports()
-    if killed is None and not starved:
+    if killed is None:
         wrong += [f"failed: {text} at {port}" for _, text, port in failures]
         if slowest > slowest_s:
             wrong.append(f"a command took {slowest:.1f} s")
-    elif killed is not None and starved <= {servers.nodes[killed].port}:
+    else:
         allowed = 0 if killed == len(servers.nodes) - 1 else 2 * CLIENTS
         if len(failures) > allowed:
             wrong += [f"failed: {text} at {port}" for _, text, port in failures]
@@ -231,8 +228,8 @@ def missing(connection, node, numbers):
     ]
 
 
-def grow(arguments, filled_at, loaded):
-    """Returns descriptions of what went wrong."""
+def grow(arguments, filled_at, loaded, verdict):
+    """Records the failed checks in `verdict`."""
     stop = threading.Event()
     reader = Reader(stop)
     begun = time.monotonic()
@@ -242,7 +239,7 @@ def grow(arguments, filled_at, loaded):
     ) as servers:
         clients = [CountingClient(i, servers.nodes[:1], stop) for i in range(CLIENTS * loaded)]
         wrong = []
-        with running([reader, *clients], stop):
+        with starvation.Probe() as probe, running([reader, *clients], stop):
             while True:
                 reader.nodes.append(servers.nodes[-1])
                 if len(servers.nodes) == filled_at:
@@ -262,13 +259,11 @@ def grow(arguments, filled_at, loaded):
             flush=True,
         )
         wrong += reader.wrong + [text for client in clients for text in client.wrong]
-        if not servers.suspected_ports():
-            wrong += failed
         wrong = wrong[:20] + failover_test.read_back(clients, servers)
         wrong += read_preloaded(servers, arguments.keys, len(clients) * failover_test.KEYS)
-        if wrong:
-            wrong.append(servers.log_tail())
-        return wrong
+        verdict.record(
+            wrong_data=wrong, errors_and_delays=failed[:20], stall=probe.longest_stall(), details=servers.log_tail
+        )
 
 
 @contextlib.contextmanager
@@ -303,17 +298,15 @@ def main():
     parser.add_argument("--grow", type=int, metavar="ROUNDS", help="how often clusters grow")
     arguments = parser.parse_args()
     logging.disable(logging.CRITICAL)  # each retry of redis-py
-    failures = []
+    verdict = starvation.Verdict()
     if arguments.grow is not None:
         for _ in range(arguments.grow):
             for filled_at, loaded in GROWTHS:
-                failures += grow(arguments, filled_at, loaded)
+                grow(arguments, filled_at, loaded, verdict)
     else:
         for killed in (None, arguments.nodes, 1):
-            failures += run(arguments, killed)
-    for failure in failures:
-        print("FAILED:", failure)
-    return 1 if failures else 0
+            run(arguments, killed, verdict)
+    return verdict.report()
 
 
 if __name__ == "__main__":

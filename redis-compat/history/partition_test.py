@@ -11,6 +11,9 @@ says so the last write wins; no deletion is undone; hashes, sets, sorted sets an
 either side gave them. Then only the link between two nodes breaks: within seconds every command
 through them is answered at once again. At last many plain SETs of few keys, through
 changing nodes of the healthy cluster, leave no siblings at all.
+
+The last two parts exit with 77 (skipped) if only checks on errors or time fail, and the machine was
+starved meanwhile (starvation.py).
 """
 
 import argparse
@@ -24,6 +27,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 import cluster as cluster_module
 import network as network_module
 import server as server_module
+import starvation
 import wire
 
 NODES = 3
@@ -304,7 +308,7 @@ def judge_merged(servers):
     print("ok: a write with the context of both leaves one, everywhere", flush=True)
 
 
-def no_siblings(arguments, network):
+def no_siblings(arguments, network, verdict):
     """Plain SETs through changing nodes, many at once."""
     with start(arguments, network) as servers:
         share = arguments.sets // NODES
@@ -314,35 +318,45 @@ def no_siblings(arguments, network):
             with node.connect(timeout_s=60) as connection:
                 for start_at in range(first, first + share, 100):
                     batch = [("SET", f"plain:{n % 1000}", n) for n in range(start_at, start_at + 100)]
-                    replies = connection.pipeline(batch)
+                    try:
+                        replies = connection.pipeline(batch)
+                    except OSError as error:
+                        failures.append(error)
+                        return
                     failures.extend(reply for reply in replies if reply != b"OK")
 
         threads = [
             threading.Thread(target=write, args=(node, number * 7))
             for number, node in enumerate(servers.nodes)
         ]
-        for thread in threads:
-            thread.start()
-        for thread in threads:
-            thread.join()
-        # Who gets no processor is rightly suspected; the cluster was not healthy then.
-        starved = servers.suspected_ports()
-        check(starved or not failures, f"{len(failures)} SETs failed: {failures[:3]}")
-        most = NODES if starved else 1
+        with starvation.Probe() as probe:
+            for thread in threads:
+                thread.start()
+            for thread in threads:
+                thread.join()
+        errors = [f"{len(failures)} SETs failed: {failures[:3]}"] if failures else []
+        wrong = []
         for node in servers.nodes:
             for number in range(1000):
                 _, values = values_of(node, f"plain:{number}")
-                check(1 <= len(values) <= most, f"plain:{number} has {values} at {node.host}")
-        if starved:
-            print(f"nodes that ran were suspected: {len(failures)} SETs failed", flush=True)
-            return
-    print(f"ok: {share * NODES} plain SETs left no siblings", flush=True)
+                text = f"plain:{number} has {values} at {node.host}"
+                if not 1 <= len(values) <= NODES:
+                    wrong.append(text)
+                elif len(values) > 1:
+                    # One sibling per node is the correct result of a failover. Like an error, it
+                    # shows that a failover took place in a cluster that should have been healthy.
+                    errors.append(text)
+        verdict.record(
+            wrong_data=wrong[:20], errors_and_delays=errors[:20], stall=probe.longest_stall(), details=servers.log_tail
+        )
+    if not wrong and not errors:
+        print(f"ok: {share * NODES} plain SETs left no siblings", flush=True)
 
 
-def broken_link(arguments, network):
+def broken_link(arguments, network, verdict):
     """Each of two nodes leads slots that the other is asked for, and holds copies of the other's."""
     with start(arguments, network) as servers:
-        with servers.nodes[0].connect(timeout_s=20) as connection:
+        with servers.nodes[0].connect(timeout_s=20) as connection, starvation.Probe() as probe:
             connection.call("SET", "probe:0", "probe")
             network.cut(0, 1)
             began = time.monotonic()
@@ -357,10 +371,12 @@ def broken_link(arguments, network):
                 if asked > began + BROKEN_S / 2:
                     slowest = max(slowest, now - asked)
             print(f"    {made} INCRs, {failed} failed or slow, the last after {last:.1f} s; then {slowest:.2f} s at most")
-            check(last < BROKEN_S / 2, f"a command failed {last:.1f} s after a link broke")
-            network.cut(0, 1, works=True)
-            eventually(lambda: "responds again" in servers.nodes[0].log_tail(), "the link is used again")
-    print("ok: a broken link is gone around", flush=True)
+        late = [] if last < BROKEN_S / 2 else [f"a command failed {last:.1f} s after a link broke"]
+        verdict.record(wrong_data=[], errors_and_delays=late, stall=probe.longest_stall(), details=servers.log_tail)
+        network.cut(0, 1, works=True)
+        eventually(lambda: "responds again" in servers.nodes[0].log_tail(), "the link is used again")
+    if not late:
+        print("ok: a broken link is gone around", flush=True)
 
 
 def start(arguments, network, options=()):
@@ -384,13 +400,16 @@ def main():
     if not network_module.enter():
         return network_module.SKIPPED
     network = network_module.Network(NODES)
-    for part in (majority, both_sides, broken_link, no_siblings):
-        try:
+    verdict = starvation.Verdict()
+    try:
+        for part in (majority, both_sides):
             part(arguments, network)
-        except Failed as failure:
-            print(f"FAILED: {part.__name__}: {failure}")
-            return 1
-    return 0
+        for part in (broken_link, no_siblings):
+            part(arguments, network, verdict)
+    except Failed as failure:
+        print(f"FAILED: {part.__name__}: {failure}")
+        return 1
+    return verdict.report()
 
 
 if __name__ == "__main__":

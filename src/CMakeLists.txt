@@ -23,10 +23,11 @@ target_compile_definitions(quorate_server PUBLIC
 if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/server/main.cc)
   add_executable(quorate-server server/main.cc)
   target_link_libraries(quorate-server PRIVATE quorate_server)
+  quorate_prefer_optimized_code(quorate-server ${QUORATE_OPTIMIZED_MODULES})
   target_compile_definitions(quorate-server PRIVATE QUORATE_VERSION="${PROJECT_VERSION}")
   if(NOT QUORATE_SANITIZE)
     target_link_libraries(quorate-server PRIVATE PkgConfig::JEMALLOC)
   endif()
-  set_target_properties(quorate-server PROPERTIES
-    RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR} QUORATE_WHOLE ON)
+  set_target_properties(quorate-server PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 endif()
+set(QUORATE_OPTIMIZED_MODULES ${QUORATE_OPTIMIZED_MODULES} PARENT_SCOPE)

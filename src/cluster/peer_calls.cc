@@ -1,12 +1,12 @@
 #include "quorate/cluster/peer_calls.h"
 
 #include <algorithm>
-#include <spdlog/spdlog.h>
 #include <utility>
 #include <vector>
 
 #include "quorate/object/codec.h"
 #include "quorate/runtime/assert.h"
+#include "quorate/runtime/log.h"
 
 namespace quorate::cluster {
 namespace {

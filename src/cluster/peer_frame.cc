@@ -2,10 +2,10 @@
 
 #include <algorithm>
 #include <bit>
-#include <cassert>
 #include <cstring>
 #include <fmt/format.h>
 
+#include "quorate/runtime/assert.h"
 #include "quorate/runtime/crc32c.h"
 
 namespace quorate::cluster {
@@ -35,7 +35,7 @@ uint32_t checksum_of(std::string_view frame) {
 }  // namespace
 
 void seal_frame(std::span<char> frame) {
-  assert(frame.size() <= kFrameHeaderBytes + kFramePayloadBytesMax);
+  QUORATE_ASSERT(frame.size() <= kFrameHeaderBytes + kFramePayloadBytesMax);
   store(frame.data(), frame.size() - kFrameHeaderBytes);
   store(frame.data() + kLengthBytes, checksum_of({frame.data(), frame.size()}));
 }
@@ -55,7 +55,7 @@ size_t FrameWriter::begin_message(uint8_t type) {
 }
 
 bool FrameWriter::end_message(size_t message) {
-  assert(out_.size() >= message + kMessageHeaderBytes);
+  QUORATE_ASSERT(out_.size() >= message + kMessageHeaderBytes);
   const size_t body_bytes = out_.size() - message - kMessageHeaderBytes;
   if (body_bytes <= body_bytes_max_) {
     store(out_.data() + message + 1, body_bytes);

@@ -1,10 +1,11 @@
 #include "quorate/cluster/peer_handshake.h"
 
 #include <algorithm>
-#include <cassert>
 #include <cstring>
 #include <fmt/format.h>
 #include <utility>
+
+#include "quorate/runtime/assert.h"
 
 namespace quorate::cluster {
 namespace {
@@ -61,7 +62,7 @@ PeerHandshake::Role other(PeerHandshake::Role role) {
 // ---- PeerHello
 
 void PeerHello::encode(object::ByteWriter& out) const {
-  assert(cluster_name.size() <= kClusterNameBytesMax && ip.size() <= kAddressBytesMax);
+  QUORATE_ASSERT(cluster_name.size() <= kClusterNameBytesMax && ip.size() <= kAddressBytesMax);
   out.varint(version_min);
   out.varint(version_max);
   out.sized(cluster_name);

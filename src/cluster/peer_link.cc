@@ -1,8 +1,9 @@
 #include "quorate/cluster/peer_link.h"
 
 #include <algorithm>
-#include <cassert>
 #include <fmt/format.h>
+
+#include "quorate/runtime/assert.h"
 
 namespace quorate::cluster {
 namespace {
@@ -29,7 +30,7 @@ PeerLink::PeerLink(PeerHandshake::Role role, std::unique_ptr<runtime::Stream> st
           [this](const PeerHello& peer) { return owner_.judge(*this, peer); })),
       writer_(batch_, settings.body_bytes_max),
       stream_(std::move(stream)) {
-  assert(!read_buffer_.empty());
+  QUORATE_ASSERT(!read_buffer_.empty());
   const uint64_t timeout_us = settings.handshake_timeout_us;
   deadline_ = loop.start_timer(timeout_us, 0, [this, timeout_us] {
     handshake_->refuse(Objection::deadline,

@@ -3,13 +3,13 @@
 #include <algorithm>
 #include <array>
 #include <boost/container/small_vector.hpp>
-#include <cassert>
 #include <cmath>
 #include <compare>
 #include <optional>
 #include <queue>
 #include <utility>
 
+#include "quorate/runtime/assert.h"
 #include "quorate/runtime/digest.h"
 
 #include "cluster/domains.h"
@@ -226,7 +226,7 @@ std::vector<Place> Placement::places() {
   std::vector<Place> all;
   all.reserve(object::kSlots * domains_.replicas());
   for (Slot& slot : slots_) {
-    assert(slot.held.size() == domains_.replicas());
+    QUORATE_ASSERT(slot.held.size() == domains_.replicas());
     std::rotate(slot.held.begin(), slot.held.begin() + static_cast<ptrdiff_t>(slot.first),
                 slot.held.begin() + static_cast<ptrdiff_t>(slot.first) + 1);
     for (const uint16_t rank : slot.held) all.push_back(stop(slot, rank)->member);
@@ -248,7 +248,7 @@ RingPosition token_position(const object::NodeId& id, TokenIndex index) {
 }
 
 Ring::Ring(std::vector<RingMember> members, unsigned replicas) : members_(std::move(members)) {
-  assert(members_.size() <= kMembersMax && replicas > 0 && replicas <= kReplicasMax);
+  QUORATE_ASSERT(members_.size() <= kMembersMax && replicas > 0 && replicas <= kReplicasMax);
   std::sort(members_.begin(), members_.end(),
             [](const RingMember& left, const RingMember& right) { return left.id < right.id; });
   std::vector<RingMember> holding;

@@ -1,10 +1,10 @@
 #include "quorate/coordinator/shard_cluster.h"
 
 #include <algorithm>
-#include <spdlog/spdlog.h>
 #include <utility>
 
 #include "quorate/cluster/data_format.h"
+#include "quorate/runtime/log.h"
 #include "quorate/storage/store/commit_records.h"
 
 namespace quorate::coordinator {

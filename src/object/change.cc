@@ -6,10 +6,10 @@
 //            slot, context
 #include "quorate/object/change.h"
 
-#include <cassert>
 #include <optional>
 
 #include "quorate/object/baseline.h"
+#include "quorate/runtime/assert.h"
 
 #include "actor_translation.h"
 
@@ -107,7 +107,7 @@ void read_body(ByteReader& in, Change& change) {
 }  // namespace
 
 runtime::Result<Delta> delta_of(const Change& change) {
-  assert(!is_flush(change.kind) && change.kind != ChangeKind::range);
+  QUORATE_ASSERT(!is_flush(change.kind) && change.kind != ChangeKind::range);
   if (is_translated(change.kind)) return Delta::decode(change.payload);
   Delta delta;
   if (change.kind == ChangeKind::remove) {
@@ -192,16 +192,16 @@ void ChangeWriter::add_translated(const Change& change) {
   if (is_flush(change.kind)) {
     out.varint(change.slot);
     const auto context = CausalContext::decode(change.payload);
-    assert(context);
+    QUORATE_ASSERT(context);
     translated(*context, index)->encode(scratch_);
   } else if (change.kind == ChangeKind::range) {
     auto state = RangeState::decode(change.payload);
-    assert(state);
+    QUORATE_ASSERT(state);
     translate(state->object, index);
     state->encode(scratch_);
   } else {
     auto delta = Delta::decode(change.payload);
-    assert(delta);
+    QUORATE_ASSERT(delta);
     translated(*std::move(delta), index)->encode(scratch_);
   }
   out.sized(scratch_);
@@ -213,7 +213,7 @@ void ChangeWriter::finish(std::string& out) {
   writer.varint(named_.size());
   for (const ActorId handle : named_) {
     const Actor* actor = actors_.actor(handle);
-    assert(actor != nullptr);
+    QUORATE_ASSERT(actor != nullptr);
     write_actor(writer, *actor);
     index_of_[static_cast<std::size_t>(handle)] = 0;
   }
@@ -241,7 +241,7 @@ runtime::Result<bool> ChangeReader::next(std::span<const ActorId> handles, Chang
 
 runtime::Result<bool> ChangeReader::next_untranslated(std::span<const ActorId> handles,
                                                       Change& change) {
-  assert(handles.size() == actors_.size());
+  QUORATE_ASSERT(handles.size() == actors_.size());
   change = {};
   if (rest_.empty()) return false;
   ByteReader in(rest_);

@@ -2,10 +2,10 @@
 
 #include <algorithm>
 #include <array>
-#include <cassert>
 #include <optional>
 
 #include "quorate/object/codec.h"
+#include "quorate/runtime/assert.h"
 
 namespace quorate::object {
 
@@ -78,7 +78,7 @@ NamedContext NamedContext::of(const CausalContext& context, const ActorTable& ac
   NamedContext named;
   for (const CausalContext::Run& run : context.runs()) {
     const Actor* const actor = actors.actor(run.actor);
-    assert(actor != nullptr);
+    QUORATE_ASSERT(actor != nullptr);
     named.runs.push_back({*actor, run.first, run.last});
   }
   std::ranges::sort(named.runs);

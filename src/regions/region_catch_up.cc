@@ -1,6 +1,6 @@
 #include "regions/region_catch_up.h"
 
-#include <spdlog/spdlog.h>
+#include "quorate/runtime/log.h"
 
 namespace quorate::redis {
 namespace {

@@ -2,9 +2,9 @@
 
 #include <algorithm>
 #include <fmt/format.h>
-#include <spdlog/spdlog.h>
 #include <utility>
 
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/mutants.h"
 
 namespace quorate::redis {

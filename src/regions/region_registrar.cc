@@ -1,10 +1,10 @@
 #include "regions/region_registrar.h"
 
 #include <algorithm>
-#include <spdlog/spdlog.h>
 #include <utility>
 
 #include "quorate/dispatch/engine/ask_control.h"
+#include "quorate/runtime/log.h"
 
 namespace quorate::redis {
 namespace {

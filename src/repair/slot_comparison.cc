@@ -1,12 +1,12 @@
 #include "quorate/repair/slot_comparison.h"
 
 #include <algorithm>
-#include <spdlog/spdlog.h>
 #include <string>
 #include <utility>
 
 #include "quorate/object/codec.h"
 #include "quorate/repair/slot_messages.h"
+#include "quorate/runtime/log.h"
 #include "quorate/storage/store/digest_scan.h"
 
 namespace quorate::repair {

@@ -1,11 +1,11 @@
 #include "quorate/repair/slot_messages.h"
 
 #include <algorithm>
-#include <cassert>
 #include <utility>
 
 #include "quorate/object/codec.h"
 #include "quorate/object/key.h"
+#include "quorate/runtime/assert.h"
 
 namespace quorate::repair {
 namespace {
@@ -36,7 +36,7 @@ class NamedWriter {
     out.varint(actors_.size());
     for (const ActorId handle : actors_) {
       const Actor* const actor = table_.actor(handle);
-      assert(actor != nullptr);
+      QUORATE_ASSERT(actor != nullptr);
       write_actor(out, *actor);
     }
     out.raw(bytes_);

@@ -2,11 +2,11 @@
 
 #include <algorithm>
 #include <optional>
-#include <spdlog/spdlog.h>
 #include <string>
 #include <utility>
 
 #include "quorate/repair/slot_source.h"
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/mutants.h"
 
 #include "repair/local_keys.h"

@@ -2,7 +2,8 @@
 
 #include <cstdio>
 #include <cstdlib>
-#include <spdlog/spdlog.h>
+
+#include "quorate/runtime/log.h"
 
 namespace quorate::runtime {
 

@@ -3,7 +3,8 @@
 #include <algorithm>
 #include <cmath>
 #include <fmt/format.h>
-#include <spdlog/spdlog.h>
+
+#include "quorate/runtime/log.h"
 
 namespace quorate::runtime {
 namespace {

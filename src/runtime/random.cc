@@ -6,7 +6,8 @@
 #include <bit>
 #include <cstdlib>
 #include <openssl/rand.h>
-#include <spdlog/spdlog.h>
+
+#include "quorate/runtime/log.h"
 
 namespace quorate::runtime {
 namespace {

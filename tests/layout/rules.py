@@ -218,6 +218,7 @@ def names(tree):
 _RESERVED_HEADERS = (
     (re.compile(r"uv\.h|uv/.*"), "runtime", "libuv"),
     (re.compile(r"openssl/.*"), "runtime", "OpenSSL"),
+    (re.compile(r"spdlog/spdlog\.h"), "runtime", "the includes of spdlog (use runtime/log.h)"),
     (re.compile(r"lmdb\.h"), "storage", "LMDB"),
     (re.compile(r"z(std|dict)\.h"), "storage", "zstd"),
     (re.compile(r"simdjson\.h"), "types", "simdjson"),

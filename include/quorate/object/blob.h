@@ -11,13 +11,14 @@
 #pragma once
 
 #include <atomic>
-#include <cassert>
 #include <cstdint>
 #include <cstring>
 #include <new>
 #include <span>
 #include <string_view>
 #include <utility>
+
+#include "quorate/runtime/assert.h"
 
 namespace quorate::object {
 
@@ -45,7 +46,7 @@ class Blob {
   ~Blob() = default;
 
   static Blob* allocate(std::size_t size) {
-    assert(size <= kMaxBytes);
+    QUORATE_ASSERT(size <= kMaxBytes);
     return new (::operator new(sizeof(Blob) + size)) Blob(static_cast<uint32_t>(size));
   }
 

@@ -335,7 +335,7 @@ constexpr CommandSpec kAclSubcommands[] = {
     CommandSpec("cat", -2, kOfAnyone | kConstantTime, {}, &acl_cat_command, "category?", "6.0.0",
                 "O(1)", "Names the commands of one ACL category, or else all categories."),
     CommandSpec("deluser", -3, kAdmin | kOfAnyone | kConstantTime, {}, &acl_deluser_command,
-                "username*", "6.0.0", "O(N) for N usernames",
+                "username*", "6.0.0", "O(1) per username",
                 "Removes users and disconnects the clients that are logged in as them.",
                 {.everywhere = true}),
     CommandSpec("dryrun", -4, kAdmin | kOfAnyone | kConstantTime, {}, &acl_dryrun_command,

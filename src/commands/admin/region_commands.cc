@@ -1,13 +1,13 @@
 // DYN.REGIONS, and DYN.LINK, with which other regions send their requests. DYN.WAIT is beside WAIT.
 #include <algorithm>
 #include <array>
-#include <spdlog/spdlog.h>
 #include <utility>
 
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/ask_control.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/regions/shard_regions.h"
+#include "quorate/runtime/log.h"
 
 namespace quorate::redis {
 namespace {

@@ -282,8 +282,9 @@ constexpr HistoryEntry kShutdownHistory[] = {
 constexpr CommandSpec kModuleSubcommands[] = {
     CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &module_help_command, "", "5.0.0",
                 "O(1)", "Lists the subcommands with their syntax."),
-    CommandSpec("list", 2, kAdmin | kNoScript, {}, &module_list_command, "", "4.0.0", "O(1)",
-                "Names the built-in modules.", {.tips = kNondeterministicOrderTips}),
+    CommandSpec("list", 2, kAdmin | kNoScript | kConstantTime, {}, &module_list_command, "",
+                "4.0.0", "O(1)", "Names the built-in modules.",
+                {.tips = kNondeterministicOrderTips}),
 };
 
 constexpr CommandSpec kServerServerCommands[] = {

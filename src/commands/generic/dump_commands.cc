@@ -343,8 +343,8 @@ using command_flag::kWrite;
 
 constexpr CommandSpec kDumpGenericCommands[] = {
     CommandSpec("dump", 2, kReadonly | kConstantTime, kKeyRead, &dump_command, "key", "2.6.0",
-                "O(N) for a value of N bytes", "Encodes a key's value as a payload for RESTORE.",
-                {.tips = kNondeterministicTips}),
+                "O(1) lookup, plus O(N) to encode a value of N bytes",
+                "Encodes a key's value as a payload for RESTORE.", {.tips = kNondeterministicTips}),
     CommandSpec("restore", -4, kWrite | kDenyOom | kConstantTime, kKeyOverwritten, &restore_command,
                 kRestoreSyntax, "2.6.0", kRestoreComplexity,
                 "Decodes a DUMP payload and stores it under a key.",

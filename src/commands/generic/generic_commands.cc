@@ -338,7 +338,7 @@ constexpr CommandSpec kGenericGenericCommands[] = {
     CommandSpec("type", 2, kReadonly | kFast | kConstantTime, kKeyExamined, &type_command, "key",
                 "1.0.0", "O(1)", "Names a key's data type."),
     CommandSpec("unlink", -2, kWrite | kFast | kConstantTime, kKeysRemoved, &del_command, "key*",
-                "4.0.0", "O(N+M) for N keys that hold M elements in total",
+                "4.0.0", "O(1) per key, plus O(M) to free their M elements",
                 "Removes keys, as DEL does.",
                 {.tips = kSumOverShardsTips, .per_key = "unlink", .combine = Combine::sum}),
 };

@@ -117,7 +117,7 @@ constexpr CommandSpec kObjectSubcommands[] = {
 };
 
 constexpr CommandSpec kMemoryUsage[] = {
-    CommandSpec("usage", -3, kReadonly, kKeyOfSubcommand, &memory_usage_command,
+    CommandSpec("usage", -3, kReadonly | kConstantTime, kKeyOfSubcommand, &memory_usage_command,
                 "key SAMPLES=count:integer?", "4.0.0", "O(1)",
                 "Tells how many bytes of memory a key and its value take."),
 };

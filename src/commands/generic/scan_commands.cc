@@ -190,7 +190,7 @@ constexpr CommandSpec kScanCommands[] = {
     CommandSpec("scan", -2, kReadonly | kTouchesArbitraryKeys | command_flag::kConstantTime, {},
                 &scan_command,
                 "cursor:integer MATCH=pattern:pattern? COUNT=count:integer? TYPE=type?@6.0.0",
-                "2.8.0", "O(COUNT) per page, and O(N) for all pages of a database of N keys",
+                "2.8.0", "O(1) per key visited, so O(COUNT) per page",
                 "Returns the next page of the database's keys, and a cursor.",
                 {.tips = kScanTips, .history = kScanHistory, .gather = Gather::pages}),
 };

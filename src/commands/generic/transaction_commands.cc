@@ -131,7 +131,7 @@ constexpr CommandSpec kTransactionCommands[] = {
                 {}, &unwatch_command, "", "2.2.0", "O(1)",
                 "Cancels every WATCH of this connection."),
     CommandSpec("watch", -2, kNoScript | kLoading | kStale | kFast | kAllowBusy | kConstantTime,
-                kKeysExamined, &watch_command, "key*", "2.2.0", "O(N) for N keys",
+                kKeysExamined, &watch_command, "key*", "2.2.0", "O(1) per key",
                 "Makes the next EXEC fail if one of the keys changes first.",
                 {.per_key = "dyn.version", .combine = Combine::array, .on_connection_shard = true}),
 };

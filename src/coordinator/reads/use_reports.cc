@@ -76,8 +76,9 @@ void UseReports::send_batch() {
   using Place = cluster::ClusterView::Place;
   std::vector<std::string> requests(view_->members().size());
   const auto send = [&](size_t place) {
-    calls_.call(view_->members()[place].id, cluster::PeerService::use_report,
-                std::exchange(requests[place], {}),
+    std::string request;
+    request.swap(requests[place]);
+    calls_.call(view_->members()[place].id, cluster::PeerService::use_report, std::move(request),
                 cluster::CallTimeout::while_healthy(kUseTimeoutUs), [](const auto&) {});
   };
   // Without eviction only the coordinator needs them, for OBJECT IDLETIME.

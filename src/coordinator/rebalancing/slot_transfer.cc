@@ -1,10 +1,10 @@
 #include "quorate/coordinator/rebalancing/slot_transfer.h"
 
 #include <algorithm>
-#include <spdlog/spdlog.h>
 #include <utility>
 
 #include "quorate/object/codec.h"
+#include "quorate/runtime/log.h"
 
 namespace quorate::coordinator {
 

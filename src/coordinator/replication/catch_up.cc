@@ -1,11 +1,11 @@
 #include "quorate/coordinator/replication/catch_up.h"
 
 #include <algorithm>
-#include <spdlog/spdlog.h>
 #include <utility>
 
 #include "quorate/object/codec.h"
 #include "quorate/runtime/assert.h"
+#include "quorate/runtime/log.h"
 
 namespace quorate::coordinator {
 namespace {

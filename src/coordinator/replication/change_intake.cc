@@ -6,11 +6,11 @@
 #include <list>
 #include <map>
 #include <optional>
-#include <spdlog/spdlog.h>
 #include <utility>
 #include <vector>
 
 #include "quorate/runtime/assert.h"
+#include "quorate/runtime/log.h"
 #include "quorate/storage/store/portion_load.h"
 
 #include "coordinator/locks/slot_queues.h"

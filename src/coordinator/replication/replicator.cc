@@ -1,12 +1,12 @@
 #include "quorate/coordinator/replication/replicator.h"
 
 #include <algorithm>
-#include <spdlog/spdlog.h>
 #include <utility>
 
 #include "quorate/coordinator/replication/catch_up.h"
 #include "quorate/coordinator/replication/change_intake.h"
 #include "quorate/runtime/assert.h"
+#include "quorate/runtime/log.h"
 
 #include "coordinator/replication/change_message.h"
 #include "coordinator/replication/message_memory.h"

@@ -1,7 +1,6 @@
 #include "quorate/coordinator/replication/write_quorum_tracker.h"
 
 #include <algorithm>
-#include <cassert>
 #include <climits>
 #include <utility>
 
@@ -38,7 +37,6 @@ void WriteQuorumTracker::set_down(Peer peer, bool down) {
 uint64_t WriteQuorumTracker::open(uint64_t end, std::span<const Requirement> requirements,
                                   uint64_t deadline_us) {
   QUORATE_ASSERT(end >= end_);
-  assert(end != end_);  // an empty turn is unexpected, but harmless
   Turn turn{std::exchange(end_, end), end, deadline_us, {}};
   for (const Requirement& required : requirements) {
     QUORATE_ASSERT(required.needed <= required.peers.size());

@@ -2,12 +2,12 @@
 
 #include <algorithm>
 #include <array>
-#include <cassert>
 #include <charconv>
 #include <ranges>
 #include <string>
 
 #include "quorate/object/string_object.h"
+#include "quorate/runtime/assert.h"
 #include "quorate/storage/value/stored_object.h"
 
 namespace quorate::coordinator {
@@ -53,7 +53,7 @@ uint64_t KeySpace::version_of_absent(const object::Key& key) {
 std::string_view KeySpace::text(const storage::EntryState& state, std::string& scratch) const {
   switch (state.form) {
     case Form::raw:
-      assert(!state.compressed);
+      QUORATE_ASSERT(!state.compressed);
       return state.payload;
     case Form::counter:
       scratch = std::to_string(storage::total_of(state).total);
@@ -117,14 +117,14 @@ void KeySpace::put(KeyRef& ref, std::string_view payload, uint64_t expiry_ms, Fo
 }
 
 void KeySpace::remove(KeyRef& ref) {
-  assert(ref.exists);
+  QUORATE_ASSERT(ref.exists);
   store_.remove(ref.key, ref.entry);
   refresh(ref, store_.find(ref.key));  // perhaps a tombstone
   notify(ref.key);
 }
 
 void KeySpace::set_expiry(KeyRef& ref, uint64_t expiry_ms) {
-  assert(ref.exists);
+  QUORATE_ASSERT(ref.exists);
   refresh(ref, store_.set_expiry(ref.key, ref.entry, expiry_ms, may_conflict_));
   if (may_conflict() && ref.exists &&
       (ref.type() != storage::ElementType::string || ref.in_pieces())) {

@@ -1,9 +1,10 @@
 #include "quorate/coordinator/values/prepared_changes.h"
 
 #include <algorithm>
-#include <cassert>
 #include <numeric>
 #include <utility>
+
+#include "quorate/runtime/assert.h"
 
 namespace quorate::coordinator {
 
@@ -40,8 +41,7 @@ void PreparedChanges::used(const object::Key& key) {
   }
   for (const size_t i : of.changes) {
     const auto applied = store_.merger().apply(changes_[i].change);
-    assert(applied);
-    static_cast<void>(applied);
+    QUORATE_ASSERT(applied);
   }
 }
 

@@ -1,11 +1,11 @@
 #include "quorate/dispatch/acl/acl_users.h"
 
-#include <spdlog/spdlog.h>
 #include <utility>
 
 #include "quorate/dispatch/acl/acl_log.h"
 #include "quorate/dispatch/acl/acl_text.h"
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/runtime/log.h"
 
 namespace quorate::redis {
 namespace {

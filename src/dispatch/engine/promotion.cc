@@ -1,10 +1,9 @@
 #include "quorate/dispatch/engine/promotion.h"
 
-#include <spdlog/spdlog.h>
-
 #include "quorate/cluster/followed_master.h"
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/ask_control.h"
+#include "quorate/runtime/log.h"
 
 namespace quorate::redis {
 

@@ -1,8 +1,9 @@
 #include "quorate/dispatch/engine/shard_engine.h"
 
-#include <spdlog/spdlog.h>
 #include <string>
 #include <utility>
+
+#include "quorate/runtime/log.h"
 
 namespace quorate::redis {
 namespace {

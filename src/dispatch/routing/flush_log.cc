@@ -1,11 +1,11 @@
 #include "quorate/dispatch/routing/flush_log.h"
 
 #include <fmt/format.h>
-#include <spdlog/spdlog.h>
 #include <string>
 
 #include "quorate/dispatch/acl/acl_user.h"
 #include "quorate/protocol/resp/quoted_text.h"
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/utc_time.h"
 
 namespace quorate::redis {

@@ -1,7 +1,6 @@
 #include "dispatch/routing/split_request.h"
 
 #include <algorithm>
-#include <cassert>
 #include <charconv>
 #include <string>
 #include <utility>
@@ -9,6 +8,7 @@
 #include "quorate/dispatch/engine/reply_limit.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/protocol/table/command_table.h"
+#include "quorate/runtime/assert.h"
 
 namespace quorate::redis {
 namespace {
@@ -70,7 +70,7 @@ bool SplitRequest::may_retry(ShardEngine& engine, const Request& request, std::s
 SplitRequest::SplitRequest(const ShardEngine& engine, const Request& request,
                            std::shared_ptr<ReplySink> reply_sink)
     : request_(request), part_spec_(engine.commands().find(Args(&request.spec->per_key, 1))) {
-  assert(part_spec_ != nullptr);
+  QUORATE_ASSERT(part_spec_ != nullptr);
   const Combine how = request.spec->combine;
   auto budget = reply_sink->budget();
   parts_ = std::make_shared<ReplyParts>(

@@ -1,13 +1,13 @@
 #include "quorate/dispatch/scripts/function_libraries.h"
 
 #include <algorithm>
-#include <spdlog/spdlog.h>
 #include <utility>
 
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/scripts/command_times.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/rdb/rdb_file.h"
+#include "quorate/runtime/log.h"
 
 namespace quorate::redis {
 namespace {

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <charconv>
 #include <ctime>
-#include <spdlog/spdlog.h>
 #include <utility>
 
 #include "quorate/runtime/digest.h"
@@ -14,6 +13,8 @@
 
 extern "C" {
 #include <lua-bitop.h>
+
+#include "quorate/runtime/log.h"
 }
 
 namespace quorate::redis {

@@ -1,6 +1,5 @@
 #include "dispatch/session/command_feed.h"
 
-#include <spdlog/spdlog.h>
 #include <utility>
 
 #include "quorate/dispatch/engine/arguments.h"
@@ -9,6 +8,7 @@
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/protocol/table/command_table.h"
+#include "quorate/runtime/log.h"
 
 namespace quorate::redis {
 namespace {

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <cstdint>
 #include <memory>
-#include <spdlog/spdlog.h>
 #include <string>
 #include <utility>
 
@@ -12,6 +11,7 @@
 #include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/session/session_table.h"
 #include "quorate/protocol/resp/reply_budget.h"
+#include "quorate/runtime/log.h"
 
 #include "dispatch/session/client_memory.h"
 

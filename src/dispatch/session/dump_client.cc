@@ -6,7 +6,6 @@
 #include <functional>
 #include <initializer_list>
 #include <memory>
-#include <spdlog/spdlog.h>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -23,6 +22,7 @@
 #include "quorate/protocol/resp/reply_writer.h"
 #include "quorate/rdb/dump_payload.h"
 #include "quorate/rdb/rdb_file.h"
+#include "quorate/runtime/log.h"
 
 #include "dispatch/snapshot/snapshot_dump.h"
 

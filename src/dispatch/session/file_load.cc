@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <iterator>
 #include <optional>
-#include <spdlog/spdlog.h>
 #include <string_view>
 #include <utility>
 
@@ -20,6 +19,7 @@
 #include "quorate/rdb/rdb_file.h"
 #include "quorate/rdb/rdb_value.h"
 #include "quorate/rdb/value_pieces.h"
+#include "quorate/runtime/log.h"
 
 #include "dispatch/session/command_feed.h"
 

@@ -1,8 +1,6 @@
 #include "quorate/dispatch/session/session.h"
 
 #include <algorithm>
-#include <cassert>
-#include <spdlog/spdlog.h>
 #include <utility>
 
 #include "quorate/dispatch/acl/acl_users.h"
@@ -17,6 +15,8 @@
 #include "quorate/dispatch/routing/sort_script.h"
 #include "quorate/dispatch/scripts/command_times.h"
 #include "quorate/dispatch/session/session_table.h"
+#include "quorate/runtime/assert.h"
+#include "quorate/runtime/log.h"
 
 #include "dispatch/listeners/monitor.h"
 #include "dispatch/session/blocking_pop.h"
@@ -125,7 +125,7 @@ bool Session::unblock_client(bool as_error) {
 
 void Session::waited_in_vain() {
   if (!input_ended_) return;
-  assert(!running_);
+  QUORATE_ASSERT(!running_);
   input_ = {};
   input_end_ = 0;
 }

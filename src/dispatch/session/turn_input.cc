@@ -1,9 +1,9 @@
 #include "dispatch/session/turn_input.h"
 
 #include <algorithm>
-#include <cassert>
 
 #include "quorate/dispatch/session/session.h"
+#include "quorate/runtime/assert.h"
 
 namespace quorate::redis {
 namespace {
@@ -23,7 +23,7 @@ std::span<char> TurnInput::read_space() {
 }
 
 void TurnInput::add(Session& session, size_t bytes) {
-  assert(!running_);
+  QUORATE_ASSERT(!running_);
   const std::string_view input(space_.data() + used_, bytes);
   used_ += bytes;
   const size_t first = batch_.size();
@@ -64,7 +64,7 @@ void TurnInput::prefetch_entries() {
 
 RequestBatch& TurnInput::batch() {
   run();
-  assert(batch_.size() == 0);
+  QUORATE_ASSERT(batch_.size() == 0);
   return batch_;
 }
 

@@ -2,11 +2,11 @@
 
 #include <algorithm>
 #include <array>
-#include <spdlog/spdlog.h>
 #include <string>
 #include <utility>
 
 #include "quorate/dispatch/scripts/function_libraries.h"
+#include "quorate/runtime/log.h"
 
 namespace quorate::redis {
 namespace {

@@ -6,7 +6,6 @@
 #include <optional>
 #include <ranges>
 #include <span>
-#include <spdlog/spdlog.h>
 #include <string>
 #include <utility>
 #include <vector>
@@ -19,6 +18,7 @@
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/dispatch/transactions/key_lock.h"
 #include "quorate/object/codec.h"
+#include "quorate/runtime/log.h"
 
 #include "dispatch/transactions/change_applier.h"
 #include "dispatch/transactions/versioned_reads.h"

@@ -1,7 +1,6 @@
 #include "quorate/dispatch/transactions/transaction_records.h"
 
 #include <algorithm>
-#include <spdlog/spdlog.h>
 #include <string>
 #include <utility>
 
@@ -10,6 +9,7 @@
 #include "quorate/dispatch/transactions/change_delivery.h"
 #include "quorate/dispatch/transactions/transaction_participant.h"
 #include "quorate/object/codec.h"
+#include "quorate/runtime/log.h"
 #include "quorate/storage/store/commit_records.h"
 
 namespace quorate::redis {

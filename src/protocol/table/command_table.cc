@@ -2,8 +2,9 @@
 
 #include <algorithm>
 #include <bit>
-#include <cassert>
 #include <cstring>
+
+#include "quorate/runtime/assert.h"
 
 namespace quorate::redis {
 namespace {
@@ -160,7 +161,7 @@ const CommandSpec* CommandTable::find_renamed(Args args, std::string_view& name)
 }
 
 void CommandTable::add(const CommandGroup& group, Bits category, const CommandSpec& spec) {
-  assert(find(spec.name) == nullptr);
+  QUORATE_ASSERT(find(spec.name) == nullptr);
   CommandSpec& added = commands_.emplace_back(spec);
   added.full_name = spec.name;
   derive(group, category, added);
@@ -200,7 +201,7 @@ void CommandTable::add_subcommands(CommandSpec& container, Bits category,
   std::vector<CommandSpec>& copies = subcommands_[&container];
   copies.reserve(kSubcommandsMax);  // This keeps their addresses stable.
   for (const CommandSpec& spec : specs) {
-    assert(copies.size() < kSubcommandsMax);
+    QUORATE_ASSERT(copies.size() < kSubcommandsMax);
     CommandSpec& sub = copies.emplace_back(spec);
     sub.container = &container;
     sub.type = container.type;

@@ -2,10 +2,10 @@
 
 #include <algorithm>
 #include <span>
-#include <spdlog/spdlog.h>
 #include <utility>
 
 #include "quorate/dispatch/session/session_table.h"
+#include "quorate/runtime/log.h"
 
 namespace quorate::redis {
 

@@ -1,7 +1,6 @@
 #include "quorate/psync/master/replication_stream.h"
 
 #include <algorithm>
-#include <spdlog/spdlog.h>
 #include <utility>
 
 #include "quorate/cluster/node_identity.h"
@@ -9,6 +8,7 @@
 #include "quorate/protocol/resp/command_text.h"
 #include "quorate/protocol/table/index_texts.h"
 #include "quorate/rdb/dump_payload.h"
+#include "quorate/runtime/log.h"
 
 namespace quorate::redis {
 namespace {

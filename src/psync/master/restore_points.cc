@@ -1,11 +1,11 @@
 #include "quorate/psync/master/restore_points.h"
 
 #include <algorithm>
-#include <spdlog/spdlog.h>
 #include <string_view>
 
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/object/counter.h"
+#include "quorate/runtime/log.h"
 
 namespace quorate::redis {
 namespace {

@@ -15,7 +15,7 @@ namespace quorate::redis {
 namespace {
 
 constexpr uint64_t kSurveyIntervalUs = 1'000'000, kHurriedSurveyUs = 10'000;
-constexpr uint64_t kProbeTimeoutUs = 3'000'000;
+constexpr uint64_t kSurveyTimeoutUs = 3'000'000;
 constexpr size_t kProbeReplyBytesMax = size_t{4} << 20;
 constexpr size_t kSurveyedNodesMax = 2048;
 
@@ -32,12 +32,12 @@ class ClusterSurvey::Probe final : private runtime::StreamHandler {
     const MasterLinkSettings& settings = survey_.settings_;
     const auto connector = survey_.parts_.connector(settings.tls);
     const std::string reason = connector ? "it does not respond" : connector.error().message;
-    timeout_ = loop().start_timer(connector ? kProbeTimeoutUs : 0, 0,
+    timeout_ = loop().start_timer(connector ? kSurveyTimeoutUs : 0, 0,
                                   [this, reason] { end(runtime::fail(reason)); });
     if (stream_ != nullptr) return send(false);
     if (!connector) return;
     connecting_ =
-        (*connector)->connect_tcp(address_.host, address_.port, kProbeTimeoutUs, [this](auto made) {
+        (*connector)->connect_tcp(address_.host, address_.port, kSurveyTimeoutUs, [this](auto made) {
           if (!made) return end(std::unexpected(made.error()));
           stream_ = *std::move(made);
           stream_->start(*this);

@@ -1,9 +1,9 @@
 #include "psync/replica/master_connection.h"
 
-#include <spdlog/spdlog.h>
 #include <utility>
 
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/tls.h"
 
 namespace quorate::redis {

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <set>
-#include <spdlog/spdlog.h>
 #include <utility>
 #include <vector>
 
@@ -11,6 +10,7 @@
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/session/local_client.h"
 #include "quorate/dispatch/session/session_table.h"
+#include "quorate/runtime/log.h"
 
 #include "psync/replica/left_out_counter.h"
 #include "psync/replica/master_set.h"

@@ -2,10 +2,10 @@
 
 #include <algorithm>
 #include <fmt/format.h>
-#include <spdlog/spdlog.h>
 #include <utility>
 
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/runtime/log.h"
 
 namespace quorate::redis {
 namespace {

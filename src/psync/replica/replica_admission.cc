@@ -2,7 +2,6 @@
 
 #include <memory>
 #include <optional>
-#include <spdlog/spdlog.h>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -14,6 +13,7 @@
 #include "quorate/dispatch/session/session_table.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/runtime/connector.h"
+#include "quorate/runtime/log.h"
 
 #include "psync/replica/stream_position.h"
 

@@ -1,10 +1,10 @@
 #include "search/shard/catalog.h"
 
-#include <spdlog/spdlog.h>
 #include <utility>
 
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/protocol/table/index_texts.h"
+#include "quorate/runtime/log.h"
 
 #include "search/base/refusal.h"
 

@@ -1,11 +1,11 @@
 #include <algorithm>
 #include <fmt/format.h>
 #include <map>
-#include <spdlog/spdlog.h>
 #include <utility>
 
 #include "quorate/dispatch/acl/acl_text.h"
 #include "quorate/protocol/table/glob.h"
+#include "quorate/runtime/log.h"
 #include "quorate/server/config/config.h"
 
 #include "server/config/config_directives.h"

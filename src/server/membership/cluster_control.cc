@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <fmt/format.h>
 #include <set>
-#include <spdlog/spdlog.h>
 #include <utility>
 
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/tls.h"
 
 #include "server/membership/gossip_lane.h"

@@ -1,9 +1,10 @@
 #include "server/membership/load_fence.h"
 
 #include <algorithm>
-#include <spdlog/spdlog.h>
 #include <utility>
 #include <vector>
+
+#include "quorate/runtime/log.h"
 
 #include "server/membership/own_record.h"
 

@@ -2,10 +2,10 @@
 
 #include <algorithm>
 #include <fmt/format.h>
-#include <spdlog/spdlog.h>
 #include <utility>
 
 #include "quorate/runtime/connector.h"
+#include "quorate/runtime/log.h"
 
 #include "server/membership/own_record.h"
 

@@ -1,6 +1,6 @@
 #include "server/membership/member_file.h"
 
-#include <spdlog/spdlog.h>
+#include "quorate/runtime/log.h"
 
 namespace quorate::server {
 namespace {

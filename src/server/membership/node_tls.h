@@ -4,9 +4,9 @@
 
 #include <memory>
 #include <mutex>
-#include <spdlog/spdlog.h>
 #include <utility>
 
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/tls.h"
 #include "quorate/runtime/tls_connector.h"
 #include "quorate/runtime/uv_loop.h"

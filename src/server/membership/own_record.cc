@@ -3,12 +3,12 @@
 #include <algorithm>
 #include <charconv>
 #include <fmt/format.h>
-#include <spdlog/spdlog.h>
 #include <utility>
 
 #include "quorate/cluster/data_format.h"
 #include "quorate/cluster/token_choice.h"
 #include "quorate/runtime/connector.h"
+#include "quorate/runtime/log.h"
 
 #include "server/membership/joining.h"
 #include "server/membership/seed_conflict.h"

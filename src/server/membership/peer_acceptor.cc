@@ -1,7 +1,8 @@
 #include "server/membership/peer_acceptor.h"
 
-#include <spdlog/spdlog.h>
 #include <utility>
+
+#include "quorate/runtime/log.h"
 
 namespace quorate::server {
 namespace {

@@ -2,9 +2,10 @@
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
-#include <spdlog/spdlog.h>
 #include <string_view>
 #include <utility>
+
+#include "quorate/runtime/log.h"
 
 namespace quorate::server {
 namespace {

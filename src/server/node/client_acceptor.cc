@@ -2,9 +2,10 @@
 
 #include <algorithm>
 #include <span>
-#include <spdlog/spdlog.h>
 #include <string_view>
 #include <utility>
+
+#include "quorate/runtime/log.h"
 
 #include "server/config/access.h"
 #include "server/config/config_values.h"

@@ -2,11 +2,11 @@
 
 #include <cerrno>
 #include <optional>
-#include <spdlog/spdlog.h>
 #include <string_view>
 
 #include "quorate/cluster/member_list.h"
 #include "quorate/cluster/region_state.h"
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/process.h"
 #include "quorate/storage/store/spread_databases.h"
 

@@ -4,13 +4,13 @@
 #include <fmt/ranges.h>
 #include <set>
 #include <span>
-#include <spdlog/spdlog.h>
 #include <sstream>
 #include <tuple>
 #include <utility>
 
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/session/session_table.h"
+#include "quorate/runtime/log.h"
 
 namespace quorate::server {
 

@@ -1,11 +1,11 @@
 #include "server/node/dump_save.h"
 
-#include <spdlog/spdlog.h>
 #include <utility>
 
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/session/dump_client.h"
 #include "quorate/dispatch/session/session_table.h"
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/uv_loop.h"
 
 namespace quorate::server {

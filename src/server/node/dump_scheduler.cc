@@ -1,8 +1,9 @@
 #include "server/node/dump_scheduler.h"
 
 #include <algorithm>
-#include <spdlog/spdlog.h>
 #include <string_view>
+
+#include "quorate/runtime/log.h"
 
 namespace quorate::server {
 namespace {

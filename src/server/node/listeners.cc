@@ -1,7 +1,8 @@
 #include "server/node/listeners.h"
 
 #include <cerrno>
-#include <spdlog/spdlog.h>
+
+#include "quorate/runtime/log.h"
 
 #include "server/node/settings_of.h"
 

@@ -1,9 +1,9 @@
 #include "server/node/loading.h"
 
 #include <algorithm>
-#include <spdlog/spdlog.h>
 
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/progress.h"
 
 namespace quorate::server {

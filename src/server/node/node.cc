@@ -1,12 +1,12 @@
 #include <algorithm>
 #include <csignal>
 #include <cstdlib>
-#include <spdlog/spdlog.h>
 #include <utility>
 
 #include "quorate/cluster/tls_port.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/session/session_table.h"
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/process.h"
 #include "quorate/server/process/log.h"
 #include "quorate/storage/store/cache_budget.h"

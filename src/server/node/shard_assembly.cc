@@ -1,7 +1,6 @@
 #include "quorate/server/node/shard_assembly.h"
 
 #include <cstdint>
-#include <spdlog/spdlog.h>
 #include <utility>
 
 #include "quorate/commands/admin/sentinel.h"
@@ -29,6 +28,7 @@
 #include "quorate/psync/master/replication_stream.h"
 #include "quorate/psync/master/stream_requests.h"
 #include "quorate/regions/shard_regions.h"
+#include "quorate/runtime/log.h"
 #include "quorate/search/shard_search.h"
 
 namespace quorate::server {

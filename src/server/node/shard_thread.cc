@@ -1,12 +1,12 @@
 #include "server/node/shard_thread.h"
 
 #include <algorithm>
-#include <spdlog/spdlog.h>
 #include <utility>
 
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/session/session_table.h"
 #include "quorate/regions/shard_regions.h"
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/process.h"
 
 #include "server/node/settings_of.h"

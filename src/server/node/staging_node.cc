@@ -2,10 +2,10 @@
 
 #include <cerrno>
 #include <cstdlib>
-#include <spdlog/spdlog.h>
 #include <utility>
 
 #include "quorate/cluster/node_identity.h"
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/random.h"
 #include "quorate/runtime/remove_tree.h"
 

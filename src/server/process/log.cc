@@ -5,8 +5,9 @@
 #include <spdlog/pattern_formatter.h>
 #include <spdlog/sinks/base_sink.h>
 #include <spdlog/sinks/stdout_sinks.h>
-#include <spdlog/spdlog.h>
 #include <utility>
+
+#include "quorate/runtime/log.h"
 
 namespace quorate::server {
 namespace {

@@ -1,9 +1,9 @@
 #include "quorate/storage/compression/compressor.h"
 
 #include <algorithm>
-#include <spdlog/spdlog.h>
 #include <utility>
 
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/process.h"
 #include "quorate/storage/value/entry_codec.h"
 

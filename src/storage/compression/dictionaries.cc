@@ -2,10 +2,10 @@
 
 #include <algorithm>
 #include <cstdlib>
-#include <spdlog/spdlog.h>
 #include <utility>
 
 #include "quorate/object/codec.h"
+#include "quorate/runtime/log.h"
 
 #include "storage/value/terse_collection.h"
 

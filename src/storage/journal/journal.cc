@@ -5,15 +5,16 @@
 #include "quorate/storage/journal/journal.h"
 
 #include <algorithm>
-#include <cassert>
 #include <cerrno>
 #include <cstdlib>
 #include <deque>
 #include <fmt/format.h>
 #include <new>
 #include <optional>
-#include <spdlog/spdlog.h>
 #include <utility>
+
+#include "quorate/runtime/assert.h"
+#include "quorate/runtime/log.h"
 
 #include "storage/journal/journal_segment.h"
 
@@ -165,7 +166,7 @@ class SegmentedJournal final : public Journal {
 
 void SegmentedJournal::resize_buffer(size_t bytes) {
   const size_t used = buffer_ ? kBatchHeaderBytes + pending_bytes() : kBatchHeaderBytes;
-  assert(bytes >= used);
+  QUORATE_ASSERT(bytes >= used);
   char* const memory = static_cast<char*>(std::realloc(buffer_.get(), bytes));
   if (memory == nullptr) throw std::bad_alloc();
   (void)buffer_.release();

@@ -7,10 +7,10 @@
 #include <cstring>
 #include <fmt/format.h>
 #include <limits>
-#include <spdlog/spdlog.h>
 #include <utility>
 
 #include "quorate/runtime/crc32c.h"
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/mutants.h"
 namespace quorate::storage {
 namespace {

@@ -4,12 +4,12 @@
 #include <cstring>
 #include <fcntl.h>
 #include <filesystem>
-#include <spdlog/spdlog.h>
 #include <sys/stat.h>
 #include <system_error>
 #include <unistd.h>
 
 #include "quorate/runtime/files.h"
+#include "quorate/runtime/log.h"
 
 namespace quorate::storage {
 namespace {

@@ -8,13 +8,13 @@
 #include <cstring>
 #include <map>
 #include <mutex>
-#include <spdlog/spdlog.h>
 #include <string>
 #include <sys/mman.h>
 #include <utility>
 
 #include "quorate/object/codec.h"
 #include "quorate/runtime/crc32c.h"
+#include "quorate/runtime/log.h"
 #include "quorate/storage/lmdb/row_store.h"
 
 #include "storage/lmdb/lmdb_environment.h"

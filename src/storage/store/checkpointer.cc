@@ -2,10 +2,10 @@
 
 #include <algorithm>
 #include <boost/container/static_vector.hpp>
-#include <spdlog/spdlog.h>
 #include <utility>
 
 #include "quorate/runtime/assert.h"
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/mutants.h"
 #include "quorate/storage/compression/compressor.h"
 #include "quorate/storage/store/cache_budget.h"

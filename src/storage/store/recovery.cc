@@ -4,9 +4,9 @@
 #include <boost/unordered/unordered_flat_set.hpp>
 #include <deque>
 #include <map>
-#include <spdlog/spdlog.h>
 #include <utility>
 
+#include "quorate/runtime/log.h"
 #include "quorate/storage/store/commit_records.h"
 #include "quorate/storage/store/journal_replayer.h"
 

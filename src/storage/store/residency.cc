@@ -2,9 +2,9 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <spdlog/spdlog.h>
 #include <utility>
 
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/mutants.h"
 #include "quorate/storage/compression/dictionaries.h"
 #include "quorate/storage/store/cache_budget.h"

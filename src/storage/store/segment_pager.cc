@@ -2,9 +2,9 @@
 
 #include <algorithm>
 #include <iterator>
-#include <spdlog/spdlog.h>
 #include <utility>
 
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/mutants.h"
 
 #include "storage/store/checkpointer.h"

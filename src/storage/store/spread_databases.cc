@@ -4,11 +4,11 @@
 #include <fmt/format.h>
 #include <map>
 #include <set>
-#include <spdlog/spdlog.h>
 #include <utility>
 #include <vector>
 
 #include "quorate/object/baseline.h"
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/random.h"
 #include "quorate/runtime/uv_loop.h"
 #include "quorate/storage/store/recovery.h"

@@ -1,11 +1,11 @@
 #include "quorate/storage/store/store_core.h"
 
 #include <algorithm>
-#include <spdlog/spdlog.h>
 #include <string>
 #include <utility>
 
 #include "quorate/runtime/assert.h"
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/mutants.h"
 #include "quorate/storage/compression/dictionaries.h"
 #include "quorate/storage/value/stored_object.h"

@@ -1,7 +1,6 @@
 #include "quorate/storage/store/sync_waiters.h"
 
-#include <spdlog/spdlog.h>
-
+#include "quorate/runtime/log.h"
 #include "quorate/storage/store/shard_store.h"
 
 namespace quorate::storage {

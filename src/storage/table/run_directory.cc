@@ -6,8 +6,9 @@
 
 #include <algorithm>
 #include <bit>
-#include <cassert>
 #include <new>
+
+#include "quorate/runtime/assert.h"
 
 #include "storage/table/run_editor.h"
 
@@ -32,7 +33,7 @@ bool RunEditor::split(Run& root, unsigned depth, size_t slot_cells) {
   const uint64_t high = hash_of(sorted_.back());
   if (low == high) return false;
   const auto split_depth = static_cast<unsigned>(std::countl_zero(low ^ high)) + 1;
-  assert(split_depth > depth);
+  QUORATE_ASSERT(split_depth > depth);
   if (split_depth > 32 || kCellsPerPlaceMin << split_depth > slot_cells) return false;
   deepen(root, split_depth);
   for (unsigned level = depth + 1; level < split_depth; ++level) {

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "quorate/object/codec.h"
+#include "quorate/runtime/assert.h"
 #include "quorate/storage/value/compressed_value.h"
 
 #include "storage/table/run_editor.h"
@@ -47,7 +48,7 @@ Table::Table(unsigned shard, unsigned shards, unsigned databases, KeyHash hash_o
       databases_(databases),
       hash_of_(std::move(hash_of)),
       editor_(std::make_unique<RunEditor>(hash_of_)) {
-  assert(shard < shards && shards <= object::kSlots && databases > 0);
+  QUORATE_ASSERT(shard < shards && shards <= object::kSlots && databases > 0);
 }
 
 Table::~Table() {
@@ -168,12 +169,12 @@ bool Table::free_detached(size_t entries) {
 }
 
 SlotCounts& Table::counts(uint16_t db, uint16_t slot) {
-  assert(slot % shards_ == shard_);
+  QUORATE_ASSERT(slot % shards_ == shard_);
   return opened(db).counts[index_of(slot)];
 }
 
 const SlotCounts& Table::counts(uint16_t db, uint16_t slot) const {
-  assert(slot % shards_ == shard_);
+  QUORATE_ASSERT(slot % shards_ == shard_);
   static constexpr SlotCounts kNone;
   const Database& database = databases_[db];
   return database.counts == nullptr ? kNone : database.counts[index_of(slot)];

@@ -1,12 +1,12 @@
 #include "quorate/storage/value/compressed_value.h"
 
 #include <algorithm>
-#include <cassert>
 #include <new>
 #include <utility>
 #include <zstd.h>
 
 #include "quorate/object/codec.h"
+#include "quorate/runtime/assert.h"
 #include "quorate/storage/value/collection.h"
 
 namespace quorate::storage {
@@ -86,7 +86,7 @@ ValueEncoder::ValueEncoder(const Dictionary& dictionary)
               &ZSTD_freeCDict) {}
 
 void ValueEncoder::encode(Form form, std::string_view plain, std::string& out) const {
-  assert(plain.size() <= CompressedValue::kPlainBytesMax);
+  QUORATE_ASSERT(plain.size() <= CompressedValue::kPlainBytesMax);
   const std::string_view rest = plain.substr(head_bytes(form));
   thread_local std::string frame;
   frame.resize(std::max(frame.size(), ZSTD_compressBound(rest.size())));

@@ -6,12 +6,12 @@
 #include <array>
 #include <bit>
 #include <boost/container/small_vector.hpp>
-#include <cassert>
 #include <cstring>
 #include <new>
 #include <utility>
 
 #include "quorate/object/codec.h"
+#include "quorate/runtime/assert.h"
 #include "quorate/storage/value/prefetch.h"
 
 namespace quorate::storage {
@@ -137,7 +137,7 @@ class ElementBlock::ElementEncoder {
  public:
   ElementEncoder(const Packed& block, const ElementView& element) : element_(element) {
     const EntryState& state = element.state;
-    assert(state.collection == nullptr);
+    QUORATE_ASSERT(state.collection == nullptr);
     flags_ = static_cast<unsigned>(state.form);
     if (state.dot.actor != block.first_dot.actor) {
       flags_ |= kElementOtherActor;
@@ -177,7 +177,7 @@ class ElementBlock::ElementEncoder {
 ElementBlock* ElementBlock::append(ElementBlock* block, const ElementView& element, uint16_t tag) {
   const EntryState& state = element.state;
   if (block == nullptr) block = allocate(element.id.size() + state.payload.size());
-  assert(block->used_ <= UINT16_MAX);
+  QUORATE_ASSERT(block->used_ <= UINT16_MAX);
   if (block->count_ == 0) {
     block->first_actor_ = state.dot.actor;
     block->first_n_ = state.dot.n;

@@ -1,6 +1,5 @@
 #include "quorate/storage/value/element_tree.h"
 
-#include <cassert>
 #include <cstring>
 #include <ranges>
 #include <string>
@@ -8,6 +7,7 @@
 
 #include "quorate/object/codec.h"
 #include "quorate/object/key.h"
+#include "quorate/runtime/assert.h"
 #include "quorate/storage/value/key_digest.h"
 
 namespace quorate::storage {
@@ -139,7 +139,7 @@ std::optional<ElementTree::Search> ElementTree::search_for(std::string_view id) 
 
 // The leaf may be cold.
 ElementPlace ElementTree::leaf_of_rank(size_t rank) const {
-  assert(rank < size_);
+  QUORATE_ASSERT(rank < size_);
   ElementPlace place;
   place.loads = loads_;
   void* node = root_;
@@ -530,7 +530,7 @@ void ElementTree::begin_leaf_at(size_t rank, uint64_t low) {
 
 void ElementTree::make_cold(const ColdLeaf& leaf) {
   const size_t begin = sum_before(order_of(leaf.from)).count;
-  assert(begin != 0 && begin + leaf.sum.count < size_);
+  QUORATE_ASSERT(begin != 0 && begin + leaf.sum.count < size_);
   begin_leaf_at(begin, number_of(leaf.from));
   begin_leaf_at(begin + leaf.sum.count, number_of(leaf.until));
   for (size_t left = leaf.sum.count; left > 0;) {
@@ -547,7 +547,7 @@ void ElementTree::make_cold(const ColdLeaf& leaf) {
 
 void ElementTree::make_resident(std::string_view from, std::vector<OwnedBlock> blocks) {
   const ElementPlace cold = leaf_of(order_of(from));
-  assert(cold.leaf->is_cold() && !blocks.empty());
+  QUORATE_ASSERT(cold.leaf->is_cold() && !blocks.empty());
   size_t end = rank_of(cold);
   for (OwnedBlock& block : blocks) {
     const bool first = &block == &blocks.front();

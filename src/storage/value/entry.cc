@@ -1,11 +1,11 @@
 #include "quorate/storage/value/entry.h"
 
 #include <algorithm>
-#include <cassert>
 #include <cstring>
 #include <new>
 #include <utility>
 
+#include "quorate/runtime/assert.h"
 #include "quorate/storage/value/collection.h"
 
 namespace quorate::storage {
@@ -33,7 +33,7 @@ size_t Entry::allocated_bytes(Shape shape, size_t key_bytes, size_t payload_byte
 
 Entry* Entry::allocate(Shape at_least, std::string_view key, const EntryState& state,
                        size_t payload_bytes) {
-  assert(key.size() < kKeyBytesMax && payload_bytes <= object::Blob::kMaxBytes);
+  QUORATE_ASSERT(key.size() < kKeyBytesMax && payload_bytes <= object::Blob::kMaxBytes);
   const Shape shape = std::max({at_least, shape_for(state.expiry_ms, state.dot, state.hlc),
                                 key.size() >= kLongKey ? Shape::wide : Shape::lasting});
   // Allocate the whole size class, because assign() may use the spare bytes later.
@@ -130,7 +130,8 @@ std::unique_ptr<Collection> Entry::release_collection() {
 }
 
 void Entry::set_expiry(uint64_t expiry_ms, object::Dot dot, object::Hlc hlc) {
-  assert(has_room_for(expiry_ms, dot, hlc) && static_cast<uint32_t>(dot.actor) < kActorsMax);
+  QUORATE_ASSERT(has_room_for(expiry_ms, dot, hlc) &&
+                 static_cast<uint32_t>(dot.actor) < kActorsMax);
   if (shape() != Shape::lasting) std::memcpy(writable(after_header()), &expiry_ms, kExpiryBytes);
   if (is_wide()) {
     const Wide fields{hlc, dot.n, dot.actor, wide().key_bytes};

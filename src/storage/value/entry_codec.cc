@@ -1,9 +1,9 @@
 #include "quorate/storage/value/entry_codec.h"
 
-#include <cassert>
 #include <cstring>
 
 #include "quorate/object/codec.h"
+#include "quorate/runtime/assert.h"
 #include "quorate/storage/value/collection.h"
 #include "quorate/storage/value/compressed_value.h"
 #include "quorate/storage/value/stored_object.h"
@@ -41,7 +41,7 @@ void write_head(PlaceWriter& to, std::string_view key, const EntryState& state,
 }
 
 void write_entry(PlaceWriter& out, std::string_view key, const EntryState& state) {
-  assert(state.form != Form::counter || state.payload.size() == sizeof(SmallTotal));
+  QUORATE_ASSERT(state.form != Form::counter || state.payload.size() == sizeof(SmallTotal));
   write_head(out, key, state, payload_bytes(state));
   if (state.collection == nullptr) [[likely]] {
     out.raw(state.payload);
@@ -120,7 +120,7 @@ size_t record_bytes_max(size_t key_bytes, size_t payload_bytes) {
 }
 
 size_t encode_record(const Record& record, char* out) {
-  assert(!record.state.compressed);
+  QUORATE_ASSERT(!record.state.compressed);
   PlaceWriter writer(out);
   writer.byte(static_cast<uint8_t>(static_cast<unsigned>(record.type) |
                                    static_cast<unsigned>(record.before) << kBeforeShift |

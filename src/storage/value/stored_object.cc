@@ -1,15 +1,15 @@
 #include "quorate/storage/value/stored_object.h"
 
 #include <algorithm>
-#include <cassert>
 #include <cstring>
 #include <optional>
-#include <spdlog/spdlog.h>
 #include <utility>
 
 #include "quorate/object/baseline.h"
 #include "quorate/object/score.h"
 #include "quorate/object/string_object.h"
+#include "quorate/runtime/assert.h"
+#include "quorate/runtime/log.h"
 
 namespace quorate::storage {
 namespace {
@@ -51,7 +51,7 @@ object::Object with_version(object::Version version) {
 
 SmallTotal total_of(const EntryState& state) {
   SmallTotal item;
-  assert(state.form == Form::counter && state.payload.size() == sizeof item);
+  QUORATE_ASSERT(state.form == Form::counter && state.payload.size() == sizeof item);
   std::memcpy(&item, state.payload.data(), sizeof item);
   // A lone node renumbers the dots of a value that it moves, which can leave `since` above the dot.
   // No other node has a part of such a total.
@@ -60,7 +60,7 @@ SmallTotal total_of(const EntryState& state) {
 }
 
 object::Object object_of(const EntryState& state) {
-  assert(!state.compressed);
+  QUORATE_ASSERT(!state.compressed);
   object::Version version{.dot = state.dot,
                           .hlc = state.hlc,
                           .expiry_ms = state.expiry_ms,
@@ -104,7 +104,7 @@ uint64_t digest_of(const EntryState& state, const object::ActorTable& actors) {
   if (simple) [[likely]]
     return actors.digest(state.dot);
   if (state.collection != nullptr) return state.collection->digest();
-  assert(!state.compressed);
+  QUORATE_ASSERT(!state.compressed);
   uint64_t digest = 0;
   if (state.form == Form::collection) {
     PackedCollection(state.payload).visit_all([&](const ElementView& element) {

@@ -11,12 +11,13 @@
 // memory throws std::bad_alloc, as in every other container. Thread: the connection's.
 #pragma once
 
-#include <cassert>
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
 #include <string_view>
 #include <utility>
+
+#include "quorate/runtime/assert.h"
 
 namespace quorate::redis {
 
@@ -50,7 +51,7 @@ class OutputBuffer {
   }
   char* end() { return data_ + end_; }
   void commit(size_t bytes) {
-    assert(bytes <= capacity_ - end_);
+    QUORATE_ASSERT(bytes <= capacity_ - end_);
     end_ += bytes;
   }
   void append(std::string_view bytes) {
@@ -80,7 +81,7 @@ class OutputBuffer {
 
   // Drops the first `bytes` after the socket has accepted them. REQUIRES: bytes <= size().
   void consume(size_t bytes) {
-    assert(bytes <= size());
+    QUORATE_ASSERT(bytes <= size());
     begin_ += bytes;
     if (begin_ == end_) drained();
   }
@@ -89,7 +90,7 @@ class OutputBuffer {
   // Shortens the content to `bytes`, which discards a reply that was appended after that point.
   // REQUIRES: bytes <= size().
   void truncate(size_t bytes) {
-    assert(bytes <= size());
+    QUORATE_ASSERT(bytes <= size());
     end_ = begin_ + bytes;
     if (bytes == 0) begin_ = end_ = 0;
   }

@@ -20,13 +20,13 @@
 #pragma once
 
 #include <algorithm>
-#include <cassert>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <string_view>
 #include <utility>
 
+#include "quorate/runtime/assert.h"
 #include "quorate/storage/value/entry.h"
 #include "quorate/storage/value/prefetch.h"
 
@@ -48,7 +48,7 @@ class Cell {
   Cell() = default;  // an empty cell
   Cell(Tag tag, Entry* entry)
       : bits_(uint64_t{tag} << kEntryBits | reinterpret_cast<uintptr_t>(entry) >> kAlignmentBits) {
-    assert(this->entry() == entry);  // an address of 48 bits, aligned to 16 bytes
+    QUORATE_ASSERT(this->entry() == entry);  // an address of 48 bits, aligned to 16 bytes
   }
 
   bool empty() const { return bits_ == UINT64_MAX; }
@@ -152,7 +152,7 @@ Cell* find_cell(const Run& leaf, uint64_t hash, Accept&& accept) {
 // REQUIRES: the entry, whose key has that hash, is in the leaf.
 inline Cell* cell_of(const Run& leaf, uint64_t hash, const Entry* entry) {
   Cell* const cell = find_cell(leaf, hash, [entry](const Entry* of) { return of == entry; });
-  assert(cell != nullptr);
+  QUORATE_ASSERT(cell != nullptr);
   return cell;
 }
 

@@ -15,15 +15,15 @@ COPY conf conf
 COPY include include
 COPY src src
 # In a container the network decides who may connect.
-RUN cmake --preset release -DQUORATE_TESTS=OFF -DQUORATE_PROTECTED_MODE=OFF \
-    && cmake --build --preset release --target quorate-server \
-    && strip --strip-debug build/release/quorate-server
+RUN cmake --preset package -DQUORATE_PROTECTED_MODE=OFF \
+    && cmake --build --preset package --target quorate-server \
+    && strip --strip-debug build/package/quorate-server
 
 FROM ${BASE}
 LABEL org.opencontainers.image.title="Quorate" \
       org.opencontainers.image.description="A drop-in Redis that stays writable when nodes fail" \
       org.opencontainers.image.licenses="BSD-3-Clause" \
-      org.opencontainers.image.version="0.12.1"
+      org.opencontainers.image.version="0.13.0"
 # The numbers of the official Redis image's user, so that a volume may change from one to the other.
 RUN groupadd --system --gid 999 quorate \
     && useradd --system --uid 999 --gid quorate --home-dir /data --shell /usr/sbin/nologin quorate
@@ -33,7 +33,7 @@ RUN apt-get update \
         libutf8proc2 libuv1 libzstd1 redis-tools \
     && apt-get clean \
     && rm -rf /var/lib/apt/lists/* /var/cache/debconf/*-old /var/log/apt /var/log/dpkg.log
-COPY --from=build /quorate/build/release/quorate-server /usr/local/bin/
+COPY --from=build /quorate/build/package/quorate-server /usr/local/bin/
 COPY docker/entrypoint /usr/local/bin/quorate-entrypoint
 COPY docker/healthcheck /usr/local/bin/quorate-healthcheck
 COPY conf/quorate.conf /usr/local/etc/quorate/quorate.conf

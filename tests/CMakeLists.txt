@@ -1,79 +1,49 @@
-# The simulated disk, connections, loops and clock of tests/sim/, for the tests and fuzzers of every module.
-add_library(quorate_sim STATIC sim/sim_file_system.cc sim/sim_link.cc sim/sim_network.cc sim/sim_loop.cc)
-target_include_directories(quorate_sim PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
-target_link_libraries(quorate_sim PUBLIC quorate_runtime)
-
-# Simulated nodes and clusters, for the fuzzers. command_harness.cc sends commands as a client does.
-add_library(quorate_sim_nodes STATIC EXCLUDE_FROM_ALL sim/sim_node.cc sim/faulty_row_store.cc sim/journal_observer.cc
-  sim/lying_peer.cc sim/tls_acceptor.cc redis/command_harness.cc)
-target_include_directories(quorate_sim_nodes PRIVATE ${CMAKE_SOURCE_DIR}/src)
-target_link_libraries(quorate_sim_nodes PUBLIC quorate_sim quorate_server GTest::gtest)
-
-# The linearizability checker, for the histories of tests/sim/ and redis-compat/history/.
-add_library(quorate_history STATIC history/history.cc history/value_table.cc history/key_search.cc
-  history/unread_values.cc history/explanation.cc history/linearizability.cc)
-target_include_directories(quorate_history PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
-target_link_libraries(quorate_history PUBLIC quorate_flags)
-add_executable(history_check history/main.cc)
-target_link_libraries(history_check PRIVATE quorate_history)
-
-set(modules "")
-if(QUORATE_TESTS MATCHES "all|units")
-  set(modules runtime object storage cluster repair coordinator server)
-elseif(QUORATE_TESTS STREQUAL threads)
-  set(modules runtime object storage)
+# The support library has every source under tests/ that is neither a test nor a program: the simulator, its histories,
+# the linearizability checker and the rigs. All test programs link it, so that no file is compiled twice.
+file(GLOB support CONFIGURE_DEPENDS */*.cc)
+list(FILTER support EXCLUDE REGEX "(_test|_fuzzer|_bench|/main|/corpus_driver)\\.cc$")
+add_library(quorate_test_support STATIC EXCLUDE_FROM_ALL)
+quorate_sources(quorate_test_support HEADER quorate_engine_headers SOURCES ${support})
+target_link_libraries(quorate_test_support PRIVATE quorate_test_flags PUBLIC quorate_server)
+if(CMAKE_BUILD_TYPE STREQUAL RelWithDebInfo)
+  target_compile_options(quorate_test_support PRIVATE -O1)
 endif()
-foreach(module ${modules})
-  quorate_tests(${module} LINKS quorate_${module} quorate_sim)
-endforeach()
+
 if(QUORATE_TESTS MATCHES "all|units")
-  quorate_tests(types LINKS quorate_types quorate_sim)
-  target_sources(types_tests PRIVATE coordinator/replica_rig.cc)
-  quorate_tests(search LINKS quorate_search)
-  quorate_tests(redis LINKS quorate_server quorate_sim)  # the modules from protocol to http
+  # tests/redis covers the modules from protocol to http.
+  foreach(directory runtime object storage cluster repair coordinator types search redis server history sim)
+    quorate_unit_tests(${directory})
+  endforeach()
   target_compile_definitions(server_tests PRIVATE QUORATE_SOURCE_DIRECTORY="${CMAKE_SOURCE_DIR}")
-  quorate_tests(history LINKS quorate_flags)
-  quorate_tests(sim LINKS quorate_server quorate_history)
-  target_sources(sim_tests PRIVATE redis/command_harness.cc)
-  set_target_properties(sim_tests history_tests PROPERTIES QUORATE_BUSY ON)
-endif()
-
-# Concurrent clients send requests across the shard threads of a real server, for ThreadSanitizer.
-if(QUORATE_TESTS MATCHES "all|threads")
-  quorate_script_test(compat.threads LABEL compat PROCESSORS 2
-    COMMAND ${QUORATE_PYTHON} redis-compat/threads_test.py --server $<TARGET_FILE:quorate-server>
-    Threads.test_one_node Threads.test_three_nodes)
-endif()
-if(QUORATE_TESTS STREQUAL all)
-  quorate_script_test(compat.threads_of_regions LABEL compat PROCESSORS 2
-    COMMAND ${QUORATE_PYTHON} redis-compat/threads_test.py --server $<TARGET_FILE:quorate-server>
-    Threads.test_linked_regions)
-endif()
-
-add_custom_target(fuzzers)
-if(QUORATE_TESTS MATCHES "all|units")
-  file(GLOB fuzzer_sources CONFIGURE_DEPENDS fuzz/*_fuzzer.cc)
-  foreach(source ${fuzzer_sources})
-    quorate_fuzzer(${source} LINKS quorate_sim_nodes)
+  quorate_fuzzers()
+elseif(QUORATE_TESTS STREQUAL threads)
+  foreach(directory runtime object storage)
+    quorate_unit_tests(${directory})
   endforeach()
 endif()
 
-file(GLOB benches CONFIGURE_DEPENDS bench/*_bench.cc)
-if(benches AND QUORATE_TESTS STREQUAL all AND NOT QUORATE_SANITIZE)
-  find_package(benchmark REQUIRED)
+# This program checks the histories that redis-compat/history/ records.
+if(QUORATE_TESTS MATCHES "all|clients")
+  add_executable(history_check history/main.cc)
+  quorate_test_program(history_check)
+endif()
+
+find_package(benchmark QUIET)
+if(benchmark_FOUND AND QUORATE_TESTS STREQUAL all AND NOT QUORATE_SANITIZE)
+  add_custom_target(benches)
+  file(GLOB benches CONFIGURE_DEPENDS bench/*_bench.cc)
   foreach(source ${benches})
-    quorate_bench(${source} LINKS quorate_server quorate_sim)
+    quorate_bench(${source})
   endforeach()
 endif()
 
 # The layout checks only read the sources, so sanitized builds do not repeat them.
 if(NOT QUORATE_SANITIZE)
-  quorate_script_test(layout.tree LABEL layout
-    COMMAND ${QUORATE_PYTHON} tests/layout/check.py .)
+  quorate_test(layout.tree LABELS layout COMMAND ${QUORATE_PYTHON} tests/layout/check.py .)
   file(GLOB checks CONFIGURE_DEPENDS layout/*_test.py)
   foreach(check ${checks})
     get_filename_component(name ${check} NAME_WE)
     string(REGEX REPLACE "_test$" "" name ${name})
-    quorate_script_test(layout.${name} LABEL layout COMMAND ${QUORATE_PYTHON} ${check})
+    quorate_test(layout.${name} LABELS layout COMMAND ${QUORATE_PYTHON} ${check})
   endforeach()
 endif()

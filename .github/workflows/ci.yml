@@ -17,7 +17,7 @@ jobs:
     timeout-minutes: 120
     container:
       image: debian:12
-      # The tests create network namespaces, and ThreadSanitizer needs setarch.
+      # The tests create network namespaces.
       options: --privileged --init
     steps:
       - name: Install Git

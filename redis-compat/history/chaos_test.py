@@ -39,6 +39,7 @@ import network as network_module
 import partition_test
 import server as server_module
 import wire
+from seeds import FIRST_SEED
 
 CLIENTS = 12
 KEYS = 10  # of each kind and client
@@ -519,7 +520,7 @@ def main():
     cluster_module.add_cluster_arguments(parser)
     parser.set_defaults(nodes=3)
     parser.add_argument("--seconds", type=float, default=60, help="of faults")
-    parser.add_argument("--seed", type=int, default=time.time_ns() % 1_000_000)
+    parser.add_argument("--seed", type=int, default=FIRST_SEED)
     arguments = parser.parse_args()
     if not network_module.enter():
         return network_module.SKIPPED

@@ -22,6 +22,7 @@ import tempfile
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import seeds
 import server as server_module
 from acknowledged import Writer, WrongReply
 
@@ -160,7 +161,7 @@ def main():
     )
     server_module.add_server_arguments(parser)
     parser.add_argument("--rounds", type=int, default=200)
-    parser.add_argument("--seed", type=int, default=int(time.time()))
+    parser.add_argument("--seed", type=int, default=seeds.FIRST_SEED)
     parser.add_argument("--connections", type=int, default=6)
     parser.add_argument("--keys", type=int, default=200, help="per connection")
     parser.add_argument("--load-s", type=float, default=0.4, help="the longest load before a kill")

@@ -25,6 +25,7 @@ import threading
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import seeds
 import wire
 
 FIRST_LINE = "quorate-history 1"
@@ -225,7 +226,7 @@ def parse_arguments(words=None):
     parser.add_argument("--keep", action="store_true", help="do not delete the keys at the start")
     parser.add_argument("--seconds", type=float, default=10)
     parser.add_argument("--timeout-s", type=float, default=5, help="of a connection and a command")
-    parser.add_argument("--seed", type=int, default=int(time.time()))
+    parser.add_argument("--seed", type=int, default=seeds.FIRST_SEED)
     return parser.parse_args(words)
 
 

@@ -22,6 +22,7 @@ import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 import cluster
+import seeds
 import server as server_module
 import wire
 
@@ -246,7 +247,7 @@ def main():
     parser.add_argument(
         "--cold-mb", type=int, default=160, help="data in groups in the second phase"
     )
-    parser.add_argument("--seed", type=int, default=int(time.time()))
+    parser.add_argument("--seed", type=int, default=seeds.FIRST_SEED)
     arguments = parser.parse_args()
     print(f"seed {arguments.seed}", flush=True)
     violations = run_phase(

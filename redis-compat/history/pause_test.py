@@ -20,6 +20,7 @@ import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 import cluster
+import seeds
 import wire
 
 KEYS = 20
@@ -167,7 +168,7 @@ def main():
     parser.set_defaults(nodes=3)
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--longest", type=float, default=3, help="pause in seconds; the shortest is 1")
-    parser.add_argument("--seed", type=int, default=time.time_ns() % 2**32)
+    parser.add_argument("--seed", type=int, default=seeds.FIRST_SEED)
     arguments = parser.parse_args()
     print(f"seed {arguments.seed}", flush=True)
     choices = random.Random(arguments.seed)

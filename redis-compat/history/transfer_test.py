@@ -16,6 +16,7 @@ import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 import cluster as cluster_module
+import seeds
 import server as server_module
 import wire
 
@@ -89,7 +90,7 @@ def main():
     parser.add_argument("--server", required=True)
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--nodes", type=int, default=1)
-    parser.add_argument("--seed", type=int, default=time.time_ns() % 1_000_000)
+    parser.add_argument("--seed", type=int, default=seeds.FIRST_SEED)
     arguments = parser.parse_args()
     print(f"--seed {arguments.seed}")
     problems, transfers, refused = [], 0, 0

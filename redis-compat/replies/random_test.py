@@ -16,6 +16,7 @@ import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 import cluster
+import seeds
 import server as server_module
 import wire
 
@@ -350,7 +351,7 @@ def main():
     cluster.add_cluster_arguments(parser)
     parser.add_argument("--reference", default="redis-server", help="the Redis to compare with")
     parser.add_argument("--count", type=int, default=40_000, help="commands in all")
-    parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--seed", type=int, default=seeds.FIRST_SEED)
     arguments = parser.parse_args()
     runs = 4
     failed = 0

@@ -16,6 +16,7 @@ import cluster
 import conda_forge
 import prose
 import regions
+import seeds
 import server as server_module
 from waiting import wait_until
 
@@ -140,7 +141,7 @@ def main():
     parser.add_argument("--reference", help="Redis 8.8")
     parser.add_argument("--valkey", help="Valkey 9.1")
     parser.add_argument("--count", type=int, default=1_000_000, help="commands whose replies are compared")
-    parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--seed", type=int, default=seeds.FIRST_SEED)
     arguments = parser.parse_args()
     random_test.DRAWN.update(DRAWN)
     redis = arguments.reference or str(conda_forge.program("redis-8.8", "redis-server", "redis-server=8.8"))

@@ -6,17 +6,13 @@
 #include <vector>
 
 #include "cluster/gossip_cluster.h"
+#include "sim/seeds.h"
 
 namespace quorate::cluster {
 namespace {
 
-#ifdef QUORATE_SANITIZED
-constexpr unsigned kMany = 60;
-constexpr uint64_t kLongRunUs = 300'000'000;
-#else
-constexpr unsigned kMany = 300;
-constexpr uint64_t kLongRunUs = 3'600'000'000;
-#endif
+const unsigned kMany = sim::Seeds::is_full_size() ? 300 : 60;
+const uint64_t kLongRunUs = sim::Seeds::is_full_size() ? 3'600'000'000 : 300'000'000;
 
 using sim::kSecond;
 

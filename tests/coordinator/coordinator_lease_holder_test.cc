@@ -99,18 +99,20 @@ TEST_F(CoordinatorLeaseHolderTest, AnUnsettledSlotEndsAllUntilTheNextRound) {
   slots_.doubt(id_of(2));
   EXPECT_FALSE(holds_any());
   leases_.end_turn();
+  const auto still_settled = settled();
   unsigned released = 0;
   for (const LeaseAsked& asked : lease_questions_) {
     for (const uint16_t slot : before) {
       EXPECT_EQ(asked.question.kept.contains(slot),
-                settled().contains(slot) && holds(asked.to[0], slot));
+                still_settled.contains(slot) && holds(asked.to[0], slot));
       released += asked.question.released.contains(slot) ? 1 : 0;
     }
   }
   EXPECT_GT(released, 0U);
   answer();
   const uint64_t now = loop_->clock().monotonic_us();
-  for (const uint16_t slot : before) EXPECT_EQ(leases_.holds(slot, now), settled().contains(slot));
+  const auto after = settled();
+  for (const uint16_t slot : before) EXPECT_EQ(leases_.holds(slot, now), after.contains(slot));
 }
 
 TEST_F(CoordinatorLeaseHolderTest, WhoWaitsIsToldWhenItIsHeldOrCannotBe) {

@@ -4,7 +4,6 @@
 // file; only a last one may be cut off.
 #include <cstddef>
 #include <cstdint>
-#include <cstdlib>
 #include <string>
 #include <string_view>
 
@@ -12,15 +11,12 @@
 #include "quorate/rdb/aof_file.h"
 #include "quorate/runtime/utc_time.h"
 
+#include "fuzz/require.h"
 #include "server/node/redis_files.h"
 #include "sim/sim_file_system.h"
 
 namespace quorate::redis {
 namespace {
-
-void require(bool holds) {
-  if (!holds) std::abort();
-}
 
 void check_file(std::string_view bytes) {
   sim::SimFileSystem files(1);
@@ -58,8 +54,9 @@ void check_time(std::string_view bytes) {
 }  // namespace
 }  // namespace quorate::redis
 
-// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer calls it so.
-extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
+namespace aof_fuzzer {
+
+int test_one_input(const uint8_t* data, size_t size) {
   const std::string_view bytes(reinterpret_cast<const char*>(data), size);
   quorate::redis::check_file(bytes);
   quorate::redis::check_backup_index(bytes);
@@ -67,3 +64,5 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   [[maybe_unused]] const auto manifest = quorate::server::parse_manifest(bytes);
   return 0;
 }
+
+}  // namespace aof_fuzzer

@@ -10,6 +10,7 @@
 
 #include "quorate/object/change.h"
 
+namespace change_fuzzer {
 namespace {
 
 using namespace quorate::object;
@@ -66,10 +67,12 @@ Reading read(std::string_view batch, ActorTable& actors) {
 
 }  // namespace
 
-extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
+int test_one_input(const uint8_t* data, size_t size) {
   ActorTable actors;
   const Reading first = read({reinterpret_cast<const char*>(data), size}, actors);
   if (first.batch.empty()) return 0;
   require(read(first.batch, actors).description == first.description);
   return 0;
 }
+
+}  // namespace change_fuzzer

@@ -15,6 +15,7 @@
 
 #include "fuzz/empty_shard.h"
 
+namespace commands_fuzzer {
 namespace {
 
 using namespace quorate::redis;
@@ -54,7 +55,7 @@ void check_stream(CommandHarness& harness, const std::string& key, bool restarts
 
 }  // namespace
 
-extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
+int test_one_input(const uint8_t* data, size_t size) {
   std::string_view input(reinterpret_cast<const char*>(data), size);
   CommandHarness& harness = empty_shard();
   RequestParser parser;
@@ -74,3 +75,5 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   check_stream(harness, "s", restarts);
   return 0;
 }
+
+}  // namespace commands_fuzzer

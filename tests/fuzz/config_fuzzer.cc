@@ -15,6 +15,7 @@
 #include "server/config/config_directives.h"
 #include "server/config/config_syntax.h"
 
+namespace config_fuzzer {
 namespace {
 
 using quorate::runtime::Result;
@@ -86,7 +87,7 @@ void check_store(const Config& config) {
 
 }  // namespace
 
-extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
+int test_one_input(const std::uint8_t* data, std::size_t size) {
   const std::vector<std::string> parts = parts_of({reinterpret_cast<const char*>(data), size});
   int reads = 0;
   std::vector<std::string_view> arguments{"main"};
@@ -101,3 +102,5 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   check_store(result->config);
   return 0;
 }
+
+}  // namespace config_fuzzer

@@ -13,6 +13,7 @@
 #include "quorate/object/dot.h"
 #include "quorate/object/object.h"
 
+namespace context_fuzzer {
 namespace {
 
 using namespace quorate::object;
@@ -57,7 +58,7 @@ void check_laws(std::string_view bytes) {
 
 }  // namespace
 
-extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
+int test_one_input(const uint8_t* data, size_t size) {
   if (size == 0) return 0;
   const std::string_view bytes(reinterpret_cast<const char*>(data) + 1, size - 1);
   switch (data[0] % 4) {
@@ -77,3 +78,5 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   }
   return 0;
 }
+
+}  // namespace context_fuzzer

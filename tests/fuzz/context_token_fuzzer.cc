@@ -11,6 +11,7 @@
 
 #include "quorate/object/context_token.h"
 
+namespace context_token_fuzzer {
 namespace {
 
 using namespace quorate::object;
@@ -43,7 +44,7 @@ void check_context(std::string_view bytes) {
 
 }  // namespace
 
-extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
+int test_one_input(const uint8_t* data, size_t size) {
   if (size == 0) return 0;
   const std::string_view bytes(reinterpret_cast<const char*>(data) + 1, size - 1);
   if (data[0] % 2 == 0) {
@@ -53,3 +54,5 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   }
   return 0;
 }
+
+}  // namespace context_token_fuzzer

@@ -8,8 +8,9 @@
 #include "quorate/object/baseline.h"
 #include "quorate/object/decimal.h"
 
-// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer calls this name.
-extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
+namespace counter_fuzzer {
+
+int test_one_input(const uint8_t* data, size_t size) {
   namespace object = quorate::object;
   const std::string_view bytes(reinterpret_cast<const char*>(data), size);
   const auto number = object::Decimal::parse(bytes);
@@ -30,3 +31,5 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   }
   return 0;
 }
+
+}  // namespace counter_fuzzer

@@ -3,26 +3,22 @@
 #pragma once
 
 #include <cstddef>
-#include <cstdlib>
 #include <memory>
 #include <spdlog/spdlog.h>
 
+#include "fuzz/leak_check.h"
+#include "fuzz/require.h"
 #include "redis/command_harness.h"
 
-// What a shard keeps looks like a leak after each run, which takes long to find out.
-extern "C" [[gnu::used]] inline int __lsan_is_turned_off() { return 1; }
-
 namespace quorate::redis {
-
-inline void require(bool holds) {
-  if (!holds) std::abort();
-}
 
 // Without any keys. A new one now and then, since the simulated disk keeps everything.
 inline CommandHarness& empty_shard() {
   constexpr size_t kRuns = 100;
   static std::unique_ptr<CommandHarness> harness;
   static size_t runs = 0;
+  // What a shard keeps looks like a leak after each run, which takes long to find out.
+  fuzz::turn_off_leak_check();
   spdlog::set_level(spdlog::level::off);
   if (runs++ % kRuns == 0) {
     harness = nullptr;

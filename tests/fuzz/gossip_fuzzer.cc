@@ -12,6 +12,7 @@
 
 #include "cluster/gossip_message.h"
 
+namespace gossip_fuzzer {
 namespace {
 
 using namespace quorate;
@@ -46,7 +47,7 @@ void read_message(std::string_view bytes) {
 
 }  // namespace
 
-extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
+int test_one_input(const uint8_t* data, size_t size) {
   if (size == 0) return 0;
   const std::string_view bytes(reinterpret_cast<const char*>(data) + 1, size - 1);
   if (data[0] % 2 == 1) {
@@ -56,3 +57,5 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   }
   return 0;
 }
+
+}  // namespace gossip_fuzzer

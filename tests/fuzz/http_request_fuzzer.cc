@@ -9,8 +9,9 @@
 #include "http/http_request.h"
 #include "http/reply_json.h"
 
-// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer names it
-extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
+namespace http_request_fuzzer {
+
+int test_one_input(const uint8_t* data, size_t size) {
   namespace redis = quorate::redis;
   const std::string_view bytes(reinterpret_cast<const char*>(data), size);
   const auto whole = redis::parse_http_request(bytes);
@@ -26,3 +27,5 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   if (json.empty() || std::ranges::any_of(json, is_control)) std::abort();
   return 0;
 }
+
+}  // namespace http_request_fuzzer

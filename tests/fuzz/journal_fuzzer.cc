@@ -14,6 +14,7 @@
 #include "sim/sim_file_system.h"
 #include "storage/journal/journal_segment.h"
 
+namespace journal_fuzzer {
 namespace {
 
 using namespace quorate;
@@ -76,7 +77,7 @@ void check(const storage::RecoveredBatch& batch, const Segments& segments) {
 
 }  // namespace
 
-extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
+int test_one_input(const uint8_t* data, size_t size) {
   if (size == 0) return 0;
   const unsigned flags = data[0];
   Segments segments = cut({reinterpret_cast<const char*>(data) + 1, size - 1}, flags);
@@ -101,3 +102,5 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   if (survey) require(survey->batches == batches && survey->files.size() == segments.count);
   return 0;
 }
+
+}  // namespace journal_fuzzer

@@ -33,7 +33,7 @@ void check_document(CommandHarness& shard, const std::string& path) {
   require(patched == plain || (patched + plain).contains("too expensive"));
 }
 
-void run_input(std::string_view input) {
+void run_json_input(std::string_view input) {
   CommandHarness& shard = empty_shard();
   const std::string path = take_line(input), text = take_line(input);
   RdbOutput dump;
@@ -60,8 +60,11 @@ void run_input(std::string_view input) {
 }  // namespace
 }  // namespace quorate::redis
 
-// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer names it
-extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
-  quorate::redis::run_input({reinterpret_cast<const char*>(data), size});
+namespace json_fuzzer {
+
+int test_one_input(const uint8_t* data, size_t size) {
+  quorate::redis::run_json_input({reinterpret_cast<const char*>(data), size});
   return 0;
 }
+
+}  // namespace json_fuzzer

@@ -2,20 +2,16 @@
 // survive another encoding. Their bodies are covered by the fuzzers of changes and slot messages.
 #include <cstddef>
 #include <cstdint>
-#include <cstdlib>
 #include <string>
 #include <string_view>
 
 #include "quorate/regions/region_stats.h"
 
+#include "fuzz/require.h"
 #include "regions/region_description.h"
 
 namespace quorate::redis {
 namespace {
-
-void require(bool holds) {
-  if (!holds) std::abort();
-}
 
 void check_frame(std::string_view bytes) {
   const auto frame = LinkFrame::decode(bytes);
@@ -53,11 +49,14 @@ void check_responses(std::string_view bytes) {
 }  // namespace
 }  // namespace quorate::redis
 
-// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer names it
-extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
+namespace link_messages_fuzzer {
+
+int test_one_input(const uint8_t* data, size_t size) {
   const std::string_view bytes(reinterpret_cast<const char*>(data), size);
   quorate::redis::check_frame(bytes);
   quorate::redis::check_description(bytes);
   quorate::redis::check_responses(bytes);
   return 0;
 }
+
+}  // namespace link_messages_fuzzer

@@ -13,12 +13,11 @@
 #include <string>
 #include <vector>
 
+#include "fuzz/leak_check.h"
 #include "fuzz/lua_arguments.h"
 #include "redis/lua_rig.h"
 
-// What Lua keeps looks like a leak, because LeakSanitizer does not see Lua's own memory.
-extern "C" int __lsan_is_turned_off() { return 1; }
-
+namespace lua_libraries_fuzzer {
 namespace {
 
 using namespace quorate::redis;
@@ -65,7 +64,9 @@ void compare_patterns(LuaRig& rig, std::vector<std::string> arguments) {
 
 }  // namespace
 
-extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
+int test_one_input(const uint8_t* data, size_t size) {
+  // What Lua keeps looks like a leak, because LeakSanitizer does not see Lua's own memory.
+  quorate::fuzz::turn_off_leak_check();
   if (size == 0) return 0;
   spdlog::set_level(spdlog::level::off);
   LuaRig rig;  // a new one, since scripts can change cjson's settings
@@ -79,3 +80,5 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   }
   return 0;
 }
+
+}  // namespace lua_libraries_fuzzer

@@ -12,6 +12,7 @@
 #include "psync/replica/master_protocol.h"
 #include "psync/replica/redis_node_report.h"
 
+namespace master_dialog_fuzzer {
 namespace {
 
 using quorate::redis::MasterProtocol;
@@ -60,8 +61,7 @@ void parse_cluster_texts(std::string_view text) {
 
 }  // namespace
 
-// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer calls it so.
-extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
+int test_one_input(const uint8_t* data, size_t size) {
   if (size == 0) return 0;
   const std::string_view answers(reinterpret_cast<const char*>(data) + 1, size - 1);
   const Heard whole = hear(answers, answers.size() + 1), cut = hear(answers, 1 + data[0] % 64);
@@ -69,3 +69,5 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   parse_cluster_texts(answers);
   return 0;
 }
+
+}  // namespace master_dialog_fuzzer

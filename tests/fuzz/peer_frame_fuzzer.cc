@@ -14,6 +14,7 @@
 #include "quorate/cluster/peer_frame.h"
 #include "quorate/cluster/peer_handshake.h"
 
+namespace peer_frame_fuzzer {
 namespace {
 
 using namespace quorate;
@@ -150,7 +151,7 @@ void check_hello(std::string_view body) {
 
 }  // namespace
 
-extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
+int test_one_input(const uint8_t* data, size_t size) {
   if (size < 2) return 0;
   const auto decoder = static_cast<Decoder>(data[0] % static_cast<uint8_t>(Decoder::count));
   const size_t piece_bytes = size_t{data[1]} + 1;
@@ -175,3 +176,5 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   }
   return 0;
 }
+
+}  // namespace peer_frame_fuzzer

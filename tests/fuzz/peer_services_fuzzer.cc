@@ -16,6 +16,7 @@
 
 #include "sim/lying_peer.h"
 
+namespace peer_services_fuzzer {
 namespace {
 
 using namespace quorate;
@@ -71,7 +72,7 @@ Step take_step(std::string_view& input) {
 
 }  // namespace
 
-extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
+int test_one_input(const uint8_t* data, size_t size) {
   spdlog::set_level(spdlog::level::off);
   std::string_view input(reinterpret_cast<const char*>(data), size);
   sim::LyingPeer peer(1);
@@ -97,3 +98,5 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   require(!peer.run({"GET", "key"}).empty());
   return 0;
 }
+
+}  // namespace peer_services_fuzzer

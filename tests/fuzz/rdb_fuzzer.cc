@@ -15,6 +15,7 @@
 #include "redis/rdb_text.h"
 #include "sim/sim_file_system.h"
 
+namespace rdb_fuzzer {
 namespace {
 
 using namespace quorate;
@@ -63,9 +64,11 @@ void check_file(std::string_view bytes) {
 
 }  // namespace
 
-extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
+int test_one_input(const uint8_t* data, size_t size) {
   const std::string_view bytes(reinterpret_cast<const char*>(data), size);
   check_value(bytes);
   check_file(bytes);
   return 0;
 }
+
+}  // namespace rdb_fuzzer

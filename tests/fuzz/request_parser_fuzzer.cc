@@ -14,6 +14,7 @@
 
 #include "quorate/protocol/resp/request_parser.h"
 
+namespace request_parser_fuzzer {
 namespace {
 
 using quorate::redis::ParseStatus;
@@ -63,7 +64,7 @@ bool read_until(RequestParser& parser, std::string_view input, size_t end, Outco
 
 }  // namespace
 
-extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
+int test_one_input(const std::uint8_t* data, std::size_t size) {
   constexpr size_t kCutBytes = 8;
   if (size < 1 + kCutBytes) return 0;
   const std::string_view input(reinterpret_cast<const char*>(data) + 1 + kCutBytes,
@@ -86,3 +87,5 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   require(whole == split);
   return 0;
 }
+
+}  // namespace request_parser_fuzzer

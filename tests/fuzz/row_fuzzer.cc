@@ -48,8 +48,9 @@ void compress_and_expand(std::string_view plain, const Dictionary& dictionary) {
 }  // namespace
 }  // namespace quorate::storage
 
-// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer's name
-extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
+namespace row_fuzzer {
+
+int test_one_input(const uint8_t* data, size_t size) {
   namespace storage = quorate::storage;
   static const auto dictionary =
       storage::Dictionary::make(1, {}, R"({"name":"value","other":true})");
@@ -60,3 +61,5 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
                                *dictionary);
   return 0;
 }
+
+}  // namespace row_fuzzer

@@ -12,6 +12,7 @@
 #include "fuzz/empty_shard.h"
 #include "fuzz/lua_arguments.h"
 
+namespace scripts_fuzzer {
 namespace {
 
 using namespace quorate::redis;
@@ -27,7 +28,7 @@ const std::array<std::string, 3> kScripts = {
 
 }  // namespace
 
-extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
+int test_one_input(const uint8_t* data, size_t size) {
   constexpr size_t kHead = 2;
   if (size < kHead) return 0;
   CommandHarness& harness = empty_shard();
@@ -40,3 +41,5 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   require(!reply.empty() && harness.connection().received().empty());
   return 0;
 }
+
+}  // namespace scripts_fuzzer

@@ -22,7 +22,7 @@ Words with_lines(Words words, std::string_view input) {
   return words;
 }
 
-void run_input(std::string_view input) {
+void run_search_input(std::string_view input) {
   CommandHarness& shard = empty_shard();
   const std::string first(input.substr(0, input.find('\n')));
   const Words commands[] = {
@@ -73,8 +73,11 @@ void run_input(std::string_view input) {
 }  // namespace
 }  // namespace quorate::redis
 
-// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer names it
-extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
-  quorate::redis::run_input({reinterpret_cast<const char*>(data), size});
+namespace search_fuzzer {
+
+int test_one_input(const uint8_t* data, size_t size) {
+  quorate::redis::run_search_input({reinterpret_cast<const char*>(data), size});
   return 0;
 }
+
+}  // namespace search_fuzzer

@@ -70,8 +70,11 @@ void run_input(std::string_view text) {
 }  // namespace
 }  // namespace quorate::redis::search
 
-// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer names it
-extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
+namespace search_syntax_fuzzer {
+
+int test_one_input(const uint8_t* data, size_t size) {
   quorate::redis::search::run_input({reinterpret_cast<const char*>(data), size});
   return 0;
 }
+
+}  // namespace search_syntax_fuzzer

@@ -11,6 +11,7 @@
 #include "quorate/repair/range_messages.h"
 #include "quorate/repair/slot_messages.h"
 
+namespace slot_messages_fuzzer {
 namespace {
 
 using namespace quorate;
@@ -92,7 +93,7 @@ void check_ranges(std::string_view body) {
 
 }  // namespace
 
-extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
+int test_one_input(const uint8_t* data, size_t size) {
   const std::string_view body(reinterpret_cast<const char*>(data), size);
   check_compare(body);
   check_fetch(body);
@@ -101,3 +102,5 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   check_ranges(body);
   return 0;
 }
+
+}  // namespace slot_messages_fuzzer

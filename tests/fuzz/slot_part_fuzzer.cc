@@ -13,6 +13,7 @@
 #include "quorate/object/slot_set.h"
 #include "quorate/runtime/random.h"
 
+namespace slot_part_fuzzer {
 namespace {
 
 using namespace quorate;
@@ -55,7 +56,7 @@ void read_page(std::string_view bytes) {
 
 }  // namespace
 
-extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
+int test_one_input(const uint8_t* data, size_t size) {
   if (size == 0) return 0;
   const std::string_view bytes(reinterpret_cast<const char*>(data) + 1, size - 1);
   switch (data[0] % 7) {
@@ -83,3 +84,5 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   }
   return 0;
 }
+
+}  // namespace slot_part_fuzzer

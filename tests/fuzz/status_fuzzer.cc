@@ -9,8 +9,9 @@
 
 #include "commands/admin/diagnosis.h"
 
-// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer names it
-extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
+namespace status_fuzzer {
+
+int test_one_input(const uint8_t* data, size_t size) {
   namespace redis = quorate::redis;
   const std::string_view bytes(reinterpret_cast<const char*>(data), size);
   const redis::ClusterStatus status{
@@ -26,3 +27,5 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   if (screen && std::ranges::any_of(screen->text, is_control)) std::abort();
   return 0;
 }
+
+}  // namespace status_fuzzer

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <gtest/gtest.h>
 
+#include "quorate/object/baseline.h"
+
 namespace quorate::object {
 
 namespace {

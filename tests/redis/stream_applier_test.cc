@@ -20,7 +20,7 @@ namespace {
 
 using testing::HasSubstr;
 
-constexpr uint64_t kOrder = 4, kFeedId = 1'000'000;
+constexpr uint64_t kOrder = 4, kApplierFeedId = 1'000'000;
 const StreamPosition kBegin{std::string(40, 'a'), 1000, 0};
 
 class StreamApplierTest : public testing::TestWithParam<unsigned> {
@@ -57,7 +57,8 @@ class StreamApplierTest : public testing::TestWithParam<unsigned> {
     handler.failed = [&heard](const runtime::Error& error, auto) { heard.failed = error.message; };
     auto feed = std::make_unique<StreamApplier>(harness_.engine(), order, std::move(handler));
     StreamApplier& opened = *feed;
-    harness_.engine().sessions().open(std::move(feed), kFeedId + ++feeds_, InternalClient::yes);
+    harness_.engine().sessions().open(std::move(feed), kApplierFeedId + ++feeds_,
+                                      InternalClient::yes);
     EXPECT_TRUE(harness_.run_until([&] { return heard.looked; }));
     return opened;
   }

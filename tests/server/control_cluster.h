@@ -74,7 +74,8 @@ class ControlCluster {
 
   // For tests that run with several.
   static auto seeds() {
-    return testing::Range<uint64_t>(1, 1 + std::max<uint64_t>(5 / sim::Seeds::kShare, 1));
+    const auto [first, count] = sim::Seeds::from_environment(5);
+    return testing::Range<uint64_t>(first, first + count);
   }
 
   explicit ControlCluster(uint64_t seed) : world(seed), network(world), seed_(seed) {

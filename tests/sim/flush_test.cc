@@ -50,7 +50,7 @@ void expect_flushed_for_good(size_t db, uint64_t delay_us, uint64_t then_us) {
 
 TEST(Flush, DuringACheckpointHoldsAfterACrash) {
   for (uint64_t delay_us = 0; delay_us < 1'200 && !testing::Test::HasFailure();
-       delay_us += 20 * Seeds::kShare) {
+       delay_us += 20 * Seeds::share()) {
     for (const size_t db : {0, 1}) {
       for (const uint64_t then_us : {400, 3'000}) {
         SCOPED_TRACE(std::to_string(delay_us) + " us, database " + std::to_string(db));

@@ -1,14 +1,19 @@
 // Each mutant must make some seeded history fail, and none may fail without a mutant.
 //
-// A mutant runs in a process of its own, which may well end in a crash: that is being caught, too.
+// A mutant runs in a process of its own. It is caught only if a history's check or an assertion
+// fails there. A crash or a sanitizer's report does not show that the tests can see the bug.
 #include "quorate/runtime/mutants.h"
 
+#include <csignal>
 #include <cstdio>
+#include <cstdlib>
+#include <gtest/gtest-spi.h>
 #include <gtest/gtest.h>
 #include <spdlog/spdlog.h>
 #include <string>
-#include <sys/wait.h>
 #include <unistd.h>
+
+#include "quorate/runtime/assert.h"
 
 #include "history/linearizability.h"
 #include "redis/reply_text.h"
@@ -33,7 +38,7 @@ namespace {
 using runtime::Mutant;
 
 constexpr uint64_t kSeedsWithMutant = 400;
-constexpr int kCaught = 42, kSanitizerFailed = 1;
+constexpr int kCaught = 42;
 
 // Ends with kCaught as soon as a history fails.
 [[noreturn]] void run_histories(Mutant mutant, Seeds seeds) {
@@ -185,25 +190,38 @@ std::string crash_all_nodes(uint64_t seed) {
 
 using RunHistories = void (*)(Mutant, Seeds);
 
-// The status with which a process that runs histories ends.
-int status_with(Mutant mutant, Seeds seeds, RunHistories run) {
-  const pid_t child = ::fork();
-  if (child == 0) run(mutant, seeds);
-  int status = 0;
-  EXPECT_EQ(::waitpid(child, &status, 0), child);
-  return status;
+bool exited_as_caught_or_aborted(int status) {
+  return testing::ExitedWithCode(kCaught)(status) || testing::KilledBySignal(SIGABRT)(status);
 }
 
-// `first`: where the search begins, the seed that showed it last.
+// The search begins at the seed `first`, which caught the mutant when the test was last changed.
 void expect_caught(Mutant mutant, RunHistories run, uint64_t first) {
-  const int status = status_with(mutant, {first, kSeedsWithMutant}, run);
-  const int code = WIFEXITED(status) ? WEXITSTATUS(status) : 0;
-  EXPECT_TRUE(WIFSIGNALED(status) || code == kCaught || code == kSanitizerFailed)
-      << "no history noticed in " << kSeedsWithMutant << " seeds";
+  // A failed check prints its seed. An abort counts only with the message of an assertion.
+  EXPECT_EXIT(run(mutant, {first, kSeedsWithMutant}), exited_as_caught_or_aborted,
+              "(^|\n)seed [0-9]+|: assertion failed: |: Assertion `");
 }
 
 void expect_nothing(Mutant mutant, RunHistories run, uint64_t usual_seeds) {
-  EXPECT_EQ(status_with(mutant, Seeds::from_environment(usual_seeds), run), 0);
+  EXPECT_EXIT(run(mutant, Seeds::from_environment(usual_seeds)), testing::ExitedWithCode(0), "");
+}
+
+TEST(Mutants, AFailedAssertionCountsAsCaught) {
+  expect_caught(
+      Mutant::none,
+      [](Mutant, Seeds seeds) {
+        spdlog::set_level(spdlog::level::off);
+        QUORATE_ASSERT(seeds.count == 0);
+      },
+      1);
+}
+
+TEST(Mutants, ACrashDoesNotCountAsCaught) {
+  const RunHistories crashes[] = {[](Mutant, Seeds) { std::raise(SIGKILL); },
+                                  [](Mutant, Seeds) { std::abort(); },
+                                  [](Mutant, Seeds) { ::_exit(1); }};
+  for (const RunHistories crash : crashes) {
+    EXPECT_NONFATAL_FAILURE(expect_caught(Mutant::none, crash, 1), "died but not with expected");
+  }
 }
 
 // Few: other tests run the same histories with many seeds.
@@ -335,11 +353,6 @@ TEST(LeaseMutants, RenewalOfASlowHolderIsCaught) {
 TEST(LeaseMutants, UnannouncedTransactionIsCaught) {
   expect_caught(Mutant::transaction_unannounced, run_each<commit_transactions_past_holders>, 1);
 }
-
-#else
-
-TEST(Mutants, AreNotInThisBuild) { GTEST_SKIP(); }
-TEST(LeaseMutants, AreNotInThisBuild) { GTEST_SKIP(); }
 
 #endif
 

@@ -44,7 +44,7 @@ TEST(PowerLoss, LosesNothingThatWasPromised) {
       static_cast<unsigned long long>(all.checkpoints),
       static_cast<unsigned long long>(all.demoted), static_cast<unsigned long long>(all.loaded));
   // The histories must meet what they are about.
-  if (count >= kPowerLossSeeds / Seeds::kShare) {
+  if (count >= kPowerLossSeeds / Seeds::share()) {
     EXPECT_GT(all.changes_lost, 0U);
     EXPECT_GT(all.checkpoints, all.lives);
     EXPECT_GT(all.demoted, 0U);

@@ -76,10 +76,6 @@ TEST_F(PullMutants, AReplayThatTrustsTheSavedContextIsCaught) {
   EXPECT_NE(crash_after_transfer(1).find("instead of"), std::string::npos);
 }
 
-#else
-
-TEST(PullMutants, AreNotInThisBuild) { GTEST_SKIP(); }
-
 #endif
 
 }  // namespace

@@ -16,7 +16,7 @@ namespace {
 
 using redis::LinkState;
 
-constexpr bool kFullSize = Seeds::kShare == 1;
+const bool kFullSize = Seeds::is_full_size();
 
 SimRegions three_regions(uint64_t seed = 1) { return {seed, {kFullSize ? 3U : 1U, 1, 1}}; }
 
@@ -52,7 +52,8 @@ TEST(RegionHistories, RegionsConvergeAfterRandomFaults) {
 
 // The wall clocks advance by a day every two seconds.
 void stay_away_for_a_week() {
-  constexpr unsigned kKeysPerDay = kFullSize ? 20'000 : 400, kKeysPerCommand = 200;
+  const unsigned keys_per_day = kFullSize ? 20'000 : 400;
+  constexpr unsigned kKeysPerCommand = 200;
   constexpr uint64_t kMemoryBytes = 4 << 20;
   SimRegions regions = three_regions();
   for (unsigned region = 0; region < 3; ++region) {
@@ -65,7 +66,8 @@ void stay_away_for_a_week() {
   regions.isolate(2);
   ASSERT_EQ(regions.run(0, "DEL" + numbered_words("{{t}}old{}", 0, 100)), ":100\r\n");
   for (unsigned day = 0; day < 7; ++day) {
-    for (unsigned key = day * kKeysPerDay; key < (day + 1) * kKeysPerDay; key += kKeysPerCommand) {
+    for (unsigned key = day * keys_per_day; key < (day + 1) * keys_per_day;
+         key += kKeysPerCommand) {
       const std::string name = "{{" + std::to_string(key % 7) + "}}{}";
       regions.run(day % 2, "MSET" + numbered_words(name + " value", key, key + kKeysPerCommand));
       regions.run(day % 2, "DEL" + numbered_words(name, key, key + kKeysPerCommand));
@@ -82,7 +84,7 @@ void stay_away_for_a_week() {
   }
   regions.world().run_for(8 * kSecond);
   EXPECT_EQ(regions.stats(1, 2).queued_bytes, 0U);
-  EXPECT_GE(regions.tombstones(1), 7 * kKeysPerDay);
+  EXPECT_GE(regions.tombstones(1), 7 * keys_per_day);
   heal_and_settle(regions, 10 * kPatienceUs);
   const auto are_purged = [&] {
     for (unsigned region = 0; region < 3; ++region) regions.run(region, "BGREWRITEAOF");
@@ -298,14 +300,14 @@ TEST(Regions, ChangesOfASlotKeepTheirOrderWhileAKeyIsOnDisk) {
 }
 
 TEST(Regions, ALargeHashChangesEverywhereDuringACatchUp) {
-  constexpr unsigned kFields = kFullSize ? 1'000'000 : 3'000;
+  const unsigned field_count = kFullSize ? 1'000'000 : 3'000;
   SimRegions regions = three_regions();
   for (unsigned region = 0; !kFullSize && region < 3; ++region) {
     regions[region].options().store.large_collection_bytes = 16 << 10;
   }
   start_linked(regions);
-  for (unsigned first = 0; first < kFields; first += 1000) {
-    if (first == kFields / 2000 * 1000) {
+  for (unsigned first = 0; first < field_count; first += 1000) {
+    if (first == field_count / 2000 * 1000) {
       ASSERT_EQ(regions.run(0, "DYN.WAIT 2 0"), ":2\r\n");
       regions.isolate(1);
       regions.world().run_for(6 * kSecond);
@@ -325,7 +327,7 @@ TEST(Regions, ALargeHashChangesEverywhereDuringACatchUp) {
   };
   ASSERT_TRUE(regions.run_until(change_until_caught_up, 3 * kPatienceUs)) << regions.describe();
   heal_and_settle(regions);
-  expect_in_all(regions, "HLEN big", fmt::format(":{}\r\n", kFields + 1));
+  expect_in_all(regions, "HLEN big", fmt::format(":{}\r\n", field_count + 1));
   expect_in_all(regions, "HINCRBY big count 0", fmt::format(":{}\r\n", changes));
   EXPECT_EQ(regions.run(1, "HDEL big" + numbered_words("f{}", 0, changes)), ":0\r\n");
 }
@@ -386,8 +388,8 @@ TEST(Regions, ARegionThatOneForgetsIsRefusedByAll) {
   expect_in_all(regions, "EXISTS key", ":1\r\n");
 }
 
-TEST(RegionMutants, EachIsCaught) {
 #ifdef QUORATE_MUTANTS
+TEST(RegionMutants, EachIsCaught) {
   using runtime::Mutant;
   const auto run_with = [](Mutant mutant, void (&situation)()) {
     runtime::selected_mutant = mutant;
@@ -401,10 +403,8 @@ TEST(RegionMutants, EachIsCaught) {
               caught, "");
   EXPECT_EXIT(run_with(Mutant::expiry_ignores_regions, prolong_logins_during_a_cut), caught, "");
   EXPECT_EXIT(run_with(Mutant::sweep_ignores_regions, stay_away_for_a_week), caught, "");
-#else
-  GTEST_SKIP() << "this build has no mutants";
-#endif
 }
+#endif
 
 }  // namespace
 }  // namespace quorate::sim

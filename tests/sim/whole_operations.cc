@@ -8,10 +8,10 @@
 namespace quorate::sim {
 namespace {
 
-constexpr uint64_t kStepUs = 200;
-constexpr uint64_t kThinkUs = 3'000;
+constexpr uint64_t kOperationStepUs = 200;
+constexpr uint64_t kOperationThinkUs = 3'000;
 constexpr uint64_t kUpUs = 1'000'000;
-constexpr uint64_t kRecoveryUs = 15'000'000;
+constexpr uint64_t kCompletionUs = 15'000'000;
 constexpr uint64_t kBetweenStartsUs = 200'000;
 constexpr uint64_t kSmallJournalBytes = 8 << 10;
 constexpr unsigned kOperationsPerOutage = 90;
@@ -45,12 +45,12 @@ std::string WholeOperations::run() {
   next_disturbance_us_ = cluster_.world().now_us() + below(kUpUs);
   const auto busy = [](const Client& client) { return client.replies != 0; };
   while (begun_ < kOperations || std::ranges::any_of(clients_, busy)) {
-    cluster_.world().run_for(kStepUs);
+    cluster_.world().run_for(kOperationStepUs);
     for (Client& client : clients_) step(client);
     disturb();
   }
   if (down_ != kNodes) cluster_.start(down_);
-  cluster_.world().run_for(kRecoveryUs);
+  cluster_.world().run_for(kCompletionUs);
   return lost_jobs() + half_transfers();
 }
 
@@ -73,7 +73,7 @@ void WholeOperations::step(Client& client) {
     client.replies = 0;  // nobody will tell what became of it
     client.node = (client.node + 1) % kNodes;
     client.wire = cluster_.connect(client.node);
-    client.next_at_us = cluster_.world().now_us() + kThinkUs;
+    client.next_at_us = cluster_.world().now_us() + kOperationThinkUs;
   }
   if (client.replies != 0) {
     end(client);
@@ -136,7 +136,7 @@ void WholeOperations::end(Client& client) {
     rest.remove_prefix(bytes);
   }
   client.replies = 0;
-  client.next_at_us = cluster_.world().now_us() + below(kThinkUs);
+  client.next_at_us = cluster_.world().now_us() + below(kOperationThinkUs);
   ++answered_;
   if (last.starts_with("-UNCERTAIN")) ++uncertain_;
   if (client.transfer != SIZE_MAX && !last.starts_with('-')) {

@@ -8,6 +8,7 @@
 #include <optional>
 #include <spdlog/spdlog.h>
 
+#include "sim/seeds.h"
 #include "storage/journal_rig.h"
 
 namespace quorate::storage {
@@ -160,16 +161,12 @@ class CrashRun {
   uint64_t survives_ = 0;
 };
 
-// QUORATE_SEEDS multiplies the seeds tried, for long runs.
-uint64_t seed_count(uint64_t seeds) {
-  const char* const factor = std::getenv("QUORATE_SEEDS");
-  return factor == nullptr ? seeds : seeds * std::strtoull(factor, nullptr, 10);
-}
-
 void run_seeds(uint64_t first, uint64_t seeds, Faults faults) {
+  first += sim::Seeds::variable("QUORATE_FIRST_SEED") - 1;
+  seeds *= sim::Seeds::variable("QUORATE_SEEDS");
   const auto level = spdlog::get_level();
   spdlog::set_level(spdlog::level::off);
-  for (uint64_t seed = first; seed < first + seed_count(seeds); ++seed) {
+  for (uint64_t seed = first; seed < first + seeds; ++seed) {
     SCOPED_TRACE("seed " + std::to_string(seed));
     CrashRun(seed, faults).run_generations();
     if (testing::Test::HasFailure()) break;

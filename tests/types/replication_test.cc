@@ -24,6 +24,7 @@ using redis::ListRef;
 using redis::SetRef;
 using redis::SortedSetRef;
 
+const uint64_t kFirstSeed = sim::Seeds::from_environment(160).first;
 const uint64_t kSeeds = sim::Seeds::from_environment(160).count;
 
 // Three slots; keys that begin with "c" are counters that no command resets, those with "h", "s",
@@ -273,20 +274,20 @@ uint64_t run(uint64_t seed, bool by_states, bool flushes = false) {
 
 TEST(ReplicationTest, WholeStatesHealEveryDisorder) {
   uint64_t squeezed = 0;
-  for (uint64_t seed = 1; seed <= kSeeds && !HasFailure(); ++seed) squeezed += run(seed, true);
+  for (uint64_t i = 0; i < kSeeds && !HasFailure(); ++i) squeezed += run(kFirstSeed + i, true);
   EXPECT_GT(squeezed, kSeeds) << "keys were to leave memory";
 }
 
 TEST(ReplicationTest, ChangesInAnyOrderWithRepeatsGiveTheSame) {
-  for (uint64_t seed = 1001; seed <= 1000 + kSeeds && !HasFailure(); ++seed) run(seed, false);
+  for (uint64_t i = 0; i < kSeeds && !HasFailure(); ++i) run(kFirstSeed + 1000 + i, false);
 }
 
 TEST(ReplicationTest, FlushesTakeWhatTheyCoverAndNothingElse) {
-  for (uint64_t seed = 2001; seed <= 2000 + kSeeds && !HasFailure(); ++seed) run(seed, false, true);
+  for (uint64_t i = 0; i < kSeeds && !HasFailure(); ++i) run(kFirstSeed + 2000 + i, false, true);
 }
 
 TEST(ReplicationTest, WhatFlushesCoveredIsToldWithoutThem) {
-  for (uint64_t seed = 3001; seed <= 3000 + kSeeds && !HasFailure(); ++seed) run(seed, true, true);
+  for (uint64_t i = 0; i < kSeeds && !HasFailure(); ++i) run(kFirstSeed + 3000 + i, true, true);
 }
 
 class ThreeReplicasTest : public testing::Test {

@@ -1,0 +1,115 @@
+# What keeps the build short: ccache, a fast linker, precompiled headers, unity groups, and less optimization for
+# folders that are not on the path of a request.
+
+find_program(QUORATE_CCACHE ccache)
+if(QUORATE_CCACHE AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
+  # The base directory lets clones in different places share the cache. Without the sloppiness, ccache does not cache
+  # what uses a precompiled header.
+  set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1
+    CCACHE_SLOPPINESS=pch_defines,time_macros,include_file_mtime,include_file_ctime ${QUORATE_CCACHE})
+endif()
+
+find_program(QUORATE_MOLD mold)
+if(QUORATE_MOLD AND NOT QUORATE_LTO AND NOT CMAKE_CROSSCOMPILING)
+  set(QUORATE_USES_MOLD ON)
+  add_link_options(-fuse-ld=mold)
+endif()
+
+# Nearly every file includes the first list of headers, and the modules from dispatch up also the second.
+set(QUORATE_LIBRARY_HEADERS
+  <algorithm> <array> <atomic> <bit> <charconv> <cmath> <deque> <expected> <functional> <map> <memory> <optional>
+  <ranges> <set> <span> <string> <string_view> <variant> <vector>
+  <boost/container/small_vector.hpp> <boost/container/static_vector.hpp>
+  <boost/unordered/unordered_flat_map.hpp> <boost/unordered/unordered_flat_set.hpp> <quorate/runtime/log.h>)
+set(QUORATE_ENGINE_HEADERS ${QUORATE_LIBRARY_HEADERS} <quorate/dispatch/engine/shard_engine.h>)
+
+# A module, or a directory of tests/, is one unity group. Each folder that is listed here is a group of its own, and
+# <folder>=<n> divides it into n groups. Keep a group small enough to compile within a minute.
+set(QUORATE_UNITY_FOLDERS
+  src/storage/store src/coordinator/reads src/dispatch/routing src/dispatch/scripts src/dispatch/session
+  src/dispatch/transactions src/psync/import src/types/json src/types/stream src/types/zset src/search/aggregate
+  src/commands/admin src/server/node tests/coordinator=2 tests/redis=3 tests/sim=2 tests/storage=2)
+
+# These folders get less optimization, except in builds with link-time optimization. Each is made of whole unity groups.
+set(QUORATE_COLD_FOLDERS src/commands/admin src/http src/psync src/regions src/server)
+set(QUORATE_COLD_FLAGS -Og)
+
+# quorate_precompiled_header(<name> LINKS <targets>… HEADERS <headers>…): precompiles the headers with the flags of the
+# targets. Only GCC uses them: Clang's contain absolute paths, so clones could not share them through ccache.
+function(quorate_precompiled_header name)
+  cmake_parse_arguments(HEADER "" "" "LINKS;HEADERS" ${ARGN})
+  if(NOT CMAKE_CXX_COMPILER_ID STREQUAL GNU OR CMAKE_DISABLE_PRECOMPILE_HEADERS)
+    return()
+  endif()
+  file(CONFIGURE OUTPUT ${name}.cc CONTENT "")
+  add_library(${name} OBJECT EXCLUDE_FROM_ALL ${CMAKE_CURRENT_BINARY_DIR}/${name}.cc)
+  target_link_libraries(${name} PRIVATE ${HEADER_LINKS})
+  target_precompile_headers(${name} PRIVATE ${HEADER_HEADERS})
+endfunction()
+
+# Sets `result` to the name of the unity group of a source, given by its path from the repository's root. The group
+# depends on that path alone, so a new file never moves other files, and their objects stay in the compiler cache.
+function(quorate_unity_group result path)
+  cmake_path(GET path PARENT_PATH folder)
+  string(REGEX MATCH "^[^/]+/[^/]+" group ${folder})
+  if(folder IN_LIST QUORATE_UNITY_FOLDERS)
+    set(group ${folder})
+  elseif(";${QUORATE_UNITY_FOLDERS}" MATCHES ";${folder}=([0-9]+)")
+    string(MD5 hash ${path})
+    string(SUBSTRING ${hash} 0 6 hash)
+    math(EXPR number "0x${hash} % ${CMAKE_MATCH_1}")
+    set(group ${folder}/${number})
+  endif()
+  set(${result} ${group} PARENT_SCOPE)
+endfunction()
+
+# Lowers the optimization of `unit`, a source or a unity group, if `path` is in a cold folder.
+function(quorate_optimize_by_folder unit path)
+  list(JOIN QUORATE_COLD_FOLDERS | folders)
+  if(path MATCHES "^(${folders})(/|$)" AND CMAKE_BUILD_TYPE STREQUAL RelWithDebInfo AND NOT QUORATE_LTO)
+    set_source_files_properties(${unit} PROPERTIES COMPILE_OPTIONS "${QUORATE_COLD_FLAGS}")
+  endif()
+endfunction()
+
+# quorate_sources(<target> HEADER <precompiled header> SOURCES <files>…): adds the sources to the target, in unity groups
+# if QUORATE_UNITY is on. The target must have src/ or tests/ in its include path, whichever contains the sources.
+function(quorate_sources target)
+  cmake_parse_arguments(TARGET "" "HEADER" "SOURCES" ${ARGN})
+  if(TARGET ${TARGET_HEADER})
+    target_precompile_headers(${target} REUSE_FROM ${TARGET_HEADER})
+    target_compile_options(${target} PRIVATE -fpch-preprocess)  # for ccache
+  endif()
+  set(groups "")
+  foreach(source ${TARGET_SOURCES})
+    cmake_path(ABSOLUTE_PATH source)
+    cmake_path(RELATIVE_PATH source BASE_DIRECTORY ${CMAKE_SOURCE_DIR} OUTPUT_VARIABLE path)
+    if(QUORATE_UNITY)
+      quorate_unity_group(group ${path})
+      list(APPEND groups ${group})
+      string(REGEX REPLACE "^(src|tests)/(.*)" "#include \"\\2\"\n" include ${path})
+      string(APPEND text_of_${group} "${include}")
+    else()
+      target_sources(${target} PRIVATE ${source})
+      quorate_optimize_by_folder(${source} ${path})
+    endif()
+  endforeach()
+  list(REMOVE_DUPLICATES groups)
+  foreach(group ${groups})
+    string(MAKE_C_IDENTIFIER ${group} name)
+    set(unit ${CMAKE_CURRENT_BINARY_DIR}/unity/${target}/${name}.cc)
+    file(CONFIGURE OUTPUT ${unit} CONTENT "${text_of_${group}}")
+    target_sources(${target} PRIVATE ${unit})
+    quorate_optimize_by_folder(${unit} ${group})
+  endforeach()
+endfunction()
+
+# quorate_prefer_optimized_code(<program> <libraries>…): names the static libraries before the program's own objects.
+#
+# Of the copies of an inline function, the linker keeps the first. That would be the copy of a cold folder or of a test,
+# which is not optimized, and all modules would call it. mold accepts a library before the objects that need it.
+function(quorate_prefer_optimized_code program)
+  if(QUORATE_USES_MOLD)
+    list(TRANSFORM ARGN REPLACE ".+" "$<TARGET_FILE:\\0>")
+    target_link_options(${program} PRIVATE ${ARGN})
+  endif()
+endfunction()

@@ -64,10 +64,10 @@ void SimWorld::crash(NodeId node) {
       ++event;
     }
   }
-  for (SimLoop* loop : std::vector(loops_.begin(), loops_.end())) {
+  for (SimLoop* loop : std::vector(loops_)) {
     if (loop->node() == node) loop->stop();
   }
-  for (SimWorker* worker : std::vector(workers_.begin(), workers_.end())) {
+  for (SimWorker* worker : std::vector(workers_)) {
     if (worker->node_ == node) worker->stop();
   }
 }
@@ -100,12 +100,12 @@ SimLoop::SimLoop(SimWorld& world, NodeId node, Delay wakeup)
       node_(node),
       wakeup_(wakeup),
       clock_percent_(world.fast_nodes_.contains(node) ? 101 : 100) {
-  world_.loops_.insert(this);
+  world_.loops_.push_back(this);
 }
 
 SimLoop::~SimLoop() {
   stop();
-  world_.loops_.erase(this);
+  std::erase(world_.loops_, this);
 }
 
 void SimLoop::stop() { const auto dropped = std::exchange(state_, nullptr); }
@@ -211,12 +211,12 @@ void SimLoop::set_turn_end(runtime::Task hook) {
 
 SimWorker::SimWorker(SimWorld& world, NodeId node, Delay duration)
     : world_(world), node_(node), duration_(duration) {
-  world_.workers_.insert(this);
+  world_.workers_.push_back(this);
 }
 
 SimWorker::~SimWorker() {
   stop();
-  world_.workers_.erase(this);
+  std::erase(world_.workers_, this);
 }
 
 void SimWorker::stop() { const auto dropped = std::exchange(state_, nullptr); }

@@ -95,8 +95,9 @@ class SimWorld {
   std::map<std::pair<uint64_t, uint64_t>, Event> events_;  // by (time, sequence)
   std::map<NodeId, int64_t> wall_offsets_ms_;
   std::set<NodeId> fast_nodes_;
-  std::set<SimLoop*> loops_;
-  std::set<SimWorker*> workers_;
+  // These are in the order of their creation. An order by address would differ between runs.
+  std::vector<SimLoop*> loops_;
+  std::vector<SimWorker*> workers_;
 };
 
 class SimLoop final : public runtime::Loop {

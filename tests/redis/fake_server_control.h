@@ -106,7 +106,7 @@ class FakeServerControl final : public ServerControl {
 
   runtime::Executor& executor() override { return executor_; }
   Settings& settings() override { return directives; }
-  ClusterAdmin& cluster() override { return cluster_admin; }
+  ClusterAdmin& cluster() override { return *active_admin; }
   const ServerInfo& info() const override { return server; }
   MemoryStats memory() const override { return memory_facts; }
   CpuStats cpu() const override { return {}; }
@@ -147,6 +147,7 @@ class FakeServerControl final : public ServerControl {
   ConnectionStats connection_facts;
   FakeSettings directives;
   FakeClusterAdmin cluster_admin;
+  ClusterAdmin* active_admin = &cluster_admin;  // The simulator may put the real one here.
   int shutdowns = 0;
   bool has_save_points = false;
   LoadingStats loading_facts;

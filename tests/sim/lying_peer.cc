@@ -67,7 +67,7 @@ void LyingPeer::start_node() {
 
 cluster::PeerLinksSettings LyingPeer::links(cluster::PeerLane lane) {
   cluster::PeerLinksSettings settings;
-  settings.hello.cluster_name = "simulated";
+  settings.hello.cluster_name = SimNode::kClusterName;
   settings.hello.node = peer_id();
   settings.hello.lane = lane;
   settings.hello.shards = 1;

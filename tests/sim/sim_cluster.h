@@ -1,9 +1,11 @@
-// SimCluster: several simulated nodes that are one cluster, for tests that say what happens.
+// SimCluster is a cluster of simulated nodes, into which a test injects faults.
 //
-// Members are equal in weight unless a test says so; spare ones join when a test says so, through
-// all stages, unless there are fewer members than copies of a key: then a start makes them members.
-// What each node believes of the others' liveness follows from who is up and who can reach whom, up
-// to `kDetectionUs` later. Clients connect to any node. Thread: the simulator's one.
+// The first nodes form the cluster, and the spare ones join when the test says so. Clients connect
+// to any node. By default a node has one shard, and an oracle tells it of the others
+// (oracle_membership.h). ClusterSetup selects more shards, or the server's real gossip and
+// membership (gossip_membership.h).
+//
+// Thread: the simulator's one.
 #pragma once
 
 #include <functional>
@@ -16,6 +18,8 @@
 
 #include "redis/command_harness.h"
 #include "redis/reply_text.h"
+#include "sim/membership.h"
+#include "sim/oracle_membership.h"
 #include "sim/sim_network.h"
 #include "sim/sim_node.h"
 
@@ -23,9 +27,16 @@ namespace quorate::sim {
 
 inline std::string key_of(int i) { return "key-" + std::to_string(i); }
 
+enum class MembershipKind : uint8_t { oracle, gossip };
+
+struct ClusterSetup {
+  MembershipKind membership = MembershipKind::oracle;
+  unsigned shards = 1;  // per node
+};
+
 class SimCluster {
  public:
-  static constexpr uint64_t kDetectionUs = 700'000;
+  static constexpr uint64_t kDetectionUs = OracleMembership::kDetectionUs;
 
   SimCluster(uint64_t seed, unsigned nodes, cluster::Quorum quorum = {},
              SimLink::Options links = {}, unsigned spare = 0);
@@ -44,70 +55,60 @@ class SimCluster {
   SimNode& node(unsigned i) { return *nodes_[i]; }
   unsigned size() const { return static_cast<unsigned>(nodes_.size()); }
   SimNode::Options& options() { return options_; }
-  // Before start().
-  void set_conflict_rules(std::vector<cluster::ConflictRule> rules) { rules_ = std::move(rules); }
 
-  // By node; those without one are of equal weight. Before start().
-  void set_weights(std::vector<uint32_t> weights) { weights_ = std::move(weights); }
+  // These three must be called before the first node starts.
+  void set_up(ClusterSetup setup);
+  void set_conflict_rules(std::vector<cluster::ConflictRule> rules) {
+    config_.conflict_rules = std::move(rules);
+  }
+  void set_weights(std::vector<uint32_t> weights) { config_.weights = std::move(weights); }
 
-  // All nodes but spare ones, or one that crashed.
+  // Starts all nodes except the spare ones, and runs until they are one cluster.
   void start();
+  // Starts one node, or restarts it after a crash.
   void start(unsigned i);
   void crash(unsigned i);
-  // The node's process is stopped for so long: it learns nothing of it, and the others take it for
-  // dead meanwhile.
+  // Stops the node's process for so long. The node is not told, and the others take it for dead.
   void pause(unsigned i, uint64_t us);
-  // Starts a spare node, which joins: goes from stage to stage as soon as its shards are done. One
-  // after the other.
+  // Starts a spare node, which then joins in stages. REQUIRES: the previous node has joined.
   void join(unsigned i);
-  bool joined(unsigned i) const;
-  // The node gives its slots away, in stages, too.
-  void leave(unsigned i);
-  bool left(unsigned i) const { return !members_.find(ids_[i])->belongs(); }
-  // Nodes of one side do not reach those of the other.
+  bool joined(unsigned i) const { return membership_->joined(i); }
+  // Makes the node hand its slots over to the others, also in stages.
+  void leave(unsigned i) { membership_->leave(i); }
+  bool left(unsigned i) const { return membership_->left(i); }
+  // Partitions the network between the two groups of nodes, in both directions.
   void part(const std::vector<unsigned>& one, const std::vector<unsigned>& other);
   void heal();
-  // All nodes learn at the same time who is up.
-  void notice_liveness_after(uint64_t delay_us);
   // Between the node and the others, from now on.
   void set_delay(unsigned i, Delay delay) { network_.set_delay(nodes_[i]->number(), delay); }
 
-  // All nodes share it. It stands for their files of members.
-  cluster::MemberList& members() { return members_; }
+  // See OracleMembership for these two. REQUIRES: the cluster uses the oracle.
+  void notice_liveness_after(uint64_t delay_us) { oracle().notice_liveness_after(delay_us); }
+  cluster::MemberList& members() { return oracle().members(); }
 
   // The reply that a client of the node gets on a connection of its own.
   std::string run(unsigned i, const redis::Words& words);
+  // Connects a client to the node's first shard.
   std::shared_ptr<redis::Wire> connect(unsigned i) { return nodes_[i]->connect(0); }
+  // Connects a client to each of the node's shards in turn.
+  std::shared_ptr<redis::Wire> connect_to_next_shard(unsigned i);
 
   // Where the node believes that the key's slot is coordinated.
   unsigned coordinator_of(unsigned i, std::string_view key);
   uint16_t slot_of(std::string_view key) { return object::key_slot(key); }
 
  private:
-  void announce(unsigned i, cluster::Liveness own);
-  void follow_join(unsigned i);
-  void change(unsigned i, const std::function<void(cluster::Member&)>& how);
-  bool stands_still(unsigned i) const;
-  bool reaches(unsigned from, unsigned to) const;
-  void publish(unsigned i);  // the node's view, as things are
-  void publish_later();
+  OracleMembership& oracle();
 
   const Site site_;
   SimWorld& world_ = *site_.world;
   SimNetwork& network_ = *site_.network;
   SimNode::Options options_;
-  cluster::Quorum quorum_;
-  std::vector<cluster::ConflictRule> rules_;
-  std::vector<uint32_t> weights_;
+  ClusterConfig config_;
+  std::unique_ptr<Membership> membership_;  // It outlives the nodes, whose control planes use it.
   std::vector<std::unique_ptr<SimNode>> nodes_;
-  std::vector<object::NodeId> ids_;
-  cluster::MemberList members_;
-  std::vector<std::vector<bool>> parted_;  // from, to
-  std::vector<cluster::Liveness> own_;     // as each node says
-  std::vector<std::shared_ptr<const cluster::ClusterView>> views_;
   std::vector<std::shared_ptr<redis::Wire>> wires_;
-  const unsigned founders_;
-  bool formed_ = false;
+  std::vector<unsigned> next_shards_;  // by node
 };
 
 }  // namespace quorate::sim

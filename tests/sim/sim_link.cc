@@ -121,7 +121,8 @@ class SimStream final : public runtime::Stream {
   }
 
   void in_turn(void (SimStream::*act)()) {
-    own().loop->post([state = state_, side = side_, act] {
+    own().loop->post([state = state_, side = side_, loop = own().loop, act] {
+      if (state->ends[side].loop != loop) return;  // The end has moved to another loop.
       SimStream* stream = state->ends[side].stream;
       if (stream != nullptr && stream->handler_ != nullptr) (stream->*act)();
     });
@@ -209,6 +210,8 @@ std::unique_ptr<runtime::Stream> SimLink::take(Side side) {
 void SimLink::look(Side side, Look look) {
   state_->ends[index_of(side)].stream->set_look(std::move(look));
 }
+
+void SimLink::move_to(Side side, SimLoop& loop) { state_->ends[index_of(side)].loop = &loop; }
 
 void SimLink::set_delay(Delay delay) { state_->options.delay = delay; }
 

@@ -38,6 +38,9 @@ class SimLink {
   // read, whenever more has. REQUIRES: the end was taken and is not read meanwhile.
   using Look = std::function<bool(std::string_view bytes)>;
   void look(Side side, Look look);
+  // Hands an end over to another loop of its node, as an acceptor does with a socket. REQUIRES: its
+  // stream has not been started.
+  void move_to(Side side, SimLoop& loop);
 
   void set_delay(Delay delay);
   void partition(Side from);

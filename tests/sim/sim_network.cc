@@ -4,6 +4,8 @@
 #include <charconv>
 #include <optional>
 
+#include "quorate/runtime/assert.h"
+
 namespace quorate::sim {
 namespace {
 
@@ -70,7 +72,15 @@ void SimNetwork::listen(SimLoop& loop, uint16_t port, AcceptStream on_accept) {
 }
 
 void SimNetwork::listen_to_peers(SimLoop& loop, uint16_t port, AcceptPeer on_accept) {
-  listeners_[loop.node()] = {&loop, port, {}, std::move(on_accept)};
+  dispatch_peers(loop, port, [&loop, on_accept](const cluster::LaneRequest& request) {
+    return PeerHandler{&loop, std::bind_front(on_accept, request.lane)};
+  });
+}
+
+void SimNetwork::dispatch_peers(SimLoop& loop, uint16_t port, DispatchPeer dispatch) {
+  // A second listener would silently receive all connections of the first.
+  QUORATE_ASSERT(!listeners_.contains(loop.node()));
+  listeners_[loop.node()] = {&loop, port, {}, std::move(dispatch)};
 }
 
 void SimNetwork::listen_to_regions(SimLoop& loop, AcceptStream on_accept) {
@@ -84,16 +94,15 @@ void SimNetwork::stop_listening(NodeId node) {
 }
 
 // As the server's PeerAcceptor.
-void SimNetwork::await_hello(SimLoop& loop, SimLink& link, uint64_t stranger) {
-  link.look(Side::second, [this, &loop, stranger](std::string_view bytes) {
+void SimNetwork::await_hello(NodeId node, SimLink& link, uint64_t stranger) {
+  link.look(Side::second, [this, node, &link, stranger](std::string_view bytes) {
     const cluster::LaneRequest request = cluster::peek_lane(bytes);
     if (request.state == cluster::LaneRequest::State::incomplete) return false;
-    loop.post([this, stranger, lane = request.lane] {
+    PeerHandler handler = listeners_.at(node).dispatch(request);
+    link.move_to(Side::second, *handler.loop);
+    handler.loop->post([this, stranger, on_accept = std::move(handler.on_accept)] {
       auto known = strangers_.extract(stranger);
-      if (known.empty()) return;
-      const auto listener = listeners_.find(known.mapped().to);
-      if (listener == listeners_.end()) return;
-      listener->second.on_peer(lane, std::move(known.mapped().stream));
+      if (!known.empty()) on_accept(std::move(known.mapped().stream));
     });
     return true;
   });
@@ -119,10 +128,10 @@ std::unique_ptr<runtime::Stream> SimNetwork::join(SimLoop& from, NodeId to, uint
       made.link->set_delay(slow->second);
     }
   }
-  if (at->second.on_peer) {
+  if (at->second.dispatch) {
     const uint64_t stranger = ++strangers_met_;
     strangers_[stranger] = {to, made.link->take(Side::second)};
-    await_hello(other, *made.link, stranger);
+    await_hello(to, *made.link, stranger);
     return made.link->take(Side::first);
   }
   auto stream = std::make_shared<std::unique_ptr<runtime::Stream>>(made.link->take(Side::second));

@@ -39,6 +39,14 @@ class SimNetwork {
   using AcceptPeer =
       std::function<void(cluster::PeerLane lane, std::unique_ptr<runtime::Stream> stream)>;
   void listen_to_peers(SimLoop& loop, uint16_t port, AcceptPeer on_accept);
+  // Does the same for a node with several loops. As in the server's PeerAcceptor, the hello of each
+  // connection decides which loop takes it over.
+  struct PeerHandler {
+    SimLoop* loop = nullptr;
+    AcceptStream on_accept;  // It is called in a turn of that loop.
+  };
+  using DispatchPeer = std::function<PeerHandler(const cluster::LaneRequest& request)>;
+  void dispatch_peers(SimLoop& loop, uint16_t port, DispatchPeer dispatch);
   // A second port, to which other regions connect. Its connections have options of their own.
   static constexpr uint16_t kRegionPort = 6379;
   void listen_to_regions(SimLoop& loop, AcceptStream on_accept);
@@ -64,7 +72,7 @@ class SimNetwork {
     SimLoop* loop = nullptr;
     uint16_t port = 0;
     AcceptStream on_accept;
-    AcceptPeer on_peer;  // instead
+    DispatchPeer dispatch;  // instead
   };
   // Accepted, and still silent.
   struct Stranger {
@@ -79,7 +87,7 @@ class SimNetwork {
   bool blocked(NodeId from, NodeId to) const { return blocked_.contains({from, to}); }
   // The connecting side's end; nothing if nobody listens there.
   std::unique_ptr<runtime::Stream> join(SimLoop& from, NodeId to, uint16_t port);
-  void await_hello(SimLoop& loop, SimLink& link, uint64_t stranger);
+  void await_hello(NodeId node, SimLink& link, uint64_t stranger);
 
   SimWorld& world_;
   const SimLink::Options options_;

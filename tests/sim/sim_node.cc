@@ -48,11 +48,12 @@ SimNode::~SimNode() {
 
 void SimNode::tear_down() {
   if (network_ != nullptr) network_->stop_listening(number_);
+  control_plane_.reset();
+  tls_acceptor_.reset();
   for (Shard& shard : shards_) {
     shard.assembly.reset();
     shard.engine = nullptr;
     shard.cluster.reset();
-    shard.tls_door.reset();
     shard.tls_connector.reset();
     shard.connector.reset();
     shard.coordinator.reset();
@@ -68,6 +69,12 @@ void SimNode::tear_down() {
   checkpoint_worker_.reset();
   cold_worker_.reset();
   control_loop_.reset();
+}
+
+void SimNode::pause(uint64_t us) {
+  if (!running()) return;
+  control_loop_->stand_still_until(world_.now_us() + us);
+  for (Shard& shard : shards_) shard.loop->stand_still_until(world_.now_us() + us);
 }
 
 void SimNode::crash_process() {
@@ -151,6 +158,7 @@ runtime::Status SimNode::open(const Options& options) {
   }
   if (auto identified = open_identity(); !identified) return identified;
   if (auto opened = open_shards(options); !opened) return opened;
+  if (auto listening = listen(options); !listening) return listening;
   return recover(options.repair);
 }
 
@@ -229,7 +237,7 @@ void SimNode::join_network(Shard& shard, unsigned index, const Options& options)
   if (options.tls) shard.tls_connector = connector_over_tls(*shard.connector, *shard.loop);
   runtime::Connector& connector = options.tls ? *shard.tls_connector : *shard.connector;
   coordinator::ShardCluster::Settings settings;
-  settings.links.hello.cluster_name = "simulated";
+  settings.links.hello.cluster_name = kClusterName;
   settings.links.hello.node = identity_.node;
   settings.shard = index;
   settings.shards = options.shards;
@@ -238,7 +246,15 @@ void SimNode::join_network(Shard& shard, unsigned index, const Options& options)
   settings.settles = options.settles;
   settings.source = options.source;
   settings.ranges = options.ranges;
-  settings.on_liveness = on_liveness_;
+  settings.on_liveness = [this, index](cluster::Liveness own) {
+    if (control_plane_ != nullptr) control_plane_->on_liveness(index, own);
+  };
+  settings.on_transferred = [this, index](uint64_t ring_digest) {
+    if (control_plane_ != nullptr) control_plane_->on_transferred(index, ring_digest);
+  };
+  settings.on_silent = [this](const object::NodeId& node) {
+    if (control_plane_ != nullptr) control_plane_->on_silent(node);
+  };
   shard.cluster = std::make_unique<coordinator::ShardCluster>(
       coordinator::ShardCluster::Parts{*shard.loop, connector, *shard.random, *shard.coordinator,
                                        identity_.actors, *this},
@@ -247,16 +263,38 @@ void SimNode::join_network(Shard& shard, unsigned index, const Options& options)
   shard.assembly->serve_peers(*shard.cluster, [&plain = *shard.connector](const auto&) {
     return redis::borrowed_connector(plain);
   });
-  network_->listen_to_regions(*shard.loop, [this, engine = shard.engine](auto stream) {
-    engine->sessions().open(std::move(stream), ++clients_);
+}
+
+runtime::Status SimNode::listen(const Options& options) {
+  if (network_ == nullptr) return {};
+  network_->listen_to_regions(*shards_.back().loop, [this](auto stream) {
+    shards_.back().engine->sessions().open(std::move(stream), ++clients_);
   });
-  const auto accept = [cluster = shard.cluster.get()](cluster::PeerLane lane, auto stream) {
-    cluster->accept(lane, std::move(stream));
-  };
-  if (!options.tls) return network_->listen_to_peers(*shard.loop, kPeerPort, accept);
-  shard.tls_door = std::make_unique<TlsAcceptor>(*shard.loop, accept);
-  network_->listen(*shard.loop, kPeerPort,
-                   [door = shard.tls_door.get()](auto stream) { door->take(std::move(stream)); });
+  SimLoop& loop = *shards_.front().loop;
+  if (!options.tls) {
+    network_->dispatch_peers(loop, kPeerPort, std::bind_front(&SimNode::handler_of, this));
+    return {};
+  }
+  if (options.shards != 1) return runtime::fail("simulated TLS works with one shard only");
+  tls_acceptor_ = std::make_unique<TlsAcceptor>(loop, [this](cluster::PeerLane lane, auto stream) {
+    shards_.front().cluster->accept(lane, std::move(stream));
+  });
+  network_->listen(loop, kPeerPort,
+                   [this](auto stream) { tls_acceptor_->take(std::move(stream)); });
+  return {};
+}
+
+// A shard talks only to the shards with its number, which the hello names.
+SimNetwork::PeerHandler SimNode::handler_of(const cluster::LaneRequest& request) {
+  if (request.lane == cluster::PeerLane::gossip) {
+    return {control_loop_.get(), [this](std::unique_ptr<runtime::Stream> stream) {
+              if (control_plane_ != nullptr) control_plane_->accept_gossip(std::move(stream));
+            }};
+  }
+  Shard& shard = shards_[request.index % shards_.size()];
+  return {shard.loop.get(), [&shard, lane = request.lane](std::unique_ptr<runtime::Stream> stream) {
+            shard.cluster->accept(lane, std::move(stream));
+          }};
 }
 
 void SimNode::intern(std::vector<object::Actor> actors, Done done) {
@@ -279,6 +317,7 @@ void SimNode::set_members(const cluster::MemberList& members,
 }
 
 void SimNode::set_view(const std::shared_ptr<const cluster::ClusterView>& view) {
+  view_ = view;
   const auto replies = std::make_shared<const redis::ClusterReplies>(view);
   for (Shard& shard : shards_) {
     shard.loop->post([assembly = shard.assembly.get(), cluster = shard.cluster.get(), replies] {
@@ -286,6 +325,14 @@ void SimNode::set_view(const std::shared_ptr<const cluster::ClusterView>& view) 
       cluster->set_view(replies->shared_view());
     });
   }
+}
+
+runtime::Status SimNode::set_cluster_key(uint64_t key) {
+  identity_.cluster_key = key;
+  for (Shard& shard : shards_) {
+    shard.loop->post([engine = shard.engine, key] { engine->set_cluster_key(key); });
+  }
+  return cluster::save_identity(disk_, directory_ + "/node.identity", identity_);
 }
 
 runtime::Status SimNode::recover(bool repair) {

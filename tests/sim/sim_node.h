@@ -36,6 +36,7 @@ class SimNode : private coordinator::ActorDirectory {
  public:
   static constexpr unsigned kDatabases = 2;
   static constexpr uint16_t kPeerPort = 16379;
+  static constexpr const char* kClusterName = "simulated";
 
   struct Options {
     unsigned shards = 1;
@@ -48,7 +49,9 @@ class SimNode : private coordinator::ActorDirectory {
     coordinator::QuorumReadSettings reads;
     bool settles = true;  // slots that the node coordinates
     bool read_leases = true;
-    bool tls = false;  // between nodes
+    // TLS between nodes. It needs one shard and no gossip, because a simulated TLS connection
+    // cannot move to another loop.
+    bool tls = false;
     repair::SlotSource::Settings source;
     repair::RangeSource::Settings ranges;
     cluster::RegionSettings region;
@@ -63,12 +66,23 @@ class SimNode : private coordinator::ActorDirectory {
     std::unique_ptr<runtime::Random> random;
     std::unique_ptr<storage::ShardStore> store;
     std::unique_ptr<coordinator::ShardCoordinator> coordinator;
-    std::unique_ptr<runtime::Connector> connector;      // in a network …
-    std::unique_ptr<runtime::Connector> tls_connector;  // … with TLS
-    std::unique_ptr<TlsAcceptor> tls_door;
+    std::unique_ptr<runtime::Connector> connector;       // in a network …
+    std::unique_ptr<runtime::Connector> tls_connector;   // … with TLS
     std::unique_ptr<coordinator::ShardCluster> cluster;  // … only
     std::unique_ptr<server::ShardAssembly> assembly;
     redis::ShardEngine* engine = nullptr;  // the assembly's
+  };
+
+  // The part of a cluster node that tracks the members and gives views to the shards. It receives
+  // what the shards report to the server's control thread, in a turn of the reporting shard.
+  class ControlPlane {
+   public:
+    virtual ~ControlPlane() = default;
+    virtual void on_liveness(unsigned shard, cluster::Liveness own) = 0;
+    virtual void on_transferred(unsigned shard, uint64_t ring_digest) = 0;
+    virtual void on_silent(const object::NodeId& node) = 0;
+    // This alone is called in a turn of the control loop.
+    virtual void accept_gossip(std::unique_ptr<runtime::Stream> stream) = 0;
   };
 
   SimNode(SimWorld& world, uint64_t seed, NodeId number = 1);
@@ -76,19 +90,25 @@ class SimNode : private coordinator::ActorDirectory {
   SimNode(const SimNode&) = delete;
   SimNode& operator=(const SimNode&) = delete;
 
-  // From the next life on it can be part of a cluster, with one shard. Outlives this.
+  // From the next life on it can be part of a cluster. The network must outlive the node.
   void plug_into(SimNetwork& network) { network_ = &network; }
-  // Is told what the node says of itself.
-  void on_liveness(std::function<void(cluster::Liveness)> told) { on_liveness_ = std::move(told); }
+  // The node owns the control plane until it stops. REQUIRES: no time has passed since start().
+  void set_control_plane(std::unique_ptr<ControlPlane> plane) { control_plane_ = std::move(plane); }
   // The node changes cluster settings in its copy of the member list, and then calls `changed`.
   void set_members(const cluster::MemberList& members,
                    std::function<void(const cluster::MemberList&)> changed);
   void set_view(const std::shared_ptr<const cluster::ClusterView>& view);
+  // Returns the last view that was set, even if the node is down, or null if there was none.
+  const std::shared_ptr<const cluster::ClusterView>& view() const { return view_; }
+  // Saves the key in the node's identity, and gives it to the shards.
+  runtime::Status set_cluster_key(uint64_t key);
 
   // Begins a life. A failure leaves it down. No virtual time passes.
   runtime::Status start(const Options& options, JournalObserver::OnChange on_change);
   bool running() const { return !shards_.empty(); }
 
+  // Stops all event loops for so long, as SIGSTOP does. Disk jobs that were posted still complete.
+  void pause(uint64_t us);
   void crash_process();
   void lose_power();
   // As SIGTERM does. False if the journal could not be made durable: then it was no clean stop.
@@ -128,6 +148,8 @@ class SimNode : private coordinator::ActorDirectory {
   const storage::RecoveryReport& recovery() const { return recovery_; }
   const std::string& directory() const { return directory_; }
   const std::string& rows_directory() const { return rows_directory_; }  // of the real disk
+  SimLoop& control_loop() { return *control_loop_; }
+  redis::FakeServerControl& server_control() { return *control_; }
   SimWorker& sync_worker() { return *sync_worker_; }
   SimWorker& checkpoint_worker() { return *checkpoint_worker_; }
   SimWorker& cold_worker() { return *cold_worker_; }
@@ -136,6 +158,8 @@ class SimNode : private coordinator::ActorDirectory {
   // coordinator::ActorDirectory
   void intern(std::vector<object::Actor> actors, Done done) override;
   void join_network(Shard& shard, unsigned index, const Options& options);
+  runtime::Status listen(const Options& options);
+  SimNetwork::PeerHandler handler_of(const cluster::LaneRequest& request);
 
   runtime::Status open(const Options& options);
   runtime::Status open_identity();
@@ -148,7 +172,7 @@ class SimNode : private coordinator::ActorDirectory {
   const uint64_t seed_;
   const NodeId number_;
   SimNetwork* network_ = nullptr;
-  std::function<void(cluster::Liveness)> on_liveness_;
+  std::shared_ptr<const cluster::ClusterView> view_;
   uint64_t lives_ = 0;
   bool compresses_ = false;  // in some life so far
   uint64_t clients_ = 0;
@@ -170,6 +194,8 @@ class SimNode : private coordinator::ActorDirectory {
   std::unique_ptr<SimWorker> compress_worker_;
   std::unique_ptr<storage::Compressor> compressor_;
   std::vector<Shard> shards_;
+  std::unique_ptr<TlsAcceptor> tls_acceptor_;
+  std::unique_ptr<ControlPlane> control_plane_;  // null outside a SimCluster
   size_t first_checkpoints_missing_ = 0;
 };
 

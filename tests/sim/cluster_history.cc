@@ -85,6 +85,7 @@ ClusterHistory::ClusterHistory(uint64_t seed, ClusterHistoryOptions options)
       random_(runtime::make_seeded_random(seed * 31 + 7)),
       cluster_(seed, options.nodes, options.quorum, {options.link_delay}, options.joins),
       nodes_(options.nodes) {
+  cluster_.set_up(options_.setup);
   cluster_.options().policy = options_.policy;
   cluster_.options().tls = options_.tls;
   cluster_.options().compress_in_some(seed);
@@ -97,17 +98,18 @@ void ClusterHistory::run() {
   ASSERT_NO_FATAL_FAILURE(cluster_.start());
   cluster_.world().run_for(options_.mostly_reads ? 2 * kDisturbanceUs : kDisturbanceUs);
   for (unsigned i = 0; i < options_.clients; ++i) {
-    clients_.push_back({i % options_.nodes, cluster_.connect(i % options_.nodes), {}, 0});
+    clients_.push_back(
+        {i % options_.nodes, cluster_.connect_to_next_shard(i % options_.nodes), {}, 0});
   }
   const uint64_t deadline_us = cluster_.world().now_us() + kLongestCommandUs;
   next_disturbance_us_ = cluster_.world().now_us() + kDisturbanceUs;
-  next_join_us_ = cluster_.world().now_us() + below(kDisturbanceUs);
-  while (history_.size() < options_.operations || joined() < options_.joins) {
+  next_move_us_ = cluster_.world().now_us() + below(kDisturbanceUs);
+  while (history_.size() < options_.operations || has_members_to_change()) {
     cluster_.world().run_for(kStepUs);
     ASSERT_LT(cluster_.world().now_us(), deadline_us) << "operations do not end";
     for (unsigned i = 0; i < clients_.size(); ++i) step(i);
     disturb();
-    let_join();
+    change_members();
   }
   for (Client& client : clients_) {
     if (client.operation) history_.push_back(taken(client));
@@ -145,16 +147,18 @@ void ClusterHistory::step(unsigned number) {
     // Nobody will tell what became of it.
     history_.push_back(taken(client));
   }
-  if (!cluster_.node(client.node).running()) {
-    client.node = (client.node + 1) % nodes_;
-    client.wire = cluster_.connect(client.node);
-    client.next_at_us = cluster_.world().now_us() + kThinkUs;
-  }
+  if (!cluster_.node(client.node).running()) move_to_running_node(client);
   if (client.operation) {
     if (redis::reply_bytes(client.wire->to_client) != 0) end(client);
   } else if (cluster_.world().now_us() >= client.next_at_us) {
     begin(number);
   }
+}
+
+void ClusterHistory::move_to_running_node(Client& client) {
+  while (!cluster_.node(client.node).running()) client.node = (client.node + 1) % nodes_;
+  client.wire = cluster_.connect_to_next_shard(client.node);
+  client.next_at_us = cluster_.world().now_us() + kThinkUs;
 }
 
 void ClusterHistory::begin(unsigned number) {
@@ -198,21 +202,49 @@ void ClusterHistory::end(Client& client) {
   history_.push_back(std::move(operation));
 }
 
+bool ClusterHistory::has_members_to_change() const {
+  return joined_ < options_.joins || (options_.leaves && left_ < joined_);
+}
+
+void ClusterHistory::change_members() {
+  if (cluster_.world().now_us() < next_move_us_ || !has_members_to_change()) return;
+  if (joined_ < options_.joins) {
+    let_join();
+  } else {
+    let_leave();
+  }
+}
+
 // The next one, when the one before has. Some clients go over to it then.
 void ClusterHistory::let_join() {
-  if (cluster_.world().now_us() < next_join_us_ || nodes_ == cluster_.size()) return;
-  if (!joining_) {
-    joining_ = true;
+  if (!moving_) {
+    moving_ = true;
     cluster_.join(nodes_);
   } else if (cluster_.joined(nodes_)) {
-    joining_ = false;
-    next_join_us_ = cluster_.world().now_us() + below(kDisturbanceUs);
+    moving_ = false;
+    next_move_us_ = cluster_.world().now_us() + below(kDisturbanceUs);
     ++nodes_;
+    ++joined_;
     for (Client& client : clients_) {
       if (client.operation || below(2) == 0) continue;
       client.node = nodes_ - 1;
-      client.wire = cluster_.connect(client.node);
+      client.wire = cluster_.connect_to_next_shard(client.node);
     }
+  }
+}
+
+// The node's clients stay until it has stopped.
+void ClusterHistory::let_leave() {
+  const unsigned last = nodes_ - 1;
+  if (!moving_) {
+    moving_ = true;
+    cluster_.leave(last);
+  } else if (cluster_.left(last)) {
+    moving_ = false;
+    next_move_us_ = cluster_.world().now_us() + below(kDisturbanceUs);
+    if (cluster_.node(last).running()) cluster_.crash(last);  // The oracle does not stop it.
+    --nodes_;
+    ++left_;
   }
 }
 
@@ -244,7 +276,8 @@ void ClusterHistory::disturb() {
     next_disturbance_us_ += still_us;
   } else if (options_.pauses) {
     SimNode& node = cluster_.node(static_cast<unsigned>(below(options_.nodes)));
-    node.shards()[0].loop->stand_still_until(now + below(kPauseUs));
+    SimLoop& loop = *node.shards()[pauses_++ % node.shards().size()].loop;
+    loop.stand_still_until(now + below(kPauseUs));
   }
 }
 

@@ -25,8 +25,8 @@ struct ClusterHistoryOptions {
   size_t operations = 1500;
   Delay link_delay = {0, 5'000};
   storage::SyncPolicy policy = storage::SyncPolicy::always;
-  bool pauses = false;   // nodes stand still, shorter than it takes to suspect them
-  bool stops = false;    // … and longer, so that others take over
+  bool pauses = false;   // single shards stand still, for up to half a second
+  bool stops = false;    // whole nodes stand still for so long that others take over
   bool crashes = false;  // one node at a time crashes and comes back
   // One node at a time does not see the others. Then clients only read and SET: what a node that is
   // cut off makes of an old value, and can promise nobody, may show later beside the new.
@@ -37,6 +37,8 @@ struct ClusterHistoryOptions {
   bool hashes = false;
   // Three operations of four are reads, so that replicas hold read leases. Clocks run 1 % apart.
   bool mostly_reads = false;
+  bool leaves = false;  // The nodes that have joined leave again, the last one first.
+  ClusterSetup setup = {};
 };
 
 class ClusterHistory {
@@ -50,7 +52,8 @@ class ClusterHistory {
   std::string unequal_keys();
   SimCluster& cluster() { return cluster_; }
   uint64_t refused() const { return refused_; }
-  unsigned joined() const { return nodes_ - options_.nodes; }
+  unsigned joined() const { return joined_; }
+  unsigned left() const { return left_; }
 
  private:
   struct Client {
@@ -65,7 +68,11 @@ class ClusterHistory {
   void begin(unsigned number);
   void end(Client& client);
   void disturb();
+  void move_to_running_node(Client& client);
+  void change_members();
   void let_join();
+  void let_leave();
+  bool has_members_to_change() const;
   uint64_t below(uint64_t bound) { return random_->below(bound); }
 
   const ClusterHistoryOptions options_;
@@ -75,8 +82,9 @@ class ClusterHistory {
   history::History history_;
   uint64_t values_ = 0, refused_ = 0;
   uint64_t next_disturbance_us_ = 0;
-  uint64_t next_join_us_ = 0;
-  bool joining_ = false;
+  uint64_t next_move_us_ = 0;  // of the next join or leave
+  bool moving_ = false;
+  unsigned joined_ = 0, left_ = 0, pauses_ = 0;
   std::optional<unsigned> down_;
   bool parted_ = false;
   unsigned nodes_;  // that clients know

@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "history/linearizability.h"
+#include "sim/cluster_setup_fixture.h"
 #include "sim/seeds.h"
 
 namespace quorate::sim {
@@ -17,8 +18,9 @@ storage::SyncPolicy policy_of(uint64_t seed) {
   return seed % 2 == 0 ? storage::SyncPolicy::always : storage::SyncPolicy::everysec;
 }
 
-void expect_linearizable(ClusterHistoryOptions options) {
-  const auto [first, count] = Seeds::from_environment(kHistorySeeds);
+void expect_linearizable(ClusterHistoryOptions options,
+                         Seeds seeds = Seeds::from_environment(kHistorySeeds)) {
+  const auto [first, count] = seeds;
   size_t certain = 0;
   for (uint64_t seed = first; seed < first + count; ++seed) {
     options.policy = policy_of(seed);
@@ -28,7 +30,7 @@ void expect_linearizable(ClusterHistoryOptions options) {
     ASSERT_TRUE(report.linearizable()) << "seed " << seed << "\n" << report.text();
     EXPECT_EQ(history.joined(), options.joins) << "seed " << seed;
     EXPECT_EQ(history.unequal_keys(), "") << "seed " << seed;
-    if (options.joins != 0 && !options.crashes) {
+    if (options.joins != 0 && !options.crashes && !options.leaves) {
       EXPECT_EQ(history.refused(), 0U) << "seed " << seed;
       EXPECT_LE(report.uncertain, options.clients) << "more than are under way, seed " << seed;
     }
@@ -117,6 +119,65 @@ TEST(ClusterHistory, OfHashesIsLinearizableThroughPartitions) {
 
 TEST(ClusterHistory, IsLinearizableThroughPartitions) {
   expect_linearizable({.operations = 3000, .partitions = true});
+}
+
+// These histories run with real gossip, with two shards per node, or with both.
+class GossipAndShardsHistory : public ClusterSetupFixture {
+ protected:
+  static void expect_linearizable_in_setups(ClusterHistoryOptions (*options_of)(uint64_t seed)) {
+    const auto [first, count] = Seeds::from_environment(1);
+    for (uint64_t seed = first; seed < first + count; ++seed) {
+      SCOPED_TRACE("seed " + std::to_string(seed));
+      ClusterHistoryOptions options = options_of(seed);
+      options.setup = setup_of(seed);
+      expect_linearizable(options, {seed, 1});
+    }
+  }
+};
+
+TEST_F(GossipAndShardsHistory, IsTheSameAgainForTheSameSeed) {
+  ClusterHistoryOptions options = {.operations = 600,
+                                   .link_delay = {0, 20'000},
+                                   .stops = true,
+                                   .crashes = true,
+                                   .partitions = true};
+  const auto [first, count] = Seeds::from_environment(1);
+  for (uint64_t seed = first; seed < first + count; ++seed) {
+    options.setup = setup_of(seed);
+    ClusterHistory one(seed, options);
+    ClusterHistory other(seed, options);
+    ASSERT_NO_FATAL_FAILURE(one.run()) << "seed " << seed;
+    ASSERT_NO_FATAL_FAILURE(other.run()) << "seed " << seed;
+    EXPECT_TRUE(one.history() == other.history()) << "seed " << seed;
+  }
+}
+
+TEST_F(GossipAndShardsHistory, IsLinearizableWhileNodesOrSingleShardsPause) {
+  expect_linearizable_in_setups([](uint64_t seed) {
+    if (seed % 4 == 0) return ClusterHistoryOptions{.link_delay = {0, 50'000}, .pauses = true};
+    return ClusterHistoryOptions{.operations = 3000, .stops = true};
+  });
+}
+
+TEST_F(GossipAndShardsHistory, IsLinearizableThroughCrashes) {
+  expect_linearizable_in_setups([](uint64_t seed) {
+    if (seed % 4 != 0) return ClusterHistoryOptions{.operations = 3000, .crashes = true};
+    return ClusterHistoryOptions{
+        .nodes = 5, .clients = 10, .operations = 3000, .crashes = true, .hashes = true};
+  });
+}
+
+TEST_F(GossipAndShardsHistory, IsLinearizableThroughPartitions) {
+  expect_linearizable_in_setups(
+      [](uint64_t) { return ClusterHistoryOptions{.operations = 3000, .partitions = true}; });
+}
+
+TEST_F(GossipAndShardsHistory, IsLinearizableWhileNodesJoinAndLeave) {
+  expect_linearizable_in_setups([](uint64_t seed) {
+    if (seed % 4 == 0) return ClusterHistoryOptions{.keys = 20, .operations = 3000, .joins = 2};
+    return ClusterHistoryOptions{
+        .keys = 20, .operations = 3000, .crashes = true, .joins = 1, .leaves = true};
+  });
 }
 
 }  // namespace

@@ -45,6 +45,7 @@ KeyGroupHistory::KeyGroupHistory(uint64_t seed, KeyGroupOptions options)
     : options_(options),
       random_(runtime::make_seeded_random(seed * 13 + 3)),
       cluster_(seed, options.nodes, {}, {.delay = {0, 3'000}}) {
+  cluster_.set_up(options.setup);
   if (seed % 2 == 0) cluster_.options().policy = storage::SyncPolicy::always;
 }
 
@@ -52,7 +53,7 @@ std::string KeyGroupHistory::run() {
   cluster_.start();
   cluster_.world().run_for(3'000'000);
   for (unsigned i = 0; i < options_.clients; ++i) {
-    clients_.push_back({i % options_.nodes, cluster_.connect(i % options_.nodes)});
+    clients_.push_back({i % options_.nodes, cluster_.connect_to_next_shard(i % options_.nodes)});
   }
   next_disturbance_us_ = cluster_.world().now_us() + below(kGroupFaultUs);
   const auto is_busy = [](const Client& client) { return client.operation.has_value(); };
@@ -71,7 +72,7 @@ void KeyGroupHistory::step(unsigned number) {
   if (!cluster_.node(client.node).running()) {
     if (client.operation) history_.push_back(*client.operation);
     const unsigned next = (client.node + 1) % options_.nodes;
-    client = {next, cluster_.connect(next)};
+    client = {next, cluster_.connect_to_next_shard(next)};
   }
   if (client.operation) {
     const std::string_view reply = last_of_replies(client.wire->to_client, client.replies);

@@ -32,6 +32,7 @@ struct KeyGroupOptions {
   Faults faults = Faults::none;
   // Otherwise a GET goes to its key's coordinator, whose locks a quorum read may bypass.
   bool gets_at_any_node = false;
+  ClusterSetup setup = {};
 };
 
 class KeyGroupHistory {

@@ -10,6 +10,7 @@
 #include "quorate/dispatch/transactions/transaction_participant.h"
 
 #include "redis/reply_text.h"
+#include "sim/cluster_setup_fixture.h"
 #include "sim/key_group_history.h"
 #include "sim/seeds.h"
 #include "sim/sim_cluster.h"
@@ -23,8 +24,8 @@ using redis::integer;
 using redis::kOk;
 using GroupFaults = KeyGroupOptions::Faults;
 
-void expect_atomic_groups(const KeyGroupOptions& options, unsigned errors_max) {
-  const Seeds seeds = Seeds::from_environment(8);
+void expect_atomic_groups(const KeyGroupOptions& options, unsigned errors_max,
+                          Seeds seeds = Seeds::from_environment(8)) {
   for (uint64_t seed = seeds.first; seed < seeds.first + seeds.count; ++seed) {
     KeyGroupHistory history(seed, options);
     EXPECT_EQ(history.run(), "") << "seed " << seed;
@@ -39,6 +40,25 @@ TEST(KeyGroups, AreAtomicThroughCrashes) {
 }
 TEST(KeyGroups, AreAtomicThroughPartitions) {
   expect_atomic_groups({.operations = 800, .faults = GroupFaults::partitions}, 400);
+}
+
+// These histories run with real gossip, with two shards per node, or with both.
+class GossipAndShardsKeyGroups : public ClusterSetupFixture {
+ protected:
+  static void expect_atomic_in_setups(GroupFaults faults, unsigned errors_max) {
+    const Seeds seeds = Seeds::from_environment(1);
+    for (uint64_t seed = seeds.first; seed < seeds.first + seeds.count; ++seed) {
+      expect_atomic_groups({.operations = 800, .faults = faults, .setup = setup_of(seed)},
+                           errors_max, {seed, 1});
+    }
+  }
+};
+
+TEST_F(GossipAndShardsKeyGroups, AreAtomicThroughCrashes) {
+  expect_atomic_in_setups(GroupFaults::crashes, 10);
+}
+TEST_F(GossipAndShardsKeyGroups, AreAtomicThroughPartitions) {
+  expect_atomic_in_setups(GroupFaults::partitions, 400);
 }
 
 class MultiKey : public testing::Test {

@@ -12,6 +12,7 @@ constexpr uint64_t kOperationStepUs = 200;
 constexpr uint64_t kOperationThinkUs = 3'000;
 constexpr uint64_t kUpUs = 1'000'000;
 constexpr uint64_t kCompletionUs = 15'000'000;
+constexpr uint64_t kLongestRunUs = 600'000'000;
 constexpr uint64_t kBetweenStartsUs = 200'000;
 constexpr uint64_t kSmallJournalBytes = 8 << 10;
 constexpr unsigned kOperationsPerOutage = 90;
@@ -22,10 +23,11 @@ const std::string kTransfer =
 
 }  // namespace
 
-WholeOperations::WholeOperations(uint64_t seed, Crashes crashes)
+WholeOperations::WholeOperations(uint64_t seed, Crashes crashes, ClusterSetup setup)
     : crashes_(crashes),
       random_(runtime::make_seeded_random(seed * 17 + 5)),
       cluster_(seed, kNodes, {}, {.delay = {0, 3'000}}) {
+  cluster_.set_up(setup);
   cluster_.options().compress_in_some(seed);
   if (crashes == Crashes::power_cuts) cluster_.options().policy = storage::SyncPolicy::always;
   // Checkpoints remove the journal segments of open commit records.
@@ -40,11 +42,12 @@ std::string WholeOperations::run() {
   cluster_.world().run_for(3'000'000);
   fill();
   for (unsigned i = 0; i < kClients; ++i) {
-    clients_.push_back({i % kNodes, cluster_.connect(i % kNodes)});
+    clients_.push_back({i % kNodes, cluster_.connect_to_next_shard(i % kNodes)});
   }
   next_disturbance_us_ = cluster_.world().now_us() + below(kUpUs);
   const auto busy = [](const Client& client) { return client.replies != 0; };
   while (begun_ < kOperations || std::ranges::any_of(clients_, busy)) {
+    if (cluster_.world().now_us() > kLongestRunUs) return "some requests get no reply";
     cluster_.world().run_for(kOperationStepUs);
     for (Client& client : clients_) step(client);
     disturb();
@@ -72,7 +75,7 @@ void WholeOperations::step(Client& client) {
   if (!cluster_.node(client.node).running()) {
     client.replies = 0;  // nobody will tell what became of it
     client.node = (client.node + 1) % kNodes;
-    client.wire = cluster_.connect(client.node);
+    client.wire = cluster_.connect_to_next_shard(client.node);
     client.next_at_us = cluster_.world().now_us() + kOperationThinkUs;
   }
   if (client.replies != 0) {
@@ -148,15 +151,18 @@ void WholeOperations::end(Client& client) {
 // nodes crash, only that node may have it, and the next coordinator may then move the same job
 // again (docs/reference/limits.md, "Consistency during failures").
 void WholeOperations::note_repeatable_moves(unsigned node) {
-  const SimNode::Shard& parts = cluster_.node(node).shards()[0];
-  coordinator::ShardCoordinator& shard = *parts.coordinator;
+  const std::vector<SimNode::Shard>& shards = cluster_.node(node).shards();
+  const auto shard_of = [&](const std::string& key) -> const SimNode::Shard& {
+    return shards[object::key_slot(key) % shards.size()];
+  };
   const auto coordinates = [&](const std::string& key) {
-    return parts.cluster->view()->self_coordinates(object::key_slot(key));
+    return shard_of(key).cluster->view()->self_coordinates(object::key_slot(key));
   };
   for (const Client& client : clients_) {
     const redis::Words& move = client.move;
     if (client.replies == 0 || move.empty()) continue;
     if (!coordinates(move[1]) || !coordinates(move[2])) continue;
+    coordinator::ShardCoordinator& shard = *shard_of(move[2]).coordinator;
     const object::Key destination = cluster_.node(node).key(move[2]);
     if (move[0] == "SMOVE") {
       repeatable_.insert("set" + move[3]);
@@ -180,7 +186,8 @@ void WholeOperations::crash_all_nodes() {
     cluster_.world().run_for(below(kBetweenStartsUs));
     cluster_.start((first + i) % kNodes);
   }
-  for (Client& client : clients_) client = {client.node, cluster_.connect(client.node)};
+  for (Client& client : clients_)
+    client = {client.node, cluster_.connect_to_next_shard(client.node)};
 }
 
 void WholeOperations::disturb() {

@@ -26,7 +26,8 @@ class WholeOperations {
     power_cuts,  // the same, under appendfsync always, and the disks lose what was not synced
   };
 
-  explicit WholeOperations(uint64_t seed, Crashes crashes = Crashes::one_node);
+  explicit WholeOperations(uint64_t seed, Crashes crashes = Crashes::one_node,
+                           ClusterSetup setup = {});
 
   // What was violated; empty if nothing was.
   std::string run();

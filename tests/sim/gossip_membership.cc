@@ -67,7 +67,8 @@ class GossipControlPlane final : public SimNode::ControlPlane, private server::C
   bool holds_data() override { return holds_data_; }
   bool adopt_cluster_key(uint64_t key, bool force) override {
     if (holds_data_ && !force) return false;
-    (void)node_.set_cluster_key(key);  // The server also goes on if it cannot save the key.
+    // The server also goes on if it cannot save the key.
+    [[maybe_unused]] const runtime::Status saved = node_.set_cluster_key(key);
     return true;
   }
   void view_changed(std::shared_ptr<const cluster::ClusterView> view) override {
@@ -140,7 +141,15 @@ server::ClusterControlSettings GossipMembership::settings_of(unsigned node) cons
 runtime::Status GossipMembership::form_cluster() {
   const uint64_t deadline_us = parts_.world.now_us() + kPatienceUs;
   if (parts_.world.run_until([this] { return founders_agree(); }, deadline_us)) return {};
-  return runtime::fail("the founders have not formed a cluster");
+  std::string views;
+  for (unsigned node = 0; node < parts_.config.founders; ++node) {
+    views += "\nnode " + std::to_string(node) + " sees";
+    for (const auto& member : parts_.nodes[node]->view()->members()) {
+      views.append(" ").append(member.address.ip).append(":");
+      views.append(member_status_text(member.status));
+    }
+  }
+  return runtime::fail("the founders have not formed a cluster" + views);
 }
 
 // Whether all founders have the same ring, and see each other as normal members that are alive.

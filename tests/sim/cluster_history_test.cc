@@ -159,6 +159,14 @@ TEST_F(GossipAndShardsHistory, IsLinearizableWhileNodesOrSingleShardsPause) {
   });
 }
 
+// With this seed, all five founders make themselves `joining`, and none of them owns a slot.
+TEST_F(GossipAndShardsHistory, BeginsAlthoughAllFoundersAreJoining) {
+  constexpr uint64_t kSeed = 4;
+  ClusterHistoryOptions options = {.nodes = 5, .operations = 200};
+  options.setup = setup_of(kSeed);
+  expect_linearizable(options, {kSeed, 1});
+}
+
 TEST_F(GossipAndShardsHistory, IsLinearizableThroughCrashes) {
   expect_linearizable_in_setups([](uint64_t seed) {
     if (seed % 4 != 0) return ClusterHistoryOptions{.operations = 3000, .crashes = true};

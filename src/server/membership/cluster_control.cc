@@ -129,7 +129,9 @@ class ClusterControlImpl final : public ClusterControl,
   }
   runtime::Status make_joining(std::span<const NodeId> nodes);
   void refuse(const NodeId& stranger, std::span<const Member> theirs, const std::string& reason);
-  void wait_to_move() { move_.begin(started_ && needs_ring_move(settings_, own())); }
+  void wait_to_move() {
+    move_.begin(started_ && (needs_ring_move(settings_, own()) || all_are_joining(members())));
+  }
   void advance_move();
   std::string name_of(const NodeId& node) const { return name_in(members(), node); }
   std::function<Liveness(const NodeId&)> liveness() const {
@@ -397,6 +399,10 @@ void ClusterControlImpl::advance_move() {
   Leaves leaves = moves ? Leaves::to_return : Leaves::no;
   if (leave_requested_) leaves = Leaves::for_good;
   auto changed = joining_step(members(), settings_.node, leaves);
+  // A seed that is no member may belong to the cluster that all members are waiting to join.
+  if (!changed && move_.is_over() && !meetings_.has_unmet_seed()) {
+    changed = founding_record(members(), settings_.node, liveness());
+  }
   if (changed) gossip_->announce(*std::move(changed));
 }
 

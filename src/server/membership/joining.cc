@@ -53,8 +53,7 @@ bool must_back_off(const MemberList& members, const Member& own) {
 void update_joining_tokens(const MemberList& members, Member& own) {
   // All members may be about to join another cluster. If they took slots from each other meanwhile,
   // they would enter that cluster as owners of keys that they never fetched.
-  const bool all_join = !any_member(
-      members, [](const Member& member) { return member.status != MemberStatus::joining; });
+  const bool all_join = all_are_joining(members);
   if (!own.tokens.empty()) {
     if (all_join || must_back_off(members, own)) own = joining_record(own);
     return;
@@ -144,6 +143,26 @@ Joiner who_joins(const OwnerDiff& owners, const NodeId& self, const NodeId& stra
 Member joining_record(Member own) {
   own.status = MemberStatus::joining;
   own.tokens.clear();
+  own.admitted = {};
+  ++own.version;
+  return own;
+}
+
+bool all_are_joining(const MemberList& members) {
+  return !any_member(members,
+                     [](const Member& member) { return member.status != MemberStatus::joining; });
+}
+
+std::optional<Member> founding_record(
+    const MemberList& members, const NodeId& self,
+    const std::function<cluster::Liveness(const NodeId&)>& liveness) {
+  const auto prevents_it = [&](const Member& member) {
+    return member.id < self || liveness(member.id) != cluster::Liveness::alive;
+  };
+  if (!all_are_joining(members) || any_member(members, prevents_it)) return std::nullopt;
+  Member own = *members.find(self);
+  own.status = MemberStatus::normal;
+  own.tokens = cluster::choose_tokens({}, own.on_ring(), quorum_of(members).replicas);
   own.admitted = {};
   ++own.version;
   return own;

@@ -29,6 +29,15 @@ namespace quorate::server {
 
 // Returns the next version of the record, with the status `joining` and no tokens.
 cluster::Member joining_record(cluster::Member own);
+// Whether no member owns slots. Empty nodes that start together can reach this state, because two
+// groups of them may each decide from an outdated list that it has to join the other.
+bool all_are_joining(const cluster::MemberList& members);
+// Returns the record with which this node takes all slots, so that the others can join it. Only the
+// lowest id does so, and only if all members are joining and alive. REQUIRES: the members have had
+// the time to join any other cluster that they have met.
+std::optional<cluster::Member> founding_record(
+    const cluster::MemberList& members, const object::NodeId& self,
+    const std::function<cluster::Liveness(const object::NodeId&)>& liveness);
 // Whether a member wants to leave, and if so, whether in order to rejoin or permanently.
 enum class Leaves : uint8_t { no, to_return, for_good };
 // Whether a member may begin to change its place on the ring: all members are normal and alive, and

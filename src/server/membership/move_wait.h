@@ -1,7 +1,8 @@
 // MoveWait delays the move of a node whose configured weight or zone has changed. The node gives up
 // its slots (joining.h) only after the cluster has been unchanged for kQuietUs. By then it has
 // received the state of all other members, and they have dropped most of the data that they no
-// longer own. Thread: the control thread.
+// longer own. The same wait precedes the founding of a cluster whose members are all joining.
+// Thread: the control thread.
 #pragma once
 
 #include <cstdint>

@@ -345,16 +345,15 @@ constexpr CommandSpec kDumpGenericCommands[] = {
     CommandSpec("dump", 2, kReadonly | kConstantTime, kKeyRead, &dump_command, "key", "2.6.0",
                 "O(1) lookup, plus O(N) to encode a value of N bytes",
                 "Encodes a key's value as a payload for RESTORE.", {.tips = kNondeterministicTips}),
-    CommandSpec("restore", -4, kWrite | kDenyOom | kConstantTime, kKeyOverwritten, &restore_command,
-                kRestoreSyntax, "2.6.0", kRestoreComplexity,
-                "Decodes a DUMP payload and stores it under a key.",
+    CommandSpec("restore", -4, kWrite | kDenyOom, kKeyOverwritten, &restore_command, kRestoreSyntax,
+                "2.6.0", kRestoreComplexity, "Decodes a DUMP payload and stores it under a key.",
                 {.categories = acl_category::kKeyspace | acl_category::kDangerous,
                  .history = kRestoreHistory,
                  .restores = true}),
 };
 
 constexpr CommandSpec kDumpServerCommands[] = {
-    CommandSpec("restore-asking", -4, kWrite | kDenyOom | kAsking | kConstantTime, kKeyOverwritten,
+    CommandSpec("restore-asking", -4, kWrite | kDenyOom | kAsking, kKeyOverwritten,
                 &restore_command, kRestoreSyntax, "3.0.0", kRestoreComplexity,
                 "Acts as ASKING followed by RESTORE.",
                 {.categories = acl_category::kKeyspace | acl_category::kDangerous,

@@ -297,7 +297,7 @@ constexpr CommandSpec kFunctionSubcommands[] = {
                 "library-name", "7.0.0", "O(1)", "Removes one function library by name.",
                 {.tips = kAllNodesSucceedTips, .everywhere = true}),
     CommandSpec("dump", 2, kNoScript, {}, &function_dump_command, "", "7.0.0",
-                "O(1) per byte of library code",
+                "O(N) for N bytes of library code",
                 "Encodes the function libraries as a payload for FUNCTION RESTORE."),
     CommandSpec("flush", -2, kNoScript | kWrite, {}, &function_flush_command,
                 "flush-type<ASYNC|SYNC>?", "7.0.0", "O(N) for N libraries",

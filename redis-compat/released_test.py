@@ -20,6 +20,7 @@ from waiting import wait_until
 
 RELEASED = pathlib.Path(__file__).resolve().parents[1] / "tests" / "released"
 FORMATS = RELEASED.parents[1] / "docs" / "internals" / "storage.md"
+LAST_RELEASE = "836cd7a"
 NODES = 3
 HIDDEN = {"rename-command", "user"}  # from CONFIG GET
 # The command that reads each type, and its arguments after the key.
@@ -132,12 +133,15 @@ class Released(unittest.TestCase):
                 self.check(server, commit, expected[name])
                 server.stop()
 
-    def test_data_opens(self):
+    def test_data_of_the_last_release_opens(self):
+        self.open(LAST_RELEASE)
+
+    def test_data_of_earlier_commits_opens(self):
         commits = [path.name for path in RELEASED.iterdir()]
         documented = re.findall(r"^\| \d+ \| ([0-9a-f]{7})\b", FORMATS.read_text("utf-8"), re.MULTILINE)
         self.assertTrue(commits)
         self.assertCountEqual(commits, documented)
-        for commit in commits:
+        for commit in sorted(set(commits) - {LAST_RELEASE}):
             self.open(commit)
 
     def test_a_first_start_may_be_killed(self):

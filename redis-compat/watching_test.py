@@ -152,17 +152,6 @@ class Metrics(unittest.TestCase):
             other.call("REPLICAOF", "NO", "ONE")
             self.assertEqual(findings(replica), ["Data of another server was left out (commands: 1, keys: 0)."])
 
-    def test_please_promtool_whatever_errors_scripts_make_up(self):
-        with three_nodes() as nodes, nodes.nodes[0].connect() as client:
-            for code in (b'A"B', b"A\\B", b"A\xffB", b"A%FFB", b"A:B"):
-                client.call("EVAL", "return {err = ARGV[1] .. ' text'}", 0, code)
-            text = get(nodes.nodes[0], "/metrics")[1]
-        self.assertEqual(promtool("check", "metrics", text=text), (0, ""))
-        self.assertEqual(len(set(re.findall(r'redis_errors_total\{err="A.+B"\} 1', text))), 5)
-        self.assertEqual(promtool("check", "rules", MONITORING / "alerts.yml")[0], 0)
-        used = {*re.findall(r"\b(?:redis|quorate)_\w+", "".join(map(pathlib.Path.read_text, MONITORING.iterdir())))}
-        self.assertEqual(used - {*re.findall(r"(?m)^(?:# TYPE )?(\w+)", text)} - SOMETIMES_SERVED, set())
-
     def test_have_histograms_that_agree_with_the_calls(self):
         with three_nodes() as nodes, nodes.nodes[0].connect() as client:
             client.pipeline([("ECHO", i) for i in range(200)])
@@ -182,6 +171,21 @@ class Metrics(unittest.TestCase):
         for bits in range(23):
             bucket = f'redis_commands_latencies_usec_bucket{{cmd="eval",le="{2**bits}"}}'
             self.assertEqual(now[bucket], took_us < 2**bits, bucket)
+
+
+class MetricsInPrometheus(unittest.TestCase):
+    maxDiff = None
+
+    def test_please_promtool_whatever_errors_scripts_make_up(self):
+        with three_nodes() as nodes, nodes.nodes[0].connect() as client:
+            for code in (b'A"B', b"A\\B", b"A\xffB", b"A%FFB", b"A:B"):
+                client.call("EVAL", "return {err = ARGV[1] .. ' text'}", 0, code)
+            text = get(nodes.nodes[0], "/metrics")[1]
+        self.assertEqual(promtool("check", "metrics", text=text), (0, ""))
+        self.assertEqual(len(set(re.findall(r'redis_errors_total\{err="A.+B"\} 1', text))), 5)
+        self.assertEqual(promtool("check", "rules", MONITORING / "alerts.yml")[0], 0)
+        used = {*re.findall(r"\b(?:redis|quorate)_\w+", "".join(map(pathlib.Path.read_text, MONITORING.iterdir())))}
+        self.assertEqual(used - {*re.findall(r"(?m)^(?:# TYPE )?(\w+)", text)} - SOMETIMES_SERVED, set())
 
     def test_raise_the_alerts_about_disks_copies_sources_and_backups(self):
         series = {

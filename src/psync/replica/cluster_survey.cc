@@ -37,12 +37,13 @@ class ClusterSurvey::Probe final : private runtime::StreamHandler {
     if (stream_ != nullptr) return send(false);
     if (!connector) return;
     connecting_ =
-        (*connector)->connect_tcp(address_.host, address_.port, kSurveyTimeoutUs, [this](auto made) {
-          if (!made) return end(std::unexpected(made.error()));
-          stream_ = *std::move(made);
-          stream_->start(*this);
-          send(!survey_.settings_.password.empty());
-        });
+        (*connector)
+            ->connect_tcp(address_.host, address_.port, kSurveyTimeoutUs, [this](auto made) {
+              if (!made) return end(std::unexpected(made.error()));
+              stream_ = *std::move(made);
+              stream_->start(*this);
+              send(!survey_.settings_.password.empty());
+            });
   }
 
  private:

@@ -68,7 +68,7 @@ class Outage(replication_case.ReplicationCase):
             for node in cluster.nodes:
                 node.process.send_signal(how)
             for node in cluster.nodes:
-                node.process.wait()
+                node.process.wait(timeout=60)
             for client in clients:
                 client.join()
             cluster.start()

@@ -65,6 +65,14 @@ struct OwnedHandle {
   }
 };
 
+// An operation that is in flight at shutdown may keep itself alive through its own callbacks. Its
+// handles must neither call into the objects that are gone nor keep the process from exiting.
+void stop_abandoned_handle(uv_handle_t* handle, void* /*unused*/) {
+  if (uv_is_closing(handle) != 0) return;
+  if (handle->type == UV_TIMER) uv_timer_stop(reinterpret_cast<uv_timer_t*>(handle));
+  if (handle->type == UV_POLL) uv_poll_stop(reinterpret_cast<uv_poll_t*>(handle));
+}
+
 class UvTimer final : public Timer {
  public:
   // Sets `fired` each time the timer has run.
@@ -213,6 +221,9 @@ class UvLoopImpl final : public UvLoop {
   UvLoopImpl(const UvLoopImpl&) = delete;
   UvLoopImpl& operator=(const UvLoopImpl&) = delete;
   ~UvLoopImpl() override {
+    // Tasks that were posted after the last turn may own timers and sockets of this loop.
+    tasks_.take(batch_);
+    batch_.clear();
     for (auto* signal : signals_) signal->release();
     uv_close(reinterpret_cast<uv_handle_t*>(&wake_), nullptr);
     uv_close(reinterpret_cast<uv_handle_t*>(&idle_), nullptr);
@@ -220,6 +231,7 @@ class UvLoopImpl final : public UvLoop {
     uv_close(reinterpret_cast<uv_handle_t*>(&poll_again_), nullptr);
     uv_close(reinterpret_cast<uv_handle_t*>(&prepare_), nullptr);
     turn_end_ = nullptr;
+    uv_walk(&loop_, &stop_abandoned_handle, nullptr);
     uv_run(&loop_, UV_RUN_DEFAULT);
     uv_loop_close(&loop_);
     ::close(wake_descriptor_);

@@ -127,6 +127,22 @@ TEST(UvLoop, GathersWhatArrivesWhileItHandlesAPoll) {
             (std::vector<std::string>{"cause", "caused", "posted", "end"}));
 }
 
+// Destroys a loop while a repeating timer exists, and exits with 0 if that neither hangs nor runs
+// the timer. A task that was posted too late owns the timer, or else nothing that ends does.
+[[noreturn]] void destroy_loop_with_timer(bool owned_by_task) {
+  ::alarm(10);
+  auto loop = UvLoop::make();
+  auto timer = loop->start_timer(1000, 1000, [] { ::_exit(1); });
+  if (owned_by_task) loop->post([timer = std::move(timer)] {});
+  loop.reset();
+  ::_exit(0);
+}
+
+TEST(UvLoopDeathTest, ARemainingTimerDoesNotKeepTheProcessAlive) {
+  EXPECT_EXIT(destroy_loop_with_timer(true), testing::ExitedWithCode(0), "");
+  EXPECT_EXIT(destroy_loop_with_timer(false), testing::ExitedWithCode(0), "");
+}
+
 TEST(UvLoop, TimersRepeatUntilDestroyed) {
   const auto loop = UvLoop::make();
   int calls = 0;

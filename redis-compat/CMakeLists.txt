@@ -166,9 +166,9 @@ compat_test(cluster_grow 8 history/join_test.py --grow 10 --keys 20000)
 compat_test(cluster_elastic 8 history/elastic_test.py)
 compat_test(cluster_one_server_failures 4 one_server_test.py Restarts OtherShapes)
 # Writes that may conflict take other paths, and must get the same replies.
-# It compares times to live within a second, so nothing runs beside it.
+# Times to live may differ by a second, so a pipeline must take less than that.
 compat_test(cluster_replies_without_majority 8 replies/random_test.py --nodes 3 ${reference}
-  --option write-quorum=1 --option read-quorum=3)
+  --option write-quorum=1 --option read-quorum=3 --depth 100)
 # This test of the load generator runs alone, because it measures latencies.
 quorate_test(compat.latency LABELS compat ${part} SERIAL
   COMMAND ${QUORATE_PYTHON} redis-compat/latency_test.py --generator $<TARGET_FILE:quorate-latency>)

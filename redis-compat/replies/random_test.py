@@ -323,14 +323,14 @@ def known_lines(reference):
     return newer + [line for line in COMMANDS if line.split()[0] in BESIDE_NEWER]
 
 
-def compare(subject, reference, commands, count, protocol, exact=False):
+def compare(subject, reference, commands, count, protocol, exact=False, depth=BATCH):
     """The first difference as text, or nothing. `exact` is for Redis 8.8, whose error texts and numbers must match."""
     peers = [server.connect(protocol=protocol) for server in (subject, reference)]
     for peer in peers:
         peer.call("FLUSHALL")
     history = []
-    for _ in range(0, count, BATCH):
-        batch = [commands.next() for _ in range(BATCH)]
+    for _ in range(0, count, depth):
+        batch = [commands.next() for _ in range(depth)]
         for peer in peers:
             peer.send_raw(b"".join(wire.encode(*command) for command in batch))
         for command in batch:
@@ -351,6 +351,7 @@ def main():
     cluster.add_cluster_arguments(parser)
     parser.add_argument("--reference", default="redis-server", help="the Redis to compare with")
     parser.add_argument("--count", type=int, default=40_000, help="commands in all")
+    parser.add_argument("--depth", type=int, default=BATCH, help="commands in each pipeline")
     parser.add_argument("--seed", type=int, default=seeds.FIRST_SEED)
     arguments = parser.parse_args()
     runs = 4
@@ -364,7 +365,7 @@ def main():
         for run in range(runs):
             seed = arguments.seed + run
             commands = Commands(seed, lines, whole)
-            found = compare(subject, reference, commands, arguments.count // runs, 2 + run % 2)
+            found = compare(subject, reference, commands, arguments.count // runs, 2 + run % 2, depth=arguments.depth)
             failed += found is not None
             if found:
                 print(f"seed {seed}", found)

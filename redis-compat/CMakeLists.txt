@@ -231,7 +231,8 @@ set_compat_property(RESOURCE_LOCK ports_of_redis_suite suite cluster_suite suite
 
 set(part redis8)
 compat_test(redis8 4 replies/redis8_test.py)
-compat_test(cluster_redis8 4 replies/redis8_test.py --nodes 3)
+# Times to live may differ by a second, so a pipeline must take less than that.
+compat_test(cluster_redis8 4 replies/redis8_test.py --nodes 3 --depth 100)
 # The first of them installs the servers that both use.
 set_compat_property(RESOURCE_LOCK redis8 redis8 cluster_redis8)
 

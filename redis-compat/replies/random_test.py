@@ -333,8 +333,9 @@ def compare(subject, reference, commands, count, protocol, exact=False, depth=BA
         batch = [commands.next() for _ in range(depth)]
         for peer in peers:
             peer.send_raw(b"".join(wire.encode(*command) for command in batch))
-        for command in batch:
-            ours, theirs = (peer.read() for peer in peers)
+        # All replies are read first, so that no command is still running when the next comparison begins.
+        replies = [[peer.read() for peer in peers] for _ in batch]
+        for command, (ours, theirs) in zip(batch, replies):
             history.append((command, theirs))
             if same(command[0].decode(), ours, theirs, exact):
                 continue

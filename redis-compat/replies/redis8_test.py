@@ -141,6 +141,7 @@ def main():
     parser.add_argument("--reference", help="Redis 8.8")
     parser.add_argument("--valkey", help="Valkey 9.1")
     parser.add_argument("--count", type=int, default=1_000_000, help="commands whose replies are compared")
+    parser.add_argument("--depth", type=int, default=random_test.BATCH, help="commands in each pipeline")
     parser.add_argument("--seed", type=int, default=seeds.FIRST_SEED)
     arguments = parser.parse_args()
     random_test.DRAWN.update(DRAWN)
@@ -151,7 +152,8 @@ def main():
         with server_module.Server(redis, options=NO_SYNC_DELAY) as reference:
             families = generators(reference, arguments.seed)
             runs = list(itertools.product(families, (2, 3)))
-            found = [random_test.compare(subject, reference, commands, arguments.count // len(runs), resp, exact=True)
+            count = arguments.count // len(runs)
+            found = [random_test.compare(subject, reference, commands, count, resp, exact=True, depth=arguments.depth)
                      for commands, resp in runs]
             found += prose.copied(node, reference)
             found.append(keeps_idempotent_ids(node, reference))

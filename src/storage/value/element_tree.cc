@@ -535,6 +535,7 @@ void ElementTree::make_cold(const ColdLeaf& leaf) {
   begin_leaf_at(begin + leaf.sum.count, number_of(leaf.until));
   for (size_t left = leaf.sum.count; left > 0;) {
     const ElementPlace place = leaf_of_rank(begin + left - 1);
+    QUORATE_ASSERT(!place.path.empty());  // Other leaves precede and follow it.
     left -= place.leaf->size();
     const auto& [branch, child] = place.path.back();
     add_along(place.path, (left == 0 ? leaf.sum : ElementSum{}) - branch->sum_of(child));

@@ -38,6 +38,11 @@ TEST(KeyGroups, AreAtomicOnFiveNodes) { expect_atomic_groups({.nodes = 5, .clien
 TEST(KeyGroups, AreAtomicThroughCrashes) {
   expect_atomic_groups({.operations = 800, .faults = GroupFaults::crashes}, 10);
 }
+// With this seed, the node that takes over a transaction sends a participant the changes of the
+// crashed node's keys together with its own, before the participant has noticed the crash.
+TEST(KeyGroups, AreAtomicIfAParticipantNoticesACrashLate) {
+  expect_atomic_groups({.operations = 800, .faults = GroupFaults::crashes}, 10, {498'005'777, 1});
+}
 TEST(KeyGroups, AreAtomicThroughPartitions) {
   expect_atomic_groups({.operations = 800, .faults = GroupFaults::partitions}, 400);
 }

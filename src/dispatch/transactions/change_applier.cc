@@ -16,6 +16,10 @@ struct HashOfKey {
   size_t operator()(const object::Key& key) const { return key.hash + key.db; }
 };
 
+object::Key key_of(const object::Change& change, const storage::ShardStore::Shape& shape) {
+  return {change.key, object::key_hash(change.key, shape.hash_seed), change.slot, change.db};
+}
+
 }  // namespace
 
 void ChangeApplier::decode(std::move_only_function<void(runtime::Status)> decoded) {
@@ -57,8 +61,7 @@ runtime::Status ChangeApplier::decode_batches(std::span<const object::ActorId> h
           object::is_flush(change.kind)) {
         return runtime::fail("a change is not of the slot that it is to be made in");
       }
-      const std::string_view name = changes_.emplace_back(change).key;
-      const object::Key key{name, object::key_hash(name, shape.hash_seed), change.slot, change.db};
+      const object::Key key = key_of(changes_.emplace_back(change).change, shape);
       if (known.insert(key).second) keys_.push_back(key);
     }
   }
@@ -72,10 +75,11 @@ std::vector<uint16_t> ChangeApplier::slots() const {
   return slots;
 }
 
-void ChangeApplier::apply_as_replica() {
+void ChangeApplier::apply_as_replica(const std::function<bool(const object::Key&)>& is_locked) {
   storage::ShardStore& store = engine_.store();
   if (!store.write_refusal().empty()) return;
   for (const object::OwnedChange& of : changes_) {
+    if (!is_locked(key_of(of.change, store.shape()))) continue;
     const uint64_t position = store.journal().end_position();
     if (!store.merger().apply(of.change)) return;  // commit() reports the error
     if (store.journal().end_position() == position) continue;

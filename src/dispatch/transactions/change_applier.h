@@ -33,8 +33,9 @@ class ChangeApplier : public std::enable_shared_from_this<ChangeApplier> {
   // Applies and replicates the changes, and notifies blocked and tracking clients. `origin` is
   // Request::origin. REQUIRES: the keys are in memory, and no other command uses them in this turn.
   runtime::Status commit(uint64_t origin);
-  // Applies the changes to this shard only, without replicating them. REQUIRES: as for commit().
-  void apply_as_replica();
+  // Applies the changes of the keys for which `is_locked` returns true, to this shard only and
+  // without replicating them. REQUIRES: as for commit(), for those keys.
+  void apply_as_replica(const std::function<bool(const object::Key&)>& is_locked);
 
  private:
   runtime::Status decode_batches(std::span<const object::ActorId> handles);

@@ -377,15 +377,14 @@ class TransactionParticipant::Step : public std::enable_shared_from_this<Step> {
       if (!status) return self->refuse("ERR " + status.error().message);
       const bool active =
           self->branch_ != nullptr && !self->branch_->ended && !self->branch_->locking;
-      const bool known =
-          active && std::ranges::all_of(self->applier_->keys(), [&](const auto& key) {
-            return self->branch_->has_locked(key);
-          });
+      const auto is_locked = [&](const object::Key& key) { return self->branch_->has_locked(key); };
+      const bool known = active && std::ranges::all_of(self->applier_->keys(), is_locked);
       if (known && self->admission().rely_on(self->applier_->slots())) {
         return self->apply_changes();
       }
-      // Other commands get the keys before the changes are admitted, and must see them.
-      if (known && !self->has(kOnePhase)) self->applier_->apply_as_replica();
+      // Other commands get the locked keys before the changes are admitted, and must see them.
+      // After a failover the step also has the changes of keys that the failed node had locked.
+      if (active && !self->has(kOnePhase)) self->applier_->apply_as_replica(is_locked);
       if (active) self->participant_.end(self->transaction_id_);
       if (self->has(kOnePhase)) return self->refuse(kCoordinatorChanged);
       self->admission().admit(self->applier_->keys(), Need::change, {},

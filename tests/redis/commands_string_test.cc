@@ -1,6 +1,7 @@
 // The string commands: what is typed, and what Redis 7.2 answers.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+#include <limits>
 
 #include "redis/command_harness.h"
 #include "redis/reply_text.h"
@@ -468,7 +469,12 @@ TEST_F(StringCommands, Incrbyfloat) {
   EXPECT_EQ(run({"INCR", "n"}), integer(5001));
   EXPECT_EQ(run({"INCRBYFLOAT", "n", "inf"}), error("ERR increment would produce NaN or Infinity"));
   run({"SET", "big", "1e37"});
-  EXPECT_EQ(run({"INCRBYFLOAT", "big", "1"}), bulk("9999999999999999999931260044859932672"));
+  // As in Redis, the sum is a long double, which has 64 bits of precision on x86-64 and 113 on
+  // arm64.
+  const bool is_exact = std::numeric_limits<long double>::digits > 64;
+  EXPECT_EQ(run({"INCRBYFLOAT", "big", "1"}),
+            bulk(is_exact ? "10000000000000000000000000000000000000"
+                          : "9999999999999999999931260044859932672"));
   const std::string no_float = error("ERR value is not a valid float");
   for (const char* text : {"", " 1", "1 ", "x", "nan", "1e5000"}) {
     EXPECT_EQ(run({"INCRBYFLOAT", "n", text}), no_float) << text;

@@ -179,8 +179,9 @@ class ThreeNodes(Case):
                               [call(node, "CLUSTER", "MYID") for node in self.nodes])
         self.assertEqual(len(admin.call("CLIENT", "LIST", "TYPE", "pubsub", "NODES", "LOCAL").splitlines()), 1)
         for command in ("LIST", "KILL"):
-            self.assertIn("cannot be combined", admin.call("CLIENT", command, "ID", 1, "NODES", "ALL"))
             self.assertEqual(admin.call("CLIENT", command, "NODES", "SOME"), "ERR syntax error")
+        other = self.connect(self.nodes[1]).call("CLIENT", "ID")
+        self.assertEqual(admin.call("CLIENT", "KILL", "ID", other, "NODES", "ALL"), 1)
         self.assertEqual(admin.call("CLIENT", "KILL", "TYPE", "pubsub"), 1)
         self.assertEqual(admin.call("CLIENT", "KILL", "NODES", "ALL", "TYPE", "pubsub"), 2)
         wait_until("no subscribers", lambda: admin.call("CLIENT", "LIST", "TYPE", "pubsub", "NODES", "ALL") == b"txt:")

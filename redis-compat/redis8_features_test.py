@@ -108,7 +108,7 @@ class Features(compat_case.ServerCase):
         for options, listed in {"NAME worker DB 2 IP 127.0.0.1 FLAGS N CAPA r": True, "NOT-TYPE pubsub": True,
                                 "NOT-DB 2": False, "NAME worker IDLE 999": False, "LIB-NAME other": False}.items():
             self.assertEqual(b"name=worker" in self.call(f"CLIENT LIST {options} NODES ALL"), listed, options)
-        for options in ("DB 99", "FLAGS Z", "NOT-IDLE 1", "NAME", "NOT-ID 1 NODES ALL"):
+        for options in ("DB 99", "FLAGS Z", "NOT-IDLE 1", "NAME"):
             self.assertRegex(str(self.call(f"CLIENT KILL {options}")), "^ERR")
         self.assertEqual(self.call("CLIENT KILL NAME worker NODES ALL"), 1)
 

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <charconv>
+#include <functional>
+#include <numeric>
 #include <string_view>
 #include <utility>
 
@@ -103,8 +105,8 @@ std::shared_ptr<const ClusterView> ClusterView::make(const Source& source,
   view->left_out_ = LeftOut::of(source.members);
   view->load_ = LoadState::of(source.members);
   view->regions_ = RegionState::of(source.members);
+  view->coordinators_setting_ = coordinators_of(source.members);
   view->make_rings(source, previous);
-  for (Node& node : view->members_) node.tls_port = tls_port_of(source.members, node.id);
   const unsigned replicas = std::max(view->ring_->replicas(), 1U);
   view->quorum_ = {replicas, std::min(view->configured_.read, replicas),
                    std::min(view->configured_.write, replicas)};
@@ -157,6 +159,7 @@ void ClusterView::make_rings(const Source& source, const ClusterView* previous) 
     }
   }
   set_members(source);
+  set_common_list();
   mover_ = mover == nullptr ? kNobody : find(mover->id);
   if (other != nullptr) set_other_ring(std::move(other));
 }
@@ -197,6 +200,25 @@ void ClusterView::set_members(const Source& source) {
   }
   members_.insert(members_.end(), others.begin(), others.end());
   self_ = find(self_id_);
+  for (Node& node : members_) {
+    node.tls_port = tls_port_of(source.members, node.id);
+    node.candidacy = candidacy_of(source.members, node.id);
+  }
+}
+
+// The ring's members are sorted by id, which therefore breaks ties.
+void ClusterView::set_common_list() {
+  const auto is_candidate = [](const Node& node) { return node.candidacy.has_value(); };
+  const bool all_hold_all_slots = on_ring().size() == ring_->replicas();
+  if (coordinators_setting_ != Coordinators::single || !all_hold_all_slots ||
+      !std::ranges::all_of(members_, is_candidate)) {
+    return;
+  }
+  common_list_.resize(on_ring().size());
+  std::iota(common_list_.begin(), common_list_.end(), Place{0});
+  std::ranges::stable_sort(common_list_, std::greater(), [this](Place of) {
+    return members_[of].candidacy.value_or(Candidacy()).priority;
+  });
 }
 
 void ClusterView::set_liveness(const std::function<Liveness(const NodeId&)>& liveness) {

@@ -75,8 +75,7 @@ void PeerCalls::send_request(const NodeId& to, const NodeId& about, PeerService 
   const uint64_t deadline_us = now + timeout.timeout_us + CallTimeout::travel_us(body.size());
   PeerState& state = peers_[to];
   if (state.open++ == 0) state.waiting_us = now;
-  open_.emplace(id,
-                OpenCall{to, about, deadline_us, up, timeout.ends_with_health, std::move(done)});
+  open_.emplace(id, OpenCall{to, about, deadline_us, up, timeout, std::move(done)});
   arm_deadline_timer(deadline_us);
   arm_silence_timer();
 }
@@ -87,8 +86,8 @@ void PeerCalls::call_locally(PeerService service, std::string_view body, uint64_
   if (!handler) return done(std::unexpected(CallFailure::unknown_service));
   const uint64_t id = next_id_++, deadline_us = loop_.clock().monotonic_us() + timeout_us;
   ++peers_[kOtherRegion].open;
-  open_.emplace(id,
-                OpenCall{kOtherRegion, kOtherRegion, deadline_us, true, false, std::move(done)});
+  open_.emplace(
+      id, OpenCall{kOtherRegion, kOtherRegion, deadline_us, true, timeout_us, std::move(done)});
   arm_deadline_timer(deadline_us);
   handler(kOtherRegion, body, Reply(*this, kOtherRegion, id));
 }
@@ -98,8 +97,9 @@ void PeerCalls::give_up_on(const NodeId& node) {
   std::vector<uint64_t> abandoned;
   for (const auto& [id, open] : open_) {
     const bool concerned = open.to == node || open.about == node;
-    if (open.ends_with_health && concerned) abandoned.push_back(id);
+    if (open.timeout.ends_with_health && concerned) abandoned.push_back(id);
   }
+  std::ranges::sort(abandoned);
   for (const uint64_t id : abandoned) finish(id, std::unexpected(CallFailure::no_response));
 }
 
@@ -141,6 +141,7 @@ void PeerCalls::on_down(const NodeId& node, const std::string& reason) {
   for (const auto& [id, open] : open_) {
     if (open.to == node) lost.emplace_back(id, open.sent);
   }
+  std::ranges::sort(lost);
   for (const auto& [id, sent] : lost) {
     finish(id, std::unexpected(sent ? CallFailure::no_response : CallFailure::not_sent));
   }
@@ -154,7 +155,9 @@ void PeerCalls::on_incoming_reset(const NodeId& node) {
   if (!std::exchange(peers_[node].has_connected, true)) return;
   const uint64_t until_us = loop_.clock().monotonic_us() + kReconnectGraceUs;
   for (auto& [id, open] : open_) {
-    if (open.to == node) open.deadline_us = std::min(open.deadline_us, until_us);
+    if (open.to != node) continue;
+    open.deadline_us = std::min(open.deadline_us, until_us);
+    open.timeout.outlasts_silence = false;
   }
   arm_deadline_timer(until_us);
 }
@@ -173,7 +176,7 @@ void PeerCalls::expire_calls() {
   uint64_t next_us = UINT64_MAX;
   for (const auto& [id, open] : open_) {
     uint64_t deadline_us = open.deadline_us;
-    if (deadline_us <= now) deadline_us = std::max(deadline_us, extended_deadline_us(open));
+    if (deadline_us <= now) deadline_us = std::max(deadline_us, extended_deadline_us(open, now));
     if (deadline_us <= now) {
       late.push_back(id);
     } else {
@@ -182,16 +185,28 @@ void PeerCalls::expire_calls() {
   }
   timer_due_us_ = UINT64_MAX;
   if (next_us != UINT64_MAX) arm_deadline_timer(next_us);
+  std::ranges::sort(late);
   // A request that still waits for its connection may yet be sent, so it cannot fail with not_sent.
   for (const uint64_t id : late) finish(id, std::unexpected(CallFailure::no_response));
 }
 
-// Large responses that arrive together at a slow node take long, but are still useful.
-uint64_t PeerCalls::extended_deadline_us(const OpenCall& open) const {
+uint64_t PeerCalls::extended_deadline_us(const OpenCall& open, uint64_t now_us) const {
   const PeerState& state = peers_.at(open.to);
-  if (!state.delivers_us) return 0;
-  return std::min(*state.delivers_us + kDeliveryPauseUs,
-                  open.deadline_us + CallTimeout::travel_us(kMessageBodyBytesMax));
+  uint64_t deadline_us = 0;
+  if (state.delivers_us) {  // Large responses that arrive together take long, but are still useful.
+    deadline_us = std::min(*state.delivers_us + kDeliveryPauseUs,
+                           open.deadline_us + CallTimeout::travel_us(kMessageBodyBytesMax));
+  }
+  if (!open.timeout.outlasts_silence) return deadline_us;
+  // The silence is not noted yet if it was this shard that was busy.
+  const uint64_t silent_us = now_us >= state.received_us + kSilenceUs ? now_us : state.silent_us;
+  return std::max(deadline_us, std::min(silent_us + open.timeout.timeout_us,
+                                        open.deadline_us + CallTimeout::kBusyUsMax));
+}
+
+uint64_t PeerCalls::received_us(const NodeId& node) const {
+  const auto at = peers_.find(node);
+  return at == peers_.end() ? 0 : at->second.received_us;
 }
 
 void PeerCalls::arm_silence_timer() {
@@ -219,6 +234,7 @@ void PeerCalls::check_silence() {
     if (now >= since_us + kSilenceUs) silent.push_back(node);
   }
   for (const NodeId& node : silent) {
+    peers_[node].silent_us = now;
     if (!peers_[node].detour) directory_.on_silent(node);
     check_link(node);
   }

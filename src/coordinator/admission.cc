@@ -42,12 +42,14 @@ struct Admission::Ticket {
   boost::container::small_vector<Progress, 1> keys;
   Need need = Need::read;
   QuorumChoice own;
-  ShardCoordinator::Run run;
-  bool only_send_window = false;  // the ticket comes from when_send_window_opens()
+  ShardCoordinator::Run run;       // null from look_ahead() until admit()
+  std::vector<std::string> names;  // of the keys, if the ticket comes from look_ahead()
+  bool only_send_window = false;   // the ticket comes from when_send_window_opens()
   runtime::Status status;
   size_t waits = 0;
 
   bool changes() const { return need != Need::read; }
+  bool looks_ahead() const { return run == nullptr; }
 };
 
 // A quorum read of a large collection, which may have to transfer all of it to a replica.
@@ -67,7 +69,9 @@ void Admission::check_for_pause() {
   const uint64_t now = parts_.coordinator.loop().clock().monotonic_us();
   if (now < last_turn_us_ + kPauseUs) [[likely]]
     return;
-  last_turn_us_ = now;
+  const uint64_t since_us = std::exchange(last_turn_us_, now);
+  // A long command causes no failover, because the control thread keeps responding to probes.
+  if (parts_.heartbeat != nullptr && !parts_.heartbeat->has_stopped(since_us, now)) return;
   parts_.settled.doubt_all();
 }
 
@@ -101,12 +105,12 @@ bool Admission::is_current(const object::Key& key, Certainty wanted) const {
   }
   if (!parts_.leases.holds(slot, now_us()) || !lease_counts(key)) return false;
   const Replicator& replicator = parts_.replicator;
-  const bool copied = !replicator.has_pending_changes(slot) &&
-                      parts_.reads.two_copies_are_quorum(slot) &&
-                      replicator.has_delivered_earlier_incarnations();
+  const bool keeps_copies =
+      parts_.reads.two_copies_are_quorum(slot) && replicator.has_delivered_earlier_incarnations();
+  if (keeps_copies && !replicator.has_pending_changes(slot)) return true;
+  if (wanted == Certainty::to_reply || replicator.has_too_few_copies(slot)) return false;
   // A collection that keeps changing may be the same on no two replicas.
-  return copied || (wanted == Certainty::to_read && is_collection(key) &&
-                    !replicator.has_too_few_copies(slot));
+  return (keeps_copies && wanted == Certainty::to_read_after_commit) || is_collection(key);
 }
 
 uint64_t Admission::now_us() const {
@@ -121,7 +125,7 @@ bool Admission::lease_counts(const object::Key& key) const {
 }
 
 bool Admission::shows_uncommitted(const object::Key& key) const {
-  return parts_.replicator.has_pending_changes(key.slot) && is_collection(key) &&
+  return parts_.replicator.has_pending_changes(key.slot) &&
          !parts_.replicator.has_too_few_copies(key.slot);
 }
 
@@ -141,7 +145,7 @@ bool Admission::has_expired(const object::Key& key) const {
 bool Admission::pass(const object::Key& key, Need need, QuorumChoice own) {
   if (closed_ || view_->alone() || !parts_.coordinator.ready({&key, 1})) return false;
   if (need != Need::change) {
-    return need == Need::read && own.empty() && is_current(key, Certainty::to_read);
+    return need == Need::read && own.empty() && is_current(key, Certainty::to_read_after_commit);
   }
   check_for_pause();
   const bool passes = !is_blind() && is_current(key, Certainty::to_change) &&
@@ -173,17 +177,37 @@ void Admission::hurry(uint16_t slot) {
 
 // ---- the slow path
 
-void Admission::admit(std::span<const object::Key> keys, Need need, QuorumChoice own,
-                      ShardCoordinator::Run run) {
-  const auto ticket = std::make_shared<Ticket>();
-  for (const object::Key& key : keys) {
-    ticket->keys.push_back({key});
-    // A loaded key must not leave memory while the command waits for another key.
-    if (keys.size() > 1) parts_.coordinator.store().pins().retain(key.slot);
-  }
+Admission::TicketRef Admission::make_ticket(std::span<const object::Key> keys, Need need,
+                                            QuorumChoice own) {
+  auto ticket = std::make_shared<Ticket>();
+  for (const object::Key& key : keys) ticket->keys.push_back({key});
   ticket->need = need;
   ticket->own = own;
+  return ticket;
+}
+
+Admission::TicketRef Admission::look_ahead(std::span<const object::Key> keys, Need need,
+                                           QuorumChoice own) {
+  TicketRef ticket = make_ticket(keys, need, own);
+  ticket->names.reserve(keys.size());
+  for (Progress& at : ticket->keys) at.key.name = ticket->names.emplace_back(at.key.name);
+  check(ticket);
+  return ticket;
+}
+
+void Admission::admit(std::span<const object::Key> keys, Need need, QuorumChoice own,
+                      ShardCoordinator::Run run) {
+  admit(make_ticket(keys, need, own), std::move(run));
+}
+
+void Admission::admit(const TicketRef& ticket, ShardCoordinator::Run run) {
   ticket->run = std::move(run);
+  for (Progress& at : ticket->keys) {
+    at.loaded = false;
+    // A loaded key must not leave memory while the command waits for another key.
+    if (ticket->keys.size() > 1) parts_.coordinator.store().pins().retain(at.key.slot);
+  }
+  if (ticket->waits != 0) return;  // What look_ahead() has started continues the ticket.
   if (!ticket->changes() || (send_window_waiters_.empty() && send_window_open(*ticket)))
     return check(ticket);
   send_window_waiters_.push_back(ticket);
@@ -201,7 +225,7 @@ void Admission::check(const TicketRef& ticket) {
     }
     if (--ticket->waits != 0) return;
   }
-  finish(*ticket);
+  if (!ticket->looks_ahead()) finish(*ticket);
 }
 
 void Admission::resume(const TicketRef& ticket) {
@@ -278,9 +302,14 @@ bool Admission::await_promise(const TicketRef& ticket, Progress& at) {
 bool Admission::await_read(const TicketRef& ticket, Progress& at) {
   const object::Key& key = at.key;
   const bool may_use_lease = ticket->own.empty() || is_collection(key);
-  at.read = at.read || (may_use_lease && is_current(key, Certainty::to_read));
   if (at.read) return false;
+  if (may_use_lease && is_current(key, Certainty::to_read)) {
+    at.read = !ticket->looks_ahead();  // A lease says nothing about a later time.
+    return false;
+  }
   const bool stands_in = has_stand_ins(*ticket, key);
+  // Only the coordinator's copy stays current after a quorum read.
+  if (ticket->looks_ahead() && !stands_in && !view_->self_coordinates(key.slot)) return false;
   if (!view_->self_coordinates(key.slot) && !stands_in && has_expired(key)) {
     ticket->status =
         runtime::fail("TRYAGAIN the clock of the key's coordinator says whether it expired");

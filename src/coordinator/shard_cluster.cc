@@ -86,7 +86,7 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
       replica_reads_({parts.loop, parts.random, calls_, parts.coordinator.store(), parts.actors,
                       replicator_, puller_, catch_up_, promises_, settled_}),
       admission_({parts.coordinator, replicator_, reads_, promises_, settled_, leases_,
-                  replica_reads_, catch_up_, puller_, settles_}),
+                  replica_reads_, catch_up_, puller_, settles_, settings.heartbeat}),
       transfer_(SlotTransfer::Parts{parts.loop, calls_, puller_,
                                     [this] {
                                       return replicator_.has_delivered(turn_of_ring_) &&

@@ -8,7 +8,6 @@
 
 #include <algorithm>
 #include <optional>
-#include <vector>
 
 #include "quorate/object/baseline.h"
 #include "quorate/object/object.h"
@@ -17,13 +16,16 @@ namespace quorate::object {
 
 template <class HandleOf>
 std::optional<CausalContext> translated(const CausalContext& context, HandleOf& handle_of) {
-  std::vector<CausalContext::Run> runs(context.runs().begin(), context.runs().end());
+  CausalContext::Runs runs = context.runs();
   for (CausalContext::Run& run : runs) {
     const std::optional<ActorId> handle = handle_of(run.actor);
     if (!handle) return std::nullopt;
     run.actor = *handle;
   }
-  return CausalContext::of(std::move(runs));
+  std::ranges::sort(runs, {}, [](const auto& run) { return Dot{run.actor, run.first}; });
+  std::optional<CausalContext> result(std::in_place);
+  for (const CausalContext::Run& run : runs) result->add_run(run);
+  return result;
 }
 
 template <class HandleOf>
@@ -67,11 +69,11 @@ bool translate(Object& object, HandleOf& handle_of) {
 }
 
 template <class HandleOf>
-std::optional<Delta> translated(Delta delta, HandleOf& handle_of) {
+bool translate(Delta& delta, HandleOf& handle_of) {
   auto dots = translated(delta.dots, handle_of);
-  if (!dots || !translate(delta.change, handle_of)) return std::nullopt;
+  if (!dots || !translate(delta.change, handle_of)) return false;
   delta.dots = *std::move(dots);
-  return delta;
+  return true;
 }
 
 }  // namespace quorate::object

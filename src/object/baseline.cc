@@ -39,7 +39,9 @@ bool actor_before(const ActorTotal& item, ActorId actor) { return item.dot.actor
 
 void Totals::raise(const ActorTotal& item) {
   const auto at = std::lower_bound(items_.begin(), items_.end(), item.dot.actor, actor_before);
-  if (at == items_.end() || at->dot.actor != item.dot.actor) {
+  if (at == items_.end()) {
+    items_.push_back(item);
+  } else if (at->dot.actor != item.dot.actor) {
     items_.insert(at, item);
   } else if (item.dot.n > at->dot.n) {
     *at = item;
@@ -77,18 +79,16 @@ void Totals::write_to(ByteWriter& out, uint8_t format) const {
   }
 }
 
-Totals Totals::read_from(ByteReader& in, uint8_t format) {
-  Totals totals;
+void Totals::read_from(ByteReader& in, uint8_t format) {
   const uint64_t count = in.count(kMinItemBytes);
   for (uint64_t i = 0; i < count && in.ok(); ++i) {
     const uint64_t actor = in.varint();
     const uint64_t n = in.varint();
     const ActorTotal item = read_total(Dot{static_cast<ActorId>(actor), n}, in, format);
     if (actor > UINT32_MAX || n == 0 || n > Dot::kMaxN) in.reject();
-    if (i > 0 && item.dot.actor <= totals.items_.back().dot.actor) in.reject();
-    totals.items_.push_back(item);
+    if (i > 0 && item.dot.actor <= items_.back().dot.actor) in.reject();
+    items_.push_back(item);
   }
-  return totals;
 }
 
 BlobRef Baseline::encode() const {
@@ -103,15 +103,15 @@ BlobRef Baseline::encode() const {
 }
 
 std::optional<Baseline> Baseline::decode(std::string_view bytes) {
-  if (bytes.empty()) return Baseline{};
+  std::optional<Baseline> baseline(std::in_place);
+  if (bytes.empty()) return baseline;
   ByteReader in(bytes);
   const uint8_t format = in.byte();
-  if (format == 0 || format > kFractionalTotals) return std::nullopt;
-  Baseline baseline;
-  baseline.erased = Totals::read_from(in, format);
-  baseline.absorbed = Totals::read_from(in, format);
-  if (format > format_for(baseline)) return std::nullopt;
-  if (!in.finished() || (baseline.erased.empty() && baseline.absorbed.empty())) return std::nullopt;
+  if (format == 0 || format > kFractionalTotals) in.reject();
+  baseline->erased.read_from(in, format);
+  baseline->absorbed.read_from(in, format);
+  const bool is_empty = baseline->erased.empty() && baseline->absorbed.empty();
+  if (!in.finished() || is_empty || format > format_for(*baseline)) baseline.reset();
   return baseline;
 }
 

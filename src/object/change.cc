@@ -202,7 +202,8 @@ void ChangeWriter::add_translated(const Change& change) {
   } else {
     auto delta = Delta::decode(change.payload);
     QUORATE_ASSERT(delta);
-    translated(*std::move(delta), index)->encode(scratch_);
+    translate(*delta, index);
+    delta->encode(scratch_);
   }
   out.sized(scratch_);
 }
@@ -281,9 +282,9 @@ bool ChangeReader::translate(std::span<const ActorId> handles, Change& change) {
     if (!state || !object::translate(state->object, handle_of)) return false;
     state->encode(scratch_);
   } else {
-    auto encoded = Delta::decode(change.payload);
-    const auto delta = encoded ? translated(*std::move(encoded), handle_of) : std::nullopt;
-    if (!delta || !delta->dots.covers(change.dot)) return false;
+    auto delta = Delta::decode(change.payload);
+    if (!delta || !object::translate(*delta, handle_of)) return false;
+    if (!delta->dots.covers(change.dot)) return false;
     delta->encode(scratch_);
   }
   change.payload = scratch_;

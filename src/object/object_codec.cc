@@ -46,8 +46,7 @@ bool is_valid(const Version& version) {
   return false;
 }
 
-Version read_version(ByteReader& in) {
-  Version version;
+void read_version(ByteReader& in, Version& version) {
   const uint64_t actor = in.varint();
   version.dot = Dot{static_cast<ActorId>(actor), in.varint()};
   version.hlc = in.fixed64();
@@ -60,7 +59,6 @@ Version read_version(ByteReader& in) {
                           ((kind & kHasBaseline) != 0) == !version.baseline.empty() &&
                           (kind & ~(kKindMask | kHasExpiry | kHasBaseline)) == 0;
   if (!in.ok() || actor > UINT32_MAX || !flags_true || !is_valid(version)) in.reject();
-  return version;
 }
 
 void write_elements(const Object::Elements& elements, ByteWriter& out) {
@@ -72,28 +70,24 @@ void write_elements(const Object::Elements& elements, ByteWriter& out) {
   }
 }
 
-Element read_element(ByteReader& in) {
-  Element element;
+void read_element(ByteReader& in, Element& element) {
   element.id = in.sized();
   const uint64_t count = in.count(kMinVersionBytes);
   if (count == 0) in.reject();
+  Element::Versions& versions = element.versions;
   for (uint64_t i = 0; i < count && in.ok(); ++i) {
-    Version version = read_version(in);
-    if (i > 0 && version.dot <= element.versions.back().dot) in.reject();
-    element.versions.push_back(std::move(version));
+    read_version(in, versions.emplace_back());
+    if (i > 0 && versions[i].dot <= versions[i - 1].dot) in.reject();
   }
-  return element;
 }
 
-Object::Elements read_elements(ByteReader& in) {
-  Object::Elements elements;
+// Everything is decoded in place, because moving a small vector moves each of its items.
+void read_elements(ByteReader& in, Object::Elements& elements) {
   const uint64_t count = in.count(kMinElementBytes);
   for (uint64_t i = 0; i < count && in.ok(); ++i) {
-    Element element = read_element(in);
-    if (i > 0 && element.id <= elements.back().id) in.reject();
-    elements.push_back(std::move(element));
+    read_element(in, elements.emplace_back());
+    if (i > 0 && elements[i].id <= elements[i - 1].id) in.reject();
   }
-  return elements;
 }
 
 bool versions_have_own_dots(const Delta& delta) {
@@ -103,6 +97,21 @@ bool versions_have_own_dots(const Delta& delta) {
     }
   }
   return true;
+}
+
+// Returns what is wrong with the input, or null.
+const char* read_delta(ByteReader& in, Delta& delta) {
+  if (in.byte() != kObjectFormat) return "delta: unknown format";
+  delta.dots = CausalContext::read_from(in);
+  CausalContext& seen = delta.change.seen;
+  seen = CausalContext::read_from(in);
+  read_elements(in, delta.change.elements);
+  if (!in.finished()) return "delta: malformed";
+  if (delta.dots.empty() || seen.without(delta.dots) != seen || !versions_have_own_dots(delta)) {
+    return "delta: its dots do not fit its versions";
+  }
+  seen.join(delta.dots);
+  return nullptr;
 }
 
 }  // namespace
@@ -116,11 +125,13 @@ void Object::encode(std::string& out) const {
 
 runtime::Result<Object> Object::decode(std::string_view bytes) {
   ByteReader in(bytes);
-  if (in.byte() != kObjectFormat) return runtime::fail("object: unknown format");
-  Object object;
-  object.seen = CausalContext::read_from(in);
-  object.elements = read_elements(in);
-  if (!in.finished()) return runtime::fail("object: malformed");
+  runtime::Result<Object> object;
+  const bool is_known = in.byte() == kObjectFormat;
+  if (!is_known) in.reject();
+  object->seen = CausalContext::read_from(in);
+  read_elements(in, object->elements);
+  if (!in.finished())
+    object = runtime::fail(is_known ? "object: malformed" : "object: unknown format");
   return object;
 }
 
@@ -134,18 +145,8 @@ void Delta::encode(std::string& out) const {
 
 runtime::Result<Delta> Delta::decode(std::string_view bytes) {
   ByteReader in(bytes);
-  if (in.byte() != kObjectFormat) return runtime::fail("delta: unknown format");
-  Delta delta;
-  delta.dots = CausalContext::read_from(in);
-  const CausalContext superseded = CausalContext::read_from(in);
-  delta.change.elements = read_elements(in);
-  if (!in.finished()) return runtime::fail("delta: malformed");
-  if (delta.dots.empty() || superseded.without(delta.dots) != superseded ||
-      !versions_have_own_dots(delta)) {
-    return runtime::fail("delta: its dots do not fit its versions");
-  }
-  delta.change.seen = superseded;
-  delta.change.seen.join(delta.dots);
+  runtime::Result<Delta> delta;
+  if (const char* const problem = read_delta(in, *delta)) delta = runtime::fail(problem);
   return delta;
 }
 

@@ -9,7 +9,6 @@ namespace quorate::sim {
 namespace {
 
 constexpr uint64_t kGrowthBytes = 64 << 10;  // of the journal, from one checkpoint to the next
-constexpr uint64_t kSecond = 1'000'000;
 
 class CheckpointPace : public testing::Test {
  protected:

@@ -132,6 +132,8 @@ server::ClusterControlSettings GossipMembership::settings_of(unsigned node) cons
   settings.quorum = config.quorum;
   settings.conflict_policies = cluster::ConflictPolicies(config.conflict_rules);
   if (node < config.weights.size()) settings.weight = config.weights[node];
+  settings.candidacy.priority = settings.weight;
+  settings.coordinators = config.coordinators;
   for (unsigned seed = 0; seed < config.founders; ++seed) {
     settings.seeds.push_back({SimNetwork::ip(parts_.nodes[seed]->number()), SimNode::kPeerPort});
   }

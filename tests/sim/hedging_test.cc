@@ -112,7 +112,7 @@ TEST_F(Hedging, WhatDiffersComesInSeveralAnswers) {
   cluster_.part({0}, {1, 2});
   cluster_.world().run_for(kSecond);
   const std::string value(1'000, 'v');
-  std::string requests, replies;
+  std::string requests = redis::encode_request({"READONLY"}), replies = kOk;
   for (int i = 0; i < 40; ++i) {
     const std::string key = "key-" + std::to_string(i);
     ASSERT_EQ(cluster_.run(1, {"SET", key, value}), kOk);

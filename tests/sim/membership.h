@@ -24,6 +24,7 @@ struct ClusterConfig {
   unsigned founders = 0;  // The first nodes form the cluster, and the others may join it later.
   cluster::Quorum quorum = {};
   std::vector<cluster::ConflictRule> conflict_rules = {};
+  cluster::Coordinators coordinators = cluster::Coordinators::spread;
   std::vector<uint32_t> weights = {};  // by node; the nodes without one have the default weight
 };
 

@@ -51,6 +51,7 @@ runtime::Status OracleMembership::on_start(unsigned node) {
     for (const auto& setting : cluster::quorum_settings(config.quorum, ids_[0])) {
       members_.merge(setting);
     }
+    members_.merge(cluster::configured_coordinators(config.coordinators, ids_[0]));
     members_.merge(cluster::ConflictPolicies(config.conflict_rules).setting(ids_[0]));
   }
   if (!formed_) return {};
@@ -79,6 +80,9 @@ void OracleMembership::update_record(unsigned node) {
   }
   members_.merge(member);
   members_.merge(cluster::data_format_setting(member.id));
+  for (const auto& setting : cluster::candidacy_settings(members_, member.id, {member.weight})) {
+    members_.merge(setting);
+  }
 }
 
 runtime::Status OracleMembership::form_cluster() {

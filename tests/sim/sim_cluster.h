@@ -32,6 +32,7 @@ enum class MembershipKind : uint8_t { oracle, gossip };
 struct ClusterSetup {
   MembershipKind membership = MembershipKind::oracle;
   unsigned shards = 1;  // per node
+  cluster::Coordinators coordinators = cluster::Coordinators::spread;
 };
 
 class SimCluster {

@@ -174,8 +174,8 @@ class SimNode : private coordinator::ActorDirectory {
   SimNetwork* network_ = nullptr;
   std::shared_ptr<const cluster::ClusterView> view_;
   uint64_t lives_ = 0;
-  bool compresses_ = false;  // in some life so far
-  uint64_t clients_ = 0;
+  bool compresses_ = false;                         // in some life so far
+  uint64_t clients_ = uint64_t{number_ - 1} << 32;  // Client IDs are unique in a cluster.
   SimFileSystem disk_;
   JournalObserver observer_;
   const std::string directory_ = "/data";

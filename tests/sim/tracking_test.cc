@@ -7,6 +7,7 @@
 
 #include "redis/reply_text.h"
 #include "sim/seeds.h"
+#include "sim/sim_client.h"
 #include "sim/sim_cluster.h"
 
 namespace quorate::sim {
@@ -58,6 +59,19 @@ TEST_F(ClusterTracking, HearsOfChangesThroughAnyNode) {
   EXPECT_EQ(run({"CLIENT", "TRACKING", "OFF"}), redis::kOk);
   change(1, key_of(0));
   EXPECT_EQ(received(), "");
+}
+
+TEST_F(ClusterTracking, RedirectsInvalidationsToAClientOfAnotherNode) {
+  SimClient listener(cluster_, 1);
+  const std::string id = listener.run({"CLIENT", "ID"});
+  listener.run({"SUBSCRIBE", "__redis__:invalidate"});
+  EXPECT_EQ(run({"CLIENT", "TRACKING", "ON", "REDIRECT", id.substr(1, id.size() - 3)}), redis::kOk);
+  run({"GET", "key"});
+  change(2, "key");
+  EXPECT_EQ(received(), "");
+  const std::string message =
+      redis::array({bulk("message"), bulk("__redis__:invalidate"), redis::array({bulk("key")})});
+  EXPECT_EQ(listener.messages(), SimClient::Replies{message});
 }
 
 // With the reply, or a client might use what it has cached before it hears of its own change.

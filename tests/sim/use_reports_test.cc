@@ -182,6 +182,7 @@ TEST_F(KeyUses, EveryKeyIsReportedOncePerPeriodUnderLoad) {
   for (int key = 0; key < written_; ++key) {
     if (cluster_.coordinator_of(0, key_of(key)) == 1) reads.push_back({"GET", key_of(key)});
   }
+  pipeline(0, {{"READONLY"}}, {});  // The reads then stay at node 0, even without a lease.
   const auto reported_after = [&](uint64_t idle_us) {
     pass(idle_us);
     pipeline(0, reads, {});

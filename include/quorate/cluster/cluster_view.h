@@ -4,7 +4,7 @@
 // The control thread builds a view from the member list and from the liveness that gossip reports,
 // and shares it by pointer. members() lists the current members, beginning with those on the ring
 // in the ring's order, so a Ring::Place is an index into it. The ring alone decides which nodes
-// replicate a slot; liveness decides which of them is the coordinator.
+// replicate a slot. Their order and their liveness decide which of them is the coordinator.
 //
 // While a member joins or leaves there are two rings, one with it and one without it
 // (docs/internals/membership.md, "Joining"). The first stage of such a move has no effect on the
@@ -23,6 +23,7 @@
 #include <vector>
 
 #include "quorate/cluster/conflict_policies.h"
+#include "quorate/cluster/coordinator_choice.h"
 #include "quorate/cluster/database_map.h"
 #include "quorate/cluster/followed_master.h"
 #include "quorate/cluster/gossip.h"
@@ -71,6 +72,7 @@ class ClusterView {
     object::NodeId move_driver{};
     // The separate TLS port, or 0 if there is none. The port in `address` may still use TLS.
     uint16_t tls_port = 0;
+    std::optional<Candidacy> candidacy = {};  // A member of an older release has none.
 
     // Whether the member's replicas count towards quorums.
     bool healthy() const { return liveness <= Liveness::returning; }
@@ -152,9 +154,14 @@ class ClusterView {
   // Whether there is an unfinished load that has failed or whose node is unhealthy.
   bool load_interrupted() const;
 
+  // The value of the directive `coordinators`.
+  Coordinators coordinators() const { return coordinators_setting_; }
+  // Whether `coordinators single` is in effect, so that all slots have the same preference list.
+  bool has_one_coordinator() const { return !common_list_.empty(); }
+
   // The slot's replicas on the active ring, in order of preference and regardless of liveness.
   std::span<const Place> preference_list(uint16_t slot) const {
-    return ring_->preference_list(slot);
+    return has_one_coordinator() ? std::span(common_list_) : ring_->preference_list(slot);
   }
   // The slot's preference list on the other ring while a member joins or leaves; otherwise empty. A
   // write needs W copies in this list, too.
@@ -209,6 +216,7 @@ class ClusterView {
   void make_rings(const Source& source, const ClusterView* previous);
   void set_other_ring(std::shared_ptr<const Ring> ring);
   void set_members(const Source& source);
+  void set_common_list();
   void set_liveness(const std::function<Liveness(const object::NodeId&)>& liveness);
   void choose_stand_ins();
   std::span<const Node> on_ring() const { return members().first(ring_->members().size()); }
@@ -222,6 +230,8 @@ class ClusterView {
   size_t healthy_ = 0;
   std::shared_ptr<const Ring> ring_;
   std::shared_ptr<const OtherRing> other_;  // null unless a member is joining or leaving
+  Coordinators coordinators_setting_ = Coordinators::spread;
+  std::vector<Place> common_list_;  // empty unless has_one_coordinator()
   Place mover_ = kNobody;
   uint64_t ring_digest_ = 0;
   Quorum configured_, quorum_;

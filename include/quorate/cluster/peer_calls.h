@@ -6,7 +6,8 @@
 // `not_sent` the other node never saw the request, and after `no_response` it may have (the
 // connection ended, the deadline passed, or the node is no longer healthy). A service may respond
 // in a later turn. A response that arrives after the call has failed is dropped. Requests to one
-// node arrive in order as long as its connection lasts; responses arrive in any order.
+// node arrive in order as long as its connection lasts; responses arrive in any order. Calls that
+// fail together fail in the order in which they were made.
 //
 // If a node responds to other nodes but not to this one, requests to it are relayed through a third
 // node until the direct link works again.
@@ -72,9 +73,18 @@ struct CallTimeout {
     timeout.ends_with_health = true;
     return timeout;
   }
+  // The same for a request that runs commands. A long command makes its shard silent, so the
+  // timeout starts anew as long as a healthy target sends nothing at all, for up to kBusyUsMax.
+  static CallTimeout while_working(uint64_t timeout_us) {
+    CallTimeout timeout = while_healthy(timeout_us);
+    timeout.outlasts_silence = true;
+    return timeout;
+  }
+  static constexpr uint64_t kBusyUsMax = 60'000'000;
 
   uint64_t timeout_us;
   bool ends_with_health = false;
+  bool outlasts_silence = false;
 };
 
 // The sending side of PeerCalls, for code that also sends requests to the nodes of other regions.
@@ -154,6 +164,8 @@ class PeerCalls final : public PeerCaller, private PeerLinksOwner {
   // Sends the buffered messages, with one write per node. Call it at the end of each turn.
   void flush() { links_.flush(); }
 
+  // When the last message from the node arrived, or 0 if none has.
+  uint64_t received_us(const object::NodeId& node) const;
   size_t open_calls() const { return open_.size(); }
   uint64_t served() const { return served_; }  // requests handled for other nodes
 
@@ -164,7 +176,7 @@ class PeerCalls final : public PeerCaller, private PeerLinksOwner {
     object::NodeId about{};  // the final target; it differs from `to` if `to` relays
     uint64_t deadline_us = 0;
     bool sent = false;  // false while it waits for its connection
-    bool ends_with_health = false;
+    CallTimeout timeout = 0;
     Done done;
   };
 
@@ -199,7 +211,7 @@ class PeerCalls final : public PeerCaller, private PeerLinksOwner {
   void arm_deadline_timer(uint64_t deadline_us);
   void arm_silence_timer();
   void check_silence();
-  uint64_t extended_deadline_us(const OpenCall& open) const;
+  uint64_t extended_deadline_us(const OpenCall& open, uint64_t now_us) const;
 
   runtime::Loop& loop_;
   PeerDirectory& directory_;
@@ -211,6 +223,7 @@ class PeerCalls final : public PeerCaller, private PeerLinksOwner {
   // of thousands of open calls, so detecting its silence must not iterate over them.
   struct PeerState {
     uint64_t received_us = 0;  // when its last message arrived
+    uint64_t silent_us = 0;    // when it was last found silent
     uint64_t waiting_us = 0;   // since when calls to it have been open without a break
     size_t open = 0;
     uint64_t large_frame_bytes = 0;       // received from it as of the last check

@@ -20,7 +20,8 @@ enum class PeerService : uint8_t {
   replicate = 1,
   // A node that reads a key compares it with another replica. QuorumReads handles it.
   quorum_read = 2,
-  // A client's node forwards commands to their keys' coordinator. serve_peer_requests() handles it.
+  // Like forward_batch, without an order between requests. It is sent from and to releases up to
+  // 0.12.1.
   forward_commands = 3,
   // A replica compares slot clocks (data lane) or fetches a page of a slot (bulk lane) for
   // anti-entropy. SlotSource handles it.
@@ -97,6 +98,12 @@ enum class PeerService : uint8_t {
   // A node forwards the request of another region, or sends one of its own about the links (bulk
   // lane). RegionRouter handles it. Releases up to 0.8.0 do not serve it.
   region = 55,
+  // A client's node forwards a batch of a connection's requests to the coordinator of their keys.
+  // serve_peer_requests() handles it.
+  forward_batch = 56,
+  // A node looks for the target of CLIENT TRACKING REDIRECT, or sends it an invalidation.
+  // RedirectTargets handles it. Releases up to 0.12.1 do not serve it.
+  redirected_invalidation = 57,
 
   // PeerCalls itself sends and handles the remaining ones, to route around a broken link.
 

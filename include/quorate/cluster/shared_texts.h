@@ -9,6 +9,7 @@
 
 #include <map>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "quorate/cluster/member_list.h"
@@ -18,6 +19,9 @@ namespace quorate::cluster {
 enum class TextKind : uint8_t { function_library, user, directive, search_index };
 // Maps names to texts.
 using SharedTexts = std::map<std::string, std::string, std::less<>>;
+
+// Begins the text of a directive, because an empty text would be a deletion.
+inline constexpr std::string_view kDirectiveValuePrefix = "=";
 
 inline constexpr size_t kTextNameBytesMax = 200;
 inline constexpr size_t kTextBytesMax = Setting::kValueBytesMax;

@@ -35,6 +35,7 @@
 #include "quorate/coordinator/replication/replicator.h"
 #include "quorate/object/slot_set.h"
 #include "quorate/repair/slot_puller.h"
+#include "quorate/runtime/heartbeat.h"
 
 namespace quorate::coordinator {
 
@@ -49,11 +50,13 @@ class Admission {
     read_and_change,
   };
   // How sure this node must be that it has every acknowledged change of a key. At the coordinator,
-  // each level includes the previous ones. At another replica, a read lease provides to_read and
-  // to_reply, but never to_change.
+  // each level includes the previous ones. At another replica, a read lease provides all levels
+  // except to_change.
   enum class Certainty : uint8_t {
     to_change,  // the slot is settled
-    // It is also leased. A reply about a collection must still wait if shows_uncommitted().
+    // It is also leased. The reply must wait for the commit if shows_uncommitted().
+    to_read_after_commit,
+    // In addition, shows_uncommitted() is false unless the key is a collection.
     to_read,
     // In addition, no local change of the slot lacks its quorum.
     to_reply,
@@ -68,8 +71,11 @@ class Admission {
     ReplicaReads& replica_reads;
     const CatchUp& catch_up;
     repair::SlotPuller& puller;
-    bool settles = true;  // ShardCluster::Settings::settles
+    bool settles = true;                            // ShardCluster::Settings::settles
+    const runtime::Heartbeat* heartbeat = nullptr;  // ShardCluster::Settings::heartbeat
   };
+  struct Ticket;
+  using TicketRef = std::shared_ptr<Ticket>;
 
   // REQUIRES: the parts outlive it.
   explicit Admission(Parts parts);
@@ -86,7 +92,7 @@ class Admission {
   // Call it when new requests have arrived. A lease counts for them if it was valid at any time
   // after that.
   void on_requests_arrived() { now_us_ = 0; }
-  // Unsettles all slots if the shard has not run for so long that other nodes may have taken over.
+  // Unsettles all slots if the process was paused for so long that other nodes may have taken over.
   void check_for_pause();
   void end_turn();
 
@@ -94,6 +100,10 @@ class Admission {
   // to this shard, and their names stay valid until then.
   void admit(std::span<const object::Key> keys, Need need, QuorumChoice own,
              ShardCoordinator::Run run);
+  // Starts the loads and quorum reads for a command that must run after others, so that they
+  // overlap. The ticket may be dropped, or be passed to admit() when it is the command's turn.
+  TicketRef look_ahead(std::span<const object::Key> keys, Need need, QuorumChoice own);
+  void admit(const TicketRef& ticket, ShardCoordinator::Run run);
   // The fast path. It returns true if the command may run now; otherwise the caller uses admit().
   bool pass(const object::Key& key, Need need, QuorumChoice own);
   // Returns true if a transaction that has locked keys in these slots may change them in this turn.
@@ -124,9 +134,8 @@ class Admission {
  private:
   struct LargeRead;
   struct Progress;
-  struct Ticket;
-  using TicketRef = std::shared_ptr<Ticket>;
 
+  static TicketRef make_ticket(std::span<const object::Key> keys, Need need, QuorumChoice own);
   void check(const TicketRef& ticket);
   void resume(const TicketRef& ticket);
   void finish(Ticket& ticket);

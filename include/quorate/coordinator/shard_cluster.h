@@ -60,6 +60,9 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
     // Whether the node settles the slots that it coordinates. If not, they are only promised, and
     // every change is preceded by a quorum read.
     bool settles = true;
+    // That of the thread which responds to gossip probes. Without it, every long turn counts as a
+    // pause of the process (Admission::check_for_pause).
+    const runtime::Heartbeat* heartbeat = nullptr;
     // Called while a member joins or leaves, when this shard has finished the stage under that
     // ring.
     std::function<void(uint64_t ring_digest)> on_transferred = {};

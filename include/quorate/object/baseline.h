@@ -8,9 +8,9 @@
 // and decoding rejects any other. Thread: values, no shared state.
 #pragma once
 
+#include <boost/container/small_vector.hpp>
 #include <optional>
 #include <string_view>
-#include <vector>
 
 #include "quorate/object/blob.h"
 #include "quorate/object/codec.h"
@@ -42,6 +42,8 @@ struct ActorTotal {
 // At most one total per actor, ascending by actor.
 class Totals {
  public:
+  using Items = boost::container::small_vector<ActorTotal, 1>;
+
   // Stores `item` unless a later total of its actor is already stored.
   void raise(const ActorTotal& item);
   void join(const Totals& other);
@@ -53,16 +55,17 @@ class Totals {
   [[nodiscard]] const ActorTotal* find(ActorId actor) const;
 
   [[nodiscard]] bool empty() const { return items_.empty(); }
-  [[nodiscard]] const std::vector<ActorTotal>& items() const& { return items_; }
-  const std::vector<ActorTotal>& items() const&& = delete;  // a loop over it would dangle
+  [[nodiscard]] const Items& items() const& { return items_; }
+  const Items& items() const&& = delete;  // a loop over it would dangle
 
   [[nodiscard]] bool has_fractions() const;
 
   void write_to(ByteWriter& out, uint8_t format) const;
-  static Totals read_from(ByteReader& in, uint8_t format);
+  // REQUIRES: empty().
+  void read_from(ByteReader& in, uint8_t format);
 
  private:
-  std::vector<ActorTotal> items_;
+  Items items_;
 };
 
 struct Baseline {

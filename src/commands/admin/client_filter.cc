@@ -131,7 +131,7 @@ std::expected<std::vector<uint64_t>, std::string> client_ids(Args words,
 std::expected<ClientFilter, std::string> ClientFilter::parse(const CommandContext& context,
                                                              Args options, Command command) {
   ClientFilter filter;
-  bool skips_caller = command == Command::kill, names_ids = false;
+  bool skips_caller = command == Command::kill;
   for (size_t at = 0; at < options.size(); at += 2) {
     if (at + 1 == options.size()) return std::unexpected(std::string(kSyntaxError));
     std::string option(options[at]);
@@ -146,7 +146,6 @@ std::expected<ClientFilter, std::string> ClientFilter::parse(const CommandContex
       const auto ids = client_ids(options.subspan(at + 1), command);
       if (!ids) return std::unexpected(ids.error());
       at += ids->size() - 1;
-      names_ids = true;
       if (option == "id") filter.ids_ = *ids;
       filter.conditions_[option] = [all = std::set(ids->begin(), ids->end())](
                                        const ShardEngine&, const Session& session) {
@@ -157,10 +156,6 @@ std::expected<ClientFilter, std::string> ClientFilter::parse(const CommandContex
     } else {
       return std::unexpected(condition.error());
     }
-  }
-  if (names_ids && filter.all_nodes_) {
-    return std::unexpected(
-        "ERR ID cannot be combined with NODES ALL, because each node numbers its own clients");
   }
   // There is no caller on other nodes.
   if (skips_caller && context.client != nullptr) filter.skipped_id_ = context.client->id;

@@ -49,7 +49,7 @@ constexpr std::array<std::string_view, 29> kClusterHelp{
     "    Describe every member in one line with these columns:",
     "    <id> <ip:port> <flags> <master> <pings> <pongs> <epoch> <link> <slot> ...",
     "REPLICAS <node-id>",
-    "    Return an empty list, because replicas belong to slots and not to nodes.",
+    "    List the replicas of a single coordinator. Any other node has none.",
     "SLOTS",
     "    List the slot ranges, each with the addresses and IDs of the nodes that serve it.",
     "SHARDS",
@@ -97,11 +97,14 @@ void set_of_cluster(CommandContext& context, bool& flag, bool value) {
   context.reply.ok();
 }
 
+ClusterReplies::Requester requester_of(const CommandContext& context) {
+  return {context.reply.resp3(), context.client->encrypted, ip_part(context.client->local_address),
+          context.engine.settings().redirects};
+}
+
 void reply_shared(CommandContext& context, Make make) {
   if (!is_cluster(context)) return;
-  const std::string_view own_ip = ip_part(context.client->local_address);
-  context.reply.raw(*(context.engine.cluster().*
-                      make)({context.reply.resp3(), context.client->encrypted, own_ip}));
+  context.reply.raw(*(context.engine.cluster().*make)(requester_of(context)));
 }
 
 std::string info_text(const ClusterView& view, const ClusterTraffic& traffic) {
@@ -320,14 +323,15 @@ void dyn_leave_command(CommandContext& context) {
       });
 }
 
-// No node is a replica of another as a whole.
 void cluster_replicas_command(CommandContext& context) {
   const auto node = object::parse_node_id(context.args[2]);
   const ClusterView& view = context.engine.cluster().view();
   if (!node || view.find(*node) == ClusterView::kNobody) {
     return context.reply.error("ERR Unknown node " + std::string(context.args[2]));
   }
-  context.reply.array(0);
+  const auto lines = context.engine.cluster().replicas(view.find(*node), requester_of(context));
+  context.reply.array(lines.size());
+  for (const std::string& line : lines) context.reply.bulk(line);
 }
 
 // There is nothing to do: the member list is always saved before it takes effect.
@@ -429,7 +433,7 @@ constexpr CommandSpec kClusterSubcommands[] = {
                 {.tips = kNondeterministicTips}),
     CommandSpec("replicas", 3, kAdmin | kStale | kConstantTime, {}, &cluster_replicas_command,
                 "node-id", "5.0.0", "O(1)",
-                "Returns an empty list, because replicas belong to slots and not to nodes.",
+                "Lists the replicas of a single coordinator; any other node has none.",
                 {.tips = kNondeterministicTips}),
     CommandSpec("replicate", 3, kChanges | kConstantTime, {}, &cluster_refused_command, "node-id",
                 "3.0.0", "O(1)", "Is refused, because replicas belong to slots and not to nodes."),

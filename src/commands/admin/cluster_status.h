@@ -53,8 +53,8 @@ struct ClusterStatus {
   uint64_t largest(std::string_view field) const;
   std::optional<Source> source() const;
   Backup backup() const;
-  // Returns one line each about the nodes, keys, slots, disks, source, backup and any regions, with
-  // its name.
+  // Returns one line each about the nodes, a single coordinator, the keys, slots, disks, source,
+  // backup and any regions, with its name.
   std::vector<std::pair<std::string_view, std::string>> summary() const;
 };
 

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <fmt/format.h>
+#include <utility>
 
 #include "quorate/commands/admin/info_section.h"
 
@@ -32,6 +33,12 @@ void write_quorum(const NodeStats& stats, InfoSection& out) {
   out.field("members_healthy", stats.view.healthy_members());
   out.field("slots_without_quorum", without_quorum);
   out.field("slots_under_replicated", under_replicated);
+  const cluster::ClusterView& view = stats.view;
+  out.field("coordinators", cluster::kCoordinatorsNames[std::to_underlying(view.coordinators())]);
+  if (view.has_one_coordinator()) {
+    const cluster::NodeAddress& address = view.member(view.coordinator(0)).address;
+    out.field("coordinator", fmt::format("{}:{}", address.ip, address.port));
+  }
   out.field("coordinated_slots", cluster.coordinated_slots);
   out.field("settled_slots", cluster.settled_slots);
   out.field("read_lease_slots", cluster.read_lease_slots);

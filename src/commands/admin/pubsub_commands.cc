@@ -69,14 +69,45 @@ void unsubscribe(CommandContext& context, Topic topic, std::string_view kind) {
   if (names.empty()) send_reply(nullptr);
 }
 
+// How far a message is still to be sent.
+enum class Audience : uint8_t { this_node, this_node_and_regions, everywhere };
+
+// Returns the number of receivers on this node.
+size_t send_message(ShardEngine& engine, Topic topic, Args args, Audience audience) {
+  const size_t receivers = engine.subscriptions().publish(topic, args[1], args[2]);
+  if (audience == Audience::everywhere) broadcast_to_other_nodes(engine, args);
+  if (audience != Audience::this_node && engine.regions() != nullptr) {
+    engine.regions()->publish(topic == Topic::shard_channel, args[1], args[2]);
+  }
+  return receivers;
+}
+
 void publish(CommandContext& context, Topic topic) {
+  ShardEngine& engine = context.engine;
   const Args args = context.args;
-  const size_t receivers = context.engine.subscriptions().publish(topic, args[1], args[2]);
-  context.reply.integer(static_cast<int64_t>(receivers));
-  if (context.slots == nullptr) broadcast_to_other_nodes(context.engine, args);
-  const bool from_other_node = context.slots != nullptr && context.client == nullptr;
-  if (from_other_node || context.engine.regions() == nullptr) return;
-  context.engine.regions()->publish(topic == Topic::shard_channel, args[1], args[2]);
+  if (HeldMessages* const held = engine.subscriptions().held_messages()) {
+    held->emplace_back(
+        [&engine, topic, words = std::vector<std::string>(args.begin(), args.end())] {
+          const std::vector<std::string_view> views(words.begin(), words.end());
+          send_message(engine, topic, views, Audience::everywhere);
+        });
+    const size_t receivers = engine.subscriptions().receivers(topic, args[1]);
+    return context.reply.integer(static_cast<int64_t>(receivers));
+  }
+  Audience audience = Audience::everywhere;
+  if (context.slots != nullptr) {
+    audience = context.client == nullptr ? Audience::this_node : Audience::this_node_and_regions;
+  }
+  context.reply.integer(static_cast<int64_t>(send_message(engine, topic, args, audience)));
+}
+
+// A cluster client adds up the subscribers that all nodes report. Without `cluster-enabled`, the
+// single coordinator reports those of the whole cluster. So a replica reports none to such a
+// client, which it recognizes by READONLY.
+bool leaves_counting_to_master(const CommandContext& context) {
+  const cluster::ClusterView& view = context.engine.cluster().view();
+  return acts_as_one_server(context.engine) && view.has_one_coordinator() &&
+         !view.self_coordinates(0) && context.client != nullptr && context.client->reads_replicas;
 }
 
 // Adds the names in another node's response, which is an array of bulk strings.
@@ -95,7 +126,7 @@ void add_names(std::string_view reply, std::set<std::string, std::less<>>& names
   }
 }
 
-// Replies with the active channels of all nodes.
+// Replies with the active channels of all nodes, or of this one if clients ask each node.
 void reply_channels(CommandContext& context, Topic topic) {
   if (context.args.size() > 3) return reply_wrong_arity(context);
   std::set<std::string, std::less<>> names;
@@ -106,7 +137,9 @@ void reply_channels(CommandContext& context, Topic topic) {
     reply.array(all.size());
     for (const std::string& name : all) reply.bulk(name);
   };
-  if (context.slots != nullptr || !context.engine.clustered()) return write(context.reply, names);
+  if (context.slots != nullptr || !acts_as_one_server(context.engine)) {
+    return write(context.reply, names);
+  }
   run_on_other_nodes(context.engine, context.request(),
                      [names = std::move(names), write,
                       finish = context.defer()](const NodeReplies& others) mutable {
@@ -115,8 +148,8 @@ void reply_channels(CommandContext& context, Topic topic) {
                      });
 }
 
-// Replies with the number of subscribers of each channel on all nodes. A response to another node
-// has only the numbers.
+// Replies with the number of subscribers of each channel, on the same nodes as reply_channels(). A
+// response to another node has only the numbers.
 void reply_counts(CommandContext& context, Topic topic) {
   const Args names = context.args.subspan(2);
   std::vector<uint64_t> counts;
@@ -135,7 +168,10 @@ void reply_counts(CommandContext& context, Topic topic) {
       reply.integer(static_cast<int64_t>(numbers[i]));
     }
   };
-  if (!context.engine.clustered()) return write(context.reply, names, counts);
+  if (leaves_counting_to_master(context)) {
+    return write(context.reply, names, std::vector<uint64_t>(names.size()));
+  }
+  if (!acts_as_one_server(context.engine)) return write(context.reply, names, counts);
   run_on_other_nodes(context.engine, context.request(),
                      [channels = std::vector<std::string>(names.begin(), names.end()), counts,
                       write, &random = context.engine.random(),

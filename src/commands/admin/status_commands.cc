@@ -64,13 +64,10 @@ void write_status_member(const MemberReport& member, ReplyWriter& reply) {
       {"version", std::string(member.report.text("quorate_version"))},
   };
   constexpr std::pair<std::string_view, std::string_view> kNumbers[] = {
-      {"uptime-seconds", "uptime_in_seconds"},
-      {"clients", "connected_clients"},
-      {"commands-per-second", "instantaneous_ops_per_sec"},
-      {"memory-bytes", "used_memory"},
-      {"maxmemory-bytes", "maxmemory"},
-      {"disk-free-bytes", "disk_free_bytes"},
-      {"disk-total-bytes", "disk_total_bytes"},
+      {"uptime-seconds", "uptime_in_seconds"}, {"coordinated-slots", "coordinated_slots"},
+      {"clients", "connected_clients"},        {"commands-per-second", "instantaneous_ops_per_sec"},
+      {"memory-bytes", "used_memory"},         {"maxmemory-bytes", "maxmemory"},
+      {"disk-free-bytes", "disk_free_bytes"},  {"disk-total-bytes", "disk_total_bytes"},
   };
   reply.map(std::size(texts) + std::size(kNumbers));
   for (const auto& [name, text] : texts) {

@@ -30,13 +30,13 @@ std::optional<TrackingOptions> parse_tracking(CommandContext& context) {
     const std::string_view word = context.args[i];
     const bool more = i + 1 < context.args.size();
     if (same_name(word, "REDIRECT") && more) {
-      if (wanted.redirect != 0) {
+      if (wanted.redirect.client != 0) {
         context.reply.error("ERR A client can only redirect to a single other client");
         return std::nullopt;
       }
       const auto id = integer_argument(context, ++i);
       if (!id) return std::nullopt;
-      wanted.redirect = static_cast<uint64_t>(*id);
+      wanted.redirect.client = static_cast<uint64_t>(*id);
     } else if (same_name(word, "PREFIX") && more) {
       options.prefixes.emplace_back(context.args[++i]);
     } else if (same_name(word, "BCAST")) {
@@ -110,20 +110,19 @@ void start_tracking(ShardEngine& engine, uint64_t id, ClientTracking wanted,
                           [finish] { (*finish)([](ReplyWriter& reply) { reply.ok(); }); });
 }
 
-// Finds the shard of the client that receives the invalidations, and then starts tracking.
+// Finds the client that receives the invalidations, and then starts tracking.
 void start_redirected(CommandContext& context, ClientTracking wanted) {
-  context.engine.on_every_shard<bool>(
-      [to = wanted.redirect](ShardEngine& each) { return each.sessions().contains(to); },
-      [&engine = context.engine, id = context.client->id, wanted,
-       finish = std::make_shared<Finish>(context.defer())](const std::vector<bool>& has) mutable {
-        const auto owner = std::ranges::find(has, true);
-        if (owner == has.end()) {
+  const uint64_t target = wanted.redirect.client;
+  context.engine.redirect_targets().find(
+      target, [&engine = context.engine, id = context.client->id, wanted = std::move(wanted),
+               finish = std::make_shared<Finish>(context.defer())](const auto& found) mutable {
+        if (!found) {
           return (*finish)([](ReplyWriter& reply) {
             reply.error("ERR The client ID you want redirect to does not exist");
           });
         }
-        wanted.redirect_shard = static_cast<unsigned>(owner - has.begin());
-        start_tracking(engine, id, std::move(wanted), finish);
+        wanted.redirect = *found;
+        start_tracking(engine, id, wanted, finish);
       });
 }
 
@@ -148,7 +147,7 @@ void client_tracking_command(CommandContext& context) {
     wanted.prefixes.insert(options->prefixes.begin(), options->prefixes.end());
     if (options->prefixes.empty()) wanted.prefixes.emplace();
   }
-  if (wanted.redirect != 0) return start_redirected(context, std::move(wanted));
+  if (wanted.redirect.client != 0) return start_redirected(context, std::move(wanted));
   start_tracking(context.engine, client.id, std::move(wanted),
                  std::make_shared<Finish>(context.defer()));
 }

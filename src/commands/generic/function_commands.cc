@@ -171,6 +171,17 @@ void write_busy_script(ReplyWriter& reply, const std::optional<BusyScript>& runn
   reply.integer(static_cast<int64_t>(running->us / 1000));
 }
 
+// A cluster client sends a change of the libraries to each master, but the first has already
+// passed it on to the others. They must not fail because its result is there.
+bool may_be_repeated(const CommandContext& context) {
+  return context.engine.clustered() && context.engine.settings().redirects;
+}
+
+bool is_loaded(ShardEngine& engine, std::string_view code) {
+  return std::ranges::any_of(engine.functions().all(),
+                             [code](const auto& of) { return of.second->code == code; });
+}
+
 void function_load_command(CommandContext& context) {
   using Replace = FunctionLibraries::Replace;
   auto replace = Replace::no;
@@ -181,6 +192,7 @@ void function_load_command(CommandContext& context) {
     replace = Replace::yes;
   }
   const std::string code(context.args.back());
+  if (may_be_repeated(context) && is_loaded(context.engine, code)) replace = Replace::yes;
   const auto library = context.engine.functions().load(code, replace);
   if (!library) return context.reply.error(library.error().message);
   const std::string& name = (*library)->name;
@@ -194,6 +206,9 @@ void function_load_command(CommandContext& context) {
 void function_delete_command(CommandContext& context) {
   const std::string name(context.args[2]);
   if (!context.engine.functions().all().contains(name)) {
+    const bool is_repeated =
+        may_be_repeated(context) && context.engine.functions().was_deleted(name);
+    if (is_repeated) return context.reply.ok();
     return context.reply.error("ERR Library not found");
   }
   change_libraries(context, {{name, {}}}, std::string(reply::kOk));
@@ -265,7 +280,11 @@ void function_restore_command(CommandContext& context) {
   if (!policy) return;
   const auto libraries = load_payload(context.engine, context.args[2]);
   if (!libraries) return context.reply.error(libraries.error().message);
-  const auto problem = collision(context.engine, *libraries, *policy);
+  const auto is_there = [&](const auto& library) {
+    return is_loaded(context.engine, library->code);
+  };
+  const bool is_repeated = may_be_repeated(context) && std::ranges::all_of(*libraries, is_there);
+  const auto problem = is_repeated ? std::nullopt : collision(context.engine, *libraries, *policy);
   if (problem) return context.reply.error(*problem);
   LibraryChanges changes;
   if (*policy == RestorePolicy::flush) changes = deletion_of_all(context.engine);

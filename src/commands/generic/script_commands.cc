@@ -9,6 +9,7 @@
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/help.h"
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/routing/node_requests.h"
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/dispatch/routing/request_copies.h"
@@ -140,6 +141,9 @@ void run_script(CommandContext& context, const std::shared_ptr<Script>& script) 
 // nodes that loaded the script keep it.
 void fetch_and_run_script(CommandContext& context) {
   ShardEngine& engine = context.engine;
+  // A distributed transaction can wait for the script.
+  Speculation* const speculation = engine.runner().speculation();
+  if (speculation != nullptr) speculation->abandon();
   if (!engine.clustered() || !context.make_deferred) return context.reply.error(kNoSuchScript);
   const std::string_view show[] = {"script", "show", context.args[1]};
   Request fetch;
@@ -167,7 +171,8 @@ void fetch_and_run_script(CommandContext& context) {
             finish([&](ReplyWriter& writer) { writer.error(refusal); });
           });
         }
-        const auto run = std::make_shared<ScriptRun>(engine, script, ScriptRun::Caller::waits);
+        const auto run =
+            std::make_shared<ScriptRun>(engine, script, ScriptRun::Caller::waits_without_keys);
         run->start(copies->request(0), read_only);
         run->wait(engine.loop(), [finish = std::move(finish)](auto reply) mutable {
           finish([&](ReplyWriter& writer) { writer.raw(reply); });

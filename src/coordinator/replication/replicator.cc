@@ -137,6 +137,7 @@ void Replicator::rely(uint16_t slot) {
 
 void Replicator::end_turn(uint64_t position) {
   intake_->end_turn();
+  if (deadline_ != nullptr || !turn_groups_.empty()) allow_for_long_turn();
   for (const auto& peer : peers_) {
     if (peer->changes.empty()) peer->relied.clear();
   }
@@ -157,6 +158,18 @@ void Replicator::end_turn(uint64_t position) {
   for (PeerIndex peer = 0; peer < peers_.size(); ++peer) {
     if (!peers_[peer]->changes.empty()) queue_turn(peer, turn);
   }
+  arm_deadline_timer();
+}
+
+// A long command must not use up the timeouts: its own changes are only now being sent, and the
+// acknowledgements of earlier ones have not been read.
+void Replicator::allow_for_long_turn() {
+  const runtime::Clock& clock = parts_.loop.clock();
+  const uint64_t now_us = clock.latest_us();
+  if (now_us < clock.monotonic_us() + cluster::PeerCalls::kSilenceUs) [[likely]]
+    return;
+  grace_ends_us_ = now_us + write_timeout_us();
+  deadline_ = nullptr;
   arm_deadline_timer();
 }
 
@@ -532,7 +545,7 @@ ClusterStats::Peer Replicator::stats_of(const NodeId& node) const {
 }
 
 void Replicator::arm_deadline_timer() {
-  const uint64_t due_us = tracker_.next_deadline_us();
+  const uint64_t due_us = std::max(tracker_.next_deadline_us(), grace_ends_us_);
   if (deadline_ != nullptr || due_us == UINT64_MAX) return;
   const uint64_t now = parts_.loop.clock().monotonic_us();
   deadline_ = parts_.loop.start_timer(due_us - std::min(due_us, now), 0, [this] {

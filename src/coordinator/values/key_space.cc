@@ -25,7 +25,7 @@ constexpr size_t kCreatedBuckets = 65'536;
 
 KeyRef KeySpace::open(const object::Key& key, Touch touch) {
   KeyRef ref{key, nullptr, false};
-  if (store_.preparer().is_preparing()) [[unlikely]]
+  if (store_.preparer().is_tentative()) [[unlikely]]
     store_.preparer().use(key);
   ref.entry = store_.find(key);
   if (ref.entry == nullptr) return ref;

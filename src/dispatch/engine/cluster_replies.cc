@@ -1,7 +1,6 @@
 #include "quorate/dispatch/engine/cluster_replies.h"
 
 #include <fmt/format.h>
-#include <iterator>
 #include <utility>
 #include <vector>
 
@@ -20,8 +19,9 @@ std::string_view ip_of(const ClusterView& view, MemberPlace place, const std::st
   return known.empty() && place == view.self() ? own_ip : known;
 }
 
-void write_slots(ReplyWriter& reply, const ClusterView& view, const std::string& own_ip, bool tls) {
-  const auto ranges = slot_ranges(view, Listed::reachable);
+void write_slots(ReplyWriter& reply, const ClusterView& view, Listed listed,
+                 const std::string& own_ip, bool tls) {
+  const auto ranges = slot_ranges(view, listed);
   reply.array(ranges.size());
   for (const SlotRange& range : ranges) {
     reply.array(2 + range.members.size());
@@ -64,9 +64,10 @@ void write_shard_node(ReplyWriter& reply, const ClusterView& view, MemberPlace p
 }
 
 // In CLUSTER SHARDS, a shard consists of the slots that have the same members in the same order.
-void write_shards(ReplyWriter& reply, const ClusterView& view, const std::string& own_ip) {
+void write_shards(ReplyWriter& reply, const ClusterView& view, Listed listed,
+                  const std::string& own_ip) {
   std::map<Places, std::vector<SlotRange>> shards;
-  for (SlotRange& range : slot_ranges(view, Listed::everyone)) {
+  for (SlotRange& range : slot_ranges(view, listed)) {
     shards[range.members].push_back(std::move(range));
   }
   reply.array(shards.size());
@@ -110,19 +111,33 @@ std::string_view failure_flag(Liveness liveness, bool cut_off) {
   return liveness == Liveness::dead && !cut_off ? ",fail" : ",fail?";
 }
 
+// Returns the member whose replica this one is shown to be, or kNobody if it is shown as a master.
+MemberPlace master_of(const ClusterView& view, MemberPlace place) {
+  if (!view.has_one_coordinator() || !view.holds(0, place)) return ClusterView::kNobody;
+  const MemberPlace master =
+      is_cut_off(view) ? view.preference_list(0).front() : view.coordinator(0);
+  return master == place ? ClusterView::kNobody : master;
+}
+
+std::string node_line(const ClusterView& view, MemberPlace place, const std::string& own_ip,
+                      bool tls) {
+  const ClusterView::Node& node = view.member(place);
+  cluster::NodeAddress address = node.address;
+  address.ip = ip_of(view, place, own_ip);
+  address.port = node.port_for(tls);
+  const MemberPlace master = master_of(view, place);
+  const bool is_master = master == ClusterView::kNobody;
+  return fmt::format("{} {} {}{}{} {} 0 0 {} {}{}", object::node_id_text(node.id),
+                     node_address_text(address), place == view.self() ? "myself," : "",
+                     is_master ? "master" : "slave", failure_flag(node.liveness, is_cut_off(view)),
+                     is_master ? "-" : object::node_id_text(view.member(master).id), node.epoch,
+                     node.healthy() ? "connected" : "disconnected", slots_text(view, place));
+}
+
 std::string nodes_text(const ClusterView& view, const std::string& own_ip, bool tls) {
-  const bool cut_off = is_cut_off(view);
   std::string text;
   for (MemberPlace place = 0; place < view.members().size(); ++place) {
-    const ClusterView::Node& node = view.member(place);
-    cluster::NodeAddress address = node.address;
-    address.ip = ip_of(view, place, own_ip);
-    address.port = node.port_for(tls);
-    fmt::format_to(std::back_inserter(text), "{} {} {}master{} - 0 0 {} {}{}\n",
-                   object::node_id_text(node.id), node_address_text(address),
-                   place == view.self() ? "myself," : "", failure_flag(node.liveness, cut_off),
-                   node.epoch, node.healthy() ? "connected" : "disconnected",
-                   slots_text(view, place));
+    text += node_line(view, place, own_ip, tls) + "\n";
   }
   return text;
 }
@@ -141,21 +156,33 @@ ClusterReplies::Text ClusterReplies::nodes(const Requester& requester) const {
   return cached(Kind::nodes, requester);
 }
 
+std::vector<std::string> ClusterReplies::replicas(MemberPlace master,
+                                                  const Requester& requester) const {
+  std::vector<std::string> lines;
+  for (MemberPlace place = 0; place < view_->members().size(); ++place) {
+    if (master_of(*view_, place) != master) continue;
+    lines.push_back(node_line(*view_, place, std::string(requester.own_ip), requester.tls));
+  }
+  return lines;
+}
+
 ClusterReplies::Text ClusterReplies::cached(Kind kind, const Requester& requester) const {
   const MemberPlace self = view_->self();
   const bool ip_unknown = self != ClusterView::kNobody && view_->member(self).address.ip.empty();
   const std::string ip(ip_unknown ? requester.own_ip : std::string_view());
   const std::scoped_lock lock(mutex_);
-  Text& text = texts_[{kind, requester.resp3, requester.tls, ip}];
+  Text& text = texts_[{kind, requester.resp3, requester.tls, ip, requester.redirects}];
   if (text) return text;
   OutputBuffer buffer;
   ReplyWriter reply(buffer, requester.resp3 ? 3 : 2);
+  const bool has_replicas = view_->has_one_coordinator() || !requester.redirects;
   switch (kind) {
     case Kind::slots:
-      write_slots(reply, *view_, ip, requester.tls);
+      write_slots(reply, *view_, has_replicas ? Listed::reachable : Listed::coordinator, ip,
+                  requester.tls);
       break;
     case Kind::shards:
-      write_shards(reply, *view_, ip);
+      write_shards(reply, *view_, has_replicas ? Listed::everyone : Listed::coordinator, ip);
       break;
     case Kind::nodes:
       reply.verbatim("txt", nodes_text(*view_, ip, requester.tls));

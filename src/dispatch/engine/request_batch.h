@@ -48,6 +48,12 @@ class RequestBatch {
   std::span<const object::Key> keys(const Item& item) const {
     return {keys_.data() + item.first_key, item.keys};
   }
+  // Returns the index behind the last of the items [first, end) that may write, or `first`. A
+  // request without keys counts, because it may be a MULTI.
+  size_t end_of_writes(size_t first, size_t end) const {
+    while (end > first && items_[end - 1].keys != 0 && !items_[end - 1].spec->may_write()) --end;
+    return end;
+  }
 
  private:
   // What a batch prefetches must fit into the core's own caches.

@@ -71,14 +71,10 @@ void Subscriptions::visit(Topic topic,
 
 // ---- messages
 
-size_t Subscriptions::publish(Topic topic, std::string_view channel, std::string_view message) {
-  size_t receivers = 0;
-  std::vector<bool> wanted(engine_.shards());
+std::vector<size_t> Subscriptions::receivers_by_shard(Topic topic, std::string_view channel) const {
+  std::vector<size_t> receivers(engine_.shards());
   const auto note = [&](const Audience& audience) {
-    for (size_t i = 0; i < audience.clients.size(); ++i) {
-      receivers += audience.clients[i];
-      wanted[i] = wanted[i] || audience.clients[i] != 0;
-    }
+    for (size_t i = 0; i < audience.clients.size(); ++i) receivers[i] += audience.clients[i];
   };
   if (const auto at = index(topic).find(channel); at != index(topic).end()) note(at->second);
   if (topic == Topic::channel) {
@@ -86,8 +82,18 @@ size_t Subscriptions::publish(Topic topic, std::string_view channel, std::string
       if (glob_match(pattern, channel)) note(audience);
     }
   }
-  for (unsigned i = 0; i < wanted.size(); ++i) {
-    if (!wanted[i]) continue;
+  return receivers;
+}
+
+size_t Subscriptions::receivers(Topic topic, std::string_view channel) const {
+  const std::vector<size_t> receivers = receivers_by_shard(topic, channel);
+  return std::accumulate(receivers.begin(), receivers.end(), size_t{0});
+}
+
+size_t Subscriptions::publish(Topic topic, std::string_view channel, std::string_view message) {
+  const std::vector<size_t> receivers = receivers_by_shard(topic, channel);
+  for (unsigned i = 0; i < receivers.size(); ++i) {
+    if (receivers[i] == 0) continue;
     Message copy{topic, std::string(channel), std::string(message)};
     ShardEngine& there = engine_.engine(i);
     if (&there == &engine_) {
@@ -96,7 +102,7 @@ size_t Subscriptions::publish(Topic topic, std::string_view channel, std::string
     }
     there.loop().post([&there, copy = std::move(copy)] { there.subscriptions().deliver(copy); });
   }
-  return receivers;
+  return std::accumulate(receivers.begin(), receivers.end(), size_t{0});
 }
 
 void Subscriptions::deliver() {

@@ -190,19 +190,9 @@ void Tracking::send_invalidation(uint64_t client, Names names) {
   const ClientState* const state = find(client);
   if (state == nullptr) return;
   ++state->tracking->invalidations;
-  const uint64_t to = state->tracking->redirect;
-  if (to == 0) return push_invalidation(engine_, *state, names, false);
-  ShardEngine& there = engine_.engine(state->tracking->redirect_shard);
-  if (&there == &engine_) {
-    if (!send_redirected(to, names)) redirect_broken(client);
-    return;
-  }
-  there.loop().post([&there, &source = engine_, client, to,
-                     kept = std::vector<std::string>(names.begin(), names.end())] {
-    const std::vector<std::string_view> views(kept.begin(), kept.end());
-    if (there.tracking().send_redirected(to, views)) return;
-    source.loop().post([&source, client] { source.tracking().redirect_broken(client); });
-  });
+  const RedirectTarget& target = state->tracking->redirect;
+  if (target.client == 0) return push_invalidation(engine_, *state, names, false);
+  engine_.redirect_targets().send(client, target, names);
 }
 
 bool Tracking::send_redirected(uint64_t client, Names names) {
@@ -221,7 +211,7 @@ void Tracking::redirect_broken(uint64_t client) {
   ReplyWriter writer(message, 3);
   writer.push(2);
   writer.bulk("tracking-redir-broken");
-  writer.integer(static_cast<int64_t>(state->tracking->redirect));
+  writer.integer(static_cast<int64_t>(state->tracking->redirect.client));
   engine_.clients().push(client, message.view());
 }
 

@@ -304,6 +304,10 @@ void KeyEvents::notify_fields(const Changed& of, std::string_view event) {
 }
 
 void KeyEvents::publish(const std::string& channel, std::string_view message) {
+  if (HeldMessages* const held = engine_.subscriptions().held_messages()) {
+    held->emplace_back([this, channel, text = std::string(message)] { publish(channel, text); });
+    return;
+  }
   engine_.subscriptions().publish(Topic::channel, channel, message);
   // With redirects, clients subscribe on every node themselves.
   if (engine_.settings().redirects) return;

@@ -1,7 +1,6 @@
 #include "quorate/dispatch/routing/batch_run.h"
 
 #include <algorithm>
-#include <boost/unordered/unordered_flat_map.hpp>
 #include <ranges>
 #include <utility>
 
@@ -11,6 +10,7 @@
 #include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/routing/peer_requests.h"
 #include "quorate/dispatch/routing/request_checks.h"
+#include "quorate/dispatch/routing/speculation.h"
 #include "quorate/storage/store/element_prefetch.h"
 
 namespace quorate::redis {
@@ -26,39 +26,52 @@ constexpr uint64_t kOwnQuorumUs = 2'000'000;
 // -TRYAGAIN. A response must not exceed what the link can carry.
 constexpr size_t kResponseBytesMax = size_t{32} << 20;
 
-struct KeyInGroup {
-  const object::Key* key = nullptr;
-  BatchRun::Group group = 0;
-};
-
-struct ByKey {
-  size_t operator()(const KeyInGroup& of) const { return of.key->hash + of.key->db + of.group; }
-  bool operator()(const KeyInGroup& one, const KeyInGroup& other) const {
-    return one.group == other.group && one.key->hash == other.key->hash &&
-           one.key->db == other.key->db && one.key->name == other.key->name;
-  }
-};
+constexpr std::string_view kNeedsTransaction =
+    "TRYAGAIN the request must run as a distributed transaction";
+constexpr std::string_view kSkipped =
+    "-TRYAGAIN an earlier request of the connection could not run\r\n";
+// How many requests of a batch may wait for loads and quorum reads at the same time.
+constexpr size_t kLookAheadMax = 256;
+// Moving a collection to another key is about this many times faster than copying it.
+constexpr size_t kMovedFaster = 16;
 
 }  // namespace
+
+// A lone node copies any string at once. In a cluster a large one would delay the replication of
+// other writes.
+bool transfers_large_value(ShardEngine& engine, const Request& request) {
+  if (!request.spec->transfers_value) return false;
+  const storage::Entry* const entry = engine.store().find(request.keys[0]);
+  if (entry == nullptr) return false;
+  const bool moves = !engine.clustered() && request.spec->has(command_flag::kConstantTime);
+  const size_t bytes_max =
+      engine.store().settings().large_collection_bytes * (moves ? kMovedFaster : 1);
+  const storage::Collection* const elements = entry->collection();
+  const bool is_string =
+      elements == nullptr || storage::type_of(entry->state()) == storage::ElementType::string;
+  if (is_string) return engine.clustered() && entry->memory_bytes() > bytes_max;
+  return entry->memory_bytes() > bytes_max || elements->has_cold_segments();
+}
 
 void BatchRun::reserve(size_t requests, size_t bytes) {
   requests_.reserve(requests, bytes);
   states_.reserve(requests);
-  groups_.reserve(requests);
+  batches_.reserve(requests);
 }
 
-BatchRun::Group BatchRun::add_group() {
-  groups_.emplace_back();
-  return static_cast<Group>(groups_.size() - 1);
+BatchRun::Batch BatchRun::add_batch() {
+  batches_.emplace_back();
+  return static_cast<Batch>(batches_.size() - 1);
 }
 
 void BatchRun::start() {
   seal();
   if (receiver_ == nullptr) receiver_ = &engine_.loop();
-  for (const RequestState& state : states_) ++groups_[state.group].pending;
+  for (const RequestState& state : states_) ++batches_[state.batch].requests;
   begin_ = engine_.store().journal().end_position();
   prefetch();
-  in_cluster_ = engine_.clustered();
+  const auto has_order = [](const BatchState& batch) { return batch.id.connection != 0; };
+  in_cluster_ = engine_.clustered() || std::ranges::any_of(batches_, has_order);
   starting_ = true;
   if (in_cluster_) {
     start_in_cluster();
@@ -66,7 +79,7 @@ void BatchRun::start() {
     for (size_t i = 0; i < size(); ++i) run_one(i);
   }
   starting_ = false;
-  if (std::ranges::any_of(groups_, &GroupState::ran_at_once)) await_commit(kNone);
+  if (std::ranges::any_of(batches_, &BatchState::ran_at_once)) await_commit(kNone);
 }
 
 void BatchRun::start_locked(runtime::Executor& receiver, runtime::Task ended) {
@@ -137,15 +150,16 @@ void BatchRun::prefetch() const {
 }
 
 void BatchRun::run_one(size_t i) {
-  if (engine_.coordinator().ready(request(i).keys)) {
-    run(i, {});
-    return one_ended(i);
-  }
-  engine_.coordinator().when_ready(request(i).keys[0],
-                                   [self = shared_from_this(), i](const runtime::Status& status) {
-                                     self->run(i, status);
-                                     self->one_ended(i);
-                                   });
+  const auto run_and_count = [this, i](const runtime::Status& status) {
+    run(i, status);
+    count_reply(i);
+    const BatchState& batch = batches_[states_[i].batch];
+    if (batch.replies == batch.requests) batch_ran(states_[i].batch);
+  };
+  if (engine_.coordinator().ready(request(i).keys)) return run_and_count({});
+  engine_.coordinator().when_ready(
+      request(i).keys[0],
+      [self = shared_from_this(), run_and_count](const auto& status) { run_and_count(status); });
 }
 
 BatchRun::~BatchRun() {
@@ -163,12 +177,10 @@ void BatchRun::count_reply_bytes() {
   *peer_reply_bytes_ += unsent_bytes - std::exchange(counted_bytes_, unsent_bytes);
 }
 
-// A group stays congested, so that a later request for a key cannot overtake a refused one.
-bool BatchRun::is_congested(GroupState& group) {
-  if (!peer_ || group.congested) return group.congested;
+bool BatchRun::is_congested() {
+  if (!peer_) return false;
   const auto& links = engine_.shard_cluster()->calls().links();
-  group.congested = *peer_reply_bytes_ + links.queued_bytes(*peer_) > kResponseBytesMax;
-  return group.congested;
+  return *peer_reply_bytes_ + links.queued_bytes(*peer_) > kResponseBytesMax;
 }
 
 template <class Write>
@@ -202,6 +214,12 @@ void BatchRun::run(size_t i, const runtime::Status& status) {
     const bool full = (i < parts_ && part_bytes_ > reply_bytes_max(engine_)) ||
                       (charge_.budget() != nullptr && charge_.budget()->is_exceeded());
     if (full && is_refusable_read(*request(i).spec)) return reply.error(kReplyTooLarge);
+    if (in_cluster_ && request(i).has_scripts) [[unlikely]] {
+      Speculation speculation(engine_);
+      engine_.runner().run(request(i), replies_, nullptr, {});
+      abandoned_ = !speculation.end(request(i));
+      return;
+    }
     std::function<Finish()> deferred;
     if (is_script(i) && in_cluster_) deferred = [this, i] { return defer(i); };
     engine_.runner().run(request(i), replies_, nullptr, std::move(deferred));
@@ -214,121 +232,226 @@ void BatchRun::start_in_cluster() {
   engine_.shard_cluster()->admission().on_requests_arrived();
   resolved_ = std::min(engine_.store().journal().written_position(),
                        engine_.shard_cluster()->replicator().pending_from());
-  link_requests_of_keys();
-  for (size_t i = 0; i < size(); ++i) {
-    if (!states_[i].has_predecessor) start_chain(i);
+  for (auto i = static_cast<uint32_t>(size()); i-- > 0;) {
+    states_[i].next = std::exchange(batches_[states_[i].batch].next, i);
+  }
+  for (Batch batch = 0; batch < batches_.size(); ++batch) {
+    if (batches_[batch].requests != 0) enter(batch);
   }
 }
 
-void BatchRun::link_requests_of_keys() {
-  boost::unordered_flat_map<KeyInGroup, uint32_t, ByKey, ByKey> lasts;
-  for (uint32_t i = 0; i < size(); ++i) {
-    const Group group = states_[i].group;
-    if (groups_[group].pending == 1) continue;
-    if (lasts.empty()) lasts.reserve(size());
-    const auto [at, fresh] = lasts.try_emplace({request(i).keys.data(), group}, i);
-    states_[i].has_predecessor = !fresh;
-    if (!fresh) states_[std::exchange(at->second, i)].next_of_key = i;
+void BatchRun::enter(Batch batch) {
+  using Verdict = BatchOrder::Verdict;
+  BatchId& id = batches_[batch].id;
+  const Verdict verdict = id.connection == 0 ? Verdict::run : engine_.batch_order().enter(id);
+  if (verdict == Verdict::stale) id = {};  // It has no turn that it could pass on.
+  if (verdict != Verdict::wait) return begin(batch, verdict);
+  engine_.batch_order().wait(id, [self = shared_from_this(), batch](Verdict at_its_turn) {
+    self->engine_.shard_cluster()->admission().on_requests_arrived();
+    self->begin(batch, at_its_turn);
+  });
+}
+
+void BatchRun::begin(Batch batch, BatchOrder::Verdict verdict) {
+  if (verdict != BatchOrder::Verdict::run) skip_rest(batches_[batch], BatchEnding::skipped);
+  advance(batch);
+}
+
+// Runs the requests of the batch until one has to wait, or none is left.
+void BatchRun::advance(Batch batch) {
+  BatchState& state = batches_[batch];
+  state.progress = Progress::advancing;
+  while (state.next != kNone && state.progress == Progress::advancing) try_request(state.next);
+  if (state.progress == Progress::advancing_and_waiting) {
+    state.progress = Progress::waiting;
+    return;
+  }
+  state.progress = Progress::idle;
+  const BatchId id = state.id;
+  const bool complete = state.ending == BatchEnding::complete;
+  batch_ran(batch);
+  if (id.connection != 0) engine_.batch_order().leave(id, complete);
+}
+
+void BatchRun::suspend(size_t i) {
+  batches_[states_[i].batch].progress = Progress::advancing_and_waiting;
+}
+
+// Ends the wait of a request. That may happen at once, in which case advance() is still running.
+template <class Continuation>
+void BatchRun::resume(size_t i, const Continuation& continuation) {
+  const Batch batch = states_[i].batch;
+  Progress& progress = batches_[batch].progress;
+  const bool is_advancing = progress == Progress::advancing_and_waiting;
+  progress = Progress::advancing;
+  continuation();
+  if (is_advancing) return;
+  if (progress == Progress::advancing) return advance(batch);
+  progress = Progress::waiting;
+}
+
+void BatchRun::try_request(size_t i) {
+  if (locks_its_keys(i)) return run_admitted(i, Need::read_and_change);
+  const Need need = need_of(i);
+  if (passes(i, need)) [[likely]]
+    return run_admitted(i, need);
+  await_admission(i, need);
+}
+
+// Only the coordinator can read several keys atomically.
+BatchRun::Need BatchRun::need_of(size_t i) const {
+  const bool changes = access_of(request(i)) == coordinator::Access::change;
+  return changes || request(i).keys.size() > 1 ? Need::change : Need::read;
+}
+
+// Whether the request is a script that runs as a distributed transaction from the start. One that
+// was sent here for its first key, which now has another coordinator, is refused instead.
+bool BatchRun::locks_its_keys(size_t i) const {
+  if (!is_script(i)) return false;
+  const cluster::ClusterView& view = *engine_.shard_cluster()->view();
+  const std::span<const object::Key> keys = request(i).keys;
+  const auto is_of_this_shard = [&](const object::Key& key) {
+    return engine_.store().shape().owns(key.slot);
+  };
+  const auto is_coordinated = [&](const object::Key& key) {
+    return view.self_coordinates(key.slot);
+  };
+  if (!std::ranges::all_of(keys, is_of_this_shard)) return true;
+  const bool is_refused = has_id(i) && need_of(i) == Need::change && !is_coordinated(keys[0]) &&
+                          view.stand_ins(keys[0]).empty();
+  return !is_refused && !std::ranges::all_of(keys, is_coordinated);
+}
+
+bool BatchRun::passes(size_t i, Need need) {
+  coordinator::Admission& admission = engine_.shard_cluster()->admission();
+  return std::ranges::all_of(request(i).keys, [&](const object::Key& key) {
+    return admission.pass(key, need, request(i).quorums);
+  });
+}
+
+// The count is narrowed so that the callbacks which keep it need no allocation.
+uint16_t BatchRun::dropped_slots() const {
+  return static_cast<uint16_t>(engine_.store().flusher().dropped_slots());
+}
+
+void BatchRun::look_ahead(size_t first, bool reads_before_writes) {
+  ahead_.resize(size());
+  size_t left = kLookAheadMax;
+  for (size_t i = first; i != kNone && left > 0; i = states_[i].next, --left) {
+    Need need = need_of(i);
+    if (need == Need::change && reads_before_writes) need = Need::read_and_change;
+    const bool has_ticket = ahead_[i].ticket != nullptr && ahead_[i].need >= need;
+    if (has_ticket || locks_its_keys(i) || passes(i, need)) continue;
+    coordinator::Admission& admission = engine_.shard_cluster()->admission();
+    ahead_[i] = {admission.look_ahead(request(i).keys, need, request(i).quorums), need,
+                 dropped_slots()};
   }
 }
 
-bool BatchRun::in_chain(size_t i, size_t first) const {
-  if (i == first || i == kNone) return i != kNone;
-  return request(i).quorums == request(first).quorums && !is_script(i) && !is_script(first);
+void BatchRun::await_admission(size_t i, Need need) {
+  LookAhead own = ahead_.empty() ? LookAhead() : std::exchange(ahead_[i], {});
+  if (own.ticket == nullptr || own.need < need) {
+    own = {nullptr, need, dropped_slots()};
+    if (states_[i].next != kNone) look_ahead(states_[i].next, need == Need::read_and_change);
+  }
+  auto admitted = [self = shared_from_this(), i = static_cast<uint32_t>(i), need = own.need,
+                   dropped = own.dropped_slots](const runtime::Status& status) {
+    self->resume(i, [&] {
+      if (!status) return self->refuse(i, status);
+      // If a slot was dropped meanwhile, perhaps with what admission has read, it is tried again.
+      if (self->dropped_slots() == dropped) self->run_admitted(i, need);
+    });
+  };
+  suspend(i);
+  coordinator::Admission& admission = engine_.shard_cluster()->admission();
+  if (own.ticket != nullptr) return admission.admit(own.ticket, std::move(admitted));
+  admission.admit(request(i).keys, need, request(i).quorums, std::move(admitted));
+}
+
+void BatchRun::run_admitted(size_t i, Need admitted) {
+  using Certainty = coordinator::Admission::Certainty;
+  if (is_congested()) return refuse(i, runtime::fail(std::string(kCongested)));
+  if (has_id(i) && transfers_large_value(engine_, request(i))) return demand_transaction(i);
+  const coordinator::Admission& admission = engine_.shard_cluster()->admission();
+  const std::span<const object::Key> keys = request(i).keys;
+  const uint64_t position = engine_.store().journal().end_position();
+  const size_t written = replies_.size();
+  if (has_own_quorum(i)) {
+    run_with_own_quorum(i);
+  } else {
+    run(i, {});
+  }
+  if (std::exchange(deferred_, kNone) != kNone) return suspend(i);
+  if (std::exchange(abandoned_, false)) {
+    drop_replies_from(written);
+    return demand_transaction(i);
+  }
+  if (engine_.store().journal().end_position() != position) return step_past(i);
+  const auto is_unproved = [&](const object::Key& key) {
+    return admission.is_current(key, Certainty::to_change) &&
+           !admission.is_current(key, Certainty::to_read_after_commit);
+  };
+  if (admitted == Need::change && std::ranges::any_of(keys, is_unproved)) {
+    drop_replies_from(written);
+    return await_admission(i, Need::read_and_change);
+  }
+  const auto is_uncommitted = [&](const object::Key& key) {
+    return admission.shows_uncommitted(key);
+  };
+  states_[i].read_uncommitted =
+      is_script(i) || request(i).has_scripts || std::ranges::any_of(keys, is_uncommitted);
+  step_past(i, is_refusal(i) ? BatchEnding::refused : BatchEnding::complete);
+}
+
+void BatchRun::drop_replies_from(size_t offset) {
+  replies_.truncate(offset);
+  count_reply_bytes();
+}
+
+void BatchRun::demand_transaction(size_t i) {
+  refuse(i, runtime::fail(std::string(kNeedsTransaction)), BatchEnding::needs_transaction);
+}
+
+// The request has not run. Only after -TRYAGAIN is it sent again; any other error is its reply.
+void BatchRun::refuse(size_t i, const runtime::Status& why, BatchEnding ending) {
+  run(i, why);
+  step_past(i, is_refusal(i) ? ending : BatchEnding::complete);
+}
+
+bool BatchRun::is_refusal(size_t i) const {
+  const RequestState& state = states_[i];
+  return replies_.view().substr(state.begin, state.end - state.begin).starts_with(kTryAgain);
+}
+
+void BatchRun::step_past(size_t i, BatchEnding ending) {
+  count_reply(i);
+  BatchState& batch = batches_[states_[i].batch];
+  batch.next = states_[i].next;
+  if (ending != BatchEnding::complete) skip_rest(batch, ending);
+}
+
+void BatchRun::skip_rest(BatchState& batch, BatchEnding ending) {
+  batch.ending = ending;
+  for (; batch.next != kNone; batch.next = states_[batch.next].next) {
+    states_[batch.next].outcome = Outcome::skipped;
+  }
 }
 
 bool BatchRun::is_script(size_t i) const {
   return request(i).spec->has(command_flag::kNoMandatoryKeys);
 }
 
+// The script has become a distributed transaction. The requests behind it go back to the client's
+// node, where CLIENT PAUSE and snapshots can stop them, and where their timeouts do not run.
 Finish BatchRun::defer(size_t i) {
   deferred_ = i;
   return [self = shared_from_this(), i](const std::function<void(ReplyWriter&)>& write) {
     ReplyWriter reply(self->replies_, self->request(i).protocol);
     self->write_reply(i, [&] { write(reply); });
-    self->end_chain(i);
+    const BatchEnding after_reply = self->has_id(i) ? BatchEnding::skipped : BatchEnding::complete;
+    self->resume(
+        i, [&] { self->step_past(i, self->is_refusal(i) ? BatchEnding::refused : after_reply); });
   };
-}
-
-void BatchRun::start_chain(size_t first) {
-  bool changes = false;
-  for (size_t i = first; in_chain(i, first); i = next_of_key(i)) {
-    changes = changes || access_of(request(i)) == coordinator::Access::change;
-  }
-  for (size_t i = first; changes && in_chain(i, first); i = next_of_key(i)) {
-    states_[i].in_write_chain = true;
-  }
-  coordinator::ShardCluster& cluster = *engine_.shard_cluster();
-  const std::span<const object::Key> keys = request(first).keys;
-  const auto is_here = [&](const object::Key& key) {
-    return engine_.store().shape().owns(key.slot) && cluster.view()->self_coordinates(key.slot);
-  };
-  // A script locks and fetches keys of other shards and nodes by itself.
-  if (is_script(first) && !std::ranges::all_of(keys, is_here)) {
-    return run_chain(first, {}, Need::read_and_change);
-  }
-  // Only the coordinator can read several keys atomically.
-  const Need need = changes || keys.size() > 1 ? Need::change : Need::read;
-  if (keys.size() == 1 && cluster.admission().pass(keys[0], need, request(first).quorums)) {
-    return run_chain(first, {}, need);
-  }
-  await_admission(first, need);
-}
-
-void BatchRun::await_admission(size_t first, Need need) {
-  // The captures are narrowed so that the callback needs no allocation.
-  auto run = [self = shared_from_this(), first = static_cast<uint32_t>(first), need,
-              dropped = static_cast<uint16_t>(engine_.store().flusher().dropped_slots())](
-                 const auto& status) {
-    const auto now = static_cast<uint16_t>(self->engine_.store().flusher().dropped_slots());
-    // A slot was dropped meanwhile, perhaps with what admission has read.
-    if (status && now != dropped) return self->start_chain(first);
-    self->run_chain(first, status, need);
-  };
-  engine_.shard_cluster()->admission().admit(request(first).keys, need, request(first).quorums,
-                                             std::move(run));
-}
-
-void BatchRun::run_chain(size_t first, const runtime::Status& status, Need admitted) {
-  using Certainty = coordinator::Admission::Certainty;
-  coordinator::ShardCluster& cluster = *engine_.shard_cluster();
-  const coordinator::Admission& admission = cluster.admission();
-  const std::span<const object::Key> keys = request(first).keys;
-  const uint64_t changes = cluster.replicator().changes_made();
-  const size_t written = replies_.size();
-  for (size_t i = first; in_chain(i, first); i = next_of_key(i)) {
-    if (is_congested(groups_[states_[i].group])) {
-      run(i, runtime::fail(std::string(kCongested)));
-    } else {
-      has_own_quorum(i) && status ? run_with_own_quorum(i) : run(i, status);
-    }
-  }
-  if (std::exchange(deferred_, kNone) != kNone) return;
-  if (cluster.replicator().changes_made() != changes) return end_chain(first);
-  const auto is_unproved = [&](const object::Key& key) {
-    return admission.is_current(key, Certainty::to_change) &&
-           !admission.is_current(key, Certainty::to_read);
-  };
-  if (status && admitted == Need::change && std::ranges::any_of(keys, is_unproved)) {
-    replies_.truncate(written);
-    count_reply_bytes();
-    return await_admission(first, Need::read_and_change);
-  }
-  const bool uncommitted = std::ranges::any_of(
-      keys, [&](const object::Key& key) { return admission.shows_uncommitted(key); });
-  for (size_t i = first; uncommitted && in_chain(i, first); i = next_of_key(i)) {
-    states_[i].read_uncommitted = true;
-  }
-  end_chain(first);
-}
-
-void BatchRun::end_chain(size_t first) {
-  size_t i = first;
-  do {
-    one_ended(i);
-    i = next_of_key(i);
-  } while (in_chain(i, first));
-  if (i != kNone) start_chain(i);
 }
 
 bool BatchRun::has_own_quorum(size_t i) const {
@@ -344,7 +467,7 @@ void BatchRun::run_with_own_quorum(size_t i) {
   cluster.replicator().lower_write_quorum(coordinator::Replicator::kWriteQuorumOfCluster);
   if (deferred_ != kNone) return;  // a deferred script continues with the cluster's quorums
   if (engine_.store().journal().end_position() != before) {  // otherwise it has only read
-    std::unique_ptr<OwnQuorums>& own = groups_[states_[i].group].own;
+    std::unique_ptr<OwnQuorums>& own = batches_[states_[i].batch].own;
     if (own == nullptr) own = std::make_unique<OwnQuorums>();
     own->turn = cluster.replicator().turn_of_last_change();
     for (const object::Key& key : request(i).keys) {
@@ -355,80 +478,89 @@ void BatchRun::run_with_own_quorum(size_t i) {
   }
 }
 
-// ---- commit and end of a group
+// ---- commit and end of a batch
 
-void BatchRun::one_ended(size_t i) {
+void BatchRun::count_reply(size_t i) {
   const RequestState& state = states_[i];
-  GroupState& group = groups_[state.group];
-  group.reply_bytes += state.end - state.begin;
-  group.all_have_lower_quorum = group.all_have_lower_quorum && state.has_lower_quorum;
-  if (--group.pending != 0) return;
-  group.ran_at_once = starting_ && group.own == nullptr;
-  if (!group.ran_at_once) await_commit(state.group);
+  BatchState& batch = batches_[state.batch];
+  ++batch.replies;
+  batch.reply_bytes += state.end - state.begin;
+  batch.all_have_lower_quorum = batch.all_have_lower_quorum && state.has_lower_quorum;
+}
+
+void BatchRun::batch_ran(Batch batch) {
+  BatchState& state = batches_[batch];
+  state.ran_at_once = starting_ && state.own == nullptr;
+  if (!state.ran_at_once) await_commit(batch);
 }
 
 // The waiting task keeps the run alive. The receiver must not own the run, or both would leak if
 // the run never ends.
-void BatchRun::await_commit(Group group) {
+void BatchRun::await_commit(Batch batch) {
   coordinator::ShardCoordinator& coordinator = engine_.coordinator();
-  auto task = [self = shared_from_this(), group, end = engine_.store().journal().end_position()] {
-    if (group != kNone) return self->committed(group, end);
-    for (Group each = 0; each < self->groups_.size(); ++each) {
-      if (self->groups_[each].ran_at_once) self->committed(each, end);
+  auto task = [self = shared_from_this(), batch, end = engine_.store().journal().end_position()] {
+    if (batch != kNone) return self->committed(batch, end);
+    for (Batch each = 0; each < self->batches_.size(); ++each) {
+      if (self->batches_[each].ran_at_once) self->committed(each, end);
     }
   };
   if (!in_cluster_) return coordinator.after_turn(*receiver_, std::move(task));
-  if (group != kNone && groups_[group].all_have_lower_quorum) {
+  if (batch != kNone && batches_[batch].all_have_lower_quorum) {
     return coordinator.after_journal(std::move(task));
   }
   coordinator.after_turn(engine_.loop(), std::move(task));
 }
 
 // In a cluster the commit may also have timed out.
-void BatchRun::committed(Group group, uint64_t end) {
-  if (!in_cluster_) return end_group(group);
-  GroupState& state = groups_[group];
+void BatchRun::committed(Batch batch, uint64_t end) {
+  if (!in_cluster_) return end_batch(batch);
+  BatchState& state = batches_[batch];
   const auto& write_quorum = engine_.shard_cluster()->replicator().write_quorum();
   state.uncertain = write_quorum.timed_out(begin_, end);
   state.reads_uncertain = write_quorum.timed_out(resolved_, end);
-  if (state.own != nullptr) return await_own_quorums(group);
-  receiver_ == &engine_.loop() ? end_group(group) : post_end(group);
+  if (state.own != nullptr) return await_own_quorums(batch);
+  receiver_ == &engine_.loop() ? end_batch(batch) : post_end(batch);
 }
 
-void BatchRun::await_own_quorums(Group group) {
+void BatchRun::await_own_quorums(Batch batch) {
   coordinator::CopyWaits& waits = engine_.shard_cluster()->copy_waits();
-  const OwnQuorums& own = *groups_[group].own;
+  const OwnQuorums& own = *batches_[batch].own;
   waits.wait(own.needs, own.turn, kOwnQuorumUs,
-             [self = shared_from_this(), &waits, &own, group](bool reached) {
+             [self = shared_from_this(), &waits, &own, batch](bool reached) {
                for (size_t i = 0; !reached && i < own.needs.size(); ++i) {
                  if (waits.reached({own.needs[i]}, own.turn)) continue;
-                 self->states_[own.changed_by[i]].uncertain = true;
+                 self->states_[own.changed_by[i]].outcome = Outcome::uncertain;
                }
-               self->post_end(group);
+               self->post_end(batch);
              });
 }
 
-void BatchRun::post_end(Group group) {
-  receiver_->post([self = shared_from_this(), group] { self->end_group(group); });
+void BatchRun::post_end(Batch batch) {
+  receiver_->post([self = shared_from_this(), batch] { self->end_batch(batch); });
 }
 
 // Runs on the receiver's thread, so the callback and what it owns are destroyed there.
-void BatchRun::end_group(Group group) {
+void BatchRun::end_batch(Batch batch) {
   charge_.set(0);
-  std::exchange(groups_[group].ended, nullptr)();
-  sent_bytes_ += groups_[group].reply_bytes;
+  std::exchange(batches_[batch].ended, nullptr)();
+  sent_bytes_ += batches_[batch].reply_bytes;
   count_reply_bytes();
 }
 
 std::string_view BatchRun::reply(size_t i) const {
   const RequestState& reply = states_[i];
-  const GroupState& group = groups_[reply.group];
+  if (reply.outcome == Outcome::skipped) return kSkipped;
+  const BatchState& batch = batches_[reply.batch];
   const auto bytes = replies_.view().substr(reply.begin, reply.end - reply.begin);
-  const bool commit_timed_out = group.uncertain && reply.in_write_chain && !reply.has_lower_quorum;
-  const bool uncertain =
-      commit_timed_out || reply.uncertain || (group.reads_uncertain && reply.read_uncommitted);
-  if (!uncertain || bytes.starts_with('-')) return bytes;
+  const bool may_be_uncertain =
+      batch.uncertain || batch.reads_uncertain || reply.outcome == Outcome::uncertain;
+  if (!may_be_uncertain || bytes.starts_with('-')) [[likely]]
+    return bytes;
   const bool changes = access_of(request(i)) == coordinator::Access::change;
+  const bool uncertain = (batch.uncertain && changes && !reply.has_lower_quorum) ||
+                         (batch.reads_uncertain && reply.read_uncommitted) ||
+                         reply.outcome == Outcome::uncertain;
+  if (!uncertain) return bytes;
   return changes ? kUncertain : kUncertainRead;
 }
 

@@ -104,7 +104,7 @@ ExecRequest::ExecRequest(ClientState& client, const Request& exec, const ShardEn
     }
     commands.push_back(command);
     about_all_ = about_all_ || redis::is_about_all(*command->spec);
-    runs_script_ = runs_script_ || redis::runs_script(*command->spec);
+    request_.has_scripts = request_.has_scripts || runs_script(*command->spec);
     may_write_ = may_write_ || command->spec->may_write();
     keys_.insert(keys_.end(), command->keys.begin(), command->keys.end());
   }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "quorate/dispatch/engine/shard_engine.h"
@@ -16,26 +17,52 @@ namespace {
 // The memory for decoding a request with more arguments is not kept.
 constexpr size_t kKeptArgumentsMax = 1024;
 
-// Adds the commands in `body` to the last group of `run`. Returns false if it is malformed.
+// Adds the commands in `body` to the last batch of `run`. Returns false if it is malformed.
 bool decode_peer_requests(std::string_view body, BatchRun& run,
                           std::vector<std::string_view>& args) {
   object::ByteReader in(run.store_encoded(body));
-  size_t requests = 0, keys_max = 0;
-  for (; in.ok() && in.remaining() > 0; ++requests) {
-    const size_t keys = decode_peer_request(in, run, args, nullptr);
-    if (keys == 0) return false;
-    keys_max = std::max(keys_max, keys);
+  while (in.ok() && in.remaining() > 0) {
+    if (decode_peer_request(in, run, args, nullptr) == 0) return false;
   }
-  // A command with several keys must be the only one.
-  return in.ok() && requests > 0 && (keys_max == 1 || requests == 1);
+  return in.ok() && !body.empty();
 }
 
-std::string encode_replies(const BatchRun& run, size_t first, size_t end) {
-  std::string response;
-  object::ByteWriter writer(response);
-  for (size_t i = first; i < end; ++i) writer.sized(run.reply(i));
-  return response;
-}
+// Serves both services. The batches of the older one have no id.
+class BatchServer {
+ public:
+  BatchServer(ShardEngine& engine, TurnBatches& batches, bool has_ids)
+      : engine_(engine), batches_(batches), has_ids_(has_ids) {}
+
+  void operator()(const object::NodeId& from, std::string_view body,
+                  cluster::PeerCalls::Reply reply) {
+    object::ByteReader in(body);
+    BatchId id;
+    if (has_ids_) id = {in.varint(), in.varint(), in.varint()};
+    if (!in.ok() || (has_ids_ && id.connection == 0)) return;
+    BatchRun& run = *batches_.open(engine_, from);
+    const size_t first = run.size();
+    const BatchRun::Batch batch = run.add_batch();
+    const bool decoded = decode_peer_requests(in.raw(in.remaining()), run, args_);
+    if (args_.capacity() > kKeptArgumentsMax) args_ = std::vector<std::string_view>();
+    if (!decoded) return run.truncate(first);
+    engine_.statistics().peer_commands += run.size() - first;
+    run.set_id(batch, id);
+    run.on_ended(batch, [&run, batch, first, end = run.size(), reply, has_ids = has_ids_] {
+      std::string response;
+      object::ByteWriter out(response);
+      if (has_ids) out.byte(std::to_underlying(run.ending(batch)));
+      const size_t replied_end = has_ids ? first + run.replies(batch) : end;
+      for (size_t i = first; i < replied_end; ++i) out.sized(run.reply(i));
+      reply(response);
+    });
+  }
+
+ private:
+  ShardEngine& engine_;
+  TurnBatches& batches_;
+  bool has_ids_;
+  std::vector<std::string_view> args_;  // scratch
+};
 
 }  // namespace
 
@@ -57,21 +84,8 @@ size_t decode_peer_request(object::ByteReader& in, BatchRun& run,
 }
 
 void serve_peer_requests(ShardEngine& engine, TurnBatches& batches, cluster::PeerCalls& calls) {
-  calls.serve(cluster::PeerService::forward_commands,
-              [&engine, &batches, args = std::vector<std::string_view>()](
-                  const object::NodeId& from, std::string_view body,
-                  cluster::PeerCalls::Reply reply) mutable {
-                BatchRun& run = *batches.open(engine, from);
-                const size_t first = run.size();
-                const BatchRun::Group group = run.add_group();
-                const bool decoded = decode_peer_requests(body, run, args);
-                if (args.capacity() > kKeptArgumentsMax) args = std::vector<std::string_view>();
-                if (!decoded) return run.truncate(first);
-                engine.statistics().peer_commands += run.size() - first;
-                run.on_ended(group, [&run, first, end = run.size(), reply] {
-                  reply(encode_replies(run, first, end));
-                });
-              });
+  calls.serve(cluster::PeerService::forward_batch, BatchServer(engine, batches, true));
+  calls.serve(cluster::PeerService::forward_commands, BatchServer(engine, batches, false));
 }
 
 }  // namespace quorate::redis

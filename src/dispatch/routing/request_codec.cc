@@ -9,9 +9,9 @@ namespace quorate::redis {
 namespace {
 
 constexpr uint8_t kResp3 = 1, kNoTouch = 2, kOwnQuorums = 4, kOrigin = 8, kMayExceedMemory = 16,
-                  kRestricted = 32;
+                  kRestricted = 32, kHasScripts = 64;
 constexpr uint8_t kFlags =
-    kResp3 | kNoTouch | kOwnQuorums | kOrigin | kMayExceedMemory | kRestricted;
+    kResp3 | kNoTouch | kOwnQuorums | kOrigin | kMayExceedMemory | kRestricted | kHasScripts;
 
 coordinator::QuorumChoice decode_quorums(object::ByteReader& in) {
   const uint8_t read = in.byte(), write = in.byte();
@@ -38,7 +38,7 @@ void encode_request_head(const Request& request, object::PlaceWriter& out) {
       (request.protocol == 3 ? kResp3 : 0) | (request.no_touch ? kNoTouch : 0) |
       (request.quorums.empty() ? 0 : kOwnQuorums) | (request.origin == 0 ? 0 : kOrigin) |
       (request.may_exceed_memory ? kMayExceedMemory : 0) |
-      (request.restricted_as == 0 ? 0 : kRestricted)));
+      (request.restricted_as == 0 ? 0 : kRestricted) | (request.has_scripts ? kHasScripts : 0)));
   if (!request.quorums.empty()) {
     out.byte(request.quorums.read);
     out.byte(request.quorums.write);
@@ -86,11 +86,16 @@ std::optional<Request> decode_request(object::ByteReader& in, ShardEngine& engin
   request.origin = origin;
   request.restricted_as = restricted_as;
   request.may_exceed_memory = (flags & kMayExceedMemory) != 0;
+  request.has_scripts = (flags & kHasScripts) != 0;
   const bool known = request.spec != nullptr && request.spec->handler != nullptr &&
                      request.spec->arity_fits(args.size());
   if (!known) return std::nullopt;
   request.by_internal_client = request.spec->full_name == "dyn.dump";  // sent by a save
   return request;
+}
+
+object::Key key_of_keyless_script(const ShardEngine& engine, Args args, uint16_t db) {
+  return object::Key::of(args[0], db, engine.hash_seed());
 }
 
 std::optional<Request> decode_keyed_request(object::ByteReader& in, ShardEngine& engine,
@@ -99,12 +104,14 @@ std::optional<Request> decode_keyed_request(object::ByteReader& in, ShardEngine&
   auto request = decode_request(in, engine, args);
   KeyIndexes indexes;
   const bool keyed = request && request->spec->uses_data() && !request->spec->on_connection_shard &&
-                     keys_of(*request->spec, args, indexes) && !indexes.empty();
+                     keys_of(*request->spec, args, indexes) &&
+                     (!indexes.empty() || request->spec->has(command_flag::kNoMandatoryKeys));
   if (!keyed) {
     request.reset();
     return request;
   }
   keys.clear();
+  if (indexes.empty()) keys.push_back(key_of_keyless_script(engine, args, request->db));
   for (size_t i = 0; i < indexes.size(); ++i) {
     keys.push_back(engine.key_at(*request->spec, args, indexes, i, request->db));
   }

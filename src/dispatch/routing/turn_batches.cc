@@ -8,7 +8,7 @@
 namespace quorate::redis {
 namespace {
 
-// A run of this size accepts no further group, because what it prefetches must fit into the core's
+// A run of this size accepts no further batch, because what it prefetches must fit into the core's
 // cache.
 constexpr size_t kSharedRequests = 48;
 constexpr size_t kSharedBytes = size_t{8} * 1024;
@@ -23,7 +23,7 @@ const std::shared_ptr<BatchRun>& TurnBatches::open(ShardEngine& engine,
     if (has_room && last.peer() == peer) return runs_.back();
   }
   const auto& run = runs_.emplace_back(std::make_shared<BatchRun>(engine));
-  // The last group usually reaches beyond the limits.
+  // The last batch usually reaches beyond the limits.
   run->reserve(kSharedRequests * 3 / 2, kSharedBytes * 3 / 2);
   if (peer) run->set_peer(*peer);
   return run;

@@ -1,9 +1,9 @@
 // TurnBatches collects the routed requests that a shard receives in one turn, from its own
 // connections and from other nodes.
 //
-// They go into a few shared BatchRuns, one group per sender, and start at the end of the turn. So
+// They go into a few shared BatchRuns, one batch per sender, and start at the end of the turn. So
 // memory is allocated and the commit is awaited once per run instead of once per connection, and
-// the cache misses of different connections overlap. Runs are kept small, because a group that has
+// the cache misses of different connections overlap. Runs are kept small, because a batch that has
 // to wait keeps the memory of its whole run. Thread: the shard's.
 #pragma once
 
@@ -20,11 +20,11 @@ class ShardEngine;
 
 class TurnBatches {
  public:
-  // Returns the run to which the caller adds its group. `peer` is the node that sent the requests,
+  // Returns the run to which the caller adds its batch. `peer` is the node that sent the requests,
   // or empty for a connection of this shard.
   const std::shared_ptr<BatchRun>& open(ShardEngine& engine,
                                         const std::optional<object::NodeId>& peer);
-  // Starts all runs, in the order in which they were opened. REQUIRES: their groups are complete.
+  // Starts all runs, in the order in which they were opened. REQUIRES: their batches are complete.
   void start();
 
  private:

@@ -134,6 +134,9 @@ void FunctionLibraries::take(const std::shared_ptr<const cluster::SharedTexts>& 
   sources_ = libraries;
   ByName known = std::exchange(libraries_, {});
   functions_.clear();
+  for (const auto& [name, library] : known) {
+    if (!libraries->contains(name)) deleted_.insert(name);
+  }
   for (const auto& [name, code] : *libraries) {
     std::shared_ptr<const FunctionLibrary>& library = libraries_[name];
     library = std::move(known[name]);

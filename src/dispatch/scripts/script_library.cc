@@ -75,8 +75,7 @@ std::shared_ptr<Script> ScriptLibrary::find(std::string_view digest) const {
 }
 
 runtime::Result<std::shared_ptr<Script>> ScriptLibrary::add(std::string_view text, Keep keep) {
-  std::string digest = digest_of(text);
-  if (const auto known = scripts_.find(digest); known != scripts_.end()) {
+  if (const auto known = by_text_.find(text); known != by_text_.end()) {
     auto& place = known->second->lru_place;
     if (place && keep == Keep::until_flushed) {
       lru_.erase(*place);
@@ -92,11 +91,13 @@ runtime::Result<std::shared_ptr<Script>> ScriptLibrary::add(std::string_view tex
     return runtime::fail("ERR Error compiling script (new function): " + function.error().message);
   }
   auto script = std::make_shared<Script>(lua_, *function);
-  script->name = digest;
+  script->name = digest_of(text);
   script->text = text;
   script->flags = shebang->flags;
+  if (!scripts_.emplace(script->name, script).second)
+    return scripts_.at(script->name);  // a collision
+  by_text_.emplace(script->text, script);
   text_bytes_ += text.size();
-  scripts_.emplace(std::move(digest), script);
   if (keep == Keep::until_evicted) {
     if (lru_.size() == kEvictableMax) evict_oldest();
     script->lru_place = lru_.insert(lru_.end(), script.get());
@@ -109,6 +110,7 @@ void ScriptLibrary::evict_oldest() {
   const auto oldest = scripts_.find(lru_.front()->name);
   lru_.pop_front();
   text_bytes_ -= oldest->second->text.size();
+  by_text_.erase(oldest->second->text);
   scripts_.erase(oldest);
   ++evicted_;
 }
@@ -131,6 +133,7 @@ bool ScriptLibrary::note_call(Script& script) {
 
 void ScriptLibrary::clear() {
   lru_.clear();
+  by_text_.clear();
   scripts_.clear();
   text_bytes_ = 0;
 }

@@ -19,7 +19,7 @@
 #include "quorate/protocol/resp/reply_sink.h"
 
 #include "dispatch/routing/single_key_pop.h"
-#include "dispatch/session/routed_batch.h"
+#include "dispatch/session/pipeline.h"
 
 namespace quorate::redis {
 namespace {
@@ -62,6 +62,9 @@ Dispatch BlockingPop::run(Session& session, const Request& request) {
   }
   // Messages for a waiting client are sent at once, so no reply may be pending before them.
   const bool may_wait = timeout_of(request, engine.loop().clock().wall_ms()).has_value();
+  if (!may_wait && engine.clustered() && fits_into_batch(engine, request)) {
+    return session.router().run_in_cluster(request);
+  }
   const bool here = !engine.clustered() && engine.coordinator().ready(request.keys);
   if (session.replies().has_pending() && (may_wait || !here)) return Dispatch::stop;
   if (here) {
@@ -176,13 +179,20 @@ void BlockingPop::start_timer() {
   });
 }
 
+bool BlockingPop::can_try_all_at_once() const {
+  const auto is_untried = [](const KeyState& of) { return of.due && !of.woken; };
+  return keys_.size() > 1 && engine_.clustered() && !reads_streams() &&
+         std::ranges::all_of(keys_, is_untried) && fits_into_batch(engine_, request());
+}
+
 void BlockingPop::try_next() {
   if (is_paused()) {
     if (!timeout_ms_) time_out();  // It has timed out during its last attempt.
     return;
   }
+  const bool tries_all = can_try_all_at_once();
   KeyIndexList next;
-  for (size_t i = 0; i < keys_.size() && (next.empty() || reads_streams()); ++i) {
+  for (size_t i = 0; i < keys_.size() && (next.empty() || reads_streams() || tries_all); ++i) {
     if (std::exchange(keys_[i].due, false)) next.push_back(i);
   }
   if (next.empty()) {
@@ -192,12 +202,13 @@ void BlockingPop::try_next() {
   }
   trying_ = true;
   const auto replies = std::make_shared<ReplyParts>(
-      next.size(),
+      tries_all ? 1 : next.size(),
       [self = shared_from_this(), next](const auto& of) { self->on_replies(next, of); });
   // What a pop or a consumer group has delivered cannot be refused any more.
   replies->limit(spec().may_write() ? kUnlimitedBytes : reply_bytes_max(engine_),
                  session_.limits().reply_budget());
-  for (size_t at = 0; at < next.size(); ++at) {
+  if (tries_all) session_.router().send(request(), replies->sink(0));
+  for (size_t at = 0; !tries_all && at < next.size(); ++at) {
     const size_t i = next[at];
     if (timeout_ms_ && reads_streams() && !keys_[i].waits_at) wait_for(i);
     session_.router().send(SingleKeyPop(request(), i, keys_[i].from).request(), replies->sink(at));
@@ -274,8 +285,7 @@ KeyWaits::WakeResult BlockingPop::pop_here(size_t i) {
 
 Destination BlockingPop::owner_of(size_t i) const {
   if (!engine_.clustered()) return {{}, engine_.coordinator().shard_of(key(i).slot)};
-  const SingleKeyPop part(request(), i);
-  return RoutedBatch::destination_of(engine_, part.request(), coordinator::Access::change);
+  return coordinator_of(engine_, SingleKeyPop(request(), i).request());
 }
 
 void BlockingPop::wait_for(size_t i) {

@@ -4,6 +4,7 @@
 // The command's handler replies null if the key has nothing. Then the next key is tried. When all
 // have been tried, a blocking command registers a wait at the owner of each key, and tries a key
 // again when it is filled. Only one key is tried at a time, so that two never both give an element.
+// In a cluster the first attempt covers all keys if they have the same coordinator.
 //
 // Reading does not empty a stream, so all streams are tried together. The wait for a stream is
 // registered before the stream is read. For the id `$`, the id of the last entry is fetched first.
@@ -73,6 +74,7 @@ class BlockingPop : public std::enable_shared_from_this<BlockingPop> {
   // `tried` says that all keys have just been found empty.
   void start(bool tried);
   void start_timer();
+  bool can_try_all_at_once() const;
   void try_next();
   void on_replies(const KeyIndexList& keys, const std::vector<std::string>& replies);
   std::string join_replies(const KeyIndexList& keys, const std::vector<std::string>& replies);

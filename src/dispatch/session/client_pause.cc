@@ -62,7 +62,7 @@ void ClientPause::drain(std::move_only_function<void(bool drained)> done) {
 // A write in flight has a pending reply, or blocks its session.
 bool ClientPause::has_finished(const Writer& writer) const {
   const std::shared_ptr<Session> session = writer.session.lock();
-  if (session == nullptr || session->is_closed()) return true;
+  if (session == nullptr || session->is_closed() || session->router().is_paused()) return true;
   if (session->blocking_pop() != nullptr) return !session->blocking_pop()->is_trying();
   if (session->replies().completed_count() < writer.replies_end) return false;
   const CommandSpec* const last = session->client().last_command;
@@ -114,6 +114,7 @@ void ClientPause::update() {
   if (by_snapshot_) paused_ = Scope::all;
   if (paused_ >= before) return;
   for (const auto& session : std::exchange(waiting_, {})) session->unblock();
+  for (runtime::Task& task : std::exchange(tasks_, {})) engine_.loop().post(std::move(task));
 }
 
 void ClientPause::add(std::shared_ptr<Session> session) { waiting_.push_back(std::move(session)); }

@@ -93,8 +93,10 @@ Dispatch MultiExec::exec(const Request& request) {
   // Scripts may use any keys. But in a cluster the keys of every database but the first are stored
   // together, and a script for Redis Cluster must keep to one slot.
   const bool colocated = engine_.clustered() && (client_.db != 0 || engine_.settings().redirects);
-  const bool uses_any_keys = whole.runs_script() && !colocated;
-  if (whole.is_about_all() || uses_any_keys) {
+  const bool uses_any_keys = whole.request().has_scripts && !colocated;
+  // The coordinator of the named keys runs the scripts as a Speculation.
+  const bool is_routed = engine_.clustered() && !whole.request().keys.empty();
+  if (whole.is_about_all() || (uses_any_keys && !is_routed)) {
     if (session_.replies().has_pending()) return Dispatch::stop;
     session_.router().run_over_shards(whole.request(), uses_any_keys || !engine_.clustered());
   } else if (session_.run_admitted(whole.request()) == Dispatch::stop) {

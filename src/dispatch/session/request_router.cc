@@ -10,13 +10,15 @@
 
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/dispatch/routing/node_requests.h"
+#include "quorate/dispatch/routing/request_codec.h"
 #include "quorate/dispatch/session/session.h"
 #include "quorate/protocol/resp/reply_reader.h"
 
 #include "dispatch/routing/moved_reply.h"
 #include "dispatch/routing/split_request.h"
-#include "dispatch/session/routed_batch.h"
+#include "dispatch/session/pipeline.h"
 #include "dispatch/transactions/distributed_transaction.h"
 #include "dispatch/transactions/optimistic_read.h"
 
@@ -25,8 +27,6 @@ namespace {
 
 // When a connection has this many bytes of requests in flight, later requests stay in its input.
 constexpr size_t kFlightBytesMax = size_t{4} << 20;
-// Moving a collection to another key is about this many times faster than copying it.
-constexpr size_t kMovedFaster = 16;
 
 // Intercepts the internal reply to WATCH, which is an array of the keys' versions. It stores the
 // versions in the client's state and passes OK on.
@@ -64,27 +64,6 @@ class WatchedVersions : public ReplySink {
 
 }  // namespace
 
-// Receives the reply to a request with several keys, each of which is registered in flights_.
-class RequestRouter::MultiKeySink : public ReplySink {
- public:
-  MultiKeySink(std::shared_ptr<Session> session, const Request& request)
-      : session_(std::move(session)), reply_(session_->replies().reserve()) {
-    keys_.reserve(request.keys.size());
-    for (const object::Key& key : request.keys) keys_.push_back(key);
-  }
-  void replied(std::string_view reply) override {
-    reply_.bytes.append(reply);
-    for (const object::Key& key : keys_) session_->router().leave_flight(key);
-    session_->reply_done(reply_);
-  }
-  std::shared_ptr<ReplyBudget> budget() override { return session_->limits().reply_budget(); }
-
- private:
-  std::shared_ptr<Session> session_;
-  PendingReply& reply_;
-  std::vector<object::Key> keys_;  // Their names dangle and must not be used.
-};
-
 // Receives the reply to a request for which the session is blocked.
 class RequestRouter::BlockingSink : public ReplySink {
  public:
@@ -104,16 +83,6 @@ class RequestRouter::BlockingSink : public ReplySink {
   PendingReply& reply_;
 };
 
-bool RequestRouter::copies_large_value(const Request& request) const {
-  const storage::Entry* const entry = engine_.store().find(request.keys[0]);
-  const size_t at_once = engine_.store().settings().large_collection_bytes *
-                         (request.spec->has(command_flag::kConstantTime) ? kMovedFaster : 1);
-  const storage::Collection* const elements = entry == nullptr ? nullptr : entry->collection();
-  return elements != nullptr &&
-         (entry->memory_bytes() > at_once || elements->has_cold_segments()) &&
-         storage::type_of(entry->state()) != storage::ElementType::string;
-}
-
 void RequestRouter::run_over_shards(const Request& request, bool any_keys) {
   if (request.spec->has(command_flag::kWrite)) client_.written.note_everywhere();
   std::shared_ptr<ReplySink> place = std::make_shared<BlockingSink>(session_.shared_from_this());
@@ -127,14 +96,30 @@ void RequestRouter::run_over_shards(const Request& request, bool any_keys) {
 // is sent at once, so that no later one can overtake it.
 void RequestRouter::send_to_shard(const Request& request, unsigned shard) {
   if (request.spec->may_write()) client_.written.note_everywhere();
+  const std::shared_ptr<Pipeline> owner = open_pipeline();
+  const Destination to{{}, shard};
   if (shard == engine_.shard()) {
-    auto batch =
-        std::make_shared<RoutedBatch>(session_.shared_from_this(), Destination{{}, shard}, 0);
-    batch->add(request, replies_.reserve());
+    auto batch = pipeline_->make_batch(to);
+    pipeline_->add(*batch, request, {&replies_.reserve()});
     return RoutedBatch::send(std::move(batch));
   }
-  batches_[batch_to({{}, shard})]->add(request, replies_.reserve());
+  pipeline_->add(pipeline_->batch_to(to), request, {&replies_.reserve()});
   ++engine_.statistics().forwarded_commands;
+}
+
+std::shared_ptr<Pipeline> RequestRouter::open_pipeline() {
+  if (pipeline_ != nullptr) return nullptr;
+  auto pipeline = std::make_shared<Pipeline>(session_.shared_from_this());
+  pipeline_ = pipeline.get();
+  return pipeline;
+}
+
+bool RequestRouter::is_paused() const { return pipeline_ != nullptr && pipeline_->is_paused(); }
+
+BatchId RequestRouter::next_batch_id() {
+  while (last_batch_.connection == 0) last_batch_.connection = engine_.random().next();
+  ++last_batch_.sequence;
+  return last_batch_;
 }
 
 bool RequestRouter::counts_receivers(const CommandSpec& spec) const {
@@ -143,7 +128,7 @@ bool RequestRouter::counts_receivers(const CommandSpec& spec) const {
 }
 
 Dispatch RequestRouter::publish(const Request& request) {
-  // Only requests with one key begin while an earlier PUBLISH waits for its reply.
+  // Only requests in batches begin while an earlier PUBLISH waits for its reply.
   if (publishes_ == 0 ? replies_.has_pending() : flight_bytes_ != 0) return Dispatch::stop;
   ++publishes_;
   PendingReply& place = replies_.reserve();  // The client's own messages follow its reply.
@@ -165,7 +150,6 @@ Dispatch RequestRouter::publish(const Request& request) {
 }
 
 void RequestRouter::send_filled_batches() {
-  ++round_;
   auto filled = std::exchange(batches_, {});
   for (auto& batch : filled) RoutedBatch::send(std::move(batch));
   filled.clear();
@@ -173,25 +157,23 @@ void RequestRouter::send_filled_batches() {
 }
 
 // A read runs as on a lone node if this shard coordinates its keys or holds read leases on them,
-// and none of them has a write in flight.
+// none of them has a write in flight, and it overtakes no earlier request of its connection.
 bool RequestRouter::can_read_locally(const Request& request) const {
   const CommandSpec& spec = *request.spec;
   if (spec.may_write() || spec.quorums != nullptr || !request.quorums.empty() ||
       spec.has(command_flag::kNoMandatoryKeys) || spec.on_coordinator) {
     return false;
   }
-  const bool free = flights_.empty() || std::ranges::none_of(request.keys, [this](const auto& key) {
-                      return flights_.contains(key_number(key));
-                    });
+  if (pipeline_ != nullptr && pipeline_->must_precede(request)) return false;
   const coordinator::Admission& admission = engine_.shard_cluster()->admission();
   const auto is_here = [&](const object::Key& key) {
     return admission.is_current(key, coordinator::Admission::Certainty::to_reply);
   };
-  return free && engine_.coordinator().ready(request.keys) &&
-         std::ranges::all_of(request.keys, is_here);
+  return engine_.coordinator().ready(request.keys) && std::ranges::all_of(request.keys, is_here);
 }
 
 Dispatch RequestRouter::run_in_cluster(const Request& request) {
+  if (pipeline_ != nullptr && pipeline_->is_stalled()) return Dispatch::stop;
   if (engine_.settings().redirects && !client_.is_internal) [[unlikely]] {
     const bool asking = std::exchange(client_.asking, false);
     if (const auto moved = moved_reply(*engine_.shard_cluster(), client_, request);
@@ -214,166 +196,112 @@ Dispatch RequestRouter::run_in_cluster(const Request& request) {
   return send_to_owners(own);
 }
 
+Dispatch RequestRouter::send_keyless_script(const Request& request) {
+  if (pipeline_ != nullptr && pipeline_->is_stalled()) return Dispatch::stop;
+  const object::Key key = key_of_keyless_script(engine_, request.args, request.db);
+  Request with_key = request;
+  with_key.keys = {&key, 1};
+  return send_to_owners(with_key);
+}
+
 Dispatch RequestRouter::send_to_owners(const Request& request) {
-  if (request.keys.size() == 1) {
-    if (flight_bytes_ > kFlightBytesMax && replies_.has_pending()) return Dispatch::stop;
-    RoutedBatch* const batch = batch_for(request);
-    if (batch == nullptr) return Dispatch::stop;
-    PendingReply& place = replies_.reserve();
-    for (const std::string_view arg : request.args) place.request_bytes += arg.size();
-    place.in_flight = true;
-    flight_bytes_ += place.request_bytes;
-    batch->add(request, place);
-    return Dispatch::go_on;
-  }
-  if (replies_.has_pending()) return Dispatch::stop;
-  if (request.spec->per_key.empty()) {
-    send_indivisible(request, std::make_shared<BlockingSink>(session_.shared_from_this()));
-    return Dispatch::go_on;
-  }
-  if (!SplitRequest::divides(request)) {
-    ReplyWriter(replies_.tail(), client_.protocol).error(wrong_arity_text(*request.spec));
-    return Dispatch::go_on;
-  }
-  // The connection waits for the reply, so no later request can overtake a part.
-  RunPerKey run_per_key = [this, session = session_.shared_from_this()](const Request& all,
-                                                                        auto whole) {
-    SplitRequest split(engine_, all, std::move(whole));
-    for (size_t i = 0; i < split.size(); ++i) {
-      const Request part = split.part(i);
-      const size_t batch = batch_to(RoutedBatch::destination_of(engine_, part, access_of(part)));
-      batches_[batch]->add(part, split.sink(i));
+  if (!fits_into_batch(engine_, request)) [[unlikely]] {
+    if (replies_.has_pending()) return Dispatch::stop;
+    if (!request.spec->per_key.empty() && !SplitRequest::divides(request)) {
+      ReplyWriter(replies_.tail(), client_.protocol).error(wrong_arity_text(*request.spec));
+    } else {
+      run_alone(request, std::make_shared<BlockingSink>(session_.shared_from_this()));
     }
-    send_batches();
-  };
-  if (SplitRequest::must_run_per_key(engine_, request)) {
-    send_parts(request, std::make_shared<MultiKeySink>(session_.shared_from_this(), request));
-  } else if (request.spec->may_write()) {
-    // WAIT must ask the nodes that coordinate the slots when the write has ended, after any
-    // failover. `place` keeps the session alive, and with it this router.
-    auto note_slots =
-        [this, keys = std::vector(request.keys.begin(), request.keys.end()),
-         place = std::make_shared<BlockingSink>(session_.shared_from_this())](const auto& replies) {
-          const coordinator::ShardCluster& cluster = *engine_.shard_cluster();
-          const bool refused = replies[0].starts_with('-') && !replies[0].starts_with("-UNCERTAIN");
-          for (size_t i = 0; !refused && i < keys.size(); ++i) {
-            const uint16_t slot = keys[i].slot;
-            client_.written.note(cluster.route(slot, coordinator::Access::change), slot);
-          }
-          place->replied(replies[0]);
-        };
-    DistributedTransaction::start_divisible(
-        engine_, request, std::make_shared<ReplyParts>(1, std::move(note_slots))->sink(0),
-        std::move(run_per_key));
-  } else {
-    OptimisticRead::start(engine_, request,
-                          std::make_shared<BlockingSink>(session_.shared_from_this()),
-                          std::move(run_per_key));
+    return Dispatch::go_on;
   }
-  return Dispatch::go_on;
-}
-
-// REQUIRES: no request of an earlier round is in flight.
-void RequestRouter::send_parts(const Request& request, std::shared_ptr<ReplySink> whole) {
-  const auto split = std::make_shared<SplitRequest>(engine_, request, std::move(whole));
-  for (size_t i = 0; i < split->size(); ++i) {
-    const Request part = split->part(i);
-    batch_for(part)->add(part, split->sink(i));
-  }
-}
-
-Dispatch RequestRouter::watch_in_cluster(const Request& request) {
-  if (replies_.has_pending()) return Dispatch::stop;
-  send_parts(request, std::make_shared<WatchedVersions>(
-                          client_, request,
-                          std::make_shared<MultiKeySink>(session_.shared_from_this(), request)));
+  if (flight_bytes_ > kFlightBytesMax && replies_.has_pending()) return Dispatch::stop;
+  const std::shared_ptr<Pipeline> owner = open_pipeline();
+  RoutedBatch* const batch = pipeline_->batch_for(request);
+  if (batch == nullptr) return Dispatch::stop;
+  PendingReply& place = replies_.reserve();
+  for (const std::string_view arg : request.args) place.request_bytes += arg.size();
+  flight_bytes_ += place.request_bytes;
+  if (batch->destination().node) ++engine_.statistics().forwarded_commands;
+  pipeline_->add(*batch, request, {&place});
   return Dispatch::go_on;
 }
 
 void RequestRouter::send(const Request& request, std::shared_ptr<ReplySink> sink) {
-  if (engine_.clustered()) return send_indivisible(request, std::move(sink));
-  DistributedTransaction::start(engine_, request, std::move(sink));
+  if (engine_.clustered() && fits_into_batch(engine_, request)) {
+    return send_separately(request, std::move(sink));
+  }
+  run_alone(request, std::move(sink));
 }
 
-// Sends a request that cannot be split by key. If one shard of one node coordinates all its keys,
-// it runs there; otherwise it becomes a distributed transaction. A script always goes to the owner
-// of its first key, and fetches the other keys itself.
-void RequestRouter::send_indivisible(const Request& request, std::shared_ptr<ReplySink> sink) {
-  const auto owner_of = [&](const object::Key& key) {
-    Request one = request;
-    one.keys = {&key, 1};
-    return RoutedBatch::destination_of(engine_, one, coordinator::Access::change);
+// Sends the request to the coordinator of its first key, in a batch of its own.
+void RequestRouter::send_separately(const Request& request, std::shared_ptr<ReplySink> sink) {
+  const auto pipeline = std::make_shared<Pipeline>(session_.shared_from_this());
+  pipeline->add(pipeline->batch_to(coordinator_of(engine_, request)), request,
+                {nullptr, std::move(sink)});
+}
+
+void RequestRouter::run_alone(const Request& request, std::shared_ptr<ReplySink> sink) {
+  // A script goes to the coordinator of its first key, and locks the other keys from there.
+  if (runs_script(*request.spec)) return send_separately(request, std::move(sink));
+  if (engine_.clustered() && SplitRequest::divides(request)) {
+    return run_divisible(request, std::move(sink));
+  }
+  if (access_of(request) == coordinator::Access::change) client_.written.note_everywhere();
+  DistributedTransaction::start(engine_, request, std::move(sink), request.has_scripts);
+}
+
+void RequestRouter::run_divisible(const Request& request, std::shared_ptr<ReplySink> sink) {
+  RunPerKey run_per_key = [this, session = session_.shared_from_this()](const Request& all,
+                                                                        auto whole) {
+    send_parts(all, std::move(whole));
   };
-  const Destination to = owner_of(request.keys[0]);
-  // A routed request carries only one database number.
-  const auto is_there = [&](const object::Key& key) {
-    return (key.db == request.db || request.spec->second_database != nullptr) &&
-           owner_of(key) == to;
+  if (SplitRequest::must_run_per_key(engine_, request)) return send_parts(request, std::move(sink));
+  if (!request.spec->may_write()) {
+    return OptimisticRead::start(engine_, request, std::move(sink), std::move(run_per_key));
+  }
+  // WAIT must ask the nodes that coordinate the slots when the write has ended, after any failover.
+  // `sink` keeps the session alive, and with it this router.
+  auto note_slots = [this, keys = std::vector(request.keys.begin(), request.keys.end()),
+                     sink = std::move(sink)](const auto& replies) {
+    const coordinator::ShardCluster& cluster = *engine_.shard_cluster();
+    const bool refused = replies[0].starts_with('-') && !replies[0].starts_with("-UNCERTAIN");
+    for (size_t i = 0; !refused && i < keys.size(); ++i) {
+      const uint16_t slot = keys[i].slot;
+      client_.written.note(cluster.route(slot, coordinator::Access::change), slot);
+    }
+    sink->replied(replies[0]);
   };
-  const bool together = !request.spec->transfers_value && !needs_commit_record(request) &&
-                        std::ranges::all_of(request.keys, is_there);
-  if (!together && !request.spec->has(command_flag::kNoMandatoryKeys)) {
-    if (access_of(request) == coordinator::Access::change) client_.written.note_everywhere();
-    return DistributedTransaction::start(engine_, request, std::move(sink));
+  DistributedTransaction::start_divisible(
+      engine_, request, std::make_shared<ReplyParts>(1, std::move(note_slots))->sink(0),
+      std::move(run_per_key));
+}
+
+void RequestRouter::send_parts(const Request& request, std::shared_ptr<ReplySink> whole) {
+  const auto pipeline = std::make_shared<Pipeline>(session_.shared_from_this());
+  SplitRequest split(engine_, request, std::move(whole));
+  for (size_t i = 0; i < split.size(); ++i) {
+    Request part = split.part(i);
+    part.successors = split.size() == 1 ? Successors::none : Successors::reads;
+    RoutedBatch& batch = pipeline->batch_for_part(part);
+    if (batch.destination().node) ++engine_.statistics().forwarded_commands;
+    pipeline->add(batch, part, {nullptr, split.sink(i)});
   }
-  const uint64_t now = engine_.loop().clock().monotonic_us();
-  batches_.push_back(std::make_shared<RoutedBatch>(session_.shared_from_this(), to,
-                                                   now + RoutedBatch::kTimeoutUs));
-  batches_.back()->add(request, std::move(sink));
+  send_batches();
 }
 
-RoutedBatch* RequestRouter::batch_for(const Request& request) {
-  const auto [at, fresh] = flights_.try_emplace(key_number(request.keys[0]));
-  Flight& flight = at->second;
-  if (fresh) {
-    begin_flight(flight, request);
-  } else if (!try_join(flight, request)) {
-    return nullptr;
-  }
-  ++flight.requests;
-  return batches_[flight.batch].get();
+// EXEC needs the versions, so the session waits for them.
+Dispatch RequestRouter::watch_in_cluster(const Request& request) {
+  if (replies_.has_pending()) return Dispatch::stop;
+  send_parts(request,
+             std::make_shared<WatchedVersions>(
+                 client_, request, std::make_shared<BlockingSink>(session_.shared_from_this())));
+  return Dispatch::go_on;
 }
 
-// Returns whether the request may be added to the batch that has the earlier requests for its key.
-bool RequestRouter::try_join(Flight& flight, const Request& request) {
-  if (flight.round != round_) return false;
-  if (!flight.only_reads || access_of(request) == coordinator::Access::read) return true;
-  const Destination to = RoutedBatch::destination_of(engine_, request, access_of(request));
-  if (to != batches_[flight.batch]->destination()) return false;
-  flight.only_reads = false;
-  return true;
-}
-
-void RequestRouter::begin_flight(Flight& flight, const Request& request) {
-  flight.round = round_;
-  flight.only_reads = access_of(request) == coordinator::Access::read;
-  const Destination to = RoutedBatch::destination_of(engine_, request, access_of(request));
-  if (to.node) ++engine_.statistics().forwarded_commands;
-  flight.batch = batch_to(to);
-}
-
-size_t RequestRouter::batch_to(const Destination& to) {
-  const auto known =
-      std::ranges::find_if(batches_, [&](const auto& batch) { return batch->destination() == to; });
-  const auto index = static_cast<size_t>(known - batches_.begin());
-  if (known == batches_.end()) {
-    const uint64_t now = engine_.loop().clock().monotonic_us();
-    batches_.push_back(std::make_shared<RoutedBatch>(session_.shared_from_this(), to,
-                                                     now + RoutedBatch::kTimeoutUs));
-  }
-  return index;
-}
-
-void RequestRouter::replied(const object::Key& key, PendingReply& place, std::string_view reply) {
-  if (place.in_flight) leave_flight(key);
+void RequestRouter::replied(PendingReply& place, std::string_view reply) {
   flight_bytes_ -= place.request_bytes;
   replies_.fill(place, reply);
   session_.reply_done(place);
-}
-
-void RequestRouter::leave_flight(const object::Key& key) {
-  const auto at = flights_.find(key_number(key));
-  if (--at->second.requests == 0) flights_.erase(at);
 }
 
 }  // namespace quorate::redis

@@ -15,14 +15,12 @@
 #include "quorate/storage/value/prefetch.h"
 
 #include "dispatch/routing/turn_batches.h"
+#include "dispatch/session/pipeline.h"
 
 namespace quorate::redis {
 namespace {
 
-constexpr uint64_t kResendUs = 20'000;
-// The timeout of a read at a node that seems unhealthy.
-constexpr uint64_t kUnhealthyTimeoutUs = 1'000'000;
-// A script may run for long on a healthy node.
+// A long script runs in slices, so its node is not silent meanwhile.
 constexpr uint64_t kScriptUs = 15'000'000;
 
 constexpr std::string_view kMayBeDone = "-UNCERTAIN ";
@@ -30,55 +28,37 @@ constexpr std::string_view kNoResponse =
     "-UNCERTAIN the coordinator of the key does not answer; the write may take effect\r\n";
 constexpr std::string_view kNoResponseToScript =
     "-UNCERTAIN the coordinator of the key does not answer; the script is not sent again\r\n";
-constexpr std::string_view kUnreachable =
-    "-TRYAGAIN the coordinator of the key cannot be reached\r\n";
 
 }  // namespace
 
-// Refused requests, while they wait to be sent again.
-struct RoutedBatch::Retry {
-  std::shared_ptr<Session> session;
-  uint64_t deadline_us = 0;
-  RequestCopies requests;
-  std::vector<Item> items;
-};
-
-Destination RoutedBatch::destination_of(ShardEngine& engine, const Request& request,
-                                        coordinator::Access access) {
-  const object::Key& key = request.keys[0];
-  if (access == coordinator::Access::read) {
-    // A command that accepts any type may find a collection.
-    const CommandSpec& spec = *request.spec;
-    const bool reads_string = spec.group.expects_strings;
-    if (spec.on_coordinator || spec.has(command_flag::kNoMandatoryKeys) ||
-        !engine.shard_cluster()->prefers_replica(key, reads_string, request.quorums)) {
-      access = coordinator::Access::change;
-    }
-  }
-  return {engine.shard_cluster()->route(key, access, request.quorums),
-          engine.coordinator().shard_of(key.slot)};
+RoutedBatch::RoutedBatch(std::shared_ptr<Pipeline> pipeline, const Destination& to,
+                         const BatchId& id)
+    : pipeline_(std::move(pipeline)),
+      origin_(pipeline_->session().engine()),
+      to_(to),
+      id_(id),
+      began_us_(origin_.loop().clock().monotonic_us()) {
+  if (!to_.node || id_.connection == 0) return;
+  message_.resize(3 * object::PlaceWriter::kVarintBytesMax);
+  object::PlaceWriter out(message_.data());
+  out.varint(id_.connection);
+  out.varint(id_.sequence);
+  out.varint(id_.previous);
+  message_.resize(static_cast<size_t>(out.end() - message_.data()));
 }
 
-RoutedBatch::RoutedBatch(std::shared_ptr<Session> session, const Destination& to,
-                         uint64_t deadline_us, uint64_t pause_us)
-    : origin_(session->engine()),
-      session_(std::move(session)),
-      to_(to),
-      deadline_us_(deadline_us),
-      pause_us_(pause_us) {}
-
-void RoutedBatch::add(const Request& request, PendingReply* place,
-                      std::shared_ptr<ReplySink> sink) {
+void RoutedBatch::add(const Request& request, Recipient recipient) {
+  const bool has_sink = recipient.place == nullptr;
   Item& item = items_.emplace_back();
-  item.place = place;
-  item.sink = std::move(sink);
-  item.hash = request.keys[0].hash;
+  item.recipient = std::move(recipient);
+  item.key = key_number(request.keys[0]);
   item.slot = request.keys[0].slot;
-  item.db = request.keys[0].db;
   item.changes = access_of(request) == coordinator::Access::change;
-  item.runs_script = runs_script(*request.spec);
-  item.has_any_keys = request.spec->has(command_flag::kNoMandatoryKeys);
+  item.has_several_keys = request.keys.size() > 1;
+  item.runs_scripts = runs_script(*request.spec) || request.has_scripts;
+  for (const object::Key& key : request.keys) keys_[key_number(key) % keys_.size()] = true;
   for (const object::Key& key : request.keys.subspan(1)) other_slots_.push_back(key.slot);
+  item.other_slots_end = static_cast<uint32_t>(other_slots_.size());
   if (to_.node) {
     item.position = message_.size();
     message_.resize(item.position + request_bytes_max(request), boost::container::default_init);
@@ -86,30 +66,42 @@ void RoutedBatch::add(const Request& request, PendingReply* place,
     encode_request(request, out);
     return message_.resize(static_cast<size_t>(out.end() - message_.data()));
   }
-  if (run_ == nullptr) choose_run(place == nullptr);
+  if (run_ == nullptr) choose_run(has_sink);
   item.position = run_->size();
-  if (place == nullptr && group_ == BatchRun::kSoleGroup) return run_->add_part(request);
-  run_->add(request, group_);
+  if (has_sink && in_run_ == BatchRun::kSoleBatch) return run_->add_part(request);
+  run_->add(request, in_run_);
 }
 
 // The limits on replies apply to a whole run, so a client with a budget and the parts of one
 // request get their own. On a lone node no later request for the key waits for this one, so it must
 // not be put off until the end of the turn.
 void RoutedBatch::choose_run(bool has_sink) {
-  auto budget = session_->limits().reply_budget();
+  auto budget = pipeline_->session().limits().reply_budget();
   if (to_.shard == origin_.shard() && origin_.clustered() && budget == nullptr && !has_sink) {
     run_ = origin_.sessions().turn_batches().open(origin_, {});
-    group_ = run_->add_group();
-    return;
+    in_run_ = run_->add_batch();
+  } else {
+    run_ = std::make_shared<BatchRun>(origin_.engine(to_.shard));
+    run_->set_budget(std::move(budget));
   }
-  run_ = std::make_shared<BatchRun>(origin_.engine(to_.shard));
-  run_->set_budget(std::move(budget));
+  run_->set_id(in_run_, id_);
 }
+
+void RoutedBatch::collect_changed_keys(ChangedKeys& keys) const {
+  for (const Item& item : items_) {
+    if (!item.changes) continue;
+    keys.numbers.insert(item.key);
+    keys.any = keys.any || item.has_several_keys || item.runs_scripts;
+  }
+}
+
+// ---- sending
 
 // Each shard has its own link to the same shard of another node. A shard that gets the batch keeps
 // no reference to it, because the batch, and perhaps the session with it, must be destroyed on the
 // origin shard.
 void RoutedBatch::send(std::shared_ptr<RoutedBatch> batch) {
+  batch->sent_ = true;
   const auto go_on = batch->to_.node ? &call_peer : &start_run;
   if (batch->to_.shard == batch->origin_.shard()) return go_on(std::move(batch));
   runtime::Loop& there = batch->origin_.engine(batch->to_.shard).loop();
@@ -118,18 +110,22 @@ void RoutedBatch::send(std::shared_ptr<RoutedBatch> batch) {
 
 void RoutedBatch::start_run(std::shared_ptr<RoutedBatch> batch) {
   const std::shared_ptr<BatchRun> run = std::move(batch->run_);
-  const BatchRun::Group group = batch->group_;
+  const BatchRun::Batch in_run = batch->in_run_;
   run->set_receiver(batch->origin_.loop());
-  run->on_ended(group, [self = std::move(batch), run = run.get()] { self->on_run_ended(*run); });
-  if (group == BatchRun::kSoleGroup) run->start();
+  run->on_ended(in_run, [self = std::move(batch), run = run.get()] { self->on_run_ended(*run); });
+  if (in_run == BatchRun::kSoleBatch) run->start();
 }
 
 void RoutedBatch::call_peer(std::shared_ptr<RoutedBatch> batch) {
   const std::string_view message(batch->message_.data(), batch->message_.size());
   const object::NodeId node = *batch->to_.node;
+  const auto service = batch->id_.connection != 0 ? cluster::PeerService::forward_batch
+                                                  : cluster::PeerService::forward_commands;
   coordinator::ShardCluster& cluster = *batch->origin_.engine(batch->to_.shard).shard_cluster();
   const bool only_reads = std::ranges::none_of(batch->items_, &Item::changes);
-  const bool has_script = std::ranges::any_of(batch->items_, &Item::runs_script);
+  // A batch also waits for those before it, which may have scripts.
+  const bool may_wait_for_script =
+      batch->id_.previous != 0 || std::ranges::any_of(batch->items_, &Item::runs_scripts);
   auto done = [self = std::move(batch)](cluster::PeerCalls::Response response) mutable {
     if (self->to_.shard == self->origin_.shard()) return self->on_response(response);
     using Kept = std::expected<std::string, cluster::CallFailure>;
@@ -144,97 +140,150 @@ void RoutedBatch::call_peer(std::shared_ptr<RoutedBatch> batch) {
   if (!only_reads && !cluster.seems_reachable(node)) {
     return done(std::unexpected(cluster::CallFailure::not_sent));
   }
-  const bool unhealthy = only_reads && !cluster.seems_healthy(node);
-  const uint64_t timeout_us = unhealthy ? kUnhealthyTimeoutUs : has_script ? kScriptUs : kTimeoutUs;
-  cluster.calls().call(node, cluster::PeerService::forward_commands, message,
-                       cluster::CallTimeout::while_healthy(timeout_us), std::move(done));
+  const auto timeout =
+      only_reads && !cluster.seems_healthy(node)
+          ? cluster::CallTimeout::while_healthy(kUnhealthyTimeoutUs)
+          : cluster::CallTimeout::while_working(may_wait_for_script ? kScriptUs : kTimeoutUs);
+  cluster.calls().call(node, service, message, timeout, std::move(done));
 }
+
+// ---- responses
 
 void RoutedBatch::on_run_ended(const BatchRun& run) {
   prefetch_places();
-  for (size_t i = 0; i < items_.size(); ++i) replied(i, run.reply(items_[i].position));
-  send_refused(&run);
+  const size_t replies = run.replies(in_run_);
+  for (size_t i = 0; i < replies; ++i) {
+    replied(i, run.reply(items_[i].position),
+            i + 1 == replies ? run.ending(in_run_) : BatchEnding::complete);
+  }
+  skip_from(replies);
+  end(&run);
 }
 
 void RoutedBatch::on_response(cluster::PeerCalls::Response response) {
   if (response) {
-    prefetch_places();
-    object::ByteReader in(*response);
+    on_replies(*response);
+  } else if (response.error() == cluster::CallFailure::no_response) {
+    on_no_response();
+  } else if (response.error() == cluster::CallFailure::unknown_service && id_.connection != 0) {
+    origin_.sessions().older_nodes().add(*to_.node, origin_.loop().clock().monotonic_us());
+    skip_from(0);
+  } else {
     for (size_t i = 0; i < items_.size(); ++i) {
-      const std::string_view reply = in.sized();
-      if (reply.size() >= static_cast<uint64_t>(origin_.settings().large_reply_bytes)) [[unlikely]]
-        log_large_reply(items_[i], reply.size());
-      replied(i, in.ok() ? reply : kNoResponse);
-    }
-    return send_refused(nullptr);
-  }
-  const bool undelivered = response.error() != cluster::CallFailure::no_response;
-  for (size_t i = 0; i < items_.size(); ++i) {
-    const Item& item = items_[i];
-    if (undelivered || (!item.changes && !item.runs_script)) {
-      refused_.push_back({i, kUnreachable});
-    } else {
-      finish(item, item.changes ? kNoResponse : kNoResponseToScript);
+      unfinished_.push_back({i, BatchEnding::refused, kUnreachable});
     }
   }
-  send_refused(nullptr);
+  end(nullptr);
 }
 
-// COMMANDLOG shows a large reply on the client's node, whichever node on_run_ended the request.
+void RoutedBatch::on_replies(std::string_view response) {
+  prefetch_places();
+  object::ByteReader in(response);
+  const bool has_ending = id_.connection != 0;
+  const auto ending = has_ending ? static_cast<BatchEnding>(in.byte()) : BatchEnding::complete;
+  if (ending > BatchEnding::needs_transaction) in.reject();
+  size_t i = 0;
+  for (; i < items_.size() && !(ending != BatchEnding::complete && in.finished()); ++i) {
+    const std::string_view reply = in.sized();
+    if (reply.size() >= static_cast<uint64_t>(origin_.settings().large_reply_bytes)) [[unlikely]]
+      log_large_reply(items_[i], reply.size());
+    if (!in.ok()) {
+      finish(i, kNoResponse);
+    } else if (has_ending) {
+      replied(i, reply, in.finished() ? ending : BatchEnding::complete);
+    } else {
+      replied(i, reply, reply.starts_with(kTryAgain) ? BatchEnding::refused : ending);
+    }
+  }
+  skip_from(i);
+}
+
+// The requests may have run. A read is sent again, unless it could then see a later write of its
+// own connection.
+void RoutedBatch::on_no_response() {
+  ChangedKeys later = pipeline_->keys_changed_behind(*this);
+  std::vector<bool> is_overtaken(items_.size());
+  for (size_t i = items_.size(); i-- > 0;) {
+    const Item& item = items_[i];
+    is_overtaken[i] = later.any || later.numbers.contains(item.key) ||
+                      (item.has_several_keys && !later.numbers.empty());
+    if (!item.changes) continue;
+    later.numbers.insert(item.key);
+    later.any = later.any || item.has_several_keys || item.runs_scripts;
+  }
+  for (size_t i = 0; i < items_.size(); ++i) {
+    const Item& item = items_[i];
+    if (item.changes || item.runs_scripts) {
+      finish(i, item.changes ? kNoResponse : kNoResponseToScript);
+    } else if (is_overtaken[i]) {
+      finish(i, kUnreachable);
+    } else {
+      unfinished_.push_back({i, BatchEnding::refused, kUnreachable});
+    }
+  }
+}
+
+// COMMANDLOG shows a large reply on the client's node, whichever node ran the request.
 void RoutedBatch::log_large_reply(const Item& item, size_t bytes) {
   RequestCopies copy;
   if (!copy_request(item, nullptr, copy)) return;
   copy.seal();
-  origin_.times().keep(CommandLog::large_reply, copy.request(0), &session_->client(), bytes);
+  origin_.times().keep(CommandLog::large_reply, copy.request(0), &pipeline_->session().client(),
+                       bytes);
 }
 
 // The PendingReplies were allocated a round trip ago, and have left the cache since.
 void RoutedBatch::prefetch_places() const {
   for (const Item& item : items_) {
-    if (item.place == nullptr) continue;
-    storage::prefetch_lines(item.place, 1);
-    storage::prefetch_lines(&item.place->done, 1);
+    const PendingReply* const place = item.recipient.place;
+    if (place == nullptr) continue;
+    storage::prefetch_lines(place, 1);
+    storage::prefetch_lines(&place->done, 1);
   }
 }
 
-void RoutedBatch::replied(size_t i, std::string_view reply) {
-  if (reply.starts_with(kTryAgain)) return refused_.push_back({i, reply});
-  finish(items_[i], reply);
+// `ending` is that of the batch for its last reply, and `complete` for the others.
+void RoutedBatch::replied(size_t i, std::string_view reply, BatchEnding ending) {
+  if (ending <= BatchEnding::skipped) [[likely]]
+    return finish(i, reply);
+  unfinished_.push_back({i, ending, reply});
 }
 
-void RoutedBatch::finish(const Item& item, std::string_view reply) {
+void RoutedBatch::finish(size_t i, std::string_view reply) {
+  const Item& item = items_[i];
   const bool refused = reply.starts_with('-') && !reply.starts_with(kMayBeDone);
-  WrittenSlots& written = session_->client().written;
+  WrittenSlots& written = pipeline_->session().client().written;
   if (item.changes && !refused && !written.everywhere()) {
     written.note(to_.node, item.slot);
-    for (const uint16_t slot : other_slots_) written.note(to_.node, slot);
-    if (item.has_any_keys) written.note_everywhere();
+    const size_t first = i == 0 ? 0 : items_[i - 1].other_slots_end;
+    for (size_t at = first; at < item.other_slots_end; ++at)
+      written.note(to_.node, other_slots_[at]);
+    if (item.runs_scripts) written.note_everywhere();
   }
-  deliver(*session_, item, reply);
+  pipeline_->deliver(item.recipient, reply);
 }
 
-void RoutedBatch::deliver(Session& session, const Item& item, std::string_view reply) {
-  if (item.place == nullptr) return item.sink->replied(reply);
-  session.router().replied({{}, item.hash, item.slot, item.db}, *item.place, reply);
+void RoutedBatch::skip_from(size_t first) {
+  for (size_t i = first; i < items_.size(); ++i) unfinished_.push_back({i, BatchEnding::skipped});
 }
 
-void RoutedBatch::send_refused(const BatchRun* run) {
-  if (refused_.empty()) return;
-  const uint64_t now = origin_.loop().clock().monotonic_us();
-  auto retry = std::make_unique<Retry>();
-  retry->session = session_;
-  // A series of large responses may take long in total, so progress extends the deadline.
-  retry->deadline_us = refused_.size() < items_.size() ? now + kTimeoutUs : deadline_us_;
-  const bool in_time = now + kResendUs <= retry->deadline_us;
-  for (const auto& [i, reply] : refused_) {
-    if (in_time && copy_request(items_[i], run, retry->requests)) {
-      retry->items.push_back(items_[i]);
-    } else {
-      finish(items_[i], reply);
+void RoutedBatch::end(const BatchRun* run) {
+  unlink();
+  pipeline_->note_replies(items_.size() - unfinished_.size());
+  if (!unfinished_.empty()) [[unlikely]] {
+    const auto copies = std::make_shared<RequestCopies>();
+    for (const auto& [i, why, reply] : unfinished_) {
+      const Item& item = items_[i];
+      const size_t index = copies->size();
+      if (pipeline_->may_retry(why, began_us_) && copy_request(item, run, *copies)) {
+        pipeline_->retry({item.recipient, copies, index, why == BatchEnding::needs_transaction});
+      } else {
+        finish(i, reply.empty() ? kUnreachable : reply);
+      }
     }
+    copies->seal();
   }
-  if (retry->items.empty()) return;
-  origin_.run_after(pause_us_, [retry = std::move(retry)] { send_again(*retry); });
+  pipeline_->batch_ended();
 }
 
 // Returns false if no other node could have read the request either.
@@ -249,35 +298,6 @@ bool RoutedBatch::copy_request(const Item& item, const BatchRun* run, RequestCop
   const auto request = decode_keyed_request(in, origin_, args, keys);
   if (request) copies.add(*request);
   return request.has_value();
-}
-
-void RoutedBatch::send_again(Retry& retry) {
-  Session& session = *retry.session;
-  ShardEngine& origin = session.engine();
-  retry.requests.seal();
-  std::vector<std::shared_ptr<RoutedBatch>> batches;
-  const bool may_be_slow =
-      origin.loop().clock().monotonic_us() + kTimeoutUs < retry.deadline_us + kUnhealthyTimeoutUs;
-  for (size_t i = 0; i < retry.items.size(); ++i) {
-    const Request& request = retry.requests.request(i);
-    // Reads are retried at the coordinator too, so that the requests for one key stay in order.
-    const auto to = destination_of(origin, request, coordinator::Access::change);
-    const Item& item = retry.items[i];
-    const bool abandoned =
-        session.limits().exceeded() || (item.sink != nullptr && item.sink->is_abandoned());
-    if (abandoned ||
-        (!may_be_slow && to.node && !origin.shard_cluster()->seems_healthy(*to.node))) {
-      deliver(session, item, kUnreachable);
-      continue;
-    }
-    auto at = std::ranges::find_if(batches, [&](const auto& of) { return of->to_ == to; });
-    if (at == batches.end()) {
-      at = batches.insert(
-          at, std::make_shared<RoutedBatch>(retry.session, to, retry.deadline_us, kResendUs));
-    }
-    (*at)->add(request, item.place, item.sink);
-  }
-  for (auto& batch : batches) send(std::move(batch));
 }
 
 }  // namespace quorate::redis

@@ -1,107 +1,133 @@
 // RoutedBatch has the requests of one connection that go to the same destination together: to a
-// shard of this node, possibly the connection's own, or to another node. Each request has one key,
-// unless it is the only request.
+// shard of this node, possibly the connection's own, or to another node.
 //
 // One message goes each way, whatever the number of requests. The replies return together when the
 // last request has run and the journal and the replicas allow it. Requests for another node are
-// kept only as the bytes of that message. Those for the connection's own shard usually become a
-// group in a run that all its connections share (TurnBatches).
+// kept only as the bytes of that message. Those for the connection's own shard usually join a run
+// that all its connections share (TurnBatches).
 //
-// A request that was refused because the cluster has changed, or that was certainly not delivered,
-// is retried at its current owner until its deadline. The deadline is extended as long as other
-// requests of the batch get replies. Requests that were refused together are retried together, so
-// those for one key keep their order. A write that may have arrived is never sent twice: its reply
-// is -UNCERTAIN. The same holds for a read-only script, which may be what crashed the coordinator.
+// A request that has not run, or that was certainly not delivered, goes back to the Pipeline. A
+// write that may have arrived is never sent twice: its reply is -UNCERTAIN. The same holds for a
+// read-only script, which may be what crashed the coordinator.
 //
 // Thread: the connection's shard (the origin).
 #pragma once
 
+#include <bitset>
 #include <boost/container/small_vector.hpp>
+#include <boost/intrusive/list.hpp>
+#include <boost/unordered/unordered_flat_set.hpp>
 #include <cstdint>
 #include <memory>
 #include <string_view>
 #include <vector>
 
 #include "quorate/cluster/peer_calls.h"
-#include "quorate/coordinator/shard_cluster.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/batch_run.h"
 #include "quorate/dispatch/routing/destination.h"
-#include "quorate/dispatch/session/session.h"
+#include "quorate/dispatch/session/reply_queue.h"
 #include "quorate/protocol/resp/reply_sink.h"
 
 namespace quorate::redis {
 
-class RoutedBatch {
+class Pipeline;
+
+// Where the reply to a request goes: to a place in the session's ReplyQueue, or else to a sink.
+struct Recipient {
+  PendingReply* place = nullptr;
+  std::shared_ptr<ReplySink> sink = nullptr;
+  uint64_t number = 0;  // the position of the request in its Pipeline
+};
+
+// A batch is in its Pipeline's list until it has its response.
+class RoutedBatch : public boost::intrusive::list_base_hook<
+                        boost::intrusive::link_mode<boost::intrusive::auto_unlink>> {
  public:
   static constexpr uint64_t kTimeoutUs = 5'000'000;
+  // The timeout of a read at a node that seems unhealthy.
+  static constexpr uint64_t kUnhealthyTimeoutUs = 1'000'000;
+  static constexpr std::string_view kUnreachable =
+      "-TRYAGAIN the coordinator of the key cannot be reached\r\n";
 
-  // Returns the current destination of the request. `access` covers all requests for its key that
-  // are sent with it.
-  static Destination destination_of(ShardEngine& engine, const Request& request,
-                                    coordinator::Access access);
+  // The keys that some requests may have changed, by key_number().
+  struct ChangedKeys {
+    boost::unordered_flat_set<uint64_t> numbers;
+    bool any = false;  // A script or a request with several keys is among them.
+  };
 
-  // Writes that were applied, or may have been, are recorded in the session's WrittenSlots. A
-  // refused request is retried after `pause_us`.
-  RoutedBatch(std::shared_ptr<Session> session, const Destination& to, uint64_t deadline_us,
-              uint64_t pause_us = 0);
+  // A batch whose id has no connection keeps only the order of each key. That is so on a lone node,
+  // and for a node of an older release.
+  RoutedBatch(std::shared_ptr<Pipeline> pipeline, const Destination& to, const BatchId& id);
 
   const Destination& destination() const { return to_; }
-  // The reply goes to `place` in the session's ReplyQueue, or to `sink`.
-  void add(const Request& request, PendingReply& place) { add(request, &place, nullptr); }
-  void add(const Request& request, std::shared_ptr<ReplySink> sink) {
-    add(request, nullptr, std::move(sink));
-  }
+  const BatchId& id() const { return id_; }
+  bool is_sent() const { return sent_; }
+  bool has_request_with_several_keys() const { return !other_slots_.empty(); }
+  // Whether a request names the key. It may also be true if none does.
+  bool may_name(const object::Key& key) const { return keys_[key_number(key) % keys_.size()]; }
+  // The Pipeline sets these for a script that may use the keys of other destinations, and for a
+  // read whose coordinator is not the destination.
+  bool leaves_its_group = false;
+  bool has_replica_reads = false;
+
+  // Writes that were applied, or may have been, are recorded in the session's WrittenSlots.
+  // REQUIRES: !is_sent().
+  void add(const Request& request, Recipient recipient);
   // REQUIRES: something was added, in this turn.
   static void send(std::shared_ptr<RoutedBatch> batch);
+  void collect_changed_keys(ChangedKeys& keys) const;
 
  private:
   // What is needed of a request when its reply comes.
   struct Item {
-    PendingReply* place = nullptr;  // null if there is a sink
-    std::shared_ptr<ReplySink> sink;
-    size_t position = 0;  // its index in the run, or its offset in message_
-    uint64_t hash = 0;    // like `slot` and `db`, of its first key
-    uint16_t slot = 0, db = 0;
+    Recipient recipient;
+    size_t position = 0;           // its index in the run, or its offset in message_
+    uint64_t key = 0;              // key_number() of its first key
+    uint32_t other_slots_end = 0;  // an index in other_slots_
+    uint16_t slot = 0;             // of its first key
     bool changes = false;
-    bool runs_script = false;
-    bool has_any_keys = false;  // it may use keys that it does not name
+    bool has_several_keys = false;
+    bool runs_scripts = false;
   };
-  // A refused request. It is retried, or else the client gets `reply`.
-  struct Refused {
+  // A request that goes back to the Pipeline. `reply` is the client's if it is not retried.
+  struct Unfinished {
     size_t item = 0;
-    std::string_view reply;
+    BatchEnding why = BatchEnding::skipped;
+    std::string_view reply = {};
   };
-  struct Retry;
 
   // A short pipeline of small values fits into the object itself.
-  static constexpr size_t kInlineItems = 8, kInlineBytes = 1024;
+  static constexpr size_t kInlineItems = 16, kInlineBytes = 1024;
+  static constexpr size_t kKeyFilterBits = 512;
 
-  void add(const Request& request, PendingReply* place, std::shared_ptr<ReplySink> sink);
   void choose_run(bool has_sink);
   static void start_run(std::shared_ptr<RoutedBatch> batch);
   static void call_peer(std::shared_ptr<RoutedBatch> batch);
   void on_run_ended(const BatchRun& run);
   void on_response(cluster::PeerCalls::Response response);
+  void on_replies(std::string_view response);
+  void on_no_response();
   void log_large_reply(const Item& item, size_t bytes);
   void prefetch_places() const;
-  void replied(size_t i, std::string_view reply);
-  void finish(const Item& item, std::string_view reply);
-  static void deliver(Session& session, const Item& item, std::string_view reply);
+  void replied(size_t i, std::string_view reply, BatchEnding ending);
+  void finish(size_t i, std::string_view reply);
+  void skip_from(size_t first);
   // `run` is null if the requests went to another node.
-  void send_refused(const BatchRun* run);
+  void end(const BatchRun* run);
   bool copy_request(const Item& item, const BatchRun* run, RequestCopies& copies);
-  static void send_again(Retry& retry);
 
+  const std::shared_ptr<Pipeline> pipeline_;
   ShardEngine& origin_;
-  const std::shared_ptr<Session> session_;
   const Destination to_;
-  const uint64_t deadline_us_;
-  const uint64_t pause_us_;
+  const BatchId id_;
+  const uint64_t began_us_;
+  bool sent_ = false;
   std::shared_ptr<BatchRun> run_;  // for a shard of this node, until it is sent
-  BatchRun::Group group_ = BatchRun::kSoleGroup;
-  std::vector<uint16_t> other_slots_;  // of a request with several keys
-  std::vector<Refused> refused_;       // while a response is processed
+  BatchRun::Batch in_run_ = BatchRun::kSoleBatch;
+  std::bitset<kKeyFilterBits> keys_;
+  std::vector<uint16_t> other_slots_;   // of the keys behind the first of each request
+  std::vector<Unfinished> unfinished_;  // while a response is processed
   boost::container::small_vector<Item, kInlineItems> items_;
   boost::container::small_vector<char, kInlineBytes> message_;  // for another node
 };

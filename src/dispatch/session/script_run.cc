@@ -8,7 +8,9 @@
 #include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/routing/gathered_request.h"
 #include "quorate/dispatch/routing/request_checks.h"
+#include "quorate/dispatch/routing/sort_script.h"
 #include "quorate/dispatch/scripts/command_times.h"
+#include "quorate/object/counter.h"
 #include "quorate/object/score.h"
 #include "quorate/protocol/resp/reply_sink.h"
 #include "quorate/protocol/table/command_table.h"
@@ -23,8 +25,8 @@ namespace {
 
 // A long script yields to other work after each slice of this length.
 constexpr uint64_t kSliceUs = 10'000;
-// The longest first slice in a cluster, where other nodes would take over the slots of a silent
-// shard.
+// The longest first slice. It bounds the work that is undone with a speculation, and in a cluster
+// it is shorter than the leases that the shard must renew.
 constexpr uint64_t kFirstSliceUs = 200'000;
 
 // The delay before a restart while a slot changes its coordinator.
@@ -58,7 +60,8 @@ ScriptRun::ScriptRun(ShardEngine& engine, std::shared_ptr<Script> script, Caller
     : engine_(engine),
       script_(std::move(script)),
       lua_(engine.scripts().lua()),
-      may_wait_(caller == Caller::waits) {}
+      caller_(caller),
+      may_wait_(caller != Caller::cannot_wait) {}
 
 ScriptRun::~ScriptRun() { drop_thread(); }
 
@@ -82,9 +85,19 @@ bool ScriptRun::start(const Request& request, bool read_only) {
     locked_by_caller_ = has_script_lock_ = true;
     cluster_lock_ = *request.cluster_lock;
   }
-  if (may_wait_ && !locked_by_caller_ && must_lock_first()) {
-    wait_ = Wait::keys;
-    return false;
+  if (Speculation* const enclosing = engine_.runner().speculation()) {
+    if (enclosing->is_abandoned() || !run_within(*enclosing)) {
+      reply_.clear();
+      ReplyWriter(reply_, request_.protocol).error(kKeyNotAvailable);  // No client gets it.
+    }
+    return true;
+  }
+  if (may_wait_ && !locked_by_caller_) {
+    if (must_lock_first()) {
+      wait_ = Wait::keys;
+      return false;
+    }
+    if (needs_speculation()) return speculate();
   }
   begin();
   return run();
@@ -92,12 +105,43 @@ bool ScriptRun::start(const Request& request, bool read_only) {
 
 bool ScriptRun::must_lock_first() const {
   if (!engine_.clustered()) return script_->reach == Script::Reach::any;
+  const cluster::ClusterView& view = *engine_.shard_cluster()->view();
   const auto is_here = [&](const object::Key& key) {
-    return engine_.store().shape().owns(key.slot) &&
-           engine_.shard_cluster()->view()->self_coordinates(key.slot);
+    return engine_.store().shape().owns(key.slot) && view.self_coordinates(key.slot);
   };
-  return (script_->reach == Script::Reach::any && needs_script_lock()) ||
+  const bool has_one_group = view.has_one_coordinator() && engine_.shards() == 1;
+  const bool will_leave_group =
+      script_->reach == Script::Reach::any && request_.db == 0 && !has_one_group;
+  return caller_ == Caller::waits_without_keys || will_leave_group ||
          !std::ranges::all_of(request_.keys, is_here);
+}
+
+// In a cluster a script without keys was not routed, so it gets no key without a lock anyway.
+bool ScriptRun::needs_speculation() const {
+  if (engine_.clustered()) return !request_.keys.empty() || request_.db != 0;
+  return engine_.shards() > 1 || !engine_.coordinator().lock_table().idle();
+}
+
+bool ScriptRun::speculate() {
+  Speculation speculation(engine_);
+  run_within(speculation);
+  if (speculation.end(request_)) return true;
+  ended_ = changed_ = wrote_ = false;
+  ++calls_;  // A deferred reply may still arrive.
+  wait_ = Wait::keys;
+  return false;
+}
+
+// Runs the script to its end and returns true, or abandons the speculation.
+bool ScriptRun::run_within(Speculation& speculation) {
+  speculation_ = &speculation;
+  begin();
+  const bool ended = run();
+  speculation_ = nullptr;
+  if (ended) return true;
+  speculation.abandon();
+  drop_thread();
+  return false;
 }
 
 bool ScriptRun::needs_script_lock() const {
@@ -109,7 +153,7 @@ void ScriptRun::begin() {
   db_ = engine_.databases().shown(request_.db);
   protocol_ = 2;
   began_us_ = engine_.times().now_us();
-  const bool must_stay_responsive = engine_.clustered() && may_wait_;
+  const bool must_stay_responsive = (engine_.clustered() && may_wait_) || speculation_ != nullptr;
   slice_end_us_ = began_us_ + (must_stay_responsive ? std::min(kFirstSliceUs, busy_after_us())
                                                     : busy_after_us());
   // An operator who allows larger values also allows the scripts that handle them.
@@ -117,7 +161,9 @@ void ScriptRun::begin() {
   lua_->heap().set_limit(std::max(LuaHeap::kDefaultLimitBytes, bulk_bytes_max));
   thread_ = lua_->begin(script_->function);
   const Args args = request_.args.subspan(kKeyCount + 1);
-  const Args keys = args.first(request_.keys.size()), others = args.subspan(keys.size());
+  // The request of a script that declares no key may have one by which it was routed.
+  const auto key_count = object::parse_integer(request_.args[kKeyCount]).value_or(0);
+  const Args keys = args.first(static_cast<size_t>(key_count)), others = args.subspan(keys.size());
   if (script_->is_function) {
     LuaState::push_array(thread_->lua, keys);
     LuaState::push_array(thread_->lua, others);
@@ -134,9 +180,12 @@ bool ScriptRun::run() {
     lua_->put_arguments("ARGV", std::exchange(arguments_, LUA_NOREF));
   }
   engine_.runner().begin_running();
+  const bool holds_messages = cluster_lock_ != nullptr && !locked_by_caller_;
+  if (holds_messages) engine_.subscriptions().hold_messages(&messages_);
   if (cluster_lock_ != nullptr) cluster_lock_->begin_prepare(request_.origin);
   const bool ended = lua_->resume(*thread_, *this);
   if (cluster_lock_ != nullptr) cluster_lock_->end_prepare();
+  if (holds_messages) engine_.subscriptions().hold_messages(nullptr);
   engine_.runner().end_running(request_);
   if (!ended) {
     if (script_->is_function) return false;
@@ -236,21 +285,23 @@ void ScriptRun::lock_in_cluster() {
 void ScriptRun::restart() {
   drop_thread();
   wait_ = Wait::keys;
-  wrote_ = false;
+  wrote_ = ended_ = false;
+  messages_.clear();
   std::exchange(cluster_lock_, nullptr)->abort([self = shared_from_this()](ClusterLock::Outcome) {
     self->proceed();
   });
 }
 
 void ScriptRun::lock_all_slots() {
-  // A script that only met a locked key of this shard need not lock all slots in its next run.
+  // A script that only met a locked key of this shard, or ran for long, need not lock all slots in
+  // its next run.
   const auto is_here = [&](const object::Key& key) {
     return engine_.store().shape().owns(key.slot);
   };
   const auto keys = call_.size() == 0 ? std::span<const object::Key>() : call_.request(0).keys;
-  const bool uses_undeclared = changed_ || keys.empty() || !std::ranges::all_of(keys, is_here);
-  if (wait_ == Wait::keys && engine_.shards() > 1 && uses_undeclared)
-    script_->reach = Script::Reach::any;
+  const bool leaves_shard =
+      call_.size() != 0 && (keys.empty() || !std::ranges::all_of(keys, is_here));
+  if (engine_.shards() > 1 && leaves_shard) script_->reach = Script::Reach::any;
   std::make_shared<coordinator::SlotLock>(engine_.coordinator())
       ->take(false, [self = shared_from_this(), db = engine_.databases().stored(db_)](
                         const runtime::Status&, const auto& taken) {
@@ -293,6 +344,10 @@ void ScriptRun::finish() {
       self->changed_ = false;
       return self->engine_.run_after(kTryAgainUs, [self] { self->restart(); });
     }
+    if (outcome != Outcome::refused) {
+      for (runtime::Task& publish : std::exchange(self->messages_, {})) publish();
+      self->engine_.subscriptions().deliver();
+    }
     self->send_reply(ClusterLock::reply_after(outcome, self->reply_.view()));
   });
 }
@@ -307,7 +362,7 @@ void ScriptRun::send_reply(std::string_view reply) {
 
 const char* ScriptRun::poll() {
   if (killed_ == nullptr && engine_.times().now_us() >= slice_end_us_) {
-    if (may_wait_) {
+    if (may_wait_ || speculation_ != nullptr) {
       wait_ = Wait::time;
       lua_->leave();
     } else {
@@ -352,20 +407,22 @@ void ScriptRun::call(lua_State* lua) {
   if (const char* const why = load_keys(*spec)) return push_error(lua, why);
   const auto available = [this](const object::Key& key) { return is_available(key); };
   std::ranges::for_each(call_keys_, [this](const object::Key& key) { note_reach(key); });
+  const bool may_suspend = may_wait_ || speculation_ != nullptr;
   const bool uses_all_nodes = engine_.clustered() && is_gathered(*spec);
-  if (uses_all_nodes && !may_wait_) return push_error(lua, kCannotWait);
-  const bool careful = (uses_all_nodes && cluster_lock_ != nullptr) ||
-                       (may_wait_ && (must_lock_before_write(*spec) || must_lock_for(*spec)));
-  if (careful || !std::ranges::all_of(call_keys_, available)) {
-    if (!may_wait_) return push_error(lua, kKeyNotAvailable);
-    call_ = RequestCopies();
-    call_.add(request_for(*spec));
-    call_.seal();
-    wait_ = Wait::keys;
+  if (uses_all_nodes && !may_suspend) return push_error(lua, kCannotWait);
+  const bool needs_lock =
+      (uses_all_nodes && cluster_lock_ != nullptr) || (may_suspend && must_lock_for(*spec));
+  const Request request = request_for(*spec);
+  if (const SortScript sort(request, engine_); sort && may_suspend) {
+    uses_undeclared_ = true;  // Its patterns name keys that may be anywhere.
+    wait_for_call(sort.request());
+  } else if (needs_lock || !std::ranges::all_of(call_keys_, available)) {
+    if (!may_suspend) return push_error(lua, kKeyNotAvailable);
+    wait_for_call(request);
   } else {
-    run_call(*spec);
+    run_call(request);
     call_reply_ = reply_.view();
-    if (wait_ == Wait::reply && !may_wait_) {
+    if (wait_ == Wait::reply && !may_suspend) {
       wait_ = Wait::none;
       return push_error(lua, kCannotWait);
     }
@@ -373,6 +430,13 @@ void ScriptRun::call(lua_State* lua) {
   if (wait_ != Wait::none) lua_->leave();
   lua_settop(lua, 0);  // The arguments may have filled the stack.
   push_reply(lua, call_reply_);
+}
+
+void ScriptRun::wait_for_call(const Request& call) {
+  call_ = RequestCopies();
+  call_.add(call);
+  call_.seal();
+  wait_ = Wait::keys;
 }
 
 const char* ScriptRun::check_permission(lua_State* lua) {
@@ -443,32 +507,43 @@ bool ScriptRun::is_declared(const object::Key& key) const {
   return std::ranges::binary_search(declared_, DeclaredKey{key.slot, key.db, key.hash});
 }
 
-bool ScriptRun::is_available(const object::Key& key) const {
+bool ScriptRun::is_available(const object::Key& key) {
   const coordinator::SlotLockTable& lock_table = engine_.coordinator().lock_table();
   if (!engine_.store().shape().owns(key.slot)) return false;
   if (cluster_lock_ != nullptr) {
-    return cluster_lock_->is_here(key) &&
+    return (cluster_lock_->is_here(key) || cluster_lock_->try_lock_here(key)) &&
            engine_.shard_cluster()->admission().rely_on({&key.slot, 1});
   }
   if (lock_table.kept(key)) return false;
-  if (engine_.clustered()) {
-    coordinator::ShardCluster& cluster = *engine_.shard_cluster();
-    return (is_declared(key) && cluster.view()->self_coordinates(key.slot)) ||
-           cluster.admission().pass(key, coordinator::Admission::Need::change, {});
-  }
+  if (engine_.clustered()) return is_available_without_lock(key);
   return locked_by_caller_ || slot_lock_ != nullptr || !may_wait_ || !lock_table.closed(key);
 }
 
-// It is not known yet whether the script needs the script lock, so it takes it before its first
-// write.
-bool ScriptRun::must_lock_before_write(const CommandSpec& spec) const {
-  return engine_.clustered() && cluster_lock_ == nullptr && request_.db == 0 && !changed_ &&
-         script_->reach == Script::Reach::unknown && spec.may_write();
+// The script was admitted as a whole, so a further key does not wait for the send window.
+bool ScriptRun::is_available_without_lock(const object::Key& key) {
+  using Certainty = coordinator::Admission::Certainty;
+  coordinator::ShardCluster& cluster = *engine_.shard_cluster();
+  coordinator::Admission& admission = cluster.admission();
+  if (is_declared(key) && cluster.view()->self_coordinates(key.slot)) return true;
+  if (may_wait_ && speculation_ == nullptr) return false;
+  if (!engine_.coordinator().ready({&key, 1}) || !admission.is_current(key, Certainty::to_change) ||
+      !admission.rely_on({&key.slot, 1})) {
+    return false;
+  }
+  if (speculation_ != nullptr && !admission.is_current(key, Certainty::to_read_after_commit)) {
+    speculation_->note_unleased_key();
+  }
+  return true;
 }
 
 // Returns whether the command needs locks, so that others see it and the script's other changes as
 // one.
 bool ScriptRun::must_lock_for(const CommandSpec& spec) const {
+  // A speculation can undo only changes of named keys, and cannot wait for other shards or nodes.
+  if (speculation_ != nullptr && call_keys_.empty() && spec.keys.empty()) {
+    return spec.has(command_flag::kWrite) || spec.changes_unnamed_keys() ||
+           (is_about_all(spec) && spec.group.subject != Subject::connection);
+  }
   if (engine_.clustered()) {
     return is_gathered(spec) && !locked_by_caller_ && cluster_lock_ == nullptr && !changed_;
   }
@@ -500,8 +575,8 @@ Request ScriptRun::request_for(const CommandSpec& spec) const {
   return request;
 }
 
-void ScriptRun::run_call(const CommandSpec& spec) {
-  const Request request = request_for(spec);
+void ScriptRun::run_call(const Request& request) {
+  const CommandSpec& spec = *request.spec;
   ClientState& client = engine_.scripts().client();
   client.db = request.db;
   client.protocol = protocol_;
@@ -521,9 +596,11 @@ void ScriptRun::run_call(const CommandSpec& spec) {
   const bool writes = engine_.store().journal().end_position() != journal_end ||
                       (wait_ == Wait::reply && spec.may_write());
   const bool publishes = spec.has(command_flag::kPubsub);
-  changed_ = changed_ || writes || publishes;
-  wrote_ = wrote_ || changed_ || (engine_.store().preparer().is_preparing() && spec.may_write());
-  if (cluster_lock_ != nullptr && (writes || publishes)) cluster_lock_->note_change();
+  const bool has_published = publishes && engine_.subscriptions().held_messages() == nullptr;
+  changed_ = changed_ || writes || has_published;
+  wrote_ = wrote_ || changed_ || publishes ||
+           (engine_.store().preparer().is_preparing() && spec.may_write());
+  if (cluster_lock_ != nullptr && (writes || has_published)) cluster_lock_->note_change();
 }
 
 // Defers the reply of a command that involves other shards. The reply may arrive before the

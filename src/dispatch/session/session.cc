@@ -8,8 +8,8 @@
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/listeners/subscriptions.h"
 #include "quorate/dispatch/listeners/tracking.h"
+#include "quorate/dispatch/routing/batch_run.h"
 #include "quorate/dispatch/routing/command_runner.h"
-#include "quorate/dispatch/routing/gathered_request.h"
 #include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/dispatch/routing/sort_script.h"
@@ -21,6 +21,7 @@
 #include "dispatch/listeners/monitor.h"
 #include "dispatch/session/blocking_pop.h"
 #include "dispatch/session/client_user.h"
+#include "dispatch/session/keyless_request.h"
 #include "dispatch/session/multi_exec.h"
 #include "dispatch/session/turn_input.h"
 
@@ -232,6 +233,7 @@ size_t Session::run_requests(const RequestBatch& batch, size_t first, size_t end
   if (limits_.exceeded()) return parsed;
   size_t done = first == end ? parsed : 0;
   if (engine_.clustered()) engine_.shard_cluster()->admission().on_requests_arrived();
+  const size_t writes_end = engine_.clustered() ? batch.end_of_writes(first, end) : first;
   running_ = true;
   for (size_t i = first; i < end; ++i) {
     const RequestBatch::Item& item = batch.item(i);
@@ -239,6 +241,9 @@ size_t Session::run_requests(const RequestBatch& batch, size_t first, size_t end
                     client_.db,      client_.protocol, client_.no_touch,
                     client_.quorums, client_.origin,   client_.restricted_as};
     request.may_exceed_memory = request.by_internal_client = client_.is_internal;
+    if (i + 1 < end && !client_.reads_replicas) {
+      request.successors = i + 1 < writes_end ? Successors::writes : Successors::reads;
+    }
     if (is_monitored(engine_) && !std::exchange(shown_to_monitor_, false)) [[unlikely]]
       show_request(engine_, request, client_);
     if (client_.replies != Replies::all) [[unlikely]]
@@ -378,26 +383,7 @@ bool Session::passes_pause(bool writes) {
 Dispatch Session::run_admitted(const Request& request) {
   client_.last_command = request.spec;
   if (replies_.pending_count() >= kPendingMax) return Dispatch::stop;
-  if (request.keys.empty()) {
-    if (router_.counts_receivers(*request.spec)) return router_.publish(request);
-    // Only commands about the connection itself may run before earlier replies are complete.
-    const bool is_about_connection =
-        request.spec->group.subject == Subject::connection && !request.spec->everywhere;
-    if (!is_about_connection && replies_.has_pending()) return Dispatch::stop;
-    if (engine_.clustered() && is_gathered(*request.spec)) [[unlikely]] {
-      if (request.spec->has(command_flag::kWrite)) client_.written.note_everywhere();
-      reply_from_cluster(engine_, request, &client_, defer());
-      return Dispatch::go_on;
-    }
-    if (request.spec->changes_unnamed_keys()) {
-      Request with_client = request;
-      with_client.client = &client_;
-      router_.run_over_shards(with_client, true);
-    } else {
-      run_here(request, replies_.tail());
-    }
-    return Dispatch::go_on;
-  }
+  if (request.keys.empty()) return run_keyless(*this, request);
   if (is_sort(*request.spec)) [[unlikely]] {
     if (const SortScript script(request, engine_); script) return run_admitted(script.request());
   }
@@ -406,7 +392,7 @@ Dispatch Session::run_admitted(const Request& request) {
     if (!request.spec->has(command_flag::kMigrates)) return BlockingPop::run(*this, request);
     Request without_keys = request;
     without_keys.keys = {};
-    return run_admitted(without_keys);
+    return run_keyless(*this, without_keys);
   }
   if (engine_.clustered()) [[unlikely]]
     return router_.run_in_cluster(request);
@@ -419,7 +405,7 @@ Dispatch Session::run_admitted(const Request& request) {
     return Dispatch::go_on;
   }
   if (engine_.coordinator().ready(request.keys) &&
-      !(request.spec->transfers_value && router_.copies_large_value(request))) [[likely]] {
+      !(request.spec->transfers_value && transfers_large_value(engine_, request))) [[likely]] {
     run_here(request, replies_.tail());
     return Dispatch::go_on;
   }

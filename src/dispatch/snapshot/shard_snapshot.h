@@ -60,6 +60,7 @@ class ShardSnapshot final : public std::enable_shared_from_this<ShardSnapshot>,
 
   void will_write(storage::RecordType type, const object::Key& key,
                   std::string_view element) override;
+  void undone(const object::Key& key) override;
   void will_lose(const object::Key& key, storage::Loss loss) override;
   void will_write_key(const object::Key& key, std::string_view element);
   void will_flush(uint16_t db, uint16_t slot);

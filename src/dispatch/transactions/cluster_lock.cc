@@ -57,6 +57,29 @@ bool ClusterLock::is_here(const object::Key& key) const {
          origin_.participant().has_locked(id_, key);
 }
 
+bool ClusterLock::try_lock_here(const object::Key& key) {
+  if (!origin_.participant().try_lock(id_, key)) return false;
+  participant_of(key.slot);
+  unannounced_.emplace_back(key.db, key.name);
+  return is_here(key);
+}
+
+// Holders of read leases must know of the keys before the changes of another branch can commit.
+void ClusterLock::announce_keys(runtime::Task done) {
+  const auto names = std::exchange(unannounced_, {});
+  std::vector<object::Key> keys;
+  keys.reserve(names.size());
+  for (const auto& [db, name] : names) keys.push_back({name, 0, 0, db});
+  const auto here =
+      std::ranges::find(participants_, Destination{{}, origin_.shard()}, &Participant::at);
+  const auto participant = static_cast<size_t>(here - participants_.begin());
+  send(participant, step_header(participant, TransactionParticipant::kPrepare, keys),
+       [self = shared_from_this(), done = std::move(done)](const Response& response) mutable {
+         self->refused_ = self->refused_ || response.outcome != Outcome::done;
+         done();
+       });
+}
+
 bool ClusterLock::has_one_participant() {
   find_participants();
   return participants_.size() == 1;
@@ -261,6 +284,11 @@ bool ClusterLock::has_changes() const {
 }
 
 void ClusterLock::make(runtime::Task applied) {
+  if (!unannounced_.empty()) {
+    return announce_keys([self = shared_from_this(), applied = std::move(applied)]() mutable {
+      self->make(std::move(applied));
+    });
+  }
   changed_ = true;
   commit(ChangeDelivery::Locks::keep,
          [self = shared_from_this(), applied = std::move(applied)](bool uncertain) mutable {
@@ -327,6 +355,12 @@ void ClusterLock::commit(ChangeDelivery::Locks locks, ChangeDelivery::Applied ap
 
 void ClusterLock::end(Ended ended) {
   if (refused_ || !has_changes()) return release(Which::all, std::move(ended));
+  if (!unannounced_.empty() &&
+      std::ranges::count_if(participants_, &Participant::has_changes) > 1) {
+    return announce_keys([self = shared_from_this(), ended = std::move(ended)]() mutable {
+      self->end(std::move(ended));
+    });
+  }
   release(Which::unchanged, [self = shared_from_this(),
                              ended = std::move(ended)](Outcome outcome) mutable {
     // After an effect that cannot be undone, the rest is committed even if slots have moved.

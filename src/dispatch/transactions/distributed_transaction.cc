@@ -55,7 +55,9 @@ class DistributedTransaction::CommandSink final : public ReplySink {
 void DistributedTransaction::start(ShardEngine& origin, const Request& request,
                                    std::shared_ptr<ReplySink> sink, bool any_keys) {
   const auto transaction = std::make_shared<DistributedTransaction>(origin, std::move(sink));
-  transaction->request_.add(request);
+  Request whole = request;
+  whole.has_scripts = false;  // The commands inherit the flags, and are no EXEC themselves.
+  transaction->request_.add(whole);
   transaction->request_.seal();
   transaction->any_keys_ = any_keys;
   if (origin.clustered()) return transaction->lock_in_cluster();
@@ -91,6 +93,7 @@ void DistributedTransaction::start_locked(ShardEngine& origin, const Request& re
                                           std::shared_ptr<ClusterLock> lock) {
   const auto transaction = std::make_shared<DistributedTransaction>(origin, std::move(sink));
   transaction->cluster_lock_ = std::move(lock);
+  transaction->any_keys_ = true;
   transaction->request_.add(request);
   transaction->request_.seal();
   transaction->run_single_command();

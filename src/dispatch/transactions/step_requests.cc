@@ -55,7 +55,7 @@ void send_step(ShardEngine& origin, const Destination& to, std::string step,
               std::string_view response) mutable { respond_at_origin(decode(response)); });
     }
     via.shard_cluster()->calls().call(*to.node, cluster::PeerService::transaction_step, step,
-                                      cluster::CallTimeout::while_healthy(kStepTimeoutUs),
+                                      cluster::CallTimeout::while_working(kStepTimeoutUs),
                                       [decode, respond_at_origin = std::move(respond_at_origin)](
                                           cluster::PeerCalls::Response response) mutable {
                                         if (response) return respond_at_origin(decode(*response));

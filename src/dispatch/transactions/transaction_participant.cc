@@ -43,6 +43,7 @@ struct TransactionParticipant::Branch {
   object::NodeId from{};                          // the transaction coordinator's node
   boost::unordered_flat_set<uint64_t> keys;       // locked, by SlotLockTable::id_of()
   std::vector<uint16_t> slots;                    // the slots of these keys
+  boost::unordered_flat_set<uint16_t> slot_set;   // the same, for lookups
   boost::unordered_flat_set<uint64_t> announced;  // keys announced to holders of read leases
   std::vector<uint64_t> announcements;
   bool has_script_lock = false;
@@ -142,7 +143,6 @@ class TransactionParticipant::Step : public std::enable_shared_from_this<Step> {
     if (branch_->locking || (is_no_wait() && is_contended())) return refuse(kLockedByOthers);
     branch_->locking = waits_ = true;
     std::ranges::sort(keys_to_lock_, {}, &object::Key::slot);
-    earlier_slots_ = branch_->slots.size();
     arrive(takes_script_lock);
     if (!waits_) return;
     registered_ = is_no_wait();
@@ -268,20 +268,12 @@ class TransactionParticipant::Step : public std::enable_shared_from_this<Step> {
   // REQUIRES: the keys are of one slot, and no other command uses them.
   void lock(std::span<const object::Key> keys) {
     locked_ += keys.size();
-    ids_.clear();
     for (const object::Key& key : keys) {
-      const uint64_t id = coordinator::SlotLockTable::id_of(key);
-      if (branch_->keys.insert(id).second) ids_.push_back(id);
-      const auto other = participant_.no_wait_steps_.find(id);
+      const auto other = participant_.no_wait_steps_.find(coordinator::SlotLockTable::id_of(key));
       const auto step = other == participant_.no_wait_steps_.end() ? nullptr : other->second.lock();
       if (step != nullptr && step.get() != this) step->refuse(kLockedByOthers);
     }
-    lock_table().keep(ids_);
-    const uint16_t slot = keys.front().slot;
-    const auto earlier = branch_->slots | std::views::take(earlier_slots_);
-    if (std::ranges::find(earlier, slot) != earlier.end()) return;
-    engine_.store().pins().retain(slot);
-    branch_->slots.push_back(slot);
+    participant_.lock(*branch_, keys);
   }
   void load() {
     stop_waiting();
@@ -433,12 +425,10 @@ class TransactionParticipant::Step : public std::enable_shared_from_this<Step> {
   std::shared_ptr<ChangeApplier> applier_;
   std::shared_ptr<Branch> branch_;
   size_t waiting_keys_ = 0;
-  size_t locked_ = 0;                       // how many of keys_to_lock_ are locked
-  size_t earlier_slots_ = 0;                // how many of the branch's slots are from earlier steps
-  coordinator::SlotLockTable::KeyIds ids_;  // scratch
-  bool waits_ = false;                      // it waits for admission or for locks
-  bool registered_ = false;                 // its keys are in no_wait_steps_
-  bool in_loop_ = false;                    // lock_slots() is inside its call that acquires a slot
+  size_t locked_ = 0;        // how many of keys_to_lock_ are locked
+  bool waits_ = false;       // it waits for admission or for locks
+  bool registered_ = false;  // its keys are in no_wait_steps_
+  bool in_loop_ = false;     // lock_slots() is inside its call that acquires a slot
 };
 
 TransactionParticipant::~TransactionParticipant() = default;
@@ -466,6 +456,31 @@ void TransactionParticipant::serve(cluster::PeerCalls& calls) {
 bool TransactionParticipant::has_locked(uint64_t transaction_id, const object::Key& key) const {
   const auto at = branches_.find(transaction_id);
   return at != branches_.end() && at->second->has_locked(key);
+}
+
+bool TransactionParticipant::try_lock(uint64_t transaction_id, const object::Key& key) {
+  using coordinator::Admission;
+  Admission& admission = engine_.shard_cluster()->admission();
+  const auto at = branches_.find(transaction_id);
+  const bool is_free = at != branches_.end() && at->second->arrived && !at->second->locking &&
+                       !no_wait_steps_.contains(coordinator::SlotLockTable::id_of(key)) &&
+                       admission.pass(key, Admission::Need::change, {}) &&
+                       admission.is_current(key, Admission::Certainty::to_read);
+  if (is_free) lock(*at->second, {&key, 1});
+  return is_free;
+}
+
+void TransactionParticipant::lock(Branch& branch, std::span<const object::Key> keys) {
+  new_ids_.clear();
+  for (const object::Key& key : keys) {
+    const uint64_t id = coordinator::SlotLockTable::id_of(key);
+    if (branch.keys.insert(id).second) new_ids_.push_back(id);
+  }
+  engine_.coordinator().lock_table().keep(new_ids_);
+  const uint16_t slot = keys.front().slot;
+  if (!branch.slot_set.insert(slot).second) return;
+  engine_.store().pins().retain(slot);
+  branch.slots.push_back(slot);
 }
 
 bool TransactionParticipant::has_unprepared_changes() const {
@@ -512,6 +527,7 @@ void TransactionParticipant::unlock_keys(Branch& branch) {
   for (const uint16_t slot : std::exchange(branch.slots, {})) engine_.store().pins().release(slot);
   const coordinator::SlotLockTable::KeyIds keys(branch.keys.begin(), branch.keys.end());
   branch.keys.clear();
+  branch.slot_set.clear();
   engine_.coordinator().lock_table().unlock(keys);
 }
 
@@ -578,6 +594,16 @@ void TransactionParticipant::end_branches_of_moved_slots() {
   for (const uint64_t transaction_id : moved) end(transaction_id);
 }
 
+// A healthy node that sends nothing at all is busy with a long command, perhaps of this
+// transaction.
+bool TransactionParticipant::is_abandoned(const Branch& branch, uint64_t now_us) {
+  coordinator::ShardCluster& cluster = *engine_.shard_cluster();
+  if (!cluster.seems_reachable(branch.from)) return true;
+  const bool is_busy = branch.from != cluster.view()->self_id() &&
+                       now_us >= cluster.calls().received_us(branch.from) + kLockLeaseUs / 2;
+  return now_us > branch.last_step_us + (is_busy ? cluster::CallTimeout::kBusyUsMax : kLockLeaseUs);
+}
+
 // A transaction whose coordinator is gone has no effect unless it has committed. Another node may
 // have its commit record and deliver the changes, so the locks are kept for kTakeoverGraceUs.
 void TransactionParticipant::check_branches() {
@@ -586,9 +612,7 @@ void TransactionParticipant::check_branches() {
   const uint64_t now = engine_.loop().clock().monotonic_us();
   std::vector<uint64_t> lost;
   for (const auto& [transaction_id, branch] : branches_) {
-    const bool gone = !engine_.shard_cluster()->seems_reachable(branch->from) ||
-                      now > branch->last_step_us + kLockLeaseUs;
-    if (!gone) {
+    if (!is_abandoned(*branch, now)) {
       branch->lost_us = 0;
     } else if (branch->lost_us == 0) {
       branch->lost_us = now;

@@ -135,12 +135,18 @@ function freeDisk(member) {
   return report?.['disk-total-bytes'] ? `${bytes(report['disk-free-bytes'])} of ${bytes(report['disk-total-bytes'])}` : '–';
 }
 
+function coordinatedShare(member) {
+  const slots = reports.find((of) => of.id === member.id)?.['coordinated-slots'];
+  if (!slots) return '–';
+  return slots === SLOTS ? 'all keys' : `${Math.round(slots * 100 / SLOTS)} % of the keys`;
+}
+
 function nodesTable(ring, now) {
   drawRing(ring, members);
   show('ring-caption', `Colours show which nodes hold each range of keys. Reads need ${ring.r} of ${ring.n} replicas, writes ${ring.w}.`);
   const share = (id) => ring.ranges.reduce((sum, [first, last, ids]) => sum + (ids.includes(id) ? last - first + 1 : 0), 0);
   const severity = { alive: 'good', returning: 'warning' };
-  return table(['Node', 'Health', 'Status', 'Zone', 'Holds', 'Free disk', 'Lag behind this node'], members.map((member) => {
+  return table(['Node', 'Health', 'Status', 'Zone', 'Holds', 'Coordinates', 'Free disk', 'Lag behind this node'], members.map((member) => {
     const swatch = element('span', 'swatch');
     swatch.style.background = colourOf(member);
     return [
@@ -149,6 +155,7 @@ function nodesTable(ring, now) {
       element('span', member.status === 'normal' ? '' : 'warning', member.status),
       member.zone || '–',
       `${Math.round(share(member.id) * 100 / SLOTS)} % of the keys`,
+      coordinatedShare(member),
       freeDisk(member),
       replicationLag(member, now),
     ];

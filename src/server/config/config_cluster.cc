@@ -164,6 +164,13 @@ void add_cluster_directives(std::vector<Directive>& table) {
       integer("read-quorum", &C::read_quorum, 1, kReplicasMax, 0, "Replicas that a read needs: R"));
   table.push_back(integer("write-quorum", &C::write_quorum, 1, kReplicasMax, 0,
                           "Replicas that a write needs: W"));
+  table.push_back(choice(cluster::kCoordinatorsDirective, &C::coordinators,
+                         {cluster::kCoordinatorsNames.begin(), cluster::kCoordinatorsNames.end()},
+                         kMutable | kShared | kAlwaysShared,
+                         "Whether one node of a small cluster coordinates all keys"));
+  table.push_back(integer("coordinator-priority", &C::coordinator_priority, 0,
+                          cluster::Member::kWeightMax, kMutable,
+                          "The node with the highest is the single coordinator; 0 for weight"));
   table.push_back(yes_no("read-leases", &C::read_leases, kMutable,
                          "Replicas serve reads from their own memory, and writes wait for them"));
   table.push_back(integer("siblings-max", &C::siblings_max, 1, kSiblingsMax, kMutable | kShared,

@@ -34,6 +34,8 @@ inline constexpr uint16_t kIgnored = 64;   // it has no effect in Quorate
 inline constexpr uint16_t kForRedisFiles = 128;
 // CONFIG SET changes it on all nodes of a cluster (dispatch/routing/shared_directives.h).
 inline constexpr uint16_t kShared = 256;
+// With kShared: the nodes must agree on it, so it is shared even under `cluster-enabled yes`.
+inline constexpr uint16_t kAlwaysShared = 512;
 
 struct Directive {
   std::string_view name;

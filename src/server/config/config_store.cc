@@ -37,8 +37,13 @@ void find_pattern(std::string_view pattern, Found& found) {
   }
 }
 
-// Begins the text of a shared directive, because an empty text would be a deletion.
-constexpr std::string_view kSharedValuePrefix = "=";
+using cluster::kDirectiveValuePrefix;
+
+// Clients of a Redis Cluster send CONFIG SET to each node themselves.
+bool is_shared(const Directive* directive, const Config& config) {
+  if (directive == nullptr || !directive->has(kShared)) return false;
+  return !config.cluster_enabled || directive->has(kAlwaysShared);
+}
 
 constexpr const char* kNoAclFile =
     "This Redis instance is not configured to use an ACL file. You may want to specify users via "
@@ -69,7 +74,7 @@ runtime::Status check_names(std::span<const redis::Settings::Change> changes,
     if (!directive->has(kMutable) && directive->get(current) != changes[i].second) {
       return refused(name, "can't set immutable config");
     }
-    const size_t bytes_max = cluster::kTextBytesMax - kSharedValuePrefix.size();
+    const size_t bytes_max = cluster::kTextBytesMax - kDirectiveValuePrefix.size();
     if (directive->has(kShared) && changes[i].second.size() > bytes_max) {
       return refused(name, fmt::format("argument must be at most {} bytes long", bytes_max));
     }
@@ -147,23 +152,22 @@ cluster::SharedTexts ConfigStore::shared_texts(std::span<const std::string> name
   cluster::SharedTexts texts;
   for (const std::string& name : names) {
     const Directive* const directive = find_directive(name);
-    if (directive == nullptr || !directive->has(kShared) || current_->cluster_enabled) continue;
-    texts.emplace(directive->name, std::string(kSharedValuePrefix) + directive->get(*current_));
+    if (!is_shared(directive, *current_)) continue;
+    texts.emplace(directive->name, std::string(kDirectiveValuePrefix) + directive->get(*current_));
   }
   return texts;
 }
 
 // No value is logged, because it may be a secret.
 void ConfigStore::adopt_shared(const cluster::MemberList& members) {
-  if (current_->cluster_enabled) return;
   const auto before = std::exchange(adopted_, text_records(members, cluster::TextKind::directive));
   for (const auto& [name, record] : adopted_) {
     const auto known = before.find(name);
     if (known != before.end() && known->second == record) continue;
     const Directive* const directive = find_directive(name);  // A newer release may share more.
-    if (directive == nullptr || !directive->has(kShared)) continue;
-    if (!record.value.starts_with(kSharedValuePrefix)) continue;
-    const Change shared{name, std::string_view(record.value).substr(kSharedValuePrefix.size())};
+    if (!is_shared(directive, *current_)) continue;
+    if (!record.value.starts_with(kDirectiveValuePrefix)) continue;
+    const Change shared{name, std::string_view(record.value).substr(kDirectiveValuePrefix.size())};
     const std::string own = directive->get(*current_);
     if (own == shared.second) continue;
     if (const auto status = change({&shared, 1}, Origin::cluster); !status) {

@@ -37,6 +37,17 @@ Member record_of(const ClusterControlSettings& settings, const Member& before) {
   return own;
 }
 
+// Adds the settings that a node announces at each start.
+void announce(const ClusterControlSettings& settings, MemberList& list) {
+  list.merge(cluster::data_format_setting(settings.node));
+  for (const auto& setting : candidacy_settings(list, settings.node, settings.candidacy)) {
+    list.merge(setting);
+  }
+  if (settings.coordinators != cluster::Coordinators::spread) {
+    list.merge(cluster::configured_coordinators(settings.coordinators, settings.node));
+  }
+}
+
 }  // namespace
 
 cluster::Setting cluster_key_setting(uint64_t key, const object::NodeId& writer) {
@@ -71,7 +82,7 @@ MemberList list_alone(const ClusterControlSettings& settings, const MemberList* 
   own.tokens = cluster::choose_tokens({}, own.on_ring(), settings.quorum.replicas);
   MemberList list;
   list.merge(own);
-  list.merge(cluster::data_format_setting(settings.node));
+  announce(settings, list);
   if (list_before != nullptr) {
     copy_texts(*list_before, list, cluster::TextKind::function_library);
     copy_texts(*list_before, list, cluster::TextKind::search_index);
@@ -129,7 +140,7 @@ MemberList list_at_start(const ClusterControlSettings& settings, std::optional<M
     ++own.version;
     file->merge(own);
   }
-  file->merge(cluster::data_format_setting(settings.node));
+  announce(settings, *file);
   return *std::move(file);
 }
 

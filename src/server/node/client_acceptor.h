@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "quorate/dispatch/engine/server_control.h"
+#include "quorate/runtime/random.h"
 #include "quorate/runtime/tls.h"
 #include "quorate/runtime/uv_loop.h"
 #include "quorate/server/config/config.h"
@@ -26,10 +27,15 @@ namespace quorate::server {
 class ClientAcceptor {
  public:
   // All arguments must outlive this. `shards` may be filled later, but before listen().
-  ClientAcceptor(runtime::UvLoop& loop, ConfigStore& config, Listeners& listeners,
-                 const std::vector<std::unique_ptr<ShardThread>>& shards,
+  ClientAcceptor(runtime::UvLoop& loop, runtime::Random& random, ConfigStore& config,
+                 Listeners& listeners, const std::vector<std::unique_ptr<ShardThread>>& shards,
                  redis::ServerControl& control)
-      : loop_(loop), config_(config), listeners_(listeners), shards_(shards), control_(control) {}
+      : loop_(loop),
+        config_(config),
+        listeners_(listeners),
+        shards_(shards),
+        control_(control),
+        next_client_(1 + random.below(kFirstClientIdMax)) {}
 
   // Opens all ports for clients. From then on a CONFIG SET of a tls-* directive takes effect at
   // once, or is refused.
@@ -49,6 +55,10 @@ class ClientAcceptor {
   void set_max_clients(uint64_t clients) { max_clients_ = clients; }
 
  private:
+  // Each start of a node counts its clients from a random number, so that an ID names one client in
+  // the whole cluster. The IDs stay below 2^53, beyond which JavaScript and Lua lose digits.
+  static constexpr uint64_t kFirstClientIdMax = uint64_t{1} << 52;
+
   // Counts the connection, or refuses it and returns false.
   bool admit(int descriptor, bool by_tls);
   void accept(int descriptor);
@@ -69,7 +79,7 @@ class ClientAcceptor {
   std::optional<runtime::TlsFiles> tls_files_;  // no value if there is no `tls-port`
   std::unique_ptr<TlsAcceptor> tls_acceptor_;
   size_t next_shard_ = 0;
-  uint64_t next_client_ = 1;
+  uint64_t next_client_;
   std::atomic<uint64_t> connected_{0}, received_{0}, rejected_{0}, max_clients_{0};
 };
 

@@ -98,6 +98,7 @@ runtime::Status NodeImpl::open_shards() {
                              *this};
   shared.peers = data_links_settings(config, data_.identity());
   shared.node_tls = node_tls_;
+  shared.heartbeat = &heartbeat_;
   shared.transferred = [this](unsigned shard, uint64_t ring) {
     loop_->post([this, shard, ring] { cluster_->transferred(shard, ring); });
   };
@@ -356,29 +357,44 @@ void NodeImpl::view_changed(std::shared_ptr<const cluster::ClusterView> view) {
   config_.update_users(*view->users());
   config_.adopt_shared(cluster_->members());
   actors_->expect(*view);
+  update_heartbeat();
   auto replies = std::make_shared<const redis::ClusterReplies>(std::move(view));
   publish_proof();
   for (auto& shard : shards_) shard->set_view(replies);
   loop_->post([this] {
-    publish_tls_port();
+    publish_own_settings();
     load_fence_->view_changed();
   });
 }
 
 // If the change is refused, it is retried with the next view.
-void NodeImpl::publish_tls_port() {
+void NodeImpl::publish_own_settings() {
   if (!running_) return;  // The node may have been removed without knowing it yet.
   const cluster::ClusterView* const view = cluster_->view().get();
-  const uint16_t port = announced_tls_port(*config_.current());
-  if (view == nullptr || view->self() == cluster::ClusterView::kNobody || publishing_tls_port_)
+  if (view == nullptr || view->self() == cluster::ClusterView::kNobody || publishing_settings_)
     return;
-  if (view->member(view->self()).tls_port == port) return;
-  publishing_tls_port_ = true;
+  const cluster::ClusterView::Node& known = view->member(view->self());
+  const uint16_t port = announced_tls_port(*config_.current());
+  const cluster::Candidacy own = candidacy(*config_.current());
+  if (known.tls_port == port && (view->alone() || known.candidacy == own)) return;
+  publishing_settings_ = true;
   cluster_->change_settings(
-      [self = data_.identity().node, port](const cluster::MemberList& members) {
-        return cluster::tls_port_settings(members, self, port);
+      [self = data_.identity().node, port, own](const cluster::MemberList& members) {
+        auto settings = cluster::tls_port_settings(members, self, port);
+        for (auto& setting : candidacy_settings(members, self, own)) {
+          settings.push_back(std::move(setting));
+        }
+        return settings;
       },
-      [this](const runtime::Status&) { publishing_tls_port_ = false; });
+      [this](const runtime::Status&) { publishing_settings_ = false; });
+}
+
+void NodeImpl::update_heartbeat() {
+  if (cluster_->view()->alone()) return heartbeat_timer_.reset();
+  if (heartbeat_timer_ != nullptr) return;
+  constexpr uint64_t kBeatUs = cluster::PeerCalls::kSilenceUs / 4;
+  heartbeat_timer_ =
+      loop_->start_timer(0, kBeatUs, [this] { heartbeat_.beat(loop_->clock().monotonic_us()); });
 }
 
 void NodeImpl::publish_proof() {
@@ -535,7 +551,7 @@ void NodeImpl::apply(const Config& config) {
   loop_->post([this] {  // By then `config` is the current configuration.
     cluster_->update_peer_credentials();
     publish_proof();
-    publish_tls_port();
+    publish_own_settings();
   });
 }
 

@@ -106,8 +106,10 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
  private:
   // Passes the credentials for peer connections to the shards, if they have changed.
   void publish_proof();
-  // Announces this node's TLS port to all nodes.
-  void publish_tls_port();
+  // Announces this node's TLS port and its candidacy to all nodes, if they have changed.
+  void publish_own_settings();
+  // Runs the heartbeat while the node has peers.
+  void update_heartbeat();
   runtime::Status open_directory();
   runtime::Status open_shards();
   runtime::Status open_cluster();
@@ -153,12 +155,14 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   redis::ServerInfo info_;
   StorageThreads workers_;
   std::unique_ptr<ActorRegistry> actors_;
+  runtime::Heartbeat heartbeat_{cluster::PeerCalls::kSilenceUs};
+  std::unique_ptr<runtime::Timer> heartbeat_timer_;
   std::vector<std::unique_ptr<ShardThread>> shards_;
   Listeners listeners_;
-  ClientAcceptor clients_{*loop_, config_, listeners_, shards_, *this};
+  ClientAcceptor clients_{*loop_, *random_, config_, listeners_, shards_, *this};
   std::unique_ptr<PeerAcceptor> peer_acceptor_;
   cluster::PeerProof proof_;          // as the shards last got it
-  bool publishing_tls_port_ = false;  // the announcement is under way
+  bool publishing_settings_ = false;  // the announcement is under way
   struct DataCheck {                  // a check of all shards for data
     size_t missing = 0;
     runtime::Task done;

@@ -6,6 +6,7 @@
 #include "quorate/dispatch/acl/acl_text.h"
 #include "quorate/runtime/connector.h"
 #include "quorate/runtime/memory_limit.h"
+#include "quorate/storage/store/cache_budget.h"
 
 #include "server/config/config_values.h"
 #include "server/membership/own_record.h"
@@ -129,6 +130,31 @@ storage::StoreSettings store_settings(const Config& config, unsigned shards) {
   return settings;
 }
 
+storage::StoreSettings within_limits_of_replicas(storage::StoreSettings own,
+                                                 const cluster::ClusterView& view,
+                                                 unsigned shards) {
+  if (!view.has_one_coordinator() || view.alone() || !view.self_coordinates(0)) return own;
+  const auto lower = [](uint64_t& limit, uint64_t other) {
+    if (other != 0 && (limit == 0 || other < limit)) limit = other;
+  };
+  for (const cluster::ClusterView::Place place : view.preference_list(0)) {
+    const auto replica = view.member(place).candidacy;
+    if (!replica || place == view.self()) continue;
+    storage::StoreSettings theirs = own;
+    theirs.memory_bytes_max = replica->memory_bytes_max / shards;
+    theirs.disk_bytes_max = replica->disk_bytes_max;
+    // Only a cache evicts at its memory limit. Other stores move keys to disk, each on its own.
+    if (storage::is_cache(theirs)) lower(own.memory_bytes_max, theirs.memory_bytes_max);
+    lower(own.disk_bytes_max, theirs.disk_bytes_max);
+  }
+  return own;
+}
+
+cluster::Candidacy candidacy(const Config& config) {
+  return {config.coordinator_priority != 0 ? config.coordinator_priority : config.weight,
+          config.maxmemory_bytes, config.max_disk_bytes};
+}
+
 storage::SyncPolicy sync_policy(const Config& config) {
   switch (config.appendfsync) {
     case AppendFsync::always:
@@ -170,6 +196,8 @@ ClusterControlSettings cluster_settings(const Config& config) {
   settings.address.peer_port = or_else(config.cluster_announce_bus_port, peer_port(config));
   settings.zone = config.zone;
   settings.weight = config.weight;
+  settings.candidacy = candidacy(config);
+  settings.coordinators = config.coordinators;
   settings.cluster_name = config.cluster_name;
   settings.secret = config.cluster_secret;
   settings.quorum = {config.replicas, config.read_quorum, config.write_quorum};

@@ -9,10 +9,12 @@
 #include "quorate/dispatch/engine/database_move.h"
 #include "quorate/dispatch/listeners/key_waits.h"
 #include "quorate/dispatch/listeners/peer_key_waits.h"
+#include "quorate/dispatch/listeners/redirect_targets.h"
 #include "quorate/dispatch/listeners/subscriptions.h"
 #include "quorate/dispatch/listeners/tracking.h"
 #include "quorate/dispatch/listeners/tracking_feed.h"
 #include "quorate/dispatch/notifications/key_events.h"
+#include "quorate/dispatch/routing/batch_order.h"
 #include "quorate/dispatch/routing/node_requests.h"
 #include "quorate/dispatch/routing/peer_requests.h"
 #include "quorate/dispatch/routing/shared_directives.h"
@@ -58,6 +60,7 @@ ShardAssembly::ShardAssembly(redis::ShardEngine::Parts parts, unsigned shard,
   make_service(key_events_, services.key_events, engine_);
   make_service(tracking_, services.tracking, engine_);
   make_service(tracking_feed_, services.tracking_feed, engine_);
+  make_service(redirect_targets_, services.redirect_targets, engine_);
   make_service(change_feeds_, services.change_feeds, engine_);
   if (shard == 0) make_service(outgoing_, services.outgoing, engine_);
   make_service(runner_, services.runner, engine_, static_cast<Notifier&>(*this));
@@ -66,6 +69,7 @@ ShardAssembly::ShardAssembly(redis::ShardEngine::Parts parts, unsigned shard,
     first.loop().post([&first, client_id] { first.outgoing().left(client_id); });
   });
   services.clients = sessions_.get();
+  make_service(batch_order_, services.batch_order);
   make_service(
       snapshots_, services.snapshots, engine_,
       [this](bool paused) { sessions_->pause().set_by_snapshot(paused); },
@@ -94,6 +98,7 @@ void ShardAssembly::serve_peers(coordinator::ShardCluster& cluster,
   redis::serve_shared_directives(engine_, calls);
   redis::serve_stream_requests(engine_, calls);
   tracking_feed_->serve(calls);
+  redirect_targets_->serve(calls);
   change_feeds_->serve(calls);
   snapshots_->serve(calls);
   make_service(peer_key_waits_, engine_.services().peer_key_waits, engine_, calls);
@@ -191,6 +196,7 @@ void ShardAssembly::end_turn() {
 
 void ShardAssembly::every_second() {
   sessions_->check_timeouts();
+  batch_order_->forget_idle();
   engine_.statistics().sample_rates();
   // A key that other nodes filled while this one was down arrives by anti-entropy, which wakes no
   // blocked client. So all of them retry from time to time.

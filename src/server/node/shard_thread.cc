@@ -23,6 +23,7 @@ runtime::Result<std::unique_ptr<ShardThread>> ShardThread::make(
     const Shared& shared, const storage::Journal::Options& journal_options,
     const storage::ShardStore::Shape& shape, const Config& config) {
   std::unique_ptr<ShardThread> shard(new ShardThread(shape.shard));
+  shard->configured_ = store_settings(config, shape.shards);
   shard->loop_ = runtime::UvLoop::make();
   shard->random_ = runtime::make_system_random();
   shard->actors_ = std::make_unique<ShardActors>(shared.actors, *shard->loop_);
@@ -34,7 +35,7 @@ runtime::Result<std::unique_ptr<ShardThread>> ShardThread::make(
       storage::ShardStore::Parts{*shard->loop_, *shard->random_, std::move(*journal), shared.rows,
                                  shared.cold_reader, shared.checkpoint_thread, actors,
                                  shared.node_bytes, &shared.compressor},
-      shape, store_settings(config, shape.shards));
+      shape, shard->configured_);
   shard->coordinator_ =
       std::make_unique<coordinator::ShardCoordinator>(*shard->loop_, *shard->store_, actors);
   shard->coordinator_->set_syncs_always(journal_options.policy == storage::SyncPolicy::always);
@@ -99,6 +100,7 @@ void ShardThread::join_peers(const Shared& shared, const storage::ShardStore::Sh
   settings.on_transferred = [shard = shape.shard, transferred = shared.transferred](uint64_t ring) {
     transferred(shard, ring);
   };
+  settings.heartbeat = shared.heartbeat;
   settings.on_silent = shared.doubted;
   settings.on_liveness = std::bind_front(shared.liveness, shape.shard);
   if (shared.node_tls != nullptr) tls_connector_ = connector_over(shared.node_tls, *loop_);
@@ -172,6 +174,7 @@ void ShardThread::set_view(const std::shared_ptr<const redis::ClusterReplies>& v
 void ShardThread::set_view_of_cluster(const std::shared_ptr<const cluster::ClusterView>& view) {
   const bool was_alone = cluster_->alone();
   cluster_->set_view(view);
+  apply_store_settings();
   if (cluster_->alone() == was_alone) return;
   runtime::schedule_this_thread(was_alone ? runtime::WakesUp::late : runtime::WakesUp::soon);
   loop_->set_gathering(was_alone);
@@ -190,11 +193,20 @@ void ShardThread::apply(const Config& config, unsigned shards) {
     if (cluster_ != nullptr) cluster_->replica_reads().set_enabled(read_leases);
     if (std::exchange(tls_, tls) != tls) region_tls_ = nullptr;
     if (master_link_ != nullptr) master_link_->apply(link_settings);
-    store_->settings() = store;
-    this->engine().availability().update();
+    configured_ = store;
+    apply_store_settings();
     store_->journal().set_policy(policy);
     coordinator_->set_syncs_always(policy == storage::SyncPolicy::always);
   });
+}
+
+void ShardThread::apply_store_settings() {
+  store_->settings() = configured_;
+  if (cluster_ != nullptr && cluster_->view() != nullptr) {
+    store_->settings() =
+        within_limits_of_replicas(configured_, *cluster_->view(), store_->shape().shards);
+  }
+  engine().availability().update();
 }
 
 void ShardThread::stop(std::function<void(bool clean)> ended) {

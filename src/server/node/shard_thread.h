@@ -43,6 +43,7 @@ class ShardThread {
     std::shared_ptr<std::atomic<uint64_t>> node_bytes = std::make_shared<std::atomic<uint64_t>>();
     std::optional<cluster::PeerLinksSettings> peers = {};  // no value: it never has peers
     std::shared_ptr<NodeTls> node_tls = {};                // null: peers use plain text
+    const runtime::Heartbeat* heartbeat = nullptr;         // of the control thread
     // The callbacks run on the shard's thread. This one reports that the shard has completed the
     // current stage of joining under that ring.
     std::function<void(unsigned shard, uint64_t ring_digest)> transferred = {};
@@ -89,6 +90,7 @@ class ShardThread {
 
   void join_peers(const Shared& shared, const storage::ShardStore::Shape& shape);
   void set_view_of_cluster(const std::shared_ptr<const cluster::ClusterView>& view);
+  void apply_store_settings();
   void end_when_durable(std::function<void(bool clean)> end);
   void make_master_link(const Shared& shared, const std::string& directory);
   runtime::Result<runtime::Connector*> connector_to_master(bool tls);
@@ -104,6 +106,7 @@ class ShardThread {
   std::unique_ptr<coordinator::ShardCoordinator> coordinator_;
   std::unique_ptr<coordinator::ShardCluster> cluster_;
   std::unique_ptr<ShardAssembly> assembly_;
+  storage::StoreSettings configured_;  // as this node's own configuration has them
   runtime::TlsSettings tls_;
   std::shared_ptr<NodeTls> region_tls_;                   // null until TLS is needed
   std::unique_ptr<runtime::Connector> master_connector_;  // null until TLS is needed

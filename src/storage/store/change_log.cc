@@ -22,8 +22,16 @@ void ChangeLog::append(RecordType type, Before before, const object::Key& key,
   changes_.store(changes() + 1, std::memory_order_relaxed);
   const size_t bytes = payload_bytes(state) + context.size() + element.size();
   char* buffer = journal_->reserve(record_bytes_max(key.name.size(), bytes));
-  journal_->commit(
-      encode_record({type, before, key.slot, key.db, key.name, state, context, element}, buffer));
+  const size_t size =
+      encode_record({type, before, key.slot, key.db, key.name, state, context, element}, buffer);
+  journal_->commit(size);
+  appended_bytes_ += size;
+}
+
+void ChangeLog::take_back(uint64_t mark) {
+  QUORATE_ASSERT(mark == appended_bytes_ || (mark < appended_bytes_ && !in_part()));
+  journal_->take_back(appended_bytes_ - mark);
+  appended_bytes_ = mark;
 }
 
 void ChangeLog::append_clock(uint16_t slot, const object::CausalContext& dots) {

@@ -71,7 +71,7 @@ Entry* CollectionWriter::install(const object::Key& key, Entry* before, Entry* e
 Entry* CollectionWriter::rename(const object::Key& from, Entry* entry, const object::Key& to,
                                 Entry* before) {
   QUORATE_ASSERT(!core_.replicated());
-  if (entry->collection() == nullptr) return nullptr;
+  if (entry->collection() == nullptr || core_.has_undo_log()) return nullptr;
   // Subscribers must see the old key before its elements leave it, and may want to keep them.
   store_.log().feed().will_write(RecordType::remove, from, {});
   if (core_.table().is_kept(entry->collection())) return nullptr;

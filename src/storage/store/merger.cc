@@ -137,7 +137,8 @@ object::Object Merger::with_change(const WriteTarget& at, const object::Delta& d
   } else {
     record = core_.values().object_of(at.before);
   }
-  object::Object after = object::merge(object::filled_in(std::move(record), clock), delta.change);
+  record.seen.join(clock.have());
+  object::Object after = object::merge(record, delta.change);
   clock.join(delta.dots);
   return object::at_rest(std::move(after), clock);
 }
@@ -226,10 +227,10 @@ void Merger::apply_to_element(WriteTarget& at, const object::Delta& delta,
   remember_superseded(at, core_.store(at, state), delta.change.seen);
 }
 
-// A large collection is never converted into an object, except in a prepare, which must be undone.
+// A large collection is never converted into an object, unless the merge may be undone.
 bool Merger::merges_in_place(const Entry* entry) const {
   const Collection* const elements = entry == nullptr ? nullptr : entry->collection();
-  return elements != nullptr && core_.is_large(*elements) && !core_.is_preparing();
+  return elements != nullptr && core_.is_large(*elements) && !core_.has_undo_log();
 }
 
 // `encoded` is the state's encoding, if the caller has it. The repair of lost data is not
@@ -329,7 +330,7 @@ EntryState Merger::state_for(const WriteTarget& at, const object::Object& object
                              object::Hlc hlc, std::string& scratch) {
   if (!at.element.empty()) return element_state_of(object, core_.actors(), dot, hlc, scratch);
   const EntryState state = entry_state_of(object, core_.collection_context(), dot, hlc, scratch);
-  store_.contexts().note_context(at.key, state);
+  if (!object.seen.empty()) store_.contexts().note_context(at.key, state);
   return state;
 }
 

@@ -148,7 +148,7 @@ Entry* ShardStore::set_expiry(const object::Key& key, Entry* entry, uint64_t exp
   log_.append(RecordType::put, core_.before_of(key, entry), key, state);
   SlotCounts& slot = core_.counts(key);
   core_.counters().count_expiry(key, slot, entry->expiry_ms(), expiry_ms);
-  if (entry->has_room_for(expiry_ms, state.dot, state.hlc)) {
+  if (!core_.has_undo_log() && entry->has_room_for(expiry_ms, state.dot, state.hlc)) {
     entry->set_expiry(expiry_ms, state.dot, state.hlc);
   } else {
     const EntryState kept{state.form,       state.dot, state.hlc,          expiry_ms,

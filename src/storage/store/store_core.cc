@@ -37,6 +37,10 @@ void StoreCore::attach(SegmentPager& pager, CompressionQueue* compression) {
   values_.set_compression(compression);
 }
 
+bool StoreCore::is_preparing() const {
+  return undo_ != nullptr && undo_->kind() == UndoLog::Kind::prepare;
+}
+
 // ---- reading
 
 uint64_t StoreCore::count_keys(uint16_t slot) const {
@@ -141,7 +145,7 @@ Entry* StoreCore::store_element(WriteTarget& at, const EntryState& state) {
   bool same_expiry =
       in_place && elements.shadows() == 0 && !may_add_root && !Collection::is_expiry(at.element);
   elements.set(at.place, at.element, state);
-  if (elements.has_own_context() && undo_ == nullptr) [[unlikely]] {
+  if (elements.has_own_context() && !is_preparing()) [[unlikely]] {
     elements.forget_seen([&](const auto& run) { return clocks_.covers_run(key.slot, run); });
   }
   same_expiry = same_expiry && elements.shadows() == 0;
@@ -176,21 +180,27 @@ void StoreCore::drop(const object::Key& key, Entry* before, const EntryState& st
   SlotCounts& slot = counts(key);
   counters_.count_expiry(key, slot, before->expiry_ms(), 0);
   counters_.count_visible(key.db, slot, false);
-  if (before->dirty()) counters_.unmark_dirty(slot, before);
-  if (!before->stored()) {
-    table_.erase(key, before);
-    return;
-  }
+  const bool dirty = before->dirty();
+  const bool stored = before->stored();
+  if (dirty) counters_.unmark_dirty(slot, before);
+  if (!stored && undo_ == nullptr) return table_.erase(key, before);
   // The row outlives the key until a checkpoint has erased it. Until then a tombstone hides it.
   EntryState nothing = state;
   nothing.form = Form::tombstone;
   nothing.payload = {};
   Entry* tombstone = Entry::make(key.name, nothing);
-  tombstone->set_stored(true);
+  tombstone->set_stored(stored);
   tombstone->set_row_expires(before->row_expires());
   tombstone->set_row_tombstone(before->row_tombstone());
-  table_.replace(key, before, tombstone);
+  replace(key, before, tombstone, dirty);
+  if (!stored) return table_.erase(key, tombstone);  // It only freed `before` for the undo log.
   counters_.mark_dirty(slot, tombstone);
+}
+
+void StoreCore::replace(const object::Key& key, Entry* before, Entry* after, bool was_dirty) {
+  if (undo_ == nullptr) [[likely]]
+    return table_.replace(key, before, after);
+  undo_->note_replaced(key, table_.exchange(key, before, after), was_dirty);
 }
 
 Entry* StoreCore::exchange(const object::Key& key, Entry* before, Entry* after) {
@@ -210,11 +220,7 @@ Entry* StoreCore::exchange(const object::Key& key, Entry* before, Entry* after) 
   after->set_used(before->used());
   const bool dirty = before->dirty();
   if (dirty) counters_.unmark_dirty(counts(key), before);
-  if (undo_ == nullptr) [[likely]] {
-    table_.replace(key, before, after);
-  } else {
-    undo_->note_replaced(key, table_.exchange(key, before, after), dirty);
-  }
+  replace(key, before, after, dirty);
   return after;
 }
 
@@ -244,7 +250,7 @@ void StoreCore::count_change(const object::Key& key, Entry* before, bool visible
   counters_.count_expiry(key, slot, was_visible ? before->expiry_ms() : 0, expiry_ms);
   if (was_visible == visible) return;
   counters_.count_visible(key.db, slot, visible);
-  if (!visible || undo_ != nullptr) return;
+  if (!visible || is_preparing()) return;
   counters_.count_created();
   if (before == nullptr) return;
   // The new key inherits these from the tombstone, which still has the removed key's values.

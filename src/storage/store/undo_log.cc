@@ -45,17 +45,42 @@ void UndoLog::note_element(const object::Key& key, const Entry& entry, std::stri
 }
 
 void UndoLog::roll_back() {
-  replaced_.clear();
   for (Undo& undo : std::views::reverse(undo_)) roll_back(undo);
+  for (const auto& [slot, mark] : clocks_) {
+    if (kind_ == Kind::prepare) {
+      core_.clocks().roll_back(slot, mark);
+    } else {
+      core_.clocks().rewind(slot, mark);
+    }
+  }
+  forget();
+}
+
+void UndoLog::forget() {
+  for (Undo& undo : undo_) {
+    if (undo.entry != nullptr) core_.table().discard(std::move(undo.entry));
+  }
   undo_.clear();
-  for (const auto& [slot, mark] : clocks_) core_.clocks().roll_back(slot, mark);
+  replaced_.clear();
+  clocks_.clear();
 }
 
 void UndoLog::roll_back(Undo& of) {
   const object::Key key{of.name, of.hash, of.slot, of.db};
-  if (of.of_element) return roll_back_element(key, of);
-  Entry* const now = core_.find(key);
-  QUORATE_ASSERT(now != nullptr);
+  if (of.of_element) {
+    roll_back_element(key, of);
+  } else {
+    roll_back_entry(key, of);
+  }
+  observer_.restored(key);
+}
+
+void UndoLog::roll_back_entry(const object::Key& key, Undo& of) {
+  Entry* now = core_.find(key);
+  if (now == nullptr) {  // A lone node keeps no tombstone of a key that has no row.
+    now = Entry::make(key.name, EntryState{Form::tombstone});
+    core_.table().insert(key, now);
+  }
   SlotCounts& slot = core_.counts(key);
   const Entry* const before = of.entry.get();
   const bool visible = is_visible(before);

@@ -1,4 +1,4 @@
-// UndoLog records how to reverse the changes of one prepare (preparer.h).
+// UndoLog records how to reverse the changes of one prepare or speculation (preparer.h).
 //
 // An entry that is replaced is kept as it is, and the rollback hands its successor to the observer.
 // For a collection that is changed in place, the earlier state of each changed element is kept.
@@ -22,7 +22,14 @@ class PrepareObserver;
 
 class UndoLog {
  public:
-  UndoLog(StoreCore& core, PrepareObserver& observer) : core_(core), observer_(observer) {}
+  enum class Kind : uint8_t { prepare, speculation };
+
+  UndoLog(StoreCore& core, PrepareObserver& observer, Kind kind)
+      : core_(core), observer_(observer), kind_(kind) {}
+
+  Kind kind() const { return kind_; }
+  // The number of records and slots that the log has memory for.
+  size_t capacity() const { return undo_.capacity() + clocks_.bucket_count(); }
 
   // Must be called before each access to the key.
   void use(const object::Key& key);
@@ -34,8 +41,10 @@ class UndoLog {
   void note_element(const object::Key& key, const Entry& entry, std::string_view id,
                     const EntryState* before);
 
-  // Reverses all recorded changes, and resets the slot clocks.
+  // Reverses all recorded changes, resets the slot clocks, and empties the log.
   void roll_back();
+  // Empties the log, and so makes the changes final.
+  void forget();
 
  private:
   struct Undo {
@@ -52,10 +61,12 @@ class UndoLog {
 
   Undo& undo(const object::Key& key);
   void roll_back(Undo& of);
+  void roll_back_entry(const object::Key& key, Undo& of);
   void roll_back_element(const object::Key& key, const Undo& of);
 
   StoreCore& core_;
   PrepareObserver& observer_;
+  const Kind kind_;
   boost::unordered_flat_map<uint16_t, SlotClocks::Mark> clocks_;  // of the slots that are used
   std::vector<Undo> undo_;
   // Keys whose entry was replaced, by hash and database. Their later changes need no undo record.

@@ -275,6 +275,7 @@ class Replicator final : public storage::StoreSubscriber,
   std::string begin_message(PeerIndex index, uint64_t turn, uint64_t promise, bool counts);
   void update_holder_limit();
   void add_quorums(uint16_t number, std::vector<ReplicaMap::Requirement>& quorums) const;
+  void allow_for_long_turn();
   uint64_t write_timeout_us() const;
   void queue_turn(PeerIndex index, uint64_t turn);
   void send_message(PeerIndex index, Message& message);
@@ -308,6 +309,7 @@ class Replicator final : public storage::StoreSubscriber,
   // The last turn that changed each slot, or kTooFewCopies.
   std::vector<uint64_t> turn_of_slot_ = std::vector<uint64_t>(object::kSlots);
   uint64_t turn_deadline_us_ = 0;      // the deadline of the last opened turn
+  uint64_t grace_ends_us_ = 0;         // No turn times out before this.
   std::vector<uint16_t> turn_groups_;  // the groups that this turn has changed
   // By group: the copies that this turn needs, the local one included.
   std::vector<uint8_t> in_turn_;

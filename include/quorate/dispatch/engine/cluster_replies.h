@@ -5,6 +5,9 @@
 // shared by all shards. For each slot they list first the first healthy member of its preference
 // list, to which clients should send commands.
 //
+// Cluster clients give each node one role. So a single coordinator is shown as a master with
+// replicas, and with several coordinators a node that redirects clients lists no replicas.
+//
 // Thread: any. Getting a reply takes a mutex, which no data command does. Source: Redis 7.2
 // cluster.c.
 #pragma once
@@ -16,6 +19,7 @@
 #include <string>
 #include <string_view>
 #include <tuple>
+#include <vector>
 
 #include "quorate/cluster/cluster_view.h"
 
@@ -36,15 +40,19 @@ class ClusterReplies {
     bool tls = false;  // The reply has the TLS ports.
     // The address at which the client reached this node. It is used until the node knows its own.
     std::string_view own_ip = {};
+    bool redirects = false;  // EngineSettings::redirects
   };
   // These return complete replies in RESP.
   Text slots(const Requester& requester) const;
   Text shards(const Requester& requester) const;
   Text nodes(const Requester& requester) const;
+  // Returns the lines of CLUSTER NODES for the members that are shown as replicas of `master`.
+  std::vector<std::string> replicas(cluster::ClusterView::Place master,
+                                    const Requester& requester) const;
 
  private:
   enum class Kind : uint8_t { slots, shards, nodes };
-  using Key = std::tuple<Kind, bool, bool, std::string>;  // with the fields of Asker
+  using Key = std::tuple<Kind, bool, bool, std::string, bool>;  // with the fields of Requester
 
   Text cached(Kind kind, const Requester& requester) const;
 

@@ -17,6 +17,9 @@ class ClusterLock;
 class RemoteKeys;
 struct ClientState;
 
+// What the client is known to have sent behind a request, without waiting for its reply.
+enum class Successors : uint8_t { none, reads, writes };
+
 struct Request {
   const CommandSpec* spec = nullptr;  // null: no such command
   Args args;
@@ -33,7 +36,9 @@ struct Request {
   RemoteKeys* remote_keys = nullptr;       // CommandContext::remote_keys
   bool may_exceed_memory = false;          // as a script with allow-oom, or after its first write
   bool by_internal_client = false;         // ClientState::is_internal
-  ClientState* client = nullptr;           // the sender of an EXEC or of a flush
+  bool has_scripts = false;                // it is an EXEC that runs a script or a function
+  Successors successors = Successors::none;
+  ClientState* client = nullptr;  // the sender of an EXEC or of a flush
   // This is set for a command in a transaction that already has its locks. In a cluster it points
   // to that ClusterLock; on a single node the transaction has locked all slots.
   const std::shared_ptr<ClusterLock>* cluster_lock = nullptr;

@@ -43,6 +43,7 @@ namespace quorate::redis {
 
 class AclLog;
 class AclUsers;
+class BatchOrder;
 class ChangeFeeds;
 class ClusterLock;
 class CommandRunner;
@@ -51,6 +52,7 @@ class FunctionLibraries;
 class KeyEvents;
 class KeyWaits;
 class PeerKeyWaits;
+class RedirectTargets;
 class RemoteKeys;
 class ReplicationStream;
 class ScriptLibrary;
@@ -85,9 +87,11 @@ class ShardEngine {
     KeyEvents* key_events = nullptr;
     Tracking* tracking = nullptr;
     TrackingFeed* tracking_feed = nullptr;
+    RedirectTargets* redirect_targets = nullptr;
     ChangeFeeds* change_feeds = nullptr;
     ReplicationStream* outgoing = nullptr;  // null except on shard 0
     CommandRunner* runner = nullptr;
+    BatchOrder* batch_order = nullptr;
     SessionTable* sessions = nullptr;
     ConnectedClients* clients = nullptr;
     SnapshotParticipant* snapshots = nullptr;
@@ -211,6 +215,7 @@ class ShardEngine {
   // ---- services
 
   CommandRunner& runner() { return *services_.runner; }
+  BatchOrder& batch_order() { return *services_.batch_order; }
   SessionTable& sessions() { return *services_.sessions; }
   const SessionTable& sessions() const { return *services_.sessions; }
   // The sessions again, for code in the folders below them.
@@ -224,6 +229,7 @@ class ShardEngine {
   Subscriptions& subscriptions() { return *services_.subscriptions; }
   Tracking& tracking() { return *services_.tracking; }
   TrackingFeed& tracking_feed() { return *services_.tracking_feed; }
+  RedirectTargets& redirect_targets() { return *services_.redirect_targets; }
   CommandTimes& times() { return *services_.times; }
   ChangeFeeds& change_feeds() { return *services_.change_feeds; }
   SnapshotParticipant& snapshots() { return *services_.snapshots; }

@@ -19,6 +19,7 @@
 #include <vector>
 
 #include "quorate/dispatch/engine/client_state.h"
+#include "quorate/runtime/executor.h"
 
 namespace quorate::redis {
 
@@ -56,6 +57,9 @@ inline bool is_subscriber(const ClientState& client) {
                                       !client.topics->of(Topic::shard_channel).empty());
 }
 
+// The messages of a script that may still be undone. Each task publishes one of them.
+using HeldMessages = std::vector<runtime::Task>;
+
 class Subscriptions {
  public:
   explicit Subscriptions(ShardEngine& engine) : engine_(engine) {}
@@ -68,6 +72,11 @@ class Subscriptions {
   // Sends a message to all subscribers in the process, and returns their number.
   // REQUIRES: `topic` is not Topic::pattern.
   size_t publish(Topic topic, std::string_view channel, std::string_view message);
+  // Returns what publish() would, without sending anything.
+  size_t receivers(Topic topic, std::string_view channel) const;
+  // While this is not null, publishers add their messages to it instead of sending them.
+  HeldMessages* held_messages() const { return held_; }
+  void hold_messages(HeldMessages* held) { held_ = held; }
   bool has_messages() const { return !messages_.empty(); }
   // Delivers the queued messages to this shard's clients. REQUIRES: no command is running.
   void deliver();
@@ -93,6 +102,8 @@ class Subscriptions {
   };
 
   const Index& index(Topic topic) const { return index_[static_cast<size_t>(topic)]; }
+  // Returns the number of the channel's subscribers on each shard.
+  std::vector<size_t> receivers_by_shard(Topic topic, std::string_view channel) const;
   void count(Topic topic, std::string_view name, unsigned shard, int change);
   void notify_other_shards(Topic topic, std::string_view name, int change);
   void deliver(const Message& message);
@@ -102,6 +113,7 @@ class Subscriptions {
   ShardEngine& engine_;
   std::array<Index, kTopics> index_;
   std::vector<Message> messages_;
+  HeldMessages* held_ = nullptr;
 };
 
 }  // namespace quorate::redis

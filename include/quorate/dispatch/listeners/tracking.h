@@ -19,6 +19,7 @@
 
 #include "quorate/dispatch/engine/client_state.h"
 #include "quorate/dispatch/engine/request.h"
+#include "quorate/dispatch/listeners/redirect_targets.h"
 #include "quorate/dispatch/listeners/tracking_feed.h"
 
 namespace quorate::redis {
@@ -31,16 +32,15 @@ struct ClientTracking {
   bool opt_in = false, opt_out = false;
   bool caching = false;  // CLIENT CACHING: the next request is exempt from OPTIN or OPTOUT
   bool no_loop = false;
-  bool broken = false;          // The redirect target has disconnected.
-  uint64_t redirect = 0;        // ID of the client that receives the invalidations; 0 for this one
-  unsigned redirect_shard = 0;  // the shard of that client
-  uint64_t invalidations = 0;   // messages sent so far
+  bool broken = false;         // The redirect target has disconnected.
+  RedirectTarget redirect;     // the client that receives the invalidations, if not this one
+  uint64_t invalidations = 0;  // messages sent so far
   std::set<std::string, std::less<>> prefixes;
 };
 
 // Returns the reply to CLIENT GETREDIR: the redirect target, or -1 if tracking is off.
 inline int64_t redirect_of(const ClientState& client) {
-  return client.tracking == nullptr ? -1 : static_cast<int64_t>(client.tracking->redirect);
+  return client.tracking == nullptr ? -1 : static_cast<int64_t>(client.tracking->redirect.client);
 }
 
 inline uint64_t invalidations_of(const ClientState& client) {
@@ -70,6 +70,10 @@ class Tracking {
   void invalidate(const ChangedKeys& changed);
   // Invalidates keys until the table is within tracking-table-max-keys.
   void forget_surplus();
+  // Sends an invalidation to a redirect target of this shard. Returns false if it has disconnected.
+  bool send_redirected(uint64_t client, std::span<const std::string_view> names);
+  // Tells the client that its redirect target has disconnected.
+  void redirect_broken(uint64_t client);
 
   size_t clients() const { return clients_; }
   size_t keys() const { return readers_.size(); }
@@ -90,9 +94,6 @@ class Tracking {
   void invalidate_all();
   // Sends an invalidation to the client or its redirect target. Empty `names` means all keys.
   void send_invalidation(uint64_t client, Names names);
-  // Sends an invalidation to a redirect target. Returns false if it has disconnected.
-  bool send_redirected(uint64_t client, Names names);
-  void redirect_broken(uint64_t client);
   // Returns null if the client has disconnected or has tracking off.
   const ClientState* find(uint64_t client) const;
 

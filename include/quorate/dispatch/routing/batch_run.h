@@ -1,22 +1,21 @@
-// BatchRun owns copies of requests and runs them on the shard of their keys, each as soon as its
-// key is available. In a cluster a request with several keys is allowed too, alone in its group.
+// BatchRun owns copies of requests and runs them on the shard of their keys.
 //
-// A run has one group of requests, or one group for each of several senders (TurnBatches). A group
-// ends when all its requests have run and their changes have committed or timed out. It never waits
-// for a request of another group.
+// A run has one batch of requests, or one batch for each of several senders (TurnBatches). A batch
+// ends when its requests have run and their changes have committed or timed out. It never waits for
+// a batch of another connection.
 //
-// A group's requests for one key run in the order in which they were added. In a cluster a key must
-// be admitted first (coordinator::Admission). Consecutive requests for one key with the same
-// quorums form a chain, which is admitted once. If a chain was admitted without a quorum read and
-// then changed nothing, it runs again after such a read. A script is a chain of its own, because it
-// may have to wait for keys of other nodes.
+// On a lone node each request has one key, and runs as soon as that key is available. In a cluster
+// the requests of a batch run strictly in order, after the connection's earlier batches
+// (BatchOrder). Each must be admitted first (coordinator::Admission). While one waits, the loads
+// and quorum reads of the next ones are started, too. A request that was admitted without a quorum
+// read or a lease, and then changed nothing, runs again after such a read. When a request is
+// refused, the rest of its batch is skipped.
 //
 // Replies wait for the write quorum. The cluster's W is tracked as one journal position for all
 // requests. A request's own W is tracked by CopyWaits, and replaces the cluster's if it is lower.
-// While the link to a peer is congested, a request of that peer is refused before it runs, and so
-// is the rest of its group.
+// While the link to a peer is congested, a request of that peer is refused before it runs.
 //
-// Thread: the sender's while it adds requests, and the shard's from start() on. After a sole group
+// Thread: the sender's while it adds requests, and the shard's from start() on. After a sole batch
 // has ended, the run belongs to the receiver.
 #pragma once
 
@@ -32,6 +31,7 @@
 #include "quorate/coordinator/replication/copy_waits.h"
 #include "quorate/dispatch/engine/command_context.h"
 #include "quorate/dispatch/engine/request.h"
+#include "quorate/dispatch/routing/batch_order.h"
 #include "quorate/dispatch/routing/request_copies.h"
 #include "quorate/protocol/resp/output_buffer.h"
 #include "quorate/protocol/resp/reply_budget.h"
@@ -46,13 +46,25 @@ inline coordinator::Access access_of(const Request& request) {
   return request.spec->may_write() ? coordinator::Access::change : coordinator::Access::read;
 }
 
+// Whether the request moves or copies a value that is too large for one turn. REQUIRES: its keys
+// are ready on this shard.
+bool transfers_large_value(ShardEngine& engine, const Request& request);
+
+// Says how far a batch has run. Nodes send these numbers to each other.
+enum class BatchEnding : uint8_t {
+  complete,  // All requests have run.
+  skipped,   // The requests behind the last reply have not been tried.
+  refused,   // Likewise, and the last reply is the -TRYAGAIN of a request that has not run.
+  needs_transaction,  // Like `refused`, but that request can only run as a distributed transaction.
+};
+
 class BatchRun : public std::enable_shared_from_this<BatchRun> {
  public:
-  using Group = uint32_t;
-  // The group of a run that is not shared.
-  static constexpr Group kSoleGroup = 0;
+  using Batch = uint32_t;
+  // The batch of a run that is not shared.
+  static constexpr Batch kSoleBatch = 0;
 
-  explicit BatchRun(ShardEngine& engine) : engine_(engine), groups_(1) {}
+  explicit BatchRun(ShardEngine& engine) : engine_(engine), batches_(1) {}
   ~BatchRun();
   BatchRun(const BatchRun&) = delete;
   BatchRun& operator=(const BatchRun&) = delete;
@@ -60,11 +72,13 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   ShardEngine& engine() { return engine_; }
   void reserve(size_t requests, size_t bytes);
   // REQUIRES: the run has no budget, no parts, and its own shard as the receiver.
-  Group add_group();
-  // REQUIRES: one key, or nothing else is added to the group and the node is in a cluster.
-  void add(const Request& request, Group group = kSoleGroup) {
+  Batch add_batch();
+  // Makes the batch run in order, even if the node has become a lone one meanwhile.
+  void set_id(Batch batch, const BatchId& id) { batches_[batch].id = id; }
+  // REQUIRES: the request has one key, the batch has an id, or the caller locks the keys.
+  void add(const Request& request, Batch batch = kSoleBatch) {
     requests_.add(request);
-    states_.emplace_back().group = group;
+    states_.emplace_back().batch = batch;
   }
   // Adds a part of a larger request. The replies of such parts, and all replies of run_locked(),
   // are limited together by proto-max-bulk-len (reply_limit.h).
@@ -77,12 +91,12 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   // Copies the encoded requests of another node (peer_requests.h) into the run, and returns the
   // copy.
   std::string_view store_encoded(std::string_view bytes) { return requests_.store_encoded(bytes); }
-  // Adds a request to the last group. REQUIRES: its arguments view the result of store_encoded().
+  // Adds a request to the last batch. REQUIRES: its arguments view the result of store_encoded().
   void add_stored(const Request& request) {
     requests_.add_stored(request);
-    states_.emplace_back().group = static_cast<Group>(groups_.size() - 1);
+    states_.emplace_back().batch = static_cast<Batch>(batches_.size() - 1);
   }
-  // Removes all but the first `size` requests. A group without requests never ends.
+  // Removes all but the first `size` requests. A batch without requests never ends.
   void truncate(size_t size) {
     requests_.truncate(size);
     states_.resize(size);
@@ -99,13 +113,13 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   // Marks all requests as coming from this other node.
   void set_peer(const object::NodeId& peer);
   const std::optional<object::NodeId>& peer() const { return peer_; }
-  // Sets the executor on which groups end; the default is the run's own shard. REQUIRES: it
+  // Sets the executor on which batches end; the default is the run's own shard. REQUIRES: it
   // outlives the run.
   void set_receiver(runtime::Executor& receiver) { receiver_ = &receiver; }
-  // `ended` is called once, and reads the group's replies. It must not own the run, which lives
+  // `ended` is called once, and reads the batch's replies. It must not own the run, which lives
   // until it has returned.
-  void on_ended(Group group, runtime::Task ended) { groups_[group].ended = std::move(ended); }
-  // REQUIRES: all keys are of the engine's shard, and every group with requests has had on_ended().
+  void on_ended(Batch batch, runtime::Task ended) { batches_[batch].ended = std::move(ended); }
+  // REQUIRES: all keys are of the engine's shard, and every batch with requests has had on_ended().
   void start();
   // Runs all requests, in order, before it returns, and calls `ended` on `receiver` after the
   // commit. `ended` may own the run. REQUIRES: the caller has locked the keys.
@@ -117,35 +131,51 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   // is sized, or set one error for all requests.
   void read_replies(object::ByteReader& in);
   void fail_all(std::string_view text);
+  // For a request that was skipped, this is a -TRYAGAIN.
   std::string_view reply(size_t i) const;
+  // REQUIRES, of both: the batch has ended. The replies are those of its first requests.
+  BatchEnding ending(Batch batch) const { return batches_[batch].ending; }
+  size_t replies(Batch batch) const { return batches_[batch].replies; }
 
  private:
   static constexpr uint32_t kNone = UINT32_MAX;
   using Need = coordinator::Admission::Need;
+  enum class Outcome : uint8_t { skipped, replied, uncertain };
   struct RequestState {
     size_t begin = 0, end = 0;  // of its reply, in replies_
-    Group group = kSoleGroup;
-    uint32_t next_of_key = kNone;   // the group's next request for the same key, in a cluster
-    bool has_predecessor = false;   // it is the next_of_key of another request
-    bool in_write_chain = false;    // some request of its chain may write
-    bool uncertain = false;         // its own W was not reached
-    bool has_lower_quorum = false;  // its own W is lower than the cluster's
-    bool read_uncommitted = false;  // it only read, and may have seen an uncommitted write
+    Batch batch = kSoleBatch;
+    uint32_t next = kNone;               // the batch's next request, in a cluster
+    Outcome outcome = Outcome::replied;  // `uncertain` means that its own W was not reached
+    bool has_lower_quorum = false;       // its own W is lower than the cluster's
+    bool read_uncommitted = false;       // it may have seen a write that had not committed
   };
-  // The writes of a group that have a W of their own.
+  // The admission of a request whose turn has not come yet.
+  struct LookAhead {
+    coordinator::Admission::TicketRef ticket;
+    Need need = Need::read;
+    uint16_t dropped_slots = 0;  // the store's count when the ticket was made
+  };
+  // The writes of a batch that have a W of their own.
   struct OwnQuorums {
     coordinator::CopyWaits::Needs needs;
     std::vector<uint32_t> changed_by;  // for each of `needs`, the index of the request
     uint64_t turn = 0;                 // the turn of the last write
   };
-  struct GroupState {
+  // In a cluster: whether the loop of advance() is on the stack, and whether the next request
+  // waits.
+  enum class Progress : uint8_t { idle, advancing, advancing_and_waiting, waiting };
+  struct BatchState {
     runtime::Task ended;
     std::unique_ptr<OwnQuorums> own;
-    size_t pending = 0;                 // requests that have not run
-    size_t reply_bytes = 0;             // of the requests that have run
+    BatchId id;
+    uint32_t next = kNone;  // the request that runs next, in a cluster
+    uint32_t requests = 0;
+    uint32_t replies = 0;    // how many requests have their reply
+    size_t reply_bytes = 0;  // of these
+    Progress progress = Progress::idle;
+    BatchEnding ending = BatchEnding::complete;
     bool all_have_lower_quorum = true;  // of the requests that have run
-    bool ran_at_once = false;           // in start(); all such groups wait for the commit together
-    bool congested = false;             // the link to the peer was congested
+    bool ran_at_once = false;           // in start(); all such batches wait for the commit together
     bool uncertain = false;        // the commit of a write since the start of the run has timed out
     bool reads_uncertain = false;  // the same, also for writes that were uncommitted at the start
   };
@@ -153,30 +183,45 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   runtime::Status load_blocking(const Request& request);
   void prefetch() const;
   void count_reply_bytes();
-  bool is_congested(GroupState& group);
+  bool is_congested();
   template <class Write>
   void write_reply(size_t i, const Write& write);
   void run_one(size_t i);
   void run(size_t i, const runtime::Status& status);
   void start_in_cluster();
-  void link_requests_of_keys();
-  size_t next_of_key(size_t i) const { return states_[i].next_of_key; }
-  bool in_chain(size_t i, size_t first) const;
-  void start_chain(size_t first);
-  void await_admission(size_t first, Need need);
-  void run_chain(size_t first, const runtime::Status& status, Need admitted);
-  void end_chain(size_t first);
+  void enter(Batch batch);
+  void begin(Batch batch, BatchOrder::Verdict verdict);
+  void advance(Batch batch);
+  void try_request(size_t i);
+  Need need_of(size_t i) const;
+  bool locks_its_keys(size_t i) const;
+  bool passes(size_t i, Need need);
+  void look_ahead(size_t first, bool reads_before_writes);
+  void await_admission(size_t i, Need need);
+  void suspend(size_t i);
+  template <class Continuation>
+  void resume(size_t i, const Continuation& continuation);
+  void run_admitted(size_t i, Need admitted);
+  void refuse(size_t i, const runtime::Status& why, BatchEnding ending = BatchEnding::refused);
+  void demand_transaction(size_t i);
+  void drop_replies_from(size_t offset);
+  void step_past(size_t i, BatchEnding ending = BatchEnding::complete);
+  void skip_rest(BatchState& batch, BatchEnding ending);
+  bool has_id(size_t i) const { return batches_[states_[i].batch].id.connection != 0; }
+  bool is_refusal(size_t i) const;
+  uint16_t dropped_slots() const;
   bool is_script(size_t i) const;
   Finish defer(size_t i);
   void run_with_own_quorum(size_t i);
   bool has_own_quorum(size_t i) const;
-  void one_ended(size_t i);
-  // `group` is kNone for all groups that ran at once.
-  void await_commit(Group group);
-  void committed(Group group, uint64_t end);
-  void await_own_quorums(Group group);
-  void post_end(Group group);
-  void end_group(Group group);
+  void count_reply(size_t i);
+  void batch_ran(Batch batch);
+  // `batch` is kNone for all batches that ran at once.
+  void await_commit(Batch batch);
+  void committed(Batch batch, uint64_t end);
+  void await_own_quorums(Batch batch);
+  void post_end(Batch batch);
+  void end_batch(Batch batch);
 
   ShardEngine& engine_;
   RequestCopies requests_;
@@ -186,10 +231,12 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   size_t parts_ = 0;       // this many requests at the front are parts of one request
   size_t part_bytes_ = 0;  // the size of their replies
   std::vector<RequestState> states_;
-  boost::container::small_vector<GroupState, 1> groups_;
-  bool in_cluster_ = false;  // whether the node was in a cluster at start()
+  std::vector<LookAhead> ahead_;  // by request; empty until one has had to wait
+  boost::container::small_vector<BatchState, 1> batches_;
+  bool in_cluster_ = false;  // whether the batches run as in a cluster
   bool starting_ = false;    // start() has not returned
   size_t deferred_ = kNone;  // the request that has just deferred its reply
+  bool abandoned_ = false;   // the speculation of the request that has just run was undone
   // Journal positions at the start: the end of the journal, and the point up to which writes had
   // committed or timed out.
   uint64_t begin_ = 0, resolved_ = 0;

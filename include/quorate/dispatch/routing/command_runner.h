@@ -15,6 +15,8 @@
 
 namespace quorate::redis {
 
+class Speculation;
+
 class CommandRunner {
  public:
   // The runner's interface to keyspace notifications (KeyEvents), which a higher layer defines. It
@@ -43,6 +45,9 @@ class CommandRunner {
   // clients, subscribers and tracking clients are then notified only at the end.
   void begin_running() { ++depth_; }
   void end_running(const Request& request);
+  // The speculation within which commands run now, or null.
+  Speculation* speculation() const { return speculation_; }
+  void set_speculation(Speculation* speculation) { speculation_ = speculation; }
 
   // Returns true, and writes and counts the error, if the write command must not run: a key is too
   // long, the disk fails, or the memory is full.
@@ -59,6 +64,7 @@ class CommandRunner {
   KeyWaits& key_waits_;
   Subscriptions& subscriptions_;
   Notifier& notifier_;
+  Speculation* speculation_ = nullptr;
   bool observed_ = false;
   unsigned depth_ = 0;  // of commands that run within each other
 };

@@ -88,10 +88,12 @@ inline bool is_gathered(const CommandSpec& spec) {
   return spec.gather != Gather::none && spec.gather != Gather::sums;
 }
 // Whether the request is a read that covers only the keys of this node. That is so with
-// `cluster-enabled yes`, because a client of Redis Cluster sends such a command to every node.
+// `cluster-enabled yes`, because a client of Redis Cluster sends such a command to every master.
+// The replicas of a single coordinator have the same keys as their master.
 inline bool is_about_own_keys(const ShardEngine& engine, const Request& request) {
-  return engine.settings().redirects && request.db == 0 && !request.spec->may_write() &&
-         !request.by_internal_client && request.spec->name != "clusterscan";
+  return engine.settings().redirects && !engine.cluster().view().has_one_coordinator() &&
+         request.db == 0 && !request.spec->may_write() && !request.by_internal_client &&
+         request.spec->name != "clusterscan";
 }
 // Runs the request on all nodes and replies with the merged result. `client` is null in a
 // script. REQUIRES: is_gathered().

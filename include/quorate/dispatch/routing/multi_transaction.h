@@ -60,7 +60,6 @@ class ExecRequest {
   const Request& request() const { return request_; }
   // Whether is_about_all() is true for some command.
   bool is_about_all() const { return about_all_; }
-  bool runs_script() const { return runs_script_; }
   // Whether some command may change keys.
   bool may_write() const { return may_write_; }
 
@@ -74,7 +73,6 @@ class ExecRequest {
   std::vector<object::Key> keys_;
   Request request_;
   bool about_all_ = false;
-  bool runs_script_ = false;
   bool may_write_ = false;
 };
 

@@ -33,9 +33,12 @@ void encode_request(const Request& request, std::string& out);
 std::optional<Request> decode_request(object::ByteReader& in, ShardEngine& engine,
                                       std::vector<std::string_view>& args);
 
+// Returns the key by which a script is routed that declares none. It views `args`.
+object::Key key_of_keyless_script(const ShardEngine& engine, Args args, uint16_t db);
+
 using DecodedKeys = boost::container::small_vector<object::Key, 1>;
 // Decodes a request and computes its keys, which `keys` receives. Also returns nothing unless the
-// command uses data and has a key.
+// command uses data, and has a key or is a script.
 std::optional<Request> decode_keyed_request(object::ByteReader& in, ShardEngine& engine,
                                             std::vector<std::string_view>& args, DecodedKeys& keys);
 

@@ -52,6 +52,8 @@ class FunctionLibraries {
   // Replaces the installed libraries with `libraries`, and compiles those that have changed.
   void take(const std::shared_ptr<const cluster::SharedTexts>& libraries);
   const ByName& all() const { return libraries_; }
+  // Whether a library of that name has been deleted since this node started.
+  bool was_deleted(const std::string& name) const { return deleted_.contains(name); }
   // Returns all libraries as an RDB file and the payload of FUNCTION DUMP contain them.
   std::string encode() const;
   // Looks up a function, ignoring case. Returns null if there is none.
@@ -66,6 +68,7 @@ class FunctionLibraries {
   ShardEngine& engine_;
   std::shared_ptr<const cluster::SharedTexts> sources_;
   ByName libraries_;
+  std::set<std::string> deleted_;
   // The keys are function names in lower case.
   std::map<std::string, std::shared_ptr<Script>, std::less<>> functions_;
 };

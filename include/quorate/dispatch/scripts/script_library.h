@@ -110,6 +110,8 @@ class ScriptLibrary {
   runtime::Random& random_;
   std::shared_ptr<LuaState> lua_;
   boost::unordered_flat_map<std::string, std::shared_ptr<Script>> scripts_;
+  // The same scripts. This saves EVAL the computation of a SHA1.
+  boost::unordered_flat_map<std::string_view, std::shared_ptr<Script>> by_text_;
   std::list<Script*> lru_;  // the scripts that may be evicted, least recently used first
   uint64_t evictable_added_ = 0, evicted_ = 0;
   size_t text_bytes_ = 0;

@@ -12,6 +12,7 @@
 #include <list>
 #include <memory>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "quorate/runtime/loop.h"
@@ -56,6 +57,8 @@ class ClientPause {
   }
   // Keeps the session until the pause is relaxed, and then calls its unblock().
   void add(std::shared_ptr<Session> session);
+  // Posts `task` when the pause is relaxed.
+  void when_relaxed(runtime::Task task) { tasks_.push_back(std::move(task)); }
   void remove(const Session& session);
   bool is_waiting(const Session& session) const;
   size_t waiting_sessions() const { return waiting_.size(); }
@@ -92,6 +95,7 @@ class ClientPause {
   std::unique_ptr<runtime::Timer> end_timer_;
   std::vector<bool> backlogged_;  // by shard
   std::vector<std::shared_ptr<Session>> waiting_;
+  std::vector<runtime::Task> tasks_;
   std::list<Drain> drains_;
 };
 

@@ -22,8 +22,7 @@ struct PendingReply {
   size_t request_bytes = 0;  // what RequestRouter has counted for the request
   size_t counted_bytes = 0;  // its part of ReplyQueue::pending_bytes()
   bool done = false;
-  bool in_flight = false;  // RequestRouter has registered the request's key
-  bool muted = false;      // it will be discarded
+  bool muted = false;  // it will be discarded
 };
 
 class ReplyQueue {

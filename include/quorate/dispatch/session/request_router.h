@@ -1,29 +1,29 @@
 // RequestRouter sends the requests of one connection to the shards and nodes that own their keys,
 // and puts the replies into the connection's ReplyQueue.
 //
-// Requests with the same destination are collected in a RoutedBatch until send_batches(). In a
-// cluster, requests for one key never overtake each other. Those that are sent together take the
-// same route, and a request waits while an earlier batch has its key in flight. A write also waits
-// for an earlier read of its key that was routed to a replica other than the coordinator.
+// Requests with the same destination are collected in a RoutedBatch until send_batches(), and a
+// Pipeline keeps them in order. A request whose keys have several destinations runs alone: it waits
+// for all earlier replies, and blocks the session.
 //
 // Ownership: a member of its Session. Thread: the shard's.
 #pragma once
 
-#include <boost/unordered/unordered_flat_map.hpp>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "quorate/dispatch/engine/client_state.h"
 #include "quorate/dispatch/engine/request.h"
+#include "quorate/dispatch/routing/batch_order.h"
 #include "quorate/dispatch/session/reply_queue.h"
 #include "quorate/object/key.h"
 
 namespace quorate::redis {
 
-struct Destination;
+class Pipeline;
 class ReplySink;
 class RoutedBatch;
 class Session;
@@ -38,11 +38,11 @@ class RequestRouter {
   RequestRouter(Session& session, ShardEngine& engine, ClientState& client, ReplyQueue& replies)
       : session_(session), engine_(engine), client_(client), replies_(replies) {}
 
-  // Returns whether the key is a collection that is too large to be copied in one turn.
-  // REQUIRES: CommandSpec::transfers_value, and the keys are ready on this shard.
-  bool copies_large_value(const Request& request) const;
   // Runs or routes a request with keys. REQUIRES: ShardEngine::clustered().
   Dispatch run_in_cluster(const Request& request);
+  // Sends a script that declares no key to the single coordinator, where it can use any key without
+  // locks. REQUIRES: ClusterView::has_one_coordinator().
+  Dispatch send_keyless_script(const Request& request);
   // On a single node, sends a request with one key to the shard that owns the key.
   void send_to_shard(const Request& request, unsigned shard);
   // Runs the request as a distributed transaction, and blocks the session until its reply arrives.
@@ -51,6 +51,8 @@ class RequestRouter {
   // Runs the request wherever its keys are, and gives the reply to `sink`.
   // REQUIRES: no other request is in flight, and send_batches() follows.
   void send(const Request& request, std::shared_ptr<ReplySink> sink);
+  // The same for a request that does not fit into a batch (pipeline.h).
+  void run_alone(const Request& request, std::shared_ptr<ReplySink> sink);
   // Whether the command is a PUBLISH or SPUBLISH whose reply counts the subscribers of all nodes.
   bool counts_receivers(const CommandSpec& spec) const;
   // Runs such a command on all nodes. It waits for earlier replies, except those of its own kind.
@@ -62,43 +64,45 @@ class RequestRouter {
   // Drops the unsent batches, which releases their references to the session.
   void drop_batches() { batches_.clear(); }
 
-  // RoutedBatch calls this with the reply to a request with one key.
-  void replied(const object::Key& key, PendingReply& place, std::string_view reply);
+  // Whether the unanswered requests all wait at this node for the end of a ClientPause.
+  bool is_paused() const;
+
+  // ---- for Pipeline
+
+  BatchId next_batch_id();
+  // Keeps the batch until send_batches().
+  RoutedBatch& enqueue(std::shared_ptr<RoutedBatch> batch) {
+    return *batches_.emplace_back(std::move(batch));
+  }
+  void replied(PendingReply& place, std::string_view reply);
+  void forget(const Pipeline& pipeline) {
+    if (pipeline_ == &pipeline) pipeline_ = nullptr;
+  }
 
  private:
-  class MultiKeySink;
   class BlockingSink;
-  // The unanswered requests for one key.
-  struct Flight {
-    uint64_t round = 0;  // the value of round_ when the first was added
-    size_t batch = 0;    // an index in batches_, during that round
-    unsigned requests = 0;
-    bool only_reads = false;
-  };
 
+  // Creates pipeline_ if necessary. The result owns a new one until a batch does, and is null
+  // otherwise.
+  std::shared_ptr<Pipeline> open_pipeline();
   bool can_read_locally(const Request& request) const;
   Dispatch send_to_owners(const Request& request);
-  void send_indivisible(const Request& request, std::shared_ptr<ReplySink> sink);
+  void send_separately(const Request& request, std::shared_ptr<ReplySink> sink);
+  void run_divisible(const Request& request, std::shared_ptr<ReplySink> sink);
   void send_parts(const Request& request, std::shared_ptr<ReplySink> whole);
   Dispatch watch_in_cluster(const Request& request);
   void send_filled_batches();
-  // Returns the batch to which the caller must add the request now, or null if the request must
-  // wait for earlier ones on its key.
-  RoutedBatch* batch_for(const Request& request);
-  bool try_join(Flight& flight, const Request& request);
-  void begin_flight(Flight& flight, const Request& request);
-  void leave_flight(const object::Key& key);
-  // Returns the index in batches_ of the batch for that destination, which it creates if necessary.
-  size_t batch_to(const Destination& to);
 
   Session& session_;
   ShardEngine& engine_;
   ClientState& client_;
   ReplyQueue& replies_;
-  std::vector<std::shared_ptr<RoutedBatch>> batches_;    // being filled
-  boost::unordered_flat_map<uint64_t, Flight> flights_;  // by key_number(); only in a cluster
-  uint64_t round_ = 0;                                   // how often batches have been sent
-  size_t flight_bytes_ = 0;  // of the arguments of unanswered requests with one key
+  // It has the requests whose replies go straight to replies_, and is null if none is in flight. A
+  // request with a sink blocks the session, and has a Pipeline of its own.
+  Pipeline* pipeline_ = nullptr;
+  std::vector<std::shared_ptr<RoutedBatch>> batches_;  // being filled
+  BatchId last_batch_;
+  size_t flight_bytes_ = 0;  // of the arguments of the requests in pipeline_
   size_t publishes_ = 0;     // the calls of publish() whose replies are incomplete
 };
 

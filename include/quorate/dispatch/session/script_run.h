@@ -1,21 +1,22 @@
 // ScriptRun is one execution of a script or function, from EVAL or FCALL to the reply.
 //
 // The script runs on one shard, together with the commands that it calls. It may use keys that it
-// has not declared. If such a key belongs to another shard, or a distributed transaction has locked
-// it, the script is suspended. The run then locks all slots of the process (SlotLock) until it
-// ends, and its commands run on the owners of their keys (DistributedTransaction). If the script
-// has changed nothing yet, it restarts, so that it sees one state of all keys. Later runs of that
-// script lock all slots from the start. A script that exceeds busy-reply-threshold also locks all
-// slots, and yields regularly so that SCRIPT KILL can run. Other clients get -BUSY meanwhile.
+// has not declared. Unless the shard has all keys to itself, the script first runs without locks,
+// as a Speculation. That is undone if the script needs a key of another shard or node, a locked key
+// or all keys, or if it runs for long. It then starts again as a distributed transaction.
 //
-// In a cluster the run locks its declared keys on their nodes (ClusterLock), and each other key
-// when it is first used. Two scripts with undeclared keys could deadlock, so they run one at a
-// time, under a cluster-wide script lock. It is not known in advance which scripts use undeclared
-// keys, so a new script takes that lock before its first write.
+// On a lone node that transaction locks all slots of the process (SlotLock), and its commands run
+// on the owners of their keys (DistributedTransaction). In a cluster it locks the declared keys on
+// their nodes (ClusterLock), and each other key when it is first used. Two scripts with undeclared
+// keys could deadlock, so they run one at a time, under a cluster-wide script lock. Later runs of a
+// script that has left its shard lock from the start.
 //
-// Within MULTI the run uses the transaction's locks (Request::hold). If the caller cannot wait, a
-// key that is not available on this shard is an error. Thread: the shard's. Source: Redis 7.2
-// script.c, eval.c.
+// A long script yields regularly, so that SCRIPT KILL can run. Once it exceeds
+// busy-reply-threshold, other clients get -BUSY.
+//
+// Within MULTI the run uses the transaction's locks (Request::cluster_lock), or is part of its
+// Speculation. If the caller cannot wait, a key that is not available on this shard is an error.
+// Thread: the shard's. Source: Redis 7.2 script.c, eval.c.
 #pragma once
 
 #include <cstdint>
@@ -29,6 +30,7 @@
 #include "quorate/dispatch/engine/client_state.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/request_copies.h"
+#include "quorate/dispatch/routing/speculation.h"
 #include "quorate/dispatch/scripts/lua_state.h"
 #include "quorate/dispatch/scripts/script_library.h"
 #include "quorate/dispatch/transactions/cluster_lock.h"
@@ -38,7 +40,11 @@ namespace quorate::redis {
 
 class ScriptRun final : public ScriptServer, public std::enable_shared_from_this<ScriptRun> {
  public:
-  enum class Caller : uint8_t { waits, cannot_wait };
+  enum class Caller : uint8_t {
+    waits,
+    waits_without_keys,  // The declared keys have not been admitted in this turn.
+    cannot_wait,
+  };
   using Ended = std::move_only_function<void(std::string_view reply)>;
 
   // The index of `numkeys` in the arguments. The keys and the other arguments follow it.
@@ -82,6 +88,9 @@ class ScriptRun final : public ScriptServer, public std::enable_shared_from_this
 
   void begin();
   bool run();
+  bool speculate();
+  bool run_within(Speculation& speculation);
+  bool needs_speculation() const;
   void drop_thread();
   void write_reply();
   void resume();
@@ -105,19 +114,23 @@ class ScriptRun final : public ScriptServer, public std::enable_shared_from_this
   const char* refusal(const CommandSpec* spec) const;
   const char* load_keys(const CommandSpec& spec);
   bool is_declared(const object::Key& key) const;
-  bool is_available(const object::Key& key) const;
-  bool must_lock_before_write(const CommandSpec& spec) const;
+  bool is_available(const object::Key& key);
+  bool is_available_without_lock(const object::Key& key);
+  void wait_for_call(const Request& call);
   bool must_lock_for(const CommandSpec& spec) const;
   void note_reach(const object::Key& key);
   Request request_for(const CommandSpec& spec) const;
-  void run_call(const CommandSpec& spec);
+  void run_call(const Request& request);
   Finish defer();
 
   ShardEngine& engine_;
   const std::shared_ptr<Script> script_;
   const std::shared_ptr<LuaState> lua_;
+  const Caller caller_;
   const bool may_wait_;
-  bool locked_by_caller_ = false;  // by the enclosing transaction
+  Speculation* speculation_ = nullptr;  // while the script runs within one
+  HeldMessages messages_;               // until a transaction in a cluster has committed
+  bool locked_by_caller_ = false;       // by the enclosing transaction
   bool read_only_ = false;
   Request request_;                    // views the caller's, or copies_
   RequestCopies copies_;               // made when the script waits

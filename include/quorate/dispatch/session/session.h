@@ -3,9 +3,8 @@
 //
 // All complete requests of a read are parsed at once, and run together with those of the shard's
 // other connections (TurnInput). A request whose key is on disk, on another shard or on another
-// node reserves its position in the ReplyQueue, and later requests go on. A request that has no
-// single owner, or several keys that are not all ready here, waits for all earlier requests and
-// blocks all later ones.
+// node reserves its position in the ReplyQueue, and later requests go on. A distributed transaction
+// waits for all earlier requests and blocks all later ones.
 //
 // Ownership: shared, because replies from other shards and from the disk may arrive after the
 // connection has closed. Thread: the shard's.

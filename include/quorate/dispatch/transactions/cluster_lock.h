@@ -26,6 +26,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "quorate/dispatch/engine/remote_keys.h"
@@ -74,6 +75,8 @@ class ClusterLock : public std::enable_shared_from_this<ClusterLock> {
   size_t participant_of(uint16_t slot);
   // Whether the transaction has locked the key on the origin shard itself.
   bool is_here(const object::Key& key) const;
+  // Locks one more key of the origin shard, unless that would have to wait.
+  bool try_lock_here(const object::Key& key);
 
   // These two enclose commands that run directly on the origin shard, within one turn and without
   // run(). Their changes are prepared like any others. `request_origin` is Request::origin.
@@ -132,6 +135,7 @@ class ClusterLock : public std::enable_shared_from_this<ClusterLock> {
   void lock_next(size_t next);
   void abort_and_retry(const std::string& why);
   void renew_locks();
+  void announce_keys(runtime::Task done);
   std::string step_header(size_t participant, uint8_t flags,
                           std::span<const object::Key> keys) const;
   void send(size_t participant, std::string step, TransactionParticipant::Responded responded);
@@ -154,6 +158,8 @@ class ClusterLock : public std::enable_shared_from_this<ClusterLock> {
   std::vector<Participant> participants_;
   boost::unordered_flat_map<uint16_t, size_t> participant_of_slot_;
   std::vector<size_t> order_;  // the participants in locking order
+  // The databases and names of the keys from try_lock_here() that no step has named yet.
+  std::vector<std::pair<uint16_t, std::string>> unannounced_;
   Locked locked_;
   std::unique_ptr<runtime::Timer> renewal_;
   bool prepares_ = true;

@@ -19,9 +19,9 @@
 // or if the wait for a lock times out. That timeout ends deadlocks: the transaction starts again.
 //
 // The participant aborts a branch by itself when the node of the transaction coordinator seems to
-// be down, has a new incarnation, or sends no step for kLockLeaseUs. Later steps are refused. If
-// the transaction had committed by then, a node with its commit record delivers the changes
-// (transaction_records.h).
+// be down, has a new incarnation, or sends other messages but no step for kLockLeaseUs. Later steps
+// are refused. If the transaction had committed by then, a node with its commit record delivers the
+// changes (transaction_records.h).
 //
 // Decoding validates all input. Thread: the shard's.
 #pragma once
@@ -30,6 +30,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -107,6 +108,9 @@ class TransactionParticipant {
   // this returns.
   void handle_step(const object::NodeId& from, std::string_view step, Done done);
   bool has_locked(uint64_t transaction_id, const object::Key& key) const;
+  // Locks one more key for the transaction without a step, unless that would have to wait. The
+  // holders of read leases do not learn of the key until a step names it.
+  bool try_lock(uint64_t transaction_id, const object::Key& key);
   // These two enclose commands that the transaction runs directly on this shard, within one turn
   // and without a step. end_prepare() rolls their changes back and returns them. `origin` is
   // Request::origin.
@@ -129,6 +133,9 @@ class TransactionParticipant {
   struct Branch;
   class Step;
 
+  // REQUIRES: the keys are of one slot, and no other command uses them.
+  void lock(Branch& branch, std::span<const object::Key> keys);
+  bool is_abandoned(const Branch& branch, uint64_t now_us);
   void end(uint64_t transaction_id);
   void abort_orphaned(uint64_t transaction_id);
   bool has_slot_moved(const Branch& branch) const;
@@ -147,6 +154,7 @@ class TransactionParticipant {
   boost::unordered_flat_map<uint64_t, std::weak_ptr<Step>> no_wait_steps_;
   // For each node, the incarnation that last began a transaction here.
   boost::unordered_flat_map<object::NodeId, uint64_t, cluster::NodeIdHash> incarnations_;
+  std::vector<uint64_t> new_ids_;  // scratch
   bool closed_ = false;
 };
 

@@ -24,6 +24,7 @@
 #include <vector>
 
 #include "quorate/cluster/conflict_policies.h"
+#include "quorate/cluster/coordinator_choice.h"
 #include "quorate/cluster/region_settings.h"
 #include "quorate/cluster/shared_texts.h"
 #include "quorate/dispatch/engine/settings.h"
@@ -191,6 +192,8 @@ struct Config {
   std::string availability_zone;  // empty: the same as `zone`
   uint32_t weight = 1;
   uint32_t replicas = 3, read_quorum = 2, write_quorum = 2;
+  cluster::Coordinators coordinators = cluster::Coordinators::spread;
+  uint32_t coordinator_priority = 0;  // 0: the same as `weight`
   bool read_leases = true;
   uint32_t siblings_max = 64;
   std::vector<cluster::ConflictRule> conflict_rules;

@@ -84,10 +84,12 @@ struct ClusterControlSettings {
   cluster::NodeAddress address;
   std::string zone, machine;  // replicas are spread over zones, then over machines
   uint32_t weight = 1;
+  cluster::Candidacy candidacy;
   uint16_t shards = 1;
   std::string cluster_name, secret;
   // The initial settings of a cluster that is founded by this node.
   cluster::Quorum quorum;
+  cluster::Coordinators coordinators = cluster::Coordinators::spread;
   cluster::ConflictPolicies conflict_policies;
   cluster::SharedTexts users;
   std::vector<ClusterSeed> seeds;

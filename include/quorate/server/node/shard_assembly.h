@@ -59,10 +59,12 @@ class ShardAssembly final : private redis::CommandRunner::Notifier {
   std::unique_ptr<redis::KeyEvents> key_events_;
   std::unique_ptr<redis::Tracking> tracking_;
   std::unique_ptr<redis::TrackingFeed> tracking_feed_;
+  std::unique_ptr<redis::RedirectTargets> redirect_targets_;
   std::unique_ptr<redis::ChangeFeeds> change_feeds_;
   std::unique_ptr<redis::ReplicationStream> outgoing_;  // null except on shard 0
   std::unique_ptr<redis::CommandRunner> runner_;
   std::unique_ptr<redis::SessionTable> sessions_;
+  std::unique_ptr<redis::BatchOrder> batch_order_;
   std::unique_ptr<redis::SnapshotParticipant> snapshots_;
   std::unique_ptr<redis::ShardSearch> search_;
   std::unique_ptr<redis::ShardRegions> regions_;  // null before serve_peers()

@@ -81,6 +81,8 @@ class Journal {
     return cursor_;
   }
   void commit(size_t bytes) { cursor_ += bytes; }
+  // Removes the last committed records. REQUIRES: no write_batch() has followed them.
+  void take_back(size_t bytes) { cursor_ -= bytes; }
 
   // The end of all committed records. They are written or synced once written_position() or
   // synced_position() reaches this position. Replay works on whole batches, so a position to replay

@@ -36,6 +36,10 @@ class ChangeLog {
   void append_clock(uint16_t slot, const object::CausalContext& dots);
   // While it is suspended, which is during a prepare, append() does nothing.
   void suspend(bool on) { suspended_ = on; }
+  // take_back() removes the records that were appended since mark() returned that number.
+  // REQUIRES: both are called in one turn, and outside a part.
+  uint64_t mark() const { return appended_bytes_; }
+  void take_back(uint64_t mark);
   // Writes the batch of the turn.
   runtime::Status end_turn();
 
@@ -63,6 +67,7 @@ class ChangeLog {
   const std::unique_ptr<Journal> journal_;
   const unsigned shard_;
   bool suspended_ = false;
+  uint64_t appended_bytes_ = 0;
   Part part_;
   std::vector<uint64_t> open_transactions_;
   std::atomic<uint64_t> changes_{0};  // only the shard's thread writes it

@@ -64,6 +64,11 @@ class SlotClocks {
     }
     set_forgotten(slot, issued);
   }
+  // Like roll_back(), but the dots are issued again. REQUIRES: nothing refers to them any more.
+  void rewind(uint16_t slot, const Mark& to) {
+    own_[slot / shards_] = to.own;
+    roll_back(slot, to);
+  }
   // Returns to the compact form once all own dots that were taken back or forgotten are covered
   // again.
   void close_gap(uint16_t slot) {

@@ -1,10 +1,10 @@
 // StoreCore is the in-memory state of a shard's store, which all parts of the store share: the
 // table of entries, the slot clocks (version vectors), the hybrid logical clock and the counters.
 //
-// Its methods put entries into the table and keep the counters, the dirty marks, the undo log of a
-// transaction that is being prepared and the compression queue in step with that. They neither
-// journal nor publish a change: the caller does that first. Code outside src/storage must therefore
-// not call its mutating methods. ShardStore owns it. Thread: the shard's.
+// Its methods put entries into the table and keep the counters, the dirty marks, the undo log of
+// tentative changes and the compression queue in step with that. They neither journal nor publish a
+// change: the caller does that first. Code outside src/storage must therefore not call its mutating
+// methods. ShardStore owns it. Thread: the shard's.
 #pragma once
 
 #include <cstddef>
@@ -96,9 +96,12 @@ class StoreCore {
     keeps_tombstones_ = keeps_tombstones;
     replicated_ = publishes_changes || keeps_tombstones;
   }
-  // During a prepare, each change is recorded in the undo log. It is null otherwise.
+  // While changes are tentative (preparer.h), each is recorded in the undo log. It is null
+  // otherwise.
   void set_undo_log(UndoLog* undo) { undo_ = undo; }
-  bool is_preparing() const { return undo_ != nullptr; }
+  bool has_undo_log() const { return undo_ != nullptr; }
+  // Whether the changes are certain to be rolled back.
+  bool is_preparing() const;
 
   // ---- reading
   Entry* find(const object::Key& key) const { return table_.find(key); }
@@ -161,6 +164,7 @@ class StoreCore {
 
  private:
   Entry* store_element(WriteTarget& at, const EntryState& state);
+  void replace(const object::Key& key, Entry* before, Entry* after, bool was_dirty);
 
   const StoreShape shape_;
   StoreSettings settings_;

@@ -22,7 +22,7 @@
 namespace quorate::storage {
 
 enum class StoreEvent : uint8_t {
-  write,         // StoreSubscriber::will_write()
+  write,         // StoreSubscriber::will_write() and undone()
   loss,          // will_lose()
   merge,         // will_apply() and will_drop()
   local_change,  // changed(); a subscriber makes the store replicated (ShardStore::replicated())
@@ -51,6 +51,8 @@ class StoreSubscriber {
   // databases if the type is RecordType::dropped. The call may be repeated during the change.
   virtual void will_write(RecordType /*type*/, const object::Key& /*key*/,
                           std::string_view /*element*/) {}
+  // Called after the writes of a key that will_write() has announced were undone (preparer.h).
+  virtual void undone(const object::Key& /*key*/) {}
   // Called before this node expires or evicts a key, or expires fields of it.
   virtual void will_lose(const object::Key& /*key*/, Loss /*loss*/) {}
   // Called before Merger::apply() looks at another replica's change.
@@ -76,7 +78,7 @@ class StoreFeed {
     all.erase(std::remove(all.begin(), all.end(), &subscriber), all.end());
   }
   bool has_subscribers(StoreEvent event) const { return !subscribers(event).empty(); }
-  // Sends local changes to `subscriber` alone, because they are only being prepared. Null ends it.
+  // Sends local changes to `subscriber` alone, because they are tentative. Null ends that.
   void divert_changes(StoreSubscriber* subscriber) { diverted_ = subscriber; }
   // Whether changed() has a receiver, so that it is worth building an object::Change.
   bool wants_changes() const {
@@ -88,6 +90,9 @@ class StoreFeed {
     if (!has_subscribers(StoreEvent::write)) [[likely]]
       return;
     for (StoreSubscriber* to : subscribers(StoreEvent::write)) to->will_write(type, key, element);
+  }
+  void undone(const object::Key& key) const {
+    for (StoreSubscriber* to : subscribers(StoreEvent::write)) to->undone(key);
   }
   void will_lose(const object::Key& key, Loss loss) const {
     for (StoreSubscriber* to : subscribers(StoreEvent::loss)) to->will_lose(key, loss);

@@ -119,6 +119,8 @@ class Table {
   }
   // Like replace(), but returns `before` to the caller.
   OwnedEntry exchange(const object::Key& key, Entry* before, Entry* after);
+  // Destroys an entry that exchange() has returned, as replace() would have.
+  void discard(OwnedEntry entry);
   // Accounts for an entry in the (db, slot) of `place` that has grown by `more` bytes, modulo 2^64.
   void resized(const object::Key& place, size_t more);
   // Calls Entry::assign() on an entry of this table, and updates the tally.
@@ -207,7 +209,6 @@ class Table {
   void count(Database& database, size_t index, ptrdiff_t cells);
   void tally(const Entry& entry, ptrdiff_t times);
   void destroy(Entry* entry);
-  void discard(OwnedEntry entry);
   void discard_unshared();
   const Run& leaf_at_random(const Database& database, size_t rank, uint64_t random,
                             size_t* index) const;

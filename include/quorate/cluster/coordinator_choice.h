@@ -1,0 +1,48 @@
+// These functions read and write the cluster settings that decide which replica coordinates a slot
+// (docs/internals/cluster.md, "Groups and their coordinators").
+//
+// Older releases forward and save these settings without understanding them. A member therefore
+// announces its Candidacy, and the cluster has one coordinator only once all members have done so.
+//
+// Thread: pure functions.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <optional>
+#include <string_view>
+#include <vector>
+
+#include "quorate/cluster/member_list.h"
+
+namespace quorate::cluster {
+
+// The values of the directive `coordinators`.
+enum class Coordinators : uint8_t {
+  spread,  // The ring decides, so each member coordinates a share of the slots.
+  single,  // One member coordinates all slots, while there are no more members than replicas.
+};
+inline constexpr std::string_view kCoordinatorsDirective = "coordinators";
+inline constexpr std::array<std::string_view, 2> kCoordinatorsNames{"spread", "single"};
+
+// The value is stored as a shared directive, which CONFIG SET changes (shared_texts.h).
+Coordinators coordinators_of(const MemberList& members);
+// Returns the setting for the value in a node's configuration. Any CONFIG SET supersedes it.
+Setting configured_coordinators(Coordinators value, const object::NodeId& writer);
+
+// What a member announces for the choice of a single coordinator, and for that coordinator's
+// eviction.
+struct Candidacy {
+  uint32_t priority = 1;                              // The member with the highest comes first.
+  uint64_t memory_bytes_max = 0, disk_bytes_max = 0;  // 0 means no limit.
+
+  friend bool operator==(const Candidacy&, const Candidacy&) = default;
+};
+
+// Returns nothing if the node runs an older release.
+std::optional<Candidacy> candidacy_of(const MemberList& members, const object::NodeId& node);
+// Returns the setting that announces the candidacy. Empty if nothing changes.
+std::vector<Setting> candidacy_settings(const MemberList& members, const object::NodeId& node,
+                                        const Candidacy& candidacy);
+
+}  // namespace quorate::cluster

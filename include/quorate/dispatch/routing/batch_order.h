@@ -1,0 +1,60 @@
+// BatchOrder makes a shard run the batches of each connection one after the other, in the order in
+// which the client's node sent them (docs/internals/cluster.md, "Pipelines").
+//
+// A batch is skipped unless the unanswered batch before it has run completely here. The client's
+// node then sends the requests again in order. So forgetting a connection is always safe.
+//
+// Thread: the shard's.
+#pragma once
+
+#include <boost/unordered/unordered_flat_map.hpp>
+#include <cstdint>
+#include <functional>
+#include <list>
+#include <utility>
+
+namespace quorate::redis {
+
+// The place of a batch among those of its connection.
+struct BatchId {
+  uint64_t connection = 0;  // a random number; 0 for a batch that has no order
+  uint64_t sequence = 0;    // ascending within the connection
+  // The sequence of the last batch for this shard that was unanswered when this one began, or 0.
+  uint64_t previous = 0;
+};
+
+class BatchOrder {
+ public:
+  enum class Verdict : uint8_t {
+    run,   // leave() must follow
+    skip,  // leave() must follow
+    wait,  // wait() must follow
+    stale  // A later batch has overtaken this one, which must not run.
+  };
+  // Receives `run` or `skip`.
+  using Resume = std::move_only_function<void(Verdict)>;
+
+  Verdict enter(const BatchId& id);
+  // Calls `resume` when all earlier batches of the connection have left.
+  void wait(const BatchId& id, Resume resume);
+  // `complete` says that all requests of the batch have run. The next batch may begin in this call.
+  void leave(const BatchId& id, bool complete);
+  // Forgets the connections that have been idle for a while. Call it once a second.
+  void forget_idle();
+
+ private:
+  struct Connection {
+    uint64_t arrived = 0;    // the highest sequence so far
+    uint64_t completed = 0;  // the sequence of the last batch that left, if that was complete
+    uint32_t idle_s = 0;
+    bool running = false;   // a batch has entered and not left
+    bool resuming = false;  // leave() is on the stack
+    std::list<std::pair<BatchId, Resume>> waiting;
+
+    Verdict begin(const BatchId& id);
+  };
+
+  boost::unordered_flat_map<uint64_t, Connection> connections_;
+};
+
+}  // namespace quorate::redis

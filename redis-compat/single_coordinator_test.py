@@ -1,0 +1,211 @@
+#!/usr/bin/env python3
+"""`coordinators single` on real servers: the choice of the coordinator, its eviction, long commands,
+a rolling restart under BullMQ, and a cluster that grows and shrinks under transfers.
+"""
+
+import contextlib
+import json
+import random
+import subprocess
+import threading
+import unittest
+
+import application_loads
+import cluster as cluster_module
+import compat_case
+import starvation
+import wire
+from deployment import Deployment
+from waiting import wait_until
+
+SINGLE = [("coordinators", "single")]
+WITHIN_S = 60
+
+
+def call(node, *words):
+    with node.connect(timeout_s=120) as connection:
+        return connection.call(*words)
+
+
+def coordinators(nodes):
+    return [node for node in nodes if node.info("quorum")["coordinated_slots"] != "0"]
+
+
+def wait_for_coordinator(nodes, wanted):
+    def all_name_it():
+        return all(node.info("quorum").get("coordinator") == f"{wanted.host}:{wanted.port}" for node in nodes)
+
+    wait_until("all nodes name the coordinator", all_name_it, WITHIN_S, details=wanted.log_tail)
+
+
+class ClusterCase(unittest.TestCase):
+    def start(self, nodes=3, options=SINGLE):
+        return self.enterContext(cluster_module.Cluster(compat_case.binary(), nodes, options))
+
+    def skip_if_starved(self, probe):
+        if (stall := probe.longest_stall()).is_starvation():
+            self.skipTest(f"a failover is correct on a starved machine: {stall}")
+
+
+class Choice(ClusterCase):
+    def test_config_set_changes_all_nodes_and_survives_a_restart(self):
+        cluster = self.start(options=[])
+        nodes = cluster.nodes
+        self.assertEqual(len(coordinators(nodes)), 3)
+        self.assertIsInstance(call(nodes[0], "CONFIG", "SET", "coordinators", "two"), wire.ReplyError)
+        self.assertEqual(call(nodes[0], "CONFIG", "SET", "coordinators", "single"), b"OK")
+        for node, priority in ((nodes[2], 5), (nodes[1], 9)):
+            self.assertEqual(call(node, "CONFIG", "SET", "coordinator-priority", priority), b"OK")
+            wait_for_coordinator(nodes, node)
+        command = [compat_case.binary(), "--status", cluster.addresses[0]]
+        status = subprocess.run(command, capture_output=True, text=True, check=False).stdout
+        self.assertRegex(status, rf"coordinator +{cluster.addresses[1]}")
+
+        cluster.stop()
+        cluster.start()
+        self.assertEqual(call(nodes[1], "CONFIG", "GET", "coordinators"), [b"coordinators", b"single"])
+        wait_until("one node coordinates", lambda: len(coordinators(nodes)) == 1, WITHIN_S)
+        self.assertEqual(call(nodes[2], "CONFIG", "SET", "coordinators", "spread"), b"OK")
+        wait_until("all nodes coordinate", lambda: len(coordinators(nodes)) == 3, WITHIN_S)
+
+    def test_the_coordinator_evicts_at_the_limit_of_the_smallest_replica(self):
+        cache = [*SINGLE, ("maxmemory-policy", "allkeys-lru")]
+        cluster = cluster_module.Cluster(compat_case.binary(), 3, cache)
+        large, _, small = cluster.nodes
+        large.options.append(("coordinator-priority", 9))
+        for node in cluster.nodes:
+            node.maxmemory = "8mb" if node is small else "200mb"
+        self.enterContext(cluster)
+        wait_for_coordinator(cluster.nodes, large)
+        with large.connect() as connection:
+            for first in range(0, 24_000, 100):
+                writes = [("SET", f"key:{first + i}", random.randbytes(1000)) for i in range(100)]
+                self.assertEqual(connection.pipeline(writes), [b"OK"] * 100)
+            self.assertLess(connection.call("DBSIZE"), 9000)
+            self.assertGreater(connection.call("DBSIZE"), 3000)
+
+
+class LongCommands(ClusterCase):
+    def test_a_script_of_three_seconds_runs_once_through_another_node(self):
+        cluster = self.start()
+        wait_until("one node coordinates", lambda: len(coordinators(cluster.nodes)) == 1, WITHIN_S)
+        [coordinator] = coordinators(cluster.nodes)
+        entry = next(node for node in cluster.nodes if node is not coordinator)
+        script = """local until_s = redis.call('time')[1] + 3
+            local count = redis.call('incr', 'runs')
+            while tonumber(redis.call('time')[1]) < until_s do end
+            return count"""
+        self.assertEqual(call(entry, "EVAL", script, 1, "key"), 1)
+        self.assertEqual(call(entry, "GET", "runs"), b"1")
+
+    def test_a_large_intersection_runs_once_on_every_placement(self):
+        members = 200_000
+        cluster = self.start(options=[])
+        with cluster.nodes[0].connect(timeout_s=120) as connection:
+            for key, first in (("{topics}a", 0), ("{topics}b", members // 2)):
+                for at in range(first, first + members, 5000):
+                    connection.call("ZADD", key, *(word for i in range(at, at + 5000) for word in (i, i)))
+            places = {connection.call("DYN.PREFLIST", f"result:{i}")[3]: f"result:{i}" for i in range(30)}
+            for result in places.values():
+                self.intersect(cluster, connection, result, members // 2)
+            self.assertEqual(connection.call("CONFIG", "SET", "coordinators", "single"), b"OK")
+            wait_until("one node coordinates", lambda: len(coordinators(cluster.nodes)) == 1, WITHIN_S)
+        for node in cluster.nodes:
+            with node.connect(timeout_s=120) as connection:
+                self.intersect(cluster, connection, "result", members // 2)
+
+    def intersect(self, cluster, connection, result, expected):
+        def runs():
+            stats = (node.info("commandstats").get("cmdstat_zinterstore", "calls=0,") for node in cluster.nodes)
+            return sum(int(text.split(",")[0].removeprefix("calls=")) for text in stats)
+
+        before = runs()
+        self.assertEqual(connection.call("ZINTERSTORE", result, 2, "{topics}a", "{topics}b"), expected)
+        self.assertEqual(runs() - before, 1)
+
+
+class RollingRestart(ClusterCase):
+    def test_bullmq_on_the_other_nodes_gets_no_error_and_loses_no_job(self):
+        cluster = self.start()
+        for node in cluster.nodes:
+            ports = [str(other.port) for other in cluster.nodes if other is not node]
+            command = [*application_loads.BULLMQ, "steady", *ports]
+            with starvation.Probe() as probe:
+                with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as load:
+                    self.assertEqual(load.stdout.readline(), "running\n")
+                    node.stop()
+                    node.start()
+                    Deployment(cluster.nodes).wait_until_healthy()
+                    wait_until("one node coordinates", lambda: len(coordinators(cluster.nodes)) == 1, WITHIN_S)
+                    result = json.loads(load.communicate(timeout=2 * WITHIN_S)[0])
+            print(result, flush=True)
+            if result["errors"]:
+                self.skip_if_starved(probe)
+            self.assertEqual((result["errors"], result["lost"]), ([], 0), cluster.log_tail())
+
+
+class Transfers(threading.Thread):
+    """Moves money between accounts by MULTI and by a script, and checks the sum."""
+
+    ACCOUNTS = [f"account:{i}" for i in range(10)]
+    BALANCE = 100
+    SCRIPT = """if tonumber(redis.call('get', KEYS[1])) > 0 then
+        redis.call('decr', KEYS[1]) redis.call('incr', ARGV[1]) end
+        return redis.call('incr', 'transfers')"""
+
+    def __init__(self, node):
+        super().__init__()
+        self.node, self.count, self.wrong, self.ends = node, 0, [], threading.Event()
+
+    def run(self):
+        with self.node.connect() as connection:
+            while not self.ends.is_set():
+                one, other = random.sample(self.ACCOUNTS, 2)
+                transaction = ("MULTI",), ("DECR", other), ("INCR", one), ("INCR", "transfers"), ("EXEC",)
+                script = "EVAL", self.SCRIPT, 1, one, other
+                *replies, balances = connection.pipeline([script, *transaction, ("MGET", *self.ACCOUNTS)])
+                self.count += 2
+                self.wrong += [reply for reply in (*replies, balances) if isinstance(reply, wire.ReplyError)]
+                if isinstance(balances, list) and sum(map(int, balances)) != self.BALANCE * len(balances):
+                    self.wrong.append(balances)
+
+
+class Growth(ClusterCase):
+    @contextlib.contextmanager
+    def transfers(self, nodes):
+        clients = [Transfers(node) for node in nodes * 2]
+        before = int(call(nodes[0], "GET", "transfers") or 0)
+        for client in clients:
+            client.start()
+        try:
+            yield
+        finally:
+            for client in clients:
+                client.ends.set()
+                client.join()
+        self.assertEqual([client.wrong[:3] for client in clients if client.wrong], [])
+        self.assertEqual(int(call(nodes[0], "GET", "transfers")) - before, sum(client.count for client in clients))
+
+    def wait_for(self, cluster, count):
+        Deployment(cluster.nodes).wait_until_healthy()
+        wait_until(f"{count} nodes coordinate", lambda: len(coordinators(cluster.nodes)) == count, WITHIN_S)
+
+    def test_from_one_node_to_five_and_back_under_transfers(self):
+        cluster = self.start(nodes=1)
+        call(cluster.nodes[0], "MSET", *(word for key in Transfers.ACCOUNTS for word in (key, Transfers.BALANCE)))
+        for size in (2, 3, 4, 5):
+            with self.transfers(list(cluster.nodes)):
+                cluster.join()
+                self.wait_for(cluster, 1 if size <= 3 else size)
+        for size in (4, 3, 2, 1):
+            leaving = coordinators(cluster.nodes)[0]
+            self.addCleanup(leaving.close)
+            cluster.remove(leaving)
+            with self.transfers(list(cluster.nodes)):
+                self.assertEqual(call(leaving, "DYN.LEAVE"), b"OK")
+                wait_until("the node has left", lambda: not leaving.running(), WITHIN_S, details=leaving.log_tail)
+                wait_until("the others know it", lambda: len(coordinators(cluster.nodes)) == (1 if size <= 3 else size))
+
+
+if __name__ == "__main__":
+    compat_case.main()

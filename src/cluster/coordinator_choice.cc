@@ -1,0 +1,61 @@
+#include "quorate/cluster/coordinator_choice.h"
+
+#include <string>
+#include <utility>
+
+#include "quorate/cluster/node_id.h"
+#include "quorate/cluster/shared_texts.h"
+#include "quorate/object/codec.h"
+
+namespace quorate::cluster {
+namespace {
+
+std::string candidacy_name(const object::NodeId& node) {
+  return "candidacy " + object::node_id_text(node);
+}
+
+}  // namespace
+
+Coordinators coordinators_of(const MemberList& members) {
+  const Setting single = configured_coordinators(Coordinators::single, {});
+  const Setting* const setting = members.setting(single.name);
+  const bool is_single = setting != nullptr && setting->value == single.value;
+  return is_single ? Coordinators::single : Coordinators::spread;
+}
+
+Setting configured_coordinators(Coordinators value, const object::NodeId& writer) {
+  std::string text(kDirectiveValuePrefix);
+  text += kCoordinatorsNames[std::to_underlying(value)];
+  const SharedTexts texts{{std::string(kCoordinatorsDirective), text}};
+  Setting setting = text_settings({}, TextKind::directive, texts).front();
+  setting.version = 1;
+  setting.writer = writer;
+  return setting;
+}
+
+// A later release may append fields to the value.
+std::optional<Candidacy> candidacy_of(const MemberList& members, const object::NodeId& node) {
+  const Setting* const setting = members.setting(candidacy_name(node));
+  if (setting == nullptr) return std::nullopt;
+  object::ByteReader in(setting->value);
+  Candidacy candidacy;
+  candidacy.priority = static_cast<uint32_t>(in.varint());
+  candidacy.memory_bytes_max = in.varint();
+  candidacy.disk_bytes_max = in.varint();
+  if (!in.ok()) return std::nullopt;
+  return candidacy;
+}
+
+std::vector<Setting> candidacy_settings(const MemberList& members, const object::NodeId& node,
+                                        const Candidacy& candidacy) {
+  if (candidacy_of(members, node) == candidacy) return {};
+  const Setting* const before = members.setting(candidacy_name(node));
+  Setting setting{candidacy_name(node), before == nullptr ? 1 : before->version + 1, node, {}};
+  object::ByteWriter out(setting.value);
+  out.varint(candidacy.priority);
+  out.varint(candidacy.memory_bytes_max);
+  out.varint(candidacy.disk_bytes_max);
+  return {std::move(setting)};
+}
+
+}  // namespace quorate::cluster

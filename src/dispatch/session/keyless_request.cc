@@ -1,0 +1,45 @@
+#include "dispatch/session/keyless_request.h"
+
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/routing/gathered_request.h"
+#include "quorate/dispatch/routing/multi_transaction.h"
+
+namespace quorate::redis {
+namespace {
+
+// Only commands about the connection itself may run before earlier replies are complete. MULTI
+// counts as one in a cluster, where the Pipeline keeps EXEC behind the earlier requests.
+bool may_overtake(const CommandSpec& spec, bool in_cluster) {
+  if (spec.group.subject == Subject::transaction) return in_cluster && !spec.may_write();
+  return spec.group.subject == Subject::connection && !spec.everywhere;
+}
+
+}  // namespace
+
+Dispatch run_keyless(Session& session, const Request& request) {
+  const CommandSpec& spec = *request.spec;
+  ShardEngine& engine = session.engine();
+  ClientState& client = session.client();
+  RequestRouter& router = session.router();
+  if (router.counts_receivers(spec)) return router.publish(request);
+  if (runs_script(spec) && engine.clustered() && !client.is_internal &&
+      engine.shard_cluster()->view()->has_one_coordinator()) {
+    return router.send_keyless_script(request);
+  }
+  if (session.replies().has_pending() && !may_overtake(spec, engine.clustered())) {
+    return Dispatch::stop;
+  }
+  if (engine.clustered() && is_gathered(spec)) [[unlikely]] {
+    if (spec.has(command_flag::kWrite)) client.written.note_everywhere();
+    reply_from_cluster(engine, request, &client, session.defer());
+  } else if (spec.changes_unnamed_keys()) {
+    Request with_client = request;
+    with_client.client = &client;
+    router.run_over_shards(with_client, true);
+  } else {
+    session.run_here(request, session.replies().tail());
+  }
+  return Dispatch::go_on;
+}
+
+}  // namespace quorate::redis

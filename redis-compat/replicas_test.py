@@ -198,6 +198,27 @@ class Replicas(ReplicationCase):
             sent = int(info(connection)["master_repl_offset"]) - before
             self.assertLess(sent, 1 << 20)
 
+    def test_a_script_that_is_undone_sends_only_its_changes(self):
+        master = self.node(threads=2)
+        script = """redis.call('lpush', KEYS[1], ARGV[1]) redis.call('rpop', KEYS[1])
+            redis.call('xadd', KEYS[2], 'maxlen', 20000, '*', 'f', ARGV[1]) redis.call('hdel', KEYS[3], ARGV[1])
+            return redis.call('dbsize') --"""
+        keys = "{k}list", "{k}stream", "{k}hash"
+        with master.connect() as connection:
+            connection.pipeline([("SET", f"k{i}", i) for i in range(20)])
+            for begin in range(0, 20000, 1000):
+                numbers = range(begin, begin + 1000)
+                connection.call("RPUSH", keys[0], *numbers)
+                connection.pipeline([("XADD", keys[1], f"{i + 1}-1", "f", i) for i in numbers])
+                connection.call("HSET", keys[2], *(word for i in numbers for word in (i, i)))
+            replica = self.replica_of(master)
+            self.assert_replicated(master, replica)
+            before = int(info(connection)["master_repl_offset"])
+            for i in range(50):  # A new script is undone when it reaches for the other shard.
+                self.assertEqual(connection.call("EVAL", f"{script} {i}", 3, *keys, i), 23)
+            self.assert_replicated(master, replica)
+            self.assertLess(int(info(connection)["master_repl_offset"]) - before, 100_000)
+
     def test_a_transaction_is_never_seen_in_part(self):
         master = self.node()
         replica = self.replica_of(master)

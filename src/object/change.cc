@@ -149,12 +149,12 @@ void ChangeWriter::add(const Change& change) {
   if (!change.superseded.empty()) kind |= kChangeHasSuperseded;
   if (!change.element.empty()) kind |= kChangeHasElement;
   const bool is_raw = change.kind == ChangeKind::raw;
-  const std::size_t begin = body_.size();
+  last_begin_ = body_.size();
   const std::size_t bytes_max = kHeadBytesMax + change.key.size() + change.element.size() +
                                 change.superseded.size() * 2 * PlaceWriter::kVarintBytesMax +
                                 (is_raw ? change.payload.size() : 0);
-  body_.resize_and_overwrite(begin + bytes_max, [&](char* body, std::size_t /*size*/) {
-    PlaceWriter out(body + begin);
+  body_.resize_and_overwrite(last_begin_ + bytes_max, [&](char* body, std::size_t /*size*/) {
+    PlaceWriter out(body + last_begin_);
     const auto sized = [&out](std::string_view bytes) {
       out.varint(bytes.size());
       out.raw(bytes);
@@ -166,7 +166,7 @@ void ChangeWriter::add(const Change& change) {
     out.byte(static_cast<uint8_t>(kind));
     out.varint(change.db);
     dot(change.dot);
-    for (int shift = 0; shift < 64; shift += 8) out.byte(static_cast<uint8_t>(change.hlc >> shift));
+    out.fixed64(change.hlc);
     if (change.expiry_ms != 0) out.varint(change.expiry_ms);
     sized(change.key);
     if (!change.element.empty()) sized(change.element);
@@ -181,6 +181,12 @@ void ChangeWriter::add(const Change& change) {
     out.signed128(change.total);
     out.varint(change.since);
   }
+}
+
+void ChangeWriter::add_like(const ChangeWriter& other, const Change& change) {
+  if (named_ != other.named_) return add(change);
+  last_begin_ = body_.size();
+  body_.append(other.body_, other.last_begin_);
 }
 
 void ChangeWriter::add_translated(const Change& change) {

@@ -41,8 +41,11 @@ Hlc highest_of(const Versions& versions) {
   return highest;
 }
 
-void keep_element(const std::string& id, Versions versions, Object& merged) {
-  if (!versions.empty()) merged.elements.push_back(Element{id, std::move(versions)});
+void keep_element(const std::string& id, Versions&& versions, Object& merged) {
+  if (versions.empty()) return;
+  Element& element = merged.elements.emplace_back();
+  element.id = id;
+  element.versions = std::move(versions);
 }
 
 Object part(const Object& object, const CausalContext& seen, bool covered) {
@@ -110,7 +113,7 @@ Object merge(const Object& x, const Object& y) {
 }
 
 Object unite(const Object& x, const Object& y) {
-  return join_elements(x, y, [](const Versions& a, const Versions& b) {
+  return join_elements(x, y, [](const Versions& a, const Versions& b) -> Versions {
     return highest_of(a) < highest_of(b) ? b : a;
   });
 }
@@ -120,7 +123,8 @@ void Delta::write(std::string_view element, Version version) {
   auto& elements = change.elements;
   auto place = std::lower_bound(elements.begin(), elements.end(), element, id_before);
   if (place == elements.end() || place->id != element) {
-    place = elements.insert(place, Element{std::string(element), {}});
+    place = elements.emplace(place);
+    place->id = element;
   }
   auto& versions = place->versions;
   const auto after = std::lower_bound(versions.begin(), versions.end(), version.dot, dot_before);

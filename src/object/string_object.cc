@@ -60,6 +60,23 @@ uint64_t effective_expiry_ms(const Object& object, const Version& winner) {
   return expiry_ms;
 }
 
+// REQUIRES: state.exists().
+std::expected<StringValue, CounterError> value_of(const Object& object, const StringState& state) {
+  StringValue read{{}, state.expiry_ms()};
+  if (state.winner != nullptr) {
+    read = {joined_payload(object, *state.winner), effective_expiry_ms(object, *state.winner),
+            state.winner->kind};
+  }
+  if (!state.counted) return read;
+  const auto value = state.sum();
+  if (value) {
+    read.bytes = Blob::make(value->text());
+  } else if (value.error() == CounterError::overflow) {
+    return std::unexpected(value.error());
+  }
+  return read;
+}
+
 }  // namespace
 
 bool is_newer(const Version& a, const Version& b, const ActorTable& actors) {
@@ -105,25 +122,15 @@ std::expected<std::optional<StringValue>, CounterError> read_string(const Object
                                                                     const ActorTable& actors) {
   const StringState state = StringState::of(object, actors);
   if (!state.exists()) return std::nullopt;
-  StringValue read{{}, state.expiry_ms()};
-  if (state.winner != nullptr) {
-    read = {joined_payload(object, *state.winner), effective_expiry_ms(object, *state.winner),
-            state.winner->kind};
-  }
-  if (!state.counted) return read;
-  const auto value = state.sum();
-  if (value) {
-    read.bytes = Blob::make(value->text());
-  } else if (value.error() == CounterError::overflow) {
-    return std::unexpected(value.error());
-  }
-  return read;
+  return value_of(object, state);
 }
 
 std::optional<uint64_t> read_expiry(const Object& object, const ActorTable& actors) {
+  if (const Version* const value = winner(object, actors)) {
+    return effective_expiry_ms(object, *value);
+  }
   const StringState state = StringState::of(object, actors);
-  if (!state.exists()) return std::nullopt;
-  return state.winner == nullptr ? state.expiry_ms() : effective_expiry_ms(object, *state.winner);
+  return state.exists() ? std::optional(state.expiry_ms()) : std::nullopt;
 }
 
 Delta write_string(const Object& object, Dot dot, Hlc hlc, BlobRef payload, uint64_t expiry_ms,
@@ -158,17 +165,17 @@ Delta erase(const Object& object, Dot dot, Hlc hlc) {
 
 std::expected<Delta, CounterError> set_expiry(const Object& object, const ActorTable& actors,
                                               Dot dot, Hlc hlc, uint64_t expiry_ms) {
-  const auto value = read_string(object, actors);
-  if (!value) return std::unexpected(value.error());
   const StringState state = StringState::of(object, actors);
+  const auto value = value_of(object, state);
+  if (!value) return std::unexpected(value.error());
   const Baseline baseline{state.erased, state.latest.later_than(state.erased)};
   Delta delta;
   delta.write("", Version{.dot = dot,
                           .hlc = hlc,
                           .expiry_ms = expiry_ms,
-                          .payload = (*value)->bytes,
+                          .payload = value->bytes,
                           .baseline = baseline.encode(),
-                          .kind = (*value)->kind});
+                          .kind = value->kind});
   delta.supersede_all(object);
   return delta;
 }

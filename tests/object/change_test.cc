@@ -57,6 +57,21 @@ class ChangeTest : public testing::Test {
   ActorTable here_, there_;
 };
 
+TEST_F(ChangeTest, ACopiedChangeIsEncodedAsIfItWereAdded) {
+  std::vector<Change> changes(4, raw_change("key", "value"));
+  changes[2].dot.actor = changes[3].dot.actor = b;
+  for (const size_t skipped : {0U, 1U, 2U}) {
+    ChangeWriter first(here_), second(here_);
+    for (size_t i = 0; i < changes.size(); ++i) {
+      first.add(changes[i]);
+      if (i >= skipped) second.add_like(first, changes[i]);
+    }
+    std::string batch;
+    second.finish(batch);
+    EXPECT_EQ(batch, batch_of(std::span(changes).subspan(skipped)));
+  }
+}
+
 TEST_F(ChangeTest, EveryKindArrivesInTheHandlesOfTheReceiver) {
   const Dot old[] = {{b, 1}, {a, 6}, {a, 900}};
   std::vector<Change> sent;

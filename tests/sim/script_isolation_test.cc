@@ -13,6 +13,8 @@ namespace {
 using redis::bulk;
 using redis::integer;
 
+constexpr auto kOneCoordinator = cluster::Coordinators::single;
+
 struct ScriptPlacement {
   const char* name;
   unsigned nodes;
@@ -73,6 +75,18 @@ TEST_P(ScriptIsolation, AScriptThatRunsAgainChangesEveryTypeOnce) {
   }
 }
 
+TEST_P(ScriptIsolation, AnUndoneTransactionDoesNotTripItsOwnWatch) {
+  for (int i = 0; i < 3; ++i) {
+    const std::string key = key_of(i);
+    const auto replies = client(i).pipeline({{"WATCH", key},
+                                             {"MULTI"},
+                                             {"SET", key, "v"},
+                                             {"EVAL", "return redis.call('dbsize')", "1", key},
+                                             {"EXEC"}});
+    EXPECT_EQ(replies.back(), redis::array({redis::kOk, integer(i + 1)}));
+  }
+}
+
 TEST_P(ScriptIsolation, SortReadsTheKeysOfItsPatterns) {
   SimClient writer = client(0);
   writer.run({"RPUSH", "ids", "1", "2", "3"});
@@ -85,7 +99,21 @@ TEST_P(ScriptIsolation, SortReadsTheKeysOfItsPatterns) {
   }
 }
 
-constexpr auto kOneCoordinator = cluster::Coordinators::single;
+// With these quorums there are no leases, so a request that changes nothing runs again after a
+// quorum read.
+TEST(RepeatedRequests, PublishTheirMessagesOnce) {
+  SimCluster cluster(6, 3, {.replicas = 3, .read = 2, .write = 3});
+  cluster.set_up({.coordinators = kOneCoordinator});
+  cluster.start();
+  cluster.world().run_for(5 * kSecond);
+  SimClient subscriber(cluster, 0), publisher(cluster, 1);
+  subscriber.run({"SUBSCRIBE", "channel"});
+  const std::string script = "return redis.call('publish', 'channel', 'text')";
+  publisher.pipeline({{"EVAL", script, "0"}, {"EVAL", script, "1", "key"}});
+  publisher.pipeline({{"MULTI"}, {"DEL", "key"}, {"PUBLISH", "channel", "text"}, {"EXEC"}});
+  cluster.world().run_for(kSecond);
+  EXPECT_EQ(subscriber.messages().size(), 3U);
+}
 
 INSTANTIATE_TEST_SUITE_P(
     Placements, ScriptIsolation,

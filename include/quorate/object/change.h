@@ -124,6 +124,8 @@ class ChangeWriter {
 
   // REQUIRES: the payload of a delta, state or flush is well-formed.
   void add(const Change& change);
+  // The same, but usually by copying. REQUIRES: the change was the last that `other` has added.
+  void add_like(const ChangeWriter& other, const Change& change);
 
   [[nodiscard]] bool empty() const { return body_.empty(); }
   // The number of bytes that finish() will append, not counting the short list of actors.
@@ -140,6 +142,7 @@ class ChangeWriter {
   std::vector<ActorId> named_;      // by index
   std::vector<uint32_t> index_of_;  // by handle: its index + 1, or 0 if not in the batch
   std::string body_, scratch_;
+  std::size_t last_begin_ = 0;  // of the last change in body_
 };
 
 class ChangeReader {

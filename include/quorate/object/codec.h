@@ -12,6 +12,7 @@
 #pragma once
 
 #include <array>
+#include <bit>
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
@@ -46,6 +47,8 @@ constexpr uint64_t zigzag(uint64_t difference) {
 }
 constexpr uint64_t from_zigzag(uint64_t value) { return value >> 1 ^ (0 - (value & 1)); }
 
+static_assert(std::endian::native == std::endian::little);  // for fixed64()
+
 // Writes in place to a buffer that the caller knows to be large enough. It has no bounds checks.
 class PlaceWriter {
  public:
@@ -58,6 +61,7 @@ class PlaceWriter {
     for (; value >= 0x80; value >>= 7) byte(static_cast<uint8_t>(value | 0x80));
     byte(static_cast<uint8_t>(value));
   }
+  void fixed64(uint64_t value) { raw({reinterpret_cast<const char*>(&value), sizeof value}); }
   void raw(std::string_view bytes) {
     if (bytes.empty()) return;
     std::memcpy(out_, bytes.data(), bytes.size());
@@ -80,7 +84,7 @@ class ByteWriter {
     std::array<char, PlaceWriter::kVarintBytesMax> bytes{};
     PlaceWriter place(bytes.data());
     place.varint(value);
-    out_.append(bytes.data(), place.end());
+    out_.append(bytes.data(), static_cast<size_t>(place.end() - bytes.data()));
   }
 
   // Zigzag, low half first: a small total of either sign takes two bytes.
@@ -91,9 +95,7 @@ class ByteWriter {
     varint(static_cast<uint64_t>(folded >> 64));
   }
 
-  void fixed64(uint64_t value) {
-    for (int shift = 0; shift < 64; shift += 8) byte(static_cast<uint8_t>(value >> shift));
-  }
+  void fixed64(uint64_t value) { raw({reinterpret_cast<const char*>(&value), sizeof value}); }
 
   void raw(std::string_view bytes) { out_.append(bytes); }
 
@@ -130,17 +132,9 @@ class ByteReader {
     return value;
   }
 
-  uint64_t varint() {
-    uint64_t value = 0;
-    for (int shift = 0; shift < 64; shift += 7) {
-      const uint8_t part = byte();
-      if (!ok_) return 0;
-      if ((shift == 63 && part > 1) || (shift > 0 && part == 0)) break;
-      value |= static_cast<uint64_t>(part & 0x7f) << shift;
-      if (part < 0x80) return value;
-    }
-    reject();
-    return 0;
+  [[gnu::always_inline]] uint64_t varint() {
+    if (rest_.empty() || static_cast<uint8_t>(rest_.front()) >= 0x80) return long_varint();
+    return byte();
   }
 
   Int128 signed128() {
@@ -153,9 +147,7 @@ class ByteReader {
   uint64_t fixed64() {
     const std::string_view bytes = raw(8);
     uint64_t value = 0;
-    for (std::size_t i = 0; i < bytes.size(); ++i) {
-      value |= static_cast<uint64_t>(static_cast<uint8_t>(bytes[i])) << (8 * i);
-    }
+    if (bytes.size() == sizeof value) std::memcpy(&value, bytes.data(), sizeof value);
     return value;
   }
 
@@ -183,6 +175,20 @@ class ByteReader {
   }
 
  private:
+  [[gnu::noinline]] uint64_t long_varint() {
+    uint64_t value = 0;
+    for (size_t i = 0; i < rest_.size() && i < PlaceWriter::kVarintBytesMax; ++i) {
+      const auto part = static_cast<uint8_t>(rest_[i]);
+      if (part == 0 || (i == PlaceWriter::kVarintBytesMax - 1 && part > 1)) break;
+      value |= static_cast<uint64_t>(part & 0x7f) << (7 * i);
+      if (part >= 0x80) continue;
+      rest_.remove_prefix(i + 1);
+      return value;
+    }
+    reject();
+    return 0;
+  }
+
   std::string_view rest_;
   bool ok_ = true;
 };

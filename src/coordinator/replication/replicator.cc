@@ -121,7 +121,16 @@ void Replicator::changed(const object::Change& change) {
     if (in_turn_[number] == 0) turn_groups_.push_back(number);
     in_turn_[number] = static_cast<uint8_t>(copies);
   }
-  for (const PeerIndex peer : tracker_.groups()[number].peers) peers_[peer]->changes.add(change);
+  const object::ChangeWriter* first = nullptr;
+  for (const PeerIndex peer : tracker_.groups()[number].peers) {
+    object::ChangeWriter& changes = peers_[peer]->changes;
+    if (first == nullptr) {
+      changes.add(change);
+      first = &changes;
+    } else {
+      changes.add_like(*first, change);
+    }
+  }
   ++statistics_.changes_sent;
   recent_.add(change, object::key_hash(change.key, parts_.coordinator.store().shape().hash_seed));
 }

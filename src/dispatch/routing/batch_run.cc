@@ -364,42 +364,66 @@ void BatchRun::await_admission(size_t i, Need need) {
   };
   suspend(i);
   coordinator::Admission& admission = engine_.shard_cluster()->admission();
-  if (own.ticket != nullptr) return admission.admit(own.ticket, std::move(admitted));
-  admission.admit(request(i).keys, need, request(i).quorums, std::move(admitted));
+  if (own.ticket == nullptr) {
+    return admission.admit(request(i).keys, need, request(i).quorums, std::move(admitted));
+  }
+  states_[i].read_uncommitted = true;  // A write may have timed out since the ticket's quorum read.
+  admission.admit(own.ticket, std::move(admitted));
+}
+
+// Whether a request that was admitted only to change the key may have read a stale value. That is
+// ruled out once a change of the request commits.
+bool BatchRun::may_read_stale(size_t i, Need admitted) const {
+  using Certainty = coordinator::Admission::Certainty;
+  const coordinator::Admission& admission = engine_.shard_cluster()->admission();
+  return admitted == Need::change && std::ranges::any_of(request(i).keys, [&](const auto& key) {
+           return admission.is_current(key, Certainty::to_change) &&
+                  !admission.is_current(key, Certainty::to_read_after_commit);
+         });
 }
 
 void BatchRun::run_admitted(size_t i, Need admitted) {
-  using Certainty = coordinator::Admission::Certainty;
   if (is_congested()) return refuse(i, runtime::fail(std::string(kCongested)));
   if (has_id(i) && transfers_large_value(engine_, request(i))) return demand_transaction(i);
-  const coordinator::Admission& admission = engine_.shard_cluster()->admission();
-  const std::span<const object::Key> keys = request(i).keys;
   const uint64_t position = engine_.store().journal().end_position();
   const size_t written = replies_.size();
+  // A request that may have to run again must not publish its messages twice.
+  const bool may_publish = is_script(i) || request(i).spec->group.subject == Subject::transaction;
+  const bool holds_messages = may_publish && may_read_stale(i, admitted);
+  HeldMessages messages;
+  if (holds_messages) engine_.subscriptions().hold_messages(&messages);
   if (has_own_quorum(i)) {
     run_with_own_quorum(i);
   } else {
     run(i, {});
   }
+  if (holds_messages) engine_.subscriptions().hold_messages(nullptr);
   if (std::exchange(deferred_, kNone) != kNone) return suspend(i);
   if (std::exchange(abandoned_, false)) {
     drop_replies_from(written);
     return demand_transaction(i);
   }
-  if (engine_.store().journal().end_position() != position) return step_past(i);
-  const auto is_unproved = [&](const object::Key& key) {
-    return admission.is_current(key, Certainty::to_change) &&
-           !admission.is_current(key, Certainty::to_read_after_commit);
-  };
-  if (admitted == Need::change && std::ranges::any_of(keys, is_unproved)) {
+  // A read moves the journal too if it removes an expired key.
+  const bool has_written = engine_.store().journal().end_position() != position &&
+                           access_of(request(i)) == coordinator::Access::change;
+  if (!has_written && (may_publish ? holds_messages : may_read_stale(i, admitted))) {
     drop_replies_from(written);
     return await_admission(i, Need::read_and_change);
   }
-  const auto is_uncommitted = [&](const object::Key& key) {
-    return admission.shows_uncommitted(key);
+  for (runtime::Task& publish : messages) publish();
+  if (!messages.empty()) engine_.subscriptions().deliver();
+  if (has_written) return step_past(i);
+  step_past_read(i);
+}
+
+void BatchRun::step_past_read(size_t i) {
+  const auto is_uncommitted = [this](const object::Key& key) {
+    return engine_.shard_cluster()->admission().shows_uncommitted(key);
   };
-  states_[i].read_uncommitted =
-      is_script(i) || request(i).has_scripts || std::ranges::any_of(keys, is_uncommitted);
+  if (is_script(i) || request(i).has_scripts ||
+      std::ranges::any_of(request(i).keys, is_uncommitted)) {
+    states_[i].read_uncommitted = true;
+  }
   step_past(i, is_refusal(i) ? BatchEnding::refused : BatchEnding::complete);
 }
 

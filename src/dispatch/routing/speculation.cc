@@ -6,7 +6,9 @@
 namespace quorate::redis {
 
 Speculation::Speculation(ShardEngine& engine)
-    : engine_(engine), journal_position_(engine.store().journal().end_position()) {
+    : engine_(engine),
+      journal_position_(engine.store().journal().end_position()),
+      held_by_caller_(engine.subscriptions().held_messages()) {
   engine_.runner().begin_running();
   engine_.runner().set_speculation(this);
   engine_.subscriptions().hold_messages(&messages_);
@@ -14,14 +16,20 @@ Speculation::Speculation(ShardEngine& engine)
 }
 
 bool Speculation::end(const Request& request) {
-  engine_.subscriptions().hold_messages(nullptr);
+  engine_.subscriptions().hold_messages(held_by_caller_);
   engine_.runner().set_speculation(nullptr);
   if (needs_change_ && engine_.store().journal().end_position() == journal_position_) abandon();
   if (abandoned_) {
     engine_.store().preparer().undo_speculation();
   } else {
     engine_.store().preparer().keep_speculation();
-    for (runtime::Task& publish : messages_) publish();
+    for (runtime::Task& publish : messages_) {
+      if (held_by_caller_ == nullptr) {
+        publish();
+      } else {
+        held_by_caller_->push_back(std::move(publish));
+      }
+    }
   }
   engine_.runner().end_running(request);
   return !abandoned_;

@@ -24,6 +24,8 @@ bool is_queued(const CommandSpec& spec) {
   return std::ranges::find(kImmediate, spec.full_name) == kImmediate.end();
 }
 
+bool was_absent(const WatchedKey& key) { return key.version <= coordinator::KeySpace::kAbsentMax; }
+
 // Returns the text of an error reply in the form in which Redis quotes it within another error.
 std::string reason_in(std::string_view error) {
   error = error.substr(1, error.find('\r') - 1);
@@ -96,7 +98,10 @@ Dispatch MultiExec::exec(const Request& request) {
   const bool uses_any_keys = whole.request().has_scripts && !colocated;
   // The coordinator of the named keys runs the scripts as a Speculation.
   const bool is_routed = engine_.clustered() && !whole.request().keys.empty();
-  if (whole.is_about_all() || (uses_any_keys && !is_routed)) {
+  // A WATCH of a missing key would notice the key that an undone speculation has created.
+  const bool cannot_speculate = engine_.clustered() && whole.request().has_scripts &&
+                                std::ranges::any_of(client_.watched, was_absent);
+  if (whole.is_about_all() || cannot_speculate || (uses_any_keys && !is_routed)) {
     if (session_.replies().has_pending()) return Dispatch::stop;
     session_.router().run_over_shards(whole.request(), uses_any_keys || !engine_.clustered());
   } else if (session_.run_admitted(whole.request()) == Dispatch::stop) {
@@ -129,8 +134,7 @@ void MultiExec::swap_databases(const DatabaseMove& move) {
   for (WatchedKey& key : client_.watched) {
     const uint16_t before = std::exchange(key.db, move(key.db));
     if (key.db == before) continue;
-    const bool existed = key.version > coordinator::KeySpace::kAbsentMax;
-    key.version = existed ? WatchedKey::kReplaced : WatchedKey::kAbsent;
+    key.version = was_absent(key) ? WatchedKey::kAbsent : WatchedKey::kReplaced;
   }
   if (client_.transaction != nullptr) {
     client_.transaction->commands.follow(move);

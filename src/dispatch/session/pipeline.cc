@@ -101,6 +101,12 @@ bool Pipeline::is_stalled() const {
          (!unanswered_.empty() && view_version_ != engine_.shard_cluster()->view()->version());
 }
 
+bool Pipeline::has_requests_of_cluster() const {
+  if (state_ != State::flowing) return true;
+  if (unanswered_.empty()) return false;
+  return unanswered_.front().id().connection != 0 || unanswered_.front().destination().node;
+}
+
 bool Pipeline::must_precede(const Request& read) const {
   return !unanswered_.empty() &&
          has_earlier_elsewhere(read, coordinator_of(engine_, read), nullptr);
@@ -216,9 +222,18 @@ std::shared_ptr<RoutedBatch> Pipeline::make_batch(const Destination& to) {
 RoutedBatch::ChangedKeys Pipeline::keys_changed_behind(const RoutedBatch& batch) const {
   RoutedBatch::ChangedKeys keys;
   for (auto at = std::next(unanswered_.iterator_to(batch)); at != unanswered_.end(); ++at) {
-    if (at->is_sent() && at->destination() == batch.destination()) at->collect_changed_keys(keys);
+    if (!at->is_sent() || at->destination() != batch.destination()) continue;
+    at->collect_changed_keys(batch, keys);
+    if (keys.any) break;
   }
   return keys;
+}
+
+// The response to an earlier batch may have been lost with its connection.
+void Pipeline::note_writes_of(const RoutedBatch& batch) {
+  for (auto at = unanswered_.begin(); &*at != &batch; ++at) {
+    if (at->destination() == batch.destination()) at->note_overtaken();
+  }
 }
 
 void Pipeline::deliver(const Recipient& recipient, std::string_view reply) {
@@ -254,18 +269,16 @@ void Pipeline::batch_ended() {
   if (state_ == State::flowing || !unanswered_.empty()) [[likely]]
     return;
   const Round round = std::exchange(round_, {});
-  if (first_retry_ == retries_.size()) {
+  if (retries_.empty()) {
     state_ = State::flowing;
     retries_ = {};
-    first_retry_ = 0;
     has_given_up_ = was_refused_ = false;
     return;
   }
-  if (round.has_unfinished) {
-    retries_.erase(retries_.begin(), retries_.begin() + static_cast<ptrdiff_t>(first_retry_));
-    first_retry_ = 0;
-    std::ranges::sort(retries_, {}, [](const Retry& retry) { return retry.recipient.number; });
-  }
+  // The requests that have come back were sent before all that still wait.
+  std::ranges::sort(retries_ | std::views::drop(sorted_retries_), std::greater(),
+                    [](const Retry& retry) { return retry.recipient.number; });
+  sorted_retries_ = retries_.size();
   window_ = round.has_unfinished ? std::max<size_t>(round.replies, 1) : 2 * window_;
   const bool is_refused = round.has_unfinished && round.replies == 0;
   const bool waits = std::exchange(was_refused_, is_refused) && is_refused && !has_given_up_;
@@ -278,12 +291,12 @@ void Pipeline::send_retries() {
   QUORATE_ASSERT(state_ != State::flowing && unanswered_.empty());
   state_ = State::retrying;
   ClientPause& pause = engine_.sessions().pause();
-  for (size_t sent = 0; sent < window_ && first_retry_ < retries_.size();) {
-    const Retry retry = retries_[first_retry_];
+  for (size_t sent = 0; sent < window_ && !retries_.empty();) {
+    const Retry retry = retries_.back();
     const Request& request = retry.copies->request(retry.index);
     const Destination to = coordinator_of(engine_, request);
     if (is_hopeless(retry, to)) {
-      ++first_retry_;
+      pop_retry();
       deliver(retry.recipient, RoutedBatch::kUnreachable);
       continue;
     }
@@ -298,7 +311,7 @@ void Pipeline::send_retries() {
       return pause.when_relaxed([self = shared_from_this()] { self->send_retries(); });
     }
     if (runs_alone) {
-      ++first_retry_;
+      pop_retry();
       return session_->router().run_alone(
           request, std::make_shared<TransactionSink>(shared_from_this(), retry.recipient));
     }
@@ -306,11 +319,16 @@ void Pipeline::send_retries() {
     RoutedBatch* const batch = ordered_batch(request, to, to);
     if (batch == nullptr) break;
     batch->add(request, retry.recipient);
-    ++first_retry_;
+    pop_retry();
     ++sent;
   }
   if (unanswered_.empty()) return batch_ended();
   session_->router().send_batches();
+}
+
+void Pipeline::pop_retry() {
+  retries_.pop_back();
+  sorted_retries_ = retries_.size();
 }
 
 // Whether nobody waits for the reply, or a call to an unhealthy node would outlast the deadline.

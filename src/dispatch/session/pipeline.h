@@ -52,6 +52,8 @@ class Pipeline : public std::enable_shared_from_this<Pipeline> {
 
   Session& session() const { return *session_; }
   bool is_stalled() const;
+  // Whether requests remain from the time when the node, which is alone now, was in a cluster.
+  bool has_requests_of_cluster() const;
   // Whether all remaining requests wait at this node for the end of a ClientPause.
   bool is_paused() const { return state_ == State::paused; }
   // Whether a read must not run now, because it would overtake a request in flight.
@@ -74,6 +76,7 @@ class Pipeline : public std::enable_shared_from_this<Pipeline> {
   // ---- for RoutedBatch, in the order in which it calls them
 
   RoutedBatch::ChangedKeys keys_changed_behind(const RoutedBatch& batch) const;
+  void note_writes_of(const RoutedBatch& batch);
   void deliver(const Recipient& recipient, std::string_view reply);
   void note_replies(size_t replies);
   // Returns false if the client is to get the refusal of a request that was sent at `sent_us`.
@@ -103,6 +106,7 @@ class Pipeline : public std::enable_shared_from_this<Pipeline> {
   RoutedBatch* ordered_batch(const Request& request, const Destination& coordinator,
                              const Destination& to);
   void send_retries();
+  void pop_retry();
   bool is_hopeless(const Retry& retry, const Destination& to) const;
 
   const std::shared_ptr<Session> session_;
@@ -113,8 +117,8 @@ class Pipeline : public std::enable_shared_from_this<Pipeline> {
   State state_ = State::flowing;
 
   // These apply unless the state is `flowing`.
-  std::vector<Retry> retries_;
-  size_t first_retry_ = 0;  // Those before it have been sent again.
+  std::vector<Retry> retries_;  // The last is sent first.
+  size_t sorted_retries_ = 0;   // Those behind them have come back in this round.
   Round round_;
   size_t window_ = 1;  // how many requests are sent again at a time
   uint64_t deadline_us_ = 0;

@@ -116,6 +116,10 @@ std::shared_ptr<Pipeline> RequestRouter::open_pipeline() {
 
 bool RequestRouter::is_paused() const { return pipeline_ != nullptr && pipeline_->is_paused(); }
 
+bool RequestRouter::has_requests_of_cluster() const {
+  return pipeline_ != nullptr && pipeline_->has_requests_of_cluster();
+}
+
 BatchId RequestRouter::next_batch_id() {
   while (last_batch_.connection == 0) last_batch_.connection = engine_.random().next();
   ++last_batch_.sequence;

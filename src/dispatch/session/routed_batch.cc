@@ -87,10 +87,10 @@ void RoutedBatch::choose_run(bool has_sink) {
   run_->set_id(in_run_, id_);
 }
 
-void RoutedBatch::collect_changed_keys(ChangedKeys& keys) const {
+void RoutedBatch::collect_changed_keys(const RoutedBatch& reader, ChangedKeys& keys) const {
   for (const Item& item : items_) {
     if (!item.changes) continue;
-    keys.numbers.insert(item.key);
+    if (reader.keys_[item.key % kKeyFilterBits]) keys.numbers.insert(item.key);
     keys.any = keys.any || item.has_several_keys || item.runs_scripts;
   }
 }
@@ -201,7 +201,9 @@ void RoutedBatch::on_replies(std::string_view response) {
 // The requests may have run. A read is sent again, unless it could then see a later write of its
 // own connection.
 void RoutedBatch::on_no_response() {
-  ChangedKeys later = pipeline_->keys_changed_behind(*this);
+  ChangedKeys later;
+  if (!std::ranges::all_of(items_, &Item::changes)) later = pipeline_->keys_changed_behind(*this);
+  later.any = later.any || is_overtaken_;
   std::vector<bool> is_overtaken(items_.size());
   for (size_t i = items_.size(); i-- > 0;) {
     const Item& item = items_[i];
@@ -268,6 +270,10 @@ void RoutedBatch::skip_from(size_t first) {
 }
 
 void RoutedBatch::end(const BatchRun* run) {
+  const bool has_run = unfinished_.size() < items_.size();
+  if (to_.node && has_run && std::ranges::any_of(items_, &Item::changes)) {
+    pipeline_->note_writes_of(*this);
+  }
   unlink();
   pipeline_->note_replies(items_.size() - unfinished_.size());
   if (!unfinished_.empty()) [[unlikely]] {

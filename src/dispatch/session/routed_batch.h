@@ -76,7 +76,10 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
   void add(const Request& request, Recipient recipient);
   // REQUIRES: something was added, in this turn.
   static void send(std::shared_ptr<RoutedBatch> batch);
-  void collect_changed_keys(ChangedKeys& keys) const;
+  // Adds the keys that this batch changes, as far as `reader` may name them.
+  void collect_changed_keys(const RoutedBatch& reader, ChangedKeys& keys) const;
+  // Notes that a later batch with writes has ended before this one.
+  void note_overtaken() { is_overtaken_ = true; }
 
  private:
   // What is needed of a request when its reply comes.
@@ -123,6 +126,7 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
   const BatchId id_;
   const uint64_t began_us_;
   bool sent_ = false;
+  bool is_overtaken_ = false;
   std::shared_ptr<BatchRun> run_;  // for a shard of this node, until it is sent
   BatchRun::Batch in_run_ = BatchRun::kSoleBatch;
   std::bitset<kKeyFilterBits> keys_;

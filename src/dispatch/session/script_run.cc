@@ -5,6 +5,7 @@
 
 #include "quorate/dispatch/acl/acl_users.h"
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/routing/batch_run.h"
 #include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/routing/gathered_request.h"
 #include "quorate/dispatch/routing/request_checks.h"
@@ -416,7 +417,8 @@ void ScriptRun::call(lua_State* lua) {
   if (const SortScript sort(request, engine_); sort && may_suspend) {
     uses_undeclared_ = true;  // Its patterns name keys that may be anywhere.
     wait_for_call(sort.request());
-  } else if (needs_lock || !std::ranges::all_of(call_keys_, available)) {
+  } else if (needs_lock || !std::ranges::all_of(call_keys_, available) ||
+             is_slow_to_undo(request)) {
     if (!may_suspend) return push_error(lua, kKeyNotAvailable);
     wait_for_call(request);
   } else {
@@ -551,6 +553,12 @@ bool ScriptRun::must_lock_for(const CommandSpec& spec) const {
   const bool uses_all_shards =
       (engine_.shards() > 1 && is_about_all(spec)) || spec.gather == Gather::by_handler;
   return (spec.changes_unnamed_keys() || uses_all_shards) && slot_lock_ == nullptr;
+}
+
+// A lone node moves a large value at once, but would have to copy it in order to undo that.
+bool ScriptRun::is_slow_to_undo(const Request& call) const {
+  return speculation_ != nullptr && !engine_.clustered() && !call.keys.empty() &&
+         transfers_large_value(engine_, call);
 }
 
 void ScriptRun::note_reach(const object::Key& key) {

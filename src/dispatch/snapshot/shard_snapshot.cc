@@ -71,8 +71,9 @@ void ShardSnapshot::will_write(storage::RecordType type, const object::Key& key,
 
 // The snapshot of a large collection may rely on a replacement that has not taken place after all.
 void ShardSnapshot::undone(const object::Key& key) {
-  if (failure_ || !large_.contains({place_of(key), std::string(key.name)})) return;
-  fail(Kind::unavailable, "a change of a large collection was undone");
+  const auto at = large_.find({place_of(key), std::string(key.name)});
+  if (failure_ || at == large_.end() || !at->second->elements().is_replaced()) return;
+  fail(Kind::unavailable, "the replacement of a large collection was undone");
 }
 
 // A prepared removal is rolled back, and will_write() is not called for it.

@@ -142,9 +142,6 @@ void ChangeFeeds::will_write(storage::RecordType type, const object::Key& key,
   for (ShardChanges* const each : changes_) each->on_write(type, key, element);
 }
 
-// What was noted about the key's elements no longer describes a change, so the whole key is sent.
-void ChangeFeeds::undone(const object::Key& key) { will_write(storage::RecordType::put, key, {}); }
-
 StreamLag ChangeFeeds::flush(const std::optional<object::NodeId>& node) {
   if (!node) return sources == nullptr ? StreamLag::large : sources->flush();
   const auto at = subscribers_.find(*node);

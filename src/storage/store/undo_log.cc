@@ -24,7 +24,11 @@ UndoLog::Undo& UndoLog::undo(const object::Key& key) {
 }
 
 void UndoLog::note_replaced(const object::Key& key, OwnedEntry before, bool was_dirty) {
-  if (!replaced_.insert(key.hash + key.db).second) return;
+  if (!replaced_.insert(key.hash + key.db).second) {
+    // A snapshot may have asked the table to keep the entry's collection.
+    if (before != nullptr) core_.table().discard(std::move(before));
+    return;
+  }
   Undo& undo = this->undo(key);
   undo.entry = std::move(before);
   undo.was_dirty = was_dirty;

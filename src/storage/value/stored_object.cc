@@ -17,10 +17,10 @@ namespace {
 // A change that supersedes more dots than this is sent as a delta with a causal context.
 constexpr uint64_t kSupersededMax = 64;
 
-// Returns the object's only version if a simple entry can store it, else null.
-const object::Version* only_version(const object::Object& object) {
-  if (!object.seen.empty() || object.elements.size() != 1) return nullptr;
-  const object::Element& element = object.elements.front();
+// Returns the only version if a simple entry can store it, else null.
+const object::Version* only_version(const object::Object::Elements& elements) {
+  if (elements.size() != 1) return nullptr;
+  const object::Element& element = elements.front();
   if (!element.id.empty() || element.versions.size() != 1) return nullptr;
   const object::Version& version = element.versions.front();
   return version.baseline.empty() ? &version : nullptr;
@@ -42,8 +42,7 @@ std::optional<SmallTotal> small_total(const object::Version& version) {
 
 object::Object with_version(object::Version version) {
   object::Object object;
-  object.elements.push_back({"", {}});
-  object.elements.front().versions.push_back(std::move(version));
+  object.elements.emplace_back().versions.push_back(std::move(version));
   return object;
 }
 
@@ -146,7 +145,8 @@ EntryState entry_state_of(const object::Object& object, const object::ActorTable
                           object::Dot dot, object::Hlc hlc, std::string& scratch) {
   EntryState state;
   scratch.clear();
-  if (const object::Version* version = only_version(object)) {
+  const object::Version* const version = only_version(object.elements);
+  if (version != nullptr && object.seen.empty()) {
     const auto total = small_total(*version);
     if (version->kind == object::Kind::raw || total) {
       scratch = total ? total->bytes() : version->payload.view();
@@ -185,8 +185,7 @@ object::Change change_of(const object::Delta& delta, object::Dot dot, object::Hl
   change.hlc = hlc;
   payload.clear();
   superseded.clear();
-  const object::Object alone{{}, delta.change.elements};
-  const object::Version* version = only_version(alone);
+  const object::Version* version = only_version(delta.change.elements);
   const object::CausalContext others = delta.change.seen.without(delta.dots);
   uint64_t count = 0;
   for (const auto& run : others.runs()) count += run.last - run.first + 1;

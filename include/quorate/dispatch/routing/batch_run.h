@@ -211,6 +211,8 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   bool is_refusal(size_t i) const;
   uint16_t dropped_slots() const;
   bool is_script(size_t i) const;
+  bool may_read_stale(size_t i, Need admitted) const;
+  void step_past_read(size_t i);
   Finish defer(size_t i);
   void run_with_own_quorum(size_t i);
   bool has_own_quorum(size_t i) const;

@@ -36,6 +36,7 @@ class Speculation {
  private:
   ShardEngine& engine_;
   const uint64_t journal_position_;
+  HeldMessages* const held_by_caller_;  // null unless the caller holds messages back itself
   HeldMessages messages_;
   bool abandoned_ = false;
   bool needs_change_ = false;

@@ -66,6 +66,8 @@ class RequestRouter {
 
   // Whether the unanswered requests all wait at this node for the end of a ClientPause.
   bool is_paused() const;
+  // Whether a node that has become a lone node must still wait for requests that it has routed.
+  bool has_requests_of_cluster() const;
 
   // ---- for Pipeline
 

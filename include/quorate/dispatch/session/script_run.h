@@ -118,6 +118,7 @@ class ScriptRun final : public ScriptServer, public std::enable_shared_from_this
   bool is_available_without_lock(const object::Key& key);
   void wait_for_call(const Request& call);
   bool must_lock_for(const CommandSpec& spec) const;
+  bool is_slow_to_undo(const Request& call) const;
   void note_reach(const object::Key& key);
   Request request_for(const CommandSpec& spec) const;
   void run_call(const Request& request);

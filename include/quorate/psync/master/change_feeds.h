@@ -80,7 +80,6 @@ class ChangeFeeds final : private storage::StoreSubscriber {
  private:
   void will_write(storage::RecordType type, const object::Key& key,
                   std::string_view element) override;
-  void undone(const object::Key& key) override;
   using Reply = cluster::PeerCalls::Reply;
   // Another node that polls this shard for changes.
   struct Subscriber {

@@ -33,6 +33,8 @@ class CollectionSnapshot {
   [[nodiscard]] bool will_write_element(std::string_view id);
   [[nodiscard]] bool will_replace();
 
+  bool is_replaced() const { return replaced_ != nullptr; }
+
   // Whether the key has left memory, and must be loaded before read().
   bool needs_load() const;
   bool at_end() const { return unread_.empty(); }

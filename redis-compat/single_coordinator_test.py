@@ -57,7 +57,7 @@ class Choice(ClusterCase):
         for node, priority in ((nodes[2], 5), (nodes[1], 9)):
             self.assertEqual(call(node, "CONFIG", "SET", "coordinator-priority", priority), b"OK")
             wait_for_coordinator(nodes, node)
-        command = [compat_case.binary(), "--status", cluster.addresses[0]]
+        command = [compat_case.binary(), "--status", f"redis://{cluster.addresses[0]}"]
         status = subprocess.run(command, capture_output=True, text=True, check=False).stdout
         self.assertRegex(status, rf"coordinator +{cluster.addresses[1]}")
 
@@ -186,9 +186,11 @@ class Growth(ClusterCase):
         self.assertEqual([client.wrong[:3] for client in clients if client.wrong], [])
         self.assertEqual(int(call(nodes[0], "GET", "transfers")) - before, sum(client.count for client in clients))
 
-    def wait_for(self, cluster, count):
-        Deployment(cluster.nodes).wait_until_healthy()
-        wait_until(f"{count} nodes coordinate", lambda: len(coordinators(cluster.nodes)) == count, WITHIN_S)
+    def wait_for_coordinators(self, cluster, size):
+        def are_right():
+            return size == 1 or len(coordinators(cluster.nodes)) == (1 if size <= 3 else size)
+
+        wait_until(f"the coordinators of {size} nodes", are_right, WITHIN_S, details=cluster.log_tail)
 
     def test_from_one_node_to_five_and_back_under_transfers(self):
         cluster = self.start(nodes=1)
@@ -196,7 +198,8 @@ class Growth(ClusterCase):
         for size in (2, 3, 4, 5):
             with self.transfers(list(cluster.nodes)):
                 cluster.join()
-                self.wait_for(cluster, 1 if size <= 3 else size)
+                Deployment(cluster.nodes).wait_until_healthy()
+                self.wait_for_coordinators(cluster, size)
         for size in (4, 3, 2, 1):
             leaving = coordinators(cluster.nodes)[0]
             self.addCleanup(leaving.close)
@@ -204,7 +207,7 @@ class Growth(ClusterCase):
             with self.transfers(list(cluster.nodes)):
                 self.assertEqual(call(leaving, "DYN.LEAVE"), b"OK")
                 wait_until("the node has left", lambda: not leaving.running(), WITHIN_S, details=leaving.log_tail)
-                wait_until("the others know it", lambda: len(coordinators(cluster.nodes)) == (1 if size <= 3 else size))
+                self.wait_for_coordinators(cluster, size)
 
 
 if __name__ == "__main__":

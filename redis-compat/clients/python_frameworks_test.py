@@ -55,9 +55,10 @@ class Frameworks(compat_case.ServerCase):
         runner = multiprocessing.Process(target=run_for_ever, args=(self.server.port,))
         runner.start()
         self.addCleanup(runner.kill)
+        clients = [redis.Redis(port=node.port) for node in getattr(self.server, "nodes", [self.server])]
         with self.assertRaisesRegex(redis.ResponseError, "Redis is busy running a script|BUSY"):
-            while True:
-                self.client.get("k")
+            for client in clients * 500:  # The node that runs the script is busy.
+                client.get("k")
                 time.sleep(0.02)
         self.assertTrue(self.client.script_kill())
         runner.join(10)

@@ -172,11 +172,12 @@ def check_save(node):
         assert f"client{client}:0:number{number}".encode() in dump
 
 
-def upgrade(nodes, binary, clients, seconds):
+def upgrade(nodes, binary, options, clients, seconds):
     for node in nodes.nodes:
         time.sleep(seconds)
         node.stop()
         node.binary = str(binary)
+        node.options += options
         node.start()
         nodes.wait_until_agreed()
         check_save(node)
@@ -205,6 +206,7 @@ def main():
     parser.add_argument("--commit", default="83ab77b", help="of the released server")
     parser.add_argument("--old", help="the binary of that commit, if it is built already")
     parser.add_argument("--seconds", type=float, default=3, help="between two restarts")
+    parser.add_argument("--new-option", action="append", default=[], metavar="NAME=VALUE", help="of upgraded nodes")
     parser.set_defaults(nodes=3)
     arguments = parser.parse_args()
     binary = arguments.server
@@ -215,7 +217,7 @@ def main():
         for client in clients:
             client.start()
         try:
-            upgrade(nodes, binary, clients, arguments.seconds)
+            upgrade(nodes, binary, server_module.parse_options(arguments.new_option), clients, arguments.seconds)
         finally:
             halt.set()
             for client in clients:

@@ -183,7 +183,7 @@ void RoutedBatch::on_replies(std::string_view response) {
   const auto ending = has_ending ? static_cast<BatchEnding>(in.byte()) : BatchEnding::complete;
   if (ending > BatchEnding::needs_transaction) in.reject();
   size_t i = 0;
-  for (; i < items_.size() && !(ending != BatchEnding::complete && in.finished()); ++i) {
+  for (; i < items_.size() && (ending == BatchEnding::complete || !in.finished()); ++i) {
     const std::string_view reply = in.sized();
     if (reply.size() >= static_cast<uint64_t>(origin_.settings().large_reply_bytes)) [[unlikely]]
       log_large_reply(items_[i], reply.size());

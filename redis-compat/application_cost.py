@@ -41,6 +41,7 @@ CPU_ROWS: dict[str, tuple[str, Load, float]] = {
     "limiter": ("a rate limiter's script", repeated(20_000, "EVAL", loads.RATE_LIMITER, "1", "ip:__rand_int__"), 1.15),
 }
 ROWS = (*CPU_ROWS, "busiest", "bullmq", "sidekiq", "delay")
+LARGE_CLUSTER_LIMIT = 1.5  # on more nodes than replicas
 JOBS = 5000
 ENTRIES = ("coordinator", "other node")
 Samples = dict[str, list[float]]
@@ -80,7 +81,7 @@ class ApplicationTable:
                 measure.settle(cluster)
             for name, (title, load, limit) in CPU_ROWS.items():
                 if name in chosen:
-                    self._cpu_rows(clusters, title, load, limit)
+                    self._cpu_rows(clusters, title, load, limit if self._nodes <= 3 else LARGE_CLUSTER_LIMIT)
             if "busiest" in chosen:
                 self._busiest_row(clusters)
             if "sidekiq" in chosen:

@@ -538,7 +538,9 @@ void ElementTree::make_cold(const ColdLeaf& leaf) {
     QUORATE_ASSERT(!place.path.empty());  // Other leaves precede and follow it.
     left -= place.leaf->size();
 #pragma GCC diagnostic push
+#ifndef __clang__
 #pragma GCC diagnostic ignored "-Wmaybe-uninitialized"  // GCC 12 overlooks the assertion.
+#endif
     const auto& [branch, child] = place.path.back();
     add_along(place.path, (left == 0 ? leaf.sum : ElementSum{}) - branch->sum_of(child));
 #pragma GCC diagnostic pop

@@ -38,7 +38,7 @@ SourceNodes::SourceNodes(const BackupJob& job) : job_(job), path_(job.folder.pat
 runtime::Result<SourceNodes::Probe> SourceNodes::probe(Worker& worker, const ServerUrl& url) const {
   RemoteServer server(*job_.source.connector, url);
   server.set_options({.response_timeout_us = kProbeTimeoutUs, .attempts = 1});
-  Pipeline pipeline;
+  CommandPipeline pipeline;
   pipeline.add({"INFO", "persistence", "progress"});
   pipeline.add({"CLUSTER", "NODES"});
   const auto replies = server.execute(worker, 0, pipeline);

@@ -56,7 +56,7 @@ class ChangeWriter {
     std::string name;  // of the command
   };
   struct Batch {
-    Pipeline pipeline = {};
+    CommandPipeline pipeline = {};
     std::vector<uint16_t> slots = {};
     std::vector<Queued> commands = {};
 

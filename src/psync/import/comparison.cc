@@ -116,7 +116,7 @@ class Comparison {
       compared_ += page.keys.size();
       return compare_page(worker, servers, page);
     }
-    Pipeline pipeline;
+    CommandPipeline pipeline;
     for (const std::string& key : page.keys) pipeline.add({"PTTL", key});
     const auto replies = servers.source.execute(worker, page.db, pipeline);
     if (!replies) return std::unexpected(replies.error());

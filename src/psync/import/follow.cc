@@ -231,7 +231,7 @@ runtime::Status Follow::on_stream_begin() {
 runtime::Status Follow::write_full_copy() {
   if (auto connected = connect_target(); !connected) return connected;
   if (copying_.pattern.empty()) {  // The source's libraries follow in the stream.
-    Pipeline flush;
+    CommandPipeline flush;
     flush.add({"FUNCTION", "FLUSH"});
     if (auto sent = copy_->target.change_functions(*worker_, flush, false); !sent) return sent;
   }
@@ -280,7 +280,7 @@ runtime::Status Follow::apply(Args words) {
 runtime::Status Follow::apply_to_databases(Args words) {
   if (words[0] == "FUNCTION") {
     if (!copying_.pattern.empty()) return {};
-    Pipeline command;
+    CommandPipeline command;
     command.add(words);
     return copy_->target.change_functions(*worker_, command, true);
   }
@@ -290,7 +290,7 @@ runtime::Status Follow::apply_to_databases(Args words) {
 
 // Any master of a cluster passes the definition of an index on to the others.
 runtime::Result<std::string> Follow::execute_on_any_master(Args words) {
-  Pipeline command;
+  CommandPipeline command;
   command.add(words);
   const uint16_t slot = 0;
   const auto outcomes = copy_->target.execute(*worker_, 0, command, {&slot, 1});

@@ -89,7 +89,7 @@ runtime::Status remove_other_keys(Worker& worker, const ImportJob& copying, cons
   const auto target = read_topology(worker, copying.target);
   if (!target) return std::unexpected(target.error());
   const auto remove = [&](Worker& own, Servers& servers, const KeyPage& page) -> runtime::Status {
-    Pipeline removals;
+    CommandPipeline removals;
     for (const std::string& key : page.keys) {
       if (!kept.contains(hash_of(key, page.db))) removals.add({"UNLINK", key});
     }

@@ -96,7 +96,7 @@ class Import {
     const auto values = read_values(copying_.types, worker, servers.source, page.db, page.keys);
     if (!values) return std::unexpected(values.error());
     seen_ += page.keys.size();
-    Pipeline writes;
+    CommandPipeline writes;
     std::vector<Restore> restores;
     for (size_t i = 0; i < page.keys.size(); ++i) {
       const CopiedValue& value = (*values)[i];
@@ -210,7 +210,7 @@ class Import {
                               const KeyPage& page) {
     const std::vector<std::string_view> missed = keys_not_found(page);
     if (missed.empty()) return {};
-    Pipeline pipeline, removals;
+    CommandPipeline pipeline, removals;
     for (const std::string_view key : missed) pipeline.add({"PTTL", key});
     const auto ttls = servers.source.execute(worker, page.db, pipeline);
     if (!ttls) return std::unexpected(ttls.error());
@@ -244,7 +244,7 @@ class Import {
       return {};
     }
     if (libraries->empty()) return {};
-    Pipeline loads;
+    CommandPipeline loads;
     for (const auto& [name, code] : *libraries) loads.add({"FUNCTION", "LOAD", "REPLACE", code});
     for (const ServerUrl& url : both.target.nodes) {
       RemoteServer node(*copying_.target.connector, url);
@@ -273,7 +273,7 @@ class Import {
     const auto indexes = read_indexes(worker, source);
     if (!indexes) failed_indexes_.add("Not copied: the search indexes: " + indexes.error().message);
     if (!indexes || indexes->empty()) return {};
-    Pipeline creations;
+    CommandPipeline creations;
     for (const IndexCreation& words : *indexes) {
       creations.add(std::vector<std::string_view>(words.begin(), words.end()));
     }

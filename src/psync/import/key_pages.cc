@@ -43,7 +43,7 @@ class PageQueue {
   std::optional<KeyPage> scan(Worker& worker, RemoteServer& server) {
     std::vector<std::string_view> command{"SCAN", cursor_, "COUNT", kKeysAtATime};
     if (!pattern_.empty()) command.insert(command.end(), {"MATCH", pattern_});
-    Pipeline pipeline;
+    CommandPipeline pipeline;
     pipeline.add(command);
     const auto reply = server.execute(worker, databases_.front(), pipeline);
     if (!reply || is_error((*reply)->text)) {

@@ -25,7 +25,7 @@ runtime::Result<LibraryCodes> read_libraries(Worker& worker, const Topology& top
   LibraryCodes libraries;
   for (const ServerUrl& url : topology.nodes) {
     RemoteServer node(*topology.server.connector, url);
-    Pipeline pipeline;
+    CommandPipeline pipeline;
     pipeline.add({"FUNCTION", "LIST", "WITHCODE"});
     pipeline.add({"INFO", "memory"});
     const auto replies = node.execute(worker, 0, pipeline);

@@ -49,8 +49,8 @@ ServerUrl url_of_node(const ServerUrl& sender, std::string_view address) {
 
 RemoteServer::~RemoteServer() { drop(); }
 
-runtime::Result<std::unique_ptr<PipelineReplies>> RemoteServer::execute(Worker& worker, unsigned db,
-                                                                        const Pipeline& pipeline) {
+runtime::Result<std::unique_ptr<PipelineReplies>> RemoteServer::execute(
+    Worker& worker, unsigned db, const CommandPipeline& pipeline) {
   auto result = execute_here(worker, db, pipeline);
   if (!result || std::ranges::none_of((*result)->each, is_redirection)) return result;
   const runtime::Status followed = follow_redirections(worker, db, pipeline, **result);
@@ -59,14 +59,14 @@ runtime::Result<std::unique_ptr<PipelineReplies>> RemoteServer::execute(Worker& 
 }
 
 runtime::Result<std::unique_ptr<PipelineReplies>> RemoteServer::execute_here(
-    Worker& worker, unsigned db, const Pipeline& pipeline) {
+    Worker& worker, unsigned db, const CommandPipeline& pipeline) {
   if (reached_ && stream_ == nullptr && !options_.reconnects) {
     return runtime::fail(url_.address() + ": the connection was lost");
   }
   for (unsigned attempt_number = 1;; ++attempt_number) {
     runtime::Status status = stream_ != nullptr ? runtime::Status() : connect(worker);
     if (status && selected_ != db) {
-      Pipeline select;
+      CommandPipeline select;
       select.add({"SELECT", std::to_string(db)});
       status = exchange(worker, select);
       if (status && is_error(replies_->text)) {
@@ -100,7 +100,7 @@ runtime::Status RemoteServer::connect(Worker& worker) {
 }
 
 runtime::Status RemoteServer::log_in(Worker& worker) {
-  Pipeline pipeline;
+  CommandPipeline pipeline;
   if (!url_.user.empty()) {
     pipeline.add({"AUTH", url_.user, url_.password});
   } else if (!url_.password.empty()) {
@@ -123,7 +123,7 @@ runtime::Status RemoteServer::log_in(Worker& worker) {
   return {};
 }
 
-runtime::Status RemoteServer::exchange(Worker& worker, const Pipeline& pipeline) {
+runtime::Status RemoteServer::exchange(Worker& worker, const CommandPipeline& pipeline) {
   replies_ = std::make_unique<PipelineReplies>();
   parsed_ = 0;
   missing_ = pipeline.count();
@@ -154,7 +154,7 @@ runtime::Status RemoteServer::exchange(Worker& worker, const Pipeline& pipeline)
 
 // A request that is still redirected after the last attempt keeps the redirection as its reply.
 runtime::Status RemoteServer::follow_redirections(Worker& worker, unsigned db,
-                                                  const Pipeline& pipeline,
+                                                  const CommandPipeline& pipeline,
                                                   PipelineReplies& result) {
   const size_t attempts = 5 + 2 * nodes_.size();
   std::vector<std::unique_ptr<PipelineReplies>> kept;
@@ -171,7 +171,7 @@ runtime::Status RemoteServer::follow_redirections(Worker& worker, unsigned db,
     }
     if (redirected.empty()) break;
     for (const auto& [node, places] : redirected) {
-      Pipeline again;
+      CommandPipeline again;
       for (const size_t i : places) {
         if (routes[i].asking) again.add({"ASKING"});
         again.add_encoded(pipeline.each(i));

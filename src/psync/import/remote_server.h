@@ -30,7 +30,7 @@
 namespace quorate::redis {
 
 // Commands that are sent together.
-struct Pipeline {
+struct CommandPipeline {
   std::string text = {};
   std::vector<size_t> ends = {};  // Where each command ends in `text`.
 
@@ -102,10 +102,10 @@ class RemoteServer final : private runtime::StreamHandler {
   }
   // Executes the commands in database `db`, and suspends the worker until all replies have arrived.
   runtime::Result<std::unique_ptr<PipelineReplies>> execute(Worker& worker, unsigned db,
-                                                            const Pipeline& pipeline);
+                                                            const CommandPipeline& pipeline);
   runtime::Result<std::unique_ptr<PipelineReplies>> execute(
       Worker& worker, unsigned db, std::initializer_list<std::string_view> command) {
-    Pipeline pipeline;
+    CommandPipeline pipeline;
     pipeline.add(command);
     return execute(worker, db, pipeline);
   }
@@ -122,10 +122,10 @@ class RemoteServer final : private runtime::StreamHandler {
 
   runtime::Status connect(Worker& worker);
   runtime::Status log_in(Worker& worker);
-  runtime::Status exchange(Worker& worker, const Pipeline& pipeline);
+  runtime::Status exchange(Worker& worker, const CommandPipeline& pipeline);
   runtime::Result<std::unique_ptr<PipelineReplies>> execute_here(Worker& worker, unsigned db,
-                                                                 const Pipeline& pipeline);
-  runtime::Status follow_redirections(Worker& worker, unsigned db, const Pipeline& pipeline,
+                                                                 const CommandPipeline& pipeline);
+  runtime::Status follow_redirections(Worker& worker, unsigned db, const CommandPipeline& pipeline,
                                       PipelineReplies& result);
   RemoteServer& node_named_in(std::string_view redirection, size_t attempt);
   void drop();

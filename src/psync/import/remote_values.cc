@@ -68,7 +68,7 @@ runtime::Result<std::vector<CopiedValue>> read_values(const TypeTable& types, Wo
                                                       RemoteServer& server, unsigned db,
                                                       const std::vector<std::string>& keys) {
   constexpr int64_t kNoSuchKey = -2;
-  Pipeline pipeline;
+  CommandPipeline pipeline;
   for (const std::string& key : keys) {
     pipeline.add({"DUMP", key});
     pipeline.add({"PTTL", key});
@@ -78,7 +78,7 @@ runtime::Result<std::vector<CopiedValue>> read_values(const TypeTable& types, Wo
   const uint64_t now_ms = worker.loop().clock().monotonic_us() / 1000;
   const SendCommand send =
       [&](std::span<const std::string_view> command) -> runtime::Result<std::string> {
-    Pipeline single;
+    CommandPipeline single;
     single.add(command);
     const auto reply = server.execute(worker, db, single);
     if (!reply) return std::unexpected(reply.error());

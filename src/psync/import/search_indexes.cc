@@ -84,7 +84,7 @@ IndexCreation creation_from_info(std::string_view name, std::string_view info) {
 runtime::Result<std::vector<IndexCreation>> read_indexes(Worker& worker, RemoteServer& server) {
   const auto ask =
       [&](std::initializer_list<std::string_view> command) -> runtime::Result<std::string> {
-    Pipeline pipeline;
+    CommandPipeline pipeline;
     pipeline.add(command);
     const auto replies = server.execute(worker, 0, pipeline);
     if (!replies) return std::unexpected(replies.error());

@@ -37,13 +37,13 @@ RemoteServer& TargetMasters::master_at(const ServerUrl& url) {
 }
 
 runtime::Result<std::vector<TargetMasters::Outcome>> TargetMasters::execute(
-    Worker& worker, unsigned db, const Pipeline& pipeline, std::span<const uint16_t> slots) {
+    Worker& worker, unsigned db, const CommandPipeline& pipeline, std::span<const uint16_t> slots) {
   std::map<RemoteServer*, std::vector<size_t>> parts;
   for (size_t i = 0; i < pipeline.count(); ++i) parts[owners_[slots[i]]].push_back(i);
   std::vector<Outcome> outcomes(pipeline.count());
   const size_t masters_before = masters_.size();
   for (const auto& [master, places] : parts) {
-    Pipeline part;
+    CommandPipeline part;
     for (const size_t i : places) part.add_encoded(pipeline.each(i));
     const auto replies = master->execute(worker, db, part);
     if (!replies) return std::unexpected(replies.error());
@@ -67,7 +67,7 @@ runtime::Result<std::vector<TargetMasters::Outcome>> TargetMasters::execute(
   return outcomes;
 }
 
-runtime::Status TargetMasters::change_functions(Worker& worker, const Pipeline& command,
+runtime::Status TargetMasters::change_functions(Worker& worker, const CommandPipeline& command,
                                                 bool required) {
   for (const auto& [address, master] : masters_) {
     const auto replies = master.server->execute(worker, 0, command);
@@ -84,7 +84,7 @@ runtime::Status TargetMasters::change_functions(Worker& worker, const Pipeline& 
 
 // HELLO needs no permission.
 runtime::Status TargetMasters::check(Worker& worker) {
-  Pipeline pipeline;
+  CommandPipeline pipeline;
   pipeline.add({"HELLO", "2"});
   pipeline.add({"INFO", "stats"});
   for (auto& [address, master] : masters_) {

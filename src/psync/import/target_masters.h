@@ -29,11 +29,11 @@ class TargetMasters {
 
   // Executes each command on the master of its slot, and returns one outcome for each.
   runtime::Result<std::vector<Outcome>> execute(Worker& worker, unsigned db,
-                                                const Pipeline& pipeline,
+                                                const CommandPipeline& pipeline,
                                                 std::span<const uint16_t> slots);
   // Executes a FUNCTION command on every master. It fails if one that has functions refuses it, or
   // if one lacks them although `required` is set.
-  runtime::Status change_functions(Worker& worker, const Pipeline& command, bool required);
+  runtime::Status change_functions(Worker& worker, const CommandPipeline& command, bool required);
   // Fails if a master may have lost keys: it has lost its connection, has become a replica, or has
   // evicted keys since the first check.
   runtime::Status check(Worker& worker);

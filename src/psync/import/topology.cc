@@ -19,7 +19,7 @@ constexpr std::string_view kQuorateInfoField = "\nquorate_version:";
 // Whether each node holds only the keys of its own slots. A node of a Quorate cluster serves all
 // keys unless it has cluster-enabled yes. HELLO needs no permission, but Redis 5 lacks it.
 runtime::Result<bool> is_sharded(Worker& worker, RemoteServer& server) {
-  Pipeline pipeline;
+  CommandPipeline pipeline;
   pipeline.add({"HELLO", "2"});
   pipeline.add({"INFO", "server"});
   pipeline.add({"INFO", "cluster"});
@@ -186,7 +186,7 @@ runtime::Result<std::vector<unsigned>> probe_databases(Worker& worker, RemoteSer
   constexpr unsigned kDatabasesMax = 65536;
   std::vector<unsigned> databases{0};
   for (unsigned db = 1; db <= kDatabasesMax; ++db) {
-    Pipeline pipeline;
+    CommandPipeline pipeline;
     pipeline.add({"SELECT", std::to_string(db)});
     pipeline.add({"DBSIZE"});
     pipeline.add({"SELECT", "0"});
@@ -258,7 +258,7 @@ runtime::Status check_scan_was_complete(Worker& worker, const Topology& before) 
 
 // INFO keyspace of a Quorate counts only the keys that the node stores, not all that it serves.
 runtime::Result<std::vector<unsigned>> databases_of_node(Worker& worker, RemoteServer& node) {
-  Pipeline pipeline;
+  CommandPipeline pipeline;
   pipeline.add({"INFO", "server"});
   pipeline.add({"INFO", "keyspace"});
   const auto replies = node.execute(worker, 0, pipeline);

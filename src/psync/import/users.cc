@@ -88,7 +88,7 @@ class UserImport {
   // A node that does not say how its replicas log in is assumed to have some that use `default`.
   runtime::Status leave_out_replicas(Worker& worker, RemoteServer& node, UserRules& users) const {
     constexpr std::string_view kReason = "the target's replicas log in as this user";
-    Pipeline pipeline;
+    CommandPipeline pipeline;
     pipeline.add({"CLIENT", "LIST", "TYPE", "replica"});
     pipeline.add({"CONFIG", "GET", "masteruser"});
     const auto replies = node.execute(worker, 0, pipeline);
@@ -110,7 +110,7 @@ class UserImport {
     for (const auto& [name, rules] : users) {
       std::vector<std::string_view> words{"ACL", "SETUSER", name};
       words.insert(words.end(), rules.begin(), rules.end());
-      Pipeline command;
+      CommandPipeline command;
       command.add(words);
       const auto reply = node.execute(worker, 0, command);
       if (!reply) return std::unexpected(reply.error());

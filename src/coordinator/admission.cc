@@ -43,7 +43,7 @@ struct Admission::Ticket {
   Need need = Need::read;
   QuorumChoice own;
   ShardCoordinator::Run run;       // null from look_ahead() until admit()
-  std::vector<std::string> names;  // of the keys, if the ticket comes from look_ahead()
+  std::vector<std::string> names;  // copies of the key names, for look_ahead() only
   bool only_send_window = false;   // the ticket comes from when_send_window_opens()
   runtime::Status status;
   size_t waits = 0;

@@ -142,7 +142,7 @@ class ChangeWriter {
   std::vector<ActorId> named_;      // by index
   std::vector<uint32_t> index_of_;  // by handle: its index + 1, or 0 if not in the batch
   std::string body_, scratch_;
-  std::size_t last_begin_ = 0;  // of the last change in body_
+  std::size_t last_begin_ = 0;  // the offset of the last change in body_
 };
 
 class ChangeReader {

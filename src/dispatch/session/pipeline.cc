@@ -331,7 +331,7 @@ void Pipeline::pop_retry() {
   sorted_retries_ = retries_.size();
 }
 
-// Whether nobody waits for the reply, or a call to an unhealthy node would outlast the deadline.
+// Whether the request was abandoned, or a call to an unhealthy node would outlast the deadline.
 bool Pipeline::is_hopeless(const Retry& retry, const Destination& to) const {
   const ReplySink* const sink = retry.recipient.sink.get();
   if (session_->limits().exceeded() || (sink != nullptr && sink->is_abandoned())) return true;

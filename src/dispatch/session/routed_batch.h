@@ -88,7 +88,7 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
     size_t position = 0;           // its index in the run, or its offset in message_
     uint64_t key = 0;              // key_number() of its first key
     uint32_t other_slots_end = 0;  // an index in other_slots_
-    uint16_t slot = 0;             // of its first key
+    uint16_t slot = 0;             // the slot of its first key
     bool changes = false;
     bool has_several_keys = false;
     bool runs_scripts = false;
@@ -130,7 +130,7 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
   std::shared_ptr<BatchRun> run_;  // for a shard of this node, until it is sent
   BatchRun::Batch in_run_ = BatchRun::kSoleBatch;
   std::bitset<kKeyFilterBits> keys_;
-  std::vector<uint16_t> other_slots_;   // of the keys behind the first of each request
+  std::vector<uint16_t> other_slots_;   // the slots of each request's further keys
   std::vector<Unfinished> unfinished_;  // while a response is processed
   boost::container::small_vector<Item, kInlineItems> items_;
   boost::container::small_vector<char, kInlineBytes> message_;  // for another node

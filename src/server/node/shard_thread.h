@@ -43,7 +43,7 @@ class ShardThread {
     std::shared_ptr<std::atomic<uint64_t>> node_bytes = std::make_shared<std::atomic<uint64_t>>();
     std::optional<cluster::PeerLinksSettings> peers = {};  // no value: it never has peers
     std::shared_ptr<NodeTls> node_tls = {};                // null: peers use plain text
-    const runtime::Heartbeat* heartbeat = nullptr;         // of the control thread
+    const runtime::Heartbeat* heartbeat = nullptr;         // the control thread's heartbeat
     // The callbacks run on the shard's thread. This one reports that the shard has completed the
     // current stage of joining under that ring.
     std::function<void(unsigned shard, uint64_t ring_digest)> transferred = {};

@@ -171,7 +171,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
     uint32_t next = kNone;  // the request that runs next, in a cluster
     uint32_t requests = 0;
     uint32_t replies = 0;    // how many requests have their reply
-    size_t reply_bytes = 0;  // of these
+    size_t reply_bytes = 0;  // the size of those replies
     Progress progress = Progress::idle;
     BatchEnding ending = BatchEnding::complete;
     bool all_have_lower_quorum = true;  // of the requests that have run

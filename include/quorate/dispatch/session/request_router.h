@@ -104,7 +104,7 @@ class RequestRouter {
   Pipeline* pipeline_ = nullptr;
   std::vector<std::shared_ptr<RoutedBatch>> batches_;  // being filled
   BatchId last_batch_;
-  size_t flight_bytes_ = 0;  // of the arguments of the requests in pipeline_
+  size_t flight_bytes_ = 0;  // the size of the arguments of the requests in pipeline_
   size_t publishes_ = 0;     // the calls of publish() whose replies are incomplete
 };
 

@@ -70,7 +70,8 @@ def main() -> int:
     with tempfile.TemporaryDirectory(prefix="quorate-tls-") as folder:
         ours = authority.Authority(pathlib.Path(folder), "ours")
         other = authority.Authority(pathlib.Path(folder), "other")
-        with cluster.Cluster(arguments.server, nodes=3) as nodes:
+        common = server_module.parse_options(arguments.option)
+        with cluster.Cluster(arguments.server, nodes=3, options=common) as nodes:
             for use in ("prefer", "yes"):
                 for node in nodes.nodes:
                     restart(nodes, node, options_for(ours, use))

@@ -1,7 +1,9 @@
 // Within one group of slots, a pipeline has the order of Redis and takes one round trip between
 // nodes.
+#include <algorithm>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+#include <ranges>
 #include <string>
 #include <vector>
 
@@ -113,6 +115,54 @@ TEST(Pipelines, ContinueAfterAnError) {
   SimClient client(cluster, 1);
   EXPECT_THAT(client.pipeline({{"SET", "a", "x"}, {"INCR", "a"}, {"MSET", "a", "1", "b", "2"}}),
               testing::ElementsAre(kOk, redis::kNotAnInteger, kOk));
+}
+
+// The client's node sends a read again when its response is lost, but by then the write behind it
+// may have run.
+TEST(Pipelines, DoNotRepeatAReadBehindAWriteThatHasRun) {
+  const Seeds seeds = Seeds::from_environment(8);
+  for (uint64_t seed = seeds.first; seed < seeds.first + seeds.count; ++seed) {
+    PipelineCluster cluster(seed, {100, 3 * kMs});
+    SimClient client(cluster, 1);
+    client.run({"SET", "n", "0"});
+    for (int i = 0; i < 200; ++i) {
+      client.send({{"GET", "n"}, {"SET", "n", std::to_string(i + 1)}});
+      cluster.world().run_for(500);
+      if (i % 40 == 20) cluster.cut(0, 1);
+    }
+    const SimClient::Replies replies = client.replies();
+    ASSERT_EQ(replies.size(), 400U);
+    for (size_t i = 0; i < 200; ++i) {
+      const std::string& read = replies[2 * i];
+      if (read.starts_with('-')) continue;
+      ASSERT_LE(std::stoul(read.substr(read.find('\n') + 1)), i) << "seed " << seed;
+    }
+  }
+}
+
+TEST(Pipelines, KeepTheirOrderWhileTheOtherNodeLeaves) {
+  constexpr int kWritesMax = 20'000;
+  const Seeds seeds = Seeds::from_environment(3);
+  for (uint64_t seed = seeds.first; seed < seeds.first + seeds.count; ++seed) {
+    SCOPED_TRACE("seed " + std::to_string(seed));
+    SimCluster cluster(seed, 2, {}, {.delay = {100, 3 * kMs}});
+    cluster.set_up({.coordinators = cluster::Coordinators::single});
+    cluster.set_weights({2, 1});
+    cluster.start();
+    cluster.world().run_for(5 * kSecond);
+    SimClient client(cluster, 1);
+    cluster.leave(0);
+    int writes = 0;
+    for (int after_leaving = 0; after_leaving < 50 && writes < kWritesMax; ++writes) {
+      client.send(logging_write(writes));
+      cluster.world().run_for(2 * kMs);
+      if (cluster.left(0)) ++after_leaving;
+    }
+    ASSERT_TRUE(cluster.left(0));
+    EXPECT_THAT(client.replies(), testing::Each(Not(testing::StartsWith("-"))));
+    const std::vector<int> numbers = logged_numbers(cluster, 1);
+    EXPECT_TRUE(std::ranges::equal(numbers, std::views::iota(0, writes)));
+  }
 }
 
 TEST(Pipelines, KeepTheirOrderWhenTheCoordinatorChanges) {

@@ -75,6 +75,53 @@ TEST_P(ScriptIsolation, AScriptThatRunsAgainChangesEveryTypeOnce) {
   }
 }
 
+TEST_P(ScriptIsolation, AScriptThatRunsAgainIsMonitoredAndCountedOnce) {
+  // DBSIZE needs all keys, so a script that runs without locks is undone there.
+  const std::string script =
+      "redis.call('incr', KEYS[1]) redis.pcall('lpop', KEYS[1]) redis.call('decr', 'other') "
+      "return redis.call('dbsize')";
+  std::vector<SimClient> monitors;
+  for (unsigned node = 0; node < nodes_; ++node) {
+    monitors.emplace_back(cluster_, node).run({"MONITOR"});
+  }
+  cluster_.world().run_for(kSecond);
+  client(0).run({"EVAL", script, "1", "key"});
+  client(1).pipeline({{"MULTI"}, {"EVAL", script + " + 1", "1", "key"}, {"EXEC"}});
+  cluster_.world().run_for(kSecond);
+
+  std::vector<std::string> calls;
+  uint64_t increments = 0, errors = 0;
+  for (unsigned node = 0; node < nodes_; ++node) {
+    for (const std::string& line : monitors[node].messages()) {
+      if (const size_t at = line.find("lua] \""); at != std::string::npos) {
+        calls.push_back(line.substr(at + 6, 4));
+      }
+    }
+    for (const SimNode::Shard& shard : cluster_.node(node).shards()) {
+      const redis::EngineStatistics& statistics = shard.engine->statistics();
+      increments += statistics.calls[shard.engine->commands().find("incr")->id];
+      errors += statistics.error_replies;
+    }
+  }
+  EXPECT_THAT(calls,
+              testing::ElementsAre("incr", "lpop", "decr", "dbsi", "incr", "lpop", "decr", "dbsi"));
+  EXPECT_EQ(increments, 2U);
+  EXPECT_EQ(errors, 2U);
+}
+
+TEST_P(ScriptIsolation, AScriptThatRunsAgainRenamesALargeValueOnce) {
+  SimClient writer = client(0);
+  for (int i = 0; i < 40; ++i) {
+    redis::Words push{"RPUSH", "{t}from"};
+    push.resize(102, std::string(1000, 'x'));
+    writer.run(push);
+  }
+  const std::string script = "redis.call('rename', KEYS[1], KEYS[2]) return redis.call('dbsize')";
+  EXPECT_EQ(writer.run({"EVAL", script, "2", "{t}from", "{t}to"}), integer(1));
+  EXPECT_THAT(writer.pipeline({{"LLEN", "{t}from"}, {"LLEN", "{t}to"}}),
+              testing::ElementsAre(integer(0), integer(4000)));
+}
+
 TEST_P(ScriptIsolation, AnUndoneTransactionDoesNotTripItsOwnWatch) {
   for (int i = 0; i < 3; ++i) {
     const std::string key = key_of(i);

@@ -79,6 +79,14 @@ class SimCluster {
   bool left(unsigned i) const { return membership_->left(i); }
   // Partitions the network between the two groups of nodes, in both directions.
   void part(const std::vector<unsigned>& one, const std::vector<unsigned>& other);
+  // Holds back what one node sends to another. The membership is not told.
+  void block(unsigned from, unsigned to) {
+    network_.block(nodes_[from]->number(), nodes_[to]->number());
+  }
+  // Resets the connections between two nodes, so that what is in flight is lost.
+  void cut(unsigned one, unsigned other) {
+    network_.cut(nodes_[one]->number(), nodes_[other]->number());
+  }
   void heal();
   // Between the node and the others, from now on.
   void set_delay(unsigned i, Delay delay) { network_.set_delay(nodes_[i]->number(), delay); }

@@ -1,12 +1,12 @@
-#include "dispatch/listeners/monitor.h"
+#include "quorate/dispatch/listeners/monitor.h"
 
 #include <fmt/format.h>
 #include <string>
+#include <utility>
 
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/scripts/command_times.h"
-#include "quorate/dispatch/scripts/script_library.h"
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
@@ -27,25 +27,41 @@ constexpr CommandSpec kMonitorCommands[] = {
                 "Streams a line for each command that clients send."),
 };
 
-}  // namespace
-
-void show_request(ShardEngine& engine, const Request& request, const ClientState& client) {
-  if (client.is_internal) return;
-  if (request.spec == nullptr) return;
-  const bool by_script = &client == &engine.scripts().client();
-  const bool hidden = request.spec->has(command_flag::kAdmin) || !client.authenticated;
-  if (hidden) return;
+std::string monitor_line(ShardEngine& engine, const Request& request, std::string_view sender) {
   const uint64_t now_ms = engine.loop().clock().wall_ms();
-  std::string line =
-      fmt::format("+{}.{:03}000 [{} {}]", now_ms / 1000, now_ms % 1000,
-                  engine.databases().shown(request.db), by_script ? "lua" : client.peer_address);
+  std::string line = fmt::format("+{}.{:03}000 [{} {}]", now_ms / 1000, now_ms % 1000,
+                                 engine.databases().shown(request.db), sender);
   for (size_t i = 0; i < request.args.size(); ++i) {
     line += ' ';
     line += quoted(is_secret(*request.spec, request.args, i) ? kRedacted : request.args[i]);
   }
-  line += "\r\n";
-  engine.subscriptions().publish(Topic::requests, {}, line);
-  if (!by_script) engine.subscriptions().deliver();
+  return line + "\r\n";
+}
+
+}  // namespace
+
+void show_request(ShardEngine& engine, const Request& request, const ClientState& client) {
+  if (client.is_internal || !client.authenticated) return;
+  if (request.spec == nullptr || request.spec->has(command_flag::kAdmin)) return;
+  engine.subscriptions().publish(Topic::requests, {},
+                                 monitor_line(engine, request, client.peer_address));
+  engine.subscriptions().deliver();
+}
+
+void ScriptCalls::add(ShardEngine& engine, const Request& request) {
+  if (request.spec->has(command_flag::kAdmin)) return;
+  lines_.push_back(monitor_line(engine, request, "lua"));
+}
+
+void ScriptCalls::show(ShardEngine& engine) {
+  if (lines_.empty()) [[likely]]
+    return;
+  auto publish = [&engine, lines = std::exchange(lines_, {})] {
+    for (const std::string& line : lines) engine.subscriptions().publish(Topic::requests, {}, line);
+  };
+  HeldMessages* const held = engine.subscriptions().held_messages();
+  if (held == nullptr) return publish();
+  held->emplace_back(std::move(publish));
 }
 
 void register_monitor_commands(CommandTable& table) {

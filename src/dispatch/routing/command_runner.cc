@@ -9,6 +9,7 @@
 #include "quorate/dispatch/listeners/subscriptions.h"
 #include "quorate/dispatch/listeners/tracking_feed.h"
 #include "quorate/dispatch/routing/request_checks.h"
+#include "quorate/dispatch/routing/speculation.h"
 #include "quorate/dispatch/scripts/command_times.h"
 
 #include "dispatch/routing/single_key_pop.h"
@@ -55,9 +56,19 @@ bool CommandRunner::refuses_write(const Request& request, ReplyWriter& reply) {
     error = engine_.upgrade_refusal(*spec.type);
   if (error.empty()) return false;
   reply.error(error);
-  ++engine_.statistics().rejected[spec.id];
-  engine_.statistics().count_error(error);
+  count_error(engine_.statistics().rejected, spec, error);
   return true;
+}
+
+// The error of a speculation counts only if the speculation is kept.
+void CommandRunner::count_error(std::vector<uint64_t>& by_command, const CommandSpec& spec,
+                                std::string_view text) {
+  auto count = [&statistics = engine_.statistics(), &by_command, &spec, text = std::string(text)] {
+    ++by_command[spec.id];
+    statistics.count_error(text);
+  };
+  if (speculation_ == nullptr) return count();
+  subscriptions_.held_messages()->emplace_back(std::move(count));
 }
 
 void CommandRunner::run(const Request& request, OutputBuffer& out, ClientState* client,
@@ -70,8 +81,10 @@ void CommandRunner::run(const Request& request, OutputBuffer& out, ClientState* 
     keys_.set_may_conflict(store_.replicated() && engine_.shard_cluster() != nullptr &&
                            engine_.shard_cluster()->may_conflict(request.keys, request.quorums));
   }
-  if (!request.by_internal_client) [[likely]]
+  if (!request.by_internal_client) [[likely]] {
     statistics.count_call(spec);
+    if (speculation_ != nullptr) speculation_->note_counted_call(spec);
+  }
   const size_t reply_begin = out.size();
   CommandContext context{spec,
                          request.args,
@@ -111,10 +124,8 @@ void CommandRunner::run(const Request& request, OutputBuffer& out, ClientState* 
   const size_t reply_bytes = out.size() - reply_begin;
   if (reply_bytes >= static_cast<uint64_t>(engine_.settings().large_reply_bytes)) [[unlikely]]
     times_.keep(CommandLog::large_reply, request, client, reply_bytes);
-  if (reply_bytes != 0 && out.data()[reply_begin] == '-') [[unlikely]] {
-    statistics.count_error(out.view().substr(reply_begin + 1));
-    ++statistics.failed[spec.id];
-  }
+  if (reply_bytes != 0 && out.data()[reply_begin] == '-') [[unlikely]]
+    count_error(statistics.failed, spec, out.view().substr(reply_begin + 1));
   end_running(request);
 }
 

@@ -8,6 +8,8 @@ namespace quorate::redis {
 Speculation::Speculation(ShardEngine& engine)
     : engine_(engine),
       journal_position_(engine.store().journal().end_position()),
+      hits_before_(engine.statistics().keyspace_hits),
+      misses_before_(engine.statistics().keyspace_misses),
       held_by_caller_(engine.subscriptions().held_messages()) {
   engine_.runner().begin_running();
   engine_.runner().set_speculation(this);
@@ -20,19 +22,31 @@ bool Speculation::end(const Request& request) {
   engine_.runner().set_speculation(nullptr);
   if (needs_change_ && engine_.store().journal().end_position() == journal_position_) abandon();
   if (abandoned_) {
-    engine_.store().preparer().undo_speculation();
+    undo();
   } else {
-    engine_.store().preparer().keep_speculation();
-    for (runtime::Task& publish : messages_) {
-      if (held_by_caller_ == nullptr) {
-        publish();
-      } else {
-        held_by_caller_->push_back(std::move(publish));
-      }
-    }
+    keep();
   }
   engine_.runner().end_running(request);
   return !abandoned_;
+}
+
+void Speculation::undo() {
+  engine_.store().preparer().undo_speculation();
+  EngineStatistics& statistics = engine_.statistics();
+  for (const CommandSpec* const spec : counted_calls_) statistics.uncount_call(*spec);
+  statistics.keyspace_hits = hits_before_;
+  statistics.keyspace_misses = misses_before_;
+}
+
+void Speculation::keep() {
+  engine_.store().preparer().keep_speculation();
+  for (runtime::Task& publish : messages_) {
+    if (held_by_caller_ == nullptr) {
+      publish();
+    } else {
+      held_by_caller_->push_back(std::move(publish));
+    }
+  }
 }
 
 }  // namespace quorate::redis

@@ -16,7 +16,6 @@
 #include "quorate/protocol/resp/reply_sink.h"
 #include "quorate/protocol/table/command_table.h"
 
-#include "dispatch/listeners/monitor.h"
 #include "dispatch/scripts/lua_libraries.h"
 #include "dispatch/scripts/lua_values.h"
 #include "dispatch/transactions/distributed_transaction.h"
@@ -153,6 +152,7 @@ void ScriptRun::begin() {
   wait_ = Wait::none;
   db_ = engine_.databases().shown(request_.db);
   protocol_ = 2;
+  monitored_calls_.clear();
   began_us_ = engine_.times().now_us();
   const bool must_stay_responsive = (engine_.clustered() && may_wait_) || speculation_ != nullptr;
   slice_end_us_ = began_us_ + (must_stay_responsive ? std::min(kFirstSliceUs, busy_after_us())
@@ -186,6 +186,7 @@ bool ScriptRun::run() {
   if (cluster_lock_ != nullptr) cluster_lock_->begin_prepare(request_.origin);
   const bool ended = lua_->resume(*thread_, *this);
   if (cluster_lock_ != nullptr) cluster_lock_->end_prepare();
+  if (ended || slot_lock_ != nullptr) monitored_calls_.show(engine_);
   if (holds_messages) engine_.subscriptions().hold_messages(nullptr);
   engine_.runner().end_running(request_);
   if (!ended) {
@@ -327,7 +328,6 @@ void ScriptRun::call_elsewhere() {
 // Every node replies from its own data. REQUIRES: the script's changes so far have been applied.
 void ScriptRun::call_all_nodes() {
   const Request& call = call_.request(0);
-  if (is_monitored(engine_)) show_request(engine_, call, engine_.scripts().client());
   changed_ = changed_ || call.spec->may_write();
   if (call.spec->may_write()) cluster_lock_->note_change();
   reply_from_cluster(engine_, call, nullptr, defer());
@@ -414,6 +414,7 @@ void ScriptRun::call(lua_State* lua) {
   const bool needs_lock =
       (uses_all_nodes && cluster_lock_ != nullptr) || (may_suspend && must_lock_for(*spec));
   const Request request = request_for(*spec);
+  if (is_monitored(engine_)) monitored_calls_.add(engine_, request);
   if (const SortScript sort(request, engine_); sort && may_suspend) {
     uses_undeclared_ = true;  // Its patterns name keys that may be anywhere.
     wait_for_call(sort.request());
@@ -592,7 +593,6 @@ void ScriptRun::run_call(const Request& request) {
   if (call_keys_.empty()) deferred = [this] { return defer(); };
   const uint64_t journal_end = engine_.store().journal().end_position();
   reply_.clear();
-  if (is_monitored(engine_)) show_request(engine_, request, client);
   calling_ = true;
   if (engine_.clustered() && is_gathered(spec)) {
     reply_from_cluster(engine_, request, nullptr, defer());

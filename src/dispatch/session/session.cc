@@ -6,6 +6,7 @@
 #include "quorate/dispatch/acl/acl_users.h"
 #include "quorate/dispatch/engine/database_move.h"
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/listeners/monitor.h"
 #include "quorate/dispatch/listeners/subscriptions.h"
 #include "quorate/dispatch/listeners/tracking.h"
 #include "quorate/dispatch/routing/batch_run.h"
@@ -18,7 +19,6 @@
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/log.h"
 
-#include "dispatch/listeners/monitor.h"
 #include "dispatch/session/blocking_pop.h"
 #include "dispatch/session/client_user.h"
 #include "dispatch/session/keyless_request.h"

@@ -6,7 +6,10 @@
 // Thread: the shard's.
 #pragma once
 
+#include <cstdint>
 #include <functional>
+#include <string_view>
+#include <vector>
 
 #include "quorate/dispatch/engine/command_context.h"
 #include "quorate/dispatch/engine/request.h"
@@ -54,6 +57,8 @@ class CommandRunner {
   bool refuses_write(const Request& request, ReplyWriter& reply);
 
  private:
+  void count_error(std::vector<uint64_t>& by_command, const CommandSpec& spec,
+                   std::string_view text);
   void notify_listeners(const Request& request);
 
   // Every command uses these, so they are not looked up through the engine each time.

@@ -3,12 +3,14 @@
 //
 // If the commands end within the turn and have found all their keys here, their changes take effect
 // together. Otherwise the speculation is abandoned: its changes are undone, its Pub/Sub messages
-// are dropped, and the caller runs the request again as a distributed transaction.
+// are dropped, its commands leave the statistics, and the caller runs the request again as a
+// distributed transaction.
 //
 // It lives on the stack, and CommandRunner::speculation() returns it meanwhile. Thread: the
 // shard's.
 #pragma once
 
+#include <boost/container/small_vector.hpp>
 #include <cstdint>
 
 #include "quorate/dispatch/engine/request.h"
@@ -30,12 +32,18 @@ class Speculation {
   // Notes that a key was used without a lease. Only the replication of a change can then prove that
   // this node still coordinates it, so a speculation that changes nothing is abandoned.
   void note_unleased_key() { needs_change_ = true; }
+  void note_counted_call(const CommandSpec& spec) { counted_calls_.push_back(&spec); }
   // Keeps the changes and returns true, or undoes them.
   bool end(const Request& request);
 
  private:
+  void undo();
+  void keep();
+
   ShardEngine& engine_;
   const uint64_t journal_position_;
+  const uint64_t hits_before_, misses_before_;
+  boost::container::small_vector<const CommandSpec*, 32> counted_calls_;
   HeldMessages* const held_by_caller_;  // null unless the caller holds messages back itself
   HeldMessages messages_;
   bool abandoned_ = false;

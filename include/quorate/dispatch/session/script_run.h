@@ -29,6 +29,7 @@
 #include "quorate/coordinator/locks/slot_lock.h"
 #include "quorate/dispatch/engine/client_state.h"
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/listeners/monitor.h"
 #include "quorate/dispatch/routing/request_copies.h"
 #include "quorate/dispatch/routing/speculation.h"
 #include "quorate/dispatch/scripts/lua_state.h"
@@ -131,7 +132,8 @@ class ScriptRun final : public ScriptServer, public std::enable_shared_from_this
   const bool may_wait_;
   Speculation* speculation_ = nullptr;  // while the script runs within one
   HeldMessages messages_;               // until a transaction in a cluster has committed
-  bool locked_by_caller_ = false;       // by the enclosing transaction
+  ScriptCalls monitored_calls_;
+  bool locked_by_caller_ = false;  // by the enclosing transaction
   bool read_only_ = false;
   Request request_;                    // views the caller's, or copies_
   RequestCopies copies_;               // made when the script waits

@@ -4,6 +4,9 @@
 // is one check. Thread: the shard's. Source: Redis 7.2 replicationFeedMonitors.
 #pragma once
 
+#include <string>
+#include <vector>
+
 #include "quorate/dispatch/engine/client_state.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/listeners/subscriptions.h"
@@ -14,7 +17,20 @@ inline bool is_monitored(ShardEngine& engine) {
   return engine.subscriptions().names(Topic::requests) != 0;
 }
 
-// Publishes a request to the monitors. For a script's command, `client` is ScriptLibrary::client().
+// Publishes a client's request to the monitors.
 void show_request(ShardEngine& engine, const Request& request, const ClientState& client);
+
+// ScriptCalls collects the commands of a script until it is certain that the script will not start
+// again.
+class ScriptCalls {
+ public:
+  void add(ShardEngine& engine, const Request& request);
+  void clear() { lines_.clear(); }
+  // Publishes and forgets the commands, or adds them to the messages that are being held.
+  void show(ShardEngine& engine);
+
+ private:
+  std::vector<std::string> lines_;
+};
 
 }  // namespace quorate::redis

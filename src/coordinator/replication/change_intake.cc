@@ -11,6 +11,7 @@
 
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/log.h"
+#include "quorate/storage/store/element_prefetch.h"
 #include "quorate/storage/store/portion_load.h"
 
 #include "coordinator/locks/slot_queues.h"
@@ -19,9 +20,9 @@ namespace quorate::coordinator {
 
 // ChangeChunk collects a few changes of a batch, so that their keys can be prefetched together. The
 // keys are scattered over memory, and applying them one by one would stall on a cache miss for
-// each. So the table cells are prefetched first, then the entries, and only then are the changes
-// applied (ARCHITECTURE.md). A chunk accepts only the kinds up to ChangeKind::remove, which point
-// into nothing but the batch.
+// each. So the table cells are prefetched first, then the entries and their elements, and only then
+// are the changes applied (ARCHITECTURE.md). A chunk accepts only the kinds up to
+// ChangeKind::remove, which point into nothing but the batch.
 class ChangeChunk {
  public:
   struct Item {
@@ -46,9 +47,15 @@ class ChangeChunk {
     item.change.superseded = {item.superseded.data(), item.superseded.size()};
   }
 
-  void prefetch(const storage::ShardStore& store) const {
+  void prefetch(const storage::ShardStore& store) {
     store.prefetch(0, size_, storage::ShardStore::For::change,
                    [this](size_t i) -> const auto& { return items_[i].key; });
+    for (const Item& item : items()) {
+      const std::string_view id = item.change.element;
+      if (!id.empty() && !storage::is_ordered(id))
+        elements_.add(store.find(item.key), id.substr(1));
+    }
+    elements_.run();
   }
 
   std::span<const Item> items() const { return {items_.data(), size_}; }
@@ -60,6 +67,7 @@ class ChangeChunk {
 
   std::array<Item, kItems> items_;
   size_t size_ = 0;
+  storage::ElementPrefetch elements_;
 };
 
 struct ChangeIntake::Flush {

@@ -1,6 +1,7 @@
 #include "quorate/dispatch/routing/multi_transaction.h"
 
 #include <algorithm>
+#include <boost/container/small_vector.hpp>
 #include <charconv>
 #include <iterator>
 
@@ -95,7 +96,9 @@ ExecRequest::ExecRequest(ClientState& client, const Request& exec, const ShardEn
   for (const WatchedKey& of : client.watched) {
     keys_.push_back(object::Key::of(of.name, of.db, engine.hash_seed()));
   }
-  std::vector<const Request*> commands;
+  boost::container::small_vector<const Request*, 8> commands;
+  size_t words = 0;
+  keys_.reserve(keys_.size() + queued.size());
   for (size_t i = 0; i < queued.size(); ++i) {
     const Request* command = &queued.request(i);
     if (is_sort(*command->spec)) {
@@ -103,11 +106,13 @@ ExecRequest::ExecRequest(ClientState& client, const Request& exec, const ShardEn
       if (sort) command = &sort.request();
     }
     commands.push_back(command);
+    words += command->args.size();
     about_all_ = about_all_ || redis::is_about_all(*command->spec);
     request_.has_scripts = request_.has_scripts || runs_script(*command->spec);
     may_write_ = may_write_ || command->spec->may_write();
     keys_.insert(keys_.end(), command->keys.begin(), command->keys.end());
   }
+  args_.reserve(1 + numbers_.capacity() + keys_.size() + words);
   args_.emplace_back("dyn.exec");
   add_number(keys_.size());
   for (const object::Key& key : keys_) args_.push_back(key.name);
@@ -136,6 +141,7 @@ bool ExecPlan::parse(const Request& exec, const ShardEngine& engine) {
     watched.push_back({key, args.number()});
   }
   keys.assign(exec.keys.begin() + static_cast<ptrdiff_t>(watched_keys), exec.keys.end());
+  commands.reserve(keys.size());
   size_t next_key = 0;
   uint16_t db = exec.db;
   for (uint64_t left = args.number(); left > 0 && args.ok(); --left) {

@@ -108,8 +108,10 @@ bool Pipeline::has_requests_of_cluster() const {
 }
 
 bool Pipeline::must_precede(const Request& read) const {
-  return !unanswered_.empty() &&
-         has_earlier_elsewhere(read, coordinator_of(engine_, read), nullptr);
+  if (unanswered_.empty()) return false;
+  const bool needs_coordinator = !session_->client().reads_replicas;
+  return has_earlier_elsewhere(
+      read, needs_coordinator ? coordinator_of(engine_, read) : Destination(), nullptr);
 }
 
 // In a cluster every database but the first is one slot, and a script for Redis Cluster must keep

@@ -7,14 +7,25 @@ namespace quorate::storage {
 void ElementPrefetch::add(const Entry* entry, std::string_view name) {
   const Collection* const elements = entry == nullptr ? nullptr : entry->collection();
   if (elements == nullptr) return;
-  boost::container::small_vector<char, 64> id{static_cast<char>(elements->type())};
-  id.insert(id.end(), name.begin(), name.end());
-  const auto search = elements->tree().search_for({id.data(), id.size()});
-  if (search) searches_.push_back({*search});
+  prefetch_lines(elements, 2);
+  wanted_.push_back({elements, name});
+}
+
+void ElementPrefetch::begin_search(const Wanted& wanted) {
+  const ElementTree& tree = wanted.elements->tree();
+  boost::container::small_vector<char, 64> id{static_cast<char>(wanted.elements->type())};
+  id.insert(id.end(), wanted.name.begin(), wanted.name.end());
+  if (const auto search = tree.search_for({id.data(), id.size()})) {
+    searches_.push_back({*search});
+  } else if (tree.size() != 0) {
+    constexpr int kSmallBlockLines = 4;
+    prefetch_lines(tree.leaf_at(0).block, kSmallBlockLines);
+  }
 }
 
 void ElementPrefetch::run() {
-  if (searches_.size() > 1) {  // else there is nothing to overlap with
+  if (wanted_.size() > 1) {  // else there is nothing to overlap with
+    for (const Wanted& wanted : wanted_) begin_search(wanted);
     constexpr int kNumbersLines = 1 + sizeof(ElementBranch::low) / 64;
     for (const Search& search : searches_) prefetch_lines(search.branch, kNumbersLines);
     for (Search& search : searches_) {
@@ -25,6 +36,7 @@ void ElementPrefetch::run() {
     for (const Search& search : searches_) search.leaf()->prefetch_slots();
     for (const Search& search : searches_) search.leaf()->prefetch_element(search.tag);
   }
+  wanted_.clear();
   searches_.clear();
 }
 

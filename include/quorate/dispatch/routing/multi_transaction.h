@@ -6,7 +6,7 @@
 // compared and the commands run in order. Thread: the connection's shard.
 #pragma once
 
-#include <deque>
+#include <list>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -66,7 +66,7 @@ class ExecRequest {
  private:
   void add_number(size_t number);
 
-  std::deque<SortScript> sorts_;
+  std::list<SortScript> sorts_;
   // Never grows beyond its reserved size, because args_ views it.
   std::vector<std::string> numbers_;
   std::vector<std::string_view> args_;

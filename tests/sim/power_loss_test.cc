@@ -67,5 +67,10 @@ TEST(PowerLoss, KeepsATransactionWhoseMarkerOneShardCannotJournal) {
   EXPECT_EQ(PowerLossHistory(1130).run(), "");
 }
 
+// The same happens if that shard has written its marker, and the power cut comes before the sync.
+TEST(PowerLoss, KeepsATransactionWhoseMarkerOneShardHasNotSynced) {
+  EXPECT_EQ(PowerLossHistory(880172).run(), "");
+}
+
 }  // namespace
 }  // namespace quorate::sim

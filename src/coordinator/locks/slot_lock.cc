@@ -136,7 +136,7 @@ void SlotLock::release(Visit& visit, bool changed) {
   ShardCoordinator& shard = *visit.shard;
   if (all_slots_) changed = shard.store().log().end_part() || changed;
   if (changed && transaction_id_ != 0) mark_done(shard);
-  if (unjournaled_ != nullptr) shard.after_journal([shards = unjournaled_] { --*shards; });
+  if (unjournaled_ != nullptr) shard.store().commit_records().count_when_synced(unjournaled_);
   if (all_slots_) return shard.lock_table().release_all();
   for (const uint16_t slot : visit.slots) {
     shard.store().pins().unpin(slot);

@@ -97,9 +97,21 @@ void CommitRecords::log(uint64_t transaction, const CommitRecord* record) {
   journal_.commit(encode_record(entry, journal_.reserve(record_bytes_max(0, bytes.size()))));
 }
 
-void CommitRecords::keep_marker(uint64_t transaction, Unjournaled shards) {
+void CommitRecords::keep_marker(uint64_t transaction, Unsynced shards) {
   while (!markers_.empty() && *markers_.front().second == 0) markers_.pop_front();
   markers_.emplace_back(transaction, std::move(shards));
+}
+
+void CommitRecords::count_when_synced(Unsynced shards) {
+  syncing_.emplace_back(journal_.end_position(), std::move(shards));
+  on_synced();
+}
+
+void CommitRecords::on_synced() {
+  while (!syncing_.empty() && syncing_.front().first <= journal_.synced_position()) {
+    --*syncing_.front().second;
+    syncing_.pop_front();
+  }
 }
 
 void CommitRecords::restore(const CommitRecordRecovery& recovered, uint64_t generation) {

@@ -1,6 +1,7 @@
 #include "quorate/storage/store/sync_waiters.h"
 
 #include "quorate/runtime/log.h"
+#include "quorate/storage/store/commit_records.h"
 #include "quorate/storage/store/shard_store.h"
 
 namespace quorate::storage {
@@ -21,6 +22,7 @@ void SyncWaiters::when_synced(uint64_t position, std::function<void()> done) {
 
 void SyncWaiters::notify() {
   const uint64_t position = journal_.synced_position();
+  store_.commit_records().on_synced();
   std::vector<std::function<void()>> due;
   std::erase_if(waiters_, [&](auto& waiter) {
     if (!sync_failed_ && waiter.first > position) return false;

@@ -12,8 +12,8 @@
 // them and the number of shards may have changed. The body is opaque here.
 //
 // A lone node commits with a `done` marker in the journal of any shard instead (ChangeLog).
-// A checkpoint saves the markers that another shard has not journaled yet, for example because the
-// disk is full. They have the state `done`, and their body is the journal's generation (fixed64).
+// A checkpoint saves the markers that another shard's journal has not synced yet. They have the
+// state `done`, and their body is the journal's generation (fixed64).
 //
 // Thread: the shard's.
 #pragma once
@@ -76,10 +76,13 @@ class CommitRecords {
   void erase(uint64_t transaction);
   const CommitRecordMap& all() const { return open_; }
 
-  // The number of shards that have yet to journal the `done` marker of a transaction.
-  using Unjournaled = std::shared_ptr<std::atomic<size_t>>;
+  // The number of shards that have yet to sync the `done` marker of a transaction.
+  using Unsynced = std::shared_ptr<std::atomic<size_t>>;
   // Has checkpoints save the marker that this shard has journaled, until `shards` is 0.
-  void keep_marker(uint64_t transaction, Unjournaled shards);
+  void keep_marker(uint64_t transaction, Unsynced shards);
+  // Decrements `shards` once this shard's journal is synced up to its current end.
+  void count_when_synced(Unsynced shards);
+  void on_synced();
 
   // `generation` is that of this run's journals. REQUIRES: called before the first turn.
   void restore(const CommitRecordRecovery& recovered, uint64_t generation);
@@ -98,8 +101,9 @@ class CommitRecords {
   const StoreShape shape_;
   CommitRecordMap open_;
   uint64_t generation_ = 0;
-  // The transactions of this process whose `done` marker another shard may not have journaled yet.
-  std::deque<std::pair<uint64_t, Unjournaled>> markers_;
+  // The transactions of this process whose `done` marker another shard may not have synced yet.
+  std::deque<std::pair<uint64_t, Unsynced>> markers_;
+  std::deque<std::pair<uint64_t, Unsynced>> syncing_;  // with the journal positions that they await
   // The saved markers of earlier generations that recovery has used.
   CommitRecordRecovery::Markers recovered_markers_;
   std::set<unsigned> saved_as_;  // shard numbers under which the row store has our records

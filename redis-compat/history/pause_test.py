@@ -5,7 +5,7 @@ reached it meanwhile must not undo what they acknowledged.
 Clients of all three nodes append numbered pieces to 20 keys and race for locks (SET NX), the same
 ones at the same time. Those of the stopped node send on without an answer, and what the other nodes
 forwarded to it is on its way, too. At the end every acknowledged piece must be in its key once, at
-every node, and no lock may have been given twice. Each round stops another node.
+every node, and no lock may have been given twice. Each round stops another coordinator.
 """
 
 import argparse
@@ -81,14 +81,20 @@ class Client(threading.Thread):
                 acknowledged.append((key, value))
 
 
-def keys_of(node, name):
-    """Of which the node is the coordinator."""
+def slots_of(node):
+    """Returns the ranges of slots that the node coordinates."""
     with node.connect() as connection:
-        own = [
+        return [
             range(first, last + 1)
             for first, last, coordinator, *_ in connection.call("CLUSTER", "SLOTS")
             if coordinator[1] == node.port
         ]
+
+
+def keys_of(node, name):
+    """Of which the node is the coordinator."""
+    own = slots_of(node)
+    with node.connect() as connection:
         candidates = (f"{{{name}:{i}}}" for i in itertools.count())
         here = (
             key
@@ -100,7 +106,8 @@ def keys_of(node, name):
 
 def run_round(servers, number, pause_s):
     """Returns descriptions of what went wrong."""
-    victim = servers.nodes[number % len(servers.nodes)]
+    coordinators = [node for node in servers.nodes if slots_of(node)]
+    victim = coordinators[number % len(coordinators)]
     keys = keys_of(victim, f"pause:{number}")
     stop = threading.Event()
     begin = time.monotonic() + 0.1

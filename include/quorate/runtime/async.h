@@ -1,0 +1,140 @@
+// Async<T> is a coroutine that runs on one event loop, so that a protocol reads from top to bottom.
+// Future<T> connects such a coroutine to an interface with callbacks.
+//
+// A coroutine begins when it is awaited or started. Destroying its Async cancels it at the point
+// where it waits, together with the coroutines that it awaits. A callback that arrives afterwards
+// is ignored. A Future resumes its coroutine in a task of its own, never within the callback.
+//
+// GCC 12 mishandles temporaries in co_await expressions, and the captures of a lambda do not
+// outlive it. So coroutines are named functions with parameters by value, and they await named
+// objects. Thread: the loop's. REQUIRES: a coroutine does not destroy its own Async.
+#pragma once
+
+#include <coroutine>
+#include <cstdint>
+#include <exception>
+#include <memory>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "quorate/runtime/error.h"
+#include "quorate/runtime/loop.h"
+
+namespace quorate::runtime {
+
+template <class T>
+class [[nodiscard]] Async {
+ public:
+  struct promise_type;  // NOLINT(readability-identifier-naming): the language requires this name.
+  using Handle = std::coroutine_handle<promise_type>;
+
+  struct ResumeCaller : std::suspend_always {
+    std::coroutine_handle<> await_suspend(Handle ended) const noexcept {
+      return ended.promise().caller;
+    }
+  };
+  struct promise_type {  // NOLINT(readability-identifier-naming)
+    std::optional<T> result;
+    std::coroutine_handle<> caller = std::noop_coroutine();
+    bool is_started = false;
+
+    Async get_return_object() { return Async(Handle::from_promise(*this)); }
+    std::suspend_always initial_suspend() const noexcept { return {}; }
+    ResumeCaller final_suspend() const noexcept { return {}; }
+    void return_value(T value) { result.emplace(std::move(value)); }
+    void unhandled_exception() const { std::terminate(); }
+  };
+
+  Async() = default;
+  Async(Async&& other) noexcept : handle_(std::exchange(other.handle_, {})) {}
+  Async& operator=(Async other) noexcept {
+    std::swap(handle_, other.handle_);
+    return *this;
+  }
+  ~Async() {
+    if (handle_) handle_.destroy();
+  }
+
+  // Runs the coroutine until it waits for the first time.
+  void start() {
+    if (!std::exchange(handle_.promise().is_started, true)) handle_.resume();
+  }
+  bool is_running() const { return handle_ && !handle_.done(); }
+
+  // GCC 12 copies an awaiter that is named directly, so neither Async nor Future is one itself.
+  struct Awaiter {
+    Handle handle;
+
+    bool await_ready() const { return handle.done(); }
+    void await_suspend(std::coroutine_handle<> caller) const { handle.promise().caller = caller; }
+    T await_resume() const { return std::move(handle.promise().result).value(); }
+  };
+  Awaiter operator co_await() {
+    start();
+    return {handle_};
+  }
+
+ private:
+  explicit Async(Handle handle) : handle_(handle) {}
+
+  Handle handle_;
+};
+
+template <class T>
+class Future {
+ public:
+  explicit Future(Loop& loop) : state_(std::make_shared<State>(loop)) {}
+  Future(const Future&) = delete;
+  Future& operator=(const Future&) = delete;
+  ~Future() { state_->waiter = {}; }
+
+  // Returns a copyable callback that sets the value. Only the first call of any of them counts.
+  auto setter() const {
+    return [state = state_](T value) {
+      if (state->value) return;
+      state->value.emplace(std::move(value));
+      if (!state->waiter) return;
+      state->loop.post([state] {
+        if (state->waiter) std::exchange(state->waiter, {}).resume();
+      });
+    };
+  }
+  // Sets `value` after the delay, unless another value has been set by then.
+  void set_after(uint64_t delay_us, T value) {
+    timer_ = state_->loop.start_timer(delay_us, 0,
+                                      [set = setter(), value = std::move(value)] { set(value); });
+  }
+
+  struct Awaiter {
+    const Future& future;
+
+    bool await_ready() const { return future.state_->value.has_value(); }
+    void await_suspend(std::coroutine_handle<> waiter) const { future.state_->waiter = waiter; }
+    T await_resume() const { return std::move(future.state_->value).value(); }
+  };
+  Awaiter operator co_await() const { return {*this}; }
+
+ private:
+  struct State {
+    explicit State(Loop& its_loop) : loop(its_loop) {}
+    Loop& loop;
+    std::optional<T> value;
+    std::coroutine_handle<> waiter;
+  };
+
+  const std::shared_ptr<State> state_;
+  std::unique_ptr<Timer> timer_;
+};
+
+// Runs the coroutines concurrently. The first error in their order cancels the others.
+inline Async<Status> when_all(std::vector<Async<Status>> all) {
+  for (Async<Status>& each : all) each.start();
+  for (Async<Status>& each : all) {
+    Status status = co_await each;
+    if (!status) co_return status;
+  }
+  co_return Status();
+}
+
+}  // namespace quorate::runtime

@@ -1,6 +1,7 @@
 #include "quorate/dispatch/routing/batch_run.h"
 
 #include <algorithm>
+#include <array>
 #include <ranges>
 #include <utility>
 
@@ -34,6 +35,16 @@ constexpr std::string_view kSkipped =
 constexpr size_t kLookAheadMax = 256;
 // Moving a collection to another key is about this many times faster than copying it.
 constexpr size_t kMovedFaster = 16;
+
+// Whether the reply holds whatever the keys contain. Any other error, such as WRONGTYPE or that of
+// a script, may result from a write that never commits.
+bool is_independent_of_data(std::string_view reply) {
+  constexpr std::array<std::string_view, 14> kRefusals{
+      "-TRYAGAIN ", "-NOQUORUM ", "-UNCERTAIN ", "-CLUSTERDOWN ", "-LOADING ",
+      "-MISCONF ",  "-OOM ",      "-READONLY ",  "-NOTOWNER ",    "-BUSY ",
+      "-NOSCRIPT ", "-MOVED ",    "-NOPERM ",    "-EXECABORT "};
+  return std::ranges::any_of(kRefusals, [reply](auto code) { return reply.starts_with(code); });
+}
 
 }  // namespace
 
@@ -578,7 +589,7 @@ std::string_view BatchRun::reply(size_t i) const {
   const auto bytes = replies_.view().substr(reply.begin, reply.end - reply.begin);
   const bool may_be_uncertain =
       batch.uncertain || batch.reads_uncertain || reply.outcome == Outcome::uncertain;
-  if (!may_be_uncertain || bytes.starts_with('-')) [[likely]]
+  if (!may_be_uncertain || is_independent_of_data(bytes)) [[likely]]
     return bytes;
   const bool changes = access_of(request(i)) == coordinator::Access::change;
   const bool uncertain = (batch.uncertain && changes && !reply.has_lower_quorum) ||

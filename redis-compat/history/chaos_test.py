@@ -11,6 +11,9 @@ them through changing nodes. Each key has one client, which so knows what must b
 that was answered -UNCERTAIN, or not at all, may take effect at any later time. In the end every
 key is read through every node, and then from the copies of each node alone, while that is cut off.
 
+With --serializable the clients also share the keys of applications.py, whose invariants need
+elections.
+
 The nodes are hosts of a network of this test's own (network.py): it exits with 77, skipped, where
 that is not allowed. --seed repeats the choice of faults; the timing differs.
 """
@@ -31,6 +34,7 @@ import time
 import types
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import applications as applications_module
 import cluster as cluster_module
 import full_disk_test
 import join_test
@@ -46,6 +50,7 @@ KEYS = 10  # of each kind and client
 ELEMENTS = 20  # of each hash, sorted set and set
 STEP_S = 0.005  # between two commands of a client
 READS = 0.3  # share of all commands
+SHARED = 0.5  # share of the commands in database 0 that --serializable gives to applications.py
 REMOVALS = 0.4  # share of the writes that can be one
 MOVES = 0.05  # how often a client goes to another node though its own answers
 CONNECTED_WITHIN_S = 1
@@ -185,9 +190,10 @@ class Key:
 class Client:
     """Writes and reads its keys through one node after the other."""
 
-    def __init__(self, number, nodes, faults, seed):
+    def __init__(self, number, nodes, faults, seed, applications):
         self._nodes = nodes
         self._faults = faults
+        self._applications = applications if number % 2 == 0 else None
         self._choices = random.Random(f"{seed}:{number}")
         self._connection = self._port = None
         self.database = number % 2  # all keys of database 1 are in one slot
@@ -218,19 +224,23 @@ class Client:
                 self._connection = None
 
     def _step(self, key, number, fault):
+        if self._applications and self._choices.random() < SHARED:
+            outcome, wrong = self._applications.step(self.ask, self._choices)
+            self.wrong += [f"{time.strftime('%X')} during {fault}: {text}" for text in wrong]
+            return outcome
         if self._choices.random() < READS:
-            outcome, reply = self._ask(key.reading())
+            outcome, reply = self.ask(key.reading())
             if outcome == "done":
                 self.wrong += key.judge(reply, f"at {self._port} during {fault}")
         else:
             requests, written = key.choose_write(self._choices, number)
-            outcome, reply = self._ask(requests)
+            outcome, reply = self.ask(requests)
             key.note(written, outcome, self._port)
         if isinstance(reply, wire.ReplyError) and not reply.startswith((*NOT_DONE, "UNCERTAIN")):
             self.wrong += key.describe([reply], f"at {self._port} during {fault}")
         return outcome
 
-    def _ask(self, requests):
+    def ask(self, requests):
         """(done | refused | uncertain, the last reply)."""
         unanswered = "refused"
         try:
@@ -495,7 +505,13 @@ def judge(faults, clients, servers, network):
 def run(arguments, servers, network):
     """Returns descriptions of what went wrong."""
     faults = Faults(servers, network, arguments.seed)
-    clients = [Client(i, servers.nodes, faults, arguments.seed) for i in range(CLIENTS)]
+    applications = applications_module.Applications() if arguments.serializable else None
+    if applications:
+        with open_database(servers.nodes[0], 0) as connection:
+            connection.pipeline(applications.initial_requests())
+    clients = [
+        Client(i, servers.nodes, faults, arguments.seed, applications) for i in range(CLIENTS)
+    ]
     with concurrent.futures.ThreadPoolExecutor(CLIENTS) as pool:
         running = [pool.submit(client.run) for client in clients]
         try:
@@ -510,6 +526,8 @@ def run(arguments, servers, network):
             faults.over.set()
     for client in running:
         client.result()
+    if applications:
+        faults.wrong += applications.check_final_state(clients[0].ask)
     return judge(faults, clients, servers, network)
 
 
@@ -521,6 +539,7 @@ def main():
     parser.set_defaults(nodes=3)
     parser.add_argument("--seconds", type=float, default=60, help="of faults")
     parser.add_argument("--seed", type=int, default=FIRST_SEED)
+    parser.add_argument("--serializable", action="store_true", help="add applications.py")
     arguments = parser.parse_args()
     if not network_module.enter():
         return network_module.SKIPPED
